@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::name::Epoch;
 use crate::time::Instant;
 
 /// The newest renewal of a lease that a member has seen, whoever's it is.
@@ -12,6 +13,15 @@ pub struct LastRenewal {
     /// When this version was first seen, or the leadership that it belongs to where that is younger: the renewal was sent
     /// before that.
     pub seen: Instant,
+}
+
+/// A renewal as members name it to each other. A bid that goes by it fails once either number is another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RenewalId {
+    /// The leadership.
+    pub epoch: Epoch,
+    /// See [`LastRenewal::version`].
+    pub version: Option<i32>,
 }
 
 /// A renewal, as `status` shows it.

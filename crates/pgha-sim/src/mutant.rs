@@ -14,13 +14,13 @@ use pgha_core::observation::{Attachment, Dcs, Observation, Outcome, Postgres, Pr
 use pgha_core::reason::Reason;
 use pgha_core::sync::{Form, StandbyNames};
 use pgha_core::time::Millis;
-use pgha_core::wire::{ClusterSettings, Initialize, Status, Znode};
+use pgha_core::wire::{ClusterSettings, Initialize, Status, SynchronousMode, Znode};
 use pgha_member::member::Turn;
 use pgha_member::transaction::{Step, Transaction};
 
 use crate::mistake::Mistake;
 use crate::model::zookeeper::Damage;
-use crate::scenario::{Fault, LEADER, Planned, Scenario};
+use crate::scenario::{Edit, Fault, LEADER, Planned, Scenario};
 
 /// What is wrong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -83,6 +83,10 @@ pub enum Mutant {
     TakeDeleted,
     /// A voter goes on streaming from the old primary.
     StayBound,
+    /// A standby takes the leadership first, and leaves the old primary after that.
+    DetachAfter,
+    /// A standby that is being added confirms commits before the record makes candidates ask it.
+    IgnorePendingAddition,
     /// A standby whose walreceiver has ended counts as one that has left: Postgres starts the next one.
     TrustOneReceiver,
     /// A leader that does not answer counts as lost, although another member hears of it.
@@ -162,12 +166,17 @@ impl Mutant {
         let failsafe = scenario.settings.failsafe_mode;
         match self {
             // The primary comes back to its standbys before it finds ZooKeeper.
-            Self::TrustOneReceiver => {
+            Self::TrustOneReceiver | Self::DetachAfter => {
                 let is_cut = |pair: &[Planned]| {
                     let faults = [pair[0].fault, pair[1].fault];
                     pair[0].at == pair[1].at && faults == [Fault::Isolate(LEADER), Fault::LoseZooKeeper(LEADER)]
                 };
                 scenario.settings.early_failover && scenario.faults.windows(2).any(is_cut)
+            }
+            // In strict mode another promise breaks before a commit is lost.
+            Self::IgnorePendingAddition => {
+                let strict = scenario.settings.synchronous_mode_strict || has(|it| *it == Fault::Edit(Edit::Strict));
+                scenario.settings.synchronous_mode == SynchronousMode::Quorum && scenario.members > 2 && !strict
             }
             // Where other faults are, there are other reasons to wait.
             Self::TryServersInTurn | Self::AskNoWitness => scenario.one_link,
@@ -245,7 +254,7 @@ impl Mutant {
                     last_renewal.seen = last_renewal.seen - Millis(1500);
                 }
             }
-            Self::StayBound => {
+            Self::StayBound | Self::DetachAfter => {
                 if let Postgres::Running(running) = &mut observation.postgres
                     && let Role::Standby(standby) = &mut running.role
                 {
@@ -341,6 +350,12 @@ impl Mutant {
                     turn.actions.push_front(Action::Write(Write::ReleaseLeadership { version: 0 }));
                 }
             }
+            Self::DetachAfter if matches!(turn.reason, Reason::Evicting { .. }) => {
+                turn.actions.push_back(Action::Follow(None));
+            }
+            Self::IgnorePendingAddition if matches!(turn.reason, Reason::AddingSyncStandby { .. }) => {
+                add_without_record(turn);
+            }
             Self::ForgetOrders => memory.order = None,
             Self::ForgetMembers => {
                 if let Some(known) = &mut memory.known {
@@ -392,5 +407,20 @@ fn show_as_applied(primary: &mut Primary) {
     for sender in &mut primary.senders {
         let named = primary.sync_names.contains(&format!("\"{}\"", sender.name));
         sender.named = named.then_some(form);
+    }
+}
+
+/// Postgres is told of more standbys in the place of the record that asks candidates for more votes.
+fn add_without_record(turn: &mut Turn) {
+    let Dcs::Seen(cluster) = &turn.observation.dcs else { return };
+    for action in &mut turn.actions {
+        if let Action::Write(Write::WriteSync { record, .. }) = action
+            && record.quorum > cluster.sync.quorum
+            && !cluster.sync.standbys.is_empty()
+        {
+            let streams = record.standbys.iter().filter_map(|name| cluster.members.get(name)?.stream.clone());
+            let count = record.standbys.len() - record.quorum;
+            *action = Action::SetSyncNames(StandbyNames::Of(Form::Any, count, streams.collect()).render());
+        }
     }
 }

@@ -42,8 +42,11 @@ impl Agent {
             let looked = asked - Millis(status.looked_ms_ago?);
             let (timeline, position) = (status.timeline?, status.position?);
             let (complete, detached, can_lead) = (status.position_complete, status.detached, status.can_lead);
-            let no_place = status.without_place.contains(me);
-            Some((name.clone(), PeerPosition { timeline, position, complete, looked, detached, can_lead, no_place }))
+            let (left_after, no_place) = (status.left_after, status.without_place.contains(me));
+            Some((
+                name.clone(),
+                PeerPosition { timeline, position, complete, looked, detached, left_after, can_lead, no_place },
+            ))
         });
         let leader = documents.leader.as_ref().filter(|name| names.contains(*name));
         // Of the leader alone: nobody else need wait for a Postgres that hangs.

@@ -80,6 +80,7 @@ impl Agent {
             position: Position::of(&observation.postgres).map(|at| Told {
                 at,
                 detached: memory.candidate.is_detached(),
+                left_after: memory.candidate.signs.left_after(),
                 looked: seen.looked,
             }),
             without_place: without_place(&settings.me, seen),
@@ -261,6 +262,7 @@ pub(crate) fn pgha_status(context: &Context, published: &Published) -> pgha_core
         position: published.position.map(|position| position.at.lsn),
         position_complete: published.position.is_some_and(|position| position.at.complete),
         detached: published.position.is_some_and(|position| position.detached),
+        left_after: published.position.and_then(|position| position.left_after),
         without_place: published.without_place.clone(),
         looked_ms_ago: published.position.map(|position| now.since(position.looked).0),
         can_lead: published.can_lead,

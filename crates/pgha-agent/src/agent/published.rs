@@ -12,6 +12,7 @@ use pgha_core::lease::Lease;
 use pgha_core::name::{Epoch, NodeName};
 use pgha_core::observation::{JobKind, Promise};
 use pgha_core::reason::Reason;
+use pgha_core::renewal::RenewalId;
 use pgha_core::time::{Instant, Millis};
 use pgha_core::timing::Timing;
 use pgha_core::wire::rest::{PatroniStatus, Takeover};
@@ -88,6 +89,8 @@ pub(crate) struct Told {
     pub(crate) at: Position,
     /// It has left whom it streamed from.
     pub(crate) detached: bool,
+    /// After which renewal it has left a leader that may live.
+    pub(crate) left_after: Option<RenewalId>,
     /// Just before it looked.
     pub(crate) looked: Instant,
 }

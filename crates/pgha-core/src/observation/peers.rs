@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::lsn::{Lsn, Timeline};
 use crate::name::{Epoch, NodeName};
+use crate::renewal::RenewalId;
 use crate::time::Instant;
 
 /// The word of a member not to lead for a while, given to a primary that cannot reach ZooKeeper.
@@ -65,6 +66,9 @@ pub struct PeerPosition {
     /// It had left whom it streamed from, for good.
     #[serde(default)]
     pub detached: bool,
+    /// It has left a leader that may live, and stays away until it sees a newer renewal than this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub left_after: Option<RenewalId>,
     /// Nothing keeps it from leading but others.
     pub can_lead: bool,
     /// All its walsenders, slots or connections are taken, and the member that asked has none.

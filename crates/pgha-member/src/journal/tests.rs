@@ -110,6 +110,7 @@ fn observation(role: Role) -> Observation {
         complete: true,
         looked: Instant(4),
         detached: true,
+        left_after: None,
         can_lead: true,
         no_place: true,
     };

@@ -180,9 +180,11 @@ impl Agent {
     pub(super) fn position(&self) -> Option<(PeerPosition, Time)> {
         let Position { timeline, lsn: position, complete } = Position::of(self.postgres()?)?;
         let (detached, can_lead) = (self.member.memory().candidate.is_detached(), self.member.standing(None)?.can_lead);
+        let left_after = self.member.memory().candidate.signs.left_after();
         // On the clock of who asks it; filled in there.
         let looked = Instant::default();
-        let said = PeerPosition { timeline, position, complete, looked, detached, can_lead, no_place: false };
+        let said =
+            PeerPosition { timeline, position, complete, looked, detached, left_after, can_lead, no_place: false };
         Some((said, self.looked_at))
     }
 

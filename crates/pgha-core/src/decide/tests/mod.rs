@@ -127,6 +127,7 @@ fn peer_at(position: u64) -> PeerPosition {
         complete: true,
         looked: NOW,
         detached: true,
+        left_after: None,
         can_lead: true,
         no_place: false,
     }

@@ -1,6 +1,7 @@
 //! Which member takes over.
 
 use super::*;
+use crate::renewal::RenewalId;
 
 #[test]
 fn the_only_synchronous_standby_takes_over_without_asking() {
@@ -224,6 +225,49 @@ fn a_lost_leader_is_left_and_then_succeeded_before_its_lease_is_over() {
     assert_eq!(turns.at(3800), ("left_leader", vec![]));
     turns.obs.last_renewal = Some(LastRenewal { version: Some(13), seen: NOW + Millis(3900) });
     assert_eq!(turns.at(3950).0, "redirecting");
+}
+
+/// A standby that needs the vote of `voter` has left its lost leader, 1700 ms after the newest renewal.
+fn left_with_a_quorum(change: impl FnOnce(&mut Cluster)) -> Turns {
+    let mut quorum = cluster(Some("peer"));
+    quorum.members.insert(name("voter"), Member { is_running: true, ..Member::default() });
+    quorum.sync.standbys.insert(name("voter"));
+    quorum.sync.quorum = 1;
+    change(&mut quorum);
+    let mut turns = Turns::new();
+    turns.obs.dcs = observe(quorum, standby()).dcs;
+    turns.at(0);
+    turns.is_answered(1050, true);
+    assert_eq!(turns.at(1450).0, "detaching");
+    turns.attachment(Attachment::Detached);
+    turns.at(1500);
+    assert_eq!(turns.at(1700).0, "asking_peers");
+    turns
+}
+
+#[test]
+fn an_operators_choice_needs_the_votes_for_as_long_as_a_lost_leaders_lease_may_hold() {
+    let mut turns = left_with_a_quorum(|cluster| cluster.failover = asks(None, Some("me"), 4));
+    let silent = [name("voter")].into();
+    turns.obs.peers = Some(PeerAnswers { asked: NOW + Millis(1700), silent, ..PeerAnswers::default() });
+    assert_eq!(turns.at(1800).0, "no_quorum", "the voter may go on confirming commits");
+    assert_eq!(turns.at(settings().timing.eviction().0).0, "evicting");
+}
+
+#[test]
+fn a_vote_against_a_leader_that_may_live_counts_for_one_renewal() {
+    let newest = RenewalId { epoch: cluster(Some("peer")).epoch.epoch, version: Some(12) };
+    for (left_after, expected) in [
+        (Some(newest), "evicting"),
+        (Some(RenewalId { version: Some(11), ..newest }), "no_quorum"),
+        (Some(RenewalId { epoch: Epoch(newest.epoch.0 - 1), ..newest }), "no_quorum"),
+        (None, "no_quorum"),
+    ] {
+        let (mut turns, asked) = (left_with_a_quorum(|_| {}), NOW + Millis(1700));
+        let positions = [(name("voter"), PeerPosition { left_after, looked: asked, ..peer_at(1000) })].into();
+        turns.obs.peers = Some(PeerAnswers { asked, positions, ..PeerAnswers::default() });
+        assert_eq!(turns.at(1800).0, expected, "{left_after:?}");
+    }
 }
 
 #[test]

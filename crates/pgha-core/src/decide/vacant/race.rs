@@ -29,6 +29,8 @@ struct Race<'a> {
     request: Option<&'a FailoverRequest>,
     /// An operator has chosen this member, whatever it has: a plain failover, not a switchover.
     forced: bool,
+    /// The leader is taken for lost, and its lease may hold yet.
+    may_live: bool,
     /// This member led last.
     led_last: bool,
     /// Others go first for as long as a leadership lasts, not longer: what keeps them may be known to nobody else.
@@ -48,6 +50,7 @@ pub(super) fn race(view: View<'_>, cluster: &Cluster, running: &Running, standby
         standby,
         request,
         forced: request.is_some_and(|request| is_chosen(request) && request.leader.is_none()),
+        may_live: cluster.leader.is_some() && !view.memory.candidate.has_lapsed(view.settings, view.obs, cluster),
         led_last: cluster.epoch.leader.as_ref() == Some(view.me()),
         patience: vacant_since.is_some_and(|since| view.now().since(since) < view.timing().ttl),
         synchronous: cluster.settings().is_synchronous() && (cluster.sync.leader.is_some() || cluster.sync.unreadable),
@@ -105,9 +108,7 @@ impl Race<'_> {
     /// A primary that stood still may go on for a moment, and must not get one more confirmation from a standby that has voted. One whose
     /// lease holds may go on for longer: then it must be certain that it gets none.
     fn have_i_left<'v>(&self, view: View<'v>) -> Passed<'v> {
-        let sync = &self.cluster.sync;
-        let candidate = &view.memory.candidate;
-        let may_live = self.cluster.leader.is_some() && !candidate.has_lapsed(view.settings, view.obs, self.cluster);
+        let (sync, may_live) = (&self.cluster.sync, self.may_live);
         let votes = self.cluster.settings().is_synchronous() && sync.quorum > 0 && sync.standbys.contains(view.me());
         if !votes && !may_live {
             return Continue(view);
@@ -189,11 +190,14 @@ impl Race<'_> {
         Continue(view)
     }
 
+    /// An operator's choice goes before what others have. It does not end the commits of a leader that lives: only voters do, by leaving it.
     fn do_the_others_agree<'v>(&self, view: View<'v>) -> Passed<'v> {
-        if self.forced {
+        let others_confirm = self.may_live && self.cluster.sync.quorum > 0;
+        if self.forced && !others_confirm {
             return Continue(view);
         }
         let mine = (self.timeline, self.standby.position());
-        votes::count(view, self.cluster, mine, Needed { synchronous: self.synchronous, patience: self.patience })
+        let Self { synchronous, patience, may_live, .. } = *self;
+        votes::count(view, self.cluster, mine, Needed { synchronous, patience, may_live })
     }
 }

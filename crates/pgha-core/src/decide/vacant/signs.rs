@@ -7,7 +7,7 @@ use super::super::lately::Longest;
 use crate::lsn::Lsn;
 use crate::name::{Epoch, NodeName};
 use crate::observation::{Attachment, Cluster, Dcs, Observation, Standby};
-use crate::renewal::LastRenewal;
+use crate::renewal::{LastRenewal, RenewalId};
 use crate::time::{Instant, Millis};
 use crate::timing::Timing;
 
@@ -88,6 +88,11 @@ impl Signs {
     /// Whether it has.
     pub(super) fn has_left(&self) -> bool {
         self.left
+    }
+
+    /// The newest renewal that it had seen then.
+    pub fn left_after(&self) -> Option<RenewalId> {
+        self.renewal.filter(|_| self.left).map(|renewal| RenewalId { epoch: self.epoch, version: renewal.version })
     }
 
     /// Whether there is no sign of life since the newest renewal.

@@ -24,6 +24,8 @@ pub(super) struct Needed {
     pub(super) synchronous: bool,
     /// Others still go first.
     pub(super) patience: bool,
+    /// The old leader's lease may hold yet.
+    pub(super) may_live: bool,
 }
 
 /// How far a member's WAL is.
@@ -52,7 +54,7 @@ pub(super) fn count<'v>(view: View<'v>, cluster: &Cluster, mine: At, by: Needed)
     if let Some((peer, _)) = asked.find(|(name, peer)| by.patience && is_preferred(name, peer)) {
         return Break(view.say(Reason::PeerPreferred { peer: peer.clone() }, vec![]).within(OTHERS_TURN));
     }
-    let votes = votes(&view, cluster, answers, mine);
+    let votes = votes(&view, cluster, answers, mine, by);
     if votes < needed {
         return Break(view.say(Reason::NoQuorum { votes, needed }, vec![]).within(RECOUNT));
     }
@@ -81,13 +83,16 @@ fn is_ahead(peer: &PeerPosition, mine: At, by: Needed) -> bool {
 }
 
 /// A voter that is free of the old primary will not confirm anything to it any more: what it has is all that counts.
-fn votes(view: &View<'_>, cluster: &Cluster, answers: &PeerAnswers, mine: At) -> usize {
+fn votes(view: &View<'_>, cluster: &Cluster, answers: &PeerAnswers, mine: At, by: Needed) -> usize {
     let gone = view.memory.candidate.vacant_since.unwrap_or(view.now());
     let torn = view.settings.torn_tail_bytes;
     let votes = answers.positions.iter().filter(|(name, voter)| {
         let behind = voter.timeline <= mine.0 && voter.position <= mine.1 && voter.looked >= gone;
         let lacks = || cluster.lacks(name, voter.timeline, voter.position, torn).is_some();
-        let has_left = voter.complete && voter.detached;
+        // A voter that has missed the newest renewal goes back to the leader when it sees that one, and the bid succeeds all the same.
+        let stays_away =
+            !by.may_live || voter.left_after.is_some() && voter.left_after == view.memory.candidate.signs.left_after();
+        let has_left = voter.complete && voter.detached && stays_away;
         behind && has_left && *name != view.me() && cluster.sync.standbys.contains(*name) && !lacks()
     });
     votes.count()

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::finding::Finding;
 use crate::lsn::{Lsn, Timeline};
 use crate::name::{Epoch, NodeName};
+use crate::renewal::RenewalId;
 use crate::wire::IsoTime;
 use crate::wire::codec::document;
 use crate::wire::rest::EnsembleView;
@@ -48,6 +49,9 @@ pub struct PghaStatus {
     /// It has left whom it streamed from: nothing more than this will be confirmed to that one.
     #[serde(default)]
     pub detached: bool,
+    /// It has left a leader that may live, and stays away until it sees a newer renewal than this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub left_after: Option<RenewalId>,
     /// For a primary: members that have no walsender, no slot or no connection there, because all are taken.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub without_place: BTreeSet<NodeName>,
