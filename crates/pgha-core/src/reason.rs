@@ -246,6 +246,8 @@ reasons! {
     /// No leader.
     OtherCandidate { candidate: NodeName } = "other_candidate", Info, "there is no leader; {candidate} was asked to take over";
     /// No leader.
+    AwaitingSuccessor = "awaiting_successor", Info, "I have given the leadership back: waiting for another member to take it";
+    /// No leader.
     StartingUnled = "starting_unled", Notice, "there is no leader: starting read-only to be able to take over";
     /// No leader.
     WaitingForCluster = "waiting_for_cluster", Info, "waiting until the cluster has been made";

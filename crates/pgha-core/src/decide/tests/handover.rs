@@ -30,6 +30,19 @@ fn a_switchover_stops_cleanly_then_releases() {
 }
 
 #[test]
+fn a_former_leader_waits_a_moment_for_its_successor_before_it_starts_postgres() {
+    let mut vacant = cluster(None);
+    (vacant.epoch.leader, vacant.epoch.released) = (Some(name("me")), true);
+    let obs = observe(vacant.clone(), stopped(ControlState::ShutDown));
+    let first = decided(&obs);
+    assert_eq!((first.reason.code(), &first.actions[..]), ("awaiting_successor", &[][..]));
+    let later = Observation { now: NOW + first.wake, ..obs };
+    assert_eq!(decide(&settings(), &first.memory, &later).reason.code(), "starting_unled", "nobody came");
+    vacant.members.remove(&name("peer"));
+    assert_eq!(said(&observe(vacant, stopped(ControlState::ShutDown)))[0], "starting_unled", "nobody can come");
+}
+
+#[test]
 fn a_failing_disk_gives_the_leadership_away_and_does_not_take_it() {
     let mut obs = observe(cluster(Some("me")), primary());
     obs.disk = Disk::Full;

@@ -29,10 +29,12 @@ use std::ops::ControlFlow::{Break, Continue};
 use self::bid::bid;
 use self::race::race;
 use self::ready::standby;
+use self::votes::OTHERS_TURN;
 use super::memory::Order;
 use super::view::{Verdict, View};
 use crate::observation::{Cluster, Postgres};
 use crate::reason::Reason;
+use crate::time::Millis;
 use crate::wire::Initialize;
 
 pub(super) fn decide(view: View<'_>, cluster: &Cluster) -> Verdict {
@@ -66,8 +68,21 @@ fn made(view: View<'_>, cluster: &Cluster) -> Verdict {
     if settings.pause && !led_last && asked_for != Some(view.me()) && !ordered {
         return view.say(Reason::Paused, vec![]);
     }
+    if let Some(left) = successors_turn(&view, cluster) {
+        return view.say(Reason::AwaitingSuccessor, vec![]).within(left);
+    }
     match standby(view) {
         Continue((view, running, standby)) => race(view, cluster, running, standby),
         Break(verdict) => verdict,
     }
+}
+
+/// How long a member that has just given the leadership back leaves its Postgres at rest. Once another member leads it knows whether
+/// to start or to rewind; a standby that is started before that may have to be stopped again.
+fn successors_turn(view: &View<'_>, cluster: &Cluster) -> Option<Millis> {
+    let gave_back = cluster.epoch.released && cluster.epoch.leader.as_ref() == Some(view.me());
+    let at_rest = matches!(view.obs.postgres, Postgres::Stopped(_));
+    let left = (view.memory.candidate.vacant_since? + OTHERS_TURN).since(view.now());
+    let others_run = || cluster.members.iter().any(|(name, member)| name != view.me() && member.is_running);
+    (gave_back && at_rest && left > Millis(0) && others_run()).then_some(left)
 }
