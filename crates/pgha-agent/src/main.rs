@@ -23,6 +23,7 @@ mod outside;
 mod postgres;
 mod quarantine;
 mod rest;
+mod signs_of_life;
 mod systemd;
 mod tls;
 mod watchdog;

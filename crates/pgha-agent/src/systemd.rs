@@ -1,11 +1,9 @@
-//! systemd: over D-Bus, start the Postgres unit or take that back, ask why we are being stopped, and who feeds the watchdog; and
-//! signs of life. Fencing never comes through here.
+//! systemd: over D-Bus, start the Postgres unit or take that back, ask why we are being stopped, and who feeds the watchdog.
+//! Fencing never comes through here.
 
-use std::os::unix::net::UnixDatagram;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use sd_notify::NotifyState;
 use zbus::proxy::CacheProperties;
 use zbus::{Connection, OwnedObjectPath};
 
@@ -63,63 +61,6 @@ async fn within<T>(deadline: Duration, work: impl Future<Output = zbus::Result<T
         Ok(done) => Ok(done?),
         Err(_) => Err(SystemdError::Timeout(deadline)),
     }
-}
-
-/// Signs of life closer together than this are one. A turn of the loop has half a dozen, and systemd wakes up for each.
-pub(crate) const CLOSE: Duration = Duration::from_millis(100);
-
-/// Sets `WatchdogSec=`: how long the loop may be silent, in microseconds.
-pub(crate) fn be_patient(micros: u32) {
-    tell(&[NotifyState::WatchdogUsec(micros)]);
-}
-
-/// What the service manager has heard of the loop.
-#[derive(Debug, Default)]
-pub(crate) struct Signs {
-    alive: Option<Instant>,
-    status: Option<String>,
-}
-
-impl Signs {
-    /// The loop moves.
-    pub(crate) fn alive(&mut self) {
-        if self.alive.is_none_or(|last| last.elapsed() >= CLOSE) && tell(&[NotifyState::Watchdog]) {
-            self.alive = Some(Instant::now());
-        }
-    }
-
-    /// What the loop is about, for `systemctl status`. The service counts as started once it has one.
-    pub(crate) fn status(&mut self, status: String) {
-        if self.status.as_ref() != Some(&status)
-            && tell(&[NotifyState::Watchdog, NotifyState::Status(&status), NotifyState::Ready])
-        {
-            self.alive = Some(Instant::now());
-            self.status = Some(status);
-        }
-    }
-}
-
-/// Tells the service manager, if there is one (`sd_notify(3)`), and never waits for it: one that has stopped reading must not
-/// stop the loop as well, which a full queue would. Says whether it was told: what does not get through is to be said again.
-fn tell(states: &[NotifyState<'_>]) -> bool {
-    use std::os::linux::net::SocketAddrExt as _;
-    use std::os::unix::ffi::OsStrExt as _;
-    use std::os::unix::net::SocketAddr;
-    let Some(path) = std::env::var_os("NOTIFY_SOCKET") else { return true };
-    let address = match path.as_bytes() {
-        [b'@', name @ ..] => SocketAddr::from_abstract_name(name),
-        _ => SocketAddr::from_pathname(&path),
-    };
-    let text: String = states.iter().map(|state| format!("{state}\n")).collect();
-    let sent = address.and_then(|address| {
-        let socket = UnixDatagram::unbound()?;
-        socket.set_nonblocking(true)?;
-        socket.send_to_addr(text.as_bytes(), &address)
-    });
-    if let Err(error) = &sent {
-        tracing::debug!(%error, "systemd does not hear");
-    }
-    sent.is_ok()
 }
 
 /// Orders the start of `unit`, unless it may not be begun in the moment of the order, and says whether it did. Whether the start

@@ -7,6 +7,7 @@
 //! | [`failure`] | why a slow action failed, and of which kind that is |
 //! | [`finding`] | what an operator should know beside the reason of a decision |
 //! | [`lease`], [`timing`], [`time`] | how long a primary may serve |
+//! | [`supervision`] | when an agent that stands still is replaced |
 //! | [`sync`] | synchronous standbys, one safe step at a time |
 //! | [`overrides`] | settings that run otherwise than pgha wrote them, and what that cost |
 //! | [`rejoin`] | start, rewind or copy |
@@ -38,6 +39,7 @@ pub mod reason;
 pub mod rejoin;
 pub mod renewal;
 pub mod restart;
+pub mod supervision;
 pub mod sync;
 pub mod time;
 pub mod timing;

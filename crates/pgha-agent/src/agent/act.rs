@@ -166,7 +166,7 @@ impl Agent {
             if !tokio::task::spawn_blocking(move || postmaster.kill_for_certain(patience)).await? {
                 anyhow::bail!("Postgres was killed, but a process of it is still there");
             }
-            self.signs.alive();
+            self.show_life();
         }
         let killed = self.probe.forget_killed();
         if let Some((reason, _)) = self.reason.as_ref().filter(|_| killed) {

@@ -19,7 +19,7 @@ mod tests {
     use pgha_member::deadlines::look_within;
 
     use super::*;
-    use crate::systemd::CLOSE;
+    use crate::signs_of_life::CLOSE;
 
     const PROFILES: [Profile; 3] = [Profile::Fast, Profile::Balanced, Profile::Wide];
 

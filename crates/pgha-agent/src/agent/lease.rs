@@ -33,6 +33,7 @@ impl Agent {
         if let Some(seconds) = lease.watchdog_seconds(clock::now(), &self.member.settings().timing) {
             self.watchdog.pet(seconds);
         }
+        self.show_life();
     }
 
     /// For the guard, and for the agent that comes after this one.

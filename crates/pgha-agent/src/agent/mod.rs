@@ -68,6 +68,7 @@ use crate::disk::Probe;
 use crate::jobs::Job;
 use crate::journal::Journal;
 use crate::lease_record::Inherited;
+use crate::signs_of_life::SignsOfLife;
 use crate::watchdog::Watchdog;
 use crate::{quarantine, systemd};
 
@@ -132,7 +133,7 @@ pub(crate) struct Agent {
     ear: failing::Ear,
     /// What the last turns could not do, and why.
     failed: BTreeMap<&'static str, String>,
-    signs: systemd::Signs,
+    signs: SignsOfLife,
     /// Something could not be done in this turn.
     troubled: bool,
 }
@@ -219,7 +220,7 @@ impl Agent {
             last_death: None,
             ear: failing::Ear::default(),
             failed: BTreeMap::new(),
-            signs: systemd::Signs::default(),
+            signs: SignsOfLife::to(std::env::var_os("NOTIFY_SOCKET")),
             troubled: false,
             context,
         };
@@ -233,9 +234,7 @@ impl Agent {
             interrupt: signal(SignalKind::interrupt())?,
             reload: signal(SignalKind::hangup())?,
         };
-        let hung_after = self.member.settings().timing.hung_after().duration();
-        let micros = u32::try_from(hung_after.as_micros()).unwrap_or(u32::MAX);
-        systemd::be_patient(micros);
+        self.show_life();
         // What an earlier agent did not come to.
         self.read_quarantine();
         loop {
@@ -260,11 +259,11 @@ impl Agent {
                     () = self.wake.notified() => {}
                     Some(command) = commands.recv() => {
                         self.accept(command).await;
-                        self.signs.alive();
+                        self.show_life();
                     }
                     () = &mut rest => {}
                     () = tokio::time::sleep(PING) => {
-                        self.signs.alive();
+                        self.show_life();
                         continue;
                     }
                 }
@@ -273,6 +272,10 @@ impl Agent {
         }
         tracing::info!("the agent ends");
         Ok(())
+    }
+
+    fn show_life(&mut self) {
+        self.signs.give(self.member.lease(), &self.member.settings().timing);
     }
 
     /// What it runs ends with it; a disk that hangs does not hold the end up.

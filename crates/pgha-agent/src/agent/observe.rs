@@ -53,7 +53,7 @@ impl Agent {
         // At once: neither may make the other late.
         let (read, (mut postgres, heartbeat)) =
             futures_util::future::join(self.zookeeper.read(deadline), Box::pin(self.probe.look(asking))).await;
-        self.signs.alive();
+        self.show_life();
         let now = clock::now();
         self.take_acknowledgements();
         let (dcs, documents, snapshot) = match read {

@@ -70,7 +70,7 @@ impl Agent {
                     return Turn::Again(self.end_turn(rest).await);
                 }
             };
-            self.signs.alive();
+            self.show_life();
         }
     }
 
@@ -144,6 +144,7 @@ impl Agent {
         if !std::mem::take(&mut self.troubled) {
             self.failed.clear();
         }
+        self.show_life();
         rest.length(self.job.is_some()).duration()
     }
 

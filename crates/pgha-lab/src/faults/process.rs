@@ -19,10 +19,19 @@ pub(super) const FAULTS: &[Fault] = &[
     Fault {
         slug: "agent-frozen",
         name: "agent of the primary frozen",
+        essential: false,
+        machine: false,
+        patience: Patience::Hiccup,
+        // Nobody thaws it: systemd replaces it.
+        play: |scene| scene.undisturbed(|host| host.freeze(&(PGHA.agent)()).map(drop)),
+    },
+    Fault {
+        slug: "agent-kept-frozen",
+        name: "agent of the primary frozen, and each that replaces it",
         essential: true,
         machine: false,
         patience: Patience::Failover,
-        play: agent_frozen,
+        play: agent_kept_frozen,
     },
     Fault {
         slug: "agent-killed",
@@ -83,7 +92,7 @@ fn backend_killed(scene: &Scene<'_>) -> Result<String> {
 
 /// systemd's watchdog ends a frozen agent, so it is frozen again and again, until somebody else leads: meanwhile only
 /// the guard is left to end the old primary.
-fn agent_frozen(scene: &Scene<'_>) -> Result<String> {
+fn agent_kept_frozen(scene: &Scene<'_>) -> Result<String> {
     let host = scene.primary()?;
     PGHA.keep_agent_frozen(&host, || {
         let successor = scene.successor()?;

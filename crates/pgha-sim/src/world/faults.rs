@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 use pgha_core::name::NodeName;
 use pgha_core::observation::Request;
+use pgha_core::supervision;
 use pgha_core::wire::{ClusterConfig, ClusterSettings, FailoverRequest, IsoTime, SynchronousMode, Znode};
 use pgha_member::transaction::{Step, Transaction};
 
@@ -107,9 +108,10 @@ impl World {
             Fault::Ambush(moment, strike) => self.ambushes.push((moment, strike)),
             Fault::KillAgent(host) => self.agent_dies(host, planned.lasts),
             Fault::FreezeAgent(host) => {
-                if self.hosts[host].agent.is_some() {
+                if let Some(agent) = &self.hosts[host].agent {
                     // systemd kills a service that does not ping it.
-                    let patience = self.now + Span::millis(self.timing.hung_after().0);
+                    let patience = supervision::patience(self.clock(host), agent.member.lease(), &self.timing);
+                    let patience = self.now + Span::millis(patience.0);
                     self.hosts[host].agent_frozen_until = until.min(patience);
                     self.frozen_until = self.frozen_until.max(until);
                     if until > patience {
