@@ -16,7 +16,7 @@ end
 core.register_action("await_primary", { "tcp-req" }, function(txn, patience)
     local over = core.now().sec + tonumber(patience)
     while txn.f:nbsrv("primary") == 0 and core.now().sec < over do
-        core.msleep(INTERVAL // 2)
+        core.msleep(INTERVAL // 5)
     end
 end, 1)
 

@@ -124,10 +124,21 @@ impl Postmaster {
     /// Its archiver, if it has one.
     pub fn archiver(self) -> Option<Archiver> {
         let titled: Vec<_> = self.children().into_iter().filter_map(|child| Some((child, child.title()?))).collect();
-        let is = |title: &str, what: &str| title.split(": ").any(|part| part.split(' ').next() == Some(what));
         let archiver = titled.iter().find(|(_, title)| is(title, "archiver")).map(|(child, _)| *child)?;
         let before = titled.iter().filter(|(_, title)| ["checkpointer", "walsender"].iter().any(|it| is(title, it)));
         Some(Archiver { process: archiver, before: before.map(|(child, _)| *child).collect() })
+    }
+
+    /// Kills the programs of `restore_command` that have this among their arguments. The shell is spared: recovery ends the server
+    /// where the command itself dies of a signal (`RestoreArchivedFile`, xlogarchive.c).
+    pub fn end_restore_command(self, argument: &str) {
+        let is_startup = |child: &Self| child.title().is_some_and(|title| is(&title, "startup"));
+        let shells = self.children().into_iter().filter(is_startup).flat_map(Self::children);
+        for program in shells.flat_map(Self::children) {
+            if program.title().is_some_and(|line| line.split('\0').any(|word| word == argument)) {
+                let _ = kill(Pid::from_raw(program.pid), Signal::SIGKILL);
+            }
+        }
     }
 
     /// The titles of its children (`update_process_title`).
@@ -243,6 +254,12 @@ pub struct Archiver {
 }
 
 impl Archiver {
+    /// It finishes the file that it is at, and begins no other (`pgarch_ArchiverCopyLoop`). Where the server does not stop after all, the
+    /// next archiver goes on a minute later (`pgarch_MainLoop`).
+    pub fn begin_no_more(&self) {
+        let _ = kill(Pid::from_raw(self.process.pid), Signal::SIGTERM);
+    }
+
     /// Ends what it does where nothing else is left to be done. It gives up when its command is killed, and the server ends in order
     /// (`shell_archive_file`).
     pub fn cut_short(&self) {
@@ -267,6 +284,11 @@ impl Death {
         let mut fds = [rustix::event::PollFd::new(&self.0, rustix::event::PollFlags::IN)];
         while rustix::event::poll(&mut fds, None) == Err(rustix::io::Errno::INTR) {}
     }
+}
+
+/// Whether a process with this title is the `archiver`, the `startup` process, and so on.
+fn is(title: &str, what: &str) -> bool {
+    title.split(": ").any(|part| part.split(' ').next() == Some(what))
 }
 
 /// Every process there is.

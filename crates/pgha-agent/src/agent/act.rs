@@ -5,11 +5,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use pgha_core::action::{Action, StartAs};
 use pgha_core::failure::{Class, Failure};
 use pgha_core::finding::Finding;
 use pgha_core::name::{NodeName, SlotName};
 use pgha_core::observation::{Dcs, Death, JobKind, Postgres, Role};
+use pgha_core::reason::Reason;
 use pgha_core::wire::{Initialize, Member};
 use pgha_host::clock;
 use pgha_member::decode::Documents;
@@ -25,6 +27,7 @@ use crate::jobs::{self, Job, LastWal, Permit, Promotion, Stop};
 use crate::lane::Late;
 use crate::outside;
 use crate::postgres::conf::Upstream;
+use crate::postgres::restore_gate::Mark;
 use crate::postgres::{conflict, stream};
 use crate::quarantine::DivergencePoint;
 
@@ -55,9 +58,10 @@ impl Agent {
                 self.begin(JobKind::Stop, false, |_| jobs::stop(context, how))?;
             }
             Action::Promote { epoch, not_after, timeline } => {
+                let own = seen.heartbeat.as_ref().context("Postgres has not said on which timeline it is")?.timeline;
                 let context = self.context.clone();
                 let connection = self.probe.connection().lend(Duration::from_secs(2));
-                let promotion = Promotion { epoch, not_after, timeline };
+                let promotion = Promotion { epoch, not_after, own, timeline };
                 let serves = self.wake.clone();
                 self.begin(JobKind::Promote, true, |permit| {
                     jobs::promote(context, permit, connection, promotion, serves)
@@ -68,15 +72,12 @@ impl Agent {
                 self.order(Order::Follow(upstream)).await?;
             }
             Action::LeaveArchive => {
-                if let Err(error) = self.context.conf.leave(true) {
+                if let Err(error) = Mark::Leaving.set(&self.context.config) {
                     tracing::warn!(%error, "cannot keep Postgres from asking the archive; a promotion may take longer");
                 }
             }
             Action::EndConflict => conflict::end(self.probe.connection()).await?,
-            Action::SetSyncNames(names) => {
-                self.order(Order::SyncNames(names)).await?;
-                self.release_commits_in_background();
-            }
+            Action::SetSyncNames(names) => self.set_sync_names(names, seen).await?,
             Action::CreateSlots(slots) => self.create_slots(&slots).await?,
             Action::CreateLogicalSlots(slots) => self.slots.create_logical(&self.context, slots),
             Action::AdvanceSlots(slots) => self.slots.advance(&self.context, slots, seen),
@@ -183,7 +184,11 @@ impl Agent {
         let others = seen.documents.members.iter().filter(|(name, _)| **name != self.member.settings().me);
         let streams = |member: &Member| member.replication_state.as_deref() == Some("streaming");
         let has_heirs = others.into_iter().any(|(_, member)| streams(member) && !member.tags.nofailover());
-        let last_wal = if has_heirs { LastWal::LeftToOthers } else { LastWal::Archived };
+        let last_wal = match &self.reason {
+            _ if !has_heirs => LastWal::Archived,
+            Some((Reason::HandingOver { .. }, _)) => LastWal::LeftToSuccessor,
+            _ => LastWal::LeftToOthers,
+        };
         Stop { prepared, last_wal, patience }
     }
 
@@ -248,6 +253,22 @@ impl Agent {
                 tracing::error!(%error, "cannot bring Postgres' settings up to date");
             }
         }
+    }
+
+    /// A standby that is about to be promoted has no commits that wait, and mostly names nobody already. A reload would have each of
+    /// its processes read the files, and recovery try the lost primary once more.
+    async fn set_sync_names(&mut self, names: String, seen: &Seen) -> anyhow::Result<()> {
+        let is_standby = seen.observation.postgres.standby().is_some();
+        let mut settings = seen.heartbeat.iter().flat_map(|heartbeat| &heartbeat.settings);
+        let names_nobody = settings.any(|it| it.name == "synchronous_standby_names" && it.value.is_empty());
+        if is_standby && names_nobody && names.is_empty() {
+            return Ok(());
+        }
+        self.order(Order::SyncNames(names)).await?;
+        if !is_standby {
+            self.release_commits_in_background();
+        }
+        Ok(())
     }
 
     async fn create_slots(&mut self, slots: &BTreeSet<SlotName>) -> anyhow::Result<()> {

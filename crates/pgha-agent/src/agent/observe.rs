@@ -28,6 +28,7 @@ use super::seen::{Seen, upstream};
 use crate::jobs;
 use crate::postgres::log::Log;
 use crate::postgres::query::{Heartbeat, RoleSeen};
+use crate::postgres::restore_gate::Mark;
 
 /// How long its last death is told of.
 const MOURNED: Millis = Millis::from_secs(3600);
@@ -260,6 +261,11 @@ impl Agent {
                 let upstream = upstream(documents, name)?;
                 (self.context.conf.conninfo(&upstream) == *conninfo).then_some(upstream.name)
             });
+            if standby.streaming
+                && let Err(error) = Mark::Streaming.set(&self.context.config)
+            {
+                tracing::debug!(%error, "cannot tell restore_command of the stream; a failover may take longer");
+            }
             if self.orders.may_attach() {
                 // An order that a disk holds up may bind it at any time.
                 standby.attachment = Attachment::Attached;

@@ -17,6 +17,7 @@ use tokio::sync::Notify;
 use crate::context::Context;
 use crate::lane::Lane;
 use crate::postgres::conf::{Bounds, Upstream};
+use crate::postgres::restore_gate::{self, Mark};
 use crate::postgres::vet::Vetted;
 use crate::postgres::{control, own_timeline};
 
@@ -104,9 +105,14 @@ fn carry_out(context: &Context, order: Order) -> anyhow::Result<Answer> {
     match order {
         Order::Follow(upstream) => {
             context.conf.write_upstream(upstream.as_ref())?;
-            context.conf.leave(upstream.is_none())?;
             if upstream.is_some() {
+                if Mark::Streaming.is_fresh(&context.config) {
+                    restore_gate::close(&context.config, Mark::Redirected)?;
+                }
+                Mark::Leaving.clear(&context.config)?;
                 own_timeline::stay(&context.config.state_dir, false)?;
+            } else {
+                restore_gate::close(&context.config, Mark::Leaving)?;
             }
         }
         Order::SyncNames(names) => context.conf.write_sync_names(&names)?,

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant as StdInstant};
 
+use pgha_core::config::Config;
 use pgha_core::lsn::{Segment, SegmentSize, Timeline, TimelineHistory};
 use pgha_core::name::Epoch;
 use pgha_core::observation::DataDirHistory;
@@ -16,6 +17,7 @@ use super::{JobError, Permit, step};
 use crate::context::Context;
 use crate::postgres::archive_status::{is_ancestor, is_whole};
 use crate::postgres::query::{Connection, REPLAY_WAITS, RoleSeen};
+use crate::postgres::restore_gate::{self, Mark};
 use crate::postgres::{conflict, timeline_reservation};
 
 /// For one question.
@@ -27,6 +29,15 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// What keeps a promotion from its end for so long does not pass by itself.
 const STALL_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// Whether recovery waits for `restore_command`, in SQL.
+const FETCHES: &str = "EXISTS (SELECT FROM pg_stat_get_activity(NULL) WHERE wait_event = 'RestoreCommand')";
+
+/// An archive that may have more WAL than this standby gets so long for one file. After that it counts as one that refuses.
+const FETCH: Duration = Duration::from_secs(15);
+
+/// The same for a standby that has all that was acknowledged: a command that does not ask the archive has ended by then.
+const NEEDLESS_FETCH: Duration = Duration::from_millis(30);
+
 /// A promotion, and its bounds.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Promotion {
@@ -34,6 +45,8 @@ pub(crate) struct Promotion {
     pub(crate) epoch: Epoch,
     /// Not ordered after this instant.
     pub(crate) not_after: Instant,
+    /// The timeline that the standby is on, or an earlier one.
+    pub(crate) own: Timeline,
     /// The timeline that it begins.
     pub(crate) timeline: Timeline,
 }
@@ -46,20 +59,18 @@ pub(crate) async fn promote(
     promotion: Promotion,
     serves: Arc<Notify>,
 ) -> Result<(), JobError> {
-    let Promotion { epoch, not_after, timeline } = promotion;
+    let Promotion { epoch, not_after, own, timeline } = promotion;
     let asking = || JobError::failed("asking Postgres");
     let data_dir = &context.config.postgres.data_dir;
-    let own = loop {
-        match connection.heartbeat(ANSWER).await {
-            Ok(heartbeat) => break heartbeat.timeline,
-            // A place may become free at any time, and until then nothing has been done.
-            Err(error) if error.refusal().is_some() && clock::now() < not_after => {
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            }
-            Err(error) => return Err(asking()(error)),
+    while let Err(error) = connection.ready().await {
+        // A place may become free at any time, and until then nothing has been done.
+        if error.refusal().is_none() || clock::now() >= not_after {
+            return Err(asking()(error));
         }
-    };
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
     let run_dir = &context.config.run_dir;
+    Mark::Redirected.clear(&context.config).map_err(JobError::file(run_dir))?;
     let reserved = step(|| timeline_reservation::take(data_dir, own, timeline))
         .await
         .and_then(|()| timeline_reservation::order(run_dir, timeline));
@@ -75,13 +86,13 @@ pub(crate) async fn promote(
         return permitted.and(Err(JobError::other("the lease is too short by now")));
     }
     connection.execute("SELECT pg_promote(wait => false)", ANSWER).await.map_err(asking())?;
-    let promoted = tokio::time::timeout(PATIENCE, promoted(&mut connection)).await;
+    let promoted = tokio::time::timeout(PATIENCE, promoted(&context.config, &mut connection)).await;
     promoted.map_err(|_| JobError::other(format!("not promoted within {PATIENCE:?}")))??;
+    serves.notify_one();
     let heartbeat = connection.heartbeat(ANSWER).await.map_err(asking())?;
     if !matches!(heartbeat.role, RoleSeen::Primary(_)) {
         return Err(JobError::other("Postgres says that it is still a standby"));
     }
-    serves.notify_one();
     timeline_reservation::forget_order(run_dir).map_err(JobError::file(run_dir))?;
     if heartbeat.timeline != timeline {
         // Somebody wrote nonsense into ZooKeeper: see there.
@@ -91,10 +102,12 @@ pub(crate) async fn promote(
 }
 
 /// Waits for the end of a promotion, and sees to it that there is one.
-async fn promoted(connection: &mut Connection) -> Result<(), JobError> {
+async fn promoted(config: &Config, connection: &mut Connection) -> Result<(), JobError> {
+    let for_archive = if Mark::Leaving.is_fresh(config) { NEEDLESS_FETCH } else { FETCH };
     let progress = format!(
         "SELECT CASE WHEN NOT pg_is_in_recovery() THEN 'done' WHEN pg_get_wal_replay_pause_state() = 'paused' THEN 'paused'
-                     WHEN {REPLAY_WAITS} THEN 'conflict' ELSE 'under way' END"
+                     WHEN {REPLAY_WAITS} THEN 'conflict'
+                     WHEN {FETCHES} THEN 'fetching after ' || pg_last_wal_replay_lsn() ELSE 'under way' END"
     );
     let (mut known, mut since) = (None, StdInstant::now());
     loop {
@@ -113,6 +126,13 @@ async fn promoted(connection: &mut Connection) -> Result<(), JobError> {
                 if let Err(error) = conflict::end(connection).await {
                     tracing::warn!(%error, "cannot end the client sessions that replay waits for; trying again");
                 }
+                known = None;
+            }
+            Some(state) if state.starts_with("fetching") && since.elapsed() > for_archive => {
+                if for_archive == FETCH {
+                    tracing::warn!(state, "the archive does not answer: promoting without what it may have");
+                }
+                step(|| restore_gate::close(config, Mark::Leaving)).await.map_err(JobError::file(&config.run_dir))?;
                 known = None;
             }
             _ => {}

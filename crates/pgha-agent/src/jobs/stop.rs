@@ -10,7 +10,7 @@ use pgha_host::postmaster::Postmaster;
 use super::{JobError, step};
 use crate::context::Context;
 use crate::postgres::query::Connection;
-use crate::postgres::{archive_status, death};
+use crate::postgres::{archive_status, death, last_segment};
 
 /// A clean stop that takes longer is ended by force; a walsender that waits for a dead receiver can hold it forever.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -23,6 +23,9 @@ const FEW: usize = 3;
 
 /// An archive that takes nothing for so long does not work.
 const STALL: Duration = Duration::from_secs(3);
+
+/// New clients wait in the balancer while the last segment is filled.
+const FILLING: Duration = Duration::from_secs(1);
 
 /// How Postgres is stopped.
 #[derive(Debug, Clone, Copy)]
@@ -42,6 +45,8 @@ pub(crate) enum LastWal {
     Archived,
     /// Others have it, and archive it when they lead ([`super::note_promotion`]): nobody waits for an archive that does not work.
     LeftToOthers,
+    /// The same, and one of them is about to lead: the last segment is not even begun here.
+    LeftToSuccessor,
 }
 
 impl Stop {
@@ -56,20 +61,17 @@ pub(crate) async fn stop(context: Arc<Context>, how: Stop) -> Result<(), JobErro
     let Some(postmaster) = step(|| Postmaster::find(data_dir)).await else {
         return Ok(());
     };
-    let (hurries, begun) = (how.last_wal == LastWal::LeftToOthers, Instant::now());
     if how.prepared {
-        let archiving = async {
-            if hurries && context.config.archive.is_some() {
-                archive_backlog(data_dir, how.patience).await;
-            }
-        };
-        futures_util::future::join(checkpoint(&context), archiving).await;
+        prepare(&context, how).await;
     }
     context.stopping.store(true, Ordering::Relaxed);
-    if how.prepared {
-        context.balancers.turn_away(how.patience.saturating_sub(begun.elapsed())).await;
+    let archiver = if how.last_wal == LastWal::Archived { None } else { postmaster.archiver() };
+    if let Some(archiver) = &archiver
+        && how.last_wal == LastWal::LeftToSuccessor
+        && unarchived(data_dir).await <= FEW
+    {
+        archiver.begin_no_more();
     }
-    let archiver = if hurries { postmaster.archiver() } else { None };
     postmaster.stop_fast().map_err(JobError::failed("signalling Postgres"))?;
     let death = death::of(postmaster);
     let died = async {
@@ -105,8 +107,26 @@ pub(crate) async fn stop(context: Arc<Context>, how: Stop) -> Result<(), JobErro
     Ok(())
 }
 
-async fn checkpoint(context: &Context) {
+/// Does what can be done of a stop while clients are served.
+async fn prepare(context: &Context, how: Stop) {
+    let begun = Instant::now();
+    let left = || how.patience.saturating_sub(begun.elapsed());
+    let has_archive = context.config.archive.is_some();
     let mut connection = Connection::new(&context.config, Duration::from_secs(2));
+    checkpoint(&mut connection).await;
+    if has_archive && how.last_wal != LastWal::Archived {
+        archive_backlog(&context.config.postgres.data_dir, left()).await;
+    }
+    context.stopping.store(true, Ordering::Relaxed);
+    context.balancers.turn_away(left()).await;
+    if let Some(size) = context.segment_size().filter(|_| has_archive)
+        && let Err(error) = last_segment::fill(&mut connection, size, FILLING.min(left())).await
+    {
+        tracing::debug!(%error, "the last segment is not filled; the stop will take longer");
+    }
+}
+
+async fn checkpoint(connection: &mut Connection) {
     let sql = "SET statement_timeout = 0; CHECKPOINT";
     if let Err(error) = connection.execute(sql, PATIENCE).await {
         tracing::warn!(%error, "no checkpoint before the stop; the stop will take longer");
@@ -118,7 +138,7 @@ async fn archive_backlog(data_dir: &Path, patience: Duration) {
     let begun = Instant::now();
     let (mut least, mut since) = (usize::MAX, begun);
     loop {
-        let left = step(|| archive_status::waiting(data_dir).map_or(0, |waiting| waiting.len())).await;
+        let left = unarchived(data_dir).await;
         if left < least {
             (least, since) = (left, Instant::now());
         }
@@ -127,4 +147,9 @@ async fn archive_backlog(data_dir: &Path, patience: Duration) {
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
+}
+
+/// How many files wait for the archive.
+async fn unarchived(data_dir: &Path) -> usize {
+    step(|| archive_status::waiting(data_dir).map_or(0, |waiting| waiting.len())).await
 }

@@ -37,6 +37,7 @@ use self::bounds::{LOGICAL, listed};
 use self::line::{number, number_for, quote, setting_in};
 pub(crate) use self::upstream::{COPY, Upstream};
 use crate::live::Live;
+use crate::postgres::restore_gate::{self, Mark};
 use crate::postgres::vet::Vetted;
 use crate::postgres::{auto_conf, slots};
 
@@ -219,7 +220,7 @@ impl Conf {
                 why: it.why.to_string(),
             }));
         }
-        self.leave(false)?;
+        Mark::ALL.iter().try_for_each(|mark| mark.clear(&self.config))?;
         self.write_settings(vetted, bounds).map(drop)
     }
 
@@ -236,6 +237,7 @@ impl Conf {
             let mut kept = self.kept();
             (kept.raised, kept.asked) = (raised, asked);
         }
+        write_if_changed(&restore_gate::file(&self.config), &restore_gate::script(&self.config))?;
         let conf = write_if_changed(&main, &text)?;
         let hba = self.write_hba()?;
         let mut overridden = false;

@@ -4,6 +4,7 @@
 
 mod access;
 mod alone;
+mod archive;
 mod causes;
 mod disk;
 mod exhaustion;

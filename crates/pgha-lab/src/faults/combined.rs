@@ -2,8 +2,12 @@
 
 use std::{process::Stdio, thread, time::Duration};
 
-use super::{CONVERGED, Fault, Patience, SOON, scene::Scene, software::DATA};
-use crate::{Error, Host, Result, quote};
+use super::{
+    CONVERGED, Fault, Patience, SOON,
+    scene::Scene,
+    software::{DATA, PGHA},
+};
+use crate::{Error, Host, Result, Target, cluster::BALANCER, quote, wait::until};
 
 pub(super) const FAULTS: &[Fault] = &[
     Fault {
@@ -45,6 +49,14 @@ pub(super) const FAULTS: &[Fault] = &[
         machine: false,
         patience: Patience::Failover,
         play: in_switchover,
+    },
+    Fault {
+        slug: "postmaster-killed-archive-frozen",
+        name: "postmaster of the primary killed while the archive stands still",
+        essential: true,
+        machine: false,
+        patience: Patience::Failover,
+        play: without_archive,
     },
 ];
 
@@ -110,6 +122,24 @@ fn in_switchover(scene: &Scene<'_>) -> Result<String> {
     host.power_on()?;
     let complete = scene.cluster.await_complete(CONVERGED)?;
     Ok(format!("{} took over", complete.primary))
+}
+
+/// A standby whose stream ends turns to the archive, which takes the connection and says nothing.
+fn without_archive(scene: &Scene<'_>) -> Result<String> {
+    let (archive, server) = (scene.host(BALANCER)?, Target::unit("pgha-pgbackrest"));
+    let primary = scene.primary()?;
+    archive.freeze(&server)?;
+    let outlived = PGHA.kill_postmaster(&primary).and_then(|()| {
+        let successor = scene.successor()?;
+        scene.writes()?;
+        until("a synchronous standby of the new primary", SOON, || {
+            let rows = scene.cluster.write("select from pg_stat_replication where sync_state in ('sync', 'quorum')")?;
+            Ok(if rows.is_empty() { Err("there is none".to_owned()) } else { Ok(()) })
+        })?;
+        Ok(successor)
+    });
+    archive.thaw(&server)?;
+    outlived
 }
 
 /// Looks as often as it can until a condition holds on a host; a moment passes quickly.

@@ -183,9 +183,10 @@ fn what_is_at_hand_is_not_fetched() {
     timeline_reservation::take(dir.path(), Timeline(2), Timeline(4)).unwrap();
     let segment = dir.path().join("pg_wal/000000020000000000000003");
     std::fs::write(&segment, "2").unwrap();
+    conf.write_settings(&Vetted::default(), &Bounds::default()).unwrap();
     let long_ago = std::time::SystemTime::now() - std::time::Duration::from_secs(6);
     let fetches = |name: &str| {
-        let command = format!("{} exit 42", conf.at_hand()).replace("%f", name);
+        let command = format!("{} exit 42", restore_gate::command(&conf.config)).replace("%f", name);
         let ended = std::process::Command::new("sh").args(["-c", &command]).current_dir(dir.path()).status().unwrap();
         match ended.code() {
             Some(42) => true,
@@ -222,12 +223,22 @@ fn what_is_at_hand_is_not_fetched() {
     assert!(fetches("00000005.history") && fetches("000000040000000000000004"));
     timeline_reservation::forget_order(&conf.config.run_dir).unwrap();
     assert!(fetches("00000004.history"));
-    conf.leave(true).unwrap();
+    Mark::Streaming.set(&conf.config).unwrap();
+    assert!(!fetches("00000004.history"), "the next upstream sends it");
+    assert!(fetches("00000003.history") && fetches("000000040000000000000004"), "no upstream may have these");
+    std::fs::File::open(conf.config.run_dir.join("streaming")).unwrap().set_modified(long_ago).unwrap();
+    assert!(fetches("00000004.history"), "no upstream has come");
+    Mark::Streaming.set(&conf.config).unwrap();
+    assert!(!fetches("00000004.history"), "it streams again");
+    Mark::Redirected.set(&conf.config).unwrap();
+    assert!(!fetches("000000040000000000000004"), "the new primary waits for its standby");
+    Mark::Redirected.clear(&conf.config).unwrap();
+    Mark::Leaving.set(&conf.config).unwrap();
     assert!(!fetches("000000040000000000000004"), "a failover waits for the answer");
     std::fs::File::open(conf.config.run_dir.join("leaving")).unwrap().set_modified(long_ago).unwrap();
     assert!(fetches("000000040000000000000004"), "it may have nobody to stream from for long");
-    conf.leave(true).unwrap();
-    conf.leave(false).unwrap();
+    Mark::Leaving.set(&conf.config).unwrap();
+    Mark::Leaving.clear(&conf.config).unwrap();
     assert!(fetches("000000040000000000000004"));
 }
 

@@ -1,0 +1,40 @@
+# The first part of restore_command: exits where the archive need not be asked for $wanted. It runs in the data directory.
+# pgha-agent writes this file, and the files that it looks at.
+
+# Whether a file was written within so many seconds. One that is not there costs no process.
+younger() { [ -e "$1" ] && [ -n "$(find "$1" -newermt "$2 seconds ago" 2>/dev/null)" ]; }
+
+is_closed() { younger "$leaving" "$fresh" || younger "$redirected" "$fresh"; }
+
+is_closed && exit 1
+case "$wanted" in
+00000001.history)
+    # The first timeline has none.
+    exit 1
+    ;;
+*.history)
+    # A former primary that does not know the leader must find none.
+    [ -e "$own_timeline" ] && exit 1
+    if [ -e "pg_wal/$wanted" ]; then
+        # A reserved number has a file that is no history, but a promotion only asks whether there is one.
+        { [ -e "$promotion" ] || grep -qs '^[0-9]' "pg_wal/$wanted"; } && exit 1
+    else
+        # A promotion must not find that of the timeline which it begins.
+        [ -e "$promotion" ] && grep -qsx "$wanted" "$promotion" && exit 1
+        younger "$streaming" "$fresh" && exit 1
+    fi
+    ;;
+*)
+    # A segment that was received just now is the one at which the stream has ended. Where Postgres asks for it again after a
+    # while, and within a minute, something is wrong with what it receives.
+    if younger "pg_wal/$wanted" "$fresh"; then
+        if ! { grep -qsx "$wanted" "$received" && younger "$received" 60; }; then
+            echo "$wanted" > "$received"
+            exit 1
+        fi
+        younger "$received" "$fresh" && exit 1
+    fi
+    ;;
+esac
+# An agent that has closed the gate meanwhile has found no question that it could end.
+is_closed && exit 1

@@ -1,0 +1,65 @@
+//! What the archive costs a change of primary.
+
+use std::time::{Duration, Instant, SystemTime};
+
+use nix::sys::stat::Mode;
+use pgha_core::wire::rest::SwitchoverBody;
+
+use super::{SOON, count, make_worms, two_members};
+use crate::world::{self, World};
+
+/// A pipe that nobody writes stands for an archive that does not answer. The standby asks for it as soon as its stream ends.
+async fn hang_archive(world: &mut World, primary: &str, standby: &str) {
+    let client = world.member(primary).connect().await.unwrap();
+    let segment: String = client.query_one("SELECT pg_walfile_name(pg_current_wal_lsn())", &[]).await.unwrap().get(0);
+    nix::unistd::mkfifo(&world.archive().join(&segment), Mode::from_bits_truncate(0o644)).unwrap();
+    let asked = world.member(standby).dir.join("run/received");
+    std::fs::write(&asked, format!("{segment}\n")).unwrap();
+    std::fs::File::open(&asked).unwrap().set_modified(SystemTime::now() - Duration::from_secs(6)).unwrap();
+}
+
+#[tokio::test]
+async fn an_archive_that_hangs_keeps_no_standby_from_taking_over() {
+    if !world::is_possible() {
+        return;
+    }
+    for synchronous in [true, false] {
+        let (mut world, first, second) = two_members().await;
+        make_worms(&mut world, &first, 5).await;
+        if !synchronous {
+            world.configure(&first, serde_json::json!({"synchronous_mode": false})).await;
+            world.await_async(&first, SOON).await;
+        }
+        hang_archive(&mut world, &first, &second).await;
+        world.member(&first).power_off();
+        assert_eq!(world.await_primary(&[&first], 2 * SOON).await, second);
+        assert_eq!(count(&mut world, &second).await, 5);
+        let has_waited = world.member(&second).log().contains("the archive does not answer");
+        assert_eq!(has_waited, !synchronous, "only a standby that may lack commits waits for it\n{}", world.logs());
+    }
+}
+
+#[tokio::test]
+async fn the_last_segment_is_filled_before_a_switchover_and_archived_after_it() {
+    if !world::is_possible() {
+        return;
+    }
+    let (mut world, first, second) = two_members().await;
+    world.await_heir(&first, &second, SOON).await;
+    let client = world.member(&first).connect().await.unwrap();
+    client.batch_execute("SELECT pg_switch_wal()").await.unwrap();
+    make_worms(&mut world, &first, 5).await;
+    let segment: String = client.query_one("SELECT pg_walfile_name(pg_current_wal_lsn())", &[]).await.unwrap().get(0);
+    let body =
+        SwitchoverBody { leader: None, candidate: Some(second.as_str().try_into().unwrap()), scheduled_at: None };
+    world.member(&first).authorized().switchover(&body).await.unwrap();
+    assert_eq!(count(&mut world, &second).await, 5);
+    let (archived, begun) = (world.archive().join(&segment), Instant::now());
+    while !archived.exists() {
+        assert!(begun.elapsed() < SOON, "{segment} is not archived\n{}", world.logs());
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    // How far the filling gets in its time depends on the machine.
+    let written = std::fs::read(archived).unwrap().iter().filter(|byte| **byte != 0).count();
+    assert!(written > 1 << 20, "{written} bytes\n{}", world.logs());
+}
