@@ -18,9 +18,12 @@ use crate::{packages, report, shell, stage};
 #[derive(Args)]
 pub(crate) struct Options {
     /// Only these, by their names, parted by commas: switchover, postmaster-killed, power-loss, agent-killed,
-    /// agent-frozen, network-cut, power-on
+    /// agent-kept-frozen, network-cut, power-on
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
+    /// Play each so many times on pgha, and report the median; the peer plays each once
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
+    times: u32,
     #[command(flatten)]
     place: report::Place,
     #[command(flatten)]
@@ -39,6 +42,7 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     if !shell::is_root() {
         let mut words = vec!["bench".to_owned(), format!("--programs={}", programs.display())];
         words.push(format!("--into={}", directory.display()));
+        words.push(format!("--times={}", options.times));
         if !options.only.is_empty() {
             words.push(format!("--only={}", options.only.join(",")));
         }
@@ -46,7 +50,7 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     }
 
     let bench = Bench { subjects, programs: &programs, directory: &directory };
-    let model = bench.ours(&mut report)?;
+    let model = bench.ours(&mut report, options.times)?;
     let missing = match peer {
         Ok(programs) => bench
             .theirs(&mut report, &programs, &model)
@@ -85,10 +89,10 @@ struct Bench<'a> {
 
 impl Bench<'_> {
     /// Our own cluster; what the peer takes over from it.
-    fn ours(&self, report: &mut Report) -> Result<Model> {
+    fn ours(&self, report: &mut Report, times: u32) -> Result<Model> {
         let lab = Lab::up(&cluster::HOSTS)?;
         let cluster = stage::install(&lab, self.programs)?;
-        self.side(report, PGHA.name, &cluster, &PGHA)?;
+        self.side(report, PGHA.name, &cluster, &PGHA, times)?;
         let model = Model::of(&cluster)?;
         lab.down()?;
         Ok(model)
@@ -101,13 +105,20 @@ impl Bench<'_> {
         let mut peer = Peer::install(&lab, programs, model).context("Patroni could not be installed")?;
         for profile in [Profile::Defaults, Profile::Tightest] {
             peer.set(profile).context("Patroni could not be set")?;
-            self.side(report, profile.name(), &peer.cluster, &PATRONI)?;
+            self.side(report, profile.name(), &peer.cluster, &PATRONI, 1)?;
         }
         Ok(lab.down()?)
     }
 
     /// All that is measured of one side. An error only where the cluster could not be mended.
-    fn side(&self, report: &mut Report, name: &'static str, cluster: &Cluster<'_>, software: &Software) -> Result<()> {
+    fn side(
+        &self,
+        report: &mut Report,
+        name: &'static str,
+        cluster: &Cluster<'_>,
+        software: &Software,
+        times: u32,
+    ) -> Result<()> {
         println!("\n{name}: at rest");
         let rest = Rest::watch(cluster, software);
         report.sides.push(Side::new(name));
@@ -117,12 +128,9 @@ impl Bench<'_> {
         }
         for subject in &self.subjects {
             println!("{name}: {}", subject.name);
-            let result = bench::measure(subject, cluster, software);
-            let failed = result.is_err();
-            match &result {
-                Ok(figures) => println!("  {figures}"),
-                Err(error) => println!("  FAILED: {error}"),
-            }
+            let play = || bench::measure(subject, cluster, software).inspect(|figures| println!("  {figures}"));
+            let result = play().and_then(|first| (1..times).try_fold(first, |all, _| Ok(all.and(play()?))));
+            let failed = result.as_ref().inspect_err(|error| println!("  FAILED: {error}")).is_err();
             Self::last(report)?.entries.push(Entry::new(subject, result));
             // After each, so that a run that is interrupted has told what it knew.
             report::write(self.directory, report.markdown(), report)?;

@@ -26,8 +26,6 @@ pub(crate) const COMPLETE: Duration = Duration::from_mins(5);
 const WRITES: Duration = Duration::from_mins(3);
 /// Before each fault, so that the last one is over for whoever looks at the cluster every ten seconds only.
 const QUIET: Duration = Duration::from_secs(12);
-/// After a fault that nobody undoes: longer than the longest session with `ZooKeeper`, and one turn of the slowest loop.
-const WATCH: Duration = Duration::from_secs(45);
 /// Rows that show that writing goes on.
 const MORE_ROWS: usize = 100;
 
@@ -48,7 +46,11 @@ pub const SUBJECTS: [Subject; 7] = [
     Subject { slug: "postmaster-killed", name: "postmaster of the primary killed", play: postmaster_killed },
     Subject { slug: "power-loss", name: "power loss of the primary's host", play: power_loss },
     Subject { slug: "agent-killed", name: "agent of the primary killed", play: agent_killed },
-    Subject { slug: "agent-frozen", name: "agent of the primary frozen", play: agent_frozen },
+    Subject {
+        slug: "agent-kept-frozen",
+        name: "agent of the primary frozen, and each that replaces it",
+        play: agent_kept_frozen,
+    },
     Subject { slug: "network-cut", name: "network cut of the primary's host", play: network_cut },
     Subject { slug: "power-on", name: "old primary streaming after power-on", play: power_on },
 ];
@@ -58,12 +60,31 @@ pub const SUBJECTS: [Subject; 7] = [
 pub struct Figures {
     /// The longest time between two acknowledged commits of all clients, or what else the subject is about.
     pub seconds: f64,
+    /// The same of each play, in their order; `seconds` is the median.
+    pub plays: Vec<f64>,
     /// Rows whose commit was acknowledged.
     pub acknowledged: usize,
     /// Those of them that are not there afterwards.
     pub lost: usize,
     /// Who leads in the end.
     pub told: String,
+}
+
+impl Figures {
+    /// Of these plays and later ones together.
+    #[must_use]
+    pub fn and(self, later: Self) -> Self {
+        let plays = [self.plays, later.plays].concat();
+        let mut sorted = plays.clone();
+        sorted.sort_by(f64::total_cmp);
+        Self {
+            seconds: sorted.get(sorted.len() / 2).copied().unwrap_or(later.seconds),
+            plays,
+            acknowledged: self.acknowledged + later.acknowledged,
+            lost: self.lost + later.lost,
+            told: later.told,
+        }
+    }
 }
 
 impl fmt::Display for Figures {
@@ -83,8 +104,10 @@ pub fn measure(subject: &Subject, cluster: &Cluster<'_>, software: &Software) ->
     workload.await_more(MORE_ROWS, WRITES)?;
     let after = cluster.await_complete(COMPLETE)?;
     let report = workload.finish()?;
+    let seconds = measured.unwrap_or(report.longest_gap);
     Ok(Figures {
-        seconds: measured.unwrap_or(report.longest_gap),
+        seconds,
+        plays: vec![seconds],
         acknowledged: report.acknowledged,
         lost: report.lost,
         told: format!("{} {}", after.primary, if after.primary == primary { "went on" } else { "took over" }),
@@ -100,23 +123,23 @@ fn switchover(scene: &Scene<'_>, software: &Software) -> Result<Option<f64>> {
     let Complete { primary, sync, other } = &scene.before;
     software.switch_over(&scene.host(other)?, primary, sync)?;
     scene.successor()?;
-    thread::sleep(WATCH);
+    thread::sleep(software.aftermath);
     Ok(None)
 }
 
 fn postmaster_killed(scene: &Scene<'_>, software: &Software) -> Result<Option<f64>> {
     software.kill_postmaster(&scene.primary()?)?;
-    thread::sleep(WATCH);
+    thread::sleep(software.aftermath);
     Ok(None)
 }
 
 fn agent_killed(scene: &Scene<'_>, software: &Software) -> Result<Option<f64>> {
     software.kill_agent(&scene.primary()?)?;
-    thread::sleep(WATCH);
+    thread::sleep(software.aftermath);
     Ok(None)
 }
 
-fn agent_frozen(scene: &Scene<'_>, software: &Software) -> Result<Option<f64>> {
+fn agent_kept_frozen(scene: &Scene<'_>, software: &Software) -> Result<Option<f64>> {
     software.keep_agent_frozen(&scene.primary()?, || succeeded(scene))?;
     Ok(None)
 }
@@ -170,6 +193,14 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
+
+    #[test]
+    fn plays_come_to_their_median_and_to_all_that_they_lost() {
+        let play =
+            |seconds, lost| Figures { seconds, plays: vec![seconds], acknowledged: 10, lost, told: String::new() };
+        let all = Figures { plays: vec![2.0, 9.0, 1.0], acknowledged: 30, ..play(2.0, 1) };
+        assert_eq!(play(2.0, 0).and(play(9.0, 1)).and(play(1.0, 0)), all);
+    }
 
     #[test]
     fn names_are_unique_and_fit_for_command_lines() {

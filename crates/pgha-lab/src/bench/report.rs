@@ -157,7 +157,8 @@ mod tests {
     use super::*;
 
     fn side(name: &'static str, seconds: f64, lost: usize) -> Side {
-        let figures = Figures { seconds, acknowledged: 1000, lost, told: "db2 took over".to_owned() };
+        let figures =
+            Figures { seconds, plays: vec![seconds], acknowledged: 1000, lost, told: "db2 took over".to_owned() };
         Side { entries: vec![Entry::new(&SUBJECTS[0], Ok(figures))], ..Side::new(name) }
     }
 

@@ -1,6 +1,10 @@
 //! Hosts lose their power, stand still, or are rebooted.
 
-use std::time::{Duration, Instant};
+use std::{
+    panic::resume_unwind,
+    thread,
+    time::{Duration, Instant},
+};
 
 use super::{
     Fault, Patience, SOON,
@@ -8,7 +12,7 @@ use super::{
     fault::LEASE,
     scene::{Scene, writable},
 };
-use crate::{Result, Target, wait::until};
+use crate::{Host, Result, Target, cluster::DATABASES, wait::until};
 
 pub(super) const FAULTS: &[Fault] = &[
     Fault {
@@ -50,6 +54,14 @@ pub(super) const FAULTS: &[Fault] = &[
         machine: false,
         patience: Patience::Failover,
         play: in_turn,
+    },
+    Fault {
+        slug: "blackout",
+        name: "power loss of all database hosts at once, which come back",
+        essential: false,
+        machine: false,
+        patience: Patience::Outage(10),
+        play: blackout,
     },
 ];
 
@@ -116,4 +128,19 @@ fn in_turn(scene: &Scene<'_>) -> Result<String> {
     second.writes()?;
     host.power_on()?;
     Ok(format!("{successor}, then {next}"))
+}
+
+fn blackout(scene: &Scene<'_>) -> Result<String> {
+    let hosts = DATABASES.into_iter().map(|name| scene.host(name)).collect::<Result<Vec<_>>>()?;
+    at_once(&hosts, Host::power_off)?;
+    at_once(&hosts, Host::power_on)?;
+    scene.writes()?;
+    scene.settled()
+}
+
+fn at_once(hosts: &[Host], switch: fn(&Host) -> Result<()>) -> Result<()> {
+    thread::scope(|scope| {
+        let threads: Vec<_> = hosts.iter().map(|host| scope.spawn(move || switch(host))).collect();
+        threads.into_iter().try_for_each(|thread| thread.join().unwrap_or_else(|panic| resume_unwind(panic)))
+    })
 }

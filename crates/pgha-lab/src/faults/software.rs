@@ -25,6 +25,8 @@ pub struct Software {
     pub resident: fn() -> Vec<Target>,
     /// Postgres' data directory.
     pub data: &'static str,
+    /// What follows from a fault has happened after this: longer than a session with `ZooKeeper` and a turn of the loop.
+    pub aftermath: Duration,
     /// An operator's command that hands over from one member to another.
     pub switchover: fn(from: &str, to: &str) -> String,
 }
@@ -36,6 +38,7 @@ pub const PGHA: Software = Software {
     agent: || Target::unit("pgha-agent"),
     resident: || vec![Target::unit("pgha-agent"), Target::unit("pgha-guard")],
     data: DATA,
+    aftermath: Duration::from_secs(15),
     switchover: |_from, to| format!("pghactl switchover --candidate {to} --yes"),
 };
 

@@ -34,6 +34,7 @@ pub const PATRONI: Software = Software {
     agent: || Target::process("python3"),
     resident: || vec![Target::process("python3")],
     data: DATA,
+    aftermath: Duration::from_secs(45),
     switchover: |from, to| {
         format!(
             "{PLACE}/bin/python3 {PLACE}/bin/patronictl -c {CONFIG} switchover main --leader {from} --candidate {to} --force"
