@@ -82,7 +82,7 @@ fn former_session(view: View<'_>, cluster: &Cluster, version: i32) -> Verdict {
 }
 
 fn holding(view: View<'_>, cluster: &Cluster, version: i32) -> Verdict {
-    if view.memory.leading.release_ordered == Some(version) && !view.obs.may_accept_writes() {
+    if view.memory.leading.release_ordered == Some(version) {
         // An order to release that was not answered may arrive at any time: nothing is to begin under this leadership.
         return leave(view, version, Reason::ReleasingAgain);
     }

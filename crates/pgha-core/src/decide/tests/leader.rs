@@ -140,6 +140,11 @@ fn a_release_that_was_not_answered_is_ordered_again() {
     assert_eq!(decision.actions.last(), Some(&Action::Write(Write::ReleaseLeadership { version: 2 })));
     let older = Memory { leading: Leading { release_ordered: Some(1), ..Leading::default() }, ..Memory::default() };
     assert_ne!(decide(&settings(), &older, &obs).reason, Reason::ReleasingAgain);
+    // Postgres was started to be read meanwhile, and a renewal has brought the lease back.
+    let mut restarted = observe(cluster(Some("me")), standby());
+    restarted.data_dir_history.leads(lease().epoch);
+    assert!(restarted.may_accept_writes());
+    assert_eq!(decide(&settings(), &ordered, &restarted).reason, Reason::ReleasingAgain);
 }
 
 #[test]
