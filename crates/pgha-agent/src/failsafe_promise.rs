@@ -89,7 +89,7 @@ mod tests {
 
     fn free(dir: &std::path::Path) -> Promises {
         let promises = Promises::open(dir).unwrap();
-        promises.lock().looked(true, true, None);
+        promises.lock().looked(true, true, Some(Epoch(3)));
         promises
     }
 

@@ -15,8 +15,8 @@ pub struct Candidacy {
     open: Option<Epoch>,
     /// At the last look it had nothing to do with the leadership. False until it has looked once.
     free: bool,
-    /// The newest leadership that it has seen.
-    newest: Epoch,
+    /// The newest leadership that it has seen. `None` until ZooKeeper has answered this process.
+    newest: Option<Epoch>,
 }
 
 /// Why nothing is promised.
@@ -28,6 +28,9 @@ pub enum Refusal {
     /// Somebody has led since.
     #[error("there has been a newer leadership (epoch {0})")]
     Newer(Epoch),
+    /// The process before this one may have taken the leadership, or voted for another member.
+    #[error("this agent has not reached ZooKeeper since it started, and does not know who leads")]
+    Uninformed,
 }
 
 impl Candidacy {
@@ -52,17 +55,17 @@ impl Candidacy {
         self.bid = self.bid.filter(is_open);
         self.open = self.open.filter(is_open);
         self.free = idle && self.bid.is_none() && self.open.is_none();
-        self.newest = self.newest.max(epoch.unwrap_or_default());
+        self.newest = self.newest.max(epoch);
     }
 
-    /// Whether the member may promise the leader of `epoch` not to lead.
-    pub fn may_promise(&self, epoch: Epoch) -> Result<(), Refusal> {
-        if !self.free {
-            Err(Refusal::Leading)
-        } else if self.newest > epoch {
-            Err(Refusal::Newer(self.newest))
-        } else {
-            Ok(())
+    /// Whether the member may promise the leader of `epoch` not to lead. `bound_to`: the leadership to which a promise of its still holds.
+    /// The member has done nothing against that one, in this process or an earlier one.
+    pub fn may_promise(&self, epoch: Epoch, bound_to: Option<Epoch>) -> Result<(), Refusal> {
+        match self.newest {
+            _ if !self.free => Err(Refusal::Leading),
+            Some(newest) if newest > epoch => Err(Refusal::Newer(newest)),
+            None if bound_to != Some(epoch) => Err(Refusal::Uninformed),
+            Some(_) | None => Ok(()),
         }
     }
 }
@@ -82,9 +85,9 @@ mod tests {
 
     #[test]
     fn nothing_is_promised_before_the_first_look_nor_to_a_former_leader() {
-        assert_eq!(Candidacy::default().may_promise(Epoch(3)), Err(Refusal::Leading));
-        assert_eq!(idle().may_promise(Epoch(3)), Ok(()));
-        assert_eq!(idle().may_promise(Epoch(2)), Err(Refusal::Newer(Epoch(3))));
+        assert_eq!(Candidacy::default().may_promise(Epoch(3), None), Err(Refusal::Leading));
+        assert_eq!(idle().may_promise(Epoch(3), None), Ok(()));
+        assert_eq!(idle().may_promise(Epoch(2), None), Err(Refusal::Newer(Epoch(3))));
     }
 
     /// The second bid is refused because the first is in flight, or has been taken.
@@ -96,12 +99,12 @@ mod tests {
         candidacy.withdraw();
         // A server that lags.
         candidacy.looked(IDLE, SETTLED, Some(Epoch(3)));
-        assert_eq!(candidacy.may_promise(Epoch(3)), Err(Refusal::Leading));
+        assert_eq!(candidacy.may_promise(Epoch(3), None), Err(Refusal::Leading));
         // Its own leadership appears, and another's after it.
         candidacy.looked(IDLE, !SETTLED, Some(Epoch(4)));
-        assert_eq!(candidacy.may_promise(Epoch(4)), Err(Refusal::Leading));
+        assert_eq!(candidacy.may_promise(Epoch(4), None), Err(Refusal::Leading));
         candidacy.looked(IDLE, SETTLED, Some(Epoch(5)));
-        assert_eq!(candidacy.may_promise(Epoch(5)), Ok(()));
+        assert_eq!(candidacy.may_promise(Epoch(5), None), Ok(()));
     }
 
     #[test]
@@ -112,18 +115,18 @@ mod tests {
         }
         candidacy.withdraw();
         candidacy.looked(IDLE, SETTLED, Some(Epoch(4)));
-        assert_eq!(candidacy.may_promise(Epoch(4)), Err(Refusal::Leading));
+        assert_eq!(candidacy.may_promise(Epoch(4), None), Err(Refusal::Leading));
         candidacy.looked(IDLE, SETTLED, Some(Epoch(5)));
-        assert_eq!(candidacy.may_promise(Epoch(5)), Ok(()));
+        assert_eq!(candidacy.may_promise(Epoch(5), None), Ok(()));
     }
 
     #[test]
     fn a_bid_that_is_refused_for_certain_binds_nobody() {
         let mut candidacy = idle();
         candidacy.bid(Epoch(4));
-        assert_eq!(candidacy.may_promise(Epoch(3)), Err(Refusal::Leading));
+        assert_eq!(candidacy.may_promise(Epoch(3), None), Err(Refusal::Leading));
         candidacy.withdraw();
         candidacy.looked(IDLE, SETTLED, Some(Epoch(3)));
-        assert_eq!(candidacy.may_promise(Epoch(3)), Ok(()));
+        assert_eq!(candidacy.may_promise(Epoch(3), None), Ok(()));
     }
 }

@@ -48,8 +48,8 @@ impl Promises {
     /// The word that may be given to the leader of `epoch`, for `length` from `now`. It is given once it is kept where it
     /// outlives this process, and [`Self::give`] was called.
     pub fn offer(&self, to: NodeName, epoch: Epoch, now: Instant, length: Millis) -> Result<Promise, Refusal> {
-        self.candidacy.may_promise(epoch)?;
         let (known, until) = (self.given.as_ref(), now + length);
+        self.candidacy.may_promise(epoch, known.filter(|known| known.holds(now)).map(|known| known.epoch))?;
         Ok(Promise {
             to,
             epoch: known.map_or(epoch, |known| known.epoch.max(epoch)),
@@ -70,7 +70,7 @@ mod tests {
     #[test]
     fn a_word_binds_until_it_is_over_or_another_has_led() {
         let mut promises = Promises::default();
-        promises.looked(true, true, None);
+        promises.looked(true, true, Some(Epoch(2)));
         let name = || NodeName::try_from("a").unwrap();
         let offered = promises.offer(name(), Epoch(3), Instant(10), Millis(1000)).unwrap();
         assert!(promises.clone().bid(Instant(1009), Epoch(4)), "it is not given yet");
@@ -82,5 +82,21 @@ mod tests {
         assert_eq!(promises.offer(name(), Epoch(2), Instant(10), Millis(1)).unwrap().until, Instant(1010));
         assert!(promises.bid(Instant(1010), Epoch(4)));
         assert_eq!(promises.offer(name(), Epoch(3), Instant(1010), Millis(1)), Err(Refusal::Leading));
+    }
+
+    /// Simulated seed 3000872487: a member took over, lost its power, and was back within the old leader's lease.
+    #[test]
+    fn a_process_that_has_not_seen_zookeeper_only_extends_a_word_that_holds() {
+        let name = || NodeName::try_from("a").unwrap();
+        let offer = |given: Option<Promise>, epoch, now| {
+            let mut promises = Promises::remembering(given);
+            promises.looked(true, false, None);
+            promises.offer(name(), Epoch(epoch), Instant(now), Millis(1000)).map(|promise| promise.until)
+        };
+        let given = || Some(Promise { to: name(), epoch: Epoch(3), until: Instant(100) });
+        assert_eq!(offer(None, 3, 99), Err(Refusal::Uninformed));
+        assert_eq!(offer(given(), 3, 99), Ok(Instant(1099)));
+        assert_eq!(offer(given(), 3, 100), Err(Refusal::Uninformed));
+        assert_eq!(offer(given(), 2, 99), Err(Refusal::Uninformed));
     }
 }

@@ -246,6 +246,18 @@ fn left_with_a_quorum(change: impl FnOnce(&mut Cluster)) -> Turns {
 }
 
 #[test]
+fn a_voter_whose_host_has_restarted_goes_back_to_the_leader_only_after_a_renewal() {
+    let mut turns = left_with_a_quorum(|_| {});
+    turns.memory = Memory::default();
+    turns.obs.peers = None;
+    turns.obs.postgres = stopped(ControlState::InArchiveRecovery);
+    turns.obs.last_renewal = Some(LastRenewal { version: Some(12), seen: NOW + Millis(3000) });
+    assert_eq!(turns.at(3000), ("left_leader", vec![]));
+    turns.obs.last_renewal = Some(LastRenewal { version: Some(13), seen: NOW + Millis(3500) });
+    assert_ne!(turns.at(3500).0, "left_leader");
+}
+
+#[test]
 fn an_operators_choice_needs_the_votes_for_as_long_as_a_lost_leaders_lease_may_hold() {
     let mut turns = left_with_a_quorum(|cluster| cluster.failover = asks(None, Some("me"), 4));
     let silent = [name("voter")].into();

@@ -52,13 +52,15 @@ impl Candidate {
     pub(in crate::decide) fn learn(&mut self, settings: &Settings, obs: &Observation, slept: bool) {
         self.answered_since.take_if(|_| slept);
         self.learn_attachment(obs);
+        let mut votes = false;
         if let Dcs::Seen(cluster) = &obs.dcs {
-            let leader =
-                cluster.leader.as_ref().filter(|leader| leader.name != settings.me && !cluster.settings().pause);
+            let leader = cluster.leader.as_ref().filter(|leader| leader.name != settings.me);
             let leader = leader.filter(|leader| Self::has_a_say(settings, obs, cluster, leader));
-            self.bound_to = leader.map(|leader| leader.name.clone());
+            // A pause does not end a bid that is on its way.
+            votes = leader.is_some() && cluster.sync.quorum > 0;
+            self.bound_to = leader.filter(|_| !cluster.settings().pause).map(|leader| leader.name.clone());
         }
-        self.signs.learn(&settings.timing, obs, self.bound_to.as_ref());
+        self.signs.learn(&settings.timing, obs, self.bound_to.as_ref(), votes);
         let Dcs::Seen(cluster) = &obs.dcs else {
             (self.answered_since, self.vacant_since) = (None, None);
             return;

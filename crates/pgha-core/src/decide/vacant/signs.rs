@@ -35,10 +35,10 @@ pub struct Signs {
 }
 
 impl Signs {
-    /// Takes note of what is seen. `leader`: whose signs they are.
-    pub(super) fn learn(&mut self, timing: &Timing, obs: &Observation, leader: Option<&NodeName>) {
+    /// Takes note of what is seen. `leader`: whose signs they are. `votes`: a bid may count on this member's vote.
+    pub(super) fn learn(&mut self, timing: &Timing, obs: &Observation, leader: Option<&NodeName>, votes: bool) {
         match &obs.dcs {
-            Dcs::Seen(cluster) => self.learn_renewal(obs, cluster),
+            Dcs::Seen(cluster) => self.learn_renewal(obs, cluster, votes),
             Dcs::Silent { .. } => self.blind = Some(obs.now),
         }
         if let Some(standby) = obs.postgres.standby().filter(|standby| standby.streaming)
@@ -56,13 +56,14 @@ impl Signs {
         }
     }
 
-    fn learn_renewal(&mut self, obs: &Observation, cluster: &Cluster) {
+    fn learn_renewal(&mut self, obs: &Observation, cluster: &Cluster, votes: bool) {
         self.fixed = cluster.settings().leader_patience;
         if self.renewal != obs.last_renewal {
             // An agent that has just begun does not know since when.
             let is_free = |standby: &Standby| standby.upstream.is_none() && standby.attachment != Attachment::Attached;
             let unsure = cluster.settings().early_failover && self.renewal.is_none();
-            self.left = unsure && obs.postgres.standby().is_some_and(is_free);
+            // Nor does it know whether a Postgres that is down has voted, for a bid that is still on its way.
+            self.left = unsure && obs.postgres.standby().map_or(votes, is_free);
             // Between two leaders, and while ZooKeeper does not answer, nobody renews anything.
             let usual = self.epoch == cluster.epoch.epoch
                 && self.renewal.is_some_and(|renewal| self.blind.is_none_or(|blind| blind < renewal.seen));
