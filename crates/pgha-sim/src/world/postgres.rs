@@ -62,10 +62,10 @@ impl World {
 
     /// A standby finds that it cannot use what it has, while somebody serves who has everything.
     pub(crate) fn break_data(&mut self, host: usize, breakage: Breakage) {
-        // One that stands still is about to be replaced, maybe by this member, which nobody else could replace then.
+        // A primary that stands still or dies is about to be replaced, maybe by this member, which nobody else could replace then.
         let serves = |host: usize| {
             self.hosts[host].frozen_until <= self.now
-                && self.hosts[host].pg.server.as_ref().is_some_and(Server::writable)
+                && self.hosts[host].pg.server.as_ref().is_some_and(|it| it.writable() && !it.dying)
         };
         let leads = self.zk.committed.leader.is_some_and(|(leader, _)| leader != host && serves(leader));
         // What a copy did not mend is tried again after a long time only, and as long as it has not streamed that is all it is.

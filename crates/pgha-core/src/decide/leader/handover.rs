@@ -7,6 +7,8 @@ use crate::action::{Action, Write};
 use crate::name::NodeName;
 use crate::observation::{Cluster, JobKind, Member, Primary, RunningJob};
 use crate::reason::Reason;
+use crate::time::Instant;
+use crate::wire::Initialize;
 
 /// A slow action of a leader that another member should not wait for any longer.
 pub(in crate::decide) fn overdue(view: &View<'_>, cluster: &Cluster, job: RunningJob) -> Option<Reason> {
@@ -28,6 +30,14 @@ pub(super) fn start_is_overdue(view: &View<'_>, cluster: &Cluster) -> bool {
     !settings.pause
         && down.is_some_and(|down| down >= settings.primary_start_timeout)
         && has_failover_candidate(view, cluster)
+}
+
+/// Postgres was started `since` then, to be promoted, and may never come up. The leadership is given back even where no member is fit for it:
+/// an operator can name one then, and this member takes it again if its Postgres does come up.
+pub(super) fn recovery_is_overdue(view: &View<'_>, cluster: &Cluster, since: Instant) -> bool {
+    let settings = cluster.settings();
+    let limit = settings.primary_start_timeout.max(view.timing().ttl);
+    !settings.pause && matches!(cluster.initialize, Initialize::Done(_)) && view.now().since(since) >= limit
 }
 
 /// Whether another member could take over as things stand.

@@ -16,7 +16,7 @@ mod serving;
 mod start;
 
 pub(super) use handover::overdue;
-use handover::{due_request, failing_disk, start_is_overdue};
+use handover::{due_request, failing_disk, recovery_is_overdue, start_is_overdue};
 use lease::leave;
 pub(super) use lease::{arming, leaving, next_look, renewal};
 
@@ -102,6 +102,9 @@ fn holding(view: View<'_>, cluster: &Cluster, version: i32) -> Verdict {
         },
         Postgres::Starting { as_primary: true, .. } if start_is_overdue(&view, cluster) => {
             view.say(Reason::StartOverdue, vec![Action::Fence])
+        }
+        Postgres::Starting { as_primary: false, since, .. } if recovery_is_overdue(&view, cluster, *since) => {
+            leave(view, version, Reason::StartOverdue)
         }
         Postgres::Starting { .. } => view.say(Reason::Starting, vec![]),
         Postgres::Unresponsive { failure, works, .. } => {

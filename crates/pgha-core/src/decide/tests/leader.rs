@@ -72,6 +72,20 @@ fn data_that_did_not_serve_in_this_leadership_starts_read_only() {
 }
 
 #[test]
+fn a_standby_that_does_not_come_up_does_not_keep_the_leadership() {
+    let mut alone = cluster(Some("me"));
+    alone.sync.standbys.clear();
+    let limit = alone.settings().primary_start_timeout;
+    let mut obs = observe(alone, Postgres::Starting { since: NOW, as_primary: false, awaits: None });
+    obs.data_dir_history.last_leader_epoch = None;
+    obs.now = NOW + limit - Millis(1);
+    obs.lease = Some(Lease { sent: obs.now, counted_from: obs.now, ..lease() });
+    assert_eq!(said(&obs), ["starting"]);
+    obs.now = NOW + limit;
+    assert_eq!(said(&obs), ["start_overdue", "DisarmWatchdog", "ForgetLease", "ReleaseLeadership"]);
+}
+
+#[test]
 fn an_agent_restarted_in_time_owns_its_leadership_again() {
     let mut all = cluster(Some("me"));
     all.leader = Some(Leader { name: name("me"), is_my_session: false });
@@ -141,8 +155,7 @@ fn a_release_that_was_not_answered_is_ordered_again() {
     let older = Memory { leading: Leading { release_ordered: Some(1), ..Leading::default() }, ..Memory::default() };
     assert_ne!(decide(&settings(), &older, &obs).reason, Reason::ReleasingAgain);
     // Postgres was started to be read meanwhile, and a renewal has brought the lease back.
-    let mut restarted = observe(cluster(Some("me")), standby());
-    restarted.data_dir_history.leads(lease().epoch);
+    let restarted = observe(cluster(Some("me")), standby());
     assert!(restarted.may_accept_writes());
     assert_eq!(decide(&settings(), &ordered, &restarted).reason, Reason::ReleasingAgain);
 }
