@@ -56,6 +56,7 @@ impl Client {
             doubt: options.patience,
             away: AWAY,
             failures: 0,
+            near_lives: false,
             refused_since: None,
             current: None,
             publisher,
@@ -117,6 +118,10 @@ const AWAY: Duration = Duration::from_secs(10);
 /// The longest of these times. A server that was not slow for so long is as good as new.
 const LONG_AWAY: Duration = Duration::from_secs(640);
 
+/// A client that has never found a server tries all of them in one of so many searches, and its own host's in the others, as long as that answers.
+/// The servers are most likely starting, too, and each handshake of TLS keeps them from their election.
+const ALL_EVERY: u32 = 4;
+
 /// Keeps the session. A task of its own.
 struct Keeper {
     ensemble: Arc<Ensemble>,
@@ -130,6 +135,8 @@ struct Keeper {
     away: Duration,
     /// Searches in vain, in a row.
     failures: u32,
+    /// In the last of them a server of the client's own host has turned it away.
+    near_lives: bool,
     /// Since when servers that serve have refused this client.
     refused_since: Option<Instant>,
     /// The link, and since when.
@@ -167,10 +174,15 @@ impl Keeper {
         self.current.as_ref().is_none_or(|(link, _)| !link.is_well())
     }
 
+    /// The servers that were reached on the client's own host.
+    fn near(&self) -> Vec<usize> {
+        (0..self.ensemble.len()).filter(|server| self.ensemble.is_near(*server)).collect()
+    }
+
     /// Moves the session to a server of the client's own host, if it is elsewhere and one serves there.
     async fn go_home(&mut self) {
         let Some(from) = self.current.as_ref().map(|(link, _)| link.server()) else { return };
-        let near: Vec<_> = (0..self.ensemble.len()).filter(|server| self.ensemble.is_near(*server)).collect();
+        let near = self.near();
         if near.contains(&from) || !near.iter().any(|server| self.ensemble.serves(*server)) {
             return;
         }
@@ -183,6 +195,10 @@ impl Keeper {
 
     /// Looks for another server than the one that the session is on.
     async fn search(&mut self) {
+        let is_new = self.session.id == 0 && self.shared.zxid.load(Ordering::Relaxed) == 0;
+        if is_new && self.near_lives && !self.failures.is_multiple_of(ALL_EVERY) {
+            return self.search_among(&self.near()).await;
+        }
         let left = self.current.as_ref().map(|(link, _)| link).filter(|link| !link.is_gone()).map(Link::server);
         let others: Vec<_> = (0..self.ensemble.len()).filter(|server| Some(*server) != left).collect();
         self.search_among(&others).await;
@@ -225,7 +241,8 @@ impl Keeper {
                 self.session = unborn(self.asked_for);
                 self.replace(None);
             }
-            Found::Nobody { refused } => {
+            Found::Nobody { refused, near_lives } => {
+                self.near_lives = near_lives;
                 // While there is a link the session is alive, whatever others say.
                 let refused = refused && self.current.as_ref().is_none_or(|(link, _)| link.is_gone());
                 self.refused_since = refused.then(|| self.refused_since.unwrap_or(begun));

@@ -25,6 +25,8 @@ pub(crate) enum Found {
     Nobody {
         /// A server that serves others, by its own word, has refused this client.
         refused: bool,
+        /// A server of the client's own host has closed the connection: it lives, and answers at once.
+        near_lives: bool,
     },
 }
 
@@ -63,7 +65,7 @@ pub(crate) async fn seek(
     limits: Limits,
 ) -> Found {
     let mut attempts = Attempts::begin(ensemble, servers, limits.connect);
-    let mut refused = false;
+    let (mut refused, mut near_lives) = (false, false);
     while let Some((server, mut stream)) = attempts.next().await {
         let taken = timeout(limits.handshake, take_up(&mut stream, session, zxid)).await;
         match taken.unwrap_or_else(|_| Err(late(limits.handshake))) {
@@ -76,12 +78,13 @@ pub(crate) async fn seek(
             // this client.
             Err(error) if [io::ErrorKind::UnexpectedEof, io::ErrorKind::ConnectionReset].contains(&error.kind()) => {
                 refused |= ensemble.serves(server);
+                near_lives |= ensemble.is_near(server);
                 attempts.until = attempts.until.min(Instant::now() + limits.refused);
             }
             Err(error) => ensemble.failed(server, &error),
         }
     }
-    Found::Nobody { refused }
+    Found::Nobody { refused, near_lives }
 }
 
 impl Attempts {

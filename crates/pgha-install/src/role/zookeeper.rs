@@ -30,6 +30,8 @@ pub(crate) const AUTHORITY: &str = "/etc/pgha/zookeeper/ca.crt";
 const SERVERS: &str = "/etc/pgha/zookeeper/servers";
 /// Puts that together.
 const BEGIN: &str = "/usr/local/lib/pgha/zookeeper-config";
+/// Starts Java.
+const JAVA: &str = "/usr/local/lib/pgha/zookeeper-java";
 pub(super) const DATA: &str = "/var/lib/pgha-zookeeper";
 /// Which of its servers it is.
 const ID: &str = "/var/lib/pgha-zookeeper/myid";
@@ -89,12 +91,13 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     steps.file(File::public(ID, format!("{own}\n")).owned(0o644, "zookeeper", "zookeeper"));
     steps
         .file(File::public(BEGIN, include_str!("../../../../units/lib/zookeeper-config")).owned(0o755, "root", "root"));
+    steps.file(File::public(JAVA, include_str!("../../../../units/lib/zookeeper-java")).owned(0o755, "root", "root"));
     steps.file(File::public(
         format!("/etc/systemd/system/{UNIT}"),
         include_str!("../../../../units/systemd/system/pgha-zookeeper.service"),
     ));
     // ZooKeeper 3.8.0 reads its certificates once.
-    let unit = Unit::new(UNIT).restart_on([CONFIG, SERVERS, ID, BEGIN]).restart_on([CERTIFICATE, AUTHORITY]);
+    let unit = Unit::new(UNIT).restart_on([CONFIG, SERVERS, ID, BEGIN, JAVA]).restart_on([CERTIFICATE, AUTHORITY]);
     steps.add(Phase::Ensemble, unit);
     Ok(())
 }

@@ -17,6 +17,8 @@ const ZOOKEEPER: &str = "java -cp '/usr/share/java/*' \
     -Dzookeeper.ssl.keyStore.location=/etc/pgha/tls/zookeeper.pem -Dzookeeper.ssl.keyStore.type=PEM \
     -Dzookeeper.ssl.trustStore.location=/etc/pgha/tls/zookeeper-ca.crt -Dzookeeper.ssl.trustStore.type=PEM \
     org.apache.zookeeper.ZooKeeperMain -server 10.77.0.11:2281";
+/// What `zookeeper-java` keeps for the next start.
+const CLASSES: &str = "/var/lib/pgha-zookeeper/classes.jsa";
 /// Copies, rewinds and starts included.
 const LIMIT: Duration = Duration::from_secs(120);
 
@@ -37,9 +39,13 @@ fn ensemble_made_anew(cluster: &Cluster<'_>) -> Result<String> {
         Ok(if set.success() { Ok(()) } else { Err(set.stderr) })
     })?;
     cluster.write("CREATE TABLE kept AS SELECT 1 AS row")?;
+    await_classes(cluster)?;
     for command in ["systemctl stop pgha-zookeeper", "rm -r /var/lib/pgha-zookeeper/version-2"] {
         on_all(cluster, command)?;
     }
+    // A server starts without an archive of classes that is damaged, and makes a new one.
+    host.run(&format!("dd if=/dev/urandom of={CLASSES} bs=1M seek=5 count=3 conv=notrunc && touch -d @0 {CLASSES}"))?;
+    cluster.host("db2")?.run(&format!("truncate --size=5M {CLASSES} && touch -d @0 {CLASSES}"))?;
     on_all(cluster, "systemctl start pgha-zookeeper")?;
     let reasons = |what: &str, holds: fn(&str) -> bool| {
         until(what, LIMIT, || {
@@ -60,7 +66,20 @@ fn ensemble_made_anew(cluster: &Cluster<'_>) -> Result<String> {
     thread::sleep(Duration::from_secs(15));
     let said = host.run("pghactl why")?;
     ensure!(healthy(&said), "{said}");
+    cluster.host("db3")?.run(&format!("grep {CLASSES} /proc/$(systemctl show -P MainPID pgha-zookeeper)/maps"))?;
+    await_classes(cluster)?;
     Ok(format!("{} leads again", after.primary))
+}
+
+/// Waits until every server has an archive of its classes that was made today.
+fn await_classes(cluster: &Cluster<'_>) -> Result<()> {
+    for name in DATABASES {
+        until(&format!("an archive of classes on {name}"), LIMIT, || {
+            let found = cluster.host(name)?.exec(&format!("find {CLASSES} -mtime -1"))?;
+            Ok(if found.stdout.contains(CLASSES) { Ok(()) } else { Err("there is none, or an old one".to_owned()) })
+        })?;
+    }
+    Ok(())
 }
 
 /// What `pghactl why` says of a cluster in which all is well.
