@@ -28,8 +28,8 @@ pub fn overdue_at(lease: &Lease, timing: &Timing) -> Instant {
     lease.fence_at(timing) - timing.renewal_margin() + Millis(timing.heartbeat.0 / 4)
 }
 
-/// Three fifths of the time that a renewal may take are left to the next agent. systemd uses up to 500 ms of that: its timers for the
-/// kill and for the restart may each be 250 ms late (`sd_event_add_time(3)`).
+/// Three fifths of the time that a renewal may take are left to the next agent. systemd uses up to 250 ms of that: its timer for the
+/// kill may be so late (`sd_event_add_time(3)`).
 fn replaced_at(lease: &Lease, timing: &Timing) -> Instant {
     let in_time = lease.fence_at(timing) - Millis(timing.renewal_margin().0 * 3 / 5);
     in_time.max(overdue_at(lease, timing) + LEAST_STALL)
