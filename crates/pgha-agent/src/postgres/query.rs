@@ -201,7 +201,9 @@ SELECT usesysid AS role, application_name, client_addr::text AS client_addr,
        coalesce(state, '') AS state, coalesce(sync_state, '') AS sync_state, coalesce(sync_priority, 0) AS sync_priority,
        flush_lsn::text AS flushed, write_lsn::text AS written, replay_lsn::text AS replayed,
        coalesce(extract(epoch FROM backend_start) * 1000000, 0)::bigint AS connected, pid,
-       (SELECT slot_name::text FROM pg_get_replication_slots() AS slot WHERE slot.active_pid = session.pid) AS slot
+       (SELECT slot_name::text FROM pg_get_replication_slots() AS slot WHERE slot.active_pid = session.pid) AS slot,
+       EXISTS (SELECT FROM pg_stat_get_wal_senders() AS again
+                WHERE again.pid = session.pid AND again.state IN ('catchup', 'streaming')) AS still_streams
   FROM pg_stat_get_wal_senders()
   JOIN (SELECT pid, usesysid, application_name, client_addr, backend_start FROM pg_stat_get_activity(NULL)) AS session
  USING (pid)";
@@ -461,8 +463,7 @@ fn read(state: &Row, senders: &[Row], slots: &[Row], settings: &[Row]) -> Result
     let system_id: i64 = state.try_get("system_id")?;
     let checkpoint_timeline: i32 = state.try_get("checkpoint_timeline")?;
     let replication = senders.iter().map(replication_row).collect::<Result<Vec<_>, _>>()?;
-    let borrowers = senders.iter().filter(|row| is_borrowed(row).unwrap_or(false)).map(|row| row.try_get("pid"));
-    let borrowers = borrowers.collect::<Result<Vec<i32>, _>>()?;
+    let borrowers = borrowers(senders)?;
     let slots = read_slots(slots)?;
     let (timeline, role) = if standby {
         let recovery: Option<i32> = state.try_get("recovery_timeline")?;
@@ -549,6 +550,18 @@ fn is_borrowed(row: &Row) -> Result<bool, QueryError> {
     let slot: Option<String> = row.try_get("slot")?;
     let stream = StreamName::parse(&row.try_get::<String>("application_name")?).filter(|_| streams);
     Ok(stream.is_some_and(|stream| slot.as_deref() != Some(stream.member().slot().as_str())))
+}
+
+/// The walsenders that are to be ended for that. A member's own gives its slot up at the end of each timeline (`StartReplication`), perhaps
+/// between the look at its state and that at the slots: so its state is read once more after both.
+fn borrowers(senders: &[Row]) -> Result<Vec<i32>, QueryError> {
+    let mut pids = Vec::new();
+    for row in senders {
+        if is_borrowed(row)? && row.try_get("still_streams")? {
+            pids.push(row.try_get("pid")?);
+        }
+    }
+    Ok(pids)
 }
 
 fn sender(row: &Row) -> Result<Sender, QueryError> {
