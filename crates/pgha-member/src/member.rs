@@ -129,6 +129,8 @@ pub struct Turn {
     own_member: Option<OwnMember>,
     longest_rest: Millis,
     failed: bool,
+    /// It has won the leadership. Clients wait for the next turn, which promotes.
+    won: bool,
     /// What is left to write of the last action.
     writes: VecDeque<Transaction>,
 }
@@ -248,6 +250,11 @@ impl Member {
             (Awaited::Look | Awaited::Announcement | Awaited::Announcing, _) => return self.rest(now),
             (Awaited::Telling, _) => self.acting = Acting::begin(now, &self.settings.timing),
             (Awaited::Write { bids: true, .. }, Came::Refused) => promises.withdraw(),
+            (Awaited::Write { bids: true, .. }, Came::Done) => {
+                if let Some(turn) = &mut self.turn {
+                    turn.won = true;
+                }
+            }
             (Awaited::Write { reowns: Some(epoch), .. }, Came::Done) => return Effect::Serve(epoch),
             (Awaited::History { version }, Came::History(history)) => self.write_history(version, history),
             (Awaited::Fence(since), _) => self.acting.extend(now.since(since)),
@@ -292,6 +299,7 @@ impl Member {
             own_member,
             longest_rest: wake,
             failed: false,
+            won: false,
             writes: VecDeque::new(),
         });
         self.serve();
@@ -386,7 +394,7 @@ impl Member {
         let over = self.acting.is_over(now);
         let tells = |turn: &&Turn| {
             // Under a name that is another's nothing is announced.
-            !over && matches!(turn.observation.dcs, Dcs::Seen(_)) && turn.observation.namesake.is_none()
+            !over && !turn.won && matches!(turn.observation.dcs, Dcs::Seen(_)) && turn.observation.namesake.is_none()
         };
         let news = (self.turn.as_ref().filter(tells))
             .and_then(|turn| self.announcement.news(&self.settings.me, member, turn.own_member.as_ref()));

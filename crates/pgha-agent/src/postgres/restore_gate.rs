@@ -5,9 +5,10 @@
 //! `restore_gate.sh`, and fails where it need not ask; Postgres looks in `pg_wal` then (`RestoreArchivedFile`, xlogarchive.c). The agent's marks
 //! count for [`FRESH`] only: a standby that has nobody to stream from for longer lives on the archive.
 
+use std::fs::File;
 use std::io;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use pgha_core::config::{Archive, Config};
 use pgha_host::files;
@@ -39,9 +40,9 @@ impl Mark {
         })
     }
 
-    /// It counts from now on. The run directory is on no disk.
+    /// It counts from now on, until the time that its file bears. The run directory is on no disk.
     pub(crate) fn set(self, config: &Config) -> io::Result<()> {
-        std::fs::write(self.file(config), b"")
+        File::options().create(true).append(true).open(self.file(config))?.set_modified(SystemTime::now() + FRESH)
     }
 
     /// It counts no more.
@@ -51,8 +52,8 @@ impl Mark {
 
     /// Whether it counts.
     pub(crate) fn is_fresh(self, config: &Config) -> bool {
-        let set = self.file(config).metadata().and_then(|file| file.modified());
-        set.is_ok_and(|set| set.elapsed().is_ok_and(|age| age < FRESH))
+        let end = self.file(config).metadata().and_then(|file| file.modified());
+        end.is_ok_and(|end| end.duration_since(SystemTime::now()).is_ok_and(|left| left <= FRESH))
     }
 }
 
@@ -84,6 +85,7 @@ pub(super) fn script(config: &Config) -> String {
         ("leaving", Mark::Leaving.file(config)),
         ("redirected", Mark::Redirected.file(config)),
         ("streaming", Mark::Streaming.file(config)),
+        ("now", config.run_dir.join("now")),
         ("received", config.run_dir.join("received")),
         ("promotion", timeline_reservation::order_file(&config.run_dir)),
         ("own_timeline", own_timeline::file(&config.state_dir)),

@@ -4,7 +4,10 @@
 # Whether a file was written within so many seconds. One that is not there costs no process.
 younger() { [ -e "$1" ] && [ -n "$(find "$1" -newermt "$2 seconds ago" 2>/dev/null)" ]; }
 
-is_closed() { younger "$leaving" "$fresh" || younger "$redirected" "$fresh"; }
+# Whether a mark counts: its file bears the time of its end. A promotion asks this several times, so it takes no process.
+counts() { [ -e "$1" ] && true > "$now" && [ "$1" -nt "$now" ]; }
+
+is_closed() { counts "$leaving" || counts "$redirected"; }
 
 is_closed && exit 1
 case "$wanted" in
@@ -21,7 +24,7 @@ case "$wanted" in
     else
         # A promotion must not find that of the timeline which it begins.
         [ -e "$promotion" ] && grep -qsx "$wanted" "$promotion" && exit 1
-        younger "$streaming" "$fresh" && exit 1
+        counts "$streaming" && exit 1
     fi
     ;;
 *)
