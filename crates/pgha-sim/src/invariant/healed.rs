@@ -17,9 +17,13 @@ const LATELY: u64 = 5000;
 impl World {
     /// Ends the history if the cluster has healed, and looks again soon as long as it may take its time.
     pub(crate) fn check_healed(&mut self) {
+        // Members copy logical slots in turns, one lease after another, and restart for that (`slots::to_copy`).
+        let copies = self.consumers.iter().any(|consumer| consumer.logical);
+        let turns = if copies { self.scenario.members as u64 - 1 } else { 0 };
+        let end = self.scenario.faults_over() + HEALING + Span::millis(self.timing.ttl.0 * turns);
         match self.unhealed() {
             None => self.ended = true,
-            Some(_) if self.now.since(self.scenario.faults_over()) < HEALING => self.later(Span::secs(5), Event::End),
+            Some(_) if self.now < end => self.later(Span::secs(5), Event::End),
             Some(text) => self.violate(Violation::new("healed", text)),
         }
     }
