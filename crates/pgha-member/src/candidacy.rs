@@ -58,13 +58,13 @@ impl Candidacy {
         self.newest = self.newest.max(epoch);
     }
 
-    /// Whether the member may promise the leader of `epoch` not to lead. `bound_to`: the leadership to which a promise of its still holds.
+    /// Whether the member may promise the leader of `epoch` not to lead. `promised`: the leadership to which a promise of its still holds.
     /// The member has done nothing against that one, in this process or an earlier one.
-    pub fn may_promise(&self, epoch: Epoch, bound_to: Option<Epoch>) -> Result<(), Refusal> {
+    pub fn may_promise(&self, epoch: Epoch, promised: Option<Epoch>) -> Result<(), Refusal> {
         match self.newest {
             _ if !self.free => Err(Refusal::Leading),
             Some(newest) if newest > epoch => Err(Refusal::Newer(newest)),
-            None if bound_to != Some(epoch) => Err(Refusal::Uninformed),
+            None if promised != Some(epoch) => Err(Refusal::Uninformed),
             Some(_) | None => Ok(()),
         }
     }
