@@ -97,13 +97,18 @@ impl World {
             return true;
         }
         // It may have led, and what it began is nowhere else: the others would wait for it for ever.
-        let candidate = Some(&self.names[successor.unwrap_or(member)]);
-        let request = &self.zk.committed.cluster.failover;
-        if request.leader.is_some() || request.member.as_ref() != candidate {
-            let candidate = candidate.cloned();
-            self.ask_for_leader(None, candidate, None);
-        }
+        self.fail_over_to(successor.unwrap_or(member));
         false
+    }
+
+    /// `pghactl failover`, unless that request stands. It replaces a switchover to the same member, which needs a leader.
+    fn fail_over_to(&mut self, member: usize) {
+        let candidate = self.names[member].clone();
+        let request = &self.zk.committed.cluster.failover;
+        if request.leader.is_some() || request.member.as_ref() != Some(&candidate) {
+            self.say(|_| format!("an operator chooses {candidate}"));
+            self.ask_for_leader(None, Some(candidate), None);
+        }
     }
 
     fn damage(&mut self, damage: Damage) {
@@ -170,11 +175,8 @@ impl World {
         };
         let said = |host: &usize| tree.cluster.members.get(&self.names[*host]);
         let may = |host: &usize| said(host).is_some_and(|member| member.can_lead && member.timeline.is_some());
-        let furthest = (0..self.scenario.members).filter(runs).filter(may).max_by_key(place);
-        let candidate = furthest.map(|host| self.names[host].clone());
-        if candidate.is_some() && tree.cluster.failover.member != candidate {
-            self.say(|world| format!("an operator chooses {candidate:?}, nobody leads since {:?}", world.vacant_since));
-            self.ask_for_leader(None, candidate.clone(), None);
+        if let Some(furthest) = (0..self.scenario.members).filter(runs).filter(may).max_by_key(place) {
+            self.fail_over_to(furthest);
         }
         false
     }
