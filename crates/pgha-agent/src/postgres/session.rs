@@ -6,7 +6,7 @@
 //! a hot standby"), and a library that is missing keeps the agent out like everybody else.
 
 /// What any role may set.
-const PLAIN: [(&str, &str); 12] = [
+const PLAIN: [(&str, &str); 13] = [
     ("role", "none"),
     // Names in queries mean the system's, whatever a database owner has put in front.
     ("search_path", "pg_catalog"),
@@ -18,6 +18,8 @@ const PLAIN: [(&str, &str); 12] = [
     ("idle_in_transaction_session_timeout", "0"),
     ("idle_session_timeout", "0"),
     ("local_preload_libraries", ""),
+    // Postgres overrates the query by which `pg_rewind` lists files. To compile it costs a new primary more than to run it.
+    ("jit", "off"),
     // Times are compared as text.
     ("DateStyle", "ISO"),
     ("TimeZone", "UTC"),
