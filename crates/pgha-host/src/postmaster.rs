@@ -176,6 +176,11 @@ impl Postmaster {
         !self.is_zombie()
     }
 
+    /// Whether it is dead, or the kernel is taking it apart. It loses its working directory before it is dead (`do_exit`).
+    pub fn is_exiting(self) -> bool {
+        stat(self.pid).is_some_and(|stat| stat.is_exiting) || !self.is_alive()
+    }
+
     /// Its death, to be waited for.
     pub fn death(self) -> io::Result<Death> {
         let pid = rustix::process::Pid::from_raw(self.pid)
@@ -302,6 +307,7 @@ struct Stat {
     /// Its program is called `postgres`.
     is_postgres: bool,
     state: char,
+    is_exiting: bool,
     parent: i32,
     /// In clock ticks.
     used: u64,
@@ -311,6 +317,9 @@ struct Stat {
 
 /// Clock ticks in a second, as the kernel tells processes (`USER_HZ`, time(7)).
 const TICKS: u64 = 100;
+
+/// Among the flags of a process (`include/linux/sched.h`).
+const PF_EXITING: u64 = 0x4;
 
 fn stat(pid: i32) -> Option<Stat> {
     read_stat(pid).ok()?
@@ -333,6 +342,7 @@ fn parse_stat(text: &str) -> Option<Stat> {
     Some(Stat {
         is_postgres: text[..name_ends].ends_with("(postgres"),
         state: fields.first()?.chars().next()?,
+        is_exiting: fields.get(6)?.parse::<u64>().ok()? & PF_EXITING != 0,
         parent: fields.get(1)?.parse().ok()?,
         used: fields.get(11)?.parse::<u64>().ok()? + fields.get(12)?.parse::<u64>().ok()?,
         used_by_dead_children: fields.get(13)?.parse::<u64>().ok()? + fields.get(14)?.parse::<u64>().ok()?,
@@ -363,6 +373,21 @@ mod tests {
         assert!(Postmaster::working_in(&real).is_empty());
         other.kill().unwrap();
         other.wait().unwrap();
+    }
+
+    #[test]
+    fn the_kernel_tells_that_a_process_exits() {
+        let mut process = std::process::Command::new("sleep").arg("60").spawn().unwrap();
+        let pid = process.id().cast_signed();
+        let postmaster = Postmaster { pid, started: stat(pid).unwrap().started };
+        assert!(!postmaster.is_exiting());
+        process.kill().unwrap();
+        while std::fs::read_link(postmaster.proc("cwd")).is_ok() {
+            std::thread::yield_now();
+        }
+        assert!(stat(pid).unwrap().is_exiting);
+        process.wait().unwrap();
+        assert!(postmaster.is_exiting());
     }
 
     #[test]

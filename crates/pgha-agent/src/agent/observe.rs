@@ -23,7 +23,7 @@ use pgha_member::decode::Documents;
 use pgha_member::schedule::Due;
 
 use super::Agent;
-use super::probe::{BRIEF, Dying};
+use super::probe::{BRIEF, Dying, Gone};
 use super::seen::{Seen, upstream};
 use crate::jobs;
 use crate::postgres::log::Log;
@@ -172,29 +172,33 @@ impl Agent {
         // A job that fails has words of its own, and one that stops Postgres needs none.
         let started = |ended: &EndedJob| ended.kind == JobKind::Start && ended.outcome == Outcome::Done;
         let unasked = self.job.is_none() && self.member.ended().is_none_or(started);
-        if let Some(gone) = self.probe.gone.take().filter(|_| unasked) {
-            // Now: the next start has words of its own.
-            let newest = tokio::time::timeout(BRIEF, Log::newest(&self.context.config, None));
-            let log = newest.await.unwrap_or(Log::Unknown);
+        if let Some(Gone { was_primary, at, log }) = self.probe.gone.take().filter(|_| unasked) {
+            let log = match log {
+                Some(log) => log,
+                // Now: the next start has words of its own.
+                None => {
+                    tokio::time::timeout(BRIEF, Log::newest(&self.context.config, None)).await.unwrap_or(Log::Unknown)
+                }
+            };
             let (context, wake) = (self.context.clone(), self.wake.clone());
             let lapsed =
                 self.member.lease().is_some_and(|lease| !lease.holds(clock::now(), &self.member.settings().timing));
             let words = tokio::spawn(async move {
-                let end = log.end(&context.config, !gone.was_primary).await;
+                let end = log.end(&context.config, !was_primary).await;
                 let by_guard = || Failure::new(Class::Other, "pgha-guard has killed it: its lease was over");
-                let end = end.or_else(|| (lapsed && gone.was_primary).then(by_guard));
+                let end = end.or_else(|| (lapsed && was_primary).then(by_guard));
                 if let Some(Failure { class, why }) = &end {
                     tracing::error!(?class, %why, "Postgres has ended");
                 }
                 wake.notify_one();
                 end
             });
-            self.dying = Some(Dying { gone, words });
+            self.dying = Some(Dying { was_primary, at, words });
         }
-        let Dying { gone, words } = self.dying.take_if(|dying| dying.words.is_finished())?;
+        let Dying { was_primary, at, words } = self.dying.take_if(|dying| dying.words.is_finished())?;
         let failure = words.await.ok().flatten()?;
-        self.last_death = Some((Death { at: gone.at, failure: failure.clone() }, clock::now()));
-        (!gone.was_primary).then_some(failure)
+        self.last_death = Some((Death { at, failure: failure.clone() }, clock::now()));
+        (!was_primary).then_some(failure)
     }
 
     /// Another host that has announced itself under this member's name. Whether it answers does not matter: one that stands

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use futures_util::future::Either;
 use jiff::Timestamp;
 use pgha_core::failure::{Class, Failure};
@@ -22,6 +23,7 @@ use crate::context::Context;
 use crate::lane::{Lane, Late};
 use crate::postgres::archive_end::ArchiveEnd;
 use crate::postgres::data_dir::{self, Content, DataDir, Served};
+use crate::postgres::log::Log;
 use crate::postgres::query::{Connection, Heartbeat, QueryError, RoleSeen};
 use crate::postgres::{control, death};
 
@@ -53,10 +55,12 @@ pub(super) struct PostgresProbe {
 }
 
 /// A Postgres that is gone.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 pub(super) struct Gone {
     pub(super) was_primary: bool,
     pub(super) at: Timestamp,
+    /// Where its words are, if that was found while it ran.
+    pub(super) log: Option<Log>,
 }
 
 #[derive(Debug, Default)]
@@ -73,6 +77,8 @@ struct PostmasterMemory {
     used: Option<(Duration, Instant)>,
     /// Of a cluster that comes back from it.
     archive_end: ArchiveEnd,
+    /// Where its words are. systemd is asked early: it is busy when Postgres dies, and a failover would wait for its answer.
+    log: Option<JoinHandle<Log>>,
 }
 
 /// Of the time since the last question: a server that uses so much of a processor is at work.
@@ -167,9 +173,7 @@ impl PostgresProbe {
         match answer {
             // Its other processes end with a postmaster, walsenders at once. A session that ends later shows a primary without standbys: they
             // would be struck off, and could not take over.
-            Ok(_) if !served.postmaster.is_alive() => {
-                (self.mute(Failure::new(Class::Other, "its postmaster is gone"), false), None)
-            }
+            Ok(_) if !served.postmaster.is_alive() => (self.orphaned(), None),
             Ok(mut heartbeat) => {
                 self.connection.keep_spare();
                 self.explain_pause(&mut heartbeat, left()).await;
@@ -199,6 +203,9 @@ impl PostgresProbe {
             Ok(DataDir { content: Content::Served(served), .. }) => served,
             Ok(DataDir { content: Content::AtRest(at_rest), .. }) => {
                 if let Some(lost) = self.postmaster() {
+                    if lost.is_exiting() {
+                        return Err(self.orphaned());
+                    }
                     // Its directory or pid file is gone, it is not: it may serve clients for up to a minute more.
                     tracing::error!(?lost, "Postgres runs, but its data directory does not say so");
                     let why = "its data directory does not say that it runs";
@@ -221,7 +228,9 @@ impl PostgresProbe {
         };
         if self.memory.postmaster != Some(served.postmaster) {
             let (postmaster, since) = (Some(served.postmaster), clock::now());
-            self.memory = PostmasterMemory { postmaster, since, ..PostmasterMemory::default() };
+            let context = self.context.clone();
+            let log = Some(tokio::spawn(async move { Log::newest(&context.config, None).await }));
+            self.memory = PostmasterMemory { postmaster, since, log, ..PostmasterMemory::default() };
             self.connection.close();
             self.wake_at_death_of(served.postmaster);
         }
@@ -232,7 +241,8 @@ impl PostgresProbe {
     fn forget_postmaster(&mut self) {
         let memory = std::mem::take(&mut self.memory);
         if memory.postmaster.is_some() {
-            self.gone = Some(Gone { was_primary: memory.was_primary || !memory.standby, at: this_second() });
+            let log = memory.log.and_then(|log| log.now_or_never()?.ok()).filter(|log| !matches!(log, Log::Unknown));
+            self.gone = Some(Gone { was_primary: memory.was_primary || !memory.standby, at: this_second(), log });
         }
         self.connection.close();
     }
@@ -241,6 +251,11 @@ impl PostgresProbe {
     pub(super) fn forget_killed(&mut self) -> bool {
         self.connection.close();
         std::mem::take(&mut self.memory).postmaster.is_some()
+    }
+
+    /// A server whose postmaster has died during the look. Its death wakes the loop for the next one.
+    fn orphaned(&self) -> Postgres {
+        self.mute(Failure::new(Class::Other, "its postmaster is gone"), false)
     }
 
     fn mute(&self, failure: Failure, works: bool) -> Postgres {
@@ -369,6 +384,7 @@ impl PostgresProbe {
 /// The words of a Postgres that is gone are being read.
 #[derive(Debug)]
 pub(super) struct Dying {
-    pub(super) gone: Gone,
+    pub(super) was_primary: bool,
+    pub(super) at: Timestamp,
     pub(super) words: JoinHandle<Option<Failure>>,
 }
