@@ -18,6 +18,12 @@ pub(super) fn busy<'a>(view: View<'a>, cluster: &Cluster) -> ControlFlow<Verdict
     if job.abandoned {
         return Break(stuck(view, cluster, job.kind, mine));
     }
+    // After a blackout the others would wait for this member's crash recovery, or for the end of a lease that nobody holds.
+    let is_harmless = job.kind == JobKind::Start && view.obs.lease.is_none() && !view.obs.may_accept_writes();
+    if is_harmless && let Some(version) = leader::stale_lock(&view, cluster) {
+        let actions = leader::leaving(&view, version);
+        return Break(view.say(Reason::DroppingStaleLock, actions));
+    }
     let renewal = leader::renewal(&view);
     let wake = leader::next_look(&view);
     if mine && let Some(reason) = leader::overdue(&view, cluster, job) {

@@ -74,11 +74,19 @@ fn former_session(view: View<'_>, cluster: &Cluster, version: i32) -> Verdict {
             vec![Action::Write(Write::ReownLeadership { version: Some(version), epoch, above: None })],
         );
     }
-    if view.obs.data_dir_history.last_leader_epoch != Some(cluster.epoch.epoch) {
-        // A leadership that never served, or that of another host with our name: it expires by itself.
-        return view.say(Reason::FormerSession, vec![]);
+    match stale_lock(&view, cluster) {
+        Some(version) => leave(view, version, Reason::DroppingStaleLock),
+        None => view.say(Reason::FormerSession, vec![]),
     }
-    leave(view, version, Reason::DroppingStaleLock)
+}
+
+/// The version of a leadership under which this data has served, and which a former session holds. A leadership that never served may be
+/// that of another host with our name: it expires by itself.
+pub(super) fn stale_lock(view: &View<'_>, cluster: &Cluster) -> Option<i32> {
+    let is_left = cluster.leader.as_ref().is_some_and(|leader| leader.name == *view.me() && !leader.is_my_session);
+    let is_recorded = cluster.epoch.leader.as_ref() == Some(view.me());
+    let has_served = view.obs.data_dir_history.last_leader_epoch == Some(cluster.epoch.epoch);
+    cluster.epoch.version.filter(|_| is_left && is_recorded && has_served)
 }
 
 fn holding(view: View<'_>, cluster: &Cluster, version: i32) -> Verdict {

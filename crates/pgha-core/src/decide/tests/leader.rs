@@ -99,6 +99,18 @@ fn an_agent_restarted_in_time_owns_its_leadership_again() {
     assert_eq!(said(&obs), ["dropping_stale_lock", "DisarmWatchdog", "ForgetLease", "ReleaseLeadership"]);
 }
 
+#[test]
+fn a_rebooted_leader_gives_way_while_its_postgres_starts() {
+    let mut all = cluster(Some("me"));
+    all.leader = Some(Leader { name: name("me"), is_my_session: false });
+    let mut obs = observe(all, Postgres::Starting { since: NOW, as_primary: false, awaits: None });
+    obs.job = Some(RunningJob { kind: JobKind::Start, since: NOW, writes: false, abandoned: false });
+    obs.lease = None;
+    assert_eq!(said(&obs), ["dropping_stale_lock", "DisarmWatchdog", "ForgetLease", "ReleaseLeadership"]);
+    obs.data_dir_history.last_leader_epoch = None;
+    assert_eq!(said(&obs), ["busy"], "the leadership may be a namesake's");
+}
+
 /// It serves the sessions that it has. Its end would help nobody.
 #[test]
 fn a_primary_that_refuses_the_agent_is_led_on() {
