@@ -18,7 +18,7 @@ use crate::{packages, report, shell, stage};
 #[derive(Args)]
 pub(crate) struct Options {
     /// Only these, by their names, parted by commas: switchover, postmaster-killed, power-loss, agent-killed,
-    /// agent-kept-frozen, network-cut, power-on
+    /// agent-kept-frozen, network-cut, blackout, power-on
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// Play each so many times on pgha, and report the median; the peer plays each once

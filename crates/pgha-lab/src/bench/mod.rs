@@ -15,7 +15,7 @@ pub use self::{
 use crate::{
     Result,
     cluster::{Cluster, Complete},
-    faults::{self, Scene, Software, lose_power},
+    faults::{self, Scene, Software, lose_power, power_cycle_databases},
     wait::until,
     workload::{Settings, Workload},
 };
@@ -41,7 +41,7 @@ pub struct Subject {
 }
 
 /// All of them.
-pub const SUBJECTS: [Subject; 7] = [
+pub const SUBJECTS: [Subject; 8] = [
     Subject { slug: "switchover", name: "planned switchover", play: switchover },
     Subject { slug: "postmaster-killed", name: "postmaster of the primary killed", play: postmaster_killed },
     Subject { slug: "power-loss", name: "power loss of the primary's host", play: power_loss },
@@ -52,6 +52,7 @@ pub const SUBJECTS: [Subject; 7] = [
         play: agent_kept_frozen,
     },
     Subject { slug: "network-cut", name: "network cut of the primary's host", play: network_cut },
+    Subject { slug: "blackout", name: "power loss of all database hosts at once, which come back", play: blackout },
     Subject { slug: "power-on", name: "old primary streaming after power-on", play: power_on },
 ];
 
@@ -156,6 +157,11 @@ fn power_loss(scene: &Scene<'_>, _software: &Software) -> Result<Option<f64>> {
     let host = scene.primary()?;
     lose_power(&host, || succeeded(scene))?;
     host.power_on()?;
+    Ok(None)
+}
+
+fn blackout(scene: &Scene<'_>, _software: &Software) -> Result<Option<f64>> {
+    power_cycle_databases(scene)?;
     Ok(None)
 }
 

@@ -30,7 +30,7 @@ pub use self::{
     report::{Entry, Report},
     software::{PGHA, Software},
 };
-pub(crate) use self::{scene::Scene, software::lose_power};
+pub(crate) use self::{power::power_cycle_databases, scene::Scene, software::lose_power};
 use crate::{
     Error, Result, Target,
     cluster::{Cluster, DATABASES},

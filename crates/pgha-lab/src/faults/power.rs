@@ -131,11 +131,16 @@ fn in_turn(scene: &Scene<'_>) -> Result<String> {
 }
 
 fn blackout(scene: &Scene<'_>) -> Result<String> {
-    let hosts = DATABASES.into_iter().map(|name| scene.host(name)).collect::<Result<Vec<_>>>()?;
-    at_once(&hosts, Host::power_off)?;
-    at_once(&hosts, Host::power_on)?;
+    power_cycle_databases(scene)?;
     scene.writes()?;
     scene.settled()
+}
+
+/// All database hosts lose their power at once, and boot.
+pub(crate) fn power_cycle_databases(scene: &Scene<'_>) -> Result<()> {
+    let hosts = DATABASES.into_iter().map(|name| scene.host(name)).collect::<Result<Vec<_>>>()?;
+    at_once(&hosts, Host::power_off)?;
+    at_once(&hosts, Host::power_on)
 }
 
 fn at_once(hosts: &[Host], switch: fn(&Host) -> Result<()>) -> Result<()> {
