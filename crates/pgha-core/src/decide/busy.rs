@@ -18,9 +18,9 @@ pub(super) fn busy<'a>(view: View<'a>, cluster: &Cluster) -> ControlFlow<Verdict
     if job.abandoned {
         return Break(stuck(view, cluster, job.kind, mine));
     }
-    // After a blackout the others would wait for this member's crash recovery, or for the end of a lease that nobody holds.
-    let is_harmless = job.kind == JobKind::Start && view.obs.lease.is_none() && !view.obs.may_accept_writes();
-    if is_harmless && let Some(version) = leader::stale_lock(&view, cluster) {
+    if may_give_way(&view, cluster, job.kind)
+        && let Some(version) = leader::stale_lock(&view, cluster)
+    {
         let actions = leader::leaving(&view, version);
         return Break(view.say(Reason::DroppingStaleLock, actions));
     }
@@ -31,6 +31,13 @@ pub(super) fn busy<'a>(view: View<'a>, cluster: &Cluster) -> ControlFlow<Verdict
         return Break(view.say(reason, actions));
     }
     Break(view.say(Reason::Busy { job: job.kind }, renewal).within(wake))
+}
+
+/// After a blackout synchronous standbys need not wait for the crash recovery of the former primary. Other standbys had better: they may
+/// lack commits.
+fn may_give_way(view: &View<'_>, cluster: &Cluster, job: JobKind) -> bool {
+    let is_harmless = job == JobKind::Start && view.obs.lease.is_none() && !view.obs.may_accept_writes();
+    is_harmless && cluster.settings().is_synchronous() && !cluster.sync.standbys.is_empty()
 }
 
 /// A slow action that was given up waits for a disk, and nothing can be begun beside it. A leader gives way to who can.

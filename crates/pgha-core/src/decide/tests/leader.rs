@@ -103,10 +103,13 @@ fn an_agent_restarted_in_time_owns_its_leadership_again() {
 fn a_rebooted_leader_gives_way_while_its_postgres_starts() {
     let mut all = cluster(Some("me"));
     all.leader = Some(Leader { name: name("me"), is_my_session: false });
-    let mut obs = observe(all, Postgres::Starting { since: NOW, as_primary: false, awaits: None });
+    let mut obs = observe(all.clone(), Postgres::Starting { since: NOW, as_primary: false, awaits: None });
     obs.job = Some(RunningJob { kind: JobKind::Start, since: NOW, writes: false, abandoned: false });
     obs.lease = None;
     assert_eq!(said(&obs), ["dropping_stale_lock", "DisarmWatchdog", "ForgetLease", "ReleaseLeadership"]);
+    all.sync.standbys.clear();
+    let alone = Observation { dcs: Dcs::Seen(all.into()), ..obs.clone() };
+    assert_eq!(said(&alone), ["busy"], "the others may lack commits");
     obs.data_dir_history.last_leader_epoch = None;
     assert_eq!(said(&obs), ["busy"], "the leadership may be a namesake's");
 }
