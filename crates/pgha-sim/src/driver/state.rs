@@ -146,6 +146,12 @@ impl Agent {
             && now.since(self.turn_began) < steady
     }
 
+    /// Whether ZooKeeper showed this member when the agent last looked.
+    pub fn has_seen(&self, member: &NodeName) -> bool {
+        let dcs = self.member.turn().map(|turn| &turn.observation.dcs);
+        matches!(dcs, Some(Dcs::Seen(cluster)) if cluster.members.contains_key(member))
+    }
+
     /// Whether ZooKeeper did not answer when it last looked.
     pub fn is_in_silence(&self) -> bool {
         self.member.turn().is_some_and(|turn| matches!(turn.observation.dcs, Dcs::Silent { .. }))

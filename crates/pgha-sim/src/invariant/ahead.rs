@@ -81,6 +81,8 @@ pub fn check(world: &mut World, winner: usize) {
             // It has not asked those that it could not reach.
             && world.now.since(world.network.healed(winner).max(world.network.healed(*host))) > steady
             && world.announced_by(*host) == Some(*host)
+            // A member may announce itself between the winner's last look and its write.
+            && world.hosts[winner].agent.as_deref().is_some_and(|agent| agent.has_seen(&world.names[*host]))
             && standby(*host)
                 .is_some_and(|theirs| theirs != mine && world.wal.contains(theirs, mine) && theirs.lsn > mine.lsn)
     });
