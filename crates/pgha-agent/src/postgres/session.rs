@@ -18,7 +18,7 @@ const PLAIN: [(&str, &str); 13] = [
     ("idle_in_transaction_session_timeout", "0"),
     ("idle_session_timeout", "0"),
     ("local_preload_libraries", ""),
-    // Postgres overrates the query by which `pg_rewind` lists files. To compile it costs a new primary more than to run it.
+    // With it each rewind makes the new primary compile a query, for about 0.25 s of a processor.
     ("jit", "off"),
     // Times are compared as text.
     ("DateStyle", "ISO"),

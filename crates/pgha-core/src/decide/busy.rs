@@ -33,7 +33,7 @@ pub(super) fn busy<'a>(view: View<'a>, cluster: &Cluster) -> ControlFlow<Verdict
     Break(view.say(Reason::Busy { job: job.kind }, renewal).within(wake))
 }
 
-/// After a blackout synchronous standbys need not wait for the crash recovery of the former primary. Other standbys had better: they may
+/// After a blackout synchronous standbys need not wait for the crash recovery of the former primary. Other standbys wait, because they may
 /// lack commits.
 fn may_give_way(view: &View<'_>, cluster: &Cluster, job: JobKind) -> bool {
     let is_harmless = job == JobKind::Start && view.obs.lease.is_none() && !view.obs.may_accept_writes();
