@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::path::Path;
 
 use pgha_core::decide::Electorate;
 use pgha_core::lease::Lease;
@@ -34,6 +35,8 @@ pub(crate) struct LeaseRecord {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Inherited {
     pub(crate) lease: Option<Lease>,
+    /// The Postgres that ran under it.
+    pub(crate) postmaster: Option<Postmaster>,
     pub(crate) electorate: Electorate,
     pub(crate) addresses: BTreeMap<NodeName, String>,
 }
@@ -47,8 +50,15 @@ impl Inherited {
         if is_of_another_boot(lease.sent, now) {
             return Ok(Self::default());
         }
-        let electorate = part(&record, "electorate");
-        Ok(Self { lease: Some(lease), electorate, addresses: part(&record, "addresses") })
+        let (postmaster, electorate) = (part(&record, "postmaster"), part(&record, "electorate"));
+        Ok(Self { lease: Some(lease), postmaster, electorate, addresses: part(&record, "addresses") })
+    }
+
+    /// Whether the Postgres of the lease is dead, with all its processes, and no other works in the data directory. A lease that
+    /// names no Postgres may be that of a start that is under way.
+    pub(crate) fn has_lost_postgres(&self, real_data_dir: &Path) -> bool {
+        self.postmaster.is_some_and(|postmaster| !postmaster.is_alive())
+            && Postmaster::working_in(real_data_dir).is_empty()
     }
 }
 
@@ -88,6 +98,30 @@ mod tests {
         assert_eq!(inherited.lease, Some(written.lease));
         assert_eq!((inherited.electorate, inherited.addresses), (written.electorate, written.addresses));
         assert_eq!(Inherited::parse(&bytes, Instant(9)).unwrap(), Inherited::default(), "it is of another boot");
+    }
+
+    #[test]
+    fn postgres_is_lost_when_the_last_of_its_processes_is_dead() {
+        let dir = tempfile::tempdir().unwrap();
+        let data_dir = std::fs::canonicalize(dir.path()).unwrap();
+        let program = data_dir.join("postgres");
+        std::os::unix::fs::symlink("/bin/sleep", &program).unwrap();
+        let begin = || std::process::Command::new(&program).arg("60").current_dir(&data_dir).spawn().unwrap();
+        let end = |mut process: std::process::Child| process.kill().and_then(|()| process.wait()).unwrap();
+        let left = |postmaster| {
+            let bytes = serde_json::to_vec(&LeaseRecord { postmaster, ..record() }).unwrap();
+            Inherited::parse(&bytes, Instant(11)).unwrap()
+        };
+        assert!(!left(None).has_lost_postgres(&data_dir), "a start may be under way");
+
+        let postmaster = begin();
+        let inherited = left(Postmaster::working_in(&data_dir).pop());
+        assert!(!inherited.has_lost_postgres(Path::new("/elsewhere")), "its directory was renamed");
+        let backend = begin();
+        end(postmaster);
+        assert!(!inherited.has_lost_postgres(&data_dir), "a backend can still commit");
+        end(backend);
+        assert!(inherited.has_lost_postgres(&data_dir));
     }
 
     #[test]

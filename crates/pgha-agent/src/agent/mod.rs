@@ -162,7 +162,14 @@ impl Agent {
         let wake = Arc::new(Notify::new());
         let lease_file = LeaseFile::in_dir(&config.run_dir);
         // An agent that was restarted finds the lease that its predecessor left.
-        let Inherited { lease, electorate, addresses } = inherited(&lease_file);
+        let inherited = inherited(&lease_file);
+        let usual = Lease::watchdog_usually(&timing);
+        let mut watchdog = Watchdog::new(config.watchdog.mode, config.watchdog.device.clone(), usual, watchdog);
+        if inherited.has_lost_postgres(&config.postgres.data_dir) {
+            // The first look waits for ZooKeeper, and the host might be reset meanwhile. Whatever starts a primary arms it again.
+            watchdog.disarm();
+        }
+        let Inherited { lease, electorate, addresses, .. } = inherited;
         let (publisher, published) = watch::channel(Arc::new(Published::new(config, lease)));
         let settings = configuration::settings(config, &context.live.now().settings.tags);
         // In case ZooKeeper holds garbage.
@@ -183,12 +190,7 @@ impl Agent {
             dcs_seen: None,
             probe: probe::PostgresProbe::new(&context, &wake),
             lease_file,
-            watchdog: Watchdog::new(
-                config.watchdog.mode,
-                config.watchdog.device.clone(),
-                Lease::watchdog_usually(&timing),
-                watchdog,
-            ),
+            watchdog,
             job: None,
             orders: orders::Orders::new(&context, &wake),
             notes: notes::Notes::default(),

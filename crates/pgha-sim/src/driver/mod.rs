@@ -66,6 +66,10 @@ impl World {
         let left = host_state.lease_file.as_ref();
         let lease = left.map(|record| record.lease);
         let electorate = left.map(|record| record.electorate.clone()).unwrap_or_default();
+        if lease.is_some() && host_state.pg.server.is_none() {
+            // The watchdog has nothing to guard, and does not wait for the first look.
+            host_state.resets_at = None;
+        }
         let known = host_state.known.clone();
         let memory = Memory { leading: Leading { electorate, ..Leading::default() }, known, ..Memory::default() };
         let first_settings = self.scenario.settings.clone().into();
