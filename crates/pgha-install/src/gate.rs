@@ -21,7 +21,7 @@ const MEMBER: Duration = Duration::from_secs(90);
 const MEMBER_SETTLED: Duration = Duration::from_secs(5);
 /// Between two steps of a member that copies data, such as its start.
 const STEP: Duration = Duration::from_secs(30);
-/// How long one look at a member may take.
+/// For how long one look at a member asks again.
 const LOOK_SECONDS: u32 = 3;
 /// For how long a step of `pghactl` may be silent: Postgres may take that to start.
 const RESTART: Duration = Duration::from_secs(600);
@@ -111,17 +111,7 @@ impl Remote<'_> {
         tell: impl Fn(&str),
     ) -> Result<MemberRole, Failure> {
         let step = "wait for the member";
-        let script = format!(
-            "for i in $(seq {}); do for role in primary replica; do \
-             if curl -sf -m 2 -o /dev/null http://127.0.0.1:{REST_PORT}/$role; then echo $role; exit 0; fi; done; \
-             if curl -s -m 2 http://127.0.0.1:{REST_PORT}/patroni | grep -Eq '\"replication_state\": ?\"streaming\"'; \
-             then echo replica; exit 0; fi; \
-             sleep 0.25; done; \
-             if {COPIES}; then echo copying; exit 0; fi; \
-             systemctl show -P StatusText {}",
-            LOOK_SECONDS * 4,
-            units::AGENT
-        );
+        let script = look_at_member(REST_PORT);
         let limit = if settled { MEMBER_SETTLED } else { MEMBER };
         let mut waited = Duration::ZERO;
         loop {
@@ -268,4 +258,36 @@ fn is_pending() -> String {
 
 fn pghactl(agents: &[String]) -> String {
     agents.iter().fold(PGHACTL.to_owned(), |text, agent| format!("{text} --agent {}", quote(agent)))
+}
+
+/// Prints the role of the member whose agent has this port, or what it does instead. The clock ends the look, not a count: each
+/// question to an agent that is mute takes seconds.
+fn look_at_member(port: u16) -> String {
+    format!(
+        "end=$(($(date +%s) + {LOOK_SECONDS})); while [ $(date +%s) -lt $end ]; do for role in primary replica; do \
+         if curl -sf -m 2 -o /dev/null http://127.0.0.1:{port}/$role; then echo $role; exit 0; fi; done; \
+         if curl -s -m 2 http://127.0.0.1:{port}/patroni | grep -Eq '\"replication_state\": ?\"streaming\"'; \
+         then echo replica; exit 0; fi; \
+         sleep 0.25; done; \
+         if {COPIES}; then echo copying; exit 0; fi; \
+         systemctl show -P StatusText {}",
+        units::AGENT
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The installer would give the host up, and tell nothing of the agent.
+    #[test]
+    fn a_look_at_an_agent_that_is_mute_ends_in_time() {
+        let mute = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let script = look_at_member(mute.local_addr().unwrap().port());
+        let begun = Instant::now();
+        std::process::Command::new("sh").args(["-c", &script]).env("no_proxy", "*").output().unwrap();
+        assert!(begun.elapsed() < Duration::from_secs(30), "{:?}", begun.elapsed());
+        mute.set_nonblocking(true).unwrap();
+        assert!(mute.accept().is_ok(), "nobody has asked");
+    }
 }

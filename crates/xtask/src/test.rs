@@ -6,8 +6,8 @@ use anyhow::{Context, Result};
 
 use crate::{circles, packages, shell, stage};
 
-/// For the tests that run real servers on this machine.
-const SERVERS: [&str; 5] = ["default-jre-headless", "haproxy", "pgbackrest", "postgresql-15", "zookeeper"];
+/// For the tests that run real servers, and scripts for hosts, on this machine.
+const SERVERS: [&str; 6] = ["curl", "default-jre-headless", "haproxy", "pgbackrest", "postgresql-15", "zookeeper"];
 
 /// A part's name and what it does.
 type Part = (&'static str, fn() -> Result<()>);
