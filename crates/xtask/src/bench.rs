@@ -17,8 +17,9 @@ use crate::{packages, report, shell, stage};
 /// What is measured and where the report goes.
 #[derive(Args)]
 pub(crate) struct Options {
-    /// Only these, by their names, parted by commas: switchover, postmaster-killed, power-loss, agent-killed,
-    /// agent-kept-frozen, network-cut, blackout, power-on
+    /// Only these, by their names, parted by commas: switchover, postmaster-killed, postgres-frozen, agent-killed,
+    /// agent-frozen, agent-kept-frozen, power-loss, zookeeper-leader-lost-with-primary, host-frozen, network-cut, blackout,
+    /// power-on
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// Play each so many times on pgha, and report the median; the peer plays each once

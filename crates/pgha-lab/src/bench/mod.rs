@@ -13,9 +13,13 @@ pub use self::{
     usage::{Rest, Usage},
 };
 use crate::{
-    Result,
+    Result, Target,
     cluster::{Cluster, Complete},
-    faults::{self, Scene, Software, lose_power, power_cycle_databases},
+    faults::{
+        self,
+        EnsembleLeader::{self, Anywhere, BesidePrimary, BesideStandby},
+        Scene, Software, lose_power, power_cycle_databases,
+    },
     wait::until,
     workload::{Settings, Workload},
 };
@@ -36,24 +40,76 @@ pub struct Subject {
     pub slug: &'static str,
     /// Its name for readers.
     pub name: &'static str,
+    /// A host that is lost with the ensemble's leader costs an election, too.
+    ensemble_leader: EnsembleLeader,
     /// Does it; in seconds what is measured, where that is not the clients' longest gap.
     play: fn(&Scene<'_>, &Software) -> Result<Option<f64>>,
 }
 
 /// All of them.
-pub const SUBJECTS: [Subject; 8] = [
-    Subject { slug: "switchover", name: "planned switchover", play: switchover },
-    Subject { slug: "postmaster-killed", name: "postmaster of the primary killed", play: postmaster_killed },
-    Subject { slug: "power-loss", name: "power loss of the primary's host", play: power_loss },
-    Subject { slug: "agent-killed", name: "agent of the primary killed", play: agent_killed },
+pub const SUBJECTS: [Subject; 12] = [
+    Subject { slug: "switchover", name: "planned switchover", ensemble_leader: Anywhere, play: switchover },
+    Subject {
+        slug: "postmaster-killed",
+        name: "postmaster of the primary killed",
+        ensemble_leader: Anywhere,
+        play: postmaster_killed,
+    },
+    Subject {
+        slug: "postgres-frozen",
+        name: "Postgres of the primary frozen",
+        ensemble_leader: Anywhere,
+        play: postgres_frozen,
+    },
+    Subject {
+        slug: "agent-killed",
+        name: "agent of the primary killed",
+        ensemble_leader: Anywhere,
+        play: agent_killed,
+    },
+    Subject {
+        slug: "agent-frozen",
+        name: "agent of the primary frozen",
+        ensemble_leader: Anywhere,
+        play: agent_frozen,
+    },
     Subject {
         slug: "agent-kept-frozen",
         name: "agent of the primary frozen, and each that replaces it",
+        ensemble_leader: Anywhere,
         play: agent_kept_frozen,
     },
-    Subject { slug: "network-cut", name: "network cut of the primary's host", play: network_cut },
-    Subject { slug: "blackout", name: "power loss of all database hosts at once, which come back", play: blackout },
-    Subject { slug: "power-on", name: "old primary streaming after power-on", play: power_on },
+    Subject {
+        slug: "power-loss",
+        name: "power loss of the primary's host",
+        ensemble_leader: BesideStandby,
+        play: power_loss,
+    },
+    Subject {
+        slug: "zookeeper-leader-lost-with-primary",
+        name: "power loss of the primary beside ZooKeeper's leader",
+        ensemble_leader: BesidePrimary,
+        play: power_loss,
+    },
+    Subject { slug: "host-frozen", name: "primary's host frozen", ensemble_leader: BesideStandby, play: host_frozen },
+    Subject {
+        slug: "network-cut",
+        name: "network cut of the primary's host",
+        ensemble_leader: BesideStandby,
+        play: network_cut,
+    },
+    Subject {
+        slug: "blackout",
+        name: "power loss of all database hosts at once, which come back",
+        ensemble_leader: Anywhere,
+        play: blackout,
+    },
+    Subject {
+        slug: "power-on",
+        name: "old primary streaming after power-on",
+        ensemble_leader: Anywhere,
+        play: power_on,
+    },
 ];
 
 /// What was measured.
@@ -96,6 +152,7 @@ impl fmt::Display for Figures {
 
 /// Measures one subject on a complete cluster.
 pub fn measure(subject: &Subject, cluster: &Cluster<'_>, software: &Software) -> Result<Figures> {
+    subject.ensemble_leader.arrange(cluster, software, COMPLETE)?;
     thread::sleep(QUIET);
     let before = cluster.await_complete(COMPLETE)?;
     let workload = Workload::start(Settings::new(cluster.balancer.clone()))?;
@@ -134,14 +191,39 @@ fn postmaster_killed(scene: &Scene<'_>, software: &Software) -> Result<Option<f6
     Ok(None)
 }
 
+fn postgres_frozen(scene: &Scene<'_>, _software: &Software) -> Result<Option<f64>> {
+    let (host, postgres) = (scene.primary()?, Target::process("postgres"));
+    host.freeze(&postgres)?;
+    succeeded(scene)?;
+    // Nothing may be left of it.
+    let _killed = host.thaw(&postgres);
+    Ok(None)
+}
+
 fn agent_killed(scene: &Scene<'_>, software: &Software) -> Result<Option<f64>> {
     software.kill_agent(&scene.primary()?)?;
     thread::sleep(software.aftermath);
     Ok(None)
 }
 
+fn agent_frozen(scene: &Scene<'_>, software: &Software) -> Result<Option<f64>> {
+    let (host, agent) = (scene.primary()?, (software.agent)());
+    host.freeze(&agent)?;
+    thread::sleep(software.aftermath);
+    host.thaw(&agent)?;
+    Ok(None)
+}
+
 fn agent_kept_frozen(scene: &Scene<'_>, software: &Software) -> Result<Option<f64>> {
     software.keep_agent_frozen(&scene.primary()?, || succeeded(scene))?;
+    Ok(None)
+}
+
+fn host_frozen(scene: &Scene<'_>, _software: &Software) -> Result<Option<f64>> {
+    let host = scene.primary()?;
+    host.freeze(&Target::Everything)?;
+    succeeded(scene)?;
+    host.thaw(&Target::Everything)?;
     Ok(None)
 }
 

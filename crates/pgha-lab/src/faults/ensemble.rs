@@ -3,12 +3,12 @@
 use std::{thread, time::Duration};
 
 use super::{
-    CONVERGED, Fault, Patience, SOON,
+    CONVERGED, Fault, Patience, SOON, Software,
     scene::{self, Scene},
 };
 use crate::{
     Error, Host, Result, Target,
-    cluster::{Cluster, DATABASES, ask_zookeeper},
+    cluster::{Cluster, Complete, DATABASES, ask_zookeeper},
     wait::until,
 };
 
@@ -151,6 +151,39 @@ pub(super) fn apart<'a>(scene: &Scene<'a>) -> Result<Scene<'a>> {
         scene.workload.lap();
     }
     Ok(Scene { before, ..*scene })
+}
+
+/// Where the ensemble's leader is to be when a fault begins.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum EnsembleLeader {
+    Anywhere,
+    BesidePrimary,
+    BesideStandby,
+}
+
+impl EnsembleLeader {
+    /// Makes it so by switchovers and elections, which all software has. No client may be measured meanwhile.
+    pub(crate) fn arrange(self, cluster: &Cluster<'_>, software: &Software, limit: Duration) -> Result<()> {
+        if self == Self::Anywhere {
+            return Ok(());
+        }
+        until("ZooKeeper's leader at its place", limit, || {
+            whole(cluster, CALM)?;
+            let Complete { primary, sync, other } = cluster.await_complete(limit)?;
+            if leads(&cluster.host(&primary)?)? == (self == Self::BesidePrimary) {
+                return Ok(Ok(()));
+            }
+            let other = cluster.host(&other)?;
+            if leads(&other)? {
+                // That member cannot take over. One of the two other servers is elected.
+                other.run(&format!("systemctl restart {UNIT}"))?;
+            } else {
+                software.switch_over(&other, &primary, &sync)?;
+                cluster.await_successor(&primary, limit)?;
+            }
+            Ok(Err(format!("it was elsewhere while {primary} was the primary")))
+        })
+    }
 }
 
 fn leader_killed(scene: &Scene<'_>, beside_primary: bool) -> Result<String> {

@@ -24,13 +24,13 @@ use std::time::{Duration, Instant};
 
 use self::fault::Patience;
 use self::limits::{MORE_ROWS, SOON};
+pub(crate) use self::{ensemble::EnsembleLeader, power::power_cycle_databases, scene::Scene, software::lose_power};
 pub use self::{
     fault::Fault,
     limits::CONVERGED,
     report::{Entry, Report},
     software::{PGHA, Software},
 };
-pub(crate) use self::{power::power_cycle_databases, scene::Scene, software::lose_power};
 use crate::{
     Error, Result, Target,
     cluster::{Cluster, DATABASES},
