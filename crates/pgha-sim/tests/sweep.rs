@@ -93,19 +93,34 @@ fn transitions_are_told(reached: &Reached) {
     }
 }
 
-fn histories(mutant: Mutant) -> impl Iterator<Item = u64> + Send {
-    (0..).filter(move |seed| mutant.may_show(&Scenario::of(*seed))).take(FOUND_WITHIN)
+/// The history that has found a mutant before comes first. A search takes minutes, and is needed only where that history has changed.
+fn histories(mutant: Mutant, known: Option<u64>) -> impl Iterator<Item = u64> + Send {
+    known.into_iter().chain(0..).filter(move |seed| mutant.may_show(&Scenario::of(*seed))).take(FOUND_WITHIN)
 }
 
+/// `PGHA_BLESS=1` writes `mutants.txt` anew.
 #[test]
 fn every_mutant_is_found() {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/mutants.txt");
+    let known = std::fs::read_to_string(path).unwrap_or_default();
+    let known: BTreeMap<_, _> = known.lines().filter_map(|line| line.split_once(' ')).collect();
+    let mut page =
+        String::from("# Each mutant, and a seed that finds it: see every_mutant_is_found in tests/sweep.rs.\n");
     let mut missed = Vec::new();
     for mutant in Mutant::value_variants() {
-        let sweep = sweep(histories(*mutant), threads(), Some(*mutant), 1, |_| {});
+        let name = mutant.to_possible_value().expect("it has a name").get_name().to_owned();
+        let known = known.get(name.as_str()).map(|seed| seed.parse().expect("a number"));
+        let sweep = sweep(histories(*mutant, known), threads(), Some(*mutant), 1, |_| {});
         match sweep.failed.first() {
-            Some((_, violation)) => println!("{mutant:?}: after {} histories: {violation}", sweep.played),
+            Some((seed, violation)) => {
+                println!("{name}: seed {seed}, after {} histories: {violation}", sweep.played);
+                page.push_str(&format!("{name} {seed}\n"));
+            }
             None => missed.push(mutant),
         }
     }
     assert!(missed.is_empty(), "not found within {FOUND_WITHIN} histories: {missed:?}");
+    if option_env!("PGHA_BLESS").is_some() {
+        std::fs::write(path, page).unwrap_or_else(|error| panic!("{path}: {error}"));
+    }
 }
