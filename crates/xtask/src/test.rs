@@ -1,6 +1,6 @@
 //! `cargo xtask test`: every check and test of the repository, from fast to real.
 
-use std::{process::ExitCode, time::Instant};
+use std::{path::PathBuf, process::ExitCode, time::Instant};
 
 use anyhow::{Context, Result};
 
@@ -8,6 +8,10 @@ use crate::{circles, packages, shell, stage};
 
 /// For the tests that run real servers, and scripts for hosts, on this machine.
 const SERVERS: [&str; 6] = ["curl", "default-jre-headless", "haproxy", "pgbackrest", "postgresql-15", "zookeeper"];
+
+/// Cargo's words for the tests of programs. With fewer packages it would choose other features of their dependencies, and build all
+/// of that once more.
+const TESTS: [&str; 3] = ["test", "--workspace", "--test=*"];
 
 /// A part's name and what it does.
 type Part = (&'static str, fn() -> Result<()>);
@@ -66,7 +70,12 @@ fn simulate() -> Result<()> {
     let from =
         commit.get(..12).and_then(|hex| u64::from_str_radix(hex, 16).ok()).context("reading the commit's name")?;
     let seeds = [format!("--seeds={HISTORIES}"), format!("--from={from}")];
-    shell::run(shell::cargo().args(["run", "--quiet", "--package=pgha-sim", "--"]).args(seeds))
+    shell::run(shell::command(programs()?.join("pgha-sim")).args(seeds))
+}
+
+/// The directory of the programs as their tests have them built.
+fn programs() -> Result<PathBuf> {
+    shell::directory(&shell::programs(shell::cargo().args(TESTS).args(["--no-run", "--quiet"]))?, "pgha-guard")
 }
 
 /// Tests of functions, as the caller.
@@ -81,18 +90,16 @@ fn unit() -> Result<()> {
 
 /// Tests of programs. Some start servers that have a user of their own, so all are run as root; none may pass itself over.
 fn process() -> Result<()> {
-    const TESTS: [&str; 3] = ["test", "--workspace", "--test=*"];
-    let built = shell::programs(shell::cargo().args(TESTS).args(["--no-run", "--quiet"]))?;
     let mut test = shell::cargo_as_root();
     test.args(TESTS).args(["--quiet", "--no-fail-fast"]);
-    test.env("PGHA_BIN_DIR", shell::directory(&built, "pgha-guard")?).env("PGHA_TEST_ALL", "1");
+    test.env("PGHA_BIN_DIR", programs()?).env("PGHA_TEST_ALL", "1");
     shell::test(test)
 }
 
-/// Tests on lab hosts, one at a time: there is one lab. A plain `cargo test` ignores them.
+/// Tests on lab hosts, one at a time: there is one lab. A plain `cargo test` ignores them, and one test that only measures.
 fn lab() -> Result<()> {
     let mut test = shell::cargo_as_root();
-    test.args(["test", "--package=pgha-lab", "--test=*", "--no-fail-fast", "--", "--ignored", "--test-threads=1"]);
+    test.args(TESTS).args(["--no-fail-fast", "--", "--ignored", "--skip=how_long_writes_take", "--test-threads=1"]);
     test.env("PGHA_BIN_DIR", stage::build()?);
     shell::test(test)
 }
