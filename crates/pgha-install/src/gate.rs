@@ -260,17 +260,18 @@ fn pghactl(agents: &[String]) -> String {
     agents.iter().fold(PGHACTL.to_owned(), |text, agent| format!("{text} --agent {}", quote(agent)))
 }
 
-/// Prints the role of the member whose agent has this port, or what it does instead. The clock ends the look, not a count: each
-/// question to an agent that is mute takes seconds.
+/// Prints the role of the member whose agent has this port, or what it does instead. The clock ends the look, because each
+/// question to an agent that is mute takes seconds. So does a count, because a host's clock may be set back.
 fn look_at_member(port: u16) -> String {
     format!(
-        "end=$(($(date +%s) + {LOOK_SECONDS})); while [ $(date +%s) -lt $end ]; do for role in primary replica; do \
+        "end=$(($(date +%s) + {LOOK_SECONDS})); for i in $(seq {}); do for role in primary replica; do \
          if curl -sf -m 2 -o /dev/null http://127.0.0.1:{port}/$role; then echo $role; exit 0; fi; done; \
          if curl -s -m 2 http://127.0.0.1:{port}/patroni | grep -Eq '\"replication_state\": ?\"streaming\"'; \
          then echo replica; exit 0; fi; \
-         sleep 0.25; done; \
+         [ $(date +%s) -lt $end ] || break; sleep 0.25; done; \
          if {COPIES}; then echo copying; exit 0; fi; \
          systemctl show -P StatusText {}",
+        LOOK_SECONDS * 4,
         units::AGENT
     )
 }

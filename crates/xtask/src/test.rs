@@ -96,7 +96,8 @@ fn process() -> Result<()> {
     shell::test(test)
 }
 
-/// Tests on lab hosts, one at a time: there is one lab. A plain `cargo test` ignores them, and one test that only measures.
+/// Tests on lab hosts, one at a time: there is one lab. A plain `cargo test` ignores them. It also ignores a test that only measures,
+/// which is left out here.
 fn lab() -> Result<()> {
     let mut test = shell::cargo_as_root();
     test.args(TESTS).args(["--no-fail-fast", "--", "--ignored", "--skip=how_long_writes_take", "--test-threads=1"]);
