@@ -14,6 +14,7 @@
 //! [`orders`], [`notes`]).
 
 mod act;
+mod archive_wait;
 mod backup_watch;
 mod configuration;
 mod databases;
@@ -116,6 +117,7 @@ pub(crate) struct Agent {
     complained: Vec<String>,
     removal: Option<tokio::task::JoinHandle<()>>,
     gaps: ArchiveGaps,
+    archive_wait: archive_wait::ArchiveWait,
     settings_care: settings::SettingsCare,
     reach: reach::Reach,
     configuration: configuration::Configuration,
@@ -208,6 +210,7 @@ impl Agent {
             complained: Vec::new(),
             removal: None,
             gaps: ArchiveGaps::open(&context),
+            archive_wait: archive_wait::ArchiveWait::new(),
             settings_care: settings::SettingsCare::new(),
             reach: reach::Reach::default(),
             configuration: configuration::Configuration::default(),

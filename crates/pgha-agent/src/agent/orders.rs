@@ -26,6 +26,8 @@ use crate::postgres::{control, own_timeline};
 pub(super) enum Order {
     /// Stream from there, or from nobody.
     Follow(Option<Upstream>),
+    /// End the question to the archive, so that recovery turns to its upstream.
+    SkipArchive,
     /// Set `synchronous_standby_names`.
     SyncNames(String),
     /// Bring `postgresql.conf` up to date, where a Postgres runs.
@@ -114,6 +116,10 @@ fn carry_out(context: &Context, order: Order) -> anyhow::Result<Answer> {
             } else {
                 restore_gate::close(&context.config, Mark::Leaving)?;
             }
+        }
+        Order::SkipArchive => {
+            restore_gate::close(&context.config, Mark::Redirected)?;
+            return Ok(Answer::Done);
         }
         Order::SyncNames(names) => context.conf.write_sync_names(&names)?,
         Order::Settings { vetted, ceilings, floors, loads_anyway } => {

@@ -67,7 +67,7 @@ impl Agent {
                 }
                 Effect::Rest(rest) => {
                     self.journal.over(self.recorder.take());
-                    return Turn::Again(self.end_turn(rest).await);
+                    return Turn::Again(self.end_turn(rest, &seen).await);
                 }
             };
             self.show_life();
@@ -137,15 +137,41 @@ impl Agent {
     }
 
     /// The last part of a turn. Gives how long to wait for the next one.
-    async fn end_turn(&mut self, rest: Rest) -> Duration {
-        if self.reload && self.job.is_none() && !self.member.acting().is_over(clock::now()) {
+    async fn end_turn(&mut self, rest: Rest, seen: &Seen) -> Duration {
+        if self.reload && self.may_order() {
             self.reload_postgres().await;
+        }
+        if self.may_order() {
+            self.skip_silent_archive(seen).await;
         }
         if !std::mem::take(&mut self.troubled) {
             self.failed.clear();
         }
         self.show_life();
         rest.length(self.job.is_some()).duration()
+    }
+
+    /// Whether the data directory is no job's, and the turn has time left.
+    fn may_order(&self) -> bool {
+        self.job.is_none() && !self.member.acting().is_over(clock::now())
+    }
+
+    /// See [`super::archive_wait`]. A standby that knows no leader, or streams from nobody, lives on the archive.
+    async fn skip_silent_archive(&mut self, seen: &Seen) {
+        let Some(RoleSeen::Standby { standby, conninfo, fetches, .. }) = seen.heartbeat.as_ref().map(|it| &it.role)
+        else {
+            return self.archive_wait.ends(false);
+        };
+        let is_led = seen.documents.leader.as_ref().is_some_and(|leader| *leader != self.member.settings().me);
+        if !fetches || conninfo.is_empty() || !is_led {
+            return self.archive_wait.ends(standby.streaming);
+        }
+        if let Some(waited) = self.archive_wait.goes_on(standby.replayed, seen.observation.now) {
+            tracing::warn!(%waited, replayed = %standby.replayed, "the archive does not answer: trying to stream instead");
+            if let Err(error) = self.order(Order::SkipArchive).await {
+                self.complain_once("cannot end a question to the archive", &error);
+            }
+        }
     }
 
     fn outcome<E: Into<anyhow::Error>>(&mut self, what: &'static str, came: Result<Came, E>) -> Came {

@@ -16,7 +16,7 @@ use tokio::sync::Notify;
 use super::{JobError, Permit, step};
 use crate::context::Context;
 use crate::postgres::archive_status::{is_ancestor, is_whole};
-use crate::postgres::query::{Connection, REPLAY_WAITS, RoleSeen};
+use crate::postgres::query::{Connection, FETCHES, REPLAY_WAITS, RoleSeen};
 use crate::postgres::restore_gate::{self, Mark};
 use crate::postgres::{conflict, timeline_reservation};
 
@@ -28,9 +28,6 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 /// What keeps a promotion from its end for so long does not pass by itself.
 const STALL_TIMEOUT: Duration = Duration::from_millis(500);
-
-/// Whether recovery waits for `restore_command`, in SQL.
-const FETCHES: &str = "EXISTS (SELECT FROM pg_stat_get_activity(NULL) WHERE wait_event = 'RestoreCommand')";
 
 /// An archive that may have more WAL than this standby gets so long for one file. After that it counts as one that refuses.
 const FETCH: Duration = Duration::from_secs(15);

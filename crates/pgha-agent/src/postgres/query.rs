@@ -79,6 +79,8 @@ pub(crate) enum RoleSeen {
         standby: Standby,
         conninfo: String,
         replayed_at: Option<String>,
+        /// Recovery waits for the archive.
+        fetches: bool,
     },
 }
 
@@ -143,6 +145,9 @@ const WAITING: u32 = 5;
 pub(crate) const REPLAY_WAITS: &str = "EXISTS (SELECT FROM pg_stat_get_activity(NULL) WHERE backend_type = 'startup'
     AND (wait_event_type IN ('Lock', 'BufferPin') OR wait_event LIKE 'RecoveryConflict%'))";
 
+/// Whether recovery waits for `restore_command`, in SQL.
+pub(crate) const FETCHES: &str = "EXISTS (SELECT FROM pg_stat_get_activity(NULL) WHERE wait_event = 'RestoreCommand')";
+
 // What comes last is evaluated last: no position of the WAL is older than the rest.
 const STATE: &str = "
 SELECT pg_is_in_recovery() AS standby,
@@ -176,6 +181,7 @@ SELECT pg_is_in_recovery() AS standby,
        coalesce((SELECT wait_event IN ('RecoveryWalStream', 'RecoveryRetrieveRetryInterval')
                    FROM pg_stat_get_activity(NULL) WHERE backend_type = 'startup'), false) AS at_the_end,
        $1 AS conflict,
+       $2 AS fetches,
        CASE WHEN NOT pg_is_in_recovery() THEN pg_current_wal_flush_lsn()::text END AS flushed";
 
 // A name alone is a setting that waits for a restart. What a role or a database has been given is in force for this session, and
@@ -213,7 +219,7 @@ fn preparation() -> String {
     let others = overrides::WATCHED.iter().chain(&overrides::CAPACITIES).chain(&["wal_level"]);
     let watched = OWNED_PARAMETERS.iter().chain(others).copied().collect::<Vec<_>>().join(",");
     let settings = SETTINGS.replace("$1", &format!("'{{{watched}}}'::text[]"));
-    let state = STATE.replace("$1", REPLAY_WAITS);
+    let state = STATE.replace("$1", REPLAY_WAITS).replace("$2", FETCHES);
     format!(
         "DEALLOCATE ALL; PREPARE settings AS {settings}; PREPARE senders AS {SENDERS}; PREPARE slots AS {SLOTS}; \
          PREPARE state AS {state}"
@@ -495,7 +501,8 @@ fn read(state: &Row, senders: &[Row], slots: &[Row], settings: &[Row]) -> Result
             paused: state.try_get("paused")?,
             shortage: None,
         };
-        let role = RoleSeen::Standby { standby, conninfo, replayed_at: state.try_get("replayed_at")? };
+        let (replayed_at, fetches) = (state.try_get("replayed_at")?, state.try_get("fetches")?);
+        let role = RoleSeen::Standby { standby, conninfo, replayed_at, fetches };
         (u32::try_from(newest.unwrap_or_default()).unwrap_or_default(), role)
     } else {
         // The control file shows a new timeline only after its first checkpoint; the name of the WAL file at once.

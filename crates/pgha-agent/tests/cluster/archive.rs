@@ -6,6 +6,7 @@ use nix::sys::stat::Mode;
 use pgha_core::wire::rest::SwitchoverBody;
 
 use super::{SOON, count, make_worms, two_members};
+use crate::topology::await_answer;
 use crate::world::{self, World};
 
 /// A pipe that nobody writes stands for an archive that does not answer. The standby asks for it as soon as its stream ends.
@@ -37,6 +38,21 @@ async fn an_archive_that_hangs_keeps_no_standby_from_taking_over() {
         let has_waited = world.member(&second).log().contains("the archive does not answer");
         assert_eq!(has_waited, !synchronous, "only a standby that may lack commits waits for it\n{}", world.logs());
     }
+}
+
+#[tokio::test]
+async fn an_archive_that_hangs_keeps_no_standby_from_streaming() {
+    if !world::is_possible() {
+        return;
+    }
+    let (mut world, first, second) = two_members().await;
+    make_worms(&mut world, &first, 5).await;
+    hang_archive(&mut world, &first, &second).await;
+    let client = world.member(&first).connect().await.unwrap();
+    client.batch_execute("SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_replication").await.unwrap();
+    let streams = "SELECT count(*)::text FROM pg_stat_replication WHERE state = 'streaming'";
+    await_answer(&mut world, &first, streams, "1").await;
+    assert!(world.member(&second).log().contains("the archive does not answer"), "{}", world.logs());
 }
 
 #[tokio::test]
