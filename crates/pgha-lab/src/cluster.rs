@@ -39,7 +39,7 @@ pub fn secret(secrets: &Path, name: &str) -> Result<String> {
 pub fn ask_zookeeper(word: &str) -> String {
     let own = "/etc/pgha/zookeeper/server.pem";
     format!(
-        "if [ -e {own} ]; then echo {word} | timeout 2 openssl s_client -quiet -connect 127.0.0.1:2281 -cert {own} -key {own} 2> /dev/null; \
+        "if [ -e {own} ]; then echo {word} | timeout 2 openssl s_client -quiet -no-CAfile -connect 127.0.0.1:2281 -cert {own} -key {own} 2> /dev/null; \
          else timeout 2 bash -c 'exec 3<>/dev/tcp/127.0.0.1/2181; echo {word} >&3; cat <&3'; fi"
     )
 }
