@@ -1,6 +1,9 @@
 //! `ZooKeeper` loses its leader, or stops.
 
-use std::{thread, time::Duration};
+use std::{
+    thread,
+    time::{Duration, Instant},
+};
 
 use super::{
     CONVERGED, Fault, Patience, SOON, Software,
@@ -15,6 +18,8 @@ use crate::{
 /// How long all of it is stopped.
 const OUTAGE: u64 = 60;
 const UNIT: &str = "pgha-zookeeper";
+/// The nice value that weighs as the unit's `CPUWeight=500` does: each step is a factor of 1.25.
+const UNITS_WEIGHT: i8 = -7;
 /// In which members take a setting up, and write something.
 const NOTICED: Duration = Duration::from_secs(3);
 /// After an election agents bear a slow server for longer: what follows sooner is a second fault.
@@ -187,20 +192,40 @@ impl EnsembleLeader {
 }
 
 fn leader_killed(scene: &Scene<'_>, beside_primary: bool) -> Result<String> {
+    let went_on = |cause: &str| {
+        let told = scene.settled()?;
+        Error::unless(told == format!("{} went on", scene.before.primary), || {
+            format!("{cause} cost the primary its leadership: {told}")
+        })?;
+        Ok(told)
+    };
     let host = leader(scene, beside_primary)?;
+    went_on("to move the ensemble's leader")?;
+    weigh(scene, UNITS_WEIGHT)?;
     scene.workload.lap();
     host.kill(&Target::unit(UNIT))?;
+    let killed = Instant::now();
     until("a new leader of ZooKeeper", SOON, || {
         let modes = DATABASES.map(|name| scene.host(name).and_then(|host| host.exec(&mode())).map(|seen| seen.stdout));
         let is_leader = |mode: &Result<String>| mode.as_ref().is_ok_and(|mode| mode.trim() == "leader");
         Ok(if modes.iter().any(is_leader) { Ok(()) } else { Err("none".to_owned()) })
     })?;
+    let took = killed.elapsed();
+    weigh(scene, 0)?;
     scene.writes()?;
-    let told = scene.settled()?;
-    Error::unless(told == format!("{} went on", scene.before.primary), || {
-        format!("the ensemble's election cost the primary its leadership: {told}")
-    })?;
-    Ok(told)
+    went_on(&format!("an election of {took:.1?} in the ensemble"))
+}
+
+/// Gives the servers that run a share of the processors, as a nice value.
+///
+/// A unit's `CPUWeight` has no effect where hosts get no `cpu` controller. The kernel weighs sessions alike then (sched(7), "The
+/// autogroup feature"), and each backend of Postgres is one: busy clients slow an election down until the primary's lease ends. Where
+/// hosts have the controller, this has no effect.
+fn weigh(scene: &Scene<'_>, nice: i8) -> Result<()> {
+    let script = format!(
+        "group=/proc/$(systemctl show --property=MainPID --value {UNIT})/autogroup; [ ! -e $group ] || echo {nice} > $group"
+    );
+    DATABASES.into_iter().try_for_each(|name| scene.host(name)?.run(&script).map(drop))
 }
 
 fn lost_together(scene: &Scene<'_>) -> Result<String> {
