@@ -1,4 +1,4 @@
-//! Clients that write without pause while hosts fail, and the count of what they were promised.
+//! Clients that write while hosts fail, and the count of what they were promised.
 
 mod clients;
 mod ledger;

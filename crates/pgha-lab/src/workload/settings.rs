@@ -17,6 +17,8 @@ pub struct Settings {
     pub statement_timeout: Duration,
     /// Between two attempts to connect.
     pub retry_pause: Duration,
+    /// Between two rows of one client, if they pause at all.
+    pub think_time: Option<Duration>,
 }
 
 impl Settings {
@@ -28,6 +30,13 @@ impl Settings {
             connect_timeout: Duration::from_secs(2),
             statement_timeout: Duration::from_secs(3),
             retry_pause: Duration::from_millis(50),
+            think_time: None,
         }
+    }
+
+    /// The same with at most 200 rows a second, for what takes minutes. Clients that never pause take every processor that the
+    /// hosts share, and whatever else these do takes twice as long.
+    pub fn paced(server: Server) -> Self {
+        Self { think_time: Some(Duration::from_millis(20)), ..Self::new(server) }
     }
 }

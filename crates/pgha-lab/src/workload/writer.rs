@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use tokio::{sync::watch, time::timeout};
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
 use tokio_postgres::{Statement, error::SqlState};
 
 use super::{clients::told_to_stop, ledger::Ledger, settings::Settings};
@@ -37,6 +40,9 @@ pub(super) async fn write(
         match timeout(settings.statement_timeout, connected.client.execute(insert, &[&run, &number, &seq])).await {
             Ok(Ok(_)) => {
                 ledger.acknowledge(key);
+                if let Some(think_time) = settings.think_time {
+                    sleep(think_time).await;
+                }
                 continue;
             }
             Ok(Err(error)) => {

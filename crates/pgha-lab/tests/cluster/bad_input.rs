@@ -1,8 +1,8 @@
 //! What cannot work is refused: with a message that names the host and the cause, and with nothing changed anywhere.
 
-use std::{collections::BTreeSet, fs, path::Path};
+use std::{collections::BTreeSet, fs, path::Path, thread};
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use pgha_lab::Host;
 
 use crate::{sections::Sections, site::Site};
@@ -130,13 +130,11 @@ fn refuses(site: &Site<'_>, inventory: &Path, code: i32, words: &[&str]) -> Resu
 /// Runs a case and compares all hosts before and after it.
 fn untouched(site: &Site<'_>, case: impl FnOnce(&Site<'_>) -> Result<()>) -> Result<String> {
     let look = || -> Result<Vec<(Host, String)>> {
-        let hosts = site.lab.hosts().into_iter();
-        hosts
-            .map(|host| {
-                let listing = host.run(LISTING)?;
-                Ok((host, listing))
-            })
-            .collect()
+        thread::scope(|scope| {
+            let list = |host: Host| scope.spawn(|| host.run(LISTING).map(|listing| (host, listing)));
+            let lists: Vec<_> = site.lab.hosts().into_iter().map(list).collect();
+            lists.into_iter().map(|list| Ok(list.join().map_err(|_| anyhow!("a listing panicked"))??)).collect()
+        })
     };
     let before = look()?;
     case(site)?;

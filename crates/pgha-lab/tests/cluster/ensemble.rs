@@ -20,7 +20,7 @@ pub(crate) fn moved(site: &Site<'_>, cluster: &Cluster<'_>, sections: &mut Secti
 }
 
 fn reconfigured(site: &Site<'_>, cluster: &Cluster<'_>) -> Result<String> {
-    let workload = Workload::start(Settings::new(cluster.balancer.clone()))?;
+    let workload = Workload::start(Settings::paced(cluster.balancer.clone()))?;
     let mut took = Vec::new();
     for servers in [&["db1"][..], &["db1", "db2", "lb1"], &DATABASES] {
         fs::write(site.inventory(), inventory(site, servers))?;

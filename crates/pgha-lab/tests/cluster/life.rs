@@ -162,7 +162,7 @@ pub(crate) fn ended(site: &Site<'_>, cluster: &Cluster<'_>, sections: &mut Secti
 /// Clients write while something is done.
 fn in_use(site: &Site<'_>, what: impl Fn() -> Result<()>) -> Result<Report> {
     let server = Cluster::open(site.lab, &site.secrets())?.application(&site.secrets())?;
-    let workload = Workload::start(Settings::new(server))?;
+    let workload = Workload::start(Settings::paced(server))?;
     what()?;
     Ok(workload.finish()?)
 }

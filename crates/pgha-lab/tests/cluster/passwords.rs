@@ -25,7 +25,7 @@ pub(crate) fn renewed<'a>(site: &Site<'a>, cluster: Cluster<'a>, sections: &mut 
             ..cluster.balancer.clone()
         };
         let since = cluster.host("db1")?.run("date +%s")?;
-        let workload = Workload::start(Settings::new(app(&before)))?;
+        let workload = Workload::start(Settings::paced(app(&before)))?;
         let said = site.order("rotate", &["--passwords"])?;
         ensure!(said.code == Some(0), "exit status {:?}:\n{}", said.code, said.text);
         let report = workload.finish()?;

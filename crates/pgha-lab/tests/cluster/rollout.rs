@@ -87,7 +87,7 @@ fn changed(site: &Site<'_>, cluster: &Cluster<'_>) -> Result<String> {
         fs::write(newer.join(name), program)?;
     }
     let programs = newer.to_string_lossy().into_owned();
-    let workload = Workload::start(Settings::new(cluster.balancer.clone()))?;
+    let workload = Workload::start(Settings::paced(cluster.balancer.clone()))?;
     let started = Instant::now();
     let said = site.install(&site.inventory(), &["--yes", "--programs", &programs])?;
     let took = started.elapsed().as_secs_f64();
@@ -104,7 +104,7 @@ fn changed(site: &Site<'_>, cluster: &Cluster<'_>) -> Result<String> {
 /// The members must count alike: nobody takes over while they do not.
 fn timed(site: &Site<'_>, cluster: &Cluster<'_>) -> Result<String> {
     let name = "name = \"main\"";
-    let workload = Workload::start(Settings::new(cluster.balancer.clone()))?;
+    let workload = Workload::start(Settings::paced(cluster.balancer.clone()))?;
     let host = cluster.host("db1")?;
     for (timing, failsafe) in [("fast", true), ("balanced", false)] {
         let section = format!("{name}\ntiming = \"{timing}\"\nfailsafe = {failsafe}");
@@ -126,7 +126,7 @@ fn timed(site: &Site<'_>, cluster: &Cluster<'_>) -> Result<String> {
 /// What is left of a run that is killed is finished by the next, and nobody who uses the cluster is hurt.
 fn killed(site: &Site<'_>, cluster: &Cluster<'_>) -> Result<String> {
     let kills = env::var("PGHA_KILLS").ok().and_then(|kills| kills.parse().ok()).unwrap_or(KILLS);
-    let workload = Workload::start(Settings::new(cluster.balancer.clone()))?;
+    let workload = Workload::start(Settings::paced(cluster.balancer.clone()))?;
     let mut moments = Vec::new();
     for kill in 0..kills {
         with(site, &format!("shared_buffers = \"{}MB\"", 201 + kill))?;

@@ -73,7 +73,7 @@ fn certified(cluster: &Cluster<'_>, count: usize) -> Result<()> {
 /// A cluster without TLS gets it, and the other way, while clients write.
 pub(crate) fn moved(site: &Site<'_>, cluster: &Cluster<'_>, sections: &mut Sections<'_>) {
     sections.run("from TLS to none and back, in use", || {
-        let workload = Workload::start(Settings::new(cluster.balancer.clone()))?;
+        let workload = Workload::start(Settings::paced(cluster.balancer.clone()))?;
         let without = site.text().replace("[postgres]\n", "[postgres]\ntls = \"off\"\n");
         for (text, count) in [(without.as_str(), 0), (site.text(), 2)] {
             fs::write(site.inventory(), text)?;
@@ -107,7 +107,7 @@ pub(crate) fn renewed(site: &Site<'_>, cluster: &Cluster<'_>, sections: &mut Sec
         let host = cluster.host("db1")?;
         let old = host.run(OWNED)?;
         host.run("cp --preserve /etc/pgha/tls/zookeeper.pem /root/old.pem")?;
-        let workload = Workload::start(Settings::new(cluster.balancer.clone()))?;
+        let workload = Workload::start(Settings::paced(cluster.balancer.clone()))?;
         let said = site.order("rotate", &[])?;
         ensure!(said.code == Some(0), "exit status {:?}:\n{}", said.code, said.text);
         let report = workload.finish()?;
