@@ -156,7 +156,7 @@ impl Agent {
         self.job.is_none() && !self.member.acting().is_over(clock::now())
     }
 
-    /// See [`super::archive_wait`]. A standby that knows no leader, or streams from nobody, lives on the archive.
+    /// See [`super::archive_wait`]. A standby that knows no leader, or has no upstream, lives on the archive.
     async fn skip_silent_archive(&mut self, seen: &Seen) {
         let Some(RoleSeen::Standby { standby, conninfo, fetches, .. }) = seen.heartbeat.as_ref().map(|it| &it.role)
         else {

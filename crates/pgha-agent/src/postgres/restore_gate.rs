@@ -23,7 +23,8 @@ const FRESH: Duration = Duration::from_secs(5);
 pub(crate) enum Mark {
     /// The standby leaves a leader, or takes its place and has all that was acknowledged: it asks for nothing.
     Leaving,
-    /// The standby goes from one upstream to the next, which most likely has all that it lacks: it asks for nothing.
+    /// The standby goes from one upstream to the next, or leaves a silent archive for its upstream, which most likely has all that it
+    /// lacks: it asks for nothing.
     Redirected,
     /// The standby streams. The history of the next timeline comes from its next upstream.
     Streaming,

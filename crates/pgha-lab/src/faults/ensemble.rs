@@ -219,7 +219,7 @@ fn leader_killed(scene: &Scene<'_>, beside_primary: bool) -> Result<String> {
 /// Gives the servers that run a share of the processors, as a nice value.
 ///
 /// A unit's `CPUWeight` has no effect where hosts get no `cpu` controller. The kernel weighs sessions alike then (sched(7), "The
-/// autogroup feature"), and each backend of Postgres is one: busy clients slow an election down until the primary's lease ends. Where
+/// autogroup feature"), and each backend of Postgres is one: busy clients slow an election down, and the primary's lease may end. Where
 /// hosts have the controller, this has no effect.
 fn weigh(scene: &Scene<'_>, nice: i8) -> Result<()> {
     let script = format!(

@@ -35,7 +35,7 @@ impl Settings {
     }
 
     /// The same with at most 200 rows a second, for what takes minutes. Clients that never pause take every processor that the
-    /// hosts share, and whatever else these do takes twice as long.
+    /// hosts share, and slow the installer down.
     pub fn paced(server: Server) -> Self {
         Self { think_time: Some(Duration::from_millis(20)), ..Self::new(server) }
     }
