@@ -12,6 +12,7 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior};
 
+use crate::handshake::Handshakes;
 use crate::stream::{Stream, secure};
 
 /// What a server does in its ensemble.
@@ -86,6 +87,7 @@ struct Address {
     resolved: Mutex<Vec<SocketAddr>>,
     /// It was reached on the client's own host.
     is_near: AtomicBool,
+    handshakes: Handshakes,
 }
 
 /// All servers.
@@ -99,8 +101,12 @@ pub(crate) struct Ensemble {
 
 impl Ensemble {
     pub(crate) fn new(servers: &[String], tls: Option<Arc<ClientConfig>>) -> Self {
-        let address =
-            |text: &String| Address { text: text.clone(), resolved: Mutex::default(), is_near: AtomicBool::default() };
+        let address = |text: &String| Address {
+            text: text.clone(),
+            resolved: Mutex::default(),
+            is_near: AtomicBool::default(),
+            handshakes: Handshakes::default(),
+        };
         let unknown = |address: &String| ServerStatus {
             address: address.clone(),
             state: ServerState::Unknown,
@@ -181,22 +187,15 @@ impl Ensemble {
         change(Arc::make_mut(&mut statuses));
     }
 
-    /// Connects to a server. What was not sent when the connection is closed never will be: a write that its sender has given
-    /// up must not arrive later.
+    /// Connects to a server.
     pub(crate) async fn connect(&self, server: usize) -> io::Result<Stream> {
         let address = &self.addresses[server];
-        let resolved = address.resolve().await?;
-        let stream = connect_to_any(&resolved).await?;
-        *lock(&address.resolved) = resolved;
-        let is_near = stream.local_addr()?.ip() == stream.peer_addr()?.ip();
-        address.is_near.store(is_near, Ordering::Relaxed);
-        stream.set_nodelay(true)?;
-        stream.set_zero_linger()?;
-        let tls = lock(&self.tls).clone();
-        match tls {
-            Some(tls) => secure(stream, &address.text, tls).await,
-            None => Ok(Box::new(stream)),
+        let Some(tls) = lock(&self.tls).clone() else { return Ok(Box::new(address.connect().await?)) };
+        if let Some(stream) = address.handshakes.resume().await {
+            return Ok(stream);
         }
+        let (socket, name) = (address.connect().await?, address.text.clone());
+        address.handshakes.begin(async move { secure(socket, &name, tls).await }).await
     }
 
     /// Asks all servers how they are, again and again.
@@ -241,6 +240,18 @@ impl Ensemble {
 }
 
 impl Address {
+    /// What was not sent when the connection is closed never will be: a write that its sender has given up must not arrive later.
+    async fn connect(&self) -> io::Result<TcpStream> {
+        let resolved = self.resolve().await?;
+        let socket = connect_to_any(&resolved).await?;
+        *lock(&self.resolved) = resolved;
+        let is_near = socket.local_addr()?.ip() == socket.peer_addr()?.ip();
+        self.is_near.store(is_near, Ordering::Relaxed);
+        socket.set_nodelay(true)?;
+        socket.set_zero_linger()?;
+        Ok(socket)
+    }
+
     async fn resolve(&self) -> io::Result<Vec<SocketAddr>> {
         if let Ok(address) = self.text.parse() {
             return Ok(vec![address]);
@@ -310,5 +321,21 @@ mod tests {
         assert_eq!(state("This ZooKeeper instance is not currently serving requests\n"), ServerState::Idle);
         assert_eq!(state("srvr is not executed because it is not in the whitelist.\n"), ServerState::Serves(None));
         assert!(matches!(state(""), ServerState::Unreachable(_)), "its host is up, and it is not");
+    }
+
+    #[tokio::test]
+    async fn a_server_that_is_slow_to_agree_on_tls_gets_one_handshake() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let tls = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_root_certificates(rustls::RootCertStore::empty())
+            .with_no_client_auth();
+        let ensemble = Ensemble::new(&[listener.local_addr().unwrap().to_string()], Some(Arc::new(tls)));
+        for _ in 0..3 {
+            assert!(tokio::time::timeout(Duration::from_millis(200), ensemble.connect(0)).await.is_err());
+        }
+        listener.set_nonblocking(true).unwrap();
+        assert_eq!(listener.incoming().map_while(Result::ok).count(), 1);
     }
 }

@@ -9,6 +9,7 @@
 
 mod client;
 mod ensemble;
+mod handshake;
 mod jute;
 mod link;
 mod protocol;

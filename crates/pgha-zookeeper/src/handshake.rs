@@ -1,0 +1,99 @@
+//! A handshake of TLS outlives a caller that gives up on it.
+//!
+//! A server does its part of each handshake that reaches it, also when the client has gone. A server that has just started, or is short of
+//! processors, needs longer for that than a search waits. If each search began a new handshake, the server would fall further behind.
+
+use std::fmt;
+use std::io;
+use std::pin::Pin;
+use std::time::Duration;
+
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+
+use crate::stream::Stream;
+
+/// An older handshake is not resumed: its server's host may have been lost, and be back.
+const LIFETIME: Duration = Duration::from_secs(4);
+
+/// The handshakes with one server, one at a time.
+#[derive(Debug, Default)]
+pub(crate) struct Handshakes(Mutex<Option<Unfinished>>);
+
+/// A handshake that has begun, and not ended.
+struct Unfinished {
+    began: Instant,
+    rest: Pin<Box<dyn Future<Output = io::Result<Stream>> + Send>>,
+}
+
+impl Handshakes {
+    /// Does a handshake. If the caller gives up, [`Self::resume`] goes on with it.
+    pub(crate) async fn begin(
+        &self,
+        handshake: impl Future<Output = io::Result<Stream>> + Send + 'static,
+    ) -> io::Result<Stream> {
+        let mut unfinished = self.0.lock().await;
+        let ended =
+            unfinished.insert(Unfinished { began: Instant::now(), rest: Box::pin(handshake) }).rest.as_mut().await;
+        *unfinished = None;
+        ended
+    }
+
+    /// Goes on with the handshake that an earlier caller has left, if there is one. Its failure is not told: it says nothing about the
+    /// server as it is now.
+    pub(crate) async fn resume(&self) -> Option<Stream> {
+        let mut unfinished = self.0.lock().await;
+        let stream = match unfinished.as_mut() {
+            Some(left) if left.began.elapsed() < LIFETIME => left.rest.as_mut().await.ok(),
+            _ => None,
+        };
+        *unfinished = None;
+        stream
+    }
+}
+
+impl fmt::Debug for Unfinished {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Unfinished").field("began", &self.began).finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::sync::oneshot;
+    use tokio::time::timeout;
+
+    use super::*;
+
+    /// A handshake that its caller has left, and the means to end it.
+    async fn left() -> (Handshakes, oneshot::Sender<io::Result<Stream>>) {
+        let (handshakes, (end, ended)) = (Handshakes::default(), oneshot::channel());
+        assert!(timeout(Duration::ZERO, handshakes.begin(async { ended.await.unwrap() })).await.is_err());
+        (handshakes, end)
+    }
+
+    #[tokio::test]
+    async fn a_handshake_is_resumed_until_it_ends() {
+        let (handshakes, end) = left().await;
+        assert!(timeout(Duration::ZERO, handshakes.resume()).await.is_err());
+        end.send(Ok(Box::new(tokio::io::empty()))).unwrap();
+        assert!(handshakes.resume().await.is_some());
+        assert!(handshakes.resume().await.is_none());
+    }
+
+    #[tokio::test]
+    async fn a_handshake_that_has_failed_is_forgotten() {
+        let (handshakes, end) = left().await;
+        end.send(Err(io::ErrorKind::ConnectionReset.into())).unwrap();
+        assert!(handshakes.resume().await.is_none());
+        assert!(handshakes.resume().await.is_none());
+    }
+
+    #[tokio::test]
+    async fn an_old_handshake_is_given_up() {
+        let (handshakes, end) = left().await;
+        handshakes.0.lock().await.as_mut().unwrap().began -= LIFETIME;
+        assert!(timeout(Duration::ZERO, handshakes.resume()).await.is_ok_and(|stream| stream.is_none()));
+        assert!(end.is_closed());
+    }
+}
