@@ -3,7 +3,8 @@
 //! A standby whose stream ends turns to the archive at once, and does nothing else until that answers (`WaitForWALToBecomeAvailable`,
 //! xlogrecovery.c). So an archive that is slow, or lost with the primary, would hold up the failover. The command begins with
 //! `restore_gate.sh`, and fails where it need not ask; Postgres looks in `pg_wal` then (`RestoreArchivedFile`, xlogarchive.c). The agent's marks
-//! count for [`FRESH`] only: a standby that has nobody to stream from for longer lives on the archive.
+//! count for [`FRESH`] only: a standby that has nobody to stream from for longer lives on the archive. The script also remembers, for as long,
+//! what the archive has not given.
 
 use std::fs::File;
 use std::io;
@@ -88,6 +89,7 @@ pub(super) fn script(config: &Config) -> String {
         ("streaming", Mark::Streaming.file(config)),
         ("now", config.run_dir.join("now")),
         ("received", config.run_dir.join("received")),
+        ("lacked", config.run_dir.join("lacked")),
         ("promotion", timeline_reservation::order_file(&config.run_dir)),
         ("own_timeline", own_timeline::file(&config.state_dir)),
     ];

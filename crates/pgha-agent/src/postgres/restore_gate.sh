@@ -39,5 +39,18 @@ case "$wanted" in
     fi
     ;;
 esac
+
+# Postgres tries its upstream twice a second, and asks for the same files before each try. The archive hears them as often as by Postgres' own
+# default. A promotion needs a new answer, and so does another process: the next recovery, or pg_rewind.
+if [ ! -e "$promotion" ] && read -r uptime _ < /proc/uptime; then
+    second=${uptime%.*} kept=
+    [ -e "$lacked" ] && while read -r end question; do
+        [ "$second" -lt "$end" ] || continue
+        [ "$question" = "$PPID $wanted" ] && exit 1
+        kept="$kept$end $question\n"
+    done < "$lacked"
+    trap '[ $? = 0 ] || printf "%b\n" "$kept$((second + fresh)) $PPID $wanted" > "$lacked"' EXIT
+fi
+
 # An agent that has closed the gate meanwhile has found no question that it could end.
 is_closed && exit 1

@@ -14,6 +14,8 @@ async fn hang_archive(world: &mut World, primary: &str, standby: &str) {
     let client = world.member(primary).connect().await.unwrap();
     let segment: String = client.query_one("SELECT pg_walfile_name(pg_current_wal_lsn())", &[]).await.unwrap().get(0);
     nix::unistd::mkfifo(&world.archive().join(&segment), Mode::from_bits_truncate(0o644)).unwrap();
+    // The standby has asked for this segment when it started, and would spare the archive the same question.
+    std::fs::write(world.member(standby).dir.join("run/lacked"), "").unwrap();
     let asked = world.member(standby).dir.join("run/received");
     std::fs::write(&asked, format!("{segment}\n")).unwrap();
     std::fs::File::open(&asked).unwrap().set_modified(SystemTime::now() - Duration::from_secs(6)).unwrap();

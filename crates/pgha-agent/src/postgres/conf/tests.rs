@@ -186,10 +186,10 @@ fn what_is_at_hand_is_not_fetched() {
     conf.write_settings(&Vetted::default(), &Bounds::default()).unwrap();
     let long_ago = std::time::SystemTime::now() - std::time::Duration::from_secs(6);
     let fetches = |name: &str| {
-        let command = format!("{} exit 42", restore_gate::command(&conf.config)).replace("%f", name);
+        let command = format!("{} exit 0", restore_gate::command(&conf.config)).replace("%f", name);
         let ended = std::process::Command::new("sh").args(["-c", &command]).current_dir(dir.path()).status().unwrap();
         match ended.code() {
-            Some(42) => true,
+            Some(0) => true,
             Some(1) => false,
             other => panic!("{name}: {other:?}"),
         }
@@ -240,6 +240,34 @@ fn what_is_at_hand_is_not_fetched() {
     Mark::Leaving.set(&conf.config).unwrap();
     Mark::Leaving.clear(&conf.config).unwrap();
     assert!(fetches("000000040000000000000004"));
+}
+
+#[test]
+fn what_the_archive_lacks_is_not_asked_for_again_at_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let conf = conf(dir.path());
+    conf.write_settings(&Vetted::default(), &Bounds::default()).unwrap();
+    let asks_by = |parent: &str, name: &str, status: i32| {
+        let command = format!("{} echo asked; exit {status}", restore_gate::command(&conf.config)).replace("%f", name);
+        let mut shell = std::process::Command::new("sh");
+        let ended = shell.args(["-c", parent, &command]).current_dir(dir.path()).output().unwrap();
+        let asked = !ended.stdout.is_empty();
+        assert_eq!((ended.status.code(), ended.stderr), (Some(if asked { status } else { 1 }), Vec::new()), "{name}");
+        asked
+    };
+    let asks = |name, status| asks_by(r#"exec sh -c "$0""#, name, status);
+    let (history, segment) = ("00000003.history", "000000020000000000000003");
+    assert!(asks(history, 0) && asks(history, 0), "Postgres fetches a history once more to read it");
+    assert!(asks(history, 1) && asks(segment, 1));
+    assert!(!asks(history, 1) && !asks(segment, 1));
+    timeline_reservation::order(&conf.config.run_dir, Timeline(4)).unwrap();
+    assert!(asks(segment, 1), "a promotion ends recovery on this answer");
+    timeline_reservation::forget_order(&conf.config.run_dir).unwrap();
+    assert!(asks_by(r#"sh -c "$0"; exit"#, segment, 1), "another process asks");
+    let lacked = conf.config.run_dir.join("lacked");
+    std::fs::write(&lacked, format!("0 {0} {history}\n0 {0} {segment}\n", std::process::id())).unwrap();
+    assert!(asks(segment, 1), "that was long ago");
+    assert_eq!(std::fs::read_to_string(lacked).unwrap().lines().count(), 1);
 }
 
 #[test]
