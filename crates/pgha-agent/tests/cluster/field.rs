@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use pgha_core::wire::rest::ClusterView;
 
 use super::topology::three_members;
 use super::{SOON, count, make_worms};
@@ -132,6 +133,22 @@ async fn a_namesake_does_not_count_in_strict_mode() {
 }
 
 /// Runs a statement as the superuser, without the agent.
+/// Three members, and the synchronous standby among them. The primary has written its settings anew for its standbys: that would also take an
+/// override away before the agent has seen it.
+async fn three_settled_members() -> (World, String) {
+    let mut world = three_members([""; 3]).await;
+    let sync = world.await_sync(SOON).await;
+    let begun = Instant::now();
+    let streaming = |view: ClusterView| view.members.iter().filter(|member| member.state == "streaming").count();
+    while !world.member("one").client().cluster().await.is_ok_and(|view| streaming(view) == 2) {
+        assert!(begun.elapsed() < SOON, "one does not know of its standbys\n{}", world.logs());
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    // This waits for another look, which comes after the writing.
+    world.await_heir("one", &sync, SOON).await;
+    (world, sync)
+}
+
 async fn alter_system(world: &mut World, name: &str, setting: &str, value: &str) {
     let client = world.member(name).connect().await.unwrap();
     client.batch_execute(&format!("ALTER SYSTEM SET {setting} = '{value}'")).await.unwrap();
@@ -160,8 +177,7 @@ async fn what_alter_system_overrides_is_restored_and_told() {
     if !world::is_possible() {
         return;
     }
-    let mut world = three_members([""; 3]).await;
-    let sync = world.await_sync(SOON).await;
+    let (mut world, sync) = three_settled_members().await;
     make_worms(&mut world, "one", 1).await;
     // WAL is thrown away meanwhile, and archived all the same.
     let own = shown(&mut world, "one", "archive_command").await;
@@ -198,8 +214,7 @@ async fn commits_that_somebody_lets_go_without_a_standby_are_told_of() {
     if !world::is_possible() {
         return;
     }
-    let mut world = three_members([""; 3]).await;
-    world.await_sync(SOON).await;
+    let (mut world, _) = three_settled_members().await;
     alter_system(&mut world, "one", "synchronous_standby_names", "").await;
     let told = await_finding(&mut world, "one", "setting_was_overridden").await;
     assert!(

@@ -477,7 +477,7 @@ impl MemberProcess {
         nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGKILL).unwrap();
     }
 
-    fn client(&self) -> Client {
+    pub(crate) fn client(&self) -> Client {
         Client::new(&format!("127.0.0.1:{}", self.rest_port)).unwrap().with_credentials("admin", "rest")
     }
 
