@@ -71,6 +71,12 @@ pub enum Event {
         /// What it is about.
         stage: String,
     },
+    /// The previous name of [`Self::StageStarted`]. The JSON output repeats the five installation phases under it, for scripts
+    /// written against the first release.
+    PhaseStarted {
+        /// The title of the phase.
+        phase: &'static str,
+    },
     /// A host begins a step.
     StepStarted {
         /// The host.

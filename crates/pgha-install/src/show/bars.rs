@@ -77,7 +77,7 @@ impl Show for Bars {
                 self.print(&reader::status(event));
             }
             Event::Planned { text, .. } => self.print(text.trim_end()),
-            Event::Started { .. } | Event::StageStarted { .. } => {}
+            Event::Started { .. } | Event::StageStarted { .. } | Event::PhaseStarted { .. } => {}
             Event::StepStarted { host, step } => {
                 if let Some(bar) = self.hosts.get(host) {
                     bar.reset_elapsed();

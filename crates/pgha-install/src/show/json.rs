@@ -9,6 +9,7 @@ use serde::Serialize;
 
 use super::reader::Show;
 use crate::event::Event;
+use crate::role::Phase;
 
 /// A log that is longer than this (bytes) is put aside, and a new one begins.
 const LONG: u64 = 8 << 20;
@@ -47,12 +48,34 @@ impl<W: Write + Send> Show for Json<W> {
             // Nobody reads any more, or the disk is full: the run goes on all the same.
             let _closed = writeln!(self.0, "{line}");
         }
+        if let Event::StageStarted { stage } = event
+            && let Some(phase) = Phase::ALL.into_iter().map(Phase::title).find(|title| title == stage)
+        {
+            self.event(&Event::PhaseStarted { phase });
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn phases_are_also_reported_as_phase_started() {
+        let events = |stage: &str| -> Vec<serde_json::Value> {
+            let mut json = Json(Vec::new());
+            json.event(&Event::StageStarted { stage: stage.to_owned() });
+            String::from_utf8(json.0).unwrap().lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+        };
+        // The values of the first release.
+        for phase in ["packages and files", "ZooKeeper", "services", "agents", "archive and databases"] {
+            let events = events(phase);
+            assert_eq!(events.len(), 2, "{events:?}");
+            assert_eq!((&events[0]["event"], &events[0]["stage"]), (&"stage_started".into(), &phase.into()));
+            assert_eq!((&events[1]["event"], &events[1]["phase"]), (&"phase_started".into(), &phase.into()));
+        }
+        assert_eq!(events("passwords").len(), 1);
+    }
 
     #[test]
     fn a_log_goes_on_until_it_is_long() {

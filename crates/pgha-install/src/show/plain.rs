@@ -39,6 +39,7 @@ impl Show for Plain {
             Event::Started { .. }
             | Event::Connecting { .. }
             | Event::Gathered { .. }
+            | Event::PhaseStarted { .. }
             | Event::StepStarted { .. }
             | Event::HostDone { .. } => return,
         };
