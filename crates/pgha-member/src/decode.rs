@@ -53,11 +53,11 @@ impl Documents {
         recorded.chain(own).map(|(name, (host, port))| (name, join_host_port(&host, port)))
     }
 
-    /// Permanent slots of these settings that bear the name of a member's: see [`Cluster::permanent_slots`].
-    pub fn refused_slots(&self, config: &ClusterConfig) -> BTreeSet<Refused> {
-        let why = "a member streams through a slot of that name: expected another one";
+    /// Logical slots of these settings that are ignored because they have a member's slot name: see [`Cluster::permanent_slots`].
+    pub fn ignored_slots(&self, config: &ClusterConfig) -> BTreeSet<Refused> {
+        let why = "a logical slot cannot have the name of a member's physical slot";
         let is_taken = |slot: &&SlotName| self.status.is_of_a_member(slot, self.members.keys());
-        config.settings().slots.keys().filter(is_taken).map(|slot| Refused::slot(slot, &why)).collect()
+        config.settings().logical_slots().filter(is_taken).map(|slot| Refused::slot(slot, &why)).collect()
     }
 }
 
@@ -332,17 +332,20 @@ mod tests {
     #[test]
     fn a_permanent_slot_does_not_take_the_name_of_a_members() {
         let member = br#"{"conn_url": "postgres://a:1/", "api_url": "http://a:2/patroni", "state": "running", "role": "replica"}"#;
-        let settings = br#"{"slots": {"db_2": {"type": "physical"}, "db3": {"type": "physical"}, "backup": {"type": "physical"}}}"#;
+        let settings =
+            br#"{"slots": {"db_2": {"type": "physical"}, "db3": {"type": "physical"}, "backup": {"type": "physical"},
+            "db4": {"database": "app", "plugin": "pgoutput"}}}"#;
         let snapshot = snapshot([
             (Znode::Config, &settings[..]),
-            (Znode::Status, br#"{"optime": 5, "retain_slots": ["db3"]}"#),
+            (Znode::Status, br#"{"optime": 5, "retain_slots": ["db3", "db4"]}"#),
             (Znode::Member(name("db-2")), member),
         ]);
         let (cluster, documents) = Decoder::default().decode(&snapshot, &name("db1"));
         let slots: Vec<_> = cluster.permanent_slots().into_keys().cloned().collect();
         assert_eq!(slots, [SlotName::parse("backup").unwrap()]);
-        let refused = documents.refused_slots(documents.config.as_ref().unwrap());
-        assert_eq!(refused.iter().map(|refused| refused.key.as_str()).collect::<Vec<_>>(), ["slots.db3", "slots.db_2"]);
+        assert_eq!(cluster.permanent_member_slots().map(SlotName::as_str).collect::<Vec<_>>(), ["db3", "db_2"]);
+        let ignored = documents.ignored_slots(documents.config.as_ref().unwrap());
+        assert_eq!(ignored.iter().map(|ignored| ignored.key.as_str()).collect::<Vec<_>>(), ["slots.db4"]);
     }
 
     /// Whatever stands in a znode, the agent goes on.

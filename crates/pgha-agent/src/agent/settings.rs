@@ -135,7 +135,7 @@ impl SettingsCare {
         config: Option<&ClusterConfig>,
         documents: &Documents,
     ) -> Vec<Finding> {
-        let slots = config.into_iter().flat_map(|config| documents.refused_slots(config));
+        let slots = config.into_iter().flat_map(|config| documents.ignored_slots(config));
         let unusable = config.into_iter().flat_map(ClusterConfig::refused).cloned().chain(slots).map(|refused| {
             let why = format!("{}; {}", refused.why, refused.meanwhile());
             Finding::ClusterSettingUnusable { key: refused.key, why }

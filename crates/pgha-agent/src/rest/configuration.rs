@@ -7,7 +7,7 @@ use axum::extract::State;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::IntoResponse;
 use pgha_core::wire::rest::REMARK_HEADER;
-use pgha_core::wire::{ClusterConfig, Refused, Znode};
+use pgha_core::wire::{ClusterConfig, Znode};
 use pgha_member::member::Stopping;
 use serde_json::{Map, Value};
 use tokio::sync::oneshot;
@@ -56,8 +56,9 @@ fn object(body: &[u8]) -> Result<Map<String, Value>, Refusal> {
 async fn save(api: &Api, published: &Published, config: &ClusterConfig) -> Answer {
     let before = Option::clone(&published.documents.config).unwrap_or_else(|| ClusterConfig::new(Map::new()));
     let without_effect = config.without_effect(&before, &published.documents.members);
-    let slots = published.documents.refused_slots(config);
-    let slots: Vec<Refused> = slots.difference(&published.documents.refused_slots(&before)).cloned().collect();
+    // Accepted with a warning, as Patroni accepts them: the member keeps its slot.
+    let ignored = &published.documents.ignored_slots(config) - &published.documents.ignored_slots(&before);
+    let ignored: Vec<String> = ignored.iter().map(|slot| format!("{slot}; the entry is ignored")).collect();
     let (context, after) = (api.context.clone(), config.clone());
     // Postgres' own program is asked.
     let vetting = tokio::task::spawn_blocking(move || {
@@ -68,14 +69,13 @@ async fn save(api: &Api, published: &Published, config: &ClusterConfig) -> Answe
     });
     let (refused, remarks) =
         vetting.await.map_err(|error| Refusal(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
-    let refused = [refused, slots].concat();
     if !refused.is_empty() {
         let lines: Vec<String> = refused.iter().map(ToString::to_string).collect();
         return Err(Refusal::bad(lines.join("\n")));
     }
     write(api, Znode::Config, config.render(), published.documents.config.version).await?;
     let mut answer = json(config.raw());
-    for remark in remarks.into_iter().chain(without_effect) {
+    for remark in remarks.into_iter().chain(without_effect).chain(ignored) {
         // A header holds no other characters than these.
         let is_plain = |char: char| char.is_ascii_graphic() || char == ' ';
         let plain: String = remark.chars().map(|char| if is_plain(char) { char } else { '?' }).collect();

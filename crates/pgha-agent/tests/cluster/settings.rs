@@ -90,7 +90,7 @@ async fn a_typing_error_is_refused_by_name_and_a_unit_is_taken() {
     let error = world.member(&primary).authorized().patch_config(slots.as_object().unwrap()).await.unwrap_err();
     let said = error.to_string();
     assert!(said.contains("slots.cdc: a logical slot needs wal_level = logical, and it is replica"), "{said}");
-    assert!(said.contains(&format!("slots.{standby}: a member streams through a slot of that name")), "{said}");
+    assert!(!said.contains(&format!("slots.{standby}")), "{said}");
     let before = world.member(&primary).authorized().config().await.unwrap();
     assert!(before.settings().parameters.is_empty(), "{before:?}");
 

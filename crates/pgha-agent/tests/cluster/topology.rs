@@ -236,6 +236,64 @@ async fn permanent_slots_survive_a_failover() {
     await_answer(&mut world, "one", names, "").await;
 }
 
+/// A physical permanent slot with a member's name outlives `member_slots_ttl` and a failover.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_permanent_member_slot_does_not_expire() {
+    if !world::is_possible() {
+        return;
+    }
+    let mut world = three_members([""; 3]).await;
+    let physical = serde_json::json!({"type": "physical"});
+    let slots = serde_json::json!({"one": physical, "two": physical, "three": physical});
+    world.configure("one", serde_json::json!({"member_slots_ttl": 1, "slots": slots})).await;
+    let names = "SELECT coalesce(string_agg(slot_name::text, ',' ORDER BY slot_name), '') FROM pg_replication_slots";
+    for (member, others) in [("one", "three,two"), ("two", "one,three"), ("three", "one,two")] {
+        await_answer(&mut world, member, names, others).await;
+        let findings = world.member(member).why().await.unwrap().findings;
+        assert!(findings.iter().all(|finding| finding.code != "cluster_setting_unusable"), "{findings:?}");
+    }
+    // A standby advances its slots for the primary and for the other standby.
+    make_worms(&mut world, "one", 3).await;
+    let flushed = ask(&mut world, "one", "SELECT pg_current_wal_flush_lsn()::text").await;
+    let advanced = format!("SELECT count(*)::text FROM pg_replication_slots WHERE restart_lsn >= '{flushed}'");
+    await_answer(&mut world, "two", &advanced, "2").await;
+
+    world.member("three").stop();
+    make_worms(&mut world, "one", 3).await;
+    let position = "SELECT restart_lsn::text FROM pg_replication_slots WHERE slot_name = 'three'";
+    // More than twice the TTL, after which an expired slot would not be listed in `status` either.
+    tokio::time::sleep(Duration::from_secs(4)).await;
+    assert_eq!(ask(&mut world, "one", names).await, "three,two");
+    let kept = ask(&mut world, "two", position).await;
+    assert!(kept.parse::<pgha_core::lsn::Lsn>().is_ok(), "{kept}");
+    assert_eq!(world.await_sync(SOON).await, "two");
+    world.member("one").power_off();
+    assert_eq!(world.await_primary(&["one"], SOON).await, "two");
+    make_worms(&mut world, "two", 2).await;
+    assert_eq!(ask(&mut world, "two", position).await, kept, "{}", world.logs());
+    world.member("three").start();
+    let active = "SELECT active::text FROM pg_replication_slots WHERE slot_name = 'three'";
+    await_answer(&mut world, "two", active, "true").await;
+    await_answer(&mut world, "three", "SELECT count(*)::text FROM worms", "8").await;
+
+    // Without its entry the slot of the former primary expires.
+    await_answer(&mut world, "three", names, "one,two").await;
+    world.configure("two", serde_json::json!({"slots": {"one": null}})).await;
+    await_answer(&mut world, "two", names, "three").await;
+    await_answer(&mut world, "three", names, "two").await;
+
+    // A logical slot with a member's name is accepted, reported and ignored.
+    let patch = serde_json::json!({
+        "postgresql": {"parameters": {"wal_level": "logical"}},
+        "slots": {"three": {"type": "logical", "database": "postgres", "plugin": "pgoutput"}},
+    });
+    let patched = world.member("two").authorized().patch_config(patch.as_object().unwrap()).await.unwrap();
+    assert!(patched.remarks.iter().any(|remark| remark.starts_with("slots.three: ")), "{:?}", patched.remarks);
+    let reported = await_finding(&mut world, "two", "cluster_setting_unusable").await;
+    assert!(reported.contains("slots.three"), "{reported}");
+    assert_eq!(ask(&mut world, "two", active).await, "true");
+}
+
 /// Commits wait until a standby has replayed them, and somebody has paused the replay of the one that they wait for.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_standby_that_does_not_replay_gives_way_to_one_that_does() {

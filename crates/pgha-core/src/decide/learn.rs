@@ -91,7 +91,10 @@ fn shown(memory: &mut Memory, obs: &Observation, cluster: &Cluster) {
     memory.reserved = memory.reserved.max(cluster.history.reserved);
     memory.epoch_version = memory.epoch_version.max(cluster.epoch.version);
     memory.permanent.extend(cluster.permanent_slots().into_keys().cloned());
-    let away = |slot: &&SlotName| !cluster.members.keys().any(|name| name.owns(slot));
+    // A permanent slot does not expire. Its TTL starts when its entry is removed, which gives every standby time to drop it while
+    // `retain_slots` still lists it.
+    let expires = |slot: &SlotName| cluster.permanent_member_slots().all(|permanent| permanent != slot);
+    let away = |slot: &&SlotName| !cluster.members.keys().any(|name| name.owns(slot)) && expires(slot);
     // A member that was away before ZooKeeper was silent may have been there since.
     let watched = memory.candidate.answered_since.unwrap_or(obs.now);
     let since = |slot: &SlotName| memory.away.get(slot).map_or(obs.now, |since| watched.max(*since));

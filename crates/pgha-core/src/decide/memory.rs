@@ -47,7 +47,7 @@ pub struct Memory {
     pub slot_copies: BTreeMap<SlotName, SlotCopying>,
     /// When work on permanent slots was last ordered.
     pub slot_work: Option<Instant>,
-    /// Slots of members that are away, and since when they are.
+    /// Slots of absent members, except permanent ones, and when their `member_slots_ttl` started.
     pub away: BTreeMap<SlotName, Instant>,
     /// Since when the disk is not sound and no WAL gets through to it.
     pub disk: Option<DiskTrouble>,

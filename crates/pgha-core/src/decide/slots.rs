@@ -14,8 +14,31 @@ use crate::time::Millis;
 /// The slots that are there whoever leads.
 type Permanent<'a> = BTreeMap<&'a SlotName, &'a PermanentSlot>;
 
-fn physical(permanent: &Permanent<'_>) -> impl Iterator<Item = SlotName> {
-    permanent.iter().filter(|(_, kind)| ***kind == PermanentSlot::Physical).map(|(name, _)| SlotName::clone(name))
+/// The permanent slots of members that `me` keeps while `leader` leads.
+///
+/// A slot that nothing advances would retain WAL although its member is healthy. So a member has no slot for itself, and there is
+/// none for a present member whose position the leader does not publish (`nostream`, `replicatefrom`) except on its upstream.
+fn kept_for_members<'a>(cluster: &'a Cluster, leader: &NodeName, me: &NodeName) -> impl Iterator<Item = &'a SlotName> {
+    cluster.permanent_member_slots().filter(move |slot| {
+        let owner = cluster.members.iter().find(|(name, _)| name.owns(slot));
+        let is_needed = owner.is_none_or(|(name, member)| {
+            if name == leader { !member.nostream } else { topology::upstream(cluster, leader, name) == Some(leader) }
+        });
+        is_needed && !me.owns(slot)
+    })
+}
+
+/// The physical slots that `me` needs while `leader` leads, each once, the most urgent first.
+fn physical(cluster: &Cluster, permanent: &Permanent<'_>, leader: &NodeName, me: &NodeName) -> Vec<SlotName> {
+    let mut wanted: Vec<SlotName> = topology::slots_of(cluster, leader, me).collect();
+    // A member's own slot name passes for a client's until that member has registered.
+    let of_clients = permanent.keys().copied().filter(|slot| !is_logical(permanent, slot) && !me.owns(slot));
+    for slot in of_clients.chain(kept_for_members(cluster, leader, me)) {
+        if !wanted.contains(slot) {
+            wanted.push(slot.clone());
+        }
+    }
+    wanted
 }
 
 fn is_logical(permanent: &Permanent<'_>, slot: &SlotName) -> bool {
@@ -33,6 +56,9 @@ fn unused(
     // Left from a time as primary, or of who streams from elsewhere now.
     let of_a_member = |slot: &&SlotName| cluster.members.keys().any(|name| name != view.me() && name.owns(slot));
     let was_permanent = |slot: &&SlotName| view.memory.permanent.contains(*slot) && !permanent.contains_key(*slot);
+    // An entry that was older than its member counts as a client's in the memory; the TTL applies to it all the same.
+    let is_obsolete = |slot: &&SlotName| was_permanent(slot) && !view.memory.away.contains_key(*slot);
+    let is_own = |slot: &&SlotName| view.me().owns(slot) && cluster.permanent_member_slots().any(|it| it == *slot);
     let given_up = |slot: &&SlotName| view.is_given_up(slot, cluster.settings());
     let logical = || slots.logical.iter().filter(|(_, slot)| !slot.active);
     // Asked for as one kind, and there as the other; or there and of no use.
@@ -42,7 +68,7 @@ fn unused(
     let invalidated =
         slots.physical.iter().filter(|(name, slot)| slot.invalidated && !slot.active && wanted.contains(name));
     (slots.idle().filter(|slot| !wanted.contains(slot)))
-        .filter(|slot| of_a_member(slot) || was_permanent(slot) || given_up(slot) || wrong(slot, false))
+        .filter(|slot| of_a_member(slot) || is_own(slot) || is_obsolete(slot) || given_up(slot) || wrong(slot, false))
         .chain(invalidated.map(|(name, _)| name))
         .chain(logical().map(|(name, _)| name).filter(|slot| was_permanent(slot) || wrong(slot, true)))
         .chain(logical().filter(|(name, slot)| slot.invalidated && is_logical(permanent, name)).map(|(name, _)| name))
@@ -67,8 +93,7 @@ fn exchange(unused: BTreeSet<SlotName>, wanted: Vec<SlotName>, slots: &Slots, fr
 /// What a leader does about its slots.
 pub(super) fn of_leader(view: &mut View<'_>, cluster: &Cluster, primary: &Primary) -> Vec<Action> {
     let (slots, permanent) = (&primary.slots, cluster.permanent_slots());
-    let mut wanted: Vec<SlotName> = topology::slots_of(cluster, view.me(), view.me()).collect();
-    wanted.extend(physical(&permanent));
+    let mut wanted = physical(cluster, &permanent, view.me(), view.me());
     // Of members that are away: WAL is kept for them, whoever led when they went.
     let away = |slot: &&SlotName| view.memory.away.contains_key(*slot) && !view.is_given_up(slot, cluster.settings());
     wanted.extend(cluster.status.retain_slots.iter().filter(away).cloned());
@@ -119,15 +144,14 @@ fn positions<'a>(cluster: &'a Cluster, leader: &NodeName) -> Option<&'a BTreeMap
 /// What a standby does about its slots.
 pub(super) fn of_standby(view: &mut View<'_>, cluster: &Cluster, leader: &NodeName, standby: &Standby) -> Vec<Action> {
     let (slots, permanent) = (&standby.slots, cluster.permanent_slots());
-    let mut wanted: Vec<SlotName> = topology::slots_of(cluster, leader, view.me()).collect();
-    wanted.extend(physical(&permanent));
+    let wanted = physical(cluster, &permanent, leader, view.me());
     let mut unused = unused(view, cluster, &permanent, &wanted, slots);
     // None but our copies can be here. One that is left from a time as primary holds WAL for ever, and rows of the catalogs may
     // be gone that its consumer would need (Postgres 15 does not notice that on a standby).
     unused.extend(slots.logical.keys().filter(|slot| !is_logical(&permanent, slot)).cloned());
     let mut actions = exchange(unused, wanted, slots, view.free_slots());
-    // Where nobody streams through them they would keep WAL for ever.
-    let behind: BTreeMap<SlotName, Lsn> = (permanent.into_keys())
+    // Where nobody streams through them they would keep WAL for ever. The slot of an absent member stays where it is.
+    let behind: BTreeMap<SlotName, Lsn> = (permanent.into_keys().chain(kept_for_members(cluster, leader, view.me())))
         .filter_map(|name| {
             let slot = slots.physical.get(name).or_else(|| slots.logical.get(name)).filter(|slot| !slot.active)?;
             let leaders = positions(cluster, leader)?.get(name).filter(|_| !slot.invalidated)?;

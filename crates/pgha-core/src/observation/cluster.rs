@@ -71,11 +71,20 @@ impl Cluster {
         Some((&self.failover, version))
     }
 
-    /// The slots that are there whoever leads. One that is asked for under the name of a member's stays the member's: two would
-    /// want it, and one of them as another kind.
+    /// Permanent slots of clients. A slot with a member's slot name stays that member's: a physical entry makes it one of
+    /// [`Self::permanent_member_slots`], and a logical entry is ignored.
     pub fn permanent_slots(&self) -> BTreeMap<&SlotName, &PermanentSlot> {
         let is_free = |(slot, _): &(&SlotName, &PermanentSlot)| !self.status.is_of_a_member(slot, self.members.keys());
         self.settings().slots.iter().filter(is_free).collect()
+    }
+
+    /// Slots of members, present or absent, that the setting `slots` exempts from `member_slots_ttl`.
+    ///
+    /// Unlike for other permanent slots the leader does not publish their `restart_lsn`: under a member's name `status` holds what
+    /// that member has confirmed, and failovers rely on it.
+    pub fn permanent_member_slots(&self) -> impl Iterator<Item = &SlotName> {
+        let physical = self.settings().slots.iter().filter(|(_, kind)| **kind == PermanentSlot::Physical);
+        physical.map(|(slot, _)| slot).filter(|slot| self.status.is_of_a_member(slot, self.members.keys()))
     }
 
     /// The member whose standby is at the other end of this connection: the one that has announced its name. Nobody else's

@@ -256,3 +256,139 @@ fn a_slot_in_use_is_left_alone_however_long_its_member_is_away() {
     }
     assert_eq!(decide(&settings(), &memory, &obs).actions, []);
 }
+
+/// A cluster led by `leader` with a permanent physical slot for each of `members`, which `retain_slots` lists.
+fn with_member_slots(leader: &str, members: &[&str]) -> Cluster {
+    let mut all = cluster(Some(leader));
+    let slots = members.iter().map(|it| (name(it).slot(), PermanentSlot::Physical)).collect();
+    all.config = configured(ClusterSettings { slots, ..all.settings().clone() });
+    all.status.retain_slots = members.iter().map(|it| name(it).slot()).collect();
+    all.status.timeline = Some(Timeline(1));
+    all
+}
+
+/// `me` has these slots, as the primary if it leads and as a standby otherwise.
+fn holding(all: &Cluster, held: &[(&str, bool)]) -> Observation {
+    let leads = all.leader.as_ref().is_some_and(|leader| leader.is_my_session);
+    let mut postgres = if leads { primary() } else { standby() };
+    let Postgres::Running(running) = &mut postgres else { unreachable!() };
+    match &mut running.role {
+        Role::Primary(primary) => primary.slots = slots(held),
+        Role::Standby(standby) => standby.slots = slots(held),
+    }
+    observe(all.clone(), postgres)
+}
+
+fn slot_names(members: &[&str]) -> BTreeSet<SlotName> {
+    members.iter().map(|it| name(it).slot()).collect()
+}
+
+/// The decision `after` so long, with a renewal due if `me` leads.
+fn decided_after(memory: &Memory, obs: &Observation, after: Millis) -> Decision {
+    let now = NOW + after;
+    let due = |lease| Lease { sent: now - Millis::from_secs(2), counted_from: now - Millis::from_secs(3), ..lease };
+    let obs = Observation { now, lease: obs.lease.map(due), ..obs.clone() };
+    decide(&settings(), &Memory { looked: Some(now), ..memory.clone() }, &obs)
+}
+
+fn drops(decision: &Decision) -> bool {
+    decision.actions.iter().any(|action| matches!(action, Action::DropSlots(_)))
+}
+
+#[test]
+fn a_permanent_member_slot_expires_only_after_its_entry_is_removed() {
+    let ttl = ClusterSettings::default().member_slots_ttl.0;
+    for (leader, held) in [("me", &[("peer", true), ("gone", false)][..]), ("peer", &[("gone", false)][..])] {
+        let mut all = with_member_slots(leader, &["gone"]);
+        // The entry is older than the member.
+        let mut before = all.clone();
+        before.status.retain_slots.clear();
+        let memory = decided(&holding(&before, held)).memory;
+        let absent = decided_after(&memory, &holding(&all, held), Millis(0));
+        let kept = decided_after(&absent.memory, &holding(&all, held), Millis(3 * ttl));
+        assert!(!drops(&absent) && !drops(&kept), "{leader}: {:?}", kept.actions);
+        all.config = cluster(Some(leader)).config;
+        let removed = decided_after(&kept.memory, &holding(&all, held), Millis(3 * ttl));
+        assert!(!drops(&removed), "{leader}: {:?}", removed.actions);
+        let expired = decided_after(&removed.memory, &holding(&all, held), Millis(4 * ttl));
+        assert!(expired.actions.contains(&Action::DropSlots(slot_names(&["gone"]))), "{leader}: {:?}", expired.actions);
+    }
+}
+
+#[test]
+fn a_missing_permanent_member_slot_is_created_and_stays_in_retain_slots() {
+    let obs = holding(&with_member_slots("me", &["gone"]), &[("peer", true)]);
+    let ttl = ClusterSettings::default().member_slots_ttl.0;
+    let actions = decided_after(&decided(&obs).memory, &obs, Millis(3 * ttl)).actions;
+    assert!(actions.contains(&Action::CreateSlots(slot_names(&["gone"]))), "{actions:?}");
+    let gone = name("gone").slot();
+    let retains = |it: &Action| matches!(it, Action::Write(Write::Renew { retain, .. }) if retain.contains(&gone));
+    assert!(actions.iter().any(retains), "{actions:?}");
+}
+
+#[test]
+fn a_standby_keeps_and_advances_the_permanent_slots_of_other_members() {
+    let mut all = with_member_slots("peer", &["me", "peer", "DB-3.lab", "gone"]);
+    all.members.insert(name("DB-3.lab"), Member { is_running: true, ..Member::default() });
+    assert_eq!(decided(&holding(&all, &[])).actions, [Action::CreateSlots(slot_names(&["peer", "db_3_lab", "gone"]))]);
+    all.status.slots = [(name("peer").slot(), Lsn(1200)), (name("db_3_lab").slot(), Lsn(950))].into();
+    let held = holding(&all, &[("peer", false), ("db_3_lab", false), ("gone", false)]);
+    // Not beyond what this standby has replayed, and not for the absent member.
+    let advanced = [(name("peer").slot(), Lsn(1000)), (name("db_3_lab").slot(), Lsn(950))];
+    assert_eq!(decided(&held).actions, [Action::AdvanceSlots(advanced.into())]);
+}
+
+#[test]
+fn a_member_keeps_no_permanent_slot_for_itself() {
+    for (leader, held) in [("me", &[("peer", true), ("me", false)][..]), ("peer", &[("me", false)][..])] {
+        let all = with_member_slots(leader, &["me"]);
+        assert_eq!(decided(&holding(&all, held)).actions, [Action::DropSlots(slot_names(&["me"]))], "{leader}");
+    }
+    let mut unregistered = with_member_slots("peer", &["me"]);
+    unregistered.members.remove(&name("me"));
+    assert_eq!(decided(&holding(&unregistered, &[])).actions, []);
+    unregistered.status.retain_slots.clear();
+    assert_eq!(decided(&holding(&unregistered, &[])).actions, []);
+}
+
+#[test]
+fn a_permanent_member_slot_is_not_kept_where_it_would_never_advance() {
+    let with = |leader: &str, third: Member| {
+        let mut all = with_member_slots(leader, &["third"]);
+        all.members.insert(name("third"), Member { is_running: true, ..third });
+        all
+    };
+    let cascading = |from: &str| Member { replicatefrom: Some(name(from)), ..Member::default() };
+    let nostream = || Member { nostream: true, ..Member::default() };
+    let dropped = [Action::DropSlots(slot_names(&["third"]))];
+    for third in [cascading("peer"), nostream()] {
+        let all = with("me", third);
+        assert_eq!(decided(&holding(&all, &[("peer", true), ("third", false)])).actions, dropped);
+        assert!(!drops(&decided(&holding(&all, &[("peer", true), ("third", true)]))), "it is active");
+    }
+    assert_eq!(decided(&holding(&with("peer", nostream()), &[("third", false)])).actions, dropped);
+    assert_eq!(decided(&holding(&with("peer", cascading("me")), &[("third", false)])).actions, [], "on its upstream");
+}
+
+#[test]
+fn a_permanent_member_slot_counts_once_against_capacity() {
+    let all = with_member_slots("me", &["me", "peer", "gone"]);
+    let unconfigured = Cluster { config: cluster(Some("me")).config, ..all.clone() };
+    assert_eq!(crate::places::needed(&all), crate::places::needed(&unconfigured));
+    let created = |free: u32| {
+        let obs = Observation { places: Some(places(free, 0)), ..holding(&all, &[]) };
+        decided(&obs).actions.into_iter().find(|action| matches!(action, Action::CreateSlots(_)))
+    };
+    assert_eq!(created(1), Some(Action::CreateSlots(slot_names(&["peer"]))));
+    assert_eq!(created(2), Some(Action::CreateSlots(slot_names(&["peer", "gone"]))));
+}
+
+#[test]
+fn a_logical_slot_with_a_members_name_is_ignored() {
+    let mut all = cluster(Some("me"));
+    let logical = PermanentSlot::Logical { database: "app".into(), plugin: "pgoutput".into() };
+    let slots = [(name("peer").slot(), logical.clone()), (name("me").slot(), logical)].into();
+    all.config = configured(ClusterSettings { slots, ..all.settings().clone() });
+    assert_eq!(decided(&holding(&all, &[("peer", true)])).actions, []);
+    assert_eq!(all.permanent_member_slots().count(), 0);
+}
