@@ -10,6 +10,7 @@ use pgha_core::action::{Action, StartAs, Write};
 use pgha_core::decide::Memory;
 use pgha_core::failure::Class;
 use pgha_core::lsn::Lsn;
+use pgha_core::name::SlotName;
 use pgha_core::observation::{Attachment, Dcs, Observation, Outcome, Postgres, Primary, Role, SynchronousCommit};
 use pgha_core::reason::Reason;
 use pgha_core::sync::{Form, StandbyNames};
@@ -143,6 +144,10 @@ pub enum Mutant {
     IgnoreIdentity,
     /// Where ZooKeeper has lost everything, a former leader leads again although others may have led since.
     ForgetMembers,
+    /// The permanent slot of an absent member expires like any other.
+    ExpireMemberSlots,
+    /// Standbys do not advance the permanent slots of members.
+    FreezeMemberSlots,
 }
 
 impl Mutant {
@@ -185,6 +190,9 @@ impl Mutant {
             Self::IgnoreGarbageInSync => scenario.settings.is_synchronous() && damages(&[Damage::Sync]),
             Self::ForgetSettings => damages(&[Damage::Config, Damage::ConfigGarbage]),
             Self::ForgetMembers => damages(&[Damage::Everything]),
+            Self::ExpireMemberSlots | Self::FreezeMemberSlots => {
+                (0..scenario.members).any(|member| scenario.has_member_slot(member))
+            }
             Self::RenewWithoutPositions => has(|fault| matches!(fault, Fault::Mistake(Mistake::Restored(_)))),
             _ => true,
         }
@@ -301,6 +309,12 @@ impl Mutant {
                 let settings = ClusterSettings { member_slots_ttl: Millis(0), ..cluster.settings().clone() };
                 *cluster.config = Some(settings.into());
             }
+            Self::ExpireMemberSlots if cluster.config.is_some() => {
+                let mut settings = cluster.settings().clone();
+                let is_present = |slot: &SlotName| cluster.members.keys().any(|name| name.owns(slot));
+                settings.slots.retain(|slot, _| is_present(slot) || !cluster.status.retain_slots.contains(slot));
+                *cluster.config = Some(settings.into());
+            }
             Self::ChooseByFlush => {
                 if let Postgres::Running(running) = &mut observation.postgres
                     && let Role::Primary(primary) = &mut running.role
@@ -355,6 +369,14 @@ impl Mutant {
             }
             Self::IgnorePendingAddition if matches!(turn.reason, Reason::AddingSyncStandby { .. }) => {
                 add_without_record(turn);
+            }
+            Self::FreezeMemberSlots => {
+                let Dcs::Seen(cluster) = &turn.observation.dcs else { return };
+                for action in &mut turn.actions {
+                    if let Action::AdvanceSlots(slots) = action {
+                        slots.retain(|slot, _| cluster.permanent_member_slots().all(|it| it != slot));
+                    }
+                }
             }
             Self::ForgetOrders => memory.order = None,
             Self::ForgetMembers => {

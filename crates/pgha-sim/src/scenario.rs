@@ -5,7 +5,7 @@ mod plan;
 
 use std::collections::BTreeMap;
 
-use pgha_core::name::SlotName;
+use pgha_core::name::{NodeName, SlotName};
 use pgha_core::observation::{Disk, PermanentSlot};
 use pgha_core::time::Millis;
 use pgha_core::timing::{Profile, Timing};
@@ -278,6 +278,21 @@ impl Scenario {
         if one_link {
             faults = single_cuts(&mut rng, members, members.max(servers));
         }
+        // With this constant no seed that was in seeds.txt or mutants.txt before draws any.
+        let mut rng = fastrand::Rng::with_seed(seed ^ 0x5EED_FDDE_4DC7_9DEA);
+        if rng.u8(0..16) == 0 {
+            let absent = rng.usize(0..members);
+            let permanent = (0..members).filter(|member| *member == absent || rng.bool()).filter_map(host_name);
+            settings.slots.extend(permanent.map(|name| (name.slot(), PermanentSlot::Physical)));
+            settings.member_slots_ttl = Millis::from_secs(20);
+            if wanted > 0 && !one_link {
+                // Only `status` says that an absent member is one. Without it the slot passes for a client's, and is dropped
+                // as soon as its entry is removed.
+                let damaged = faults.iter().any(|planned| matches!(planned.fault, Fault::Mistake(Mistake::Damage(_))));
+                let is_planned = |planned: &Planned| !(damaged && matches!(planned.fault, Fault::Edit(_)));
+                faults.extend(long_absence(&mut rng, absent).into_iter().filter(is_planned));
+            }
+        }
         let namesakes = |planned: &Planned| matches!(planned.fault, Fault::Mistake(Mistake::Namesake(..)));
         let spare = faults.iter().any(namesakes).then(|| members.max(servers));
         faults.sort_by_key(|planned| planned.at);
@@ -313,6 +328,11 @@ impl Scenario {
         self.settings.slots.values().any(|slot| *slot != PermanentSlot::Physical)
     }
 
+    /// Whether the cluster starts with a permanent slot for this member.
+    pub fn has_member_slot(&self, member: usize) -> bool {
+        host_name(member).is_some_and(|name| self.settings.slots.contains_key(&name.slot()))
+    }
+
     /// Hosts: enough for members and servers, and the spare one.
     pub fn hosts(&self) -> usize {
         self.members.max(self.servers) + usize::from(self.spare.is_some())
@@ -333,6 +353,30 @@ impl Scenario {
     pub fn is_undisturbed(&self) -> bool {
         self.faults.is_empty()
     }
+}
+
+/// The name of a host, and of its member.
+pub(crate) fn host_name(host: usize) -> Option<NodeName> {
+    NodeName::try_from(format!("db{}", host + 1)).ok()
+}
+
+/// A member with a permanent slot is absent for longer than `member_slots_ttl`. Meanwhile the primary may change, and an operator
+/// may remove the slot's entry.
+fn long_absence(rng: &mut fastrand::Rng, member: usize) -> Vec<Planned> {
+    let at = FIRST_FAULT + Span(rng.u64(0..LAST_FAULT.since(FIRST_FAULT).0 / 2));
+    let lasts = Span::secs(rng.u64(50..100));
+    let mut faults = vec![Planned { at, lasts, fault: Fault::Power(member) }];
+    let meanwhile = [
+        (2, Span(1), Fault::Switchover(None)),
+        (3, Span::secs(20), Fault::Power(LEADER)),
+        (4, Span(1), Fault::Edit(Edit::RemoveMemberSlot(member))),
+    ];
+    for (one_in, length, fault) in meanwhile {
+        if rng.u8(0..one_in) == 0 {
+            faults.push(Planned { at: at + Span(rng.u64(0..lasts.0)), lasts: length, fault });
+        }
+    }
+    faults
 }
 
 /// Pauses, and what operators ask for in each. An order and what it leads to takes a minute at most.

@@ -193,7 +193,7 @@ impl World {
     pub fn new(scenario: Scenario, mutant: Option<Mutant>, trace: bool) -> Self {
         let mut rng = fastrand::Rng::with_seed(scenario.seed.wrapping_mul(0x9E37_79B9_7F4A_7C15));
         let count = scenario.hosts();
-        let names = (1..=count).filter_map(|n| NodeName::try_from(format!("db{n}")).ok()).collect();
+        let names: Vec<NodeName> = (0..count).filter_map(scenario::host_name).collect();
         let hosts = (0..count)
             .map(|host| Host {
                 on: scenario.spare != Some(host),
@@ -228,7 +228,8 @@ impl World {
             .collect();
         let timing = scenario.timing;
         let zk = Ensemble::new(scenario.servers, Span::millis(timing.session().0), Span::millis(timing.tick.0));
-        let consumers = scenario.settings.slots.iter().map(|(name, kind)| Consumer::new(name, kind)).collect();
+        let of_clients = scenario.settings.slots.iter().filter(|(slot, _)| !names.iter().any(|name| name.owns(slot)));
+        let consumers = of_clients.map(|(name, kind)| Consumer::new(name, kind)).collect();
         let mut world = Self {
             now: Time(0),
             queue: Queue::default(),

@@ -4,7 +4,7 @@
 
 use pgha_core::wire::SynchronousMode;
 
-use super::{Violation, permanent};
+use super::{Violation, member_slots, permanent};
 use crate::event::Event;
 use crate::model::postgres::{Life, Server};
 use crate::scenario::HEALING;
@@ -38,7 +38,7 @@ impl World {
 
     fn unhealed(&self) -> Option<String> {
         let leader = self.zk.committed.leader.map(|(leader, _)| leader);
-        self.unserved(false).or_else(|| permanent::amiss(self, leader?))
+        self.unserved(false).or_else(|| permanent::amiss(self, leader?)).or_else(|| member_slots::amiss(self))
     }
 
     /// Why the cluster does not serve as it should: somebody does not stream, or commits do not wait for enough.

@@ -9,6 +9,7 @@ pub mod held;
 pub mod in_time;
 pub mod kept;
 pub mod link;
+pub mod member_slots;
 pub mod offered;
 pub mod permanent;
 pub mod rejoin;

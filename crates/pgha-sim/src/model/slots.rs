@@ -42,6 +42,16 @@ impl Slot {
         Self { kind, position, saved: position, lost: false, feedback: false, reader: None }
     }
 
+    /// Whether WAL that it needs has been removed.
+    pub fn is_lost(&self) -> bool {
+        self.lost
+    }
+
+    /// Whether the agent has to recreate it: it is lost, or it holds back vacuum from a standby.
+    pub fn is_invalidated(&self, on_primary: bool) -> bool {
+        self.lost || (self.kind != Kind::Logical && self.feedback && !on_primary)
+    }
+
     fn is_active(&self, server: &impl Users) -> bool {
         match self.kind {
             Kind::Member(member) => server.serves(member),
@@ -78,11 +88,11 @@ impl Slots {
         self.0.entry(name).or_insert(slot);
     }
 
-    /// Drops one, unless somebody uses it. Gives the member for whom it was, and whether it was of use to that.
-    pub fn remove(&mut self, name: &SlotName, server: &impl Users) -> Option<(usize, bool)> {
+    /// Drops one, unless somebody uses it. Returns it with its member, if it was a member's.
+    pub fn remove(&mut self, name: &SlotName, server: &impl Users) -> Option<(usize, Slot)> {
         self.0.get(name).filter(|slot| !slot.is_active(server))?;
         match self.0.remove(name) {
-            Some(Slot { kind: Kind::Member(member), lost, .. }) => Some((member, !lost)),
+            Some(slot @ Slot { kind: Kind::Member(member), .. }) => Some((member, slot)),
             _ => None,
         }
     }
@@ -144,9 +154,12 @@ impl Slots {
         let mut shown = observation::Slots::default();
         for (name, slot) in &self.0 {
             let logical = slot.kind == Kind::Logical;
-            let held = !logical && slot.feedback && !is_primary;
             let position = Lsn(if slot.lost && !logical { 0 } else { slot.position });
-            let seen = observation::Slot { active: slot.is_active(server), invalidated: slot.lost || held, position };
+            let seen = observation::Slot {
+                active: slot.is_active(server),
+                invalidated: slot.is_invalidated(is_primary),
+                position,
+            };
             let of_its_kind = if logical { &mut shown.logical } else { &mut shown.physical };
             of_its_kind.insert(name.clone(), seen);
         }

@@ -160,6 +160,8 @@ pub enum Edit {
     Strict,
     /// Failsafe mode.
     Failsafe,
+    /// The permanent slot of this member is removed from `slots`.
+    RemoveMemberSlot(usize),
 }
 
 /// A fault with its time.

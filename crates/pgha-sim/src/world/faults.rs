@@ -62,7 +62,7 @@ impl Fault {
     }
 }
 
-fn edited(edit: Edit, settings: &ClusterSettings) -> ClusterSettings {
+fn edited(edit: Edit, settings: &ClusterSettings, names: &[NodeName]) -> ClusterSettings {
     let settings = settings.clone();
     match edit {
         Edit::Synchrony => {
@@ -79,6 +79,10 @@ fn edited(edit: Edit, settings: &ClusterSettings) -> ClusterSettings {
             ..settings
         },
         Edit::Failsafe => ClusterSettings { failsafe_mode: !settings.failsafe_mode, ..settings },
+        Edit::RemoveMemberSlot(member) => {
+            let slots = settings.slots.into_iter().filter(|(slot, _)| !names[member].owns(slot)).collect();
+            ClusterSettings { slots, ..settings }
+        }
     }
 }
 
@@ -245,7 +249,7 @@ impl World {
             Fault::Edit(edit) => {
                 let cluster = &self.zk.committed.cluster;
                 if cluster.config.is_some() {
-                    self.set(edited(edit, cluster.settings()));
+                    self.set(edited(edit, cluster.settings(), &self.names));
                 }
             }
         }

@@ -26,8 +26,13 @@ impl World {
     pub(crate) fn drop_slots(&mut self, host: usize, slots: &BTreeSet<SlotName>) {
         let pg = &mut self.hosts[host].pg;
         let (Some(data), Some(server)) = (&mut pg.data, &pg.server) else { return };
+        let is_primary = server.primary;
         let dropped: Vec<_> = slots.iter().filter_map(|name| data.slots.remove(name, server)).collect();
-        for (member, of_use) in dropped {
+        for (member, slot) in dropped {
+            if !slot.is_invalidated(is_primary) {
+                invariant::member_slots::check_dropped(self, host, member);
+            }
+            let of_use = !slot.is_lost();
             if of_use && invariant::held::leads(self, host) {
                 invariant::held::check_dropped(self, host, member);
             } else if let Some(server) = &mut self.hosts[host].pg.server {
