@@ -410,6 +410,26 @@ mod tests {
     }
 
     #[test]
+    fn an_upgraded_agent_preserves_a_format_1_journal() {
+        let released: &[u8] = include_bytes!("../../pgha-sim/tests/fixtures/format1/db1.jsonl");
+        let default = config::Journal::default();
+        let full = config::Journal { max_file_bytes: released.len() as u64, ..default };
+        for (old, limits, expected) in [
+            (released, default, vec![vec![(1, 0)]]),
+            (released, full, vec![vec![], vec![(1, 0)]]),
+            (&released[..released.len() - 1], default, vec![vec![], vec![(1, 0)]]),
+        ] {
+            let dir = tempfile::tempdir().unwrap();
+            let path = dir.path().join("journal/00000007.jsonl");
+            std::fs::create_dir(dir.path().join("journal")).unwrap();
+            std::fs::write(&path, old).unwrap();
+            writer(dir.path(), limits).take(turn(1));
+            assert!(std::fs::read(&path).unwrap().starts_with(old));
+            assert_eq!(written(dir.path()), expected);
+        }
+    }
+
+    #[test]
     fn what_cannot_be_written_is_counted_and_tried_again_later() {
         let dir = tempfile::tempdir().unwrap();
         let in_the_way = dir.path().join("journal");
@@ -452,6 +472,7 @@ mod tests {
                 Line::Head(head) => format!("nofailover {}", head.settings.nofailover),
                 Line::Turn(turn) => format!("turn {}", turn.number),
                 Line::Course(course) => format!("course {}", course.number),
+                Line::Format1(line) => panic!("{line:?}"),
             })
             .collect();
         assert_eq!(told, ["nofailover false", "turn 1", "nofailover true", "turn 2"]);

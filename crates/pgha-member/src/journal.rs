@@ -9,7 +9,10 @@
 //! A head stands first in each file, and again where an agent was started anew. A turn holds all that a decision was made from and
 //! what it was. Its course follows once it is over: all that the [member](crate::member::Member) was told, and what it asked for then.
 //! Turns in which nothing but time passed are left out ([`Turn::is_news_after`]); their numbers are missing.
+//!
+//! A head sets the format of the lines after it. An upgraded agent appends to the newest file, so one file can mix formats.
 
+pub mod format1;
 mod recorder;
 #[cfg(test)]
 mod tests;
@@ -28,12 +31,15 @@ use pgha_core::observation::{Dcs, Observation, Postgres, Promise, Role, Slots};
 use pgha_core::renewal::LastRenewal;
 use pgha_core::time::{Instant, Millis};
 use pgha_core::wire::ClusterConfig;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::member::{self, Came, Effect};
 use crate::snapshot::Snapshot;
 
 /// The version of the format. A field that is new and has a default needs no new version.
+///
+/// Released formats must stay readable: before raising this, add a frozen reader like [`format1`].
 pub const FORMAT: u32 = 4;
 
 /// A turn is written at least this often.
@@ -49,13 +55,27 @@ pub enum Line {
     Turn(Box<Turn>),
     /// What became of it.
     Course(Course),
+    /// A head or a turn in format 1.
+    #[serde(skip)]
+    Format1(format1::Line),
+}
+
+/// What is common to all formats: enough to choose the reader for a line.
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Envelope {
+    Head {
+        #[serde(deserialize_with = "supported_format")]
+        format: u32,
+    },
+    Turn(IgnoredAny),
+    Course(IgnoredAny),
 }
 
 /// The agent that writes.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Head {
-    /// See [`FORMAT`]. The first field, so that another format is refused for what it is.
-    #[serde(deserialize_with = "known_format")]
+    /// See [`FORMAT`]. The first field, so that released readers report an unsupported format before any other error.
     pub format: u32,
     /// The version of pgha.
     pub pgha: String,
@@ -253,19 +273,27 @@ fn forget_positions(slots: &mut Slots) {
 /// The lines of a file, each with its number. What a crash has torn off at the end is not among them: see [`torn`].
 pub fn lines(file: &[u8]) -> impl Iterator<Item = Result<(usize, Line), JournalError>> {
     let whole = &file[..file.len() - torn(file)];
-    whole.split_inclusive(|byte| *byte == b'\n').enumerate().map(|(index, text)| {
-        let wrong = |column, why| JournalError { line: index + 1, column, why };
+    let mut current_format = None;
+    whole.split_inclusive(|byte| *byte == b'\n').zip(1..).map(move |(text, number)| {
         let text = text.strip_suffix(b"\n").unwrap_or(text);
-        match serde_json::from_slice(text) {
-            Ok(Line::Turn(_) | Line::Course(_)) if index == 0 => {
-                Err(wrong(1, "a journal begins with a head".to_owned()))
-            }
-            Ok(line) => Ok((index + 1, line)),
-            Err(error) => {
-                let (why, place) = (error.to_string(), format!(" at line {} column {}", error.line(), error.column()));
-                Err(wrong(error.column().max(1), why.trim_end_matches(&place).to_owned()))
-            }
+        if let Envelope::Head { format } = parse(number, text)? {
+            current_format = Some(format);
         }
+        let line = match current_format {
+            None => {
+                return Err(JournalError { line: number, column: 1, why: "a journal begins with a head".to_owned() });
+            }
+            Some(format1::FORMAT) => Line::Format1(parse(number, text)?),
+            Some(_) => parse(number, text)?,
+        };
+        Ok((number, line))
+    })
+}
+
+fn parse<'de, T: Deserialize<'de>>(line: usize, text: &'de [u8]) -> Result<T, JournalError> {
+    serde_json::from_slice(text).map_err(|error| {
+        let (why, place) = (error.to_string(), format!(" at line {} column {}", error.line(), error.column()));
+        JournalError { line, column: error.column().max(1), why: why.trim_end_matches(&place).to_owned() }
     })
 }
 
@@ -281,10 +309,13 @@ fn render(kind: &str, what: &impl Serialize) -> Vec<u8> {
     line
 }
 
-fn known_format<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u32, D::Error> {
+fn supported_format<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u32, D::Error> {
     match u32::deserialize(deserializer)? {
-        FORMAT => Ok(FORMAT),
-        other => Err(serde::de::Error::custom(format!("format {other} is not known here, only {FORMAT}"))),
+        format @ (format1::FORMAT | FORMAT) => Ok(format),
+        other => Err(serde::de::Error::custom(format!(
+            "journal format {other} is not supported; this version reads formats {} and {FORMAT}",
+            format1::FORMAT
+        ))),
     }
 }
 

@@ -9,7 +9,7 @@ use clap::{Parser, Subcommand};
 use indicatif::{ProgressBar, ProgressStyle};
 use pgha_sim::history::{play, sweep};
 use pgha_sim::mutant::Mutant;
-use pgha_sim::replay::replay;
+use pgha_sim::replay::{replay, replay_merged};
 use pgha_sim::scenario::Scenario;
 use pgha_sim::shrink::shrink;
 
@@ -54,6 +54,8 @@ struct Arguments {
 enum Command {
     /// Decide again what agents have decided, from their journals (/var/lib/pgha/journal), and tell it as a story.
     ///
+    /// Decisions in journal format 1 are shown but not re-evaluated.
+    ///
     /// Exit codes: 0 today's core decides the same, 1 it does not, 2 a file cannot be read.
     Replay {
         /// Journal files, in their order.
@@ -62,13 +64,16 @@ enum Command {
         /// Print the summary only.
         #[arg(long)]
         quiet: bool,
+        /// Merge the journals of several members in time order.
+        #[arg(long)]
+        merge: bool,
     },
 }
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    if let Some(Command::Replay { files, quiet }) = &arguments.command {
-        return again(files, *quiet);
+    if let Some(Command::Replay { files, quiet, merge }) = &arguments.command {
+        return again(files, *quiet, *merge);
     }
     let good = match arguments.seed {
         Some(seed) => one(seed, &arguments),
@@ -77,9 +82,10 @@ fn main() -> ExitCode {
     if good { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn again(files: &[PathBuf], quiet: bool) -> ExitCode {
+fn again(files: &[PathBuf], quiet: bool, merge: bool) -> ExitCode {
     let mut out = BufWriter::new(std::io::stdout().lock());
-    let replayed = replay(files, quiet, &mut out).and_then(|summary| {
+    let summary = if merge && !quiet { replay_merged(files, &mut out) } else { replay(files, quiet, &mut out) };
+    let replayed = summary.and_then(|summary| {
         writeln!(out, "{summary}")?;
         out.flush()?;
         Ok(summary.agrees())

@@ -1,21 +1,26 @@
 //! `pgha-sim replay`: the turns that agents have taken, taken again by the member of today, and told as a story.
+//!
+//! Turns in journal format 1 are shown, but not re-evaluated.
+
+mod story;
 
 use std::fmt;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
-use pgha_core::action::Action;
 use pgha_core::decide::Settings;
 use pgha_core::observation::{Cluster, Dcs};
 use pgha_core::wire::{ClusterConfig, Initialize};
 use pgha_member::decode::{Decoder, Documents};
-use pgha_member::journal::{Course, Head, JournalError, Line, Turn, lines, torn};
+use pgha_member::journal::{Course, Head, JournalError, Line, Turn, format1, lines, torn};
 use pgha_member::member::{Came, Effect, Look, Member};
 use pgha_member::promise::Promises;
 use pgha_member::snapshot::Snapshot;
 use serde::Serialize;
 use serde_json::Value;
+
+use self::story::{Mode, Story};
 
 /// A journal that cannot be replayed.
 #[derive(Debug, thiserror::Error)]
@@ -48,6 +53,8 @@ pub struct Summary {
     pub files: u64,
     /// Turns in them.
     pub turns: u64,
+    /// How many of them are in format 1, and so were not re-evaluated.
+    pub format1_turns: u64,
     /// Turns that the agents could not write.
     pub lost: u64,
     /// Files whose last line was torn.
@@ -71,8 +78,15 @@ impl Summary {
 
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { files, turns, lost, torn, otherwise, misremembered, misread, strayed } = self;
+        let Self { files, turns, format1_turns, lost, torn, otherwise, misremembered, misread, strayed } = self;
         write!(f, "files {files}, turns {turns}, lost {lost}, torn {torn}: ")?;
+        if *format1_turns > 0 {
+            write!(f, "decisions in format 1 are shown but not re-evaluated")?;
+            if format1_turns == turns {
+                return Ok(());
+            }
+            write!(f, " ({format1_turns} turns); in the rest, ")?;
+        }
         if self.agrees() {
             f.write_str("today all is decided and done the same")
         } else {
@@ -84,21 +98,38 @@ impl fmt::Display for Summary {
 
 /// Replays the files one after the other. `quiet` tells no story.
 pub fn replay(paths: &[PathBuf], quiet: bool, out: &mut impl Write) -> Result<Summary, ReplayError> {
-    let mut replay = Replay { quiet, out, summary: Summary::default() };
+    replay_files(paths, if quiet { Mode::Quiet } else { Mode::FileOrder }, out)
+}
+
+/// Like [`replay`], but merges the stories of all members in time order.
+pub fn replay_merged(paths: &[PathBuf], out: &mut impl Write) -> Result<Summary, ReplayError> {
+    replay_files(paths, Mode::TimeOrder, out)
+}
+
+fn replay_files(paths: &[PathBuf], mode: Mode, out: &mut impl Write) -> Result<Summary, ReplayError> {
+    let mut replay = Replay { story: Story::new(mode, out), summary: Summary::default(), agent: None };
     let mut run = None;
-    for path in paths {
-        replay.file(path, &mut run)?;
-    }
-    Ok(replay.summary)
+    let result = paths.iter().try_for_each(|path| replay.file(path, &mut run));
+    // The lines before an unreadable one are printed in every mode.
+    replay.story.finish()?;
+    result.map(|()| replay.summary)
 }
 
 struct Replay<'a, W> {
-    quiet: bool,
-    out: &'a mut W,
+    story: Story<'a, W>,
     summary: Summary,
+    /// From the latest head, in any format.
+    agent: Option<Agent>,
 }
 
-/// One run of an agent, across files.
+/// Identifies one agent process.
+#[derive(PartialEq, Eq)]
+struct Agent {
+    member: String,
+    started: Timestamp,
+}
+
+/// What re-evaluation needs of one run of an agent, across files.
 struct Run {
     started: Timestamp,
     settings: Settings,
@@ -117,15 +148,34 @@ impl<W: Write> Replay<'_, W> {
                 (Line::Head(head), _) => self.head(*head, run)?,
                 (Line::Turn(turn), Some(run)) => self.turn(*turn, run)?,
                 (Line::Course(course), Some(run)) => self.course(course, run)?,
+                (Line::Format1(line), _) => {
+                    *run = None;
+                    self.format1_line(line)?;
+                }
                 // The first line of each file is a head.
                 (Line::Turn(_) | Line::Course(_), None) => {}
             }
         }
         if torn(&file) > 0 {
             self.summary.torn += 1;
-            self.tell(format_args!("  the last line of {} is torn", path.display()))?;
+            self.story.line(format_args!("  the last line of {} is torn", path.display()))?;
         }
         Ok(())
+    }
+
+    fn format1_line(&mut self, line: format1::Line) -> io::Result<()> {
+        match line {
+            format1::Line::Head(head) => {
+                let agent = Agent { member: head.settings.me, started: head.started };
+                // The head of a rotated file repeats that of the previous file.
+                if self.agent.as_ref() == Some(&agent) { Ok(()) } else { self.show_start(agent, &head.pgha) }
+            }
+            format1::Line::Turn(format1::Turn { number, at, lost, code, text, actions, .. }) => {
+                self.summary.format1_turns += 1;
+                self.count_turn(at, lost)?;
+                self.show_turn(at, number, &code, &text, &actions)
+            }
+        }
     }
 
     fn head(&mut self, head: Head, run: &mut Option<Run>) -> io::Result<()> {
@@ -135,7 +185,7 @@ impl<W: Write> Replay<'_, W> {
                 Ok(())
             }
             _ => {
-                let told = self.tell(format_args!("{started:.3}  {}  started, pgha {pgha}", settings.me));
+                let told = self.show_start(Agent { member: settings.me.to_string(), started }, &pgha);
                 *run = Some(Run { started, settings, first_settings, last: None });
                 told
             }
@@ -144,20 +194,16 @@ impl<W: Write> Replay<'_, W> {
 
     fn turn(&mut self, turn: Turn, run: &mut Run) -> io::Result<()> {
         let Turn { number, at, lost, code, text, actions, memory, observation, znodes } = turn;
-        self.summary.turns += 1;
-        if lost > 0 {
-            self.summary.lost += lost;
-            self.tell(format_args!("  LOST       {lost} turns"))?;
-        }
+        self.count_turn(at, lost)?;
         let before = run.last.take().filter(|(last, before)| last + 1 == number && *before.memory() != memory);
         if let Some((last, before)) = before {
             self.summary.misremembered += 1;
             let differences = differences("memory", before.memory(), &memory);
-            self.tell(format_args!(
+            self.story.line(format_args!(
                 "  MEMORY     turn {last} leaves another today than {number} was given: {differences}"
             ))?;
         }
-        self.tell(format_args!("{at:.3}  {}  {number}  {code}: {text}{}", run.settings.me, orders(&actions)))?;
+        self.show_turn(at, number, &code, &text, &actions)?;
 
         let mut documents = Documents::default();
         if let (Dcs::Seen(recorded), Some(znodes)) = (&observation.dcs, &znodes) {
@@ -165,7 +211,7 @@ impl<W: Write> Replay<'_, W> {
             documents = read;
             if cluster != **recorded {
                 self.summary.misread += 1;
-                self.tell(format_args!("  ZNODES     today {}", differences("cluster", &cluster, recorded)))?;
+                self.story.line(format_args!("  ZNODES     today {}", differences("cluster", &cluster, recorded)))?;
             }
         }
         let mut member = Member::new(run.settings.clone(), run.first_settings.clone(), memory, observation.lease);
@@ -182,7 +228,7 @@ impl<W: Write> Replay<'_, W> {
         if today.reason.code() != code || !today.actions.iter().eq(&actions) {
             self.summary.otherwise += 1;
             let (reason, actions) = (&today.reason, today.actions.iter());
-            self.tell(format_args!("  OTHERWISE  today {}: {reason}{}", reason.code(), orders(actions)))?;
+            self.story.line(format_args!("  OTHERWISE  today {}: {reason}{}", reason.code(), orders(actions)))?;
         }
         run.last = Some((number, member));
         Ok(())
@@ -199,14 +245,35 @@ impl<W: Write> Replay<'_, W> {
             if !is_same(&today, &step.effect) {
                 self.summary.strayed += 1;
                 let differences = differences("the next step", &today, &step.effect);
-                return self.tell(format_args!("  ASTRAY     today {differences}"));
+                return self.story.line(format_args!("  ASTRAY     today {differences}"));
             }
         }
         Ok(())
     }
 
-    fn tell(&mut self, line: fmt::Arguments<'_>) -> io::Result<()> {
-        if self.quiet { Ok(()) } else { writeln!(self.out, "{line}") }
+    fn show_start(&mut self, agent: Agent, version: &str) -> io::Result<()> {
+        // Reloaded settings bring a new head within the same run.
+        if self.agent.as_ref() != Some(&agent) {
+            self.story.start_run(agent.started);
+        }
+        let Agent { member, started } = self.agent.insert(agent);
+        self.story.line(format_args!("{started:.3}  {member}  started, pgha {version}"))
+    }
+
+    /// Counts a turn, and reports the turns that were lost before it.
+    fn count_turn(&mut self, at: Timestamp, lost: u64) -> io::Result<()> {
+        self.story.advance(at);
+        self.summary.turns += 1;
+        self.summary.lost = self.summary.lost.saturating_add(lost);
+        if lost > 0 { self.story.line(format_args!("  LOST       {lost} turns")) } else { Ok(()) }
+    }
+
+    fn show_turn<A>(&mut self, at: Timestamp, number: u64, code: &str, text: &str, actions: &[A]) -> io::Result<()>
+    where
+        A: Serialize + fmt::Debug,
+    {
+        let member = self.agent.as_ref().map_or("", |agent| agent.member.as_str());
+        self.story.line(format_args!("{at:.3}  {member}  {number}  {code}: {text}{}", orders(actions)))
     }
 }
 
@@ -224,8 +291,8 @@ fn is_same(today: &Effect, recorded: &Effect) -> bool {
     matches!((today, recorded), (Effect::Rest(_), Effect::Rest(_))) || today == recorded
 }
 
-fn orders<'a>(actions: impl IntoIterator<Item = &'a Action>) -> String {
-    let order = |action: &Action| match serde_json::to_value(action) {
+fn orders<'a, A: Serialize + fmt::Debug + 'a>(actions: impl IntoIterator<Item = &'a A>) -> String {
+    let order = |action: &A| match serde_json::to_value(action) {
         Ok(Value::String(word)) => word,
         Ok(Value::Object(fields)) => fields.iter().map(|(word, details)| format!("{word} {details}")).collect(),
         _ => format!("{action:?}"),

@@ -378,6 +378,6 @@ fn a_torn_end_is_left_out_and_any_other_fault_has_its_place() {
     assert_eq!(wrong(&turn), "1:1: a journal begins with a head");
     assert_eq!(wrong(&[&head[..], b"\n", &turn].concat()), "2:1: EOF while parsing a value");
     assert_eq!(wrong(&[&head[..], b"{\"turn\":{\"numb\n"].concat()), "2:14: EOF while parsing a string");
-    let other = String::from_utf8(head).unwrap().replace("\"format\":4", "\"format\":1");
-    assert_eq!(wrong(other.as_bytes()), "1:19: format 1 is not known here, only 4");
+    let other = String::from_utf8(head).unwrap().replace("\"format\":4", "\"format\":5");
+    assert_eq!(wrong(other.as_bytes()), "1:19: journal format 5 is not supported; this version reads formats 1 and 4");
 }
