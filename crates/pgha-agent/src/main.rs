@@ -22,6 +22,8 @@ mod live;
 mod outside;
 mod postgres;
 mod quarantine;
+#[cfg(test)]
+mod released;
 mod rest;
 mod signs_of_life;
 mod systemd;

@@ -126,3 +126,13 @@ fn judge(file: &io::Result<Option<Vec<u8>>>, known: &mut Option<Guarded>, now: I
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory as _;
+
+    #[test]
+    fn released_command_line() {
+        pgha_interface::check("pgha-guard-cli", pgha_interface::command_line(super::Cli::command()));
+    }
+}

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The exit status of a program that a terminal has ended (128 and the number of SIGINT).
-const BROKEN_OFF: i32 = 130;
+pub const BROKEN_OFF: i32 = 130;
 
 /// Whether somebody wants the run to end; cheap to copy.
 #[derive(Debug, Clone, Default)]

@@ -136,6 +136,23 @@ fn summaries(plan: &HostPlan) -> Vec<&str> {
 }
 
 #[test]
+fn released_systemd_units() {
+    let keep = tempfile::tempdir().unwrap();
+    let blueprint = blueprint(Cluster { firewall: true, ..example("lab") }, keep.path());
+    let mut units = Vec::new();
+    for host in &blueprint.cluster.hosts {
+        let mut fake = Fake::default();
+        fake.facts.softdog = true;
+        fake.install(&blueprint, host);
+        // Links are masks of the distribution's units, and subdirectories hold drop-ins.
+        let files = fake.facts.files.iter().filter(|(_, file)| file.text.is_some());
+        let names = files.filter_map(|(path, _)| Some(path.split_once("/systemd/system/")?.1));
+        units.extend(names.filter(|name| !name.contains('/')).map(str::to_owned));
+    }
+    pgha_interface::check("systemd-units", units);
+}
+
+#[test]
 fn a_second_plan_is_empty() {
     for name in EXAMPLES {
         for container in [None, Some("systemd-nspawn".to_owned())] {

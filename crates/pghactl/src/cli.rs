@@ -339,6 +339,11 @@ mod tests {
     }
 
     #[test]
+    fn released_command_line() {
+        pgha_interface::check("pghactl-cli", pgha_interface::command_line(Cli::command()));
+    }
+
+    #[test]
     fn watching_has_two_spellings() {
         let pause = |arguments: &[&str]| match Cli::try_parse_from(arguments).map(|cli| cli.command) {
             Ok(Command::List(list)) => Ok(list.watch.pause()),

@@ -133,6 +133,54 @@ fn run(command: &mut Command) -> Outcome {
 }
 
 #[test]
+fn released_exit_codes() {
+    let home = Home::new("released-exit-codes", &[agent(calm).0]);
+    let cases = [
+        ("success", home.run(&["list"])),
+        ("no agent responds", home.run(&["list", "--agent", &nobody()])),
+        ("request rejected", home.run(&["pause"])),
+        ("invalid command line", home.run(&["list", "--no-such-flag"])),
+        ("invalid configuration", Home::new("released-no-agents", &[]).run(&["list"])),
+    ];
+    pgha_interface::check("pghactl-exit-codes", cases.map(|(case, outcome)| format!("{} {case}", outcome.code)));
+}
+
+/// YAML and TSV use the same column names. `why` passes on `GET /pgha` and `GET /cluster`, whose optional keys have their own list.
+#[test]
+fn released_json_keys() {
+    let unreachable = nobody();
+    let (address, _) = agent(move |line| {
+        let body = match line {
+            "GET /cluster" => serde_json::json!({"scope": "main", "members": [{
+                "name": "db2", "role": "replica", "state": "streaming", "api_url": format!("http://{unreachable}/patroni"),
+                "host": "10.0.0.2", "port": 5432, "timeline": 2, "tags": {"nosync": true},
+                "receive_lsn": "0/5", "receive_lag": 0, "replay_lsn": "0/5", "replay_lag": 0,
+                "pending_restart": true, "pending_restart_reason": {"port": {"old_value": "1", "new_value": "2"}},
+                "scheduled_restart": {"schedule": "2026-01-01T10:00:00+00:00"},
+            }]}),
+            "GET /pgha" => serde_json::json!({
+                "name": "db1", "reason": "", "code": "leading", "since": "2026-01-01T10:00:00+00:00", "watchdog": "armed",
+                "takeover": {"epoch": 2, "at": "2026-01-01T10:00:00+00:00", "steps": [["leading", 1]]},
+            }),
+            "GET /history" => serde_json::json!([[1, 5, "promoted", "2026-01-01T10:00:00+00:00", "db1"]]),
+            other => return calm(other),
+        };
+        (200, body.to_string())
+    });
+    let home = Home::new("released-json-keys", &[address]);
+    let mut entries = Vec::new();
+    for command in [&["list"][..], &["history"], &["history", "--timing"], &["why"]] {
+        let outcome = home.run(&[command, &["--format", "json"]].concat());
+        assert!(outcome.out.starts_with('['), "{command:?}: {outcome:?}");
+        let keys = pgha_interface::json_keys(&serde_json::from_str(&outcome.out).unwrap());
+        // Deeper keys are data (tags, parameters) or part of a REST response.
+        let columns = keys.iter().filter(|key| key.matches('.').count() == 1);
+        entries.extend(columns.map(|key| format!("{} {key}", command.join(" "))));
+    }
+    pgha_interface::check("pghactl-json", entries);
+}
+
+#[test]
 fn list_names_the_agents_that_are_silent() {
     let (up, _) = agent(calm);
     let down = nobody();

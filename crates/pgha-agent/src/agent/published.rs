@@ -97,7 +97,7 @@ pub(crate) struct Told {
 
 impl Published {
     /// Before the first look; with the lease that the agent before this one has left.
-    pub(super) fn new(config: &Config, lease: Option<Lease>) -> Self {
+    pub(crate) fn new(config: &Config, lease: Option<Lease>) -> Self {
         let status = PatroniStatus::bare(MemberState::Starting, MemberRole::Uninitialized);
         Self {
             at: clock::now(),

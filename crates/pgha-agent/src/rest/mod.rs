@@ -15,6 +15,8 @@ mod health;
 mod listener;
 mod metrics;
 mod order;
+#[cfg(test)]
+mod released;
 mod restart;
 mod switchover;
 mod witness;

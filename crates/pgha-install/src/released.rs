@@ -1,0 +1,68 @@
+//! Checks the command line, exit codes, ports and the secrets file against the released interface.
+
+use clap::{CommandFactory as _, Parser as _};
+use pgha_install::cluster::{self, Cluster};
+use pgha_install::outcome::Outcome;
+use pgha_install::secrets::Secrets;
+use pgha_install::{interrupt, inventory};
+use pgha_interface::{check, command_line};
+
+use crate::cli::Cli;
+use crate::session;
+
+/// An inventory that sets no port, with an encrypted archive and one database.
+fn example() -> Cluster {
+    let text = concat!(include_str!("../../../inventory/lab.toml"), "\n[[databases]]\nname = \"app\"\n");
+    inventory::parse("lab.toml", text).unwrap()
+}
+
+#[test]
+fn released_command_line() {
+    check("pgha-install-cli", command_line(Cli::command()));
+}
+
+#[test]
+fn released_exit_codes() {
+    let cli = |flags: &[&str]| Cli::try_parse_from([&["pgha-install", "/dev/null"][..], flags].concat());
+    let code = |flags: &[&str], outcome| i32::from(session::code(&cli(flags).unwrap(), outcome));
+    let cases = [
+        ("success", code(&[], Outcome::Done(1))),
+        ("--plan: changes pending", code(&["--plan"], Outcome::Planned(1))),
+        ("--plan --check: no changes", code(&["--plan", "--check"], Outcome::Planned(0))),
+        ("--plan --check: changes pending", code(&["--plan", "--check"], Outcome::Planned(1))),
+        ("failure", code(&[], Outcome::Failed)),
+        ("declined", code(&[], Outcome::Declined)),
+        ("some hosts failed", code(&[], Outcome::SomeFailed)),
+        ("some hosts unreachable", code(&[], Outcome::Partly)),
+        ("invalid command line", cli(&["--no-such-flag"]).unwrap_err().exit_code()),
+        ("invalid inventory", session::load(&cli(&[]).unwrap(), "[").unwrap_err().code.into()),
+        ("second interrupt", interrupt::BROKEN_OFF),
+    ];
+    check("pgha-install-exit-codes", cases.map(|(case, code)| format!("{code} {case}")));
+}
+
+#[test]
+fn released_ports() {
+    let defaults = example();
+    let ports = [
+        ("postgres", defaults.port),
+        ("haproxy read-write", defaults.haproxy.port),
+        ("haproxy read-only", defaults.haproxy.read_port),
+        ("haproxy statistics", defaults.haproxy.stats_port),
+        ("rest", cluster::REST_PORT),
+        ("pgbackrest", cluster::PGBACKREST_PORT),
+        ("zookeeper client", cluster::ZOOKEEPER_PORT),
+        ("zookeeper client tls", cluster::ZOOKEEPER_TLS_PORT),
+        ("zookeeper quorum", cluster::ZOOKEEPER_PEER_PORTS.0),
+        ("zookeeper election", cluster::ZOOKEEPER_PEER_PORTS.1),
+    ];
+    check("ports", ports.map(|(service, port)| format!("{service} {port}")));
+}
+
+#[test]
+fn released_secrets_keys() {
+    let dir = tempfile::tempdir().unwrap();
+    Secrets::load(&dir.path().join("lab.toml"), &example()).unwrap().save().unwrap();
+    let text = std::fs::read_to_string(dir.path().join("lab.secrets.toml")).unwrap();
+    check("pgha-install-secrets", toml::from_str::<toml::Table>(&text).unwrap().keys());
+}

@@ -1,0 +1,16 @@
+//! Test support for the compatibility promise: whatever a release offered works in every later one.
+//!
+//! `released/` holds one sorted list per kind of name. Each list has one test, named `released_*`, which derives the current
+//! entries from the code and passes them to [`check`]. To add new entries: `PGHA_BLESS=1 cargo test --workspace released_`.
+
+#![expect(clippy::missing_panics_doc, reason = "only tests call this crate, and a panic is how they fail")]
+
+mod command_line;
+mod list;
+mod schema;
+mod source;
+
+pub use command_line::command_line;
+pub use list::check;
+pub use schema::{Schema, json_keys};
+pub use source::string_literals;
