@@ -39,6 +39,11 @@ fn hierarchies() -> Result<Vec<PathBuf>> {
     }
 }
 
+/// The group's directory in each hierarchy.
+pub(crate) fn directories(group: &str) -> Result<Vec<PathBuf>> {
+    Ok(hierarchies()?.iter().map(|hierarchy| hierarchy.join(group.trim_start_matches('/'))).collect())
+}
+
 /// A command that runs in the group (a path such as `/pgha-lab/db1`).
 ///
 /// A shell joins the group before it becomes the program: there is no moment at which the program runs outside of it.
@@ -65,10 +70,7 @@ fn create(group: &str) -> Result<Vec<PathBuf>> {
 
 /// Removes the group and those below it; its processes must be gone.
 pub(crate) fn remove(group: &str) -> Result<()> {
-    for hierarchy in hierarchies()? {
-        remove_tree(&hierarchy.join(group.trim_start_matches('/')))?;
-    }
-    Ok(())
+    directories(group)?.iter().try_for_each(|dir| remove_tree(dir))
 }
 
 fn remove_tree(dir: &Path) -> Result<()> {

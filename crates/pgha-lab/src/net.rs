@@ -10,7 +10,7 @@ use crate::{
 /// The host's end of its cable.
 const INTERFACE: &str = "host0";
 /// The table of our rules in a container's namespace, apart from whatever the host itself filters.
-const TABLE: &str = "inet pgha-lab";
+pub(crate) const TABLE: &str = "inet pgha-lab";
 
 /// Not in everybody's PATH.
 const NFT: &str = "/usr/sbin/nft";

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use crate::{
-    Image, Kind, Node, Result, cgroup, disk, init, mount,
+    Image, Kind, Node, Result, cgroup, disk, init, mount, net,
     process::{self, Process},
 };
 
@@ -34,10 +34,17 @@ shift
 exec "$@"
 "#;
 
+/// Starts the container again after a reboot.
+const FIRMWARE: &str = include_str!("firmware.sh");
+
 /// Mounts the disks and returns the command that starts process 1 on it.
 pub(crate) fn prepare(node: &Node, image: &Image) -> Result<Command> {
     mount::overlay(&image.root(), &node.dir())?;
-    let mut shell = cgroup::command(&cgroup::of(node), "setsid")?;
+    let group = cgroup::of(node);
+    // A child group, because a cgroup that has processes cannot delegate controllers.
+    let mut shell = cgroup::command(&format!("{group}/firmware"), "setsid")?;
+    let netns = format!("/run/netns/{}", node.namespace());
+    let directories: Vec<_> = cgroup::directories(&group)?.iter().map(|dir| dir.display().to_string()).collect();
     let disks = disk::attach(node)?;
     shell.arg("--fork");
     if !disks.is_empty() {
@@ -45,11 +52,12 @@ pub(crate) fn prepare(node: &Node, image: &Image) -> Result<Command> {
         shell.args(disks.iter().flat_map(|disk| [&disk.image, &disk.place])).arg("--");
     }
     shell
+        .args(["sh", "-c", FIRMWARE, "firmware", &netns, net::TABLE, &directories.join(" ")])
         .arg("systemd-nspawn")
         .args(["--quiet", "--boot", "--register=no", "--keep-unit", "--resolv-conf=off", "--timezone=off"])
         .arg(format!("--machine={}", node.name))
         .arg(format!("--directory={}", node.root().display()))
-        .arg(format!("--network-namespace-path=/run/netns/{}", node.namespace()))
+        .arg(format!("--network-namespace-path={netns}"))
         .arg(format!("--capability={CAPABILITIES}"))
         .arg(format!("--bind-ro={}:/srv/packages", image.packages().display()))
         .args(disks.iter().map(|disk| &disk.bind));

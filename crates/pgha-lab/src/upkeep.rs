@@ -1,10 +1,6 @@
-//! What hosts of a lab lack, and others have in the course of years: newer packages, and a power button that answers a reboot.
+//! Newer versions of packages for lab hosts, which have no mirror to get them from.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
-use std::time::Duration;
-
-use crate::{Host, Lab, Result};
+use crate::{Host, Result};
 
 /// Puts a newer version of a package into a repository of the host's own.
 const NEWER: &str = "set -eu
@@ -33,25 +29,4 @@ pub fn offer_broken(host: &Host, package: &str, program: &str) -> Result<()> {
 fn offer(host: &Host, package: &str, number: usize, change: &str) -> Result<()> {
     let script = NEWER.replace("PACKAGE", package).replace("NUMBER", &number.to_string()).replace("CHANGE", change);
     host.run(&script).map(drop)
-}
-
-/// Does something, and switches every host on again that has switched itself off meanwhile: in a lab a reboot ends so.
-pub fn with_buttons<T>(lab: &Lab, what: impl FnOnce() -> T) -> T {
-    let over = AtomicBool::new(false);
-    thread::scope(|scope| {
-        scope.spawn(|| {
-            while !over.load(Ordering::Relaxed) {
-                for host in lab.hosts() {
-                    // What fails is tried again.
-                    if matches!(host.is_on(), Ok(false)) {
-                        drop(host.power_on_only());
-                    }
-                }
-                thread::sleep(Duration::from_millis(200));
-            }
-        });
-        let done = what();
-        over.store(true, Ordering::Relaxed);
-        done
-    })
 }

@@ -1,6 +1,6 @@
 //! Hosts of the lab: power, network, processes, and that nothing stays behind.
 //!
-//! They need root and Debian 12; `cargo xtask test` runs them, a plain `cargo test` passes them over.
+//! They need root and Debian 12; `cargo xtask test --long lab` runs them, a plain `cargo test` passes them over.
 
 #![expect(clippy::expect_used, reason = "what fails here fails the test")]
 
@@ -19,7 +19,7 @@ use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
-use pgha_lab::{Direction, Error, Host, Lab, Target, http, quote, within};
+use pgha_lab::{Direction, Error, Host, Lab, Target, http, quote, wait::until, within};
 
 /// There is one lab on a machine: tests take turns.
 fn turn() -> MutexGuard<'static, ()> {
@@ -78,7 +78,7 @@ fn traces() -> Vec<String> {
 }
 
 #[test]
-#[ignore = "needs root and the lab: cargo xtask test"]
+#[ignore = "needs root: cargo xtask test --long lab"]
 fn six_hosts_come_up_and_nothing_stays() {
     let _turn = turn();
     let names = ["db1", "db2", "db3", "lb1", "host5", "host6"];
@@ -97,7 +97,7 @@ fn six_hosts_come_up_and_nothing_stays() {
 }
 
 #[test]
-#[ignore = "needs root and the lab: cargo xtask test"]
+#[ignore = "needs root: cargo xtask test --long lab"]
 fn bare_hosts_can_install_what_a_cluster_needs() {
     let _turn = turn();
     let lab = Lab::up(&["db1"]).expect("the lab comes up");
@@ -118,7 +118,7 @@ fn bare_hosts_can_install_what_a_cluster_needs() {
 }
 
 #[test]
-#[ignore = "needs root and the lab: cargo xtask test"]
+#[ignore = "needs root: cargo xtask test --long lab"]
 fn units_may_lock_memory_and_run_in_real_time() {
     let _turn = turn();
     let lab = Lab::up(&["db1"]).expect("the lab comes up");
@@ -132,7 +132,7 @@ fn units_may_lock_memory_and_run_in_real_time() {
 }
 
 #[test]
-#[ignore = "needs root and the lab: cargo xtask test"]
+#[ignore = "needs root: cargo xtask test --long lab"]
 fn the_disk_outlives_a_power_loss() {
     let _turn = turn();
     let lab = Lab::up(&["db1", "db2"]).expect("the lab comes up");
@@ -159,7 +159,36 @@ fn the_disk_outlives_a_power_loss() {
 }
 
 #[test]
-#[ignore = "needs root and the lab: cargo xtask test"]
+#[ignore = "needs root: cargo xtask test --long lab"]
+fn a_host_comes_back_after_a_reboot_and_stays_off_after_a_poweroff() {
+    let _turn = turn();
+    let lab = Lab::up(&["db1", "db2"]).expect("the lab comes up");
+    let (host, other) = (lab.host("db1").expect("a host"), lab.host("db2").expect("a host"));
+    let boot_id = || host.run("cat /proc/sys/kernel/random/boot_id");
+    let nft = |words: &str| {
+        let script = format!("ip netns exec pgha-lab-db1 nft {words}");
+        String::from_utf8(Command::new("sh").args(["-c", &script]).output().expect("nft runs").stdout).expect("text")
+    };
+    nft("add table inet firewall");
+    host.cut_partly(Direction::Both, &["db2"]).expect("the link is cut");
+    for _ in 0..2 {
+        let before = boot_id().expect("a boot ID");
+        host.run("systemd-run --quiet --on-active=1ms systemctl reboot").expect("it reboots");
+        let rebooted = || Ok(boot_id().ok().filter(|now| *now != before).ok_or_else(|| "not yet".to_owned()));
+        until("another boot", Duration::from_secs(60), rebooted).expect("it comes back");
+        host.await_ready().expect("it accepts logins");
+    }
+    assert_eq!(nft("list tables"), "table inet pgha-lab\n", "a reboot clears the firewall, and heals no cut");
+    host.heal().expect("the link heals");
+    assert!(reaches(&other, &host));
+
+    host.shutdown().expect("no process of the host is left");
+    lab.down().expect("the lab goes down");
+    assert_no_trace();
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test --long lab"]
 fn a_power_loss_says_no_goodbye() {
     let _turn = turn();
     let lab = Lab::up(&["db1"]).expect("the lab comes up");
@@ -181,7 +210,7 @@ fn a_power_loss_says_no_goodbye() {
 }
 
 #[test]
-#[ignore = "needs root and the lab: cargo xtask test"]
+#[ignore = "needs root: cargo xtask test --long lab"]
 fn the_controllers_hardware_address_stays_whatever_host_loses_its_power() {
     let _turn = turn();
     let names = ["db1", "db2", "db3"];
@@ -203,7 +232,7 @@ fn the_controllers_hardware_address_stays_whatever_host_loses_its_power() {
 }
 
 #[test]
-#[ignore = "needs root and the lab: cargo xtask test"]
+#[ignore = "needs root: cargo xtask test --long lab"]
 fn cuts_heal() {
     let _turn = turn();
     let lab = Lab::up(&["db1", "db2", "lb1"]).expect("the lab comes up");
@@ -252,7 +281,7 @@ fn cuts_heal() {
 }
 
 #[test]
-#[ignore = "needs root and the lab: cargo xtask test"]
+#[ignore = "needs root: cargo xtask test --long lab"]
 fn frozen_processes_stand_still_until_thawed() {
     let _turn = turn();
     let lab = Lab::up(&["db1", "db2"]).expect("the lab comes up");
@@ -292,7 +321,7 @@ fn frozen_processes_stand_still_until_thawed() {
 }
 
 #[test]
-#[ignore = "needs root and the lab: cargo xtask test"]
+#[ignore = "needs root: cargo xtask test --long lab"]
 fn a_test_that_is_ended_takes_its_lab_along() {
     let _turn = turn();
     let test = env::current_exe().expect("this program");
@@ -311,7 +340,7 @@ fn a_test_that_is_ended_takes_its_lab_along() {
 }
 
 #[test]
-#[ignore = "needs root and the lab: cargo xtask test"]
+#[ignore = "needs root: cargo xtask test --long lab"]
 fn a_killed_labs_leftovers_are_removed_by_the_next() {
     let _turn = turn();
     for milliseconds in [1, 20, 60, 120, 200, 300, 450, 600] {
@@ -335,7 +364,7 @@ fn a_killed_labs_leftovers_are_removed_by_the_next() {
 }
 
 #[test]
-#[ignore = "needs root and the lab: cargo xtask test"]
+#[ignore = "needs root: cargo xtask test --long lab"]
 fn a_second_lab_is_refused() {
     let _turn = turn();
     let lab = Lab::up(&["db1"]).expect("the lab comes up");

@@ -1,6 +1,6 @@
 //! A virtual machine among containers: commands, power, network, processes, and a watchdog that resets it.
 //!
-//! It needs root and Debian 12; `cargo xtask test` runs it, a plain `cargo test` passes it over.
+//! It needs root and Debian 12; `cargo xtask test --long lab` runs it, a plain `cargo test` passes it over.
 
 #![expect(clippy::expect_used, reason = "what fails here fails the test")]
 
@@ -70,7 +70,7 @@ fn assert_no_trace() {
 }
 
 #[test]
-#[ignore = "needs root and the lab: cargo xtask test"]
+#[ignore = "needs root: cargo xtask test --long lab"]
 fn a_machine_is_a_host_as_others_are_and_its_watchdog_resets_it() {
     let _turn = turn();
     let started = Instant::now();
@@ -213,7 +213,7 @@ fn watchdog(machine: &Host, container: &Host) {
 }
 
 #[test]
-#[ignore = "needs root and the lab: cargo xtask test"]
+#[ignore = "needs root: cargo xtask test --long lab"]
 fn a_killed_labs_machine_is_removed() {
     let _turn = turn();
     let mut killed = Command::new(env!("CARGO_BIN_EXE_pgha-lab"))

@@ -1,6 +1,6 @@
 //! The workload's count, against one plain server of which it is known what it does with rows.
 //!
-//! It needs root and Debian 12; `cargo xtask test` runs it, a plain `cargo test` passes it over.
+//! It needs root and Debian 12; `cargo xtask test --long lab` runs it, a plain `cargo test` passes it over.
 
 use std::{thread, time::Duration};
 
@@ -35,7 +35,7 @@ fn server(host: &Host) -> Server {
 }
 
 #[test]
-#[ignore = "needs root and the lab: cargo xtask test"]
+#[ignore = "needs root: cargo xtask test --long lab"]
 fn promises_are_counted_as_they_were_kept() {
     let lab = Lab::up(&["db1"]).expect("the lab comes up");
     let host = lab.host("db1").expect("a host");

@@ -39,7 +39,7 @@ pub(crate) fn lived(site: &Site<'_>, cluster: &Cluster<'_>, sections: &mut Secti
             site.lab.hosts().iter().map(|host| host.run("cat /proc/sys/kernel/random/boot_id")).collect()
         };
         let before = boots()?;
-        let report = in_use(site, || upkeep::with_buttons(site.lab, || done(site, "reboot", &[])))?;
+        let report = in_use(site, || done(site, "reboot", &[]))?;
         ensure!(report.holds() && report.longest_gap < HANDOVER, "{report}");
         let same = boots()?.iter().zip(&before).filter(|(now, before)| now == before).count();
         ensure!(same == 1, "{same} hosts were not rebooted, and only {SPARE} is not in the inventory");

@@ -71,7 +71,7 @@ pub(super) fn play(lab: &Lab, programs: &Path, narrator: &mut Narrator) -> Resul
         }
         order("upgrade", &[])
     })?;
-    act("a new kernel wants all hosts rebooted", &|| upkeep::with_buttons(lab, || order("reboot", &[])))?;
+    act("a new kernel wants all hosts rebooted", &|| order("reboot", &[]))?;
     act("somebody has left who knew the passwords", &|| order("rotate", &["--passwords"]))?;
     act("somebody has left who had the keys", &|| order("rotate", &[]))?;
     act("db1 is to be retired: another host takes its place", &|| {
