@@ -42,7 +42,7 @@ pub(super) async fn failsafe(Now(published): Now) -> Response {
 }
 
 pub(super) async fn history(Now(published): Now) -> Response {
-    json(&published.documents.history)
+    json(&*published.documents.history)
 }
 
 pub(super) async fn config(Now(published): Now) -> Response {

@@ -74,6 +74,8 @@ async fn a_lost_primary_is_replaced_and_comes_back() {
     eprintln!("old primary streams after {:?}", begun.elapsed());
     assert_eq!(world.await_sync(SOON).await, primary);
     assert_eq!(count(&mut world, &primary).await, 15);
+    let history = world.member(&standby).client().history().await.unwrap();
+    assert_eq!(history.0.iter().map(|line| line.new_leader.as_deref()).collect::<Vec<_>>(), [Some(standby.as_str())]);
 }
 
 /// Rows written one by one, until it is stopped; gives the number acknowledged and the longest pause between two.
