@@ -51,14 +51,10 @@ impl Remote<'_> {
     }
 
     /// Looks at the balancer's statistics page; this host is the balancer.
-    pub(crate) async fn ask_statistics(&self, cluster: &Cluster, secrets: &Secrets) -> Result<(), Failure> {
+    pub(crate) async fn ask_statistics(&self, cluster: &Cluster, secrets: &Secrets, tls: bool) -> Result<(), Failure> {
         let step = "open the statistics page";
-        // A balancer gets its certificate with the last pass.
-        let script = format!(
-            "ca=/etc/haproxy/pgha-ca.crt; if [ -e $ca ]; then to=\"--cacert $ca https\"; else to=http; fi; \
-             curl -sSf -m 5 -o /dev/null -K - $to://127.0.0.1:{}/",
-            cluster.haproxy.stats_port
-        );
+        let scheme = if tls { "--cacert /etc/haproxy/pgha-ca.crt https" } else { "http" };
+        let script = format!("curl -sSf -m 5 -o /dev/null -K - {scheme}://127.0.0.1:{}/", cluster.haproxy.stats_port);
         let input = format!("user = \"admin:{}\"\n", secrets.get("haproxy_stats_password"));
         let output = self.run(step, &script, input.as_bytes(), Duration::from_secs(20)).await?;
         if output.ok() { Ok(()) } else { Err(self.failure(step, output.complaint())) }

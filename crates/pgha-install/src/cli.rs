@@ -45,7 +45,7 @@ EXAMPLES
   pgha-install rotate inventory.toml --passwords other passwords for the cluster's own roles
   pgha-install inventory.toml --accept-host-key  first contact with new hosts
 
-docs/install.md describes every section and key of the inventory.";
+docs/reference/inventory.md describes every section and key of the inventory.";
 
 /// Install a highly available PostgreSQL cluster on plain hosts, over SSH.
 #[derive(Debug, Parser)]

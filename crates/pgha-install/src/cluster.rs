@@ -9,6 +9,7 @@ use pgha_core::name::{ClusterName, NodeName};
 use pgha_core::timing::{Profile, Timing};
 
 use crate::inventory::{Role, Synchronous, Tls};
+use crate::legacy::LegacyAccess;
 
 /// Port of the agent's REST API.
 pub const REST_PORT: u16 = 8008;
@@ -58,6 +59,8 @@ pub struct Cluster {
     pub superuser: Vec<String>,
     /// Whether they come by TLS.
     pub tls: Tls,
+    /// The legacy access for which the inventory sets no key: an upgraded cluster keeps it, whatever the fields above say.
+    pub undecided: BTreeSet<LegacyAccess>,
     /// Packages with extensions, on every host with a member.
     pub packages: Vec<String>,
     /// Whether a packet filter lets in only whom the roles need.
@@ -112,6 +115,8 @@ pub struct Haproxy {
     pub stats_port: u16,
     /// The networks from which the statistics page can be seen.
     pub stats_networks: Vec<String>,
+    /// Whether the statistics page is served over HTTPS.
+    pub stats_tls: bool,
 }
 
 /// Who may ask the agents.

@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use pgha_core::wire::ClusterConfig;
-use pgha_core::wire::rest::{ClusterView, MemberView};
+use pgha_core::wire::rest::{ClusterView, MemberView, ViewRole};
 
 use crate::cluster::WATCHDOG;
 use crate::ensemble::Ensemble;
@@ -118,6 +118,10 @@ pub struct Facts {
     pub members: BTreeMap<String, String>,
     /// The one of them that leads.
     pub leader: Option<String>,
+    /// Those that are synchronous standbys.
+    pub synchronous: BTreeSet<String>,
+    /// Whether PostgreSQL runs with `ssl = on`; known on the primary.
+    pub postgres_ssl: bool,
     /// The cluster's settings, on the primary.
     pub settings: Option<ClusterConfig>,
     /// Roles of Postgres, on the primary.
@@ -373,6 +377,8 @@ impl Facts {
                     let Ok(view) = ClusterView::parse(&text) else { continue };
                     let place = |member: MemberView| (member.name, member.host.unwrap_or_default());
                     facts.leader = view.leader().map(|leader| leader.name.clone());
+                    let waits = |it: &&MemberView| matches!(it.role, ViewRole::SyncStandby | ViewRole::QuorumStandby);
+                    facts.synchronous = view.members.iter().filter(waits).map(|it| it.name.clone()).collect();
                     facts.members = view.members.into_iter().map(place).collect();
                 }
                 ["settings", encoded] => {
@@ -381,6 +387,7 @@ impl Facts {
                 }
                 ["role", name] => _ = facts.roles.insert((*name).to_owned()),
                 ["database", name] => _ = facts.databases.insert((*name).to_owned()),
+                ["ssl", state] => facts.postgres_ssl = *state == "on",
                 ["done"] => complete = true,
                 _ => {}
             }

@@ -122,7 +122,8 @@ if command -v curl >/dev/null && [ -n "$port" ]; then
     if curl -sf -m 3 -o /dev/null http://127.0.0.1:8008/primary; then
         say settings "$(curl -sf -m 3 http://127.0.0.1:8008/config | base64 -w0)"
         runuser -u postgres -- psql -XAtq -h /var/run/postgresql -p "$port" -d postgres \
-            -c "select 'role', rolname from pg_roles union all select 'database', datname from pg_database" \
+            -c "select 'role', rolname from pg_roles union all select 'database', datname from pg_database
+                union all select 'ssl', current_setting('ssl')::name" \
             -F "$tab" 2>/dev/null
     fi
 fi

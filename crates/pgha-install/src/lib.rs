@@ -25,6 +25,7 @@ pub mod history;
 pub mod interrupt;
 pub mod inventory;
 mod leave;
+pub mod legacy;
 pub mod maintenance;
 pub mod manifest;
 pub mod openssh;

@@ -1,11 +1,12 @@
 //! The manifest of a host: whose it is, and what was put there, so that a later run knows what may go.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::Cluster;
 use crate::facts::Facts;
+use crate::legacy::LegacyAccess;
 use crate::operation::Operation;
 use crate::resource::{Change, ChangeKind, Danger};
 use crate::secrets::Secrets;
@@ -29,12 +30,21 @@ pub struct Manifest {
     pub cluster: String,
     /// Every resource, with what tells its state from another: the checksum of a file.
     pub resources: BTreeMap<String, String>,
+    /// What the cluster has kept since its upgrade from format 1.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub legacy_access: BTreeSet<LegacyAccess>,
 }
 
 impl Manifest {
     /// The manifest of a host with these resources.
-    pub fn new(cluster: &Cluster, secrets: &Secrets, resources: BTreeMap<String, String>) -> Self {
-        Self { installation: secrets.installation().to_owned(), cluster: cluster.name.to_string(), resources }
+    pub fn new(
+        cluster: &Cluster,
+        secrets: &Secrets,
+        resources: BTreeMap<String, String>,
+        legacy_access: BTreeSet<LegacyAccess>,
+    ) -> Self {
+        let (installation, cluster) = (secrets.installation().to_owned(), cluster.name.to_string());
+        Self { installation, cluster, resources, legacy_access }
     }
 
     /// With what stays on the host whether anybody wants it or not, for the day on which the host leaves the cluster.
@@ -99,6 +109,7 @@ mod tests {
             installation: "x".to_owned(),
             cluster: "main".to_owned(),
             resources: ids.iter().map(|id| ((*id).to_owned(), "sum".to_owned())).collect(),
+            legacy_access: BTreeSet::new(),
         };
         let before =
             manifest(&["directory /data", "file /etc/a", "file /etc/b", "packages", "unit a.service", "user u"]);

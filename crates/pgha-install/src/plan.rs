@@ -10,6 +10,7 @@ use crate::content::Content;
 use crate::ensemble::{Ensemble, Voters};
 use crate::facts::Facts;
 use crate::inventory::Role;
+use crate::legacy::{self, Order};
 use crate::manifest::{self, Manifest};
 use crate::operation::{Access, Operation, WriteFile};
 use crate::removal;
@@ -78,6 +79,9 @@ pub struct Plan {
     pub ensemble: Option<EnsembleChange>,
     /// In the cluster's settings.
     pub settings: Vec<SettingChange>,
+    /// During the upgrade from format 1, the primary has no synchronous standby until this member is upgraded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub no_synchronous_standby_until: Option<String>,
     /// Inside the database, whichever host is the primary by then.
     pub database: DatabasePlan,
 }
@@ -154,8 +158,9 @@ impl HostPlan {
         let steps = blueprint.steps(host, all)?;
         let resources = steps.iter().map(|step| (step.resource.id(), step.resource.digest())).collect();
         let kept = Manifest::of(facts);
-        let wanted =
-            Manifest::new(&blueprint.cluster, &blueprint.secrets, resources).remembering(&Manifest::all_of(facts));
+        let access = legacy::kept(&blueprint.cluster, all);
+        let wanted = Manifest::new(&blueprint.cluster, &blueprint.secrets, resources, access)
+            .remembering(&Manifest::all_of(facts));
         let mut before = Before::default();
         let mut items = Vec::new();
         let mut plan = |phase, id: String, change, before: &mut Before| {
@@ -292,6 +297,7 @@ impl Plan {
             pause: (left && paused) || (alive && differs && !paused),
             ensemble: EnsembleChange::make(blueprint, all).filter(|_| !cluster.hosts.is_empty()),
             settings: current.map(|config| settings::changes(cluster, config)).unwrap_or_default(),
+            no_synchronous_standby_until: Order::of(cluster, all).filter(|order| order.has_gap).map(|order| order.last),
             database,
         })
     }
@@ -299,7 +305,15 @@ impl Plan {
     /// A plan that is about hosts alone.
     pub(crate) fn of_hosts(hosts: Vec<HostPlan>) -> Self {
         let database = DatabasePlan::default();
-        Self { hosts, leaving: Vec::new(), pause: false, ensemble: None, settings: Vec::new(), database }
+        Self {
+            hosts,
+            leaving: Vec::new(),
+            pause: false,
+            ensemble: None,
+            settings: Vec::new(),
+            no_synchronous_standby_until: None,
+            database,
+        }
     }
 
     /// All hosts that it is about.
@@ -346,6 +360,12 @@ impl Plan {
         dangers.extend(
             owners.map(|owner| format!("{owner} gets another password: its clients need that for new connections")),
         );
+        dangers.extend(self.no_synchronous_standby_until.iter().map(|standby| {
+            format!(
+                "from the primary's upgrade to that of {standby} there is no synchronous standby and no automatic failover; in \
+                 strict mode commits wait for that time"
+            )
+        }));
         if self.pause {
             dangers.push(
                 "the cluster is paused until all members have the new timing: nobody takes over meanwhile".to_owned(),

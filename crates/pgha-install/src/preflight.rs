@@ -2,6 +2,7 @@
 
 mod existing;
 mod findings;
+mod format1;
 mod identity;
 
 use std::collections::BTreeMap;
@@ -59,6 +60,7 @@ pub fn judge(blueprint: &Blueprint, facts: &BTreeMap<String, Facts>) -> Findings
     existing::judge(blueprint, &known, &mut findings);
     existing::leaving(blueprint, facts, &mut findings);
     existing::forgotten(blueprint, facts, &mut findings);
+    format1::judge(blueprint, facts, &mut findings);
     findings.remarks.extend(blueprint.left_for_later(facts).map(str::to_owned));
     let requests = blueprint.pki.requests();
     if !requests.is_empty() {

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use crate::cluster::{Cluster, Host, REST_PORT};
 use crate::facts::Facts;
 use crate::inventory::Role;
+use crate::legacy::{Order, is_format_1};
 use crate::manifest::Manifest;
 use crate::plan::{HostPlan, Plan};
 use crate::role::{Phase, units};
@@ -36,7 +37,7 @@ impl<'a> Rollout<'a> {
         let known = |host: &str| {
             let manifest = facts.get(host).and_then(Manifest::of);
             let becomes_member = |manifest: &Manifest| is_member(cluster, host) && !manifest.has_unit(units::AGENT);
-            manifest.is_some_and(|manifest| !becomes_member(&manifest))
+            manifest.is_some_and(|manifest| !becomes_member(&manifest)) || facts.get(host).is_some_and(is_format_1)
         };
         for host in plan.hosts.iter().filter(|host| host.items.iter().any(|item| item.phase < Phase::Cluster)) {
             let group = match () {
@@ -46,7 +47,10 @@ impl<'a> Rollout<'a> {
             };
             group.push(host);
         }
-        rollout.turns.sort_by_key(|host| facts.get(&host.host).map(|facts| rank(cluster, &host.host, facts)));
+        let last = Order::of(cluster, facts).map(|order| order.last);
+        rollout.turns.sort_by_key(|host| {
+            (last.as_ref() == Some(&host.host), facts.get(&host.host).map(|facts| rank(cluster, &host.host, facts)))
+        });
         // A host that does not answer counts: without it no other may be interrupted.
         let member = |host: &&Host| {
             facts.get(host.name.as_str()).is_none_or(|facts| facts.runs(units::AGENT))

@@ -23,13 +23,14 @@ use crate::gate::Copying;
 use crate::history::Past;
 use crate::interrupt::Interrupt;
 use crate::inventory::Role;
+use crate::legacy;
 use crate::maintenance::{Kind, Maintenance};
 use crate::manifest::Manifest;
 use crate::outcome::Outcome;
 use crate::plan::{HostPlan, Plan};
 use crate::preflight;
 use crate::remote::Remote;
-use crate::role::{Blueprint, last_backup};
+use crate::role::{Blueprint, has_stats_tls, last_backup};
 use crate::rolling;
 use crate::secrets::owner_key;
 use crate::show::Reporter;
@@ -184,11 +185,17 @@ async fn with_hosts(
     };
     let complete = away.is_empty();
     let mut away = away;
-    let (mut changes, mut agreed) = (0, BTreeSet::new());
-    for _pass in 0..PASSES {
+    let (mut changes, mut agreed, mut next) = (0, BTreeSet::new(), Vec::new());
+    for number in 0..PASSES {
         let Some(facts) = gather(blueprint, remotes, reporter).await else {
             return Outcome::Failed;
         };
+        if number == 0 {
+            for access in legacy::kept(&blueprint.cluster, &facts) {
+                reporter.say(&Event::Remark { text: access.notice() });
+            }
+        }
+        next = next_steps(blueprint, &facts);
         // What somebody has agreed to once comes again with each pass.
         let agree = |dangers: &[String]| {
             let new: Vec<String> = dangers.iter().filter(|danger| !agreed.contains(*danger)).cloned().collect();
@@ -220,7 +227,7 @@ async fn with_hosts(
     reporter.say(&Event::Finished {
         changes,
         milliseconds: u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX),
-        next: next_steps(blueprint),
+        next,
     });
     if complete { Outcome::Done(changes) } else { Outcome::Partly }
 }
@@ -371,7 +378,7 @@ async fn survey(
         reporter.say(&Event::Remark { text });
     }
     let fit = closed.is_empty() && measured.hosts.len() == remotes.len();
-    let hint = "docs/install.md names the ports between the hosts";
+    let hint = "docs/guides/security.md lists the ports between the hosts";
     report(
         closed.into_iter().map(|cause| Failure {
             host: None,
@@ -420,7 +427,7 @@ async fn gather(blueprint: &Blueprint, remotes: &[Remote<'_>], reporter: &Report
 }
 
 /// How a user goes on.
-fn next_steps(blueprint: &Blueprint) -> Vec<String> {
+fn next_steps(blueprint: &Blueprint, facts: &BTreeMap<String, Facts>) -> Vec<String> {
     let cluster = &blueprint.cluster;
     if cluster.hosts.is_empty() {
         return Vec::new();
@@ -449,7 +456,8 @@ fn next_steps(blueprint: &Blueprint) -> Vec<String> {
     }
     if let Some(balancer) = balancer {
         lines.push(format!(
-            "  Statistics   https://{}/ (user admin, haproxy_stats_password in {secrets})",
+            "  Statistics   {}://{}/ (user admin, haproxy_stats_password in {secrets})",
+            if has_stats_tls(cluster, facts) { "https" } else { "http" },
             balancer.endpoint(cluster.haproxy.stats_port)
         ));
     }

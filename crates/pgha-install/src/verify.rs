@@ -11,6 +11,7 @@ use crate::event::{Event, Failure};
 use crate::inventory::Role;
 use crate::outcome::Outcome;
 use crate::remote::Remote;
+use crate::role::has_stats_tls;
 
 /// Agents have asked every server again within this.
 const SETTLED: Duration = Duration::from_secs(10);
@@ -27,7 +28,7 @@ impl Run<'_> {
             let (writers, readers, ()) = tokio::try_join!(
                 primary.ask_balancer(balancer.host, ports.port, cluster, secrets, false),
                 primary.ask_balancer(balancer.host, ports.read_port, cluster, secrets, count > 1),
-                balancer.ask_statistics(cluster, secrets)
+                balancer.ask_statistics(cluster, secrets, has_stats_tls(cluster, self.facts))
             )?;
             if !(writers && readers) {
                 return Ok(());

@@ -15,7 +15,7 @@ use crate::replace;
 pub use report::InventoryError;
 pub use sections::{
     ArchiveSection, ClusterSection, DatabaseSection, HaproxySection, HostSection, Inventory, PostgresSection,
-    RestSection, Role, SshSection, Synchronous, Tls,
+    RestSection, Role, SshSection, Synchronous, Tls, ZookeeperSection, ZookeeperTls,
 };
 
 /// Reads an inventory file and checks it as a whole. What it does not say about logging in, the user's own OpenSSH does.

@@ -45,7 +45,7 @@ impl InventoryError {
         let span = clamp(text, &error.span().unwrap_or(0..0));
         let help = match advice(&title, &text[..span.start], &text[span.clone()]) {
             Some(advice) => advice,
-            None if help.is_empty() => "docs/install.md lists every section and key".to_owned(),
+            None if help.is_empty() => "docs/reference/inventory.md lists every section and key".to_owned(),
             None => help,
         };
         let problem = Problem { place: Some((span, String::new())), other: None, title, help };
@@ -100,7 +100,8 @@ fn advice(title: &str, before: &str, text: &str) -> Option<String> {
     // "unknown key `host`, expected one of `cluster`, `hosts`"
     let mut words = title.strip_prefix("unknown ")?.split('`').skip(1).step_by(2);
     let given = words.next()?;
-    nearest(given, words).map(|known| format!("did you mean `{known}`? docs/install.md lists every section and key"))
+    nearest(given, words)
+        .map(|known| format!("did you mean `{known}`? docs/reference/inventory.md lists every section and key"))
 }
 
 fn draw(report: &mut String, name: &str, text: &str, problem: &Problem) {

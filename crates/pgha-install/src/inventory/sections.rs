@@ -29,6 +29,9 @@ pub struct Inventory {
     /// Section `[postgres]`.
     #[serde(default)]
     pub postgres: PostgresSection,
+    /// Section `[zookeeper]`.
+    #[serde(default)]
+    pub zookeeper: ZookeeperSection,
     /// Entries `[[databases]]`; one `app` owned by role `app` when the file names none.
     pub databases: Option<Vec<DatabaseSection>>,
     /// Entries `[[hosts]]`.
@@ -134,6 +137,24 @@ pub struct HaproxySection {
     pub stats_port: Option<Spanned<u16>>,
     /// Networks that may see the statistics page (it asks for a password besides).
     pub stats_networks: Option<Spanned<Vec<String>>>,
+    /// Whether the statistics page is served over HTTPS.
+    pub stats_tls: Option<bool>,
+}
+
+/// Section `[zookeeper]`.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ZookeeperSection {
+    /// Closes the plaintext port that an upgraded cluster has kept.
+    pub tls: Option<ZookeeperTls>,
+}
+
+/// There is no way back to plaintext: the znodes keep their ACL.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ZookeeperTls {
+    /// Clients need a certificate.
+    Require,
 }
 
 /// Section `[rest]`: who may ask the agents.
@@ -141,7 +162,7 @@ pub struct HaproxySection {
 #[serde(default, deny_unknown_fields)]
 pub struct RestSection {
     /// What other hosts may ask for in clear.
-    pub clear: Clear,
+    pub clear: Option<Clear>,
     /// Whether clients need a certificate.
     pub verify_client: VerifyClient,
     /// Networks from which something may be changed, besides the database hosts.
@@ -150,7 +171,7 @@ pub struct RestSection {
 
 impl Default for RestSection {
     fn default() -> Self {
-        Self { clear: Clear::Nothing, verify_client: VerifyClient::Optional, allowlist: None }
+        Self { clear: None, verify_client: VerifyClient::Optional, allowlist: None }
     }
 }
 

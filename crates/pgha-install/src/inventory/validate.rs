@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use pgha_core::name::{ClusterName, NodeName};
 use pgha_core::parameters::start::{UnknownHost, misfits};
-use pgha_core::parameters::{Catalog, Checked};
+use pgha_core::parameters::{Catalog, Checked, owned};
 use pgha_core::timing::Timing;
 use pgha_core::{config, hba};
 use toml::Spanned;
@@ -21,10 +21,13 @@ use crate::cluster::{
     Archive, Cluster, Database, Haproxy, Host, PGBACKREST_PORT, REST_PORT, Rest, WATCHDOG, ZOOKEEPER_PEER_PORTS,
     ZOOKEEPER_TLS_PORT,
 };
+use crate::legacy::LegacyAccess;
 use crate::openssh::{Known, expand_home};
 
 /// The one major version that is installed and tested.
 const POSTGRES_VERSION: u16 = 15;
+/// Settings that pgha owns, and that a release accepted in `[postgres.parameters]`. Its inventories must still load.
+const ONCE_ACCEPTED: [&str; 3] = ["archive_cleanup_command", "recovery_end_command", "update_process_title"];
 const LOOPBACK: &str = "127.0.0.0/8";
 /// Roles that the agent makes for itself.
 const RESERVED_ROLES: &[&str] = &["postgres", "replicator", "pgha_rewind", "public", "none"];
@@ -83,6 +86,7 @@ pub(super) fn validate(inventory: &Inventory, known: Known<'_>) -> Result<Cluste
             tls,
             rest,
             superuser,
+            undecided: undecided(inventory, tls),
             packages,
             operators,
             firewall,
@@ -93,6 +97,21 @@ pub(super) fn validate(inventory: &Inventory, known: Known<'_>) -> Result<Cluste
         }),
         _ => Err(problems.0),
     }
+}
+
+/// The legacy access for which the inventory sets no key.
+fn undecided(inventory: &Inventory, tls: Tls) -> BTreeSet<LegacyAccess> {
+    let is_unset = |access: &LegacyAccess| match access {
+        // `ssl` in postgres.parameters decides it, too.
+        LegacyAccess::PostgresPlaintext | LegacyAccess::PostgresOwnCertificates => {
+            inventory.postgres.tls.is_none() && tls != Tls::Off
+        }
+        LegacyAccess::RemoteSuperuser => inventory.postgres.superuser.is_none(),
+        LegacyAccess::RestPlaintext => inventory.rest.clear.is_none(),
+        LegacyAccess::StatsPlaintext => inventory.haproxy.stats_tls.is_none(),
+        LegacyAccess::ZookeeperPlaintext => inventory.zookeeper.tls.is_none(),
+    };
+    LegacyAccess::ALL.into_iter().filter(is_unset).collect()
 }
 
 /// Everything found wrong so far.
@@ -500,6 +519,7 @@ fn haproxy(section: &HaproxySection, problems: &mut Problems) -> Haproxy {
         read_port: nonzero(section.read_port.as_ref(), 5433, "haproxy.read_port", problems),
         stats_port: nonzero(section.stats_port.as_ref(), 7000, "haproxy.stats_port", problems),
         stats_networks: networks,
+        stats_tls: section.stats_tls.unwrap_or(true),
     }
 }
 
@@ -508,7 +528,7 @@ fn rest(section: &RestSection, problems: &mut Problems) -> Rest {
         cidrs(networks, "rest.allowlist", problems);
     }
     Rest {
-        clear: section.clear,
+        clear: section.clear.unwrap_or(config::Clear::Nothing),
         verify_client: section.verify_client,
         allowlist: section.allowlist.as_ref().map(|networks| networks.get_ref().clone()).unwrap_or_default(),
     }
@@ -777,6 +797,11 @@ fn parameters(section: &PostgresSection, problems: &mut Problems) -> (BTreeMap<S
                 continue;
             }
         };
+        let was_accepted = ONCE_ACCEPTED.iter().any(|known| name.get_ref().eq_ignore_ascii_case(known));
+        if let Some(why) = owned(name.get_ref()).filter(|_| was_accepted) {
+            remarks.push(format!("{key} is ignored: {why}"));
+            continue;
+        }
         match catalog.check(name.get_ref(), &text) {
             Ok(Checked::Known(_)) => {}
             Ok(Checked::Placeholder) => remarks.push(format!(

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::time::Duration;
 
 use pgha_core::config::{Clear, Config, Postgres, Secrets, VerifyClient, WatchdogMode};
 use pgha_core::parameters::Catalog;
@@ -12,6 +13,7 @@ use serde::Serialize;
 use super::blueprint::HostContext;
 use super::certificates::{
     AUTHORITY, Certificates, ENSEMBLE_AUTHORITY, TLS, allowlist, answers_in_clear, certificates, own_certificate,
+    postgres_tls,
 };
 use super::known::{CONFIG, UNIT, had};
 use super::steps::{Phase, StepBuilder};
@@ -19,6 +21,7 @@ use crate::cluster::{Archive, REST_PORT, ZOOKEEPER_PORT, ZOOKEEPER_TLS_PORT};
 use crate::content::Content;
 use crate::facts::Facts;
 use crate::inventory::{Role, Synchronous, Tls};
+use crate::legacy::{LegacyAccess, is_format_1};
 use crate::pki::{Authority, Pair, Use};
 use crate::render::RenderError;
 use crate::resource::{Command, File, Mask, Unit};
@@ -336,8 +339,22 @@ fn units(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(), Rende
         };
         unit = unit.restart_hurts(format!("it is the primary: {how}{turned_away}{superuser}"));
     }
+    if is_format_1(context.facts) && !context.facts.is_primary() && context.facts.runs(POSTGRES) {
+        unit = restart_standby(unit, steps);
+    }
     steps.add(Phase::Agents, unit);
     Ok(())
+}
+
+/// A standby of format 1 cannot stream under the new agent: it lacks `PGSERVICEFILE`, by which it finds its `application_name`.
+/// The primary needs that only as a standby, and is restarted then.
+fn restart_standby(agent: Unit, steps: &mut StepBuilder) -> Unit {
+    let script = format!("set -eu; systemctl stop {UNIT}; systemctl stop {POSTGRES}");
+    let stop = Command::new("stop-standby", "stop the standby; the new agent starts it", script, |_, _| true);
+    steps.add(Phase::Agents, stop.patience(Duration::from_secs(300)));
+    agent
+        .restart_because(Some("the standby is stopped for the upgrade"))
+        .restart_hurts("its standby is restarted, which closes its read-only sessions")
 }
 
 fn agent_config(context: &HostContext<'_>) -> Result<String, RenderError> {
@@ -392,7 +409,8 @@ fn values<'a>(context: &'a HostContext<'_>) -> Values<'a> {
         profile: cluster.profile,
         rest_listen: format!("0.0.0.0:{REST_PORT}"),
         rest_advertise: host.endpoint(REST_PORT),
-        clear: if answers_in_clear(cluster, context.all, context.stage()) {
+        clear: if context.keeps(LegacyAccess::RestPlaintext) || answers_in_clear(cluster, context.all, context.stage())
+        {
             Clear::Everything
         } else {
             cluster.rest.clear
@@ -463,7 +481,7 @@ fn settings(map: BTreeMap<String, String>) -> Vec<Setting> {
 /// Clients come through the balancer or from their own networks; either way with a password that never travels in clear.
 fn hba(context: &HostContext<'_>) -> Vec<String> {
     let cluster = context.cluster;
-    let by_tls = cluster.tls == Tls::Require;
+    let by_tls = postgres_tls(cluster, context.all) == Tls::Require;
     let balancers = cluster
         .with(Role::Haproxy)
         .filter_map(|host| host.cluster_address.parse::<std::net::IpAddr>().ok())
@@ -472,7 +490,7 @@ fn hba(context: &HostContext<'_>) -> Vec<String> {
     let superuser = cluster.superuser.iter().map(|network| format!("{kind} all postgres {network} scram-sha-256"));
     let all = cluster.clients.iter().cloned().chain(balancers);
     superuser
-        .chain([NO_SUPERUSER.to_owned()])
+        .chain((!context.keeps(LegacyAccess::RemoteSuperuser)).then(|| NO_SUPERUSER.to_owned()))
         .chain(all.map(|network| format!("{kind} all all {network} scram-sha-256")))
         .chain(cluster.hba.iter().cloned())
         .collect()
@@ -484,12 +502,13 @@ const NO_SUPERUSER: &str = "host all postgres all reject";
 /// Whether clients could come without TLS, and cannot any more.
 fn turns_plain_clients_away(context: &HostContext<'_>) -> bool {
     let lets_in = |config: Config| config.postgres.hba.iter().any(|line| line.starts_with("host all all "));
-    context.cluster.tls == Tls::Require && had(context.facts).is_some_and(lets_in)
+    postgres_tls(context.cluster, context.all) == Tls::Require && had(context.facts).is_some_and(lets_in)
 }
 
 /// Whether the superuser could come from other hosts, and cannot any more.
 fn turns_superuser_away(context: &HostContext<'_>) -> bool {
-    had(context.facts).is_some_and(|config| config.postgres.hba.iter().all(|line| line != NO_SUPERUSER))
+    let was_open = |config: Config| config.postgres.hba.iter().all(|line| line != NO_SUPERUSER);
+    !context.keeps(LegacyAccess::RemoteSuperuser) && had(context.facts).is_some_and(was_open)
 }
 
 /// What follows from a host's memory. A container that shares all memory with its neighbours gets a modest share.

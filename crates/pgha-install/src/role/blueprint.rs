@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::encryption::Stage;
 use crate::cluster::{Cluster, Host, Leaving};
 use crate::facts::Facts;
+use crate::legacy::{self, LegacyAccess};
 use crate::pki::Pki;
 use crate::programs::Programs;
 use crate::render::Templates;
@@ -41,5 +42,9 @@ impl HostContext<'_> {
     /// How far the cluster is to be on its way to certificates after this pass.
     pub(super) fn stage(&self) -> Stage {
         Stage::next(self.cluster, self.all)
+    }
+
+    pub(super) fn keeps(&self, access: LegacyAccess) -> bool {
+        legacy::kept(self.cluster, self.all).contains(&access)
     }
 }

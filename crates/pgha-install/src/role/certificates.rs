@@ -12,6 +12,7 @@ use super::known::{configurations, had};
 use crate::cluster::Cluster;
 use crate::facts::Facts;
 use crate::inventory::{Role, Tls};
+use crate::legacy::{self, LegacyAccess};
 use crate::pki::Use;
 
 /// Certificates of the member.
@@ -41,10 +42,20 @@ impl Certificates {
     }
 }
 
+/// `postgres.tls` of the inventory, or what an upgraded cluster has kept instead.
+pub(super) fn postgres_tls(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Tls {
+    let kept = legacy::kept(cluster, all);
+    match () {
+        () if kept.contains(&LegacyAccess::PostgresOwnCertificates) => Tls::Off,
+        () if kept.contains(&LegacyAccess::PostgresPlaintext) => Tls::Allow,
+        () => cluster.tls,
+    }
+}
+
 /// The files, where there is TLS. Members have certificates before they ask each other for them, and cease to ask before they lose
 /// them: either way takes two passes.
 pub(super) fn certificates(context: &HostContext<'_>) -> Option<Certificates> {
-    let wanted = context.cluster.tls != Tls::Off;
+    let wanted = postgres_tls(context.cluster, context.all) != Tls::Off;
     (wanted || some_ask(context.cluster, context.all))
         .then(|| Certificates::of(Use::Postgres, wanted && all_certified(context)))
 }
@@ -52,7 +63,9 @@ pub(super) fn certificates(context: &HostContext<'_>) -> Option<Certificates> {
 /// The agent's own, for others or for ZooKeeper, from when on it uses them.
 pub(super) fn own_certificate(context: &HostContext<'_>, serves: Use) -> Option<Certificates> {
     let stage = context.stage();
-    (stage >= Stage::Spoken).then(|| Certificates::of(serves, stage == Stage::Required))
+    // With `required`, an agent restricts the znodes to agents.
+    let stays_open = serves == Use::Member && context.keeps(LegacyAccess::ZookeeperPlaintext);
+    (stage >= Stage::Spoken).then(|| Certificates::of(serves, stage == Stage::Required && !stays_open))
 }
 
 /// Whether every member has a certificate, or gets its first one with its first configuration.
@@ -101,7 +114,7 @@ pub(super) fn left_for_later(cluster: &Cluster, all: &BTreeMap<String, Facts>) -
     if answers_in_clear(cluster, all, Stage::next(cluster, all)) {
         return Some("balancers look at agents by TLS, which cease to answer in clear in the next pass");
     }
-    match cluster.tls {
+    match postgres_tls(cluster, all) {
         Tls::Off => some_ask(cluster, all)
             .then_some("members cease to ask each other for certificates, and lose them in the next pass"),
         _ => plain().then_some("members get certificates, and ask each other for them in the next pass"),

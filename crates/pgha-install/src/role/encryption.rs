@@ -5,11 +5,12 @@
 //!  Plain       in clear                     in clear, from anywhere       connect in clear
 //!  Offered     in clear, answer TLS         TLS, or in clear              connect in clear
 //!  Spoken      TLS, answer in clear too     TLS, or in clear              connect by TLS
-//!  Required    TLS                          TLS; in clear on the host     connect by TLS; znodes are theirs alone
+//!  Required    TLS                          TLS                           connect by TLS; znodes are theirs alone
 //! ```
 //!
 //! Hosts of one stage work with hosts of the next. `ZooKeeper`'s own way is the same (Administrator's Guide, "Upgrading existing non-TLS
-//! cluster with no downtime"). A new cluster begins at its end.
+//! cluster with no downtime"). A new cluster begins at its end. An upgraded one keeps the plaintext port for other clients until its
+//! inventory closes it ([`crate::legacy`]).
 
 use std::collections::BTreeMap;
 
@@ -68,7 +69,10 @@ impl Stage {
 
     /// Where a server is by what it runs with; `None` where it is new.
     fn of_server(facts: &Facts) -> Option<Self> {
-        let config = facts.files.get(SERVER_STATE)?.text.as_ref()?;
+        let Some(config) = facts.files.get(SERVER_STATE).and_then(|file| file.text.as_ref()) else {
+            // Every later server writes that file when it starts; one of format 1 runs without it.
+            return facts.runs(SERVER).then_some(Self::Plain);
+        };
         // ZooKeeper may write the file anew, with the settings in another order.
         let is = |stage: &Self| stage.speech().lines().all(|setting| config.lines().any(|line| line == setting));
         let stage = [Self::Offered, Self::Spoken, Self::Required].into_iter().find(is).unwrap_or(Self::Plain);
@@ -80,7 +84,7 @@ impl Stage {
     /// Where a member is by what it runs with; `None` where it is new.
     fn of_member(facts: &Facts) -> Option<Self> {
         let config = had(facts)?;
-        Some(match config.zookeeper.tls {
+        Some(match config.tls {
             // A member speaks as the servers do: it is never the one that is behind.
             None => Self::Offered,
             // A run was broken off before the agent was started with that.

@@ -11,6 +11,7 @@ use super::steps::{Phase, StepBuilder};
 use crate::cluster::{Cluster, REST_PORT};
 use crate::facts::Facts;
 use crate::inventory::Role;
+use crate::legacy::{self, LegacyAccess};
 use crate::manifest::Manifest;
 use crate::pki::{Authority, Pair, Use};
 use crate::render::RenderError;
@@ -49,6 +50,7 @@ struct Values<'a> {
     authority: &'a str,
     /// Agents are checked by TLS.
     encrypted: bool,
+    stats_tls: bool,
     way_port: u16,
     servers: Vec<Server>,
 }
@@ -110,6 +112,7 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
             certificate: CERTIFICATE,
             authority: AUTHORITY,
             encrypted,
+            stats_tls: has_stats_tls(context.cluster, context.all),
             way_port: WAY_PORT,
             servers: context
                 .cluster
@@ -147,6 +150,12 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         .restart_hurts("a restart of haproxy.service closes every connection that runs through it");
     steps.add(Phase::Services, unit);
     Ok(())
+}
+
+/// Whether the statistics page is served over HTTPS after this pass. A balancer gets its certificate with the last stage.
+pub(crate) fn has_stats_tls(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> bool {
+    let stays_plaintext = legacy::kept(cluster, all).contains(&LegacyAccess::StatsPlaintext);
+    cluster.haproxy.stats_tls && !stays_plaintext && Stage::next(cluster, all) == Stage::Required
 }
 
 /// Whether every balancer of before checks the agents by TLS, as far as that is known: it got its certificate with that.

@@ -17,6 +17,7 @@ use std::collections::BTreeMap;
 pub use blueprint::Blueprint;
 use blueprint::HostContext;
 use encryption::Stage;
+pub(crate) use haproxy::has_stats_tls;
 pub(crate) use known::had;
 pub(crate) use pgbackrest::{last_backup, passphrase};
 use steps::StepBuilder;

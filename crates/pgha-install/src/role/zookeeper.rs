@@ -16,6 +16,7 @@ use crate::cluster::{Cluster, Host, ZOOKEEPER_PORT, ZOOKEEPER_TLS_PORT};
 use crate::ensemble::{Ensemble, Voters, watcher};
 use crate::facts::Facts;
 use crate::inventory::Role;
+use crate::legacy::LegacyAccess;
 use crate::pki::{Authority, Pair, Use};
 use crate::render::RenderError;
 use crate::resource::{Directory, File, Mask, SystemUser, Unit};
@@ -57,13 +58,14 @@ struct Values {
 pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(), RenderError> {
     let timing = context.cluster.timing();
     let (least, most) = timing.session_bounds();
+    let has_plaintext_port = context.stage() < Stage::Required || context.keeps(LegacyAccess::ZookeeperPlaintext);
     let config = context.blueprint.templates.render(
         "zoo.cfg",
         &Values {
             tick: timing.tick.0,
             session_least: least.0,
             session_most: most.0,
-            client_port: (context.stage() < Stage::Required).then_some(ZOOKEEPER_PORT),
+            client_port: has_plaintext_port.then_some(ZOOKEEPER_PORT),
             tls_port: ZOOKEEPER_TLS_PORT,
             certificate: CERTIFICATE,
             authority: AUTHORITY,

@@ -1,0 +1,15 @@
+//! The upgrade of a cluster in format 1: installed by release `d199420`, without a manifest and without TLS.
+//!
+//! The move of ZooKeeper and the agents to TLS is in `role/encryption.rs`.
+
+mod access;
+mod format1;
+mod kept;
+mod order;
+#[cfg(test)]
+mod tests;
+
+pub use access::LegacyAccess;
+pub(crate) use format1::is_format_1;
+pub use kept::kept;
+pub(crate) use order::Order;
