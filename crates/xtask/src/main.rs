@@ -43,8 +43,8 @@ enum Chore {
         #[arg(long, hide = true)]
         programs: Option<PathBuf>,
     },
-    /// Run every check and test, those on real hosts included
-    Test,
+    /// Run the gate: lints, unit tests, the simulator, process tests, and one story on lab hosts. `--long` runs the rest
+    Test(test::Options),
     /// Play every fault of hosts, processes, networks and the ensemble on a cluster under load, and report on it
     Faults(faults::Options),
     /// Play faults at random on a cluster with more load than it can bear, then see that it is left alone without them
@@ -82,7 +82,7 @@ fn main() -> ExitCode {
 fn act(chore: Chore) -> Result<ExitCode> {
     match chore {
         Chore::Demo { keep, life, programs } => demo::run(keep, life, programs),
-        Chore::Test => test::run(),
+        Chore::Test(options) => test::run(&options),
         Chore::Faults(options) => faults::run(&options),
         Chore::Soak(options) => soak::run(&options),
         Chore::Interrupt(options) => interrupt::run(&options),

@@ -18,7 +18,11 @@ use serde::Deserialize;
 /// Where cargo may be told to put what it builds.
 const TARGETS: [&str; 2] = ["CARGO_TARGET_DIR", "CARGO_BUILD_TARGET_DIR"];
 /// Before a command that needs root's rights. Of the caller's environment, root sees what is named here.
-const SUDO: [&str; 3] = ["sudo", "--preserve-env=PGHA_BIN_DIR,PGHA_TEST_ALL,RUST_BACKTRACE,TERM,NO_COLOR", "--"];
+const SUDO: [&str; 3] = [
+    "sudo",
+    "--preserve-env=PGHA_BIN_DIR,PGHA_RELEASE,PGHA_SECTION,PGHA_SIM,PGHA_TEST_ALL,RUST_BACKTRACE,TERM,NO_COLOR",
+    "--",
+];
 
 /// The repository's root.
 pub(crate) fn root() -> PathBuf {
@@ -54,13 +58,11 @@ pub(crate) fn as_root(program: impl AsRef<OsStr>) -> Command {
     command
 }
 
-/// Cargo that builds as the caller and runs what it has built with root's rights.
-pub(crate) fn cargo_as_root() -> Command {
-    let mut cargo = cargo();
-    if !is_root() {
-        cargo.args(["--config", &format!("target.'cfg(all())'.runner = {SUDO:?}")]);
-    }
-    cargo
+/// Git in the repository, which may belong to another user than root.
+pub(crate) fn git() -> Command {
+    let mut git = command("git");
+    git.args(["-c", "safe.directory=*"]);
+    git
 }
 
 /// This program once more, through sudo; its exit code is ours.
@@ -84,7 +86,7 @@ pub(crate) fn run(command: &mut Command) -> Result<()> {
     Ok(())
 }
 
-/// Runs tests, whose output passes through. The error names the failed ones and what they said, which the output of an hour
+/// Runs tests, whose output passes through. The error names the failed ones and what they said, which later output
 /// would hide.
 pub(crate) fn test(mut command: Command) -> Result<()> {
     let shown = display(&command);
@@ -135,26 +137,51 @@ pub(crate) fn code(status: ExitStatus) -> u8 {
     status.code().and_then(|code| u8::try_from(code).ok()).unwrap_or(1)
 }
 
-/// Lets cargo build, and returns the programs that it has built, tests left out.
-pub(crate) fn programs(cargo: &mut Command) -> Result<Vec<PathBuf>> {
+/// An executable that cargo has built.
+pub(crate) struct Artifact {
+    pub(crate) executable: PathBuf,
+    /// The directory of its package.
+    pub(crate) directory: PathBuf,
+    pub(crate) is_test: bool,
+    /// Its name, if it is built from `tests/`.
+    pub(crate) integration_test: Option<String>,
+}
+
+/// Runs a build, and returns its executables.
+pub(crate) fn build(cargo: &mut Command) -> Result<Vec<Artifact>> {
     #[derive(Deserialize)]
     struct Message {
         executable: Option<PathBuf>,
+        manifest_path: Option<PathBuf>,
         profile: Option<Profile>,
+        target: Option<Target>,
     }
     #[derive(Deserialize)]
     struct Profile {
         test: bool,
     }
-    let text = read(cargo.arg("--message-format=json-render-diagnostics").stderr(Stdio::inherit()))?;
-    let mut programs = Vec::new();
-    for line in text.lines() {
-        let message: Message = serde_json::from_str(line).context("reading cargo's messages")?;
-        if let Message { executable: Some(program), profile: Some(Profile { test: false }) } = message {
-            programs.push(program);
-        }
+    #[derive(Deserialize)]
+    struct Target {
+        name: String,
+        kind: Vec<String>,
     }
-    Ok(programs)
+    let artifact = |message: Message| {
+        let target = message.target?;
+        Some(Artifact {
+            executable: message.executable?,
+            directory: message.manifest_path?.parent()?.to_owned(),
+            is_test: message.profile?.test,
+            integration_test: (target.kind == ["test"]).then_some(target.name),
+        })
+    };
+    let text = read(cargo.arg("--message-format=json-render-diagnostics").stderr(Stdio::inherit()))?;
+    let messages: Result<Vec<Message>, _> = text.lines().map(serde_json::from_str).collect();
+    Ok(messages.context("reading cargo's messages")?.into_iter().filter_map(artifact).collect())
+}
+
+/// Runs a build, and returns its binaries without the tests.
+pub(crate) fn programs(cargo: &mut Command) -> Result<Vec<PathBuf>> {
+    Ok(build(cargo)?.into_iter().filter(|artifact| !artifact.is_test).map(|artifact| artifact.executable).collect())
 }
 
 /// The directory in which cargo has put one of these programs, and the others beside it.

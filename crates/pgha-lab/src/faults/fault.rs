@@ -10,7 +10,7 @@ pub struct Fault {
     pub slug: &'static str,
     /// Its name for readers.
     pub name: &'static str,
-    /// Played by every test run, not only by `cargo xtask faults`.
+    /// Injected by `cargo xtask test --long faults`, not only by `cargo xtask faults`.
     pub essential: bool,
     /// Needs a database on a virtual machine, with a clock and a kernel watchdog of its own.
     pub machine: bool,

@@ -71,7 +71,7 @@ impl std::fmt::Display for Outcome {
     }
 }
 
-/// Faults by what they have in common; those of every test run first in each group.
+/// Faults by what they have in common; the essential ones first in each group.
 pub const GROUPS: [(&str, &[Fault]); 12] = [
     ("power", power::FAULTS),
     ("network", network::FAULTS),

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, fs, path::Path, thread};
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use pgha_lab::Host;
 
-use crate::{sections::Sections, site::Site};
+use crate::site::Site;
 
 /// A host refused the run, or could not be asked.
 const FAILED: i32 = 1;
@@ -53,62 +53,63 @@ const MISTAKES: [Mistake; 4] = [
     ),
 ];
 
-/// Whether all of it was refused: hosts on which something went on regardless are not bare any more.
-pub(crate) fn refused(site: &Site<'_>, sections: &mut Sections<'_>) -> bool {
-    let mut all = sections.run("inventories that cannot be used", || {
-        for (file, from, to, words) in MISTAKES {
-            refuses(site, &site.variant(file, from, to)?, USAGE, &words).context(file)?;
-        }
-        Ok(format!("{} refused", MISTAKES.len()))
-    });
-    all &= sections.run("a host that cannot be reached", || {
-        untouched(site, |site| {
-            let host = site.lab.host("db3")?;
-            host.cut()?;
-            let words = ["db3: connect: no connection to 10.77.0.13 port 22"];
-            let result = refuses(site, &site.inventory(), FAILED, &words);
-            host.heal()?;
-            result
-        })
-    });
-    all &= sections.run("a host that shows another key", || {
-        untouched(site, |site| {
-            let known = site.file("known_hosts");
-            fs::write(&known, swapped(&fs::read_to_string(site.lab.known_hosts())?)?)?;
-            let recorded = site.lab.known_hosts().display().to_string();
-            let inventory = site.variant("wrong-key.toml", &recorded, &known.display().to_string())?;
-            let words = ["db2: connect: the host key of 10.77.0.12 has changed"];
-            refuses(site, &inventory, FAILED, &words)
-        })
-    });
-    all &= sections.run("a user who may not use sudo", || {
-        untouched(site, |site| {
-            let inventory = site.variant("no-sudo.toml", "user = \"ops\"", "user = \"nosudo\"")?;
-            let words = ["db1: become root: ", "nosudo", "sudo"];
-            refuses(site, &inventory, FAILED, &words)
-        })
-    });
-    all &= sections.run("a disk that is too full", || {
-        untouched(site, |site| {
-            let host = site.lab.host("db1")?;
-            host.run(FILL)?;
-            let words = ["db1: check: disk too full: /var needs 2048 MiB, and"];
-            let result = refuses(site, &site.inventory(), FAILED, &words);
-            host.run(EMPTY)?;
-            result
-        })
-    });
-    all &= sections.run("a distribution that is not supported", || {
-        untouched(site, |site| {
-            let host = site.lab.host("db2")?;
-            host.run(AGE)?;
-            let words = ["db2: check: Debian GNU/Linux 11 (bullseye) is not supported"];
-            let result = refuses(site, &site.inventory(), FAILED, &words);
-            host.run(REJUVENATE)?;
-            result
-        })
-    });
-    all
+pub(crate) fn invalid_inventory(site: &Site<'_>) -> Result<String> {
+    for (file, from, to, words) in MISTAKES {
+        refuses(site, &site.variant(file, from, to)?, USAGE, &words).context(file)?;
+    }
+    Ok(format!("{} refused", MISTAKES.len()))
+}
+
+pub(crate) fn unreachable_host(site: &Site<'_>) -> Result<String> {
+    untouched(site, |site| {
+        let host = site.lab.host("db3")?;
+        host.cut()?;
+        let words = ["db3: connect: no connection to 10.77.0.13 port 22"];
+        let result = refuses(site, &site.inventory(), FAILED, &words);
+        host.heal()?;
+        result
+    })
+}
+
+pub(crate) fn changed_host_key(site: &Site<'_>) -> Result<String> {
+    untouched(site, |site| {
+        let known = site.file("known_hosts");
+        fs::write(&known, swapped(&fs::read_to_string(site.lab.known_hosts())?)?)?;
+        let recorded = site.lab.known_hosts().display().to_string();
+        let inventory = site.variant("wrong-key.toml", &recorded, &known.display().to_string())?;
+        let words = ["db2: connect: the host key of 10.77.0.12 has changed"];
+        refuses(site, &inventory, FAILED, &words)
+    })
+}
+
+pub(crate) fn no_sudo(site: &Site<'_>) -> Result<String> {
+    untouched(site, |site| {
+        let inventory = site.variant("no-sudo.toml", "user = \"ops\"", "user = \"nosudo\"")?;
+        let words = ["db1: become root: ", "nosudo", "sudo"];
+        refuses(site, &inventory, FAILED, &words)
+    })
+}
+
+pub(crate) fn full_disk(site: &Site<'_>) -> Result<String> {
+    untouched(site, |site| {
+        let host = site.lab.host("db1")?;
+        host.run(FILL)?;
+        let words = ["db1: check: disk too full: /var needs 2048 MiB, and"];
+        let result = refuses(site, &site.inventory(), FAILED, &words);
+        host.run(EMPTY)?;
+        result
+    })
+}
+
+pub(crate) fn unsupported_distribution(site: &Site<'_>) -> Result<String> {
+    untouched(site, |site| {
+        let host = site.lab.host("db2")?;
+        host.run(AGE)?;
+        let words = ["db2: check: Debian GNU/Linux 11 (bullseye) is not supported"];
+        let result = refuses(site, &site.inventory(), FAILED, &words);
+        host.run(REJUVENATE)?;
+        result
+    })
 }
 
 /// Whether the installer ends with this status and says all of these words.

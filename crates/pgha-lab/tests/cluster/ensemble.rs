@@ -4,22 +4,20 @@ use std::fs;
 
 use anyhow::{Result, ensure};
 use pgha_lab::{
-    cluster::{Cluster, DATABASES, ask_zookeeper},
+    cluster::{DATABASES, ask_zookeeper},
     workload::{Settings, Workload},
 };
 
-use crate::{sections::Sections, site::Site};
+use crate::site::Site;
 
 /// For clients, while agents are restarted one after the other.
 const GAP: f64 = 5.0;
 const MEMBER: &str = "roles = [\"postgres\", \"zookeeper\"]";
 const BALANCER: &str = "roles = [\"haproxy\", \"archive\"]";
 
-pub(crate) fn moved(site: &Site<'_>, cluster: &Cluster<'_>, sections: &mut Sections<'_>) {
-    sections.run("ZooKeeper on one host, on three others, and back, in use", || reconfigured(site, cluster));
-}
-
-fn reconfigured(site: &Site<'_>, cluster: &Cluster<'_>) -> Result<String> {
+/// ZooKeeper moves to one host, to three others, and back.
+pub(crate) fn reconfigure(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
     let workload = Workload::start(Settings::paced(cluster.balancer.clone()))?;
     let mut took = Vec::new();
     for servers in [&["db1"][..], &["db1", "db2", "lb1"], &DATABASES] {

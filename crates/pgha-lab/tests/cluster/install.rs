@@ -14,10 +14,7 @@ use pgha_lab::{
 };
 use serde_json::Value;
 
-use crate::{
-    sections::Sections,
-    site::{Site, feed},
-};
+use crate::site::{Site, feed};
 
 /// For a run that finds nothing to do, generously.
 const RERUN: Duration = Duration::from_secs(20);
@@ -39,67 +36,58 @@ runuser -u nosudo -- grep --recursive --files-with-matches --text --no-messages 
     $places < /run/patterns
 exit 0";
 
-pub(crate) fn made<'a>(site: &Site<'a>, sections: &mut Sections<'_>) -> Option<Cluster<'a>> {
-    let made = sections.run("install on bare hosts", || {
-        for host in site.lab.hosts() {
-            host.run(WATCH)?;
-        }
-        let said = site.install(&site.inventory(), &[])?;
-        ensure!(said.code == Some(0), "exit status {:?}:\n{}", said.code, said.text);
-        for word in ["postgresql://app@10.77.0.14:5432/app", "https://10.77.0.14:7000/", "pghactl list"] {
-            ensure!(said.text.contains(word), "`{word}` is not in:\n{}", said.text);
-        }
-        let waited = "lb1: install haproxy pgbackrest: waiting for perl (process ";
-        ensure!(said.text.contains(waited), "`{waited}` is not in:\n{}", said.text);
-        let last = said.text.lines().find(|line| line.contains("changes made"));
-        Ok(last.unwrap_or_default().to_owned())
-    });
-    if !made {
-        return None;
+pub(crate) fn bare_hosts(site: &Site<'_>) -> Result<String> {
+    for host in site.lab.hosts() {
+        host.run(WATCH)?;
     }
-    let mut cluster = None;
-    sections.run("a leader and two streaming standbys", || {
-        let opened = Cluster::open(site.lab, &site.secrets())?;
-        let seen = opened.await_complete(CONVERGED)?;
-        listed(&opened)?;
-        cluster = Some(opened);
-        Ok(format!("leader {}, synchronous {}", seen.primary, seen.sync))
-    });
-    sections.run("a second run finds nothing to change", || {
-        let said = site.install(&site.inventory(), &["--plan", "--check"])?;
-        ensure!(said.code == Some(0), "--plan --check ends with {:?}:\n{}", said.code, said.text);
-        let started = Instant::now();
-        let said = site.install(&site.inventory(), &[])?;
-        let took = started.elapsed();
-        ensure!(
-            said.code == Some(0) && said.text.contains("Nothing to change; "),
-            "exit status {:?}:\n{}",
-            said.code,
-            said.text
-        );
-        ensure!(took < RERUN, "it took {:.1} s", took.as_secs_f64());
-        let status = site.status()?;
-        let well = status.text.matches("run       as it says").count();
-        ensure!(status.code == Some(0) && well == 4, "exit status {:?}:\n{}", status.code, status.text);
-        Ok(format!("after {:.1} s", took.as_secs_f64()))
-    });
-    if let Some(cluster) = &cluster {
-        sections.run("services are confined", || confined(cluster));
-        sections.run("every member has the extensions of the inventory", || {
-            for name in DATABASES {
-                let known =
-                    cluster.ask(name, "SELECT count(*)::text FROM pg_available_extensions WHERE name = 'pgaudit'")?;
-                ensure!(known == [[Some("1".to_owned())]], "{name}: {known:?}");
-            }
-            Ok("pgaudit".to_owned())
-        });
+    let said = site.install(&site.inventory(), &[])?;
+    ensure!(said.code == Some(0), "exit status {:?}:\n{}", said.code, said.text);
+    for word in ["postgresql://app@10.77.0.14:5432/app", "https://10.77.0.14:7000/", "pghactl list"] {
+        ensure!(said.text.contains(word), "`{word}` is not in:\n{}", said.text);
     }
-    silent(site, sections);
-    cluster
+    let waited = "lb1: install haproxy pgbackrest: waiting for perl (process ";
+    ensure!(said.text.contains(waited), "`{waited}` is not in:\n{}", said.text);
+    for host in site.lab.hosts() {
+        host.run("systemctl stop watch")?;
+    }
+    let cluster = site.cluster()?;
+    cluster.await_complete(CONVERGED)?;
+    listed(&cluster)?;
+    let last = said.text.lines().find(|line| line.contains("changes made"));
+    Ok(last.unwrap_or_default().to_owned())
+}
+
+pub(crate) fn second_run(site: &Site<'_>) -> Result<String> {
+    let said = site.install(&site.inventory(), &["--plan", "--check"])?;
+    ensure!(said.code == Some(0), "--plan --check ends with {:?}:\n{}", said.code, said.text);
+    let started = Instant::now();
+    let said = site.install(&site.inventory(), &[])?;
+    let took = started.elapsed();
+    ensure!(
+        said.code == Some(0) && said.text.contains("Nothing to change; "),
+        "exit status {:?}:\n{}",
+        said.code,
+        said.text
+    );
+    ensure!(took < RERUN, "it took {:.1} s", took.as_secs_f64());
+    let status = site.status()?;
+    let well = status.text.matches("run       as it says").count();
+    ensure!(status.code == Some(0) && well == 4, "exit status {:?}:\n{}", status.code, status.text);
+    Ok(format!("after {:.1} s", took.as_secs_f64()))
+}
+
+pub(crate) fn extensions(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
+    for name in DATABASES {
+        let known = cluster.ask(name, "SELECT count(*)::text FROM pg_available_extensions WHERE name = 'pgaudit'")?;
+        ensure!(known == [[Some("1".to_owned())]], "{name}: {known:?}");
+    }
+    Ok("pgaudit".to_owned())
 }
 
 /// What `systemd-analyze security` makes of each service: 10 is a service that may do everything.
-fn confined(cluster: &Cluster<'_>) -> Result<String> {
+pub(crate) fn confined(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
     let services = [
         ("db1", "pgha-agent", 3.0),
         ("db1", "pgha-guard", 3.0),
@@ -120,38 +108,27 @@ fn confined(cluster: &Cluster<'_>) -> Result<String> {
     Ok(levels.join(", "))
 }
 
-/// No password where somebody without rights can read it.
-pub(crate) fn silent(site: &Site<'_>, sections: &mut Sections<'_>) {
-    sections.run("secrets stay secret", || {
-        for (file, mode) in [(site.secrets(), 0o600), (site.file("lab.pki"), 0o700)] {
-            let seen = fs::metadata(&file)?.permissions().mode() & 0o777;
-            ensure!(seen == mode, "{} has mode {seen:o}", file.display());
-        }
-        let text = fs::read_to_string(site.secrets())?;
-        let secrets: BTreeMap<String, String> = toml::from_str(&text).ok().context("the secrets are not TOML")?;
-        let patterns: Vec<_> = secrets
-            .iter()
-            .filter(|(name, _)| name.ends_with("password"))
-            .map(|(_, password)| password.as_str())
-            .collect();
-        ensure!(
-            patterns.len() >= 5 && patterns.iter().all(|password| password.len() >= 16),
-            "{} passwords, or short ones",
-            patterns.len()
-        );
-        // One that has burned down tells nothing.
-        for host in site.lab.hosts().into_iter().filter(|host| matches!(host.is_on(), Ok(true))) {
-            let said = feed(&host, SEARCH, &patterns.join("\n"))?;
-            ensure!(
-                said.code == Some(0) && said.text.is_empty(),
-                "{} shows a password in:\n{}",
-                host.name(),
-                said.text
-            );
-            host.run("systemctl stop watch 2> /dev/null || true; rm -f /run/command-lines")?;
-        }
-        Ok(format!("{} passwords sought on every host", patterns.len()))
-    });
+/// No password is where an unprivileged user can read it.
+pub(crate) fn secrets(site: &Site<'_>) -> Result<String> {
+    for (file, mode) in [(site.secrets(), 0o600), (site.file("lab.pki"), 0o700)] {
+        let seen = fs::metadata(&file)?.permissions().mode() & 0o777;
+        ensure!(seen == mode, "{} has mode {seen:o}", file.display());
+    }
+    let text = fs::read_to_string(site.secrets())?;
+    let secrets: BTreeMap<String, String> = toml::from_str(&text).ok().context("the secrets are not TOML")?;
+    let patterns: Vec<_> =
+        secrets.iter().filter(|(name, _)| name.ends_with("password")).map(|(_, password)| password.as_str()).collect();
+    ensure!(
+        patterns.len() >= 5 && patterns.iter().all(|password| password.len() >= 16),
+        "{} passwords, or short ones",
+        patterns.len()
+    );
+    // One that has burned down tells nothing.
+    for host in site.lab.hosts().into_iter().filter(|host| matches!(host.is_on(), Ok(true))) {
+        let said = feed(&host, SEARCH, &patterns.join("\n"))?;
+        ensure!(said.code == Some(0) && said.text.is_empty(), "{} shows a password in:\n{}", host.name(), said.text);
+    }
+    Ok(format!("{} passwords sought on every host", patterns.len()))
 }
 
 /// What an operator sees on any database host.

@@ -2,11 +2,10 @@
 
 use std::{fs, time::Duration};
 
-use anyhow::ensure;
-use pgha_lab::cluster::{Cluster, HOSTS};
+use anyhow::{Result, ensure};
+use pgha_lab::cluster::HOSTS;
 use pgha_lab::workload::{Settings, Workload};
 
-use crate::sections::Sections;
 use crate::site::{Site, feed};
 
 /// A cluster is complete within this.
@@ -43,58 +42,54 @@ const NOISE: &str = "ulimit -n 8192
     for port in 8008 2281; do for i in $(seq 1500); do exec {open}<>/dev/tcp/10.77.0.11/$port; done; done 2> /dev/null
     sleep 10; echo made";
 
-/// Garbage and silence cost the primary neither its lease nor its clients.
-pub(crate) fn borne(cluster: &Cluster<'_>, sections: &mut Sections<'_>) {
-    sections.run("garbage and silence on every port", || {
-        let before = cluster.await_complete(SOON)?.primary;
-        let address = cluster.host(&before)?.address().to_string();
-        let workload = Workload::start(Settings::new(cluster.balancer.clone()))?;
-        let said = cluster.host("lb1")?.run(&NOISE.replace("PORTS", PORTS).replace("10.77.0.11", &address))?;
-        ensure!(said.contains("made"), "{said}");
-        let report = workload.finish()?;
-        ensure!(report.holds() && report.longest_gap < GAP, "{report}");
-        let after = cluster.await_complete(SOON)?.primary;
-        ensure!(after == before, "{after} took over from {before}");
-        Ok(format!("gap {:.2} s", report.longest_gap))
-    });
+/// Garbage and idle connections cost the primary neither its lease nor its clients.
+pub(crate) fn garbage(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
+    let before = cluster.await_complete(SOON)?.primary;
+    let address = cluster.host(&before)?.address().to_string();
+    let workload = Workload::start(Settings::new(cluster.balancer.clone()))?;
+    let said = cluster.host("lb1")?.run(&NOISE.replace("PORTS", PORTS).replace("10.77.0.11", &address))?;
+    ensure!(said.contains("made"), "{said}");
+    let report = workload.finish()?;
+    ensure!(report.holds() && report.longest_gap < GAP, "{report}");
+    let after = cluster.await_complete(SOON)?.primary;
+    ensure!(after == before, "{after} took over from {before}");
+    Ok(format!("gap {:.2} s", report.longest_gap))
 }
 
-/// An ordinary user of a host finds no password, neither in a file nor in the arguments of a process; nor does whoever reads the journal or
-/// the log of a run.
-pub(crate) fn blind(site: &Site<'_>, cluster: &Cluster<'_>, sections: &mut Sections<'_>) {
-    sections.run("passwords are nowhere to be read", || {
-        let secrets: toml::Table = toml::from_str(&fs::read_to_string(site.secrets())?)?;
-        let words = secrets.iter().filter(|(name, _)| name.ends_with("_password"));
-        let words: Vec<&str> = words.filter_map(|(_, word)| word.as_str()).collect();
-        ensure!(words.len() > 5, "{} passwords", words.len());
-        let log = fs::read_to_string(site.file("lab.log"))?;
-        ensure!(!words.iter().any(|word| log.contains(word)), "a password is in the log of the runs");
-        let search = "cat > /srv/words; chmod 644 /srv/words; cd /; as=\"runuser -u nobody --\"
+/// An unprivileged user finds no password in files or process arguments; the journal and the installer's log have none.
+pub(crate) fn passwords_unreadable(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
+    let secrets: toml::Table = toml::from_str(&fs::read_to_string(site.secrets())?)?;
+    let words = secrets.iter().filter(|(name, _)| name.ends_with("_password"));
+    let words: Vec<&str> = words.filter_map(|(_, word)| word.as_str()).collect();
+    ensure!(words.len() > 5, "{} passwords", words.len());
+    let log = fs::read_to_string(site.file("lab.log"))?;
+    ensure!(!words.iter().any(|word| log.contains(word)), "a password is in the log of the runs");
+    let search = "cat > /srv/words; chmod 644 /srv/words; cd /; as=\"runuser -u nobody --\"
             $as grep --recursive --devices=skip --files-with-matches --fixed-strings --file=/srv/words \
                 /etc /var /run /home /root /tmp /usr/local /opt 2> /dev/null | head
             $as ps axww -o args | grep --fixed-strings --file=/srv/words
             journalctl --no-pager | grep --fixed-strings --file=/srv/words | head
             rm /srv/words; echo searched";
-        for name in HOSTS {
-            let said = feed(&cluster.host(name)?, search, &words.join("\n"))?.text;
-            ensure!(said.trim() == "searched", "{name}: {said}");
-        }
-        Ok(format!("{} passwords, {} hosts", words.len(), HOSTS.len()))
-    });
+    for name in HOSTS {
+        let said = feed(&cluster.host(name)?, search, &words.join("\n"))?.text;
+        ensure!(said.trim() == "searched", "{name}: {said}");
+    }
+    Ok(format!("{} passwords, {} hosts", words.len(), HOSTS.len()))
 }
 
-pub(crate) fn refused(cluster: &Cluster<'_>, sections: &mut Sections<'_>) {
-    sections.run("intruders are refused", || {
-        let workload = Workload::start(Settings::new(cluster.balancer.clone()))?;
-        let attempts = attempts();
-        for (what, host, script, words) in &attempts {
-            let said = cluster.host(host)?.run(&format!("{{ {script}; }} || true"))?;
-            ensure!(said.contains(words), "{what}: not {words:?}:\n{said}");
-        }
-        let report = workload.finish()?;
-        ensure!(report.holds() && report.longest_gap < GAP, "{report}");
-        Ok(format!("{} attempts, gap {:.2} s", attempts.len(), report.longest_gap))
-    });
+pub(crate) fn unauthorized(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
+    let workload = Workload::start(Settings::new(cluster.balancer.clone()))?;
+    let attempts = attempts();
+    for (what, host, script, words) in &attempts {
+        let said = cluster.host(host)?.run(&format!("{{ {script}; }} || true"))?;
+        ensure!(said.contains(words), "{what}: not {words:?}:\n{said}");
+    }
+    let report = workload.finish()?;
+    ensure!(report.holds() && report.longest_gap < GAP, "{report}");
+    Ok(format!("{} attempts, gap {:.2} s", attempts.len(), report.longest_gap))
 }
 
 /// What is tried, on which host, how, and what comes of it.

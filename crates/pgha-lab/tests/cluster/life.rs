@@ -9,7 +9,7 @@ use pgha_lab::cluster::{BALANCER, Cluster, DATABASES};
 use pgha_lab::upkeep;
 use pgha_lab::workload::{Report, Settings, Workload};
 
-use crate::{sections::Sections, site::Site};
+use crate::site::Site;
 
 /// The host that the inventory does not have yet.
 pub(crate) const SPARE: &str = "host5";
@@ -20,148 +20,149 @@ const VERSION: &str = "dpkg-query --show --showformat='${Version}\n' postgresql-
 const HANDOVER: f64 = 5.0;
 /// All members are in their places again within this.
 const WHOLE: Duration = Duration::from_secs(60);
-/// The primary's power is lost in the middle.
+/// A host loses its power in the middle.
 const FAILOVER: f64 = 20.0;
 
-pub(crate) fn lived(site: &Site<'_>, cluster: &Cluster<'_>, sections: &mut Sections<'_>) {
-    sections.run("everything is restarted, in use", || {
-        let started = "SELECT pg_postmaster_start_time()::text";
-        let before = DATABASES.into_iter().map(|name| cluster.ask(name, started)).collect::<Result<Vec<_>, _>>()?;
-        let report = in_use(site, || done(site, "restart", &[]))?;
-        ensure!(report.holds() && report.longest_gap < HANDOVER, "{report}");
-        for (name, before) in DATABASES.into_iter().zip(before) {
-            ensure!(cluster.ask(name, started)? != before, "the Postgres of {name} runs on");
-        }
-        Ok(format!("gap {:.2} s, {} rows lost", report.longest_gap, report.lost))
-    });
-    sections.run("all hosts are rebooted, in use", || {
-        let boots = || -> Result<Vec<String>, pgha_lab::Error> {
-            site.lab.hosts().iter().map(|host| host.run("cat /proc/sys/kernel/random/boot_id")).collect()
-        };
-        let before = boots()?;
-        let report = in_use(site, || done(site, "reboot", &[]))?;
-        ensure!(report.holds() && report.longest_gap < HANDOVER, "{report}");
-        let same = boots()?.iter().zip(&before).filter(|(now, before)| now == before).count();
-        ensure!(same == 1, "{same} hosts were not rebooted, and only {SPARE} is not in the inventory");
-        Ok(format!("gap {:.2} s, {} rows lost", report.longest_gap, report.lost))
-    });
-    sections.run("a newer PostgreSQL that does not start is taken back, in use", || {
-        for name in DATABASES {
-            let program = "/usr/lib/postgresql/15/bin/postgres";
-            upkeep::offer_broken(&cluster.host(name)?, "postgresql-15", program)?;
-        }
-        let report = in_use(site, || {
-            let said = site.order("upgrade", &[])?;
-            ensure!(said.code == Some(1), "exit status {:?}:\n{}", said.code, said.text);
-            ensure!(said.text.contains("has the versions of before again"), "{}", said.text);
-            Ok(())
-        })?;
-        ensure!(report.holds() && report.longest_gap < HANDOVER, "{report}");
-        for name in DATABASES {
-            let left = cluster.host(name)?.run(&format!("{VERSION} | grep newer; true"))?;
-            ensure!(left.is_empty(), "{name} has the broken one: {left}");
-        }
-        cluster.await_complete(WHOLE)?;
-        Ok(format!("gap {:.2} s, {} rows lost", report.longest_gap, report.lost))
-    });
-    sections.run("a newer PostgreSQL, in use", || {
-        for name in DATABASES {
-            upkeep::offer_newer(&cluster.host(name)?, "postgresql-15", 1)?;
-        }
-        let report = in_use(site, || done(site, "upgrade", &[]))?;
-        ensure!(report.holds() && report.longest_gap < HANDOVER, "{report}");
-        for name in DATABASES {
-            let left = cluster.host(name)?.run(&format!(
-                "{VERSION} | grep -v newer1; \
-                 ls -l /proc/$(systemctl show --property=MainPID --value pgha-postgres)/exe | grep deleted; true",
-            ))?;
-            ensure!(left.is_empty(), "{name} has the old one still: {left}");
-        }
-        let said = site.order("upgrade", &["--plan", "--check"])?;
-        ensure!(said.code == Some(0), "something is left to do:\n{}", said.text);
-        Ok(format!("gap {:.2} s, {} rows lost", report.longest_gap, report.lost))
-    });
-    sections.run("a lost primary is replaced before its lease is over, in use", || {
-        let old = cluster.await_complete(WHOLE)?.primary;
-        let report = in_use(site, || {
-            cluster.host(&old)?.power_off()?;
-            thread::sleep(Duration::from_secs(8));
-            Ok(cluster.host(&old)?.power_on()?)
-        })?;
-        ensure!(report.holds() && report.longest_gap < FAILOVER, "{report}");
-        ensure!(cluster.await_complete(WHOLE)?.primary != old, "{old} leads on");
-        Ok(format!("gap {:.2} s, {} rows lost", report.longest_gap, report.lost))
-    });
-    sections.run("a host gets another SSH key", || {
-        let host = cluster.host("lb1")?;
-        let config = "/etc/ssh/sshd_config.d/pgha-lab.conf";
-        host.run(&format!(
-            "ssh-keygen -q -t ecdsa -N '' -f /etc/ssh/another && echo HostKey /etc/ssh/another >> {config} && systemctl reload ssh"
-        ))?;
-        done(site, "rotate", &["--host-keys"])?;
-        host.run(&format!("sed --in-place /ed25519/d {config} && systemctl reload ssh"))?;
-        done(site, "rotate", &["--host-keys"])?;
-        let known = fs::read_to_string(site.lab.known_hosts())?;
-        let keys: Vec<&str> = known.lines().filter(|line| line.contains(&host.address().to_string())).collect();
-        ensure!(matches!(keys[..], [key] if key.contains("ecdsa")), "on record: {keys:?}");
-        Ok("the old one is gone".to_owned())
-    });
-    sections.run("the primary's host is replaced, in use", || {
-        let old = cluster.await_complete(WHOLE)?.primary;
-        let report = in_use(site, || replace(site, &old, SPARE, ADDRESS))?;
-        ensure!(report.holds() && report.longest_gap < HANDOVER, "{report}");
-        cleared(cluster, &old)?;
-        Ok(format!("gap {:.2} s, {} rows lost", report.longest_gap, report.lost))
-    });
-    sections.run("a host that somebody has deleted from the inventory is told of", || {
-        let text = fs::read_to_string(site.inventory())?;
-        let mut inventory: toml::Table = toml::from_str(&text)?;
-        let hosts = inventory.get_mut("hosts").and_then(toml::Value::as_array_mut).context("no hosts")?;
-        hosts.retain(|host| host["name"].as_str() != Some(SPARE));
-        for host in hosts.iter_mut().filter(|host| host["name"].as_str() == Some("lb1")) {
-            // An ensemble has an odd number of servers.
-            host["roles"].as_array_mut().context("no roles")?.push("zookeeper".into());
-        }
-        fs::write(site.inventory(), toml::to_string(&inventory)?)?;
-        let said = site.install(&site.inventory(), &["--plan"])?;
-        fs::write(site.inventory(), text)?;
-        ensure!(said.text.contains(&format!("{SPARE} ({ADDRESS}) is a member of the cluster, and")), "{}", said.text);
-        Ok("told".to_owned())
-    });
-    sections.run("a dead host is replaced, in use", || {
-        // The host that was replaced is free by now.
-        let text = fs::read_to_string(site.inventory())?;
-        let free = ["db1", "db2", "db3"].into_iter().find(|name| !text.contains(&format!("\"{name}\"")));
-        let free = cluster.host(free.context("no host is free")?)?;
-        // A batch goes on in a balancer that is told of other hosts meanwhile.
-        let application = cluster.application(&site.secrets())?;
-        let batch = thread::spawn(move || application.query("SELECT pg_sleep(40)", Duration::from_secs(60)));
-        let report = in_use(site, || {
-            cluster.host(BALANCER)?.run("sleep 1; systemctl reload haproxy")?;
-            cluster.host(SPARE)?.power_off()?;
-            replace(site, SPARE, free.name(), &free.address().to_string())
-        })?;
-        batch.join().map_err(|_| anyhow!("the batch panicked"))??;
-        ensure!(report.holds() && report.longest_gap < FAILOVER, "{report}");
-        Ok(format!("gap {:.2} s, {} rows lost", report.longest_gap, report.lost))
-    });
+pub(crate) fn restart(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
+    let started = "SELECT pg_postmaster_start_time()::text";
+    let before = DATABASES.into_iter().map(|name| cluster.ask(name, started)).collect::<Result<Vec<_>, _>>()?;
+    let report = in_use(site, || done(site, "restart", &[]))?;
+    ensure!(report.holds() && report.longest_gap < HANDOVER, "{report}");
+    for (name, before) in DATABASES.into_iter().zip(before) {
+        ensure!(cluster.ask(name, started)? != before, "the Postgres of {name} runs on");
+    }
+    Ok(format!("gap {:.2} s, {} rows lost", report.longest_gap, report.lost))
 }
 
-pub(crate) fn ended(site: &Site<'_>, cluster: &Cluster<'_>, sections: &mut Sections<'_>) {
-    sections.run("the cluster ends, and nothing is left of it", || {
-        let refused = site.order("destroy", &["--with-data"])?;
-        ensure!(refused.code == Some(1), "without the cluster's name: {:?}\n{}", refused.code, refused.text);
-        let said = site.order("destroy", &["--with-data", "--name", "main"])?;
-        ensure!(said.code == Some(0), "exit status {:?}:\n{}", said.code, said.text);
-        ["db1", "db2", "db3", "lb1"].into_iter().try_for_each(|name| cleared(cluster, name))?;
-        let text = said.text.lines().find(|line| line.contains("changes made")).unwrap_or_default().to_owned();
-        Ok(text)
-    });
+pub(crate) fn reboot(site: &Site<'_>) -> Result<String> {
+    let boots = || -> Result<Vec<String>, pgha_lab::Error> {
+        site.lab.hosts().iter().map(|host| host.run("cat /proc/sys/kernel/random/boot_id")).collect()
+    };
+    let before = boots()?;
+    let report = in_use(site, || done(site, "reboot", &[]))?;
+    ensure!(report.holds() && report.longest_gap < HANDOVER, "{report}");
+    let same = boots()?.iter().zip(&before).filter(|(now, before)| now == before).count();
+    ensure!(same == 1, "{same} hosts were not rebooted, and only {SPARE} is not in the inventory");
+    Ok(format!("gap {:.2} s, {} rows lost", report.longest_gap, report.lost))
+}
+
+/// A newer PostgreSQL package that does not start is rolled back.
+pub(crate) fn broken_minor_upgrade(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
+    for name in DATABASES {
+        let program = "/usr/lib/postgresql/15/bin/postgres";
+        upkeep::offer_broken(&cluster.host(name)?, "postgresql-15", program)?;
+    }
+    let report = in_use(site, || {
+        let said = site.order("upgrade", &[])?;
+        ensure!(said.code == Some(1), "exit status {:?}:\n{}", said.code, said.text);
+        ensure!(said.text.contains("has the versions of before again"), "{}", said.text);
+        Ok(())
+    })?;
+    ensure!(report.holds() && report.longest_gap < HANDOVER, "{report}");
+    for name in DATABASES {
+        let left = cluster.host(name)?.run(&format!("{VERSION} | grep newer; true"))?;
+        ensure!(left.is_empty(), "{name} has the broken one: {left}");
+    }
+    cluster.await_complete(WHOLE)?;
+    Ok(format!("gap {:.2} s, {} rows lost", report.longest_gap, report.lost))
+}
+
+pub(crate) fn minor_upgrade(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
+    for name in DATABASES {
+        upkeep::offer_newer(&cluster.host(name)?, "postgresql-15", 1)?;
+    }
+    let report = in_use(site, || done(site, "upgrade", &[]))?;
+    ensure!(report.holds() && report.longest_gap < HANDOVER, "{report}");
+    for name in DATABASES {
+        let left = cluster.host(name)?.run(&format!(
+            "{VERSION} | grep -v newer1; \
+                 ls -l /proc/$(systemctl show --property=MainPID --value pgha-postgres)/exe | grep deleted; true",
+        ))?;
+        ensure!(left.is_empty(), "{name} has the old one still: {left}");
+    }
+    let said = site.order("upgrade", &["--plan", "--check"])?;
+    ensure!(said.code == Some(0), "something is left to do:\n{}", said.text);
+    Ok(format!("gap {:.2} s, {} rows lost", report.longest_gap, report.lost))
+}
+
+pub(crate) fn rotate_host_key(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
+    let host = cluster.host("lb1")?;
+    let config = "/etc/ssh/sshd_config.d/pgha-lab.conf";
+    host.run(&format!(
+            "ssh-keygen -q -t ecdsa -N '' -f /etc/ssh/another && echo HostKey /etc/ssh/another >> {config} && systemctl reload ssh"
+        ))?;
+    done(site, "rotate", &["--host-keys"])?;
+    host.run(&format!("sed --in-place /ed25519/d {config} && systemctl reload ssh"))?;
+    done(site, "rotate", &["--host-keys"])?;
+    let known = fs::read_to_string(site.lab.known_hosts())?;
+    let keys: Vec<&str> = known.lines().filter(|line| line.contains(&host.address().to_string())).collect();
+    ensure!(matches!(keys[..], [key] if key.contains("ecdsa")), "on record: {keys:?}");
+    Ok("the old one is gone".to_owned())
+}
+
+pub(crate) fn replace_primary(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
+    let old = cluster.await_complete(WHOLE)?.primary;
+    let report = in_use(site, || replace(site, &old, SPARE, ADDRESS))?;
+    ensure!(report.holds() && report.longest_gap < HANDOVER, "{report}");
+    cleared(cluster, &old)?;
+    Ok(format!("gap {:.2} s, {} rows lost", report.longest_gap, report.lost))
+}
+
+/// The plan reports a member that was deleted from the inventory.
+pub(crate) fn unlisted_member(site: &Site<'_>) -> Result<String> {
+    let text = fs::read_to_string(site.inventory())?;
+    let mut inventory: toml::Table = toml::from_str(&text)?;
+    let hosts = inventory.get_mut("hosts").and_then(toml::Value::as_array_mut).context("no hosts")?;
+    hosts.retain(|host| host["name"].as_str() != Some(SPARE));
+    for host in hosts.iter_mut().filter(|host| host["name"].as_str() == Some("lb1")) {
+        // An ensemble has an odd number of servers.
+        host["roles"].as_array_mut().context("no roles")?.push("zookeeper".into());
+    }
+    fs::write(site.inventory(), toml::to_string(&inventory)?)?;
+    let said = site.install(&site.inventory(), &["--plan"])?;
+    fs::write(site.inventory(), text)?;
+    ensure!(said.text.contains(&format!("{SPARE} ({ADDRESS}) is a member of the cluster, and")), "{}", said.text);
+    Ok("told".to_owned())
+}
+
+pub(crate) fn replace_dead_host(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
+    // The host that was replaced is free by now.
+    let text = fs::read_to_string(site.inventory())?;
+    let free = ["db1", "db2", "db3"].into_iter().find(|name| !text.contains(&format!("\"{name}\"")));
+    let free = cluster.host(free.context("no host is free")?)?;
+    // A batch goes on in a balancer that is told of other hosts meanwhile.
+    let application = cluster.application(&site.secrets())?;
+    let batch = thread::spawn(move || application.query("SELECT pg_sleep(40)", Duration::from_secs(60)));
+    let report = in_use(site, || {
+        cluster.host(BALANCER)?.run("sleep 1; systemctl reload haproxy")?;
+        cluster.host(SPARE)?.power_off()?;
+        replace(site, SPARE, free.name(), &free.address().to_string())
+    })?;
+    batch.join().map_err(|_| anyhow!("the batch panicked"))??;
+    ensure!(report.holds() && report.longest_gap < FAILOVER, "{report}");
+    Ok(format!("gap {:.2} s, {} rows lost", report.longest_gap, report.lost))
+}
+
+pub(crate) fn destroy(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
+    let refused = site.order("destroy", &["--with-data"])?;
+    ensure!(refused.code == Some(1), "without the cluster's name: {:?}\n{}", refused.code, refused.text);
+    let said = site.order("destroy", &["--with-data", "--name", "main"])?;
+    ensure!(said.code == Some(0), "exit status {:?}:\n{}", said.code, said.text);
+    ["db1", "db2", "db3", "lb1"].into_iter().try_for_each(|name| cleared(cluster, name))?;
+    let text = said.text.lines().find(|line| line.contains("changes made")).unwrap_or_default().to_owned();
+    Ok(text)
 }
 
 /// Clients write while something is done.
 fn in_use(site: &Site<'_>, what: impl Fn() -> Result<()>) -> Result<Report> {
-    let server = Cluster::open(site.lab, &site.secrets())?.application(&site.secrets())?;
+    let server = site.cluster()?.application(&site.secrets())?;
     let workload = Workload::start(Settings::paced(server))?;
     what()?;
     Ok(workload.finish()?)

@@ -1,12 +1,11 @@
 //! Passwords become others while clients write.
 
 use anyhow::{Result, ensure};
-use pgha_lab::cluster::{Cluster, DATABASES, secret};
+use pgha_lab::cluster::{DATABASES, secret};
 use pgha_lab::sql::Server;
 use pgha_lab::workload::{Settings, Workload};
 
-use crate::site::feed;
-use crate::{sections::Sections, site::Site};
+use crate::site::{Site, feed};
 
 /// Nothing is restarted for it but ZooKeeper's servers, one at a time.
 const GAP: f64 = 5.0;
@@ -14,52 +13,46 @@ const GAP: f64 = 5.0;
 const REFUSED: &str =
     "journalctl --unit=pgha-postgres --since=@SINCE --grep='password authentication failed' --quiet | wc -l";
 
-/// Gives the cluster as it can be reached afterwards.
-pub(crate) fn renewed<'a>(site: &Site<'a>, cluster: Cluster<'a>, sections: &mut Sections<'_>) -> Cluster<'a> {
-    sections.run("other passwords, in use", || {
-        let before = secret(&site.secrets(), "app_password")?;
-        let app = |password: &str| Server {
-            user: "app".to_owned(),
-            database: "app".to_owned(),
-            password: password.to_owned(),
-            ..cluster.balancer.clone()
-        };
-        let since = cluster.host("db1")?.run("date +%s")?;
-        let workload = Workload::start(Settings::paced(app(&before)))?;
-        let said = site.order("rotate", &["--passwords"])?;
-        ensure!(said.code == Some(0), "exit status {:?}:\n{}", said.code, said.text);
-        let report = workload.finish()?;
-        ensure!(report.holds() && report.longest_gap < GAP, "{report}");
-        for name in DATABASES {
-            let refused = cluster.host(name)?.run(&REFUSED.replace("SINCE", since.trim()))?;
-            ensure!(refused.trim() == "0", "{name}: {} logins refused", refused.trim());
-        }
-        let client = cluster.host("db3")?;
-        let login = |user: &str, password: &str| -> Result<String> {
-            let script = format!(
-                "read -r PGPASSWORD; export PGPASSWORD; psql --no-psqlrc --tuples-only --no-align --command='SELECT 1' \
+pub(crate) fn rotate(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
+    let before = secret(&site.secrets(), "app_password")?;
+    let app = |password: &str| Server {
+        user: "app".to_owned(),
+        database: "app".to_owned(),
+        password: password.to_owned(),
+        ..cluster.balancer.clone()
+    };
+    let since = cluster.host("db1")?.run("date +%s")?;
+    let workload = Workload::start(Settings::paced(app(&before)))?;
+    let said = site.order("rotate", &["--passwords"])?;
+    ensure!(said.code == Some(0), "exit status {:?}:\n{}", said.code, said.text);
+    let report = workload.finish()?;
+    ensure!(report.holds() && report.longest_gap < GAP, "{report}");
+    for name in DATABASES {
+        let refused = cluster.host(name)?.run(&REFUSED.replace("SINCE", since.trim()))?;
+        ensure!(refused.trim() == "0", "{name}: {} logins refused", refused.trim());
+    }
+    let client = cluster.host("db3")?;
+    let login = |user: &str, password: &str| -> Result<String> {
+        let script = format!(
+            "read -r PGPASSWORD; export PGPASSWORD; psql --no-psqlrc --tuples-only --no-align --command='SELECT 1' \
                  'host=lb1 dbname=app connect_timeout=5 user={user}'"
-            );
-            Ok(feed(&client, &script, &format!("{password}\n"))?.text)
-        };
-        let refused = login("postgres", &cluster.balancer.password)?;
-        ensure!(refused.contains("password authentication failed"), "the old one: {refused}");
-        ensure!(
-            login("postgres", &secret(&site.secrets(), "superuser_password")?)?.trim() == "1",
-            "the new one is refused"
         );
-        ensure!(secret(&site.secrets(), "app_password")? == before, "nobody asked for another one of app");
+        Ok(feed(&client, &script, &format!("{password}\n"))?.text)
+    };
+    let refused = login("postgres", &cluster.balancer.password)?;
+    ensure!(refused.contains("password authentication failed"), "the old one: {refused}");
+    ensure!(
+        login("postgres", &secret(&site.secrets(), "superuser_password")?)?.trim() == "1",
+        "the new one is refused"
+    );
+    ensure!(secret(&site.secrets(), "app_password")? == before, "nobody asked for another one of app");
 
-        let said = site.order("rotate", &["--role", "app"])?;
-        ensure!(said.code == Some(0), "exit status {:?}:\n{}", said.code, said.text);
-        ensure!(login("app", &before)?.contains("password authentication failed"), "the old one of app is good");
-        ensure!(
-            login("app", &secret(&site.secrets(), "app_password")?)?.trim() == "1",
-            "the new one of app is refused"
-        );
-        let said = site.order("rotate", &["--role", "nobody"])?;
-        ensure!(said.code == Some(2) && said.text.contains("owns no database"), "{}", said.text);
-        Ok(format!("gap {:.2} s, {} rows lost", report.longest_gap, report.lost))
-    });
-    Cluster::open(site.lab, &site.secrets()).unwrap_or(cluster)
+    let said = site.order("rotate", &["--role", "app"])?;
+    ensure!(said.code == Some(0), "exit status {:?}:\n{}", said.code, said.text);
+    ensure!(login("app", &before)?.contains("password authentication failed"), "the old one of app is good");
+    ensure!(login("app", &secret(&site.secrets(), "app_password")?)?.trim() == "1", "the new one of app is refused");
+    let said = site.order("rotate", &["--role", "nobody"])?;
+    ensure!(said.code == Some(2) && said.text.contains("owns no database"), "{}", said.text);
+    Ok(format!("gap {:.2} s, {} rows lost", report.longest_gap, report.lost))
 }

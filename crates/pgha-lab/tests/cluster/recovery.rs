@@ -1,4 +1,4 @@
-//! What operators have to do by hand, as docs/operations.md says.
+//! Recovery after a loss of data, by the commands of docs/guides/backup-and-restore.md.
 
 use std::{thread, time::Duration};
 
@@ -7,10 +7,10 @@ use pgha_lab::Host;
 use pgha_lab::cluster::{BALANCER, Cluster, DATABASES};
 use pgha_lab::wait::until;
 
-use crate::{sections::Sections, site::Site};
+use crate::site::Site;
 
 /// The manual, whose commands are run as they stand.
-const MANUAL: &str = include_str!("../../../../docs/operations.md");
+const MANUAL: &str = include_str!("../../../../docs/guides/backup-and-restore.md");
 /// ZooKeeper's own client, with the certificate of the host's agent.
 const ZOOKEEPER: &str = "java -cp '/usr/share/java/*' \
     -Dzookeeper.client.secure=true -Dzookeeper.clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty \
@@ -22,15 +22,9 @@ const CLASSES: &str = "/var/lib/pgha-zookeeper/classes.jsa";
 /// Copies, rewinds and starts included.
 const LIMIT: Duration = Duration::from_secs(120);
 
-pub(crate) fn by_hand(site: &Site<'_>, cluster: &Cluster<'_>, sections: &mut Sections<'_>) {
-    sections.run("ZooKeeper loses all of its data", || ensemble_made_anew(cluster));
-    sections.run("everything back to a point in time", || restored(cluster));
-    sections.run("one table back, while the cluster serves", || table_restored(site, cluster));
-    sections.run("every database host is lost, and new ones get all from the archive", || made_anew(site, cluster));
-}
-
 /// Nobody has to do anything, and no setting is lost.
-fn ensemble_made_anew(cluster: &Cluster<'_>) -> Result<String> {
+pub(crate) fn zookeeper_data_loss(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
     let before = cluster.await_complete(LIMIT)?;
     let host = cluster.host("db1")?;
     // The last fault was one of ZooKeeper's: agents may still be on their way to another server.
@@ -87,8 +81,9 @@ fn healthy(said: &str) -> bool {
     said.contains(" leading, ") && said.matches(" following, ").count() == 2
 }
 
-fn restored(cluster: &Cluster<'_>) -> Result<String> {
-    let mut steps = commands("The cluster as it was at a certain time", "       ")?;
+pub(crate) fn pitr(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
+    let mut steps = commands("Point-in-time recovery (PITR)")?;
     ensure!(steps.len() == 7, "other steps: {steps:#?}");
     let forget = steps.pop().context("no command")?;
     let first = cluster.await_complete(LIMIT)?.other;
@@ -125,7 +120,8 @@ fn restored(cluster: &Cluster<'_>) -> Result<String> {
     Ok(format!("as it was at {then}, led by {first}"))
 }
 
-fn table_restored(site: &Site<'_>, cluster: &Cluster<'_>) -> Result<String> {
+pub(crate) fn single_table(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
     let application = cluster.application(&site.secrets())?;
     let ask = |statements: &str| application.query(statements, Duration::from_secs(10));
     ask("CREATE TABLE orders AS SELECT generate_series(1, 1000) AS id")?;
@@ -136,7 +132,7 @@ fn table_restored(site: &Site<'_>, cluster: &Cluster<'_>) -> Result<String> {
     ask("DROP TABLE orders")?;
     archived(cluster)?;
     let standby = cluster.await_complete(LIMIT)?.other;
-    let steps = commands("One table as it was at a certain time", "    ")?;
+    let steps = commands("Restore a single table")?;
     ensure!(steps.len() == 7, "other steps: {steps:#?}");
     let password = format!("PGPASSWORD='{}' psql 'postgresql://app@{}/", application.password, application.address);
     let steps: Vec<_> = steps.iter().map(|step| step.replace("psql 'postgresql://app@balancer/", &password)).collect();
@@ -147,7 +143,8 @@ fn table_restored(site: &Site<'_>, cluster: &Cluster<'_>) -> Result<String> {
 }
 
 /// The installer finds bare hosts, and an archive with backups.
-fn made_anew(site: &Site<'_>, cluster: &Cluster<'_>) -> Result<String> {
+pub(crate) fn all_databases_lost(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
     cluster.write("CREATE TABLE outlives AS SELECT 1 AS row")?;
     archived(cluster)?;
     on_all(cluster, "systemctl stop pgha-agent pgha-guard pgha-zookeeper pgha-pgbackrest")?;
@@ -164,7 +161,7 @@ fn made_anew(site: &Site<'_>, cluster: &Cluster<'_>) -> Result<String> {
 }
 
 /// Waits until all WAL is in the archive.
-fn archived(cluster: &Cluster<'_>) -> Result<()> {
+pub(crate) fn archived(cluster: &Cluster<'_>) -> Result<()> {
     cluster.write("SELECT pg_switch_wal()")?;
     until("the last segment in the archive", LIMIT, || {
         let waiting = "SELECT count(*)::text FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready'";
@@ -182,10 +179,11 @@ fn on_all(cluster: &Cluster<'_>, command: &str) -> Result<()> {
 }
 
 /// The commands of a section of the manual, one string each.
-fn commands(section: &str, indent: &str) -> Result<Vec<String>> {
-    let steps = MANUAL.split_once(&format!("**{section}**")).with_context(|| format!("no section `{section}`"))?.1;
-    let steps = steps.split_once("\n**").map_or(steps, |(steps, _)| steps);
-    let lines: Vec<&str> = steps.lines().filter_map(|line| line.strip_prefix(indent)).map(str::trim).collect();
+fn commands(section: &str) -> Result<Vec<String>> {
+    let text = MANUAL.split_once(&format!("\n## {section}\n")).with_context(|| format!("no section `{section}`"))?.1;
+    let text = text.split_once("\n## ").map_or(text, |(text, _)| text);
+    let blocks = text.split("```sh").skip(1).filter_map(|rest| Some(rest.split_once("```")?.0));
+    let lines: Vec<&str> = blocks.flat_map(str::lines).map(str::trim).filter(|line| !line.is_empty()).collect();
     Ok(lines.join("\n").replace("\\\n", "").lines().map(str::to_owned).collect())
 }
 

@@ -7,12 +7,12 @@ use std::{
 
 use anyhow::{Result, ensure};
 use pgha_lab::{
-    cluster::{Cluster, DATABASES},
+    cluster::DATABASES,
     faults::CONVERGED,
     workload::{Settings, Workload},
 };
 
-use crate::{sections::Sections, site::Site};
+use crate::site::Site;
 
 /// How often the installer is killed; `PGHA_KILLS` says another number.
 const KILLS: u32 = 3;
@@ -22,16 +22,8 @@ const WITHIN: u64 = 20_000;
 const GAP: f64 = 5.0;
 const DEFAULTS: &str = "[ssh]";
 
-pub(crate) fn rolled(site: &Site<'_>, cluster: &Cluster<'_>, sections: &mut Sections<'_>) {
-    sections.run("other names and places for what runs", || renamed(site));
-    sections.run("a setting that no host can bear", || refused(site, cluster));
-    sections.run("a new agent and another shared_buffers, in use", || changed(site, cluster));
-    sections.run("runs killed in the middle", || killed(site, cluster));
-    sections.run("another timing and back, in use", || timed(site, cluster));
-}
-
 /// Hosts know each other by them.
-fn renamed(site: &Site<'_>) -> Result<String> {
+pub(crate) fn rename_refused(site: &Site<'_>) -> Result<String> {
     let before = fs::read_to_string(site.inventory())?;
     let changes = [
         ("name = \"main\"", "name = \"shop\"", "it belongs to the cluster main"),
@@ -60,7 +52,8 @@ fn with(site: &Site<'_>, parameters: &str) -> Result<()> {
 }
 
 /// One host has it, and the others go on as they were.
-fn refused(site: &Site<'_>, cluster: &Cluster<'_>) -> Result<String> {
+pub(crate) fn bad_setting(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
     let before = cluster.await_complete(CONVERGED)?;
     with(site, "shared_buffers = \"900GB\"")?;
     let said = site.install(&site.inventory(), &["--yes"])?;
@@ -76,7 +69,8 @@ fn refused(site: &Site<'_>, cluster: &Cluster<'_>) -> Result<String> {
     Ok(format!("{} was told, nobody else", touched[0]))
 }
 
-fn changed(site: &Site<'_>, cluster: &Cluster<'_>) -> Result<String> {
+pub(crate) fn rolling_change(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
     with(site, "shared_buffers = \"200MB\"")?;
     // Another program to the installer, and the same to the hosts.
     let newer = site.file("newer");
@@ -102,7 +96,8 @@ fn changed(site: &Site<'_>, cluster: &Cluster<'_>) -> Result<String> {
 }
 
 /// The members must count alike: nobody takes over while they do not.
-fn timed(site: &Site<'_>, cluster: &Cluster<'_>) -> Result<String> {
+pub(crate) fn change_timing(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
     let name = "name = \"main\"";
     let workload = Workload::start(Settings::paced(cluster.balancer.clone()))?;
     let host = cluster.host("db1")?;
@@ -124,7 +119,8 @@ fn timed(site: &Site<'_>, cluster: &Cluster<'_>) -> Result<String> {
 }
 
 /// What is left of a run that is killed is finished by the next, and nobody who uses the cluster is hurt.
-fn killed(site: &Site<'_>, cluster: &Cluster<'_>) -> Result<String> {
+pub(crate) fn killed_installer(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
     let kills = env::var("PGHA_KILLS").ok().and_then(|kills| kills.parse().ok()).unwrap_or(KILLS);
     let workload = Workload::start(Settings::paced(cluster.balancer.clone()))?;
     let mut moments = Vec::new();

@@ -3,9 +3,9 @@
 
 use std::fs;
 
-use anyhow::ensure;
+use anyhow::{Result, ensure};
 
-use crate::{sections::Sections, site::Site};
+use crate::site::Site;
 
 /// The login's shell talks, on both streams, before it runs anything.
 const TALKS: &str = "sed -i '1i echo Welcome to $HOSTNAME; printf \"no news\" >&2' /home/ops/.bashrc";
@@ -28,54 +28,49 @@ const CERTIFIED: &str = "set -e; cd /etc/ssh; rm -f authority*; ssh-keygen -q -t
                          systemctl reload ssh; cut --delimiter=' ' --fields=1,2 authority.pub";
 const UNCERTIFIED: &str = "cd /etc/ssh; rm authority* *-cert.pub sshd_config.d/certificate.conf; systemctl reload ssh";
 
-/// A site whose operators know an authority, and not the key of each host.
-pub(crate) fn certified(site: &Site<'_>, sections: &mut Sections<'_>) -> bool {
-    sections.run("a host that shows a certificate", || {
-        let (host, address) = (site.lab.host("db3")?, "10.77.0.13");
-        let recorded = fs::read_to_string(site.lab.known_hosts())?;
-        for (principal, code, words) in [
-            (address, 0, "db3"),
-            ("db9", 1, "db3: connect: the host certificate of 10.77.0.13 cannot be trusted: it is for db9"),
-        ] {
-            let authority = host.run(&CERTIFIED.replace("PRINCIPAL", principal))?;
-            let others = recorded.lines().filter(|line| !line.contains(address)).collect::<Vec<_>>().join("\n");
-            let known = site.file("authorities");
-            fs::write(&known, format!("{others}\n@cert-authority 10.77.0.* {authority}"))?;
-            let from = site.lab.known_hosts().display().to_string();
-            let inventory = site.variant("certified.toml", &from, &known.display().to_string())?;
-            let said = site.install(&inventory, &["--plan"])?;
-            ensure!(
-                said.code == Some(code) && said.text.contains(words),
-                "for {principal}: exit status {:?}:\n{}",
-                said.code,
-                said.text
-            );
-        }
-        host.run(UNCERTIFIED)?;
-        Ok("known by its authority, and refused with another host's".to_owned())
-    })
+/// Operators trust an SSH CA instead of each host's key.
+pub(crate) fn host_certificate(site: &Site<'_>) -> Result<String> {
+    let (host, address) = (site.lab.host("db3")?, "10.77.0.13");
+    let recorded = fs::read_to_string(site.lab.known_hosts())?;
+    for (principal, code, words) in [
+        (address, 0, "db3"),
+        ("db9", 1, "db3: connect: the host certificate of 10.77.0.13 cannot be trusted: it is for db9"),
+    ] {
+        let authority = host.run(&CERTIFIED.replace("PRINCIPAL", principal))?;
+        let others = recorded.lines().filter(|line| !line.contains(address)).collect::<Vec<_>>().join("\n");
+        let known = site.file("authorities");
+        fs::write(&known, format!("{others}\n@cert-authority 10.77.0.* {authority}"))?;
+        let from = site.lab.known_hosts().display().to_string();
+        let inventory = site.variant("certified.toml", &from, &known.display().to_string())?;
+        let said = site.install(&inventory, &["--plan"])?;
+        ensure!(
+            said.code == Some(code) && said.text.contains(words),
+            "for {principal}: exit status {:?}:\n{}",
+            said.code,
+            said.text
+        );
+    }
+    host.run(UNCERTIFIED)?;
+    Ok("known by its authority, and refused with another host's".to_owned())
 }
 
-pub(crate) fn made(site: &Site<'_>, sections: &mut Sections<'_>) -> bool {
-    sections.run("hosts as sites have them", || {
-        for (name, script) in [("db1", TALKS), ("db2", FRUGAL), ("db3", NAMELESS), ("lb1", UPDATED)] {
-            site.lab.host(name)?.run(script)?;
-        }
-        Ok("one talks, one takes one command at a time, one does not know its name, one is being updated".to_owned())
-    })
+/// Gives each host its trait.
+pub(crate) fn prepare(site: &Site<'_>) -> Result<String> {
+    for (name, script) in [("db1", TALKS), ("db2", FRUGAL), ("db3", NAMELESS), ("lb1", UPDATED)] {
+        site.lab.host(name)?.run(script)?;
+    }
+    Ok("one talks, one takes one command at a time, one does not know its name, one is being updated".to_owned())
 }
 
-/// A second operator, who has the inventory and not what the first run has left beside it.
-pub(crate) fn strangers_refused(site: &Site<'_>, sections: &mut Sections<'_>) {
-    sections.run("a run without the cluster's passwords", || {
-        let theirs = site.file("elsewhere.toml");
-        fs::copy(site.inventory(), &theirs)?;
-        let said = site.install(&theirs, &["--yes"])?;
-        for words in
-            ["db1: check: it belongs to a cluster that has passwords already", "elsewhere.secrets.toml is not there"]
-        {
-            ensure!(said.code == Some(1) && said.text.contains(words), "exit status {:?}:\n{}", said.code, said.text);
-        }
-        Ok("refused".to_owned())
-    });
+/// A second operator has the inventory, but not the secrets file.
+pub(crate) fn missing_secrets(site: &Site<'_>) -> Result<String> {
+    let theirs = site.file("elsewhere.toml");
+    fs::copy(site.inventory(), &theirs)?;
+    let said = site.install(&theirs, &["--yes"])?;
+    for words in
+        ["db1: check: it belongs to a cluster that has passwords already", "elsewhere.secrets.toml is not there"]
+    {
+        ensure!(said.code == Some(1) && said.text.contains(words), "exit status {:?}:\n{}", said.code, said.text);
+    }
+    Ok("refused".to_owned())
 }

@@ -1,88 +1,175 @@
-//! The parts of the test: each with a name, a time and a result, so that one run tells as much as it can.
+//! Runs a group of named sections on hosts of its own, and prints a table of the results.
+//!
+//! `PGHA_SECTION=NAME` runs one section and its prerequisites. `PGHA_LIST=1` prints the names and runs nothing.
 
 use std::{
+    collections::BTreeSet,
+    env,
     io::Write as _,
     time::{Duration, Instant},
 };
 
-use anyhow::Result;
+use anyhow::{Context as _, Result, ensure};
 use pgha_lab::{Lab, cluster};
+
+use crate::site::Site;
 
 /// Lines of each unit's journal that a failure shows.
 const LINES: usize = 30;
 
-pub(crate) struct Sections<'a> {
-    lab: &'a Lab,
-    started: Instant,
-    done: Vec<(String, Duration, Verdict)>,
+/// Returns a note for the table.
+type Check = dyn Fn(&Site<'_>) -> Result<String>;
+
+pub(crate) struct Section {
+    pub(crate) name: &'static str,
+    check: Box<Check>,
+    prerequisites: Vec<&'static str>,
+    undo: Option<fn(&Site<'_>) -> Result<()>>,
+}
+
+impl Section {
+    pub(crate) fn new(name: &'static str, check: impl Fn(&Site<'_>) -> Result<String> + 'static) -> Self {
+        Self { name, check: Box::new(check), prerequisites: Vec::new(), undo: None }
+    }
+
+    /// It needs the state that an earlier section leaves, and is skipped if that one fails.
+    pub(crate) fn after(mut self, prerequisite: &'static str) -> Self {
+        self.prerequisites.push(prerequisite);
+        self
+    }
+
+    /// Repairs the cluster if the section fails. If the repair fails too, the remaining sections are skipped.
+    pub(crate) fn undone_by(self, undo: fn(&Site<'_>) -> Result<()>) -> Self {
+        Self { undo: Some(undo), ..self }
+    }
+}
+
+pub(crate) struct Group {
+    sections: Vec<Section>,
+    hosts: Vec<&'static str>,
+    fail_fast: bool,
 }
 
 enum Verdict {
-    Held(String),
-    /// With the reason.
+    Passed(String),
     Failed(String),
     Skipped,
 }
 
-impl<'a> Sections<'a> {
-    pub(crate) fn new(lab: &'a Lab) -> Self {
-        Self { lab, started: Instant::now(), done: Vec::new() }
+struct Row {
+    name: &'static str,
+    took: Duration,
+    verdict: Verdict,
+}
+
+impl Group {
+    pub(crate) fn new(sections: Vec<Section>) -> Self {
+        Self { sections, hosts: cluster::HOSTS.to_vec(), fail_fast: false }
     }
 
-    /// One section; what it returns is said beside its name. A failure is shown with the journals of that moment.
-    pub(crate) fn run(&mut self, name: &str, work: impl FnOnce() -> Result<String>) -> bool {
-        let started = Instant::now();
-        let result = work();
-        let took = started.elapsed();
-        let held = result.is_ok();
-        let verdict = match result {
-            Ok(note) => Verdict::Held(note),
-            Err(error) => {
-                tell(&format!(
-                    "section `{name}`, which began {:.1} s after the first, failed: {error:#}\n{}",
-                    (started - self.started).as_secs_f64(),
-                    cluster::journals(self.lab, LINES)
-                ));
-                Verdict::Failed(format!("{error:#}").replace('\n', " "))
+    /// One more host than the inventory has.
+    pub(crate) fn with_host(mut self, name: &'static str) -> Self {
+        self.hosts.push(name);
+        self
+    }
+
+    pub(crate) fn fail_fast(self) -> Self {
+        Self { fail_fast: true, ..self }
+    }
+
+    pub(crate) fn names(&self) -> impl Iterator<Item = &'static str> {
+        self.sections.iter().map(|section| section.name)
+    }
+
+    /// One section after its prerequisites; all sections if none is named.
+    pub(crate) fn select(&self, name: Option<&str>) -> Result<Vec<&Section>> {
+        let Some(name) = name else { return Ok(self.sections.iter().collect()) };
+        let mut wanted = BTreeSet::from([name]);
+        for section in self.sections.iter().rev() {
+            if wanted.contains(section.name) {
+                wanted.extend(&section.prerequisites);
             }
-        };
-        self.done.push((name.to_owned(), took, verdict));
-        if let Some(last) = self.done.last() {
-            tell(&line(last));
         }
-        held
+        let known: Vec<_> = self.names().collect();
+        let unknown: Vec<_> = wanted.iter().filter(|name| !known.contains(name)).collect();
+        ensure!(unknown.is_empty(), "no section {unknown:?}; the sections are {}", known.join(", "));
+        Ok(self.sections.iter().filter(|section| wanted.contains(section.name)).collect())
     }
 
-    /// A section that cannot be run because of an earlier failure.
-    pub(crate) fn skip(&mut self, name: &str) {
-        self.done.push((name.to_owned(), Duration::ZERO, Verdict::Skipped));
-    }
-
-    /// The table of all sections; panics unless every one held.
-    pub(crate) fn verdict(self) {
-        let lines: Vec<_> = self.done.iter().map(line).collect();
-        let all = self.started.elapsed().as_secs_f64();
-        tell(&format!("\n{}\n{all:>7.1} s  all sections", lines.join("\n")));
-        let bad = |(name, _, verdict): &(String, Duration, Verdict)| match verdict {
-            Verdict::Held(_) => None,
-            Verdict::Failed(why) => Some(format!("{name}: {why}")),
-            Verdict::Skipped => Some(format!("{name}: skipped")),
-        };
-        let bad: Vec<_> = self.done.iter().filter_map(bad).collect();
-        assert!(bad.is_empty(), "{}", bad.join("; "));
+    pub(crate) fn run(&self) -> Result<()> {
+        if env::var_os("PGHA_LIST").is_some() {
+            let names: String = self.names().map(|name| format!("\n{name}: section")).collect();
+            return Ok(writeln!(std::io::stdout(), "{names}")?);
+        }
+        let sections = self.select(env::var("PGHA_SECTION").ok().as_deref())?;
+        let lab = Lab::up(&self.hosts).context("starting the lab")?;
+        let site = Site::new(&lab)?;
+        let (mut rows, mut stopped) = (Vec::<Row>::new(), false);
+        for section in sections {
+            let passed = |name: &&str| rows.iter().any(|row| row.name == *name && row.passed());
+            let row = if !stopped && section.prerequisites.iter().all(passed) {
+                run(section, &site)
+            } else {
+                Row { name: section.name, took: Duration::ZERO, verdict: Verdict::Skipped }
+            };
+            if matches!(row.verdict, Verdict::Failed(_)) {
+                stopped = self.fail_fast || section.undo.is_some_and(|undo| undo(&site).is_err());
+            }
+            print(&row.to_string());
+            rows.push(row);
+        }
+        verdict(&rows);
+        Ok(())
     }
 }
 
-fn line((name, took, verdict): &(String, Duration, Verdict)) -> String {
-    let verdict = match verdict {
-        Verdict::Held(note) => note.as_str(),
-        Verdict::Failed(_) => "FAILED",
-        Verdict::Skipped => "skipped",
+/// A failure is printed with the journals of that moment.
+fn run(section: &Section, site: &Site<'_>) -> Row {
+    let started = Instant::now();
+    let result = (section.check)(site);
+    let took = started.elapsed();
+    let verdict = match result {
+        Ok(note) => Verdict::Passed(note),
+        Err(error) => {
+            print(&format!("section `{}` failed: {error:#}\n{}", section.name, cluster::journals(site.lab, LINES)));
+            Verdict::Failed(format!("{error:#}").replace('\n', " "))
+        }
     };
-    format!("{:>7.1} s  {name:<44} {verdict}", took.as_secs_f64())
+    Row { name: section.name, took, verdict }
 }
 
-/// Past the test harness, which would keep to itself what a passing test prints.
-fn tell(text: &str) {
-    let _nobody_reads = writeln!(std::io::stderr(), "{text}");
+/// Prints the table, and panics unless every section has passed: `cargo xtask test` repeats panics in its summary.
+fn verdict(rows: &[Row]) {
+    let table: Vec<_> = rows.iter().map(Row::to_string).collect();
+    let total: Duration = rows.iter().map(|row| row.took).sum();
+    print(&format!("\n{}\n{:>7.1} s  all sections", table.join("\n"), total.as_secs_f64()));
+    let failure = |row: &Row| match &row.verdict {
+        Verdict::Passed(_) => None,
+        Verdict::Failed(why) => Some(format!("{}: {why}", row.name)),
+        Verdict::Skipped => Some(format!("{}: skipped", row.name)),
+    };
+    let failures: Vec<_> = rows.iter().filter_map(failure).collect();
+    assert!(failures.is_empty(), "{}", failures.join("; "));
+}
+
+impl Row {
+    fn passed(&self) -> bool {
+        matches!(self.verdict, Verdict::Passed(_))
+    }
+}
+
+impl std::fmt::Display for Row {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let verdict = match &self.verdict {
+            Verdict::Passed(note) => note.as_str(),
+            Verdict::Failed(_) => "FAILED",
+            Verdict::Skipped => "skipped",
+        };
+        write!(f, "{:>7.1} s  {:<33} {verdict}", self.took.as_secs_f64(), self.name)
+    }
+}
+
+/// Bypasses the test harness, which captures the output of a passing test.
+fn print(text: &str) {
+    let _closed = writeln!(std::io::stderr(), "{text}");
 }

@@ -8,7 +8,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
-use pgha_lab::{Host, Lab};
+use pgha_lab::{Host, Lab, cluster::Cluster};
 use tempfile::TempDir;
 
 const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
@@ -34,6 +34,11 @@ impl<'a> Site<'a> {
         let directory = tempfile::tempdir()?;
         fs::write(directory.path().join("lab.toml"), &text)?;
         Ok(Self { lab, directory, text })
+    }
+
+    /// The installed cluster, with its current passwords.
+    pub(crate) fn cluster(&self) -> Result<Cluster<'a>> {
+        Ok(Cluster::open(self.lab, &self.secrets())?)
     }
 
     /// The inventory as it is in the repository.
@@ -79,6 +84,11 @@ impl<'a> Site<'a> {
     /// Runs the installer on the controller, with nobody there to be asked.
     pub(crate) fn install(&self, inventory: &Path, options: &[&str]) -> Result<Said> {
         said(&mut self.installer(inventory, options)?, "")
+    }
+
+    /// Runs the installer of another version, which is in a directory with its other binaries.
+    pub(crate) fn install_by(&self, binaries: &Path, options: &[&str]) -> Result<Said> {
+        said(self.lab.controller(binaries.join("pgha-install")).arg(self.inventory()).args(options), "")
     }
 
     /// Asks the installer how the hosts are.

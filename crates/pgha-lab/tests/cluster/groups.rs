@@ -1,0 +1,136 @@
+//! The sections of each group, in order.
+
+use pgha_lab::faults::{self, Fault};
+
+use crate::sections::{Group, Section};
+use crate::site::Site;
+use crate::{archive, bad_input, ensemble, install, intruder, life, passwords, recovery, rollout, rough, tls, upgrade};
+
+const INSTALL: &str = "install";
+/// The faults of the gate. Each ends when the former primary has rejoined and has all rows.
+const STORY: [&str; 3] = ["power-loss", "network-cut", "switchover"];
+
+pub(crate) fn story() -> Group {
+    let faults = STORY.map(|slug| faults::all().find(|fault| fault.slug == slug));
+    assert!(faults.iter().all(Option::is_some), "a fault of {STORY:?} was renamed");
+    let second_run = Section::new("second-run", install::second_run);
+    Group::new(installed([second_run].into_iter().chain(faults.into_iter().flatten().map(fault)))).fail_fast()
+}
+
+/// `cargo xtask faults` injects the other faults, too.
+pub(crate) fn faults() -> Group {
+    Group::new(installed(faults::all().filter(|fault| fault.essential).map(fault)))
+}
+
+pub(crate) fn install() -> Group {
+    let mut sections = vec![
+        Section::new("invalid-inventory", bad_input::invalid_inventory),
+        Section::new("unreachable-host", bad_input::unreachable_host),
+        Section::new("changed-host-key", bad_input::changed_host_key),
+        Section::new("no-sudo", bad_input::no_sudo),
+        Section::new("full-disk", bad_input::full_disk),
+        Section::new("unsupported-distribution", bad_input::unsupported_distribution),
+        Section::new("host-certificate", rough::host_certificate),
+    ];
+    sections.extend(installed([
+        Section::new("second-run", install::second_run),
+        Section::new("extensions", install::extensions),
+        Section::new("missing-secrets", rough::missing_secrets),
+        Section::new("rename-refused", rollout::rename_refused),
+        Section::new("bad-setting", rollout::bad_setting),
+        Section::new("rolling-change", rollout::rolling_change),
+        Section::new("killed-installer", rollout::killed_installer),
+        Section::new("change-timing", rollout::change_timing),
+        Section::new("reconfigure-zookeeper", ensemble::reconfigure),
+    ]));
+    Group::new(sections)
+}
+
+pub(crate) fn lifecycle() -> Group {
+    let mut sections = installed([
+        Section::new("restart", life::restart),
+        Section::new("reboot", life::reboot),
+        Section::new("broken-minor-upgrade", life::broken_minor_upgrade),
+        Section::new("minor-upgrade", life::minor_upgrade),
+        Section::new("rotate-host-key", life::rotate_host_key),
+        Section::new("replace-primary", life::replace_primary),
+        Section::new("unlisted-member", life::unlisted_member).after("replace-primary"),
+        Section::new("replace-dead-host", life::replace_dead_host).after("replace-primary"),
+    ]);
+    sections.push(Section::new("destroy", life::destroy).after(INSTALL));
+    Group::new(sections).with_host(life::SPARE)
+}
+
+pub(crate) fn security() -> Group {
+    Group::new(installed([
+        Section::new("secrets-after-install", install::secrets),
+        Section::new("confined-services", install::confined),
+        Section::new("tls-required", tls::required),
+        Section::new("unauthorized-clients", intruder::unauthorized),
+        Section::new("garbage", intruder::garbage),
+        Section::new("passwords-unreadable", intruder::passwords_unreadable),
+        Section::new("tls-off-and-on", tls::off_and_on),
+        Section::new("rotate-ca", tls::rotate_ca),
+        Section::new("rotate-passwords", passwords::rotate),
+    ]))
+}
+
+pub(crate) fn recovery() -> Group {
+    Group::new(installed([
+        Section::new("zookeeper-data-loss", recovery::zookeeper_data_loss),
+        Section::new("pitr", recovery::pitr),
+        Section::new("single-table", recovery::single_table).after("pitr"),
+        Section::new("all-databases-lost", recovery::all_databases_lost).after("pitr"),
+        Section::new("archive-timeline", archive::has_last_timeline).after("pitr"),
+    ]))
+}
+
+pub(crate) fn upgrade() -> Group {
+    let after_upgrade = [
+        Section::new("calls-after", upgrade::calls::compare),
+        Section::new("rows-and-settings", upgrade::data::rows_and_settings),
+        Section::new("restore-old-backup", upgrade::data::restore),
+        Section::new("replay-journals", upgrade::data::replay),
+        Section::new("failover-after", upgrade::failover),
+        Section::new("close-legacy-access", upgrade::close_legacy_access),
+    ];
+    let mut sections = vec![
+        Section::new("install-release", upgrade::install_release),
+        Section::new("write", upgrade::data::write).after("install-release"),
+        Section::new("failover-before", upgrade::failover).after("write"),
+        Section::new("calls-before", upgrade::calls::record).after("failover-before"),
+        Section::new("upgrade", upgrade::upgrade).after("calls-before"),
+    ];
+    sections.extend(after_upgrade.map(|section| section.after("upgrade")));
+    Group::new(sections)
+}
+
+/// An installation, sections that use the cluster, and a search for passwords that they may have leaked.
+fn installed(sections: impl IntoIterator<Item = Section>) -> Vec<Section> {
+    let first = [
+        Section::new("prepare-hosts", rough::prepare),
+        Section::new(INSTALL, install::bare_hosts).after("prepare-hosts"),
+    ];
+    let sections = sections.into_iter().chain([Section::new("secrets", install::secrets)]);
+    first.into_iter().chain(sections.map(|section| section.after(INSTALL))).collect()
+}
+
+fn fault(fault: &'static Fault) -> Section {
+    Section::new(fault.slug, |site: &Site<'_>| Ok(fault.play(&site.cluster()?)?.to_string()))
+        .undone_by(|site| Ok(faults::mend(&site.cluster()?)?))
+}
+
+#[test]
+fn each_section_can_be_selected() {
+    for group in [story(), faults(), install(), lifecycle(), security(), recovery(), upgrade()] {
+        for name in group.names() {
+            let selected: Vec<_> = group.select(Some(name)).unwrap().iter().map(|section| section.name).collect();
+            assert_eq!(selected.last(), Some(&name), "{selected:?}: a duplicate, or a later prerequisite");
+            assert_eq!(selected.iter().filter(|other| **other == name).count(), 1, "{name} is a duplicate");
+        }
+    }
+    let group = lifecycle();
+    let selected: Vec<_> = group.select(Some("unlisted-member")).unwrap().iter().map(|section| section.name).collect();
+    assert_eq!(selected, ["prepare-hosts", INSTALL, "replace-primary", "unlisted-member"]);
+    assert!(group.select(Some("rebot")).is_err_and(|error| error.to_string().contains("restart, reboot")));
+}

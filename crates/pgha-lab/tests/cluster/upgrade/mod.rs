@@ -1,0 +1,121 @@
+//! A release installs and uses a cluster; this version takes it over with the unchanged inventory.
+//!
+//! `PGHA_RELEASE` is a directory with the release's binaries and its `lab.toml`, and `PGHA_SIM` is this version's `pgha-sim`.
+
+pub(crate) mod calls;
+pub(crate) mod data;
+
+use std::{env, fs, path::PathBuf};
+
+use anyhow::{Context as _, Result, ensure};
+use pgha_lab::{
+    cluster::DATABASES,
+    faults::CONVERGED,
+    workload::{Settings, Workload},
+};
+
+use crate::site::{Said, Site};
+
+/// Restarts of agents, of ZooKeeper and of HAProxy must cost less than a lease.
+const GAP: f64 = 5.0;
+/// What an upgraded cluster reports for each kind of legacy access.
+const NOTICE: &str = "as before the upgrade, ";
+/// Closes all legacy access.
+const KEYS: [(&str, &str); 5] = [
+    ("postgres", "tls = \"require\""),
+    ("postgres", "superuser = []"),
+    ("rest", "clear = \"nothing\""),
+    ("haproxy", "stats_tls = true"),
+    ("zookeeper", "tls = \"require\""),
+];
+
+fn release() -> Result<PathBuf> {
+    Ok(env::var_os("PGHA_RELEASE").context("PGHA_RELEASE is not set: run `cargo xtask test --long upgrade`")?.into())
+}
+
+pub(crate) fn install_release(site: &Site<'_>) -> Result<String> {
+    let release = release()?;
+    fs::copy(release.join("lab.toml"), site.inventory())?;
+    succeeded(site.install_by(&release, &[])?)?;
+    site.cluster()?.await_complete(CONVERGED)?;
+    Ok(release.file_name().unwrap_or_default().to_string_lossy().into_owned())
+}
+
+/// Cuts the primary's power while an application writes.
+pub(crate) fn failover(site: &Site<'_>) -> Result<String> {
+    let cluster = site.cluster()?;
+    let old = cluster.host(&cluster.await_complete(CONVERGED)?.primary)?;
+    let workload = Workload::start(Settings::paced(cluster.application(&site.secrets())?))?;
+    workload.await_more(100, CONVERGED)?;
+    old.power_off()?;
+    let (new, _) = cluster.await_successor(old.name(), CONVERGED)?;
+    workload.await_more(100, CONVERGED)?;
+    old.power_on()?;
+    cluster.await_complete(CONVERGED)?;
+    let report = workload.finish()?;
+    ensure!(report.holds(), "{report}");
+    Ok(format!("{} to {new}; gap {:.2} s, {} rows lost", old.name(), report.longest_gap, report.lost))
+}
+
+pub(crate) fn upgrade(site: &Site<'_>) -> Result<String> {
+    let cluster = site.cluster()?;
+    let primary = cluster.await_complete(CONVERGED)?.primary;
+    reports_legacy_access(site, &succeeded(site.install(&site.inventory(), &["--plan"])?)?)?;
+    let note = install_under_load(site)?;
+    ensure!(fs::read(site.inventory())? == fs::read(release()?.join("lab.toml"))?, "the inventory was changed");
+    reports_legacy_access(site, &succeeded(site.status()?)?)?;
+    ensure!(cluster.await_complete(CONVERGED)?.primary == primary, "{primary} is no longer the primary");
+    for name in DATABASES {
+        for binary in ["pgha-agent", "pgha-guard"] {
+            let running = format!("sha256sum < /proc/$(systemctl show -P MainPID {binary})/exe");
+            let built = fs::File::open(Site::programs().join(binary))?;
+            let built = std::process::Command::new("sha256sum").stdin(built).output()?.stdout;
+            ensure!(cluster.host(name)?.run(&running)?.as_bytes() == built, "{name} runs the old {binary}");
+        }
+    }
+    Ok(note)
+}
+
+/// The keys that the notices name close all legacy access, and it stays closed if they are removed again.
+pub(crate) fn close_legacy_access(site: &Site<'_>) -> Result<String> {
+    let original = fs::read_to_string(site.inventory())?;
+    let mut inventory: toml::Table = toml::from_str(&original)?;
+    for (section, line) in KEYS {
+        let section = inventory.entry(section).or_insert_with(|| toml::Table::new().into());
+        section.as_table_mut().context("not a table")?.extend(toml::from_str::<toml::Table>(line)?);
+    }
+    fs::write(site.inventory(), toml::to_string(&inventory)?)?;
+    let note = install_under_load(site)?;
+    let refused = calls::legacy_access_is_refused(site)?;
+    if calls::had_legacy_access(site)? {
+        fs::write(site.inventory(), original)?;
+        succeeded(site.install(&site.inventory(), &["--plan", "--check"])?).context("without the keys")?;
+    }
+    ensure!(!succeeded(site.status()?)?.contains(NOTICE), "status still reports legacy access");
+    Ok(format!("{refused} calls refused; {note}"))
+}
+
+/// One run brings the cluster to the inventory, and leaves nothing for a second one.
+fn install_under_load(site: &Site<'_>) -> Result<String> {
+    let workload = Workload::start(Settings::paced(site.cluster()?.application(&site.secrets())?))?;
+    let output = succeeded(site.install(&site.inventory(), &["--yes"])?)?;
+    let report = workload.finish()?;
+    ensure!(report.holds() && report.longest_gap < GAP, "{report}\n{output}");
+    succeeded(site.install(&site.inventory(), &["--plan", "--check"])?).context("something is left to do")?;
+    Ok(format!("gap {:.2} s, {} of {} rows lost", report.longest_gap, report.lost, report.acknowledged))
+}
+
+fn reports_legacy_access(site: &Site<'_>, output: &str) -> Result<()> {
+    let expected = calls::had_legacy_access(site)?;
+    for (section, line) in KEYS {
+        let advice = format!("`{line}` in [{section}]");
+        let is_reported = output.lines().any(|line| line.contains(NOTICE) && line.contains(&advice));
+        ensure!(is_reported == expected, "{advice} reported: {is_reported}\n{output}");
+    }
+    Ok(())
+}
+
+fn succeeded(said: Said) -> Result<String> {
+    ensure!(said.code == Some(0), "exit status {:?}:\n{}", said.code, said.text);
+    Ok(said.text)
+}

@@ -1,0 +1,125 @@
+//! The gate: what every change must pass, in at most 35 minutes from a fresh clone on two cores.
+//!
+//! It uses debug binaries throughout. A release build alone would take a quarter of that time.
+
+use std::{collections::BTreeSet, process::ExitCode};
+
+use anyhow::{Result, ensure};
+
+use super::{
+    shellcheck,
+    stages::{Stages, beside},
+    suites::{self, Suite, Suites},
+};
+use crate::{circles, shell};
+
+const SIMULATOR: &str = "pgha-sim";
+
+/// The agent's process tests in the gate: at least one of each module. The group `agent` runs all of them.
+const AGENT_TESTS: [&str; 16] = [
+    "a_frozen_agent_is_fenced_before_another_leads",
+    "a_lost_primary_is_replaced_and_comes_back",
+    "a_switchover_loses_nothing_and_needs_no_rewind",
+    "access::a_query_on_a_standby_holds_no_failover_up",
+    "alone::a_former_primary_keeps_to_its_own_timeline_until_it_knows_the_leader",
+    "archive::an_archive_that_hangs_keeps_no_standby_from_taking_over",
+    "causes::what_fails_is_told_in_its_own_words",
+    "disk::a_primary_is_fenced_in_time_while_its_data_directory_cannot_be_read",
+    "exhaustion::a_member_without_a_place_for_its_slot_is_named",
+    "field::a_namesake_of_a_named_standby_does_not_count",
+    "hosts::wal_on_a_disk_of_its_own_stays_there",
+    "operations::a_reload_takes_up_agent_toml",
+    "records::where_all_records_are_lost_only_the_last_primary_leads_again_by_itself",
+    "settings::a_typing_error_is_refused_by_name_and_a_unit_is_taken",
+    "settings::postgres_and_the_catalog_agree",
+    "topology::permanent_slots_survive_a_failover",
+];
+
+/// Stops at the first failed stage.
+pub(super) fn run() -> ExitCode {
+    let stages = Stages::new();
+    let _stopped = all(&stages);
+    stages.finish()
+}
+
+fn all(stages: &Stages) -> Option<()> {
+    stages.run("rustfmt", || shell::run(shell::cargo().args(["fmt", "--all", "--check"])))?;
+    stages.run("circles", circles::run)?;
+    let packages = || stages.run("packages", || suites::install_packages(&["shellcheck"]));
+    beside(packages, || stages.run("clippy", clippy))?;
+    stages.run("shellcheck", shellcheck::run)?;
+    let suites = stages.run("build tests", Suites::build)?;
+    let image =
+        || stages.run("lab image", || shell::run(shell::as_root(suites.binaries.join("pgha-lab")).arg("image")));
+    beside(image, || stages.run("unit tests", || unit(&suites)))?;
+    stages.run("simulator", || integration(&suites, |suite| suite.package == SIMULATOR))?;
+    stages.run("process tests", || process(&suites))?;
+    stages.run("agent process tests", || agent(&suites))?;
+    stages.run("story on lab hosts", || shell::test(suites.cluster()?.group("story", &suites.binaries)))
+}
+
+fn clippy() -> Result<()> {
+    shell::run(shell::cargo().args(["clippy", "--workspace", "--all-targets", "--quiet", "--", "-D", "warnings"]))
+}
+
+fn unit(suites: &Suites) -> Result<()> {
+    for suite in suites.all.iter().filter(|suite| suite.target.is_none()) {
+        let mut test = suite.command();
+        test.arg("--quiet");
+        shell::test(test)?;
+    }
+    let mut examples = shell::cargo();
+    examples.args(["test", "--workspace", "--quiet", "--doc"]);
+    shell::test(examples)
+}
+
+/// As root, because some start servers that have a user of their own.
+fn integration(suites: &Suites, wanted: impl Fn(&Suite) -> bool) -> Result<()> {
+    for suite in suites.all.iter().filter(|suite| suite.target.is_some() && wanted(suite)) {
+        let mut test = suite.as_root(&suites.binaries);
+        test.arg("--quiet");
+        shell::test(test)?;
+    }
+    Ok(())
+}
+
+/// Every suite that has no stage of its own, so that a new one cannot be forgotten.
+fn process(suites: &Suites) -> Result<()> {
+    let agent = suites.agent()?;
+    integration(suites, |suite| suite.package != SIMULATOR && !std::ptr::eq(suite, agent))
+}
+
+fn agent(suites: &Suites) -> Result<()> {
+    let suite = suites.agent()?;
+    check_selection(&AGENT_TESTS, &suite.tests(&[])?)?;
+    let mut test = suite.as_root(&suites.binaries);
+    test.arg("--exact").args(AGENT_TESTS);
+    shell::test(test)
+}
+
+/// The test harness would silently skip a name that matches nothing.
+fn check_selection(selected: &[&str], all: &[String]) -> Result<()> {
+    fn module(test: &str) -> &str {
+        test.rsplit_once("::").map_or("main", |(module, _)| module)
+    }
+    let gone: Vec<_> = selected.iter().filter(|name| !all.iter().any(|test| test == *name)).collect();
+    ensure!(gone.is_empty(), "the agent has no process test {gone:?}: update AGENT_TESTS in {}", file!());
+    let covered: BTreeSet<_> = selected.iter().map(|test| module(test)).collect();
+    let missing: BTreeSet<_> = all.iter().map(|test| module(test)).filter(|it| !covered.contains(it)).collect();
+    ensure!(missing.is_empty(), "the gate has no test of {missing:?}: add a short one to AGENT_TESTS in {}", file!());
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_selection_names_existing_tests_of_every_module() {
+        let all = ["one", "disk::two", "disk::three"].map(str::to_owned);
+        let error = |selected: &[&str]| check_selection(selected, &all).err().map(|error| error.to_string());
+        assert_eq!(error(&["one", "disk::two"]), None);
+        assert!(error(&["one", "disk::renamed"]).unwrap().contains("disk::renamed"));
+        assert!(error(&["one"]).unwrap().contains("no test of {\"disk\"}"));
+    }
+}

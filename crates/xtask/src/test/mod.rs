@@ -1,0 +1,38 @@
+//! `cargo xtask test`: the gate, or with `--long` the groups that take too long for it.
+
+mod gate;
+mod long;
+mod releases;
+mod shellcheck;
+mod stages;
+mod suites;
+
+use std::process::ExitCode;
+
+use anyhow::Result;
+use clap::Args;
+
+use self::long::Group;
+
+/// Which tests to run.
+#[derive(Args)]
+pub(crate) struct Options {
+    /// Run these long groups instead of the gate, on release binaries; all groups if none is named
+    #[arg(long, value_name = "GROUP", num_args = 0..)]
+    long: Option<Vec<Group>>,
+    /// Run only this section of the groups, and its prerequisites
+    #[arg(long, value_name = "NAME", requires = "long")]
+    section: Option<String>,
+    /// List the sections of the groups, and run nothing
+    #[arg(long, requires = "long", conflicts_with = "section")]
+    list: bool,
+}
+
+pub(crate) fn run(options: &Options) -> Result<ExitCode> {
+    pgha_lab::requirements::check_system()?;
+    match &options.long {
+        None => Ok(gate::run()),
+        Some(groups) if options.list => long::list(groups).map(|()| ExitCode::SUCCESS),
+        Some(groups) => long::run(groups, options.section.as_deref()),
+    }
+}

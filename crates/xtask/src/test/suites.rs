@@ -1,0 +1,108 @@
+//! The test executables of the workspace, and what they need on this machine.
+//!
+//! They are built in one call and run directly. Cargo can select a package only with `--package`, which resolves other
+//! features and rebuilds the dependencies.
+
+use std::{
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+use anyhow::{Context, Result};
+
+use crate::{packages, shell};
+
+/// For the tests that run real servers, and scripts for hosts, on this machine.
+const SERVERS: [&str; 6] = ["curl", "default-jre-headless", "haproxy", "pgbackrest", "postgresql-15", "zookeeper"];
+
+/// Installs what every test run needs, and `more`.
+pub(super) fn install_packages(more: &[&str]) -> Result<()> {
+    packages::ensure(&[&pgha_lab::requirements::missing_packages()[..], &SERVERS, more].concat())
+}
+
+/// One test executable.
+pub(super) struct Suite {
+    pub(super) package: String,
+    /// The file or folder in `tests/`; `None` for the unit tests of a library or binary.
+    pub(super) target: Option<String>,
+    executable: PathBuf,
+    directory: PathBuf,
+}
+
+/// All of them.
+pub(super) struct Suites {
+    pub(super) all: Vec<Suite>,
+    /// The debug binaries that were built with them.
+    pub(super) binaries: PathBuf,
+}
+
+impl Suites {
+    pub(super) fn build() -> Result<Self> {
+        let built = shell::build(shell::cargo().args(["test", "--workspace", "--no-run", "--quiet"]))?;
+        let (tests, binaries): (Vec<_>, Vec<_>) = built.into_iter().partition(|artifact| artifact.is_test);
+        let binaries: Vec<PathBuf> = binaries.into_iter().map(|artifact| artifact.executable).collect();
+        let suite = |artifact: shell::Artifact| Suite {
+            package: artifact.directory.file_name().unwrap_or_default().to_string_lossy().into_owned(),
+            target: artifact.integration_test,
+            executable: artifact.executable,
+            directory: artifact.directory,
+        };
+        let mut all: Vec<Suite> = tests.into_iter().map(suite).collect();
+        all.sort_by(|one, other| (&one.package, &one.target).cmp(&(&other.package, &other.target)));
+        Ok(Self { all, binaries: shell::directory(&binaries, "pgha-guard")? })
+    }
+
+    /// The agent's process tests.
+    pub(super) fn agent(&self) -> Result<&Suite> {
+        self.find("pgha-agent", "cluster")
+    }
+
+    /// The groups that install a cluster on lab hosts.
+    pub(super) fn cluster(&self) -> Result<&Suite> {
+        self.find("pgha-lab", "cluster")
+    }
+
+    fn find(&self, package: &str, target: &str) -> Result<&Suite> {
+        let found = self.all.iter().find(|suite| suite.package == package && suite.target.as_deref() == Some(target));
+        found.with_context(|| format!("cargo built no test `{target}` of {package}"))
+    }
+}
+
+impl Suite {
+    /// Runs it as the caller.
+    pub(super) fn command(&self) -> Command {
+        let mut command = Command::new(&self.executable);
+        command.current_dir(&self.directory);
+        command
+    }
+
+    /// Runs it as root, against the binaries in a directory. No test may skip itself for lack of a package.
+    pub(super) fn as_root(&self, binaries: &Path) -> Command {
+        let mut command = shell::as_root(&self.executable);
+        command.current_dir(&self.directory).env("PGHA_BIN_DIR", binaries).env("PGHA_TEST_ALL", "1");
+        command
+    }
+
+    /// The names of its tests that these arguments select.
+    pub(super) fn tests(&self, arguments: &[&str]) -> Result<Vec<String>> {
+        let list = shell::read(self.command().args(["--list", "--format=terse"]).args(arguments))?;
+        Ok(list.lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned).collect())
+    }
+
+    /// Runs one group of the cluster suite.
+    pub(super) fn group(&self, name: &str, binaries: &Path) -> Command {
+        let mut command = self.as_root(binaries);
+        command.args(group_arguments(name)).env_remove("PGHA_SECTION").env_remove("PGHA_LIST");
+        command
+    }
+
+    /// The sections of one group of the cluster suite.
+    pub(super) fn sections(&self, group: &str) -> Result<Vec<String>> {
+        let list = shell::read(self.command().args(group_arguments(group)).env("PGHA_LIST", "1"))?;
+        Ok(list.lines().filter_map(|line| line.strip_suffix(": section")).map(str::to_owned).collect())
+    }
+}
+
+fn group_arguments(name: &str) -> [String; 3] {
+    ["--ignored".to_owned(), "--exact".to_owned(), format!("group_{name}")]
+}
