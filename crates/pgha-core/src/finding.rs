@@ -99,7 +99,7 @@ findings! {
     /// Settings.
     SettingOverridden { setting: String, value: String, by: Origin } = "setting_overridden", "{setting} = '{value}' is in force, set by {by}, in place of the value that pgha needs", "pgha restores its own value at once where a reload does that; where the command line, a role or a database has it, remove it there, and restart Postgres";
     /// Settings.
-    SettingWasOverridden { setting: String, by: Origin, cost: String } = "setting_was_overridden", "{setting} was set by {by} and is pgha's again{cost}", "find out who did that; the settings that pgha owns follow from the cluster's state (docs/settings.md)";
+    SettingWasOverridden { setting: String, by: Origin, cost: String } = "setting_was_overridden", "{setting} was set by {by} and is pgha's again{cost}", "find out who did that; the settings that pgha owns follow from the cluster's state (docs/reference/cluster-settings.md)";
     /// Settings.
     SettingAwaitsRestart { setting: String, value: String, cost: &'static str } = "setting_awaits_restart", "{setting} = '{value}' is in force until Postgres is restarted, and pgha needs another value{cost}", "restart Postgres (`pghactl restart`): its configuration is right";
     /// Replication.
@@ -111,9 +111,9 @@ findings! {
     /// Settings.
     HeldBack { setting: String, value: String, members: String } = "held_back", "{setting} = {value} is held back here until {members} run with as much", "restart those standbys first: `pghactl restart --cluster --pending` does it all in the right order";
     /// Archive.
-    ArchiveGap { first: String, last: String } = "archive_gap", "WAL from {first} to {last} is not in the archive, and not on this member any more: nothing can be restored to a time between the backups before and after it", "with pgBackRest the archive's host begins a backup by itself, which closes the gap (`systemctl start pgha-backup` there does it at once); with a directory take a base backup from the primary (docs/operations.md), which is noticed within two minutes; where none is needed, remove archive-gap.json from the agent's state directory";
+    ArchiveGap { first: String, last: String } = "archive_gap", "WAL from {first} to {last} is not in the archive, and not on this member any more: nothing can be restored to a time between the backups before and after it", "with pgBackRest the archive's host begins a backup by itself, which closes the gap (`systemctl start pgha-backup` there does it at once); with a directory take a base backup from the primary (docs/guides/backup-and-restore.md), which is noticed within two minutes; where none is needed, remove archive-gap.json from the agent's state directory";
     /// Archive.
-    ArchivingFails { why: String, last: String } = "archiving_fails", "WAL does not get into the archive, and piles up here until the disk is full: {why}; last success: {last}", "mend what it names: the archive's host, its disk, or the way there; delete nothing in pg_wal (docs/operations.md, \"The archive host is down\")";
+    ArchivingFails { why: String, last: String } = "archiving_fails", "WAL does not get into the archive, and piles up here until the disk is full: {why}; last success: {last}", "mend what it names: the archive's host, its disk, or the way there; delete nothing in pg_wal (docs/guides/troubleshooting.md, \"WAL archiving fails\")";
     /// Archive.
     ArchiveBehind = "archive_behind", "64 files of WAL or more wait for the archive, which takes one after the other: the disk fills up while more is written than it takes", "a bulk load ends by itself; if it does not, look at the network and the archive's disk, or write less; `archiving_fails` tells where the archive takes nothing";
     /// Archive.
@@ -470,16 +470,18 @@ mod tests {
         assert_eq!(codes.len(), Finding::TABLE.len());
     }
 
-    /// `docs/findings.md` is made from the table above; `PGHA_BLESS=1` writes it anew.
+    /// `docs/reference/findings.md` is made from the table above; `PGHA_BLESS=1` writes it anew.
     #[test]
     fn the_documentation_is_up_to_date() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/findings.md");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/findings.md");
         let mut text = String::from(
-            "# What an agent finds, and what to do\n\n\
-             A finding is a standing condition of one member: something is wrong, or will do harm later, while the member does\n\
-             its work. `pghactl why` shows each with what to do; `GET /pgha` has them in `findings`; the metric `pgha_finding`\n\
-             counts them by word; the log has a line when one begins and one when it ends.\n\n\
-             Generated from `crates/pgha-core/src/finding.rs`.\n\n| word | what is so | what to do |\n|---|---|---|\n",
+            "# Findings\n\n\
+             A finding is a problem that a member reports while it keeps working. `pghactl why` shows each with its advice,\n\
+             `GET /pgha` lists them in `findings`, and the metric `pgha_finding` counts them by code. The log records when a\n\
+             finding appears and when it clears.\n\n\
+             Generated from `crates/pgha-core/src/finding.rs`.\n\n\
+             | Code | Message | Advice |\n\
+             |---|---|---|\n",
         );
         for (code, sentence, advice) in Finding::TABLE {
             text.push_str(&format!("| `{code}` | {sentence} | {advice} |\n"));

@@ -301,16 +301,18 @@ mod tests {
         assert_eq!(codes.len(), Reason::TABLE.len());
     }
 
-    /// `docs/decisions.md` is made from the table above; PGHA_BLESS=1 writes it anew.
+    /// `docs/reference/reasons.md` is made from the table above; PGHA_BLESS=1 writes it anew.
     #[test]
     fn the_documentation_is_up_to_date() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/decisions.md");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/reasons.md");
         let mut text = String::from(
-            "# What an agent says, and what it means\n\n\
-             Each turn of an agent's loop ends in one of these. The word is the `code` of `GET /pgha`, of the metric\n\
-             `pgha_reason` and of the log line; the sentence is what `pghactl why` and `systemctl status` show.\n\
-             *Info*: all is well. *Notice*: something is being done. *Warning*: somebody should look.\n\n\
-             Generated from `crates/pgha-core/src/reason.rs`.\n\n| word | severity | sentence |\n|---|---|---|\n",
+            "# Reasons\n\n\
+             Each iteration of an agent's loop ends with a reason. Its code appears in `GET /pgha`, in the metric `pgha_reason`\n\
+             and in the log; `pghactl why` and `systemctl status` show its message. *Info* is normal operation, *Notice* is an\n\
+             operation in progress, and *Warning* needs attention.\n\n\
+             Generated from `crates/pgha-core/src/reason.rs`.\n\n\
+             | Code | Severity | Message |\n\
+             |---|---|---|\n",
         );
         for (code, severity, sentence) in Reason::TABLE {
             text.push_str(&format!("| `{code}` | {severity:?} | {sentence} |\n"));

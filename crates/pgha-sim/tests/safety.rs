@@ -1,4 +1,4 @@
-//! docs/safety.md names every mutant and every invariant that there is, and no other.
+//! docs/internals/safety.md names every mutant and every invariant that there is, and no other.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ fn named(page: &str, begin: &str) -> BTreeSet<String> {
 #[test]
 fn the_argument_names_what_checks_it() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let page = std::fs::read_to_string(root.join("../../docs/safety.md")).expect("docs/safety.md");
+    let page = std::fs::read_to_string(root.join("../../docs/internals/safety.md")).expect("docs/internals/safety.md");
     let mutants: BTreeSet<String> =
         Mutant::value_variants().iter().filter_map(|it| Some(it.to_possible_value()?.get_name().to_owned())).collect();
     assert_eq!(named(&page, "- mutants "), mutants);
@@ -34,7 +34,7 @@ fn sources(dir: &Path) -> Vec<PathBuf> {
 #[test]
 fn what_enforces_it_exists() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let page = std::fs::read_to_string(root.join("docs/safety.md")).expect("docs/safety.md");
+    let page = std::fs::read_to_string(root.join("docs/internals/safety.md")).expect("docs/internals/safety.md");
     let crates =
         std::fs::read_dir(root.join("crates")).expect("crates").map(|it| it.expect("a crate").path().join("src"));
     let code: Vec<String> =
@@ -46,6 +46,9 @@ fn what_enforces_it_exists() {
             text.match_indices(it)
                 .any(|(at, _)| !text[at + it.len()..].starts_with(|c: char| c.is_alphanumeric() || c == '_'))
         };
-        assert!(code.iter().any(|text| defined.iter().any(|it| begins(text, it))), "docs/safety.md names `{name}`");
+        assert!(
+            code.iter().any(|text| defined.iter().any(|it| begins(text, it))),
+            "docs/internals/safety.md names `{name}`"
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! Health checks: which path answers 200 when (Patroni's paths; see docs/rest.md).
+//! Health checks: which path answers 200 when (Patroni's paths; see docs/reference/rest.md).
 
 use std::net::IpAddr;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! A consumer of a permanent logical slot misses no change, whoever leads.
 //!
-//! Source: docs/settings.md, "Permanent slots": it may be given again what it confirmed, and misses nothing. Where a
+//! Source: docs/reference/cluster-settings.md, "Permanent slots": it may be given again what it confirmed, and misses nothing. Where a
 //! leader had no such slot and made it anew, there is nothing to go on from.
 
 use super::Violation;

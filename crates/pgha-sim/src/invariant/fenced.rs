@@ -1,6 +1,6 @@
 //! Postgres is dead before anybody else can win the leadership.
 //!
-//! Source: docs/safety.md, L5: at the end of the lease, less the time that it takes, the agent fences. A host that stands still
+//! Source: docs/internals/safety.md, L5: at the end of the lease, less the time that it takes, the agent fences. A host that stands still
 //! has not fenced, and cannot write; its guard acts when it goes on.
 
 use super::Violation;

@@ -1,6 +1,6 @@
 //! What a leader writes has no effect once another leads, however late it comes.
 //!
-//! Source: docs/safety.md, L1: every write of a leader checks the epoch. (The client library sends a write
+//! Source: docs/internals/safety.md, L1: every write of a leader checks the epoch. (The client library sends a write
 //! also after its caller has given up on it.)
 
 use pgha_core::wire::Znode;

@@ -28,7 +28,7 @@ impl World {
         }
     }
 
-    /// What operators have asked for in a pause is done before it ends, as a whole (docs/operations.md).
+    /// What operators have asked for in a pause is done before it ends, as a whole (docs/guides/maintenance.md).
     pub(crate) fn check_orders_done(&mut self) {
         match self.unserved(true) {
             Some(text) => self.violate(Violation::new("orders", format!("at the end of a pause {text}"))),

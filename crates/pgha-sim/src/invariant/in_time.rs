@@ -1,6 +1,6 @@
 //! Nothing that makes a Postgres writable begins without a lease that holds.
 //!
-//! Source: docs/safety.md, L6: a candidate promotes only while its own lease holds.
+//! Source: docs/internals/safety.md, L6: a candidate promotes only while its own lease holds.
 
 use super::Violation;
 use crate::world::World;

@@ -1,6 +1,6 @@
 //! The permanent slot of a member never expires, is on every other member, and retains no WAL that its member does not need.
 //!
-//! Source: docs/settings.md, "Permanent slots". While a member tagged `replicatefrom` or `nostream` is present only its upstream has
+//! Source: docs/reference/cluster-settings.md, "Permanent slots". While a member tagged `replicatefrom` or `nostream` is present only its upstream has
 //! a slot for it, so nothing is promised of the others.
 
 use super::Violation;

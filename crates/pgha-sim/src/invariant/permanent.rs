@@ -1,6 +1,6 @@
 //! Permanent slots are there whoever leads, and none stands still.
 //!
-//! Source: docs/settings.md, "Permanent slots": a physical one exists on every member and moves with that of the primary; of
+//! Source: docs/reference/cluster-settings.md, "Permanent slots": a physical one exists on every member and moves with that of the primary; of
 //! a logical one each member that may lead has a copy. What was confirmed before the faults were over is known everywhere at the end:
 //! positions go from the primary to ZooKeeper to its standbys, once a heartbeat each, and decoding may take its time.
 

@@ -1,6 +1,6 @@
 //! A rejoin never discards what the leader has, and never touches the data of whoever holds the leadership.
 //!
-//! Source: Patroni's incidents with wiped data directories (issues 2302, 2220, 1493), and docs/safety.md, H2.
+//! Source: Patroni's incidents with wiped data directories (issues 2302, 2220, 1493), and docs/internals/safety.md, H2.
 
 use super::Violation;
 use crate::model::wal::Position;

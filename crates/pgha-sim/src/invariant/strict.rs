@@ -1,6 +1,6 @@
 //! In strict mode the primary never strikes off its last synchronous standby.
 //!
-//! Source: docs/settings.md, `synchronous_mode_strict`: commits wait also when there is no standby. A standby that has left has
+//! Source: docs/reference/cluster-settings.md, `synchronous_mode_strict`: commits wait also when there is no standby. A standby that has left has
 //! every commit that was acknowledged, for as long as none is acknowledged without another on record.
 
 use pgha_core::action::{Action, Write};

@@ -1,6 +1,6 @@
 //! A member that has given its word not to lead does not lead.
 //!
-//! Source: docs/safety.md, F1: a word is never given while the member leads or reaches for the leadership.
+//! Source: docs/internals/safety.md, F1: a word is never given while the member leads or reaches for the leadership.
 
 use super::Violation;
 use crate::world::World;

@@ -1,5 +1,5 @@
 //! A leader that shows no sign of life, although its lease may hold. Standbys that leave it together end its commits: those need not
-//! wait for the end of the lease (docs/safety.md, S9).
+//! wait for the end of the lease (docs/internals/safety.md, S9).
 
 use serde::{Deserialize, Serialize};
 
