@@ -99,6 +99,23 @@ mod tests {
     }
 
     #[test]
+    fn the_file_of_the_first_release_is_read_completely() {
+        let dir = tempfile::tempdir().unwrap();
+        let text = r#"{"promoted_to":2,"promoting_to":3,"led_in":7,"unrecorded":true,"rewind_unfinished":true,"old_data_kept":true}"#;
+        std::fs::write(dir.path().join("past.json"), text).unwrap();
+        let expected = DataDirHistory {
+            promoted_to: Some(Timeline(2)),
+            promoting_to: Some(Timeline(3)),
+            last_leader_epoch: Some(Epoch(7)),
+            unrecorded: true,
+            cluster: None,
+            rewind_unfinished: true,
+            old_data_kept: true,
+        };
+        assert_eq!(HistoryFile::open(dir.path()).unwrap().read(), expected);
+    }
+
+    #[test]
     fn what_could_not_be_written_is_not_seen() {
         let dir = tempfile::tempdir().unwrap();
         let data_dir_history = HistoryFile::open(dir.path()).unwrap();

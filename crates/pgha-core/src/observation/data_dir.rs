@@ -16,6 +16,7 @@ pub struct DataDirHistory {
     /// The last timeline that it gave the order to begin; nobody may have been there to see what came of that.
     pub promoting_to: Option<Timeline>,
     /// The leadership under which it last accepted writes.
+    #[serde(alias = "led_in")]
     pub last_leader_epoch: Option<Epoch>,
     /// This member made its data itself, for a cluster that it has not seen recorded: nobody can have relied on it.
     pub unrecorded: bool,
