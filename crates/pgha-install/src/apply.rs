@@ -11,7 +11,7 @@ use crate::facts::Facts;
 use crate::gate::{Copying, MemberRole};
 use crate::interrupt::Interrupt;
 use crate::inventory::Role;
-use crate::legacy::{Order, is_format_1};
+use crate::legacy::is_format_1;
 use crate::manifest::{BEGUN, PAUSED};
 use crate::outcome::Outcome;
 use crate::plan::{HostPlan, Plan};
@@ -212,12 +212,11 @@ impl<'a> Run<'a> {
             self.spares_server(remote).await?;
         }
         let runs = self.runs_member(&plan.host);
-        // From the turn of a format 1 primary to that of its only synchronous standby, the gates could never pass.
-        let gap = Order::of(&self.blueprint.cluster, self.facts).filter(|order| order.has_gap);
-        let opens_gap = gap.is_some_and(|order| order.primary == plan.host);
-        let may_close_gap = self.facts.get(&plan.host).is_some_and(is_format_1);
+        let has_gap = self.plan.synchronous_gap;
+        // Its `pghactl` has no `wait`, and its agent no findings to compare with.
+        let is_old = self.facts.get(&plan.host).is_some_and(is_format_1);
         // A member that nobody can use may be what this turn mends, or what an undone change puts right.
-        if member && runs && !paused && !may_close_gap && !remote.is_useless().await? {
+        if member && runs && !paused && !has_gap && !is_old && !remote.is_useless().await? {
             remote.await_whole(agents, FIRST, SETTLE).await?;
         }
         let before = if member && runs { remote.findings().await? } else { Vec::new() };
@@ -231,7 +230,7 @@ impl<'a> Run<'a> {
         if member {
             self.member(remote, false).await?;
         }
-        if member && !paused && !opens_gap {
+        if member && !paused && !has_gap {
             if self.awaits_restart(remote) {
                 remote.await_pending().await?;
                 self.settle(remote, agents).await?;
@@ -239,7 +238,9 @@ impl<'a> Run<'a> {
                 // What somebody has put off stays so.
                 remote.await_whole(agents, GATE, SETTLE).await?;
             }
-            remote.takes_settings(&before).await?;
+            if !is_old {
+                remote.takes_settings(&before).await?;
+            }
         }
         self.remember((remote, plan)).await
     }

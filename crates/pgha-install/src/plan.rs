@@ -79,9 +79,8 @@ pub struct Plan {
     pub ensemble: Option<EnsembleChange>,
     /// In the cluster's settings.
     pub settings: Vec<SettingChange>,
-    /// During the upgrade from format 1, the primary has no synchronous standby until this member is upgraded.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub no_synchronous_standby_until: Option<String>,
+    /// During the upgrade from format 1, the primary is without a synchronous standby for a time.
+    pub synchronous_gap: bool,
     /// Inside the database, whichever host is the primary by then.
     pub database: DatabasePlan,
 }
@@ -297,7 +296,7 @@ impl Plan {
             pause: (left && paused) || (alive && differs && !paused),
             ensemble: EnsembleChange::make(blueprint, all).filter(|_| !cluster.hosts.is_empty()),
             settings: current.map(|config| settings::changes(cluster, config)).unwrap_or_default(),
-            no_synchronous_standby_until: Order::of(cluster, all).filter(|order| order.has_gap).map(|order| order.last),
+            synchronous_gap: Order::of(cluster, all).has_gap,
             database,
         })
     }
@@ -311,7 +310,7 @@ impl Plan {
             pause: false,
             ensemble: None,
             settings: Vec::new(),
-            no_synchronous_standby_until: None,
+            synchronous_gap: false,
             database,
         }
     }
@@ -360,12 +359,13 @@ impl Plan {
         dangers.extend(
             owners.map(|owner| format!("{owner} gets another password: its clients need that for new connections")),
         );
-        dangers.extend(self.no_synchronous_standby_until.iter().map(|standby| {
-            format!(
-                "from the primary's upgrade to that of {standby} there is no synchronous standby and no automatic failover; in \
-                 strict mode commits wait for that time"
-            )
-        }));
+        if self.synchronous_gap {
+            dangers.push(
+                "until the primary and a standby are both upgraded, there may be no synchronous standby and no automatic \
+                 failover; in strict mode commits wait for that time"
+                    .to_owned(),
+            );
+        }
         if self.pause {
             dangers.push(
                 "the cluster is paused until all members have the new timing: nobody takes over meanwhile".to_owned(),

@@ -47,7 +47,7 @@ impl<'a> Rollout<'a> {
             };
             group.push(host);
         }
-        let last = Order::of(cluster, facts).map(|order| order.last);
+        let last = Order::of(cluster, facts).last;
         rollout.turns.sort_by_key(|host| {
             (last.as_ref() == Some(&host.host), facts.get(&host.host).map(|facts| rank(cluster, &host.host, facts)))
         });

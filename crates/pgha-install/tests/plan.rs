@@ -514,7 +514,7 @@ fn who_interrupts_somebody_comes_alone_and_the_primary_last() {
             pause: false,
             ensemble: None,
             settings: Vec::new(),
-            no_synchronous_standby_until: None,
+            synchronous_gap: false,
             database: DatabasePlan::default(),
             leaving: Vec::new(),
         };

@@ -107,7 +107,10 @@ fn undecided(inventory: &Inventory, tls: Tls) -> BTreeSet<LegacyAccess> {
             inventory.postgres.tls.is_none() && tls != Tls::Off
         }
         LegacyAccess::RemoteSuperuser => inventory.postgres.superuser.is_none(),
-        LegacyAccess::RestPlaintext => inventory.rest.clear.is_none(),
+        // Plaintext would bypass the client certificates.
+        LegacyAccess::RestPlaintext => {
+            inventory.rest.clear.is_none() && inventory.rest.verify_client != config::VerifyClient::Required
+        }
         LegacyAccess::StatsPlaintext => inventory.haproxy.stats_tls.is_none(),
         LegacyAccess::ZookeeperPlaintext => inventory.zookeeper.tls.is_none(),
     };

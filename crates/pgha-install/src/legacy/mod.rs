@@ -11,5 +11,5 @@ mod tests;
 
 pub use access::LegacyAccess;
 pub(crate) use format1::is_format_1;
-pub use kept::kept;
+pub(crate) use kept::{kept, recorded};
 pub(crate) use order::Order;

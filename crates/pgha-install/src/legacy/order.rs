@@ -12,26 +12,32 @@ use crate::facts::Facts;
 use crate::inventory::Role;
 
 /// See the module.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Order {
-    pub(crate) primary: String,
     /// The synchronous standby that is upgraded after the primary.
-    pub(crate) last: String,
-    /// No other standby can be synchronous, so the primary has none until `last` is upgraded.
+    pub(crate) last: Option<String>,
+    /// The primary is without a synchronous standby for a part of the pass, so no gate may wait for one.
     pub(crate) has_gap: bool,
 }
 
 impl Order {
-    /// `None` unless the primary is in format 1 and has a synchronous standby.
-    pub(crate) fn of(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Option<Self> {
-        let (primary, view) = all.iter().find(|(_, facts)| facts.is_primary() && is_format_1(facts))?;
-        let last = view.synchronous.iter().find(|name| all.get(*name).is_some_and(is_format_1))?;
+    /// The default unless the primary is in format 1 and in a synchronous mode.
+    pub(crate) fn of(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Self {
+        let is_synchronous = |facts: &Facts| facts.settings.as_ref().is_some_and(|it| it.settings().is_synchronous());
+        let primary = all.iter().find(|(_, facts)| facts.is_primary() && is_format_1(facts) && is_synchronous(facts));
+        let Some((primary, view)) = primary else { return Self::default() };
+        let Some(last) = view.synchronous.iter().find(|name| all.get(*name).is_some_and(is_format_1)) else {
+            // With an upgraded synchronous standby, the primary already runs the new agent.
+            return Self {
+                last: None,
+                has_gap: view.synchronous.is_empty() && cluster.with(Role::Postgres).count() > 1,
+            };
+        };
         let can_be_synchronous = |host: &Host| {
             let (name, tags) = (host.name.as_str(), &host.tags);
             let is_barred = tags.nosync || tags.nostream || tags.replicatefrom.is_some();
             name != primary && name != last && !is_barred && all.get(name).is_some_and(Facts::is_in_use)
         };
-        let has_gap = !cluster.with(Role::Postgres).any(can_be_synchronous);
-        Some(Self { primary: primary.clone(), last: last.clone(), has_gap })
+        Self { last: Some(last.clone()), has_gap: !cluster.with(Role::Postgres).any(can_be_synchronous) }
     }
 }

@@ -1,4 +1,6 @@
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+
+use pgha_core::wire::ClusterConfig;
 
 use super::LegacyAccess::*;
 use super::*;
@@ -67,6 +69,7 @@ fn each_key_closes_its_own_access_permanently() {
         ("[postgres.parameters]\nssl = \"off\"", PostgresPlaintext),
         ("[postgres]\nsuperuser = []", RemoteSuperuser),
         ("[rest]\nclear = \"checks\"", RestPlaintext),
+        ("[rest]\nverify_client = \"required\"", RestPlaintext),
         ("[haproxy]\nstats_tls = true", StatsPlaintext),
         ("[zookeeper]\ntls = \"require\"", ZookeeperPlaintext),
     ] {
@@ -82,20 +85,31 @@ fn an_operators_certificates_are_kept_and_pghas_own_are_not_taken_for_them() {
     let with_ssl = |facts| Facts { postgres_ssl: true, ..facts };
     assert_eq!(kept_by("", [with_ssl(format_1()), format_1(), format_1()]), LegacyAccess::ALL);
     assert_eq!(kept_by("", [with_ssl(with_manifest(manifest::PATH, &USUAL)), format_1(), format_1()]), USUAL);
+    let mut interrupted = with_ssl(format_1());
+    interrupted.files.extend(with_manifest(manifest::BEGUN, &USUAL).files);
+    assert_eq!(kept_by("", [interrupted, Facts::default(), Facts::default()]), USUAL);
 }
 
 #[test]
 fn the_synchronous_standby_follows_the_primary() {
-    let order = |tags: &str, primary: Facts, synchronous: &[&str]| {
-        let synchronous: BTreeSet<_> = synchronous.iter().map(|name| (*name).to_owned()).collect();
-        let primary = Facts { agent: [("primary".to_owned(), 200)].into(), synchronous, ..primary };
-        Order::of(&cluster("", tags), &hosts([primary, format_1(), format_1()])).map(|it| (it.last, it.has_gap))
+    let order = |tags: &str, mut facts: [Facts; 3], mode: &str, synchronous: &[&str]| {
+        facts[0].agent.insert("primary".to_owned(), 200);
+        facts[0].synchronous = synchronous.iter().map(|name| (*name).to_owned()).collect();
+        facts[0].settings = ClusterConfig::parse(format!("{{\"synchronous_mode\":{mode}}}").as_bytes()).ok();
+        let order = Order::of(&cluster("", tags), &hosts(facts));
+        (order.last.unwrap_or_default(), order.has_gap)
     };
-    assert_eq!(order("", format_1(), &["c"]), Some(("c".to_owned(), false)));
-    assert_eq!(order("", format_1(), &["b", "c"]), Some(("b".to_owned(), false)), "quorum");
-    assert_eq!(order("nosync = true", format_1(), &["b"]), Some(("b".to_owned(), true)));
-    assert_eq!(order("", format_1(), &[]), None, "asynchronous");
-    assert_eq!(order("", with_manifest(manifest::PATH, &USUAL), &["b"]), None);
+    let old = || [format_1(), format_1(), format_1()];
+    let upgraded = || with_manifest(manifest::PATH, &USUAL);
+    assert_eq!(order("", old(), "true", &["c"]), ("c".to_owned(), false));
+    assert_eq!(order("", old(), "\"quorum\"", &["b", "c"]), ("b".to_owned(), false));
+    assert_eq!(order("nosync = true", old(), "true", &["b"]), ("b".to_owned(), true));
+    assert_eq!(order("", old(), "false", &[]), (String::new(), false));
+    assert_eq!(order("", [upgraded(), format_1(), format_1()], "true", &[]), (String::new(), false));
+    let after_failover = [format_1(), upgraded(), upgraded()];
+    assert_eq!(order("", after_failover, "true", &[]), (String::new(), true), "no gate may wait for a standby");
+    let interrupted = [format_1(), upgraded(), format_1()];
+    assert_eq!(order("", interrupted, "true", &["b"]), (String::new(), false));
 }
 
 #[test]

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use super::findings::Findings;
 use crate::facts::Facts;
-use crate::legacy::is_format_1;
+use crate::legacy::{is_format_1, recorded};
 use crate::role::Blueprint;
+use crate::settings;
 
 pub(super) fn judge(blueprint: &Blueprint, all: &BTreeMap<String, Facts>, findings: &mut Findings) {
     const FIRST: &str = "run `pgha-install` with the unchanged inventory first";
@@ -15,6 +16,23 @@ pub(super) fn judge(blueprint: &Blueprint, all: &BTreeMap<String, Facts>, findin
     if all.values().any(|facts| facts.paused) {
         let what = "the upgrade restarts each standby, and the cluster is paused: its agent would not start PostgreSQL";
         findings.refuse(host, what, "run `pghactl resume` first");
+    }
+    // Only a primary shows whether PostgreSQL uses an operator's certificates.
+    if !all.values().any(|facts| facts.is_primary() || recorded(facts).is_some()) {
+        let help = "start the cluster first (`systemctl start pgha-agent`); `pghactl why` shows what keeps it down";
+        findings.refuse(host, "the upgrade needs a running cluster, and no member is the primary", help);
+    }
+    // That release applied `synchronous` and `failsafe` only when it created the cluster.
+    let current = all.values().find_map(|facts| facts.settings.as_ref());
+    for change in current.iter().flat_map(|config| settings::changes(&blueprint.cluster, config)) {
+        findings.refuse(
+            host,
+            format!(
+                "the cluster has {} = {}, and the inventory would now reset it to {}",
+                change.name, change.before, change.after
+            ),
+            "remove `synchronous` and `failsafe` from [cluster], or make them match the cluster",
+        );
     }
     if blueprint.changes_timing(facts) {
         findings.refuse(host, "`timing` cannot change in the run that upgrades the cluster", FIRST);

@@ -349,7 +349,11 @@ fn units(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(), Rende
 /// A standby of format 1 cannot stream under the new agent: it lacks `PGSERVICEFILE`, by which it finds its `application_name`.
 /// The primary needs that only as a standby, and is restarted then.
 fn restart_standby(agent: Unit, steps: &mut StepBuilder) -> Unit {
-    let script = format!("set -eu; systemctl stop {UNIT}; systemctl stop {POSTGRES}");
+    let script = format!(
+        "set -eu; if curl -sf -m 5 -o /dev/null http://127.0.0.1:{REST_PORT}/primary; then \
+         echo 'it has become the primary since the plan was made; run pgha-install again' >&2; exit 1; fi; \
+         systemctl stop {UNIT}; systemctl stop {POSTGRES}"
+    );
     let stop = Command::new("stop-standby", "stop the standby; the new agent starts it", script, |_, _| true);
     steps.add(Phase::Agents, stop.patience(Duration::from_secs(300)));
     agent
@@ -532,7 +536,8 @@ fn steady(mut wanted: BTreeMap<String, String>, facts: &Facts) -> BTreeMap<Strin
     let Some(config) = text.and_then(|text| Config::parse(text).ok()) else { return wanted };
     let megabytes = |value: &str| value.strip_suffix("MB").and_then(|number| number.parse::<u64>().ok());
     for (name, value) in &mut wanted {
-        if let Some(has) = config.postgres.defaults.get(name)
+        // Format 1 has these values among the parameters.
+        if let Some(has) = config.postgres.defaults.get(name).or_else(|| config.postgres.parameters.get(name))
             && let (Some(old), Some(new)) = (megabytes(has), megabytes(value))
             && old.abs_diff(new) * 20 <= new
         {
