@@ -87,11 +87,12 @@ pub(crate) fn recovery() -> Group {
 
 pub(crate) fn upgrade() -> Group {
     let after_upgrade = [
-        Section::new("calls-after", upgrade::calls::compare),
         Section::new("rows-and-settings", upgrade::data::rows_and_settings),
         Section::new("restore-old-backup", upgrade::data::restore),
         Section::new("replay-journals", upgrade::data::replay),
         Section::new("failover-after", upgrade::failover),
+        // After a failover, like the calls before: only an agent that has promoted its server reports `takeover`.
+        Section::new("calls-after", upgrade::calls::compare).after("failover-after"),
         Section::new("close-legacy-access", upgrade::close_legacy_access),
     ];
     let mut sections = vec![
