@@ -21,6 +21,8 @@ pub const ZOOKEEPER_PORT: u16 = 2181;
 pub const ZOOKEEPER_PEER_PORTS: (u16, u16) = (2888, 3888);
 /// Port of pgBackRest's TLS server.
 pub const PGBACKREST_PORT: u16 = 8432;
+/// The agent's configuration file.
+pub(crate) const AGENT_CONFIG: &str = "/etc/pgha/agent.toml";
 /// The kernel's first watchdog, under its old name.
 pub const WATCHDOG: &str = "/dev/watchdog";
 

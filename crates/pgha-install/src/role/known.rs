@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use pgha_core::config::Config;
 
-use crate::cluster::Cluster;
+use crate::cluster::{AGENT_CONFIG, Cluster};
 use crate::facts::Facts;
 use crate::inventory::Role;
 use crate::script;
@@ -12,7 +12,7 @@ use crate::script;
 /// The agent's unit.
 pub(crate) const UNIT: &str = "pgha-agent.service";
 /// What the agent is told.
-pub(crate) const CONFIG: &str = "/etc/pgha/agent.toml";
+pub(crate) const CONFIG: &str = AGENT_CONFIG;
 /// The unit of a ZooKeeper server.
 pub(crate) const SERVER: &str = "pgha-zookeeper.service";
 /// What that runs with: its settings, and where it keeps the newest list of servers.
