@@ -18,6 +18,7 @@ use super::known::{SERVER, SERVER_STATE, had, runs_with_configuration};
 use crate::cluster::Cluster;
 use crate::facts::Facts;
 use crate::inventory::Role;
+use crate::manifest::Manifest;
 
 /// How far a host is, or is to be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -70,8 +71,8 @@ impl Stage {
     /// Where a server is by what it runs with; `None` where it is new.
     fn of_server(facts: &Facts) -> Option<Self> {
         let Some(config) = facts.files.get(SERVER_STATE).and_then(|file| file.text.as_ref()) else {
-            // Every later server writes that file when it starts; one of format 1 runs without it.
-            return facts.runs(SERVER).then_some(Self::Plain);
+            // A server of format 1 runs without that file, on a host without a manifest.
+            return (facts.runs(SERVER) && Manifest::of(facts).is_none()).then_some(Self::Plain);
         };
         // ZooKeeper may write the file anew, with the settings in another order.
         let is = |stage: &Self| stage.speech().lines().all(|setting| config.lines().any(|line| line == setting));
@@ -104,7 +105,7 @@ impl Stage {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::facts::FileFact;
+    use crate::facts::{FileFact, UnitFact};
 
     #[test]
     fn nobody_is_more_than_one_stage_ahead() {
@@ -133,5 +134,10 @@ mod tests {
         assert_eq!(next(&[("a", offered), ("b", offered)]), Stage::Offered, "c does not answer");
         assert_eq!(next(&[("a", spoken), ("b", spoken), ("c", spoken)]), Stage::Required);
         assert_eq!(next(&[("a", required), ("b", required)]), Stage::Required);
+
+        let running = UnitFact { active: "active".to_owned(), ..UnitFact::default() };
+        let format_1 = Facts { units: [(SERVER.to_owned(), running)].into(), ..Facts::default() };
+        let all = ["a", "b", "c", "d"].map(|name| (name.to_owned(), format_1.clone())).into();
+        assert_eq!(Stage::next(&cluster, &all), Stage::Offered);
     }
 }
