@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
+use nix::sys::stat::{Mode, umask};
 use nix::unistd::User;
 use tempfile::TempDir;
 
@@ -27,6 +28,8 @@ pub(crate) struct Place {
 impl Place {
     pub(crate) fn shared() -> Arc<Self> {
         static SHARED: Mutex<Weak<Place>> = Mutex::new(Weak::new());
+        // User `postgres` must be able to read the files and directories that tests create as root.
+        umask(Mode::S_IWGRP | Mode::S_IWOTH);
         let mut shared = SHARED.lock().unwrap_or_else(PoisonError::into_inner);
         shared.upgrade().unwrap_or_else(|| {
             let place = Arc::new(Self::find());
