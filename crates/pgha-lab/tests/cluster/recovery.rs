@@ -87,8 +87,9 @@ pub(crate) fn pitr(site: &Site<'_>) -> Result<String> {
     ensure!(steps.len() == 7, "other steps: {steps:#?}");
     let forget = steps.pop().context("no command")?;
     let first = cluster.await_complete(LIMIT)?.other;
-    // The one of the installation may have lost its primary to a fault.
-    let backup = "systemctl stop pgha-backup; systemctl start --wait pgha-backup";
+    // The first start waits for the installation's backup, which may still run. Stopping it would leave its lock on the primary
+    // for a moment.
+    let backup = "systemctl start pgha-backup; systemctl start --wait pgha-backup";
     cluster.host(BALANCER)?.run(&format!("{backup} || {{ journalctl -u pgha-backup -n 20 >&2; false; }}"))?;
     cluster.write("CREATE TABLE wanted AS SELECT 1 AS row")?;
     // The end of a backup is known to the second, and what is restored to must come after it.
