@@ -14,6 +14,7 @@ mod check;
 pub mod cluster;
 pub mod content;
 mod databases;
+mod defaults;
 mod diff;
 pub mod ensemble;
 pub mod event;

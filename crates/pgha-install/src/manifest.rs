@@ -33,6 +33,9 @@ pub struct Manifest {
     /// What the cluster has kept since its upgrade from format 1.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub legacy_access: BTreeSet<LegacyAccess>,
+    /// The revision of the stored defaults that the cluster has been migrated to.
+    #[serde(default)]
+    pub defaults: u32,
 }
 
 impl Manifest {
@@ -42,9 +45,10 @@ impl Manifest {
         secrets: &Secrets,
         resources: BTreeMap<String, String>,
         legacy_access: BTreeSet<LegacyAccess>,
+        defaults: u32,
     ) -> Self {
         let (installation, cluster) = (secrets.installation().to_owned(), cluster.name.to_string());
-        Self { installation, cluster, resources, legacy_access }
+        Self { installation, cluster, resources, legacy_access, defaults }
     }
 
     /// With what stays on the host whether anybody wants it or not, for the day on which the host leaves the cluster.
@@ -110,6 +114,7 @@ mod tests {
             cluster: "main".to_owned(),
             resources: ids.iter().map(|id| ((*id).to_owned(), "sum".to_owned())).collect(),
             legacy_access: BTreeSet::new(),
+            defaults: 0,
         };
         let before =
             manifest(&["directory /data", "file /etc/a", "file /etc/b", "packages", "unit a.service", "user u"]);

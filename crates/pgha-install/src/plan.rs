@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use crate::cluster::{Database, Host, ZOOKEEPER_PORT};
 use crate::content::Content;
+use crate::defaults;
 use crate::ensemble::{Ensemble, Voters};
 use crate::facts::Facts;
 use crate::inventory::Role;
@@ -158,7 +159,7 @@ impl HostPlan {
         let resources = steps.iter().map(|step| (step.resource.id(), step.resource.digest())).collect();
         let kept = Manifest::of(facts);
         let access = legacy::kept(&blueprint.cluster, all);
-        let wanted = Manifest::new(&blueprint.cluster, &blueprint.secrets, resources, access)
+        let wanted = Manifest::new(&blueprint.cluster, &blueprint.secrets, resources, access, defaults::revision(all))
             .remembering(&Manifest::all_of(facts));
         let mut before = Before::default();
         let mut items = Vec::new();
@@ -276,6 +277,7 @@ impl Plan {
             Some(HostPlan { host: host.name.to_string(), items, manifest: None })
         });
         let current = all.values().find_map(|facts| facts.settings.as_ref());
+        let named = current.into_iter().flat_map(|config| settings::changes(cluster, config));
         let (alive, paused) = (all.values().any(Facts::is_in_use), all.values().any(|facts| facts.paused));
         let differs = all.values().any(|facts| blueprint.changes_timing(facts));
         let silent = cluster.with(Role::Postgres).find(|member| !all.contains_key(member.name.as_str()));
@@ -295,7 +297,7 @@ impl Plan {
             leaving: leaving.collect(),
             pause: (left && paused) || (alive && differs && !paused),
             ensemble: EnsembleChange::make(blueprint, all).filter(|_| !cluster.hosts.is_empty()),
-            settings: current.map(|config| settings::changes(cluster, config)).unwrap_or_default(),
+            settings: named.chain(defaults::changes(cluster, all)).collect(),
             synchronous_gap: Order::of(cluster, all).has_gap,
             database,
         })
@@ -371,7 +373,8 @@ impl Plan {
                 "the cluster is paused until all members have the new timing: nobody takes over meanwhile".to_owned(),
             );
         }
-        dangers.extend(self.settings.iter().map(|SettingChange { name, before, after }| {
+        let named = self.settings.iter().filter(|change| !change.former_default);
+        dangers.extend(named.map(|SettingChange { name, before, after, .. }| {
             format!("the cluster has {name} = {before}, and gets {after}: take that out of the inventory to keep what somebody has set")
         }));
         dangers
@@ -410,8 +413,13 @@ impl fmt::Display for Plan {
         }
         if !self.settings.is_empty() {
             writeln!(f, "cluster:")?;
-            for SettingChange { name, before, after } in &self.settings {
-                writeln!(f, "  ~ change {name}\n      -{before}\n      +{after}")?;
+            for SettingChange { name, before, after, former_default } in &self.settings {
+                let why = if *former_default {
+                    " (a former default of pgha; set it in the inventory to keep it)"
+                } else {
+                    ""
+                };
+                writeln!(f, "  ~ change {name}{why}\n      -{before}\n      +{after}")?;
             }
         }
         if !self.database.is_empty() {

@@ -11,11 +11,13 @@ use crate::inventory::Synchronous;
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct SettingChange {
     /// Its name, as `pghactl config` has it.
-    pub name: &'static str,
+    pub name: String,
     /// What the cluster has; null where that is nothing.
     pub before: Value,
-    /// What the inventory says.
+    /// What it gets; null removes it.
     pub after: Value,
+    /// The change comes from a new default of pgha, and not from the inventory.
+    pub former_default: bool,
 }
 
 /// The settings that a cluster has otherwise than its inventory. What the inventory does not name is the cluster's own affair.
@@ -42,7 +44,14 @@ pub fn changes(cluster: &Cluster, config: &ClusterConfig) -> Vec<SettingChange> 
     };
     let before = |name: &str| config.raw().get(name).cloned().unwrap_or_default();
     let differing = wanted.into_iter().filter(differs);
-    differing.map(|(name, after)| SettingChange { name, before: before(name), after }).collect()
+    differing
+        .map(|(name, after)| SettingChange {
+            name: name.to_owned(),
+            before: before(name),
+            after,
+            former_default: false,
+        })
+        .collect()
 }
 
 #[cfg(test)]

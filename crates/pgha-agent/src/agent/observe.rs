@@ -26,6 +26,7 @@ use super::Agent;
 use super::probe::{BRIEF, Dying, Gone};
 use super::seen::{Seen, upstream};
 use crate::jobs;
+use crate::postgres::conf;
 use crate::postgres::log::Log;
 use crate::postgres::query::{Heartbeat, RoleSeen};
 use crate::postgres::restore_gate::Mark;
@@ -263,7 +264,7 @@ impl Agent {
         if let (RoleSeen::Standby { conninfo, .. }, Role::Standby(standby)) = (&heartbeat.role, &mut running.role) {
             standby.upstream = documents.members.keys().find_map(|name| {
                 let upstream = upstream(documents, name)?;
-                (self.context.conf.conninfo(&upstream) == *conninfo).then_some(upstream.name)
+                (self.context.conf.conninfo(&upstream) == conf::without_timeout(conninfo)).then_some(upstream.name)
             });
             if standby.streaming
                 && let Err(error) = Mark::Streaming.set(&self.context.config)

@@ -46,6 +46,8 @@ pub(super) struct SettingsCare {
     given: Vec<Given>,
     /// The names of those that may receive WAL, by their numbers.
     roles: BTreeMap<i64, String>,
+    /// The server was a standby at the last answer.
+    was_standby: bool,
     /// The settings have changed since they were last vetted.
     changed: bool,
     vetting: Option<JoinHandle<Vetted>>,
@@ -180,6 +182,9 @@ impl SettingsCare {
                     self.altered = answers.altered;
                     self.changed = true;
                 }
+                // A primary has other timeouts. They are written here, and not while clients wait for the promotion.
+                let is_standby = seen.observation.postgres.standby().is_some();
+                self.changed |= std::mem::replace(&mut self.was_standby, is_standby) != is_standby;
                 self.found = answers.found;
                 self.given = answers.given;
                 self.roles = answers.roles;

@@ -35,7 +35,7 @@ fn text(data_dir: &Path) -> io::Result<String> {
 }
 
 /// The value that a line of a configuration file gives (`ParseConfigFp` and `DeescapeQuotedString` in `guc-file.l`).
-fn value_in(line: &str) -> String {
+pub(super) fn value_in(line: &str) -> String {
     let name_ends = |char: char| matches!(char, '=' | ' ' | '\t');
     let (_, rest) = line.trim_start().split_once(name_ends).unwrap_or_default();
     let rest = rest.trim_start_matches(name_ends);

@@ -5,7 +5,7 @@
 //! | `postgresql.base.conf` | what `initdb` wrote | never |
 //! | `postgresql.conf` | includes the others; settings of cluster and member | with the settings |
 //! | `pgha.sync.conf` | `synchronous_standby_names` | with the synchronous standbys |
-//! | `pgha.upstream.conf` | `primary_conninfo`, `primary_slot_name` | with the leader |
+//! | `pgha.upstream.conf` | `primary_conninfo`, `primary_slot_name`, a standby's `wal_receiver_timeout` | with the leader |
 //! | `pg_hba.conf` | who may connect | with the settings |
 //!
 //! Three small files instead of one, so that a change of one concern cannot undo another.
@@ -14,6 +14,7 @@ mod archive;
 mod bounds;
 mod hba;
 pub(super) mod line;
+mod member_timeouts;
 mod running;
 #[cfg(test)]
 mod tests;
@@ -27,14 +28,15 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use pgha_core::config::Config;
 use pgha_core::finding::Finding;
 use pgha_core::lsn::SegmentSize;
-use pgha_core::parameters::OWNED_PARAMETERS;
 use pgha_core::parameters::value::{Unit, parse_int};
+use pgha_core::parameters::{OWNED_PARAMETERS, defaults};
 use pgha_core::places::{LEAST, RESERVED};
 use pgha_host::files;
 
 pub(crate) use self::bounds::Bounds;
 use self::bounds::{LOGICAL, listed};
 use self::line::{number, number_for, quote, setting_in};
+pub(crate) use self::member_timeouts::without_timeout;
 pub(crate) use self::upstream::{COPY, Upstream};
 use crate::live::Live;
 use crate::postgres::restore_gate::{self, Mark};
@@ -80,26 +82,6 @@ struct Rendered {
     raised: BTreeSet<Finding>,
     asked: Asked,
 }
-
-/// Settings that every member gets unless somebody sets them. Each is needed for quick and safe failover.
-const DEFAULTS: &[(&str, &str)] = &[
-    ("wal_level", "replica"),
-    ("max_wal_senders", "10"),
-    ("max_replication_slots", "10"),
-    // A standby that lost its upstream tries again after this; Postgres' own default is 5 s.
-    ("wal_retrieve_retry_interval", "500ms"),
-    // A dead standby or primary is noticed within this, not after a minute.
-    ("wal_sender_timeout", "5s"),
-    ("wal_receiver_timeout", "5s"),
-    ("archive_timeout", "60"),
-    // Little: pg_rewind copies everything in pg_wal, and what a member misses is kept by its slot and the archive.
-    ("wal_keep_size", "64MB"),
-    // A standby that stays away must not fill the disk; what it misses then comes from the archive.
-    ("max_slot_wal_keep_size", "4GB"),
-    ("log_line_prefix", "%m [%p] %q%u@%d "),
-    // The words in which Postgres gives the reason of its end are understood in this language alone.
-    ("lc_messages", "C"),
-];
 
 /// What Postgres 15 has of [`pgha_core::overrides::CAPACITIES`] where no file says otherwise.
 const BUILT_IN: [(&str, u64); 5] = [
@@ -187,7 +169,7 @@ impl Conf {
             // What is no number Postgres itself refuses.
             if parse_int(value, None).is_ok_and(|value| i64::from(value) < i64::from(least)) {
                 let asked = std::mem::replace(value, least.to_string());
-                if DEFAULTS.iter().all(|default| *default != (setting, asked.as_str())) {
+                if defaults::of_agent().all(|default| default != (setting, asked.as_str())) {
                     raised.insert(Finding::PlacesRaised { setting, value: asked, given: least });
                 }
             }
@@ -240,10 +222,8 @@ impl Conf {
         write_if_changed(&restore_gate::file(&self.config), &restore_gate::script(&self.config))?;
         let conf = write_if_changed(&main, &text)?;
         let hba = self.write_hba()?;
-        let mut overridden = false;
-        for (file, settings) in [(SYNC, &["synchronous_standby_names"][..]), (UPSTREAM, &UPSTREAM_SETTINGS)] {
-            overridden |= self.purge_own(file, settings)?;
-        }
+        let mut overridden = self.purge_own(SYNC, &["synchronous_standby_names"])?;
+        overridden |= self.refresh_upstream()?;
         // ALTER SYSTEM, and tools that restore backups, leave settings here that would override ours.
         overridden |= self.purge_auto_conf()?;
         Ok(conf || hba || overridden)
@@ -273,7 +253,7 @@ impl Conf {
 
     /// Everything that is in force with these settings of cluster and member: defaults, and what nobody else may set.
     pub(crate) fn effective(&self, settings: &BTreeMap<String, String>) -> BTreeMap<String, String> {
-        let defaults = DEFAULTS.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
+        let defaults = defaults::of_agent().map(|(name, value)| (name.to_owned(), value.to_owned()));
         let given = settings.iter().map(|(name, value)| (name.clone(), value.clone()));
         let owned = self.owned().into_iter().map(|(name, value)| (name.to_owned(), value));
         defaults.chain(given).chain(owned).collect()
@@ -286,6 +266,9 @@ impl Conf {
 
     fn settings(&self, settings: &BTreeMap<String, String>, bounds: &Bounds) -> Rendered {
         let mut values = self.effective(settings);
+        values
+            .entry("max_slot_wal_keep_size".to_owned())
+            .or_insert_with(|| defaults::slot_wal_keep_size(bounds.wal_disk));
         let mut raised = self.raise(&mut values);
         if let Some(level) = values.get_mut("wal_level").filter(|level| bounds.refuse("wal_level", level).is_some()) {
             raised.insert(Finding::WalLevelKept { value: level.clone(), slots: listed(&bounds.logical) });

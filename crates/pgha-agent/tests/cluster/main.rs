@@ -15,6 +15,7 @@ mod operations;
 mod place;
 mod records;
 mod settings;
+mod timeouts;
 mod topology;
 mod world;
 

@@ -4,10 +4,12 @@
 //! |---|---|
 //! | [`Catalog`] | every setting that a server knows, from its `pg_settings`, or as PostgreSQL 15 has them |
 //! | [`value`] | the text of a value, read as Postgres reads it |
+//! | [`defaults`] | where pgha's defaults differ from PostgreSQL's, and why |
 //! | [`owned`] | settings that pgha makes itself, each with the reason |
 //! | [`start`] | what only a start of Postgres would find: settings that do not fit together, missing libraries |
 
 mod catalog;
+pub mod defaults;
 mod owned;
 mod refusal;
 pub mod start;

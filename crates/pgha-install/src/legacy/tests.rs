@@ -30,7 +30,7 @@ fn format_1() -> Facts {
 fn with_manifest(path: &str, access: &[LegacyAccess]) -> Facts {
     let (installation, cluster) = ("i".to_owned(), "main".to_owned());
     let legacy_access = access.iter().copied().collect();
-    with_file(path, Manifest { installation, cluster, resources: BTreeMap::new(), legacy_access }.text())
+    with_file(path, Manifest { installation, cluster, resources: BTreeMap::new(), legacy_access, defaults: 0 }.text())
 }
 
 fn hosts(facts: [Facts; 3]) -> BTreeMap<String, Facts> {

@@ -19,6 +19,7 @@ use super::known::{CONFIG, UNIT, had};
 use super::steps::{Phase, StepBuilder};
 use crate::cluster::{Archive, REST_PORT, ZOOKEEPER_PORT, ZOOKEEPER_TLS_PORT};
 use crate::content::Content;
+use crate::defaults;
 use crate::facts::Facts;
 use crate::inventory::{Role, Synchronous, Tls};
 use crate::legacy::{LegacyAccess, is_format_1};
@@ -455,7 +456,7 @@ fn first(context: &HostContext<'_>) -> First {
             synchronous: serde_json::to_string(&had.synchronous_mode).unwrap_or_else(|_| "true".to_owned()),
             synchronous_strict: had.synchronous_mode_strict,
             failsafe: had.failsafe_mode,
-            parameters: settings(had.parameters),
+            parameters: settings(defaults::migrated(&cluster.parameters, had.parameters)),
         };
     }
     let synchronous = cluster.synchronous.unwrap_or_default();
@@ -468,7 +469,7 @@ fn first(context: &HostContext<'_>) -> First {
         .to_owned(),
         synchronous_strict: synchronous == Synchronous::Strict,
         failsafe: cluster.failsafe.unwrap_or_default(),
-        parameters: settings(bootstrap(&cluster.parameters)),
+        parameters: settings(defaults::initial(&cluster.parameters)),
     }
 }
 
@@ -546,43 +547,3 @@ fn steady(mut wanted: BTreeMap<String, String>, facts: &Facts) -> BTreeMap<Strin
     }
     wanted
 }
-
-/// [`BOOTSTRAP`], with the value of each setting that members get anyway: the cluster's settings shall not say another.
-fn bootstrap(of_members: &BTreeMap<String, String>) -> BTreeMap<String, String> {
-    let given = |name: &str| of_members.iter().find(|(given, _)| given.eq_ignore_ascii_case(name));
-    let value = |name, usual: &str| given(name).map_or_else(|| usual.to_owned(), |(_, value)| value.clone());
-    BOOTSTRAP.iter().map(|(name, usual)| ((*name).to_owned(), value(name, usual))).collect()
-}
-
-/// First values of the cluster-wide settings. Timeouts of replication stay below a lease of the usual length: a peer that is
-/// gone must not hold a slot, a sender or a commit for longer.
-const BOOTSTRAP: &[(&str, &str)] = &[
-    ("archive_timeout", "60"),
-    ("checkpoint_timeout", "5min"),
-    ("log_autovacuum_min_duration", "1min"),
-    ("log_connections", "on"),
-    ("log_disconnections", "on"),
-    ("log_line_prefix", "%p %u@%d %h "),
-    ("log_lock_waits", "on"),
-    ("log_min_duration_statement", "1s"),
-    ("log_replication_commands", "on"),
-    ("log_temp_files", "10MB"),
-    ("max_connections", "200"),
-    ("max_replication_slots", "10"),
-    ("max_wal_senders", "10"),
-    ("max_wal_size", "2GB"),
-    // Little: pg_rewind copies everything in pg_wal, and what a member misses is kept by its slot and the archive.
-    ("min_wal_size", "80MB"),
-    // Before it recovers, Postgres makes sure that all of its files are on the disk; one by one that takes minutes where there
-    // are many. Since Linux 5.8 `syncfs` reports errors, too (manual of Postgres, section 20.14).
-    ("recovery_init_sync_method", "syncfs"),
-    ("tcp_keepalives_count", "3"),
-    ("tcp_keepalives_idle", "30"),
-    ("tcp_keepalives_interval", "10"),
-    ("tcp_user_timeout", "10s"),
-    ("wal_compression", "lz4"),
-    ("wal_keep_size", "64MB"),
-    ("wal_level", "replica"),
-    ("wal_receiver_timeout", "5s"),
-    ("wal_sender_timeout", "5s"),
-];

@@ -16,7 +16,7 @@ const UNIT: &str = "/etc/systemd/system/pgha-zookeeper.service";
 pub(super) const PORT: u16 = 2181;
 const PACKAGES: [&str; 3] = ["libzookeeper-java", "libslf4j-java", "default-jre-headless"];
 /// What says nothing about who manages Postgres; the rest is left to the peer.
-const SETTINGS: [&str; 18] = [
+const SETTINGS: [&str; 16] = [
     "checkpoint_timeout",
     "effective_cache_size",
     "maintenance_work_mem",
@@ -33,9 +33,9 @@ const SETTINGS: [&str; 18] = [
     "wal_compression",
     "wal_keep_size",
     "wal_level",
-    "wal_receiver_timeout",
-    "wal_sender_timeout",
 ];
+/// pgha's members use these between themselves, so the primary's own values do not show them.
+const MEMBER_TIMEOUTS: [(&str, &str); 2] = [("wal_receiver_timeout", "5s"), ("wal_sender_timeout", "5s")];
 
 /// The model.
 #[derive(Debug, Clone)]
@@ -62,6 +62,7 @@ impl Model {
             let value = value.ok_or_else(|| Error::State(format!("Postgres does not tell its {name}")))?;
             Ok((name, value))
         };
+        let timeouts = MEMBER_TIMEOUTS.map(|(name, value)| Ok((name, value.to_owned())));
         Ok(Self {
             config: in_clear(&first.run(&format!("cat {CONFIG}"))?),
             servers: first.run(&format!("cat {SERVERS}"))?,
@@ -69,7 +70,7 @@ impl Model {
             java: first.run(&format!("cat {JAVA}"))?,
             unit: first.run(&format!("cat {UNIT}"))?,
             numbers: DATABASES.iter().map(number).collect::<Result<_>>()?,
-            settings: SETTINGS.into_iter().map(setting).collect::<Result<_>>()?,
+            settings: SETTINGS.into_iter().map(setting).chain(timeouts).collect::<Result<_>>()?,
         })
     }
 

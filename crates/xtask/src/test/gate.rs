@@ -16,7 +16,7 @@ use crate::{circles, shell};
 const SIMULATOR: &str = "pgha-sim";
 
 /// The agent's process tests in the gate: at least one of each module. The group `agent` runs all of them.
-const AGENT_TESTS: [&str; 16] = [
+const AGENT_TESTS: &[&str] = &[
     "a_frozen_agent_is_fenced_before_another_leads",
     "a_lost_primary_is_replaced_and_comes_back",
     "a_switchover_loses_nothing_and_needs_no_rewind",
@@ -32,6 +32,7 @@ const AGENT_TESTS: [&str; 16] = [
     "records::where_all_records_are_lost_only_the_last_primary_leads_again_by_itself",
     "settings::a_typing_error_is_refused_by_name_and_a_unit_is_taken",
     "settings::postgres_and_the_catalog_agree",
+    "timeouts::only_members_get_the_short_replication_timeouts",
     "topology::permanent_slots_survive_a_failover",
 ];
 
@@ -91,7 +92,7 @@ fn process(suites: &Suites) -> Result<()> {
 
 fn agent(suites: &Suites) -> Result<()> {
     let suite = suites.agent()?;
-    check_selection(&AGENT_TESTS, &suite.tests(&[])?)?;
+    check_selection(AGENT_TESTS, &suite.tests(&[])?)?;
     let mut test = suite.as_root(&suites.binaries);
     test.arg("--exact").args(AGENT_TESTS);
     shell::test(test)

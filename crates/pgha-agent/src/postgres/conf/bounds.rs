@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use nix::sys::statvfs::statvfs;
 use pgha_core::name::SlotName;
 use pgha_core::parameters::Refusal;
 use pgha_core::parameters::value::parse_int;
@@ -18,6 +19,8 @@ pub(crate) struct Bounds {
     pub(super) most: BTreeMap<String, u64>,
     /// Logical slots of a primary: with a lower `wal_level` than they need it does not start (`RestoreSlotFromDisk`).
     pub(super) logical: BTreeSet<SlotName>,
+    /// The size of the file system of `pg_wal`, in bytes; 0 if it is unknown.
+    pub(super) wal_disk: u64,
 }
 
 impl Bounds {
@@ -27,7 +30,8 @@ impl Bounds {
 
     pub(crate) fn of_standby(mut least: BTreeMap<&'static str, u64>, data_dir: &Path) -> Self {
         least.insert("max_replication_slots", slots::count(data_dir));
-        Self { least, ..Self::default() }
+        let wal_disk = statvfs(&data_dir.join("pg_wal")).map_or(0, |disk| disk.blocks() * disk.fragment_size());
+        Self { least, wal_disk, ..Self::default() }
     }
 
     /// Why a start would fail with this value.

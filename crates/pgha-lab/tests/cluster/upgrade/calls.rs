@@ -127,7 +127,8 @@ fn names(output: &str) -> BTreeSet<String> {
         }
     }
     if let Ok(json) = serde_json::from_str(output) {
-        return keys("", &json).into_iter().collect();
+        // The names of stored parameters are data. The upgrade removes former defaults: see `rows_and_settings`.
+        return keys("", &json).into_iter().filter(|key| !key.starts_with(".postgresql.parameters.")).collect();
     }
     output.lines().filter_map(|line| line.strip_prefix("# TYPE ")).map(str::to_owned).collect()
 }

@@ -42,6 +42,10 @@ pub(crate) fn rows_and_settings(site: &Site<'_>) -> Result<String> {
         let found = cluster.ask(name, &format!("{COUNT}; SHOW work_mem"))?;
         ensure!(found == [EXPECTED, "7MB"].map(|value| [Some(value.to_owned())]), "{name}: {found:?}");
     }
+    // The release stored shorter timeouts, which disconnected slow clients.
+    let timeouts = "SHOW tcp_user_timeout; SHOW wal_sender_timeout; SHOW wal_receiver_timeout";
+    let found = cluster.write(timeouts)?;
+    ensure!(found == ["0", "1min", "1min"].map(|value| [Some(value.to_owned())]), "{timeouts}: {found:?}");
     Ok("on every member".to_owned())
 }
 
