@@ -174,6 +174,10 @@ pub(crate) struct Why {
     #[arg(value_parser = node_name)]
     pub(crate) member: Option<NodeName>,
 
+    /// Also show each member's epoch, lease, watchdog, ZooKeeper session and local parameters
+    #[arg(short, long)]
+    pub(crate) verbose: bool,
+
     /// How to print
     #[arg(short, long, value_enum, default_value = "pretty")]
     pub(crate) format: Prose,

@@ -435,8 +435,10 @@ fn why_and_history_and_version() {
     let home = Home::new("why", &[up]);
     let why = home.run(&["why"]);
     assert_eq!(why.code, 0, "{why:?}");
-    assert!(why.out.starts_with("db1: I am the primary\n    leading, since 2026-01-01T10:00:00+00:00"), "{why:?}");
-    assert!(why.out.ends_with("epoch 7, lease holds 4s, watchdog armed\n"), "{why:?}");
+    assert!(why.out.starts_with("Cluster "), "{why:?}");
+    assert!(why.out.contains("\n\ndb1: I am the primary (leading, for ") && !why.out.contains("watchdog"), "{why:?}");
+    let verbose = home.run(&["why", "--verbose"]);
+    assert!(verbose.out.contains("epoch: 7\n    lease expires in: 4s\n    watchdog: armed\n"), "{verbose:?}");
     let history = home.run(&["history"]);
     assert!(history.out.contains("|  1 | 83886080 | no recovery target specified |"), "{history:?}");
     let version = home.run(&["version"]);
@@ -452,7 +454,7 @@ fn why_tells_of_silent_members_and_speaks_json() {
     let home = Home::new("silent", &[agents[0].clone(), spelled_otherwise, gone.clone()]);
     let why = home.run(&["why"]);
     assert_eq!(why.code, 0, "{why:?}");
-    let expected = "db2: its agent does not answer\n    last known: sync_standby, streaming, 0 MiB behind\ndb3: I am";
+    let expected = "db2: agent unreachable (last known: sync_standby, streaming, lag 0 MiB)\ndb3: I am";
     assert!(why.out.contains(expected), "{why:?}");
     for address in [&down, &gone] {
         assert!(why.err.contains(&format!("{address}: connection refused")), "{why:?}");

@@ -78,7 +78,7 @@ fn await_classes(cluster: &Cluster<'_>) -> Result<()> {
 
 /// What `pghactl why` says of a cluster in which all is well.
 fn healthy(said: &str) -> bool {
-    said.contains(" leading, ") && said.matches(" following, ").count() == 2
+    said.contains("(leading, ") && said.matches("(following, ").count() == 2
 }
 
 pub(crate) fn pitr(site: &Site<'_>) -> Result<String> {
