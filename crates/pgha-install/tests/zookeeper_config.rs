@@ -22,6 +22,7 @@ fn begins(id: &str, served: Option<&str>) -> (bool, bool) {
         fs::write(state.join("conf/served"), served).unwrap();
     }
     let script = SCRIPT
+        .replace("/usr/local/lib/pgha", concat!("sh ", env!("CARGO_MANIFEST_DIR"), "/../../units/lib"))
         .replace("/var/lib/pgha-zookeeper", state.to_str().unwrap())
         .replace("/etc/pgha/zookeeper", etc.to_str().unwrap());
     let done = Command::new("sh").args(["-c", &script]).output().unwrap();

@@ -31,6 +31,8 @@ pub(crate) const AUTHORITY: &str = "/etc/pgha/zookeeper/ca.crt";
 const SERVERS: &str = "/etc/pgha/zookeeper/servers";
 /// Puts that together.
 const BEGIN: &str = "/usr/local/lib/pgha/zookeeper-config";
+/// Repairs its data after a power cut; [`BEGIN`] runs it.
+const REPAIR: &str = "/usr/local/lib/pgha/zookeeper-repair";
 /// Starts Java.
 const JAVA: &str = "/usr/local/lib/pgha/zookeeper-java";
 pub(super) const DATA: &str = "/var/lib/pgha-zookeeper";
@@ -91,6 +93,9 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     steps.file(config.owned(0o640, "root", "zookeeper"));
     steps.file(File::public(SERVERS, first_servers(context, &voters, own)));
     steps.file(File::public(ID, format!("{own}\n")).owned(0o644, "zookeeper", "zookeeper"));
+    steps.file(
+        File::public(REPAIR, include_str!("../../../../units/lib/zookeeper-repair")).owned(0o755, "root", "root"),
+    );
     steps
         .file(File::public(BEGIN, include_str!("../../../../units/lib/zookeeper-config")).owned(0o755, "root", "root"));
     steps.file(File::public(JAVA, include_str!("../../../../units/lib/zookeeper-java")).owned(0o755, "root", "root"));
