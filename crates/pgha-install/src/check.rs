@@ -34,7 +34,7 @@ impl Remote<'_> {
         let want = if standby { "t" } else { "f" };
         // The balancer's checks may be a second behind the members.
         let script = format!(
-            "read -r PGPASSWORD; export PGPASSWORD; for i in 1 2 3 4 5 6 7 8 9 10; do \
+            "IFS= read -r PGPASSWORD; export PGPASSWORD; for i in 1 2 3 4 5 6 7 8 9 10; do \
              said=$(psql -XAtq -c 'select pg_is_in_recovery()' {} 2>&1) && [ \"$said\" = {want} ] && exit 0; sleep 0.5; \
              done; echo \"$said\"; exit 1",
             quote(&target)

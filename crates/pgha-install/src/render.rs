@@ -38,6 +38,7 @@ impl Templates {
     pub fn new() -> Result<Self, RenderError> {
         let mut tera = Tera::new();
         tera.register_filter("toml", toml_value);
+        tera.register_filter("systemd", systemd_word);
         tera.add_raw_templates(TEMPLATES.iter().copied())
             .map_err(|error| RenderError { name: "(all)", why: error.to_string() })?;
         Ok(Self(tera))
@@ -67,4 +68,14 @@ fn toml_value(value: tera::Value, _: Kwargs, _: &State<'_>) -> tera::TeraResult<
     toml::Value::try_from(&value)
         .map(|value| value.to_string())
         .map_err(|error| tera::Error::message(error.to_string()))
+}
+
+/// A path as one word of a unit file. Plain paths stay as they are, so that existing files do not change.
+fn systemd_word(path: &str, _: Kwargs, _: &State<'_>) -> String {
+    let path = path.replace('%', "%%");
+    if path.contains([' ', '\t', '"', '\'', '\\']) {
+        format!("\"{}\"", path.replace('\\', "\\\\").replace('"', "\\\""))
+    } else {
+        path
+    }
 }

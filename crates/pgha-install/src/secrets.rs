@@ -109,7 +109,12 @@ impl Secrets {
         let before = values.len();
         let is_new = values.is_empty();
         for key in keys(cluster) {
-            values.entry(key).or_insert_with(generate);
+            if let Some(why) = unusable(&key, values.entry(key.clone()).or_insert_with(generate)) {
+                return Err(SecretsError::Text {
+                    path,
+                    why: format!("{key} {why}: change it, or delete it to have one generated"),
+                });
+            }
         }
         values.entry(INSTALLATION.to_owned()).or_insert_with(generate);
         values.entry("rest_username".to_owned()).or_insert_with(|| "pgha".to_owned());
@@ -249,6 +254,16 @@ fn keys(cluster: &Cluster) -> Vec<String> {
     keys.extend(cluster.owners().into_iter().map(owner_key));
     keys.extend(matches!(cluster.archive, Archive::Pgbackrest { encrypt: true, .. }).then(|| REPOSITORY.to_owned()));
     keys
+}
+
+/// Password files and configuration files have one line for a password.
+fn unusable(key: &str, password: &str) -> Option<&'static str> {
+    match key {
+        // These travel in binary.
+        ENSEMBLE | "rest_password" => None,
+        _ if password.is_empty() || (key == REPOSITORY && password.trim().is_empty()) => Some("is empty"),
+        _ => password.contains(['\n', '\r', '\0']).then_some("contains a line break or a NUL character"),
+    }
 }
 
 fn generate() -> String {

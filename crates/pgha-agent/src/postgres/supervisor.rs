@@ -57,7 +57,8 @@ pub(crate) async fn start(config: &Config, may_start: impl FnOnce() -> bool) -> 
         Supervisor::Systemd => {
             // The unit reads it, and has a default for the directory that the installer knows.
             let file = config.run_dir.join("postgres.env");
-            let line = format!("PGDATA=\"{}\"\n", postgres.data_dir.display());
+            let path = postgres.data_dir.display().to_string().replace('\\', "\\\\").replace('"', "\\\"");
+            let line = format!("PGDATA=\"{path}\"\n");
             files::replace(&file, line.as_bytes())
                 .map_err(|source| StartError::Environment { file: file.display().to_string(), source })?;
             match systemd::start(&postgres.unit, may_start).await {

@@ -2,6 +2,7 @@
 
 pub mod edit;
 mod login;
+mod paths;
 mod report;
 mod sections;
 mod validate;

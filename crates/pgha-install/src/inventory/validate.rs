@@ -13,6 +13,7 @@ use pgha_core::{config, hba};
 use toml::Spanned;
 
 use super::login::login;
+use super::paths::unfit;
 use super::report::Problem;
 use super::sections::{
     ArchiveSection, ClusterSection, HaproxySection, HostSection, Inventory, PostgresSection, RestSection, Role, Tls,
@@ -151,6 +152,10 @@ fn cluster_name(inventory: &Inventory, problems: &mut Problems) -> Option<Cluste
     let Some(name) = &inventory.cluster.name else {
         return ClusterName::try_from("main").ok();
     };
+    if name.get_ref() == "global" && inventory.hosts.iter().any(|host| has(host, Role::Archive)) {
+        let help = "it is also the name of the stanza, and pgBackRest reserves `global`: choose another name";
+        problems.at(name.span(), "cluster.name cannot be used", "this name", help);
+    }
     match ClusterName::try_from(name.get_ref().as_str()) {
         Ok(good) => Some(good),
         Err(error) => {
@@ -465,6 +470,8 @@ fn archive(inventory: &Inventory, problems: &mut Problems) -> Option<Archive> {
                     "this archive",
                     "expected an absolute path of letters, digits, `/`, `.`, `_` and `-`",
                 );
+            } else if let Some((what, help)) = unfit(path).or_else(|| crosses_data(path)) {
+                problems.at(span, format!("archive.path = \"{}\" {what}", path.display()), "this archive", help);
             }
             Some(Archive::Directory { path: path.clone() })
         }
@@ -551,7 +558,7 @@ fn cidrs(networks: &Spanned<Vec<String>>, key: &str, problems: &mut Problems) {
 }
 
 fn is_cidr(text: &str) -> bool {
-    let Some((address, bits)) = text.split_once('/') else {
+    let Some((address, bits)) = text.split_once('/').filter(|(_, bits)| !bits.starts_with('+')) else {
         return false;
     };
     match (address.parse::<IpAddr>(), bits.parse::<u8>()) {
@@ -697,7 +704,10 @@ fn networks(list: Option<&Spanned<Vec<String>>>, key: &str, usual: &[&str], prob
 fn names(list: &[Spanned<String>], key: &str, others: &[u8], such: &str, problems: &mut Problems) -> Vec<String> {
     for name in list {
         let plain = |byte: u8| byte.is_ascii_alphanumeric() || others.contains(&byte);
-        if name.get_ref().is_empty() || !name.get_ref().bytes().all(plain) {
+        let text = name.get_ref();
+        // apt takes `-x` for an option and `.x` for a pattern, and removes `x-`.
+        let instructs_apt = key == "postgres.packages" && (text.starts_with(['-', '+', '.']) || text.ends_with('-'));
+        if text.trim_start_matches('%').is_empty() || instructs_apt || !text.bytes().all(plain) {
             let title = format!("{key}: `{}` cannot be a name", name.get_ref());
             problems.at(name.span(), title, "this entry", format!("expected one such as \"{such}\""));
         }
@@ -743,8 +753,8 @@ fn directories(section: &PostgresSection, problems: &mut Problems) -> (Vec<Strin
                 "is within another directory of these, or has one in it",
                 "give each tablespace, and WAL, a directory of its own",
             )
-        } else if DATA_DIRS.iter().any(|data| path.starts_with(data) || Path::new(data).starts_with(path)) {
-            ("crosses the data directory", "a fresh copy replaces the data directory: give it a place outside")
+        } else if let Some(why) = crosses_data(path).or_else(|| unfit(path)) {
+            why
         } else {
             continue;
         };
@@ -752,6 +762,12 @@ fn directories(section: &PostgresSection, problems: &mut Problems) -> (Vec<Strin
     }
     let text = |path: &Spanned<PathBuf>| path.get_ref().display().to_string();
     (section.tablespaces.iter().map(text).collect(), section.wal_dir.as_ref().map(text))
+}
+
+fn crosses_data(path: &Path) -> Option<(&'static str, &'static str)> {
+    let crosses = DATA_DIRS.iter().any(|data| path.starts_with(data) || Path::new(data).starts_with(path));
+    crosses
+        .then_some(("crosses the data directory", "a fresh copy replaces the data directory: give it a place outside"))
 }
 
 /// Data directories, and what a copy makes beside one.
@@ -763,7 +779,8 @@ fn locales(section: &PostgresSection, problems: &mut Problems) -> Vec<String> {
     let mut locales = vec!["en_US.UTF-8".to_owned()];
     for locale in &section.locales {
         let name = locale.get_ref();
-        let plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.@-".contains(&byte));
+        let plain =
+            !name.starts_with('-') && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.@-".contains(&byte));
         // `/etc/locale.gen` names the character set beside the locale, which has it in its name.
         if !plain || !name.split_once('.').is_some_and(|(language, set)| !language.is_empty() && !set.is_empty()) {
             problems.at(
@@ -800,6 +817,10 @@ fn parameters(section: &PostgresSection, problems: &mut Problems) -> (BTreeMap<S
                 continue;
             }
         };
+        if !name.get_ref().is_ascii() {
+            problems.at(name.span(), format!("{key} cannot be used"), "this setting", "expected a name in ASCII");
+            continue;
+        }
         let was_accepted = ONCE_ACCEPTED.iter().any(|known| name.get_ref().eq_ignore_ascii_case(known));
         if let Some(why) = owned(name.get_ref()).filter(|_| was_accepted) {
             remarks.push(format!("{key} is ignored: {why}"));

@@ -37,6 +37,10 @@ fn sudoers(operators: &[String]) -> String {
     let journal = units.iter().map(|unit| format!("/usr/bin/journalctl --no-pager -u {unit}"));
     let backup = "/usr/bin/systemctl start pgha-backup".to_owned();
     let commands: Vec<String> = [PGHACTL.to_owned(), backup].into_iter().chain(systemctl).chain(journal).collect();
+    // Unquoted, `ALL` would be everyone, `ALICE` an alias and `10.0.0.1` a syntax error.
+    let is_plain = |name: &str| name.starts_with(|first: char| first.is_ascii_lowercase() || "%_".contains(first));
+    let quoted = |name: &String| if is_plain(name) { name.clone() } else { format!("\"{name}\"") };
+    let operators: Vec<String> = operators.iter().map(quoted).collect();
     format!(
         "# Managed by pgha-install: changes made here are undone by its next run.\nCmnd_Alias PGHA = {}\n{} ALL = (root) NOPASSWD: PGHA\n",
         commands.join(", \\\n    "),

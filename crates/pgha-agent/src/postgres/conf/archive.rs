@@ -15,7 +15,7 @@ impl Conf {
                 format!("{} archive-push %p", self.pgbackrest(config, stanza))
             }
             Some(Archive::Directory { path }) => {
-                format!("{} archive put {} %p", self.own_binary.display(), path.display())
+                format!("{} archive put {} %p", word(&self.own_binary), word(path))
             }
         }
     }
@@ -27,7 +27,7 @@ impl Conf {
                 format!("{} archive-get %f \"%p\"", self.pgbackrest(config, stanza))
             }
             Some(Archive::Directory { path }) => {
-                format!("{} archive get {}/%f %p", self.own_binary.display(), path.display())
+                format!("{} archive get {}/%f %p", word(&self.own_binary), word(path))
             }
         };
         // A program that is missing or was killed has not found it: of its own status, above 125, Postgres would end
@@ -37,7 +37,32 @@ impl Conf {
 
     /// It refuses to work for a Postgres that is elsewhere than its own configuration says.
     pub(super) fn pgbackrest(&self, config: &Path, stanza: &str) -> String {
-        let data_dir = self.config.postgres.data_dir.display();
-        format!("pgbackrest --config={} --stanza={stanza} --pg1-path={data_dir}", config.display())
+        let data_dir = word(&self.config.postgres.data_dir);
+        format!("pgbackrest --config={} --stanza={stanza} --pg1-path={data_dir}", word(config))
+    }
+}
+
+/// A path as one word of a command that PostgreSQL expands and gives to the shell. The data directory can be a link to anywhere.
+fn word(path: &Path) -> String {
+    let text = path.display().to_string();
+    if text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/._-".contains(&byte)) {
+        return text;
+    }
+    format!("'{}'", text.replace('\'', r"'\''").replace('%', "%%"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_path_survives_postgres_and_the_shell() {
+        for path in ["/srv/data", "/mnt/my disk", "/mnt/it's $(a) \"b\\", "/mnt/100%p"] {
+            let expanded =
+                word(Path::new(path)).split("%%").map(|part| part.replace("%p", "pg_wal/x")).collect::<Vec<_>>();
+            let script = format!("printf %s {}", expanded.join("%"));
+            let output = std::process::Command::new("sh").args(["-c", &script]).output().unwrap();
+            assert_eq!(output.stdout, path.as_bytes());
+        }
     }
 }

@@ -1,0 +1,31 @@
+//! Directories that the inventory cannot hand over to PostgreSQL.
+
+use std::path::{Component, Path};
+
+/// The installer gives a directory to `postgres` with mode 0700, which would break the host for these and their parents.
+const SHARED: [&str; 8] = [
+    "/usr/local",
+    "/var/log",
+    "/var/cache",
+    "/var/spool",
+    "/var/lib/pgha",
+    "/var/lib/pgha-install",
+    "/var/lib/pgha-zookeeper",
+    "/var/lib/postgresql/15",
+];
+/// The agent's unit hides these, or they hold no data.
+const HIDDEN: [&str; 10] =
+    ["/home", "/root", "/run/user", "/tmp", "/var/tmp", "/boot", "/dev", "/etc", "/proc", "/sys"];
+
+/// What is wrong with an absolute path, and what to do.
+pub(super) fn unfit(path: &Path) -> Option<(&'static str, &'static str)> {
+    if path.components().any(|part| part == Component::ParentDir) {
+        Some(("contains `..`", "systemd ignores such paths: write it without `..`"))
+    } else if SHARED.iter().any(|shared| Path::new(shared).starts_with(path)) {
+        Some(("is a directory of the system", "it would be given to `postgres` alone: use a subdirectory"))
+    } else if HIDDEN.iter().any(|hidden| path.starts_with(hidden)) {
+        Some(("is not available to the agent's systemd unit", "use a directory below /srv, /mnt or /var/lib"))
+    } else {
+        None
+    }
+}

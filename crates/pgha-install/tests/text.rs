@@ -1,0 +1,194 @@
+//! An operator's text stays text in every generated file and command, or is refused with its place.
+
+#![expect(clippy::unwrap_used, reason = "a test that cannot go on says where")]
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::process::Command;
+
+use pgha_core::config::{self, Config};
+use pgha_install::cluster::{Cluster, Leaving};
+use pgha_install::content::Content;
+use pgha_install::facts::{DataDir, Facts};
+use pgha_install::inventory;
+use pgha_install::operation::Operation;
+use pgha_install::pki::Pki;
+use pgha_install::plan::HostPlan;
+use pgha_install::programs::Programs;
+use pgha_install::render::Templates;
+use pgha_install::role::Blueprint;
+use pgha_install::secrets::Secrets;
+
+/// Each is special to a shell, TOML, systemd, a template, an INI file or a password file.
+const SPECIAL: [&str; 9] =
+    ["s3c#r e\"t", "it's", "a\\", "$(x) `y`;*", "100%h %", "{{ x }}", "a:b=[c]", "pä\u{7f}ß\t€", "two\nlines"];
+
+/// Encrypted with the passphrase itself.
+const INFO: &str = "archive/main/archive.info";
+
+const HOST: &str = "[[hosts]]\nname = 'a'\naddress = '10.0.0.1'\nroles = ['postgres', 'zookeeper', 'archive']\n";
+
+/// Puts `text` in the place of `@`, as a TOML string.
+fn fill(template: &str, text: &str) -> String {
+    template.replace('@', &toml::Value::from(text).to_string())
+}
+
+/// The files that a new host gets.
+fn files(cluster: Cluster, inventory: &Path, facts: Facts) -> BTreeMap<String, String> {
+    let program = || Content::new(Vec::new());
+    let blueprint = Blueprint {
+        secrets: Secrets::load(inventory, &cluster).unwrap(),
+        pki: Pki::load(inventory, &cluster).unwrap(),
+        programs: Programs { agent: program(), guard: program(), pghactl: program(), machine: None },
+        templates: Templates::new().unwrap(),
+        leaving: Leaving::default(),
+        cluster,
+    };
+    let plan = HostPlan::make(&blueprint, &blueprint.cluster.hosts[0], &[("a".to_owned(), facts)].into()).unwrap();
+    let written = plan.items.into_iter().filter_map(|item| match item.change.operation {
+        Operation::WriteFile(file) => Some((file.path, String::from_utf8(file.content.bytes().to_vec()).unwrap())),
+        _ => None,
+    });
+    written.collect()
+}
+
+fn assert_refused(template: &str, text: &str) {
+    let inventory = fill(template, text);
+    let Err(error) = inventory::parse("t.toml", &inventory) else { panic!("accepted:\n{inventory}") };
+    assert!(error.to_string().contains("t.toml:"), "no place in:\n{error}");
+}
+
+#[test]
+fn what_reaches_a_command_unquoted_is_refused() {
+    let with_host = |line: &str| format!("{line}\n{HOST}");
+    let archive = with_host("archive = { kind = 'directory', path = @ }").replace(", 'archive'", "");
+    let paths = [with_host("postgres.tablespaces = [@]"), with_host("postgres.wal_dir = @"), archive];
+    for template in &paths {
+        assert!(inventory::parse("t", &fill(template, "/srv/a")).is_ok(), "{template}");
+        let special = SPECIAL.map(|text| format!("/srv/{text}"));
+        let unfit = ["/", "/var/lib", "/usr", "/srv/../etc", "/home/wal", "/tmp/wal", "/var/lib/postgresql/15/pgha/a"];
+        for path in special.iter().map(String::as_str).chain(unfit) {
+            assert_refused(template, path);
+        }
+    }
+    let words: [(&str, &str, &[&str]); 10] = [
+        ("cluster.name = @", "shop", &["global"]),
+        ("cluster.operators = [@]", "%dba", &["%"]),
+        ("cluster.watchdog_device = @", "/dev/watchdog1", &[]),
+        ("postgres.packages = [@]", "g++", &["--purge", "openssh-server-", ".."]),
+        ("postgres.locales = [@]", "de_DE.utf8", &["--purge.x"]),
+        ("postgres.clients = [@]", "10.0.0.0/8", &["10.0.0.0/+8"]),
+        ("postgres.parameters = { @ = 1 }", "my.note", &["my.täg", "a.b.c"]),
+        ("postgres.superuser = [@]", "samenet", &[]),
+        ("rest.allowlist = [@]", "10.0.0.0/8", &[]),
+        ("databases = [{ name = 'shop', owner = @ }]", "user", &["postgres"]),
+    ];
+    for (line, good, bad) in words {
+        assert!(inventory::parse("t", &fill(&with_host(line), good)).is_ok(), "{line}");
+        for text in SPECIAL.iter().chain(bad) {
+            assert_refused(&with_host(line), text);
+        }
+    }
+    let of_host = [HOST.replace("'a'", "@"), HOST.replace("'10.0.0.1'", "@"), format!("{HOST}cluster_address = @")];
+    for (template, text) in of_host.iter().flat_map(|template| SPECIAL.map(|text| (template, text))) {
+        assert_refused(template, text);
+    }
+}
+
+#[test]
+fn parameters_and_tags_reach_the_agent_unchanged() {
+    let template =
+        format!("postgres.parameters = {{ log_line_prefix = @, 'my.note' = @ }}\n{HOST}tags = {{ note = @ }}");
+    for text in SPECIAL {
+        if text.contains('\n') {
+            assert_refused(&template, text);
+            continue;
+        }
+        let cluster = inventory::parse("t", &fill(&template, text)).unwrap();
+        let files = files(cluster, Path::new("/nowhere/t.toml"), Facts::default());
+        let config = Config::parse(&files["/etc/pgha/agent.toml"]).unwrap();
+        assert_eq!(config.postgres.parameters.values().collect::<Vec<_>>(), [text; 2]);
+        assert_eq!(config.tags.own["note"], text);
+    }
+}
+
+#[test]
+fn passwords_reach_the_agent_and_pgbackrest_unchanged() {
+    let cluster =
+        inventory::parse("t", &format!("archive = {{ kind = 'pgbackrest', encrypt = true }}\n{HOST}")).unwrap();
+    let keys =
+        ["superuser_password", "replication_password", "rewind_password", "app_password", "repository_passphrase"];
+    let dir = tempfile::tempdir().unwrap();
+    let (inventory, file) = (dir.path().join("t.toml"), dir.path().join("t.secrets.toml"));
+    let set = |keys: &[&str], text| {
+        fs::write(&file, keys.iter().map(|key| fill(&format!("{key} = @\n"), text)).collect::<String>()).unwrap();
+        fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).unwrap();
+    };
+    for (key, text) in keys.into_iter().flat_map(|key| ["", "two\nlines", "cr\r", "nul\0"].map(|text| (key, text))) {
+        set(&[key], text);
+        let error = Secrets::load(&inventory, &cluster).unwrap_err().to_string();
+        assert!(error.contains(key) && !error.contains("two"), "{error}");
+    }
+    for text in SPECIAL.into_iter().filter(|text| !text.contains('\n')) {
+        set(&[&keys[..], &["rest_username", "rest_password"]].concat(), text);
+        let files = files(cluster.clone(), &inventory, Facts::default());
+        let got = config::Secrets::parse(&files["/etc/pgha/secrets.toml"]).unwrap();
+        let got = [
+            got.superuser_password,
+            got.replication_password,
+            got.rewind_password,
+            got.rest_username,
+            got.rest_password,
+        ];
+        assert_eq!(got, [text; 5]);
+
+        // What OpenSSL has encrypted with this passphrase, pgBackRest decrypts with the generated file.
+        let repository = tempfile::tempdir().unwrap();
+        fs::create_dir_all(repository.path().join("archive/main")).unwrap();
+        fs::write(repository.path().join("plain"), "readable").unwrap();
+        fs::write(repository.path().join("conf"), &files["/etc/pgbackrest/pgbackrest.conf"]).unwrap();
+        let mut openssl = Command::new("openssl");
+        openssl.args(["enc", "-aes-256-cbc", "-md", "sha1", "-in", "plain", "-out", INFO, "-pass", "env:PASS"]);
+        assert!(openssl.env("PASS", text).current_dir(&repository).output().unwrap().status.success());
+        let path = repository.path().display();
+        let arguments =
+            [format!("--config={path}/conf"), format!("--repo1-path={path}"), "repo-get".into(), INFO.into()];
+        let Some(said) = output(Command::new("pgbackrest").args(arguments)) else { continue };
+        assert_eq!(said, "readable", "{text}");
+    }
+}
+
+/// The data directory can be a link to any path.
+#[test]
+fn systemd_reads_the_path_of_a_linked_data_directory() {
+    for text in SPECIAL.into_iter().filter(|text| !text.contains(['\n', '\t'])) {
+        let data_dir = Some(DataDir { path: format!("/mnt/{text}/data"), mount_owner: String::new() });
+        let cluster = inventory::parse("t", HOST).unwrap();
+        let files = files(cluster, Path::new("/nowhere/t.toml"), Facts { data_dir, ..Facts::default() });
+        let dir = tempfile::tempdir().unwrap();
+        let unit = dir.path().join("t.service");
+        let places = &files["/etc/systemd/system/pgha-agent.service.d/places.conf"];
+        fs::write(&unit, format!("{places}\nExecStart=/bin/true\n")).unwrap();
+        let mut verify = Command::new("systemd-analyze");
+        let Some(said) = output(verify.arg("verify").arg(unit).env("SYSTEMD_LOG_LEVEL", "debug")) else { return };
+        for line in [format!("RequiresMountsFor: /mnt/{text} ("), format!("ReadWritePaths: -/mnt/{text}\n")] {
+            assert!(said.contains(&line), "{line}\n{places}");
+        }
+    }
+}
+
+#[test]
+fn an_operators_name_is_no_keyword_of_sudo() {
+    let cluster = inventory::parse("t", &format!("cluster.operators = ['bob', '%dba', 'ALL', 'EVE']\n{HOST}")).unwrap();
+    let files = files(cluster, Path::new("/nowhere/t.toml"), Facts::default());
+    assert!(files["/etc/sudoers.d/pgha"].contains("\nbob, %dba, \"ALL\", \"EVE\" ALL = (root)"));
+}
+
+/// Standard output; `None` if the program is not installed.
+fn output(command: &mut Command) -> Option<String> {
+    let output = command.output().ok();
+    assert!(output.is_some() || std::env::var_os("PGHA_TEST_ALL").is_none(), "cannot run {command:?}");
+    Some(String::from_utf8_lossy(&output?.stdout).into_owned())
+}
