@@ -553,3 +553,15 @@ fn settings_of_the_cluster_restart_nobody() {
     let plan = HostPlan::make(&blueprint, &host, &fake.known(&host)).unwrap();
     assert!(plan.items.is_empty(), "{:?}", summaries(&plan));
 }
+
+/// `modules-load.d` obeys deny lists, so a host on which `softdog` is loaded now may lack it after a reboot.
+#[test]
+fn a_host_that_has_a_watchdog_now_gets_the_unit_that_loads_one_at_boot() {
+    let keep = tempfile::tempdir().unwrap();
+    let blueprint = blueprint(example("three-node"), keep.path());
+    let mut fake = Fake::default();
+    fake.facts.watchdogs.insert("/dev/watchdog".to_owned(), "postgres".to_owned());
+    let plan = fake.install(&blueprint, &blueprint.cluster.hosts[0]);
+    let place = |summary| summaries(&plan).iter().position(|step| *step == summary).unwrap();
+    assert!(place("start pgha-watchdog.service") < place("start pgha-agent.service"));
+}

@@ -46,6 +46,8 @@ const DROP_IN: &str = "/etc/systemd/system/pgha-agent.service.d/archive.conf";
 /// Directories outside of the data directory.
 const PLACES: &str = "/etc/systemd/system/pgha-agent.service.d/places.conf";
 const UDEV: &str = "/etc/udev/rules.d/60-pgha-watchdog.rules";
+/// Loads `softdog` at boot if there is no other watchdog.
+const WATCHDOG_UNIT: &str = "pgha-watchdog.service";
 const KIB_PER_MIB: u64 = 1024;
 
 #[derive(Serialize)]
@@ -154,7 +156,11 @@ fn packages(context: &HostContext<'_>, steps: &mut StepBuilder) {
 
 fn locales(wanted: &[String], steps: &mut StepBuilder) {
     // A modifier comes behind the character set, in the name and not in the list: `de_DE.ISO-8859-15@euro`.
-    let set = |locale: &str| locale.split(['.', '@']).nth(1).unwrap_or("UTF-8").to_owned();
+    // `locale -a` prints `utf8`, which is not the name of a character map.
+    let set = |locale: &str| {
+        let set = locale.split(['.', '@']).nth(1).filter(|set| !set.eq_ignore_ascii_case("utf8"));
+        set.unwrap_or("UTF-8").to_ascii_uppercase()
+    };
     let lines: Vec<String> = wanted.iter().map(|locale| format!("'{locale} {}'", set(locale))).collect();
     // As `locale -a` has them.
     let names: Vec<String> = wanted.iter().map(|locale| locale.to_ascii_lowercase().replace('-', "")).collect();
@@ -201,10 +207,7 @@ fn watchdog(context: &HostContext<'_>, steps: &mut StepBuilder) {
         Command::new(
             "softdog",
             "load the kernel's software watchdog (the host has no other)",
-            format!(
-                "set -eu; modprobe softdog; mkdir -p /etc/modules-load.d; printf '%s' {} >/etc/modules-load.d/pgha.conf",
-                crate::ssh::quote(include_str!("../../../../units/modules-load.d/pgha.conf"))
-            ),
+            "modprobe softdog",
             |facts, _before| facts.container.is_none() && facts.softdog && facts.watchdogs.is_empty(),
         ),
     );
@@ -220,6 +223,11 @@ fn watchdog(context: &HostContext<'_>, steps: &mut StepBuilder) {
             },
         ),
     );
+    if context.facts.container.is_none() {
+        let text = include_str!("../../../../units/systemd/system/pgha-watchdog.service");
+        steps.file(File::public(format!("/etc/systemd/system/{WATCHDOG_UNIT}"), text));
+        steps.add(Phase::Services, Unit::new(WATCHDOG_UNIT));
+    }
 }
 
 fn configuration(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(), RenderError> {
@@ -438,11 +446,11 @@ fn values<'a>(context: &'a HostContext<'_>) -> Values<'a> {
         archive_path,
         watchdog: cluster.watchdog,
         watchdog_device: &cluster.watchdog_device,
-        // Booleans and numbers are written alike in JSON and TOML.
+        // JSON is also TOML here, except that it leaves DEL unescaped.
         tags: MemberTags::from(&host.tags)
             .0
             .into_iter()
-            .map(|(name, value)| Setting { name, value: value.to_string() })
+            .map(|(name, value)| Setting { name, value: value.to_string().replace('\x7f', "\\u007f") })
             .collect(),
         bootstrap: first(context),
     }
