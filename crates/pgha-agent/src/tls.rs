@@ -29,7 +29,8 @@ impl Certificates {
     /// Reads the files, which may be new ones each time.
     pub(crate) fn read(config: &Config) -> Result<Self, TlsError> {
         let others = [&config.postgres.tls, &config.zookeeper.tls].into_iter().flatten();
-        let others = others.map(|tls| tls.certificate.as_path());
+        let others = others.flat_map(|tls| [tls.certificate.as_path(), tls.authority.as_path()]);
+        let others = others.chain(config.tls.iter().map(|tls| tls.authority.as_path()));
         let identity = config.tls.as_ref().map(|tls| Identity::read(tls, others, config.rest.verify_client));
         let ensemble = config.zookeeper.tls.as_ref().map(client);
         Ok(Self { identity: identity.transpose()?.map(Arc::new), ensemble: ensemble.transpose()?.map(Arc::new) })
@@ -51,7 +52,7 @@ pub(crate) struct Identity {
     ends: (PathBuf, Timestamp),
 }
 
-/// A certificate that ends within this is told of. By then a run of `pgha-install` has had 30 days to make it anew.
+/// A certificate or CA that expires within this is reported. By then `pgha-install` has warned of it for 30 days.
 const SOON: SignedDuration = SignedDuration::from_hours(60 * 24);
 
 /// Whom a certificate is for (`Name` of X.509).

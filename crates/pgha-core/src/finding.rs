@@ -149,7 +149,7 @@ findings! {
     /// Settings.
     AlterSystem { setting: String, value: String } = "alter_system", "{setting} = '{value}' is set by ALTER SYSTEM on this member alone, and overrides the cluster's value", "ALTER SYSTEM RESET it, and set it for the cluster with `pghactl config set`";
     /// Configuration.
-    CertificateEnds { file: String, on: String } = "certificate_ends", "the certificate {file} is good until {on}: then this member loses ZooKeeper and the other members", "run `pgha-install`, which makes those anew that end within 90 days";
+    CertificateEnds { file: String, on: String } = "certificate_ends", "the certificate {file} is good until {on}: then this member loses ZooKeeper and the other members", "run `pgha-install`; if you use your own CA, renew it or sign the requests that the installer writes";
     /// Configuration.
     ConfigurationWaits { keys: String } = "configuration_waits", "agent.toml has other values for {keys} than the agent runs with", "`systemctl restart pgha-agent` takes them up; Postgres runs on";
     /// Configuration.

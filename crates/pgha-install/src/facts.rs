@@ -72,6 +72,8 @@ pub struct Facts {
     pub data_dir: Option<DataDir>,
     /// Version of the C library.
     pub glibc: String,
+    /// Versions of pgBackRest.
+    pub pgbackrest: PgbackrestVersions,
     /// Locales that exist.
     pub locales: BTreeSet<String>,
     /// Watchdog devices, each with its group.
@@ -128,6 +130,22 @@ pub struct Facts {
     pub roles: BTreeSet<String>,
     /// Databases, on the primary.
     pub databases: BTreeSet<String>,
+}
+
+/// Versions of pgBackRest on a host.
+#[derive(Debug, Clone, Default)]
+pub struct PgbackrestVersions {
+    /// That of the binary.
+    pub installed: Option<String>,
+    /// That of the TLS server, which a package upgrade does not restart.
+    pub running: Option<String>,
+}
+
+impl PgbackrestVersions {
+    /// Whether the server rejects clients of the installed version.
+    pub fn is_server_outdated(&self) -> bool {
+        self.installed.is_some() && self.running.is_some() && self.installed != self.running
+    }
 }
 
 /// Where a data directory really is (`pgha_host::data_dir`).
@@ -304,6 +322,10 @@ impl Facts {
                     facts.data_dir = Some(DataDir { path: (*path).to_owned(), mount_owner: (*owner).to_owned() });
                 }
                 ["glibc", version] => (*version).clone_into(&mut facts.glibc),
+                ["pgbackrest", installed, running] => {
+                    let version = |text: &str| text.strip_prefix("pgBackRest ").map(str::to_owned);
+                    facts.pgbackrest = PgbackrestVersions { installed: version(installed), running: version(running) };
+                }
                 ["locale", name] => _ = facts.locales.insert(name.to_ascii_lowercase().replace('-', "")),
                 ["watchdog", device, group] => {
                     facts.watchdogs.insert((*device).to_owned(), (*group).to_owned());

@@ -27,6 +27,11 @@ if [ -n "$data" ]; then
     say data "$real" "$owner"
 fi
 say glibc "$(getconf GNU_LIBC_VERSION 2>/dev/null)"
+if command -v pgbackrest >/dev/null; then
+    server=$(systemctl show -P MainPID pgha-pgbackrest.service 2>/dev/null)
+    say pgbackrest "$(pgbackrest version 2>/dev/null </dev/null)" \
+        "$(runuser -u postgres -- "/proc/${server:-0}/exe" version 2>/dev/null </dev/null)"
+fi
 locale -a 2>/dev/null | while read -r name; do say locale "$name"; done
 # Only looked at from outside: whoever opens a watchdog arms it.
 for device in /dev/watchdog*; do [ -c "$device" ] && say watchdog "$device" "$(stat -c %G "$device")"; done
@@ -112,6 +117,9 @@ command -v openssl >/dev/null && for file in /etc/pgha/zookeeper/server.pem /etc
     openssl x509 -noout -checkend 0 -in "$file" >/dev/null 2>&1 || say ended "$file"
     say until "$(openssl x509 -noout -enddate -dateopt iso_8601 -in "$file" 2>/dev/null | cut -d= -f2)"
 done
+command -v openssl >/dev/null && for file in /etc/haproxy/pgha.pem /etc/pgbackrest/tls/host.crt /etc/pgha/tls/ca.crt; do
+    [ -s "$file" ] && say until "$(openssl x509 -noout -enddate -dateopt iso_8601 -in "$file" 2>/dev/null | cut -d= -f2)"
+done
 
 if command -v curl >/dev/null && [ -n "$port" ]; then
     for path in primary replica readiness; do
@@ -122,7 +130,8 @@ if command -v curl >/dev/null && [ -n "$port" ]; then
     if curl -sf -m 3 -o /dev/null http://127.0.0.1:8008/primary; then
         say settings "$(curl -sf -m 3 http://127.0.0.1:8008/config | base64 -w0)"
         runuser -u postgres -- psql -XAtq -h /var/run/postgresql -p "$port" -d postgres \
-            -c "select 'role', rolname from pg_roles union all select 'database', datname from pg_database
+            -c "select 'role', rolname from pg_roles where rolname !~ '[[:cntrl:]]'
+                union all select 'database', datname from pg_database where datname !~ '[[:cntrl:]]'
                 union all select 'ssl', current_setting('ssl')::name" \
             -F "$tab" 2>/dev/null
     fi

@@ -4,6 +4,7 @@ mod existing;
 mod findings;
 mod format1;
 mod identity;
+mod pgbackrest;
 
 use std::collections::BTreeMap;
 
@@ -62,11 +63,7 @@ pub fn judge(blueprint: &Blueprint, facts: &BTreeMap<String, Facts>) -> Findings
     existing::forgotten(blueprint, facts, &mut findings);
     format1::judge(blueprint, facts, &mut findings);
     findings.remarks.extend(blueprint.left_for_later(facts).map(str::to_owned));
-    let requests = blueprint.pki.requests();
-    if !requests.is_empty() {
-        let (path, requests) = (blueprint.pki.path().display(), requests.join(", "));
-        findings.remarks.push(format!("certificates end soon: have these requests signed, in {path}: {requests}"));
-    }
+    findings.remarks.extend(warnings(blueprint, facts));
     findings.remarks.extend(match blueprint.pki.rotation() {
         Rotation::Settled | Rotation::Ending => None,
         Rotation::Announced => {
@@ -77,6 +74,11 @@ pub fn judge(blueprint: &Blueprint, facts: &BTreeMap<String, Facts>) -> Findings
         }
     });
     findings
+}
+
+/// What does not stop a run, but will stop the cluster or its recovery. `status` reports it, too.
+pub(crate) fn warnings(blueprint: &Blueprint, facts: &BTreeMap<String, Facts>) -> Vec<String> {
+    [pgbackrest::version_skew(&blueprint.cluster, facts), blueprint.pki.warnings()].concat()
 }
 
 /// Members whose C libraries differ may sort texts differently: what was indexed on the one is misordered on the other. So it is

@@ -10,7 +10,7 @@ use pgha_install::event::Event;
 use pgha_install::interrupt::Interrupt;
 use pgha_install::inventory;
 use pgha_install::outcome::Outcome;
-use pgha_install::pki::Pki;
+use pgha_install::pki::{Pki, PkiError};
 use pgha_install::programs::Programs;
 use pgha_install::render::Templates;
 use pgha_install::role::Blueprint;
@@ -57,12 +57,32 @@ pub(crate) fn blueprint(cli: &Cli, cluster: Cluster, leaving: Leaving) -> Result
     let programs = Programs::load(cli.programs.as_deref()).map_err(|error| early(USAGE, &error))?;
     Ok(Blueprint {
         secrets: Secrets::load(cli.inventory(), &cluster).map_err(|error| early(FAILED, &error))?,
-        pki: Pki::load(cli.inventory(), &cluster).map_err(|error| early(FAILED, &error))?,
+        pki: pki(cli, &cluster).map_err(|error| early(FAILED, &error))?,
         templates: Templates::new().map_err(|error| early(FAILED, &error))?,
         programs,
         cluster,
         leaving,
     })
+}
+
+/// The certificates. If an earlier release has overwritten a CA's certificate, the members still have it.
+fn pki(cli: &Cli, cluster: &Cluster) -> Result<Pki, PkiError> {
+    loop {
+        let (path, on_hosts) = match Pki::load(cli.inventory(), cluster) {
+            Err(PkiError::Overwritten { path, on_hosts }) => (path, on_hosts),
+            loaded => return loaded,
+        };
+        let fetch = |host| {
+            let session = log_in(cli, cluster, host).ok()?.ok()?;
+            let script = format!("cat {on_hosts}");
+            let output = surroundings().ok()?.0.block_on(session.run(&script, &[], Duration::from_secs(20))).ok()?;
+            output.ok().then_some(output.stdout)
+        };
+        let Some(certificate) = cluster.with(inventory::Role::Postgres).find_map(fetch) else {
+            return Err(PkiError::Overwritten { path, on_hosts });
+        };
+        std::fs::write(&path, certificate).map_err(|source| PkiError::Io { path, source })?;
+    }
 }
 
 /// One for all runs of the process: Ctrl-C counts between them, too.

@@ -1,9 +1,13 @@
 //! The cluster's own certificate authority, and a certificate for each thing that a host does. All are kept beside the inventory.
 
+mod collision;
+mod lifetime;
 mod pair;
 mod request;
 mod rotation;
 mod subject;
+#[cfg(test)]
+mod verification;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -34,6 +38,8 @@ pub struct Pki {
     made_up: Vec<Authority>,
     /// Requests that somebody else has to sign before certificates end.
     requests: Vec<String>,
+    /// CAs that an operator has to replace.
+    warnings: Vec<String>,
 }
 
 impl std::fmt::Debug for Pki {
@@ -52,6 +58,7 @@ impl Pki {
         let directory = inventory.with_extension("pki");
         let crypto = |source| PkiError::Crypto { path: directory.clone(), source };
         let io = |source| PkiError::Io { path: directory.clone(), source };
+        collision::relocate(&directory)?;
         let rotation = Rotation::of(&directory).map_err(io)?;
         let mut pki = Self {
             directory: directory.clone(),
@@ -61,33 +68,35 @@ impl Pki {
             incomplete_on_disk: false,
             made_up: Vec::new(),
             requests: Vec::new(),
+            warnings: Vec::new(),
         };
         for authority in Authority::ALL {
-            let certificate = directory.join(format!("{}.crt", authority.file()));
-            if certificate.exists() && !certificate.with_extension("key").exists() {
-                pki.take_in(authority, &certificate, cluster, now)?;
+            let ca = pki.ca(authority, cluster, now)?;
+            let (ca, other) = rotation.pairs(&directory, authority, ca)?;
+            let other = other.map(|other| other.certificate).unwrap_or_default();
+            pki.believed.insert(authority, ca.certificate.clone() + &other);
+            if let Some(end) = ca.expiry().filter(|end| *end < now + RENEW) {
+                let (file, day) = (pki.file(authority), end.strftime("%Y-%m-%d"));
+                pki.warnings.push(format!(
+                    "the CA {} expires on {day}, and the cluster then stops: renew or rotate it",
+                    file.display()
+                ));
+            }
+            if ca.key.is_empty() {
+                pki.take_in(authority, &ca.certificate, cluster, now)?;
                 continue;
             }
-            let ca = if let Some(pair) = Pair::read(&directory, authority.file())? {
-                pair
-            } else {
-                pki.made_up.push(authority);
-                pki.made(authority.certify(cluster.name.as_str()).map_err(crypto)?)
-            };
-            pki.pairs.insert(authority.file().to_owned(), ca.clone());
-            let (ca, other) = rotation.pairs(&directory, authority, ca)?;
             let signed_by = fingerprint(&ca.certificate);
             let issuer = KeyPair::from_pem(&ca.key)
                 .and_then(|key| Issuer::from_ca_cert_pem(&ca.certificate, key))
                 .map_err(crypto)?;
-            let other = other.map(|other| other.certificate).unwrap_or_default();
-            pki.believed.insert(authority, ca.certificate + &other);
+            let until = lifetime::of_host(&ca, now);
             for subject in subjects(cluster).filter(|subject| subject.serves.authority() == authority) {
                 let label = format!("# {}, signed by {signed_by}\n", subject.names.join(" "));
-                let good = |pair: &Pair| pair.certificate.starts_with(&label) && !pair.ends_before(now + RENEW);
+                let good = |pair: &Pair| pair.certificate.starts_with(&label) && lifetime::suffices(pair, &ca, now);
                 let pair = match Pair::read(&directory, &subject.file)?.filter(good) {
                     Some(pair) => pair,
-                    None => pki.made(subject.certify(&label, &issuer, now).map_err(crypto)?),
+                    None => pki.made(subject.certify(&label, &issuer, now, until).map_err(crypto)?),
                 };
                 pki.pairs.insert(subject.file, pair);
             }
@@ -95,20 +104,51 @@ impl Pki {
         Ok(pki)
     }
 
+    /// Reads or creates a CA. The key is empty if it is elsewhere, or lost.
+    fn ca(&mut self, authority: Authority, cluster: &Cluster, now: Timestamp) -> Result<Pair, PkiError> {
+        let (directory, path) = (self.directory.clone(), self.file(authority));
+        let crypto = |source| PkiError::Crypto { path: directory.clone(), source };
+        let is_lost = collision::lost(&directory, authority).exists();
+        let ca = match Pair::read(&directory, authority.file())? {
+            Some(ca) => lifetime::extended(&ca, now).map_err(crypto)?.map_or(ca, |extended| self.made(extended)),
+            None if path.exists() => {
+                self.warnings.extend(is_lost.then(|| {
+                    format!(
+                        "the key of {} is lost, because an earlier release has overwritten it for the host with that name: run \
+                         `pgha-install rotate` before you add a host or the certificates expire",
+                        path.display()
+                    )
+                }));
+                let certificate = std::fs::read_to_string(&path).map_err(|source| PkiError::Io { path, source })?;
+                return Ok(Pair { certificate, key: String::new() });
+            }
+            None if is_lost => {
+                return Err(PkiError::Overwritten {
+                    path,
+                    on_hosts: format!("/etc/pgha/tls/{}.crt", authority.file()),
+                });
+            }
+            None => {
+                self.made_up.push(authority);
+                self.made(authority.certify(cluster.name.as_str()).map_err(crypto)?)
+            }
+        };
+        self.pairs.insert(authority.file().to_owned(), ca.clone());
+        Ok(ca)
+    }
+
     /// Takes what an authority has signed whose key is elsewhere, and asks it for what is missing.
     fn take_in(
         &mut self,
         authority: Authority,
-        certificate: &Path,
+        believed: &str,
         cluster: &Cluster,
         now: Timestamp,
     ) -> Result<(), PkiError> {
-        let read = std::fs::read_to_string(certificate);
-        let believed = read.map_err(|source| PkiError::Io { path: certificate.to_owned(), source })?;
         let mut missing = Vec::new();
         for subject in subjects(cluster).filter(|subject| subject.serves.authority() == authority) {
             let request = format!("{}.csr", subject.file);
-            match Signed::of(&subject, &believed, &self.directory, now)? {
+            match Signed::of(&subject, believed, &self.directory, now)? {
                 Signed::Yes(pair) => drop(self.pairs.insert(subject.file, pair)),
                 Signed::Soon(pair) => {
                     self.requests.push(request);
@@ -117,7 +157,6 @@ impl Pki {
                 Signed::No => missing.push(request),
             }
         }
-        self.believed.insert(authority, believed);
         if missing.is_empty() { Ok(()) } else { Err(PkiError::Unsigned { path: self.directory.clone(), missing }) }
     }
 
@@ -132,8 +171,8 @@ impl Pki {
             return Ok(());
         }
         let io = |source| PkiError::Io { path: self.directory.clone(), source };
-        for serves in Use::ALL {
-            make_private(&self.directory.join(serves.directory())).map_err(io)?;
+        for file in self.pairs.keys().map(|name| self.directory.join(name)) {
+            make_private(file.parent().unwrap_or(&self.directory)).map_err(io)?;
         }
         self.pairs.iter().try_for_each(|(name, pair)| pair.write(&self.directory, name)).map_err(io)
     }
@@ -145,7 +184,9 @@ impl Pki {
 
     /// Goes a step on that way, on disk. All hosts have to have what was there before.
     pub fn rotate(&self, cluster: &Cluster) -> Result<(), PkiError> {
-        if Authority::ALL.iter().any(|authority| !self.pairs.contains_key(authority.file())) {
+        let is_own =
+            |ca: Authority| self.pairs.contains_key(ca.file()) || collision::lost(&self.directory, ca).exists();
+        if !Authority::ALL.into_iter().all(is_own) {
             return Err(PkiError::KeyElsewhere { path: self.directory.clone() });
         }
         let made = |authority: Authority| authority.certify(cluster.name.as_str()).map_err(io::Error::other);
@@ -154,9 +195,11 @@ impl Pki {
             .map_err(|source| PkiError::Io { path: self.directory.clone(), source })
     }
 
-    /// Requests that somebody has to sign before the certificates end that hosts have now.
-    pub fn requests(&self) -> &[String] {
-        &self.requests
+    /// What an operator has to do before certificates expire.
+    pub fn warnings(&self) -> Vec<String> {
+        let (path, requests) = (self.directory.display(), self.requests.join(", "));
+        let sign = format!("certificates end soon: have these requests signed, in {path}: {requests}");
+        self.warnings.iter().cloned().chain((!requests.is_empty()).then_some(sign)).collect()
     }
 
     /// Whether an authority is made up: none was kept.
@@ -181,14 +224,12 @@ impl Pki {
 
     /// Certificate and key of a host.
     pub fn of(&self, serves: Use, host: &Host) -> Option<&Pair> {
-        self.pairs.get(&format!("{}{}", serves.directory(), host.name))
+        self.pairs.get(&serves.file(host))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use jiff::SignedDuration;
-
     use super::*;
     use crate::inventory;
 
@@ -278,26 +319,11 @@ mod tests {
         let loaded = Pki::load(&inventory, &cluster).unwrap();
         loaded.save().unwrap();
         assert_eq!(loaded.authority(Authority::Cluster), site.certificate);
-        assert!(loaded.of(Use::Postgres, &cluster.hosts[0]).is_some() && loaded.requests().is_empty());
+        assert!(loaded.of(Use::Postgres, &cluster.hosts[0]).is_some() && loaded.warnings().is_empty());
         assert!(matches!(loaded.rotate(&cluster), Err(PkiError::KeyElsewhere { .. })));
         let Err(PkiError::Unsigned { missing, .. }) = Pki::load(&inventory, &super::tests::cluster("10.0.0.2")) else {
             panic!("another address needs other certificates")
         };
         assert_eq!(missing.len(), 4);
-    }
-
-    #[test]
-    fn a_certificate_is_renewed_in_its_last_90_days() {
-        let directory = tempfile::tempdir().unwrap();
-        let (inventory, cluster) = (directory.path().join("lab.toml"), cluster("10.0.0.1"));
-        let now = Timestamp::now();
-        let after =
-            |days: i64| Pki::load_at(&inventory, &cluster, now + SignedDuration::from_hours(days * 24)).unwrap();
-        after(0).save().unwrap();
-        let (early, late) = (after(270), after(280));
-        assert!(!early.incomplete_on_disk && late.incomplete_on_disk);
-        let [early, late] = [&early, &late].map(|pki| pki.of(Use::Agent, &cluster.hosts[0]).unwrap());
-        assert_ne!(early.certificate, late.certificate);
-        assert!(!late.ends_before(now + SignedDuration::from_hours(600 * 24)));
     }
 }

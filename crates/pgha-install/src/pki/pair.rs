@@ -40,6 +40,18 @@ pub enum PkiError {
         /// The requests.
         missing: Vec<String>,
     },
+    /// An earlier release has stored a host's certificate over a CA.
+    #[error(
+        "an earlier release has overwritten {} with the certificate of the host with that name: copy {on_hosts} from a database host \
+         to that path, and run again",
+        path.display()
+    )]
+    Overwritten {
+        /// Where the CA's certificate belongs.
+        path: PathBuf,
+        /// Where members have it.
+        on_hosts: String,
+    },
     /// Only who has an authority's key can put another one in its place.
     #[error(
         "the authority's key is not in {}. Add the new authority's certificate at the end of ca.crt there, and run; then move it to the \
@@ -81,10 +93,15 @@ impl Pair {
 
     /// Whether it will be good no more; what cannot be read never was.
     pub(super) fn ends_before(&self, moment: Timestamp) -> bool {
-        let end = parse_x509_pem(self.certificate.as_bytes())
-            .ok()
-            .and_then(|(_, pem)| Some(pem.parse_x509().ok()?.validity().not_after.timestamp()));
-        end.is_none_or(|end| end < moment.as_second())
+        self.expiry().is_none_or(|end| end < moment)
+    }
+
+    /// When the certificate expires.
+    pub(super) fn expiry(&self) -> Option<Timestamp> {
+        let (_, pem) = parse_x509_pem(self.certificate.as_bytes()).ok()?;
+        let end = pem.parse_x509().ok()?.validity().not_after.timestamp();
+        // "No expiry" is the last second of 9999, a little more than a timestamp holds.
+        Some(Timestamp::from_second(end).unwrap_or(Timestamp::MAX))
     }
 
     /// Both in one file.

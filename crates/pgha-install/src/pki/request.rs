@@ -41,7 +41,7 @@ impl Signed {
             Ok(key) => KeyPair::from_pem(&key).map_err(crypto)?,
             Err(_) => KeyPair::generate().map_err(crypto)?,
         };
-        let request = subject.params(now).and_then(|params| params.serialize_request(&key)?.pem()).map_err(crypto)?;
+        let request = subject.params().and_then(|params| params.serialize_request(&key)?.pem()).map_err(crypto)?;
         make_private(path("key").parent().unwrap_or(directory)).map_err(io)?;
         replace::private(&path("key"), key.serialize_pem().as_bytes()).map_err(io)?;
         std::fs::write(path("csr"), request).map_err(io)?;

@@ -28,16 +28,11 @@ pub enum Rotation {
     Ending,
 }
 
-/// The file of the authority that is to come.
-fn next(authority: Authority) -> String {
-    format!("next-{}", authority.file())
-}
-
 impl Rotation {
     /// Where a directory of certificates is. Finishes a last step that was broken off.
     pub(super) fn of(directory: &Path) -> io::Result<Self> {
         for authority in Authority::ALL {
-            let next = next(authority);
+            let next = authority.next_file();
             let path = |name: &str, end: &str| directory.join(format!("{name}.{end}"));
             // The key goes first.
             if path(&next, "crt").exists() && !path(&next, "key").exists() {
@@ -45,7 +40,7 @@ impl Rotation {
             }
         }
         let exists =
-            |end: &str| Authority::ALL.iter().any(|of| directory.join(format!("{}.{end}", next(*of))).exists());
+            |end: &str| Authority::ALL.iter().any(|of| directory.join(format!("{}.{end}", of.next_file())).exists());
         Ok(match () {
             () if exists("signs") => Self::Signing,
             () if exists("ends") => Self::Ending,
@@ -62,7 +57,7 @@ impl Rotation {
         ca: Pair,
     ) -> Result<(Pair, Option<Pair>), PkiError> {
         let another = matches!(self, Self::Announced | Self::Signing);
-        let next = if another { Pair::read(directory, &next(authority))? } else { None };
+        let next = if another { Pair::read(directory, &authority.next_file())? } else { None };
         Ok(match next {
             Some(next) if self == Self::Signing => (next, Some(ca)),
             next => (ca, next),
@@ -72,18 +67,18 @@ impl Rotation {
     /// Goes one step on. `made` are the authorities to come.
     pub(super) fn go_on(self, directory: &Path, made: impl Fn(Authority) -> io::Result<Pair>) -> io::Result<()> {
         let path = |name: &str, end: &str| directory.join(format!("{name}.{end}"));
-        let [signs, ends] = ["signs", "ends"].map(|end| path(&next(Authority::Cluster), end));
+        let [signs, ends] = ["signs", "ends"].map(|end| path(&Authority::Cluster.next_file(), end));
         match self {
             Self::Settled => {
                 for authority in Authority::ALL {
-                    made(authority)?.write(directory, &next(authority))?;
+                    made(authority)?.write(directory, &authority.next_file())?;
                 }
             }
             Self::Announced => std::fs::write(signs, "")?,
             Self::Signing => {
                 for authority in Authority::ALL {
                     for end in ["key", "crt"] {
-                        let (from, to) = (path(&next(authority), end), path(authority.file(), end));
+                        let (from, to) = (path(&authority.next_file(), end), path(authority.file(), end));
                         if from.exists() {
                             std::fs::rename(from, to)?;
                         }

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use jiff::{SignedDuration, Timestamp};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
-    SanType, date_time_ymd,
+    SanType, SerialNumber, date_time_ymd,
 };
 use sha2::{Digest as _, Sha256};
 
@@ -14,10 +14,12 @@ use super::pair::Pair;
 use crate::cluster::{Cluster, Host};
 use crate::inventory::Role;
 
-/// How long a certificate is good.
-const VALID: SignedDuration = SignedDuration::from_hours(365 * 24);
-/// A run makes a new certificate where one ends within this.
+/// An operator's certificate that expires within this is reported.
 pub(super) const RENEW: SignedDuration = SignedDuration::from_hours(90 * 24);
+/// The subdirectory for pgBackRest's certificate of a host that is named like a CA's file.
+pub(super) const RELOCATED: &str = "archive/";
+/// The lifetime of a CA.
+const CENTURY: SignedDuration = SignedDuration::from_hours(100 * 365 * 24);
 /// Clocks of hosts may be behind by so much.
 const BEHIND: SignedDuration = SignedDuration::from_hours(24);
 
@@ -41,6 +43,14 @@ pub enum Use {
 impl Use {
     pub(super) const ALL: [Self; 6] =
         [Self::Archive, Self::Postgres, Self::Agent, Self::Member, Self::Server, Self::Balancer];
+
+    /// A host's files, without an ending. The control node's file system may ignore case.
+    pub(super) fn file(self, host: &Host) -> String {
+        let file = format!("{}{}", self.directory(), host.name);
+        let lower = file.to_ascii_lowercase();
+        let collides = Authority::ALL.iter().any(|ca| lower == ca.file() || lower == ca.next_file());
+        if collides { format!("{RELOCATED}{file}") } else { file }
+    }
 
     /// The subdirectory.
     pub(super) fn directory(self) -> &'static str {
@@ -80,6 +90,11 @@ impl Authority {
             Self::Ensemble => "zookeeper-ca",
         }
     }
+
+    /// The files of its successor during a rotation.
+    pub(super) fn next_file(self) -> String {
+        format!("next-{}", self.file())
+    }
 }
 
 /// Whom a certificate is for.
@@ -87,6 +102,7 @@ pub(super) struct Subject {
     pub(super) serves: Use,
     /// Its file, below the directory, without an ending.
     pub(super) file: String,
+    named_by_address: bool,
     common_name: String,
     organization: Option<String>,
     /// Host names and addresses.
@@ -106,7 +122,8 @@ pub(super) fn subjects(cluster: &Cluster) -> impl Iterator<Item = Subject> {
         let names: Vec<String> = names.into_iter().collect();
         Subject {
             serves,
-            file: format!("{}{}", serves.directory(), host.name),
+            file: serves.file(host),
+            named_by_address: host.name.as_str().parse::<IpAddr>().is_ok(),
             common_name: match serves {
                 Use::Archive => host.name.to_string(),
                 Use::Postgres => format!("Postgres on {}", host.name),
@@ -136,17 +153,22 @@ impl Subject {
         label: &str,
         issuer: &Issuer<'_, KeyPair>,
         now: Timestamp,
+        until: Timestamp,
     ) -> Result<Pair, rcgen::Error> {
         let key = KeyPair::generate()?;
-        let certificate = self.params(now)?.signed_by(&key, issuer)?.pem();
+        let mut params = self.params()?;
+        (params.not_before, params.not_after) = (day(now - BEHIND), day(until));
+        let certificate = params.signed_by(&key, issuer)?.pem();
         Ok(Pair { certificate: label.to_owned() + &certificate, key: key.serialize_pem() })
     }
 
     /// What it is to say.
-    pub(super) fn params(&self, now: Timestamp) -> Result<CertificateParams, rcgen::Error> {
+    pub(super) fn params(&self) -> Result<CertificateParams, rcgen::Error> {
         let mut params = CertificateParams::new(self.names.clone())?;
         // pgBackRest compares the address that it connects to with DNS names only, even where it is a number.
-        let numbers = self.names.iter().filter(|name| self.serves == Use::Archive && name.parse::<IpAddr>().is_ok());
+        // HAProxy does the same with a member's name.
+        let as_names = self.serves == Use::Archive || (self.serves == Use::Agent && self.named_by_address);
+        let numbers = self.names.iter().filter(|name| as_names && name.parse::<IpAddr>().is_ok());
         for number in numbers {
             params.subject_alt_names.push(SanType::DnsName(number.clone().try_into()?));
         }
@@ -156,7 +178,6 @@ impl Subject {
         params.distinguished_name.push(DnType::CommonName, &self.common_name);
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        (params.not_before, params.not_after) = (day(now - BEHIND), day(now + VALID));
         Ok(params)
     }
 }
@@ -167,7 +188,7 @@ pub(super) fn fingerprint(pem: &str) -> String {
 }
 
 /// The beginning of that day.
-fn day(moment: Timestamp) -> time::OffsetDateTime {
+pub(super) fn day(moment: Timestamp) -> time::OffsetDateTime {
     let date = moment.to_zoned(jiff::tz::TimeZone::UTC).date();
     let [month, day] = [date.month(), date.day()].map(i8::unsigned_abs);
     date_time_ymd(i32::from(date.year()), month, day)
@@ -176,17 +197,28 @@ fn day(moment: Timestamp) -> time::OffsetDateTime {
 impl Authority {
     pub(super) fn certify(self, cluster: &str) -> Result<Pair, rcgen::Error> {
         let key = KeyPair::generate()?;
-        let mut params = CertificateParams::new(Vec::new())?;
         // No two have the same name: Java finds an issuer by that, and takes the first.
         let number = fingerprint(&key.public_key_pem());
         let name = match self {
             Self::Cluster => format!("pgha {cluster} {number}"),
             Self::Ensemble => format!("pgha {cluster}, ZooKeeper {number}"),
         };
-        params.distinguished_name.push(DnType::CommonName, name);
-        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-        params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        (params.not_before, params.not_after) = (date_time_ymd(2020, 1, 1), date_time_ymd(2050, 1, 1));
-        Ok(Pair { certificate: params.self_signed(&key)?.pem(), key: key.serialize_pem() })
+        Ok(Pair { certificate: self_signed(&name, &key, None, Timestamp::now())?, key: key.serialize_pem() })
     }
+}
+
+/// The certificate of a CA.
+pub(super) fn self_signed(
+    name: &str,
+    key: &KeyPair,
+    serial: Option<SerialNumber>,
+    now: Timestamp,
+) -> Result<String, rcgen::Error> {
+    let mut params = CertificateParams::new(Vec::new())?;
+    params.serial_number = serial;
+    params.distinguished_name.push(DnType::CommonName, name);
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    (params.not_before, params.not_after) = (date_time_ymd(2020, 1, 1), day(now + CENTURY));
+    Ok(params.self_signed(key)?.pem())
 }

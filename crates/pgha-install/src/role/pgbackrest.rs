@@ -112,7 +112,9 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         format!("/etc/systemd/system/{UNIT}"),
         include_str!("../../../../units/systemd/system/pgha-pgbackrest.service"),
     ));
-    let unit = Unit::new(UNIT).restart_on([CONFIG.to_owned()]).restart_on(certificates);
+    let outdated =
+        context.facts.pgbackrest.is_server_outdated().then_some("another version of pgBackRest is installed");
+    let unit = Unit::new(UNIT).restart_on([CONFIG.to_owned()]).restart_on(certificates).restart_because(outdated);
     steps.add(Phase::Services, unit);
     if repository {
         steps.directory("/var/lib/pgbackrest", 0o750, "postgres", "postgres");

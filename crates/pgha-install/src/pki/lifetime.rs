@@ -1,0 +1,44 @@
+//! How long certificates are valid. Nothing renews them on a cluster that is left alone, so they outlive its hardware.
+
+use jiff::{SignedDuration, Timestamp};
+use rcgen::{KeyPair, date_time_ymd};
+use x509_parser::pem::parse_x509_pem;
+
+use super::pair::Pair;
+use super::subject::{RENEW, fingerprint, self_signed};
+
+const YEAR: SignedDuration = SignedDuration::from_hours(365 * 24);
+
+/// A host's certificate expires with its CA. An operator's CA that is about to expire may be renewed with the same key, so the
+/// certificate is valid for at least a year.
+pub(super) fn of_host(ca: &Pair, now: Timestamp) -> Timestamp {
+    ca.expiry().unwrap_or(now).max(now + YEAR)
+}
+
+/// Whether a host's certificate can stay. Earlier releases issued them for one year.
+pub(super) fn suffices(host: &Pair, ca: &Pair, now: Timestamp) -> bool {
+    // Expiry dates are rounded down to midnight.
+    let wanted = ca.expiry().unwrap_or(now) - SignedDuration::from_hours(24);
+    !host.ends_before(wanted.max(now + RENEW))
+}
+
+/// A long-lived certificate for a CA that an earlier release created, which expires in 2050; `None` for any other CA.
+///
+/// Key and subject stay, so the old and the new CA certificate each verify the old and the new host certificates.
+pub(super) fn extended(ca: &Pair, now: Timestamp) -> Result<Option<Pair>, rcgen::Error> {
+    let Some(name) = name_of_released(&ca.certificate) else { return Ok(None) };
+    let key = KeyPair::from_pem(&ca.key)?;
+    // The default serial number depends on the key alone, and browsers reject two certificates with the same one.
+    let serial = fingerprint(&ca.certificate).into_bytes();
+    Ok(Some(Pair { certificate: self_signed(&name, &key, Some(serial.into()), now)?, key: ca.key.clone() }))
+}
+
+fn name_of_released(certificate: &str) -> Option<String> {
+    let (_, pem) = parse_x509_pem(certificate.as_bytes()).ok()?;
+    let parsed = pem.parse_x509().ok()?;
+    let validity = [parsed.validity().not_before, parsed.validity().not_after].map(|time| time.timestamp());
+    let released = [2020, 2050].map(|year| date_time_ymd(year, 1, 1).unix_timestamp());
+    let name = parsed.subject().iter_common_name().next()?.as_str().ok()?;
+    let is_own = name.starts_with("pgha ") && parsed.subject().iter().count() == 1;
+    (is_own && validity == released && parsed.issuer() == parsed.subject()).then(|| name.to_owned())
+}

@@ -1,0 +1,165 @@
+//! Verifies the issued certificates with OpenSSL, decades ahead.
+
+use std::fs;
+use std::process::Command;
+
+use jiff::SignedDuration;
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyUsagePurpose, date_time_ymd};
+
+use super::*;
+use crate::inventory;
+
+fn cluster(name: &str) -> Cluster {
+    let text = format!(
+        "hosts = [{{ name = '{name}', address = '10.0.0.1', roles = ['postgres', 'zookeeper', 'archive', 'haproxy'] }}]\n\
+         haproxy = {{ port = 5000, read_port = 5001 }}"
+    );
+    inventory::parse("t", &text).unwrap()
+}
+
+fn in_years(years: i64) -> Timestamp {
+    Timestamp::now() + SignedDuration::from_hours(years * 365 * 24)
+}
+
+fn verifies(ca: &str, host: &Pair, at: Timestamp) -> bool {
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("ca"), ca).unwrap();
+    fs::write(directory.path().join("host"), &host.certificate).unwrap();
+    ["sslserver", "sslclient"].into_iter().all(|purpose| {
+        let mut openssl = Command::new("openssl");
+        openssl.args(["verify", "-no-CApath", "-no-CAstore", "-CAfile", "ca", "-verify_ip", "10.0.0.1"]);
+        openssl.args(["-purpose", purpose, "-attime", &at.as_second().to_string(), "host"]);
+        openssl.current_dir(directory.path()).output().unwrap().status.success()
+    })
+}
+
+/// Whether a host with the CAs of `trusting` accepts every certificate of `showing`.
+fn accepts(trusting: &Pki, showing: &Pki, cluster: &Cluster, at: Timestamp) -> bool {
+    let shown = |serves| showing.of(serves, &cluster.hosts[0]).unwrap();
+    Use::ALL.into_iter().all(|serves| verifies(trusting.authority(serves.authority()), shown(serves), at))
+}
+
+fn ca(name: &str, until: time::OffsetDateTime) -> Pair {
+    let key = KeyPair::generate().unwrap();
+    let mut params = CertificateParams::new(Vec::new()).unwrap();
+    params.distinguished_name.push(DnType::CommonName, name);
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    (params.not_before, params.not_after) = (date_time_ymd(2020, 1, 1), until);
+    Pair { certificate: params.self_signed(&key).unwrap().pem(), key: key.serialize_pem() }
+}
+
+fn load(inventory: &Path, cluster: &Cluster) -> Pki {
+    let pki = Pki::load(inventory, cluster).unwrap();
+    pki.save().unwrap();
+    pki
+}
+
+/// Writes the directory as earlier releases did, and returns what the hosts got.
+fn released(inventory: &Path, cluster: &Cluster) -> Pki {
+    let mut pki = Pki::load(inventory, cluster).unwrap();
+    let directory = pki.directory.clone();
+    for serves in Use::ALL {
+        make_private(&directory.join(serves.directory())).unwrap();
+    }
+    let cas = Authority::ALL.map(|of| (of, ca(&format!("pgha main, {of:?}"), date_time_ymd(2050, 1, 1))));
+    for (authority, ca) in &cas {
+        ca.write(&directory, authority.file()).unwrap();
+        pki.believed.insert(*authority, ca.certificate.clone());
+    }
+    for subject in subjects(cluster) {
+        let (_, ca) = cas.iter().find(|(of, _)| *of == subject.serves.authority()).unwrap();
+        let issuer = Issuer::from_ca_cert_pem(&ca.certificate, KeyPair::from_pem(&ca.key).unwrap()).unwrap();
+        let label = format!("# {}, signed by {}\n", subject.names.join(" "), fingerprint(&ca.certificate));
+        let pair = subject.certify(&label, &issuer, Timestamp::now(), in_years(1)).unwrap();
+        pair.write(&directory, &format!("{}{}", subject.serves.directory(), cluster.hosts[0].name)).unwrap();
+        pki.pairs.insert(subject.file, pair);
+    }
+    pki
+}
+
+#[test]
+fn a_new_cluster_needs_no_renewal_for_decades() {
+    let directory = tempfile::tempdir().unwrap();
+    let (inventory, cluster) = (directory.path().join("lab.toml"), cluster("a"));
+    let pki = load(&inventory, &cluster);
+    assert!(accepts(&pki, &pki, &cluster, in_years(0)) && accepts(&pki, &pki, &cluster, in_years(99)));
+    assert!(!accepts(&pki, &pki, &cluster, in_years(101)));
+    let later = Pki::load_at(&inventory, &cluster, in_years(99)).unwrap();
+    assert!(!later.incomplete_on_disk && later.warnings().is_empty());
+}
+
+#[test]
+fn a_released_cluster_gets_long_lived_certificates_that_its_old_ca_file_verifies() {
+    let directory = tempfile::tempdir().unwrap();
+    let (inventory, cluster) = (directory.path().join("lab.toml"), cluster("a"));
+    let old = released(&inventory, &cluster);
+    assert!(!accepts(&old, &old, &cluster, in_years(2)));
+    let new = load(&inventory, &cluster);
+    assert!(accepts(&new, &old, &cluster, in_years(0)), "during the rolling change");
+    assert!(accepts(&old, &new, &cluster, in_years(0)), "during the rolling change");
+    assert!(accepts(&old, &new, &cluster, "2049-12-31T00:00:00Z".parse().unwrap()), "a client with the old file");
+    assert!(accepts(&new, &new, &cluster, in_years(99)));
+    assert!(!Pki::load(&inventory, &cluster).unwrap().incomplete_on_disk);
+}
+
+#[test]
+fn an_operators_ca_stays_and_its_expiry_is_announced() {
+    let directory = tempfile::tempdir().unwrap();
+    let (inventory, cluster) = (directory.path().join("lab.toml"), cluster("a"));
+    let own = ca("Example Inc.", subject::day(in_years(5)));
+    make_private(&inventory.with_extension("pki")).unwrap();
+    own.write(&inventory.with_extension("pki"), "ca").unwrap();
+    let pki = load(&inventory, &cluster);
+    assert_eq!(pki.authority(Authority::Cluster), own.certificate);
+    assert!(accepts(&pki, &pki, &cluster, in_years(4)) && pki.warnings().is_empty());
+    assert!(!Pki::load(&inventory, &cluster).unwrap().incomplete_on_disk);
+    let late = Pki::load_at(&inventory, &cluster, in_years(5) - SignedDuration::from_hours(80 * 24)).unwrap();
+    assert!(late.warnings()[0].contains("ca.crt expires on"), "{:?}", late.warnings());
+}
+
+#[test]
+fn a_host_can_be_named_like_a_ca() {
+    for name in ["ca", "CA", "zookeeper-ca", "next-ca", "next-zookeeper-ca"] {
+        let directory = tempfile::tempdir().unwrap();
+        let (inventory, cluster) = (directory.path().join("lab.toml"), cluster(name));
+        let first = load(&inventory, &cluster);
+        let second = Pki::load(&inventory, &cluster).unwrap();
+        assert!(!second.incomplete_on_disk && second.rotation() == Rotation::Settled, "{name}");
+        assert!(accepts(&first, &second, &cluster, in_years(0)), "{name}");
+    }
+}
+
+#[test]
+fn a_released_cluster_whose_host_overwrote_the_ca_keeps_working_and_can_rotate() {
+    for name in ["ca", "zookeeper-ca", "next-ca"] {
+        let directory = tempfile::tempdir().unwrap();
+        let (inventory, cluster) = (directory.path().join("lab.toml"), cluster(name));
+        let mut before = released(&inventory, &cluster);
+        if let Err(PkiError::Overwritten { path, .. }) = Pki::load(&inventory, &cluster) {
+            let authority = if name == "ca" { Authority::Cluster } else { Authority::Ensemble };
+            fs::write(path, before.authority(authority)).unwrap();
+        }
+        for step in [Rotation::Settled, Rotation::Announced, Rotation::Signing, Rotation::Ending, Rotation::Settled] {
+            let now = load(&inventory, &cluster);
+            assert_eq!(now.rotation(), step, "{name}");
+            let at = in_years(0);
+            assert!(accepts(&before, &now, &cluster, at) && accepts(&now, &before, &cluster, at), "{name}: {step:?}");
+            now.rotate(&cluster).unwrap();
+            before = now;
+        }
+        assert!(accepts(&before, &before, &cluster, in_years(99)) && before.warnings().is_empty(), "{name}");
+    }
+}
+
+/// HAProxy's `verifyhost` compares a member's name with DNS names only.
+#[test]
+fn a_host_can_be_named_by_its_address() {
+    let cluster = cluster("10.0.0.1");
+    let pki = Pki::load(Path::new("/nowhere/lab.toml"), &cluster).unwrap();
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, &pki.of(Use::Agent, &cluster.hosts[0]).unwrap().certificate).unwrap();
+    let names =
+        Command::new("openssl").args(["x509", "-noout", "-ext", "subjectAltName", "-in"]).arg(file.path()).output();
+    assert!(String::from_utf8(names.unwrap().stdout).unwrap().contains("DNS:10.0.0.1"));
+}
