@@ -11,13 +11,16 @@ use hyper::header::{AUTHORIZATION, CONNECTION, CONTENT_TYPE, HOST, HeaderValue};
 use hyper::{Method, Request};
 use pgha_core::config::split_host_port;
 use pgha_core::name::NodeName;
-use pgha_core::wire::rest::{DiscardedList, FailsafeBody, RestartBody, SwitchoverBody, WitnessBody};
+use pgha_core::wire::rest::{DiscardedList, FailsafeBody, RestartBody, SwitchoverBody, Unlogged, WitnessBody};
 use pgha_core::wire::{ClusterConfig, ClusterView, History, PatroniStatus, PghaStatus, WireError};
 use serde_json::{Map, Value};
 
 use crate::ClientError;
 use crate::exchange::{Address, Reply, exchange};
 use crate::tls::Encryption;
+
+/// Longer than any shutdown checkpoint or recovery.
+const LONGEST: Duration = Duration::from_secs(24 * 3600);
 
 /// How long each kind of call may take.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,7 +31,7 @@ pub struct Deadlines {
     pub read: Duration,
     /// Calls that change a document or start something.
     pub change: Duration,
-    /// Calls that answer when the change is complete: switchover, failover, restart.
+    /// Calls that answer when the change is complete: switchover, failover, restart. Extended while the agent is alive.
     pub complete: Duration,
 }
 
@@ -148,6 +151,11 @@ impl Client {
         self.read("/pgha/discarded", DiscardedList::parse).await
     }
 
+    /// `GET /pgha/unlogged`: the primary's unlogged tables and sequences that a switchover would reset.
+    pub async fn unlogged(&self) -> Result<Unlogged, ClientError> {
+        self.read("/pgha/unlogged", Unlogged::parse).await
+    }
+
     /// `GET /config`: the settings of the cluster.
     pub async fn config(&self) -> Result<ClusterConfig, ClientError> {
         self.read("/config", ClusterConfig::parse).await
@@ -163,12 +171,12 @@ impl Client {
 
     /// `POST /switchover`: a healthy leader hands over.
     pub async fn switchover(&self, body: &SwitchoverBody) -> Result<Answer, ClientError> {
-        self.ask("/switchover", body.render(), self.deadlines.complete).await
+        self.ask_while_alive("/switchover", body.render(), self.deadlines.complete).await
     }
 
     /// `POST /failover`: another member takes over though there is no leader.
     pub async fn failover(&self, body: &SwitchoverBody) -> Result<Answer, ClientError> {
-        self.ask("/failover", body.render(), self.deadlines.complete).await
+        self.ask_while_alive("/failover", body.render(), self.deadlines.complete).await
     }
 
     /// `POST /reinitialize`: the member fetches its data anew.
@@ -180,7 +188,7 @@ impl Client {
     pub async fn restart(&self, body: &RestartBody) -> Result<Answer, ClientError> {
         let asked = body.timeout.map_or(Duration::ZERO, pgha_core::time::Millis::duration);
         let within = self.deadlines.complete.max(asked + self.deadlines.change);
-        self.ask("/restart", body.render(), within).await
+        self.ask_while_alive("/restart", body.render(), within).await
     }
 
     /// `DELETE /restart`: drops the restart that is scheduled.
@@ -228,6 +236,21 @@ impl Client {
     async fn ask(&self, path: &str, body: Vec<u8>, within: Duration) -> Result<Answer, ClientError> {
         let reply = self.call(Method::POST, path, body.into(), within).await?;
         Ok(Answer { status: reply.status, text: text(&reply.body) })
+    }
+
+    /// The agent limits these requests by their progress. So they time out only if, after `within`, it answers no other one either.
+    async fn ask_while_alive(&self, path: &str, body: Vec<u8>, within: Duration) -> Result<Answer, ClientError> {
+        let lost = async {
+            tokio::time::sleep(within).await;
+            while self.pgha().await.is_ok() {
+                tokio::time::sleep(within).await;
+            }
+            ClientError::Timeout { address: self.address.text.clone(), request: format!("POST {path}"), after: within }
+        };
+        tokio::select! {
+            answer = self.ask(path, body, within.max(LONGEST)) => answer,
+            error = lost => Err(error),
+        }
     }
 
     fn parsed<T>(&self, reply: &Reply, parse: fn(&[u8]) -> Result<T, WireError>) -> Result<T, ClientError> {

@@ -48,7 +48,7 @@ impl Remote<'_> {
     }
 
     pub(crate) async fn order(&self, step: &str, script: &str) -> Result<(), Failure> {
-        let output = self.run(step, script, &[], Duration::from_secs(60)).await?;
+        let output = self.run_aloud(step, script, Duration::from_secs(60), |_| {}).await?;
         if output.ok() { Ok(()) } else { Err(self.failure(step, output.complaint())) }
     }
 

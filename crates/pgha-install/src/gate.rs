@@ -15,7 +15,7 @@ use crate::ssh::quote;
 
 /// How long a ZooKeeper server may take to find its ensemble.
 const ENSEMBLE_SECONDS: u32 = 90;
-/// How long a member may take to be primary or to follow one. Time in which data is copied does not count.
+/// How long a member may take to be primary or to follow one. Time in which data is copied or recovered does not count.
 const MEMBER: Duration = Duration::from_secs(90);
 /// What a member may take when nothing was changed.
 const MEMBER_SETTLED: Duration = Duration::from_secs(5);
@@ -33,6 +33,9 @@ const OF_SETTINGS: [&str; 5] =
 /// Succeeds where data of a member is copied or rewound.
 const COPIES: &str = "pgrep -u postgres -x 'pg_basebackup|pg_rewind|pgbackrest' -a | grep -Eqv ' (server|info)$'";
 
+/// Prints the WAL segment that recovery is replaying, from the title of the startup process.
+const RECOVERY: &str = "pgrep -u postgres -a -x postgres | grep -Eo 'startup recovering [0-9A-F]{24}'";
+
 /// How a host's ZooKeeper server is spoken with.
 pub(crate) const ZOOKEEPER: &str = include_str!("zookeeper.sh");
 
@@ -43,9 +46,9 @@ pub(crate) enum MemberRole {
     Replica,
 }
 
-/// When a member was last seen to copy data: others wait for it.
+/// When a member was last seen to copy data, and when a recovery last advanced: others wait for either.
 #[derive(Debug, Default)]
-pub(crate) struct Copying(Mutex<Option<Instant>>);
+pub(crate) struct Copying(Mutex<Option<Instant>>, Mutex<Option<Instant>>);
 
 impl Copying {
     fn note(&self) {
@@ -54,6 +57,14 @@ impl Copying {
 
     fn goes_on(&self) -> bool {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).is_some_and(|last| last.elapsed() < STEP)
+    }
+
+    fn note_recovery(&self) {
+        *self.1.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+    }
+
+    fn recovery_goes_on(&self) -> bool {
+        self.1.lock().unwrap_or_else(PoisonError::into_inner).is_some_and(|last| last.elapsed() < STEP)
     }
 }
 
@@ -113,7 +124,7 @@ impl Remote<'_> {
         let step = "wait for the member";
         let script = look_at_member(REST_PORT);
         let limit = if settled { MEMBER_SETTLED } else { MEMBER };
-        let mut waited = Duration::ZERO;
+        let (mut waited, mut recovery) = (Duration::ZERO, None);
         loop {
             let began = Instant::now();
             let output = self.run(step, &script, &[], Duration::from_secs(60)).await?;
@@ -145,6 +156,14 @@ impl Remote<'_> {
             };
             tell(&state);
             waited += began.elapsed();
+            let now = self.run(step, RECOVERY, &[], Duration::from_secs(20)).await?.stdout;
+            // A recovery that crashes and starts over does not get any further.
+            if recovery.as_ref().is_none_or(|furthest| now > *furthest) && recovery.replace(now).is_some() {
+                copying.note_recovery();
+            }
+            if copying.recovery_goes_on() {
+                waited = Duration::ZERO;
+            }
             if waited >= limit {
                 let cause = format!(
                     "neither primary nor replica after {} s: {state}{}{}",
@@ -176,7 +195,8 @@ impl Remote<'_> {
         settle: Duration,
     ) -> Result<(), Failure> {
         let script = format!("{} wait --timeout {}s --settle {}s", pghactl(agents), limit.as_secs(), settle.as_secs());
-        let output = self.run("wait for a whole cluster", &script, &[], limit + Duration::from_secs(30)).await?;
+        let output =
+            self.run_aloud("wait for a whole cluster", &script, limit + Duration::from_secs(30), |_| {}).await?;
         // A `pghactl` of before this run may not know the command: the host's own gate comes later.
         if output.ok() || output.status == 2 {
             return Ok(());

@@ -45,7 +45,7 @@ impl Past {
         let (path, keep) = (path(), KEPT - 1);
         format!(
             "set -eu; mkdir -p {DIRECTORY}; {{ tail -n {keep} {path} 2>/dev/null || true; printf '%s\\n' {line}; }} >{path}.new; \
-             chmod 600 {path}.new; mv -f {path}.new {path}"
+             chmod 600 {path}.new; sync {path}.new; mv -f {path}.new {path}"
         )
     }
 

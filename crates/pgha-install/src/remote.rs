@@ -7,6 +7,7 @@ use crate::cluster::Host;
 use crate::event::Failure;
 use crate::hint::hint;
 use crate::operation::{Operation, Verb};
+use crate::progress;
 use crate::resource::Change;
 use crate::script::{self, Script};
 use crate::ssh::{HostLock, Output, Session, SshError, quote};
@@ -60,7 +61,7 @@ impl Remote<'_> {
         self.session.run(script, input, patience).await.map_err(|error| self.broken(step, &error))
     }
 
-    /// The same without input; `hear` gets each line of standard output when it comes.
+    /// The same without input, and `patience` counts from the script's last progress; `hear` gets each line of standard output when it comes.
     pub(crate) async fn run_aloud(
         &self,
         step: &str,
@@ -68,7 +69,7 @@ impl Remote<'_> {
         patience: Duration,
         hear: impl Fn(&str),
     ) -> Result<Output, Failure> {
-        self.session.run_aloud(script, &[], patience, hear).await.map_err(|error| self.broken(step, &error))
+        progress::run(&self.session, script, &[], patience, hear).await.map_err(|error| self.broken(step, &error))
     }
 
     /// Takes the host's lock, which ends with the connection. A step that a run has left behind is waited for.
@@ -166,7 +167,7 @@ impl Remote<'_> {
     /// Runs what changes the host. A lock names it for as long as it runs.
     async fn step(&self, step: &str, script: &Script, hear: impl Fn(&str)) -> Result<Output, Failure> {
         let text = format!("exec 9>>{STEP}; flock -s 9; echo {} >{STEP}; {}", quote(step), script.text);
-        let output = self.session.run_aloud(&text, &script.input, script.patience, hear).await;
+        let output = progress::run(&self.session, &text, &script.input, script.patience, hear).await;
         output.map_err(|error| self.broken(step, &error))
     }
 

@@ -42,7 +42,7 @@ pub(crate) async fn needs(
         let (packages, units) = (quote(&packages), quote(&UNITS.join(" ")));
         let wait = if update.is_empty() { "" } else { WAIT };
         let script = format!("{wait}\npackages={packages} units={units} update={update}\n{SCRIPT}");
-        let output = remote.run(step, &script, &[], Duration::from_secs(330)).await?;
+        let output = remote.run_aloud(step, &script, Duration::from_secs(330), |_| {}).await?;
         if output.ok() {
             Ok((remote.name(), Needs::read(&output.stdout)))
         } else {

@@ -37,6 +37,7 @@ use crate::show::Reporter;
 use crate::ssh::{HostLock, Keyring, Session, SshError, Trust};
 use crate::status::HostStatus;
 use crate::survey;
+use crate::unlogged;
 
 /// How to run.
 #[derive(Clone)]
@@ -282,13 +283,14 @@ async fn pass(
             hint: error.hint().map(str::to_owned),
         }),
     };
-    let plan = match planned {
+    let mut plan = match planned {
         Ok(plan) => plan,
         Err(failure) => {
             reporter.say(&Event::Failed(failure));
             return Err(Outcome::Failed);
         }
     };
+    unlogged::warn(&mut plan, blueprint, remotes, facts).await;
     reporter.say(&Event::Planned { changes: plan.changes(), text: plan.to_string(), plan: plan.clone() });
     if options.aim == Aim::Plan {
         return Err(if complete { Outcome::Planned(plan.changes()) } else { Outcome::SomeFailed });
@@ -347,7 +349,11 @@ fn status(blueprint: &Blueprint, options: &Options, reporter: &Reporter, facts: 
     let last_backup = facts.values().find_map(|facts| last_backup(&blueprint.cluster, facts));
     let runs = Past::of(facts.values(), SHOWN);
     reporter.say(&Event::Status { hosts, measured: Survey::load(&options.figures), last_backup, runs });
-    if well { Outcome::Done(0) } else { Outcome::SomeFailed }
+    let warnings = preflight::warnings(blueprint, facts);
+    for text in &warnings {
+        reporter.say(&Event::Remark { text: text.clone() });
+    }
+    if well && warnings.is_empty() { Outcome::Done(0) } else { Outcome::SomeFailed }
 }
 
 /// Measures, and says what follows from the figures; `false` where a cluster could not work.

@@ -183,7 +183,7 @@ fn run_unit(unit: &str, verb: Verb, inputs: &BTreeMap<String, String>) -> String
     let file = quote(&started(unit));
     format!(
         "set -eu; systemctl enable --quiet {unit}; systemctl {command} {unit}; mkdir -p {STARTED}; \
-         printf %s {} >{file}.new; mv -f {file}.new {file}",
+         printf %s {} >{file}.new; sync {file}.new; mv -f {file}.new {file}",
         quote(&inputs_text(inputs))
     )
 }

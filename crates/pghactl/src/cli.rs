@@ -271,7 +271,7 @@ pub(crate) struct Restart {
     #[arg(long, value_name = "VERSION")]
     pub(crate) older_than: Option<String>,
 
-    /// How long Postgres may take, as in 90s or 5min; with --cluster each step, 2min unless said otherwise
+    /// How long Postgres may take, as in 90s or 5min; with --cluster each step. Without it, the command waits while there is progress
     #[arg(long, value_name = "LENGTH")]
     pub(crate) timeout: Option<Millis>,
 
@@ -299,7 +299,7 @@ pub(crate) struct Restart {
 /// `pghactl wait`.
 #[derive(Debug, Args)]
 pub(crate) struct Wait {
-    /// How long that may take
+    /// How long that may take; the time starts over while a standby is catching up
     #[arg(long, value_name = "LENGTH", default_value = "2min")]
     pub(crate) timeout: Millis,
 

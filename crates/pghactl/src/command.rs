@@ -11,6 +11,7 @@ mod reinit;
 mod restart;
 mod rolling_restart;
 mod switchover;
+mod unlogged;
 mod version;
 mod why;
 

@@ -23,4 +23,5 @@ pub(crate) mod slots;
 pub(crate) mod stream;
 pub(crate) mod supervisor;
 pub(crate) mod timeline_reservation;
+pub(crate) mod unlogged;
 pub(crate) mod vet;

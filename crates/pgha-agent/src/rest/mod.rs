@@ -15,10 +15,12 @@ mod health;
 mod listener;
 mod metrics;
 mod order;
+mod patience;
 #[cfg(test)]
 mod released;
 mod restart;
 mod switchover;
+mod unlogged;
 mod witness;
 
 use std::sync::Arc;
@@ -122,6 +124,7 @@ fn router(api: Api) -> Router {
         ("/patroni", get(documents::patroni)),
         ("/pgha", get(documents::pgha)),
         ("/pgha/discarded", get(documents::discarded)),
+        ("/pgha/unlogged", get(unlogged::unlogged)),
         ("/cluster", get(documents::cluster)),
         ("/config", get(documents::config)),
         ("/failsafe", get(documents::failsafe)),

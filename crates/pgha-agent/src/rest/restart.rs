@@ -17,6 +17,7 @@ use pgha_member::member::Stopping;
 
 use super::api::{Answer, Api, Now, Refusal};
 use super::order::{file, request};
+use super::patience::unless_stalled;
 use crate::agent::{Command, Failed, Published};
 
 pub(super) async fn restart(State(api): State<Api>, Now(published): Now, body: Bytes) -> Answer {
@@ -39,7 +40,9 @@ pub(super) async fn restart(State(api): State<Api>, Now(published): Now, body: B
     request(&api, &published, Request::Restart).await?;
     let mut published = api.published.clone();
     let patience = asked.timeout.map_or(Duration::from_secs(60), pgha_core::time::Millis::duration);
-    let restarted = tokio::time::timeout(patience, async {
+    let progresses =
+        |now: &Published| asked.timeout.is_none() && matches!(now.job, Some(JobKind::Stop | JobKind::Start));
+    let restarted = unless_stalled(&api, patience, progresses, async {
         while published.changed().await.is_ok() {
             let now = published.borrow_and_update();
             let started = &now.status.postmaster_start_time;
@@ -54,7 +57,7 @@ pub(super) async fn restart(State(api): State<Api>, Now(published): Now, body: B
         }
         Err(Stopping.to_string())
     });
-    let outcome = restarted.await.unwrap_or_else(|_| {
+    let outcome = restarted.await.unwrap_or_else(|| {
         let reason = published.borrow().reason.as_ref().map(|(reason, _)| reason.to_string()).unwrap_or_default();
         Err(format!("not done within {patience:?}: {reason}"))
     });

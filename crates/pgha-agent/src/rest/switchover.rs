@@ -8,15 +8,17 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use jiff::Timestamp;
 use pgha_core::name::NodeName;
+use pgha_core::observation::JobKind;
 use pgha_core::wire::rest::SwitchoverBody;
 use pgha_core::wire::{FailoverRequest, IsoTime, MemberRole, MemberState, Znode};
 use pgha_member::member::Stopping;
 
 use super::api::{Answer, Api, Now, Refusal};
 use super::order::write;
+use super::patience::unless_stalled;
 use crate::agent::Published;
 
-/// A call may wait this long for a switchover to be complete.
+/// A call may wait this long for a switchover that makes no progress.
 const SWITCHOVER: Duration = Duration::from_secs(60);
 
 /// The leader hands over.
@@ -111,7 +113,11 @@ fn possible(published: &Published, asked: &SwitchoverBody, planned: bool) -> Res
 /// Waits until another leads, or the request has been refused.
 async fn followed(api: &Api, change: Change<'_>) -> Response {
     let mut published = api.published.clone();
-    let outcome = tokio::time::timeout(SWITCHOVER, async {
+    // The old primary shuts down, or the new one replays WAL before its promotion.
+    let progresses = |now: &Published| {
+        now.job == Some(JobKind::Stop) || now.documents.leader.as_ref().is_some_and(|leader| Some(leader) != change.old)
+    };
+    let outcome = unless_stalled(api, SWITCHOVER, progresses, async {
         loop {
             if published.changed().await.is_err() {
                 return (StatusCode::SERVICE_UNAVAILABLE, Stopping.to_string());
@@ -124,7 +130,7 @@ async fn followed(api: &Api, change: Change<'_>) -> Response {
     })
     .await;
     outcome
-        .unwrap_or_else(|_| {
+        .unwrap_or_else(|| {
             let now = published.borrow();
             let reason = now.reason.as_ref().map(|(reason, _)| format!("; {}: {reason}", now.name)).unwrap_or_default();
             (StatusCode::SERVICE_UNAVAILABLE, format!("not complete within {SWITCHOVER:?}{reason}"))

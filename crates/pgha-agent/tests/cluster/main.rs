@@ -17,6 +17,7 @@ mod records;
 mod settings;
 mod timeouts;
 mod topology;
+mod unlogged;
 mod world;
 
 use std::time::{Duration, Instant};

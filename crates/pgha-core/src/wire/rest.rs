@@ -14,6 +14,7 @@ mod ensemble;
 mod pgha;
 mod request;
 mod status;
+mod unlogged;
 
 pub use cluster::{
     ClusterDocs, ClusterView, Lag, MemberView, Position, RefusedSwitchover, ScheduledSwitchover, ViewRole,
@@ -23,3 +24,4 @@ pub use ensemble::{EnsembleView, ServerView, ServerWord};
 pub use pgha::{FindingView, PghaStatus, Takeover};
 pub use request::{FailsafeBody, RestartBody, SwitchoverBody, WitnessBody};
 pub use status::{About, PatroniStatus, Replication, Xlog};
+pub use unlogged::Unlogged;

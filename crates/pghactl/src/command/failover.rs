@@ -6,6 +6,7 @@ use pgha_core::wire::rest::{PghaStatus, SwitchoverBody, ViewRole};
 
 use super::members::{leader_name, show_members};
 use super::switchover::{answer_or_outcome, finish, follower};
+use super::unlogged::warn_of_unlogged;
 use crate::agents::{Snapshot, agent_of, ask_any, ask_each, is_other_cluster};
 use crate::cli::Failover;
 use crate::failure::Failure;
@@ -20,6 +21,7 @@ pub(super) async fn failover(settings: &Settings, arguments: &Failover) -> Resul
     let candidate = follower(&before, &arguments.candidate)?;
     refuse_beside_a_primary(settings, &before, &arguments.candidate).await?;
     show_members(&before)?;
+    warn_of_unlogged(settings, &before).await?;
     let warning = match candidate.role {
         ViewRole::SyncStandby => "",
         ViewRole::QuorumStandby => {

@@ -1,5 +1,6 @@
 //! `restart --cluster`: every member's Postgres, one at a time, and the next only where the cluster is whole again.
 
+mod catch_up;
 mod look;
 mod plan;
 mod trouble;
@@ -13,12 +14,14 @@ use pgha_core::time::Millis;
 use pgha_core::wire::rest::{RestartBody, SwitchoverBody};
 use tokio::time::{Instant, sleep};
 
+use self::catch_up::CatchUp;
 use self::look::look;
 use self::plan::{Difference, Plan, Role, Step, View};
 use self::trouble::Trouble;
 pub(super) use self::whole::wait;
 use super::members::show_members;
 use super::switchover::hand_over;
+use super::unlogged::warn_of_unlogged;
 use crate::agents::{Snapshot, agent_of};
 use crate::cli::Restart;
 use crate::failure::Failure;
@@ -38,7 +41,7 @@ pub(super) async fn restart_cluster(settings: &Settings, arguments: &Restart) ->
     let mut run = Run {
         settings,
         credentials: &credentials,
-        patience: arguments.timeout.unwrap_or(PATIENCE),
+        timeout: arguments.timeout,
         settle: arguments.settle.duration(),
         first: arguments.wait.unwrap_or(arguments.settle).duration(),
         plan: Plan::new(arguments.pending),
@@ -54,6 +57,9 @@ pub(super) async fn restart_cluster(settings: &Settings, arguments: &Restart) ->
         return Ok(screen::say("No member waits for a restart; nothing was done.")?);
     }
     show_members(&snapshot)?;
+    if view.members.len() > 1 && run.plan.left(&view).any(|member| member.role == Role::Primary) {
+        warn_of_unlogged(settings, &snapshot).await?;
+    }
     let which = if arguments.pending { "each member that waits for it" } else { "each member" };
     let scope = &snapshot.view.scope;
     let question = format!(
@@ -74,8 +80,8 @@ pub(super) async fn restart_cluster(settings: &Settings, arguments: &Restart) ->
 struct Run<'a> {
     settings: &'a Settings,
     credentials: &'a Credentials,
-    /// How long a step may take.
-    patience: Millis,
+    /// How long a step may take, if the command line limits it.
+    timeout: Option<Millis>,
     /// How long looks must agree before a step is taken.
     settle: Duration,
     /// How long the cluster may take to be whole before the first step.
@@ -119,8 +125,9 @@ impl Run<'_> {
 
     async fn all_steps(&mut self) -> Result<(), Failure> {
         loop {
-            let since = self.under_way.as_ref().map_or_else(Instant::now, |step| step.since);
-            let settled = self.settled_step(since + self.patience.duration()).await;
+            let limited = self.under_way.as_ref().filter(|_| self.timeout.is_some());
+            let since = limited.map_or_else(Instant::now, |step| step.since);
+            let settled = self.settled_step(since + self.timeout.unwrap_or(PATIENCE).duration()).await;
             let Settled { step, snapshot, view } =
                 settled.map_err(|troubles| Failure::Stopped(troubles_in_words(&troubles)))?;
             match step {
@@ -135,12 +142,16 @@ impl Run<'_> {
     /// The next step, once looks have agreed on it for a while; the error is what stands against any step at the deadline.
     ///
     /// Members learn of changed settings, and of each other, one after the other: a single look may be between two of them.
-    async fn settled_step(&mut self, deadline: Instant) -> Result<Settled, Vec<Trouble>> {
+    async fn settled_step(&mut self, mut deadline: Instant) -> Result<Settled, Vec<Trouble>> {
+        let mut catch_up = CatchUp::default();
         let mut agreed: Option<(Step, Instant)> = None;
         loop {
             let looked = look(self.settings).await;
             let step = match &looked {
                 Ok((_, view)) => {
+                    if catch_up.progresses(view) {
+                        deadline = Instant::now() + self.timeout.unwrap_or(PATIENCE).duration();
+                    }
                     self.seen = Some(view.clone());
                     self.plan.next_step(view)
                 }
@@ -205,7 +216,7 @@ impl Run<'_> {
         self.begin_step(member, "restarted".to_owned(), sign);
         // Where somebody hands over at this very moment, the new primary is not restarted in place of a standby.
         let role = Some(condition.to_owned());
-        let body = RestartBody { role, timeout: Some(self.patience), ..RestartBody::default() };
+        let body = RestartBody { role, timeout: self.timeout, ..RestartBody::default() };
         match agent.restart(&body).await {
             Ok(_) => Ok(()),
             // The answer is lost; whether the restart is, the next looks show.

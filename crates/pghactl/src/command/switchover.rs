@@ -7,6 +7,7 @@ use pgha_core::name::NodeName;
 use pgha_core::wire::rest::{MemberView, SwitchoverBody};
 
 use super::members::{leader_name, show_members};
+use super::unlogged::warn_of_unlogged;
 use crate::agents::{Snapshot, agent_of, ask_any};
 use crate::cli::Switchover;
 use crate::failure::Failure;
@@ -43,6 +44,7 @@ pub(super) async fn switchover(settings: &Settings, arguments: &Switchover) -> R
         follower(&before, candidate)?;
     }
     show_members(&before)?;
+    warn_of_unlogged(settings, &before).await?;
     let to = match &arguments.candidate {
         Some(candidate) => candidate.to_string(),
         None => "a standby that the cluster chooses".to_owned(),

@@ -34,6 +34,7 @@ const AGENT_TESTS: &[&str] = &[
     "settings::postgres_and_the_catalog_agree",
     "timeouts::only_members_get_the_short_replication_timeouts",
     "topology::permanent_slots_survive_a_failover",
+    "unlogged::the_primary_names_unlogged_tables_of_all_databases",
 ];
 
 /// Stops at the first failed stage.

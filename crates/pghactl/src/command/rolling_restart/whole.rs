@@ -2,6 +2,7 @@
 
 use tokio::time::{Instant, sleep};
 
+use super::catch_up::CatchUp;
 use super::look::look;
 use super::plan::{Plan, Step};
 use super::trouble::Trouble;
@@ -14,10 +15,15 @@ use crate::settings::Settings;
 /// `pghactl wait`.
 pub(in crate::command) async fn wait(settings: &Settings, arguments: &Wait) -> Result<(), Failure> {
     let plan = Plan::new(true);
-    let deadline = Instant::now() + arguments.timeout.duration();
+    let mut catch_up = CatchUp::default();
+    let mut deadline = Instant::now() + arguments.timeout.duration();
     let mut whole_since = None;
     loop {
-        let troubles = match look(settings).await {
+        let looked = look(settings).await;
+        if looked.as_ref().is_ok_and(|(_, view)| catch_up.progresses(view)) {
+            deadline = Instant::now() + arguments.timeout.duration();
+        }
+        let troubles = match looked {
             Ok((_, view)) => match plan.next_step(&view) {
                 Step::Wait(troubles) => troubles,
                 _ => Vec::new(),
