@@ -18,7 +18,7 @@ const INCOMING: &str = ".incoming";
 /// A temporary file that nobody has written to for so long.
 const ABANDONED: Duration = Duration::from_secs(3600);
 
-/// Puts `segment` into `archive`. One that is already there with the same content is fine.
+/// Puts `segment` into `archive`. One that is already there with the same content is fine, and a truncated copy is replaced.
 pub(crate) fn put(archive: &Path, segment: &Path) -> anyhow::Result<()> {
     let name = segment.file_name().ok_or_else(|| anyhow::anyhow!("{} has no file name", segment.display()))?;
     let target = archive.join(name);
@@ -27,7 +27,10 @@ pub(crate) fn put(archive: &Path, segment: &Path) -> anyhow::Result<()> {
         if same(segment, &target)? || timeline_reservation::is_taken(segment) {
             return Ok(());
         }
-        anyhow::bail!("{} is already there with other content; refusing to replace it", target.display());
+        if !begins_with(segment, &target)? {
+            anyhow::bail!("{} is already there with other content; refusing to replace it", target.display());
+        }
+        files::remove(&target)?;
     }
     let incoming = archive.join(INCOMING);
     // Not the archive's own directory: its disk may not be mounted.
@@ -67,9 +70,14 @@ pub(crate) fn get(archived: &Path, target: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn same(one: &Path, other: &Path) -> io::Result<bool> {
-    let (mut one, mut other) = (File::open(one)?, File::open(other)?);
-    if one.metadata()?.len() != other.metadata()?.len() {
+/// Whether two files have the same content.
+pub(crate) fn same(one: &Path, other: &Path) -> io::Result<bool> {
+    Ok(one.metadata()?.len() == other.metadata()?.len() && begins_with(one, other)?)
+}
+
+fn begins_with(file: &Path, prefix: &Path) -> io::Result<bool> {
+    let (mut one, mut other) = (File::open(prefix)?, File::open(file)?);
+    if one.metadata()?.len() > other.metadata()?.len() {
         return Ok(false);
     }
     let (mut a, mut b) = (vec![0; 1 << 16], vec![0; 1 << 16]);
@@ -104,6 +112,10 @@ mod tests {
         File::options().write(true).open(&left).unwrap().set_modified(SystemTime::now() - 2 * ABANDONED).unwrap();
         put(&archive, &segment).unwrap();
         put(&archive, &segment).unwrap();
+        for truncated in ["", "on"] {
+            std::fs::write(archive.join("000000010000000000000001"), truncated).unwrap();
+            put(&archive, &segment).unwrap();
+        }
         std::fs::write(&segment, b"two").unwrap();
         assert!(put(&archive, &segment).is_err());
         let back = dir.path().join("back");

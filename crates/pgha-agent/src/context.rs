@@ -17,6 +17,7 @@ use crate::data_dir_history::HistoryFile;
 use crate::failsafe_promise::Promises;
 use crate::live::{Current, Live};
 use crate::postgres::conf::Conf;
+use crate::postgres::lineage::LineageFile;
 use crate::quarantine::QuarantineIndex;
 use crate::tls::Certificates;
 
@@ -34,6 +35,8 @@ pub(crate) struct Context {
     pub(crate) conf: Conf,
     /// What the data directory has been through.
     pub(crate) data_dir_history: HistoryFile,
+    /// The timelines that Postgres may follow.
+    pub(crate) lineage: LineageFile,
     /// What this member has promised to a primary in failsafe mode.
     pub(crate) promises: Promises,
     /// Postgres is about to stop, or has been told to: new clients are not to come. REST knows it at once.
@@ -80,6 +83,7 @@ impl Context {
             live,
             conf,
             data_dir_history,
+            lineage: LineageFile::default(),
             promises,
             stopping: Arc::default(),
             balancers: Balancers::default(),

@@ -2,6 +2,7 @@
 
 mod agent;
 mod archive;
+mod archive_fetch;
 mod archive_gap;
 mod backups;
 mod balancers;

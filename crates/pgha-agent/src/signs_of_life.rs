@@ -59,6 +59,12 @@ impl SignsOfLife {
     }
 }
 
+/// Keeps `TimeoutStopSec` from expiring within this time. The next sign of life restores the watchdog's own timeout.
+pub(crate) fn extend_timeout(by: Duration) {
+    let micros = u32::try_from(by.as_micros()).unwrap_or(u32::MAX);
+    Manager(std::env::var_os("NOTIFY_SOCKET")).tell(&[NotifyState::ExtendTimeoutUsec(micros)]);
+}
+
 /// Where the service manager listens, if there is one (`sd_notify(3)`).
 #[derive(Debug, Clone, Default)]
 struct Manager(Option<OsString>);

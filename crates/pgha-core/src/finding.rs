@@ -12,6 +12,7 @@ use std::fmt;
 
 use crate::decide::{Memory, Settings};
 use crate::failure::{Class, Failure};
+use crate::lsn::Timeline;
 use crate::name::{NodeName, SlotName, StreamName};
 use crate::observation::Places;
 use crate::observation::{
@@ -113,6 +114,10 @@ findings! {
     /// Archive.
     ArchiveGap { first: String, last: String } = "archive_gap", "WAL from {first} to {last} is not in the archive, and not on this member any more: nothing can be restored to a time between the backups before and after it", "with pgBackRest the archive's host begins a backup by itself, which closes the gap (`systemctl start pgha-backup` there does it at once); with a directory take a base backup from the primary (docs/guides/backup-and-restore.md), which is noticed within two minutes; where none is needed, remove archive-gap.json from the agent's state directory";
     /// Archive.
+    StrayTimeline { timeline: Timeline } = "stray_timeline", "the archive has timeline {timeline}, which is not part of this cluster's history: members ignore it, but a restore follows it by default", "stop the server that created it (usually a restored backup that was promoted), then run `pghactl switchover`, which moves the cluster to a higher timeline; until then, give every restore the cluster's timeline as its target";
+    /// Archive.
+    ArchiveConflict { files: String, directory: String } = "archive_conflict", "the archive already had {files} with other content, so recovery across that WAL is unsafe; this member's version is saved in {directory}, and archiving continues", "make sure that no other server writes to the archive, run `pghactl switchover` to start a new timeline, take a full backup, and then remove that directory (docs/guides/troubleshooting.md, \"WAL archiving fails\")";
+    /// Archive.
     ArchivingFails { why: String, last: String } = "archiving_fails", "WAL does not get into the archive, and piles up here until the disk is full: {why}; last success: {last}", "mend what it names: the archive's host, its disk, or the way there; delete nothing in pg_wal (docs/guides/troubleshooting.md, \"WAL archiving fails\")";
     /// Archive.
     ArchiveBehind = "archive_behind", "64 files of WAL or more wait for the archive, which takes one after the other: the disk fills up while more is written than it takes", "a bulk load ends by itself; if it does not, look at the network and the archive's disk, or write less; `archiving_fails` tells where the archive takes nothing";
@@ -210,6 +215,8 @@ pub fn findings(of: &Settings, memory: &Memory, observation: &Observation) -> BT
         match &running.role {
             Role::Primary(primary) => {
                 found.extend(undeclared(cluster, primary));
+                let stray = observation.archived_timeline.filter(|timeline| *timeline > running.timeline);
+                found.extend(stray.map(|timeline| Finding::StrayTimeline { timeline }));
                 found.extend(namesakes(memory, observation.now, cluster, primary));
                 found.extend(held_up(memory, observation.now, cluster));
                 found.extend(observation.places.iter().flat_map(|it| taken(&of.me, cluster, primary, it)));

@@ -244,6 +244,7 @@ mod tests {
             slots: Slots::default(),
             checkpoint_pending: false,
             paused: false,
+            delayed: false,
             shortage: None,
         };
         let parted = |begun, streaming| {

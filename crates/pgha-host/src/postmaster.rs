@@ -121,6 +121,17 @@ impl Postmaster {
         Duration::from_millis((children + own) * 1000 / TICKS)
     }
 
+    /// The process IDs of its startup process and its checkpointer.
+    pub(crate) fn recovery_and_checkpointer(self) -> Vec<i32> {
+        let is_one = |child: &Self| child.title().is_some_and(|it| is(&it, "startup") || is(&it, "checkpointer"));
+        self.children().into_iter().filter(is_one).map(|child| child.pid).collect()
+    }
+
+    /// The file that its archiver works on, or last did, as its process title says.
+    pub fn file_of_archiver(self) -> Option<String> {
+        self.titles().iter().find(|title| is(title, "archiver"))?.rsplit(' ').next().map(str::to_owned)
+    }
+
     /// Its archiver, if it has one.
     pub fn archiver(self) -> Option<Archiver> {
         let titled: Vec<_> = self.children().into_iter().filter_map(|child| Some((child, child.title()?))).collect();

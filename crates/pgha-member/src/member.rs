@@ -233,6 +233,7 @@ impl Member {
             disk: Disk::Sound,
             up_since: Instant::default(),
             namesake: None,
+            archived_timeline: None,
             last_renewal: None,
             settings: Vec::new(),
             places: None,

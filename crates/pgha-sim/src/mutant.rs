@@ -50,6 +50,10 @@ pub enum Mutant {
     RecordSyncEarly,
     /// Postgres stops waiting before a standby is struck off.
     RemoveSyncLate,
+    /// A standby follows the newest timeline in the archive, whoever began it.
+    FollowStrayTimeline,
+    /// Agents do not search the archive for stray timelines.
+    ReuseStrayTimeline,
     /// Diverged data is started as if nothing were.
     StartDiverged,
     /// Timelines are not reserved, and twins not recognised.
@@ -186,6 +190,7 @@ impl Mutant {
             // Where other faults are, there are other reasons to wait.
             Self::TryServersInTurn | Self::AskNoWitness => scenario.one_link,
             Self::PromiseBriefly | Self::ForgetElectorate => failsafe,
+            Self::FollowStrayTimeline | Self::ReuseStrayTimeline => has(|fault| *fault == Fault::StrayTimeline),
             Self::IgnoreIdentity => has(|fault| matches!(fault, Fault::Mistake(Mistake::WrongData(_)))),
             Self::IgnoreGarbageInSync => scenario.settings.is_synchronous() && damages(&[Damage::Sync]),
             Self::ForgetSettings => damages(&[Damage::Config, Damage::ConfigGarbage]),
@@ -231,6 +236,7 @@ impl Mutant {
                     cluster.sync.standbys.clear();
                 }
             }
+            Self::ReuseStrayTimeline => observation.archived_timeline = None,
             Self::ForgetPromise => observation.promise = None,
             Self::IgnoreFailsafeRecord if observation.lease.is_none() => cluster.failsafe.members.clear(),
             Self::IgnoreQuorum if observation.lease.is_none() => cluster.sync.quorum = 0,

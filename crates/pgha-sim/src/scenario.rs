@@ -293,6 +293,17 @@ impl Scenario {
                 faults.extend(long_absence(&mut rng, absent).into_iter().filter(is_planned));
             }
         }
+        // No seed of seeds.txt or mutants.txt that is older than this fault draws it.
+        let mut rng = fastrand::Rng::with_seed(seed ^ 0x5EED_5142_A6EC_C31F);
+        if wanted > 0 && !one_link && rng.u8(0..24) == 0 {
+            let at = FIRST_FAULT + Span::secs(rng.u64(30..200));
+            faults.push(Planned { at, lasts: Span(1), fault: Fault::StrayTimeline });
+            // A standby that is behind the branch point turns to the archive, and later the cluster needs a new ID.
+            let lasts = Span::secs(rng.u64(15..30));
+            faults.push(Planned { at: at - Span::secs(10), lasts, fault: Fault::Power(rng.usize(0..members)) });
+            let at = at + Span::secs(rng.u64(0..70));
+            faults.push(Planned { at, lasts: Span(1), fault: Fault::Switchover(None) });
+        }
         let namesakes = |planned: &Planned| matches!(planned.fault, Fault::Mistake(Mistake::Namesake(..)));
         let spare = faults.iter().any(namesakes).then(|| members.max(servers));
         faults.sort_by_key(|planned| planned.at);

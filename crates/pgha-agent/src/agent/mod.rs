@@ -14,6 +14,7 @@
 //! [`orders`], [`notes`]).
 
 mod act;
+mod archive_conflicts;
 mod archive_wait;
 mod backup_watch;
 mod configuration;
@@ -33,6 +34,7 @@ mod seen;
 mod settings;
 mod slots;
 mod takeover;
+mod timeline_watch;
 mod turn;
 
 use std::collections::BTreeMap;
@@ -118,6 +120,8 @@ pub(crate) struct Agent {
     removal: Option<tokio::task::JoinHandle<()>>,
     gaps: ArchiveGaps,
     archive_wait: archive_wait::ArchiveWait,
+    archive_conflicts: archive_conflicts::ArchiveConflicts,
+    timeline_watch: timeline_watch::TimelineWatch,
     settings_care: settings::SettingsCare,
     reach: reach::Reach,
     configuration: configuration::Configuration,
@@ -211,6 +215,8 @@ impl Agent {
             removal: None,
             gaps: ArchiveGaps::open(&context),
             archive_wait: archive_wait::ArchiveWait::new(),
+            archive_conflicts: archive_conflicts::ArchiveConflicts::default(),
+            timeline_watch: timeline_watch::TimelineWatch::default(),
             settings_care: settings::SettingsCare::new(),
             reach: reach::Reach::default(),
             configuration: configuration::Configuration::default(),

@@ -67,7 +67,8 @@ impl Notes {
             return;
         }
         let unflushed = context.data_dir_history.is_unflushed();
-        if !unflushed && promoted.is_none() && self.config.is_none() && self.known.is_none() {
+        let lineage = context.lineage.is_unflushed();
+        if !unflushed && !lineage && promoted.is_none() && self.config.is_none() && self.known.is_none() {
             return;
         }
         let (context, config, known) = (context.clone(), self.config.take(), self.known.take());
@@ -79,6 +80,9 @@ impl Notes {
                 && let Err(error) = jobs::note_promotion(&context, timeline)
             {
                 tracing::error!(%error, "cannot record the timeline of this promotion");
+            }
+            if lineage && let Err(error) = context.lineage.flush(&context.config.state_dir) {
+                tracing::warn!(%error, "cannot record the cluster's timelines for restore_command");
             }
             let keep = |name: &str, bytes: &[u8], what: &str| {
                 let path = context.config.state_dir.join(name);

@@ -63,6 +63,9 @@ impl Agent {
                 self.dcs_seen = Some(now);
                 let (cluster, documents) = self.decoder.decode(&snapshot, &self.member.settings().me);
                 self.learn_documents(&documents);
+                if let Some(lineage) = cluster.lineage() {
+                    self.context.lineage.learn(lineage);
+                }
                 // A server that runs has them after its next restart.
                 self.reload |= self.context.conf.keep_places(places::needed(&cluster));
                 (Dcs::Seen(Arc::new(cluster)), documents, Some(Arc::new(snapshot)))
@@ -94,6 +97,7 @@ impl Agent {
             death,
             last_death: self.last_death.as_ref().map(|(death, _)| death.clone()),
             failing,
+            archived_timeline: self.timeline_watch.poll(&self.context, &dcs, &postgres, now),
             watchdog: self.watchdog.state(),
             guard_alive: heartbeat::is_alive(&self.context.config.run_dir, now),
             disk: self.disk.state(now),

@@ -115,6 +115,7 @@ impl Agent {
         let found =
             found.chain(self.slots.care(seen, self.decoder.config())).chain(self.databases.care(&self.context, seen));
         let found = found.chain(self.backups.care(&self.context, &seen.observation));
+        let found = found.chain(self.archive_conflicts.care(&self.context, seen));
         let leads = matches!(seen.heartbeat.as_ref().map(|it| &it.role), Some(RoleSeen::Primary(_)));
         let held = if leads { self.held_back(&seen.documents) } else { Vec::new() };
         // As they were when ZooKeeper last answered.

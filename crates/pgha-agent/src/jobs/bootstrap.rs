@@ -25,6 +25,8 @@ pub(crate) async fn bootstrap(context: Arc<Context>) -> Result<(), JobError> {
     step(|| outside::remove(&new, &[data_dir])).await.map_err(JobError::file(&new))?;
     let recorded = step(|| context.data_dir_history.record(DataDirHistory::makes_cluster)).await;
     recorded.map_err(JobError::failed("recording that a cluster is being made"))?;
+    let state_dir = &context.config.state_dir;
+    step(|| context.lineage.forget(state_dir)).await.map_err(JobError::file(state_dir))?;
     let disk = step(|| FileSystems::around(&new)).await.map_err(JobError::file(&new))?;
     match newest_backup(&context).await? {
         Some(backup) => backup.restore(&context, &new).await?,

@@ -10,6 +10,7 @@ mod copy_slots;
 mod error;
 mod permit;
 mod prepare;
+mod progress;
 mod promote;
 mod rewind;
 mod run;

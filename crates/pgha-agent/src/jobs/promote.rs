@@ -11,8 +11,10 @@ use pgha_core::name::Epoch;
 use pgha_core::observation::DataDirHistory;
 use pgha_core::time::Instant;
 use pgha_host::clock;
+use pgha_host::postmaster::Postmaster;
 use tokio::sync::Notify;
 
+use super::progress::unless_stalled;
 use super::{JobError, Permit, step};
 use crate::context::Context;
 use crate::postgres::archive_status::{is_ancestor, is_whole};
@@ -23,7 +25,7 @@ use crate::postgres::{conflict, timeline_reservation};
 /// For one question.
 const ANSWER: Duration = Duration::from_secs(2);
 
-/// Replay of what was received may take a while; the lease, not this, bounds the danger.
+/// A promotion has failed if it makes no progress for this long. The lease, not this, bounds the danger.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// What keeps a promotion from its end for so long does not pass by itself.
@@ -74,6 +76,7 @@ pub(crate) async fn promote(
     reserved.map_err(JobError::failed("reserving timeline numbers in pg_wal"))?;
     let recorded = step(|| context.data_dir_history.record(|it| it.promotes(epoch, timeline))).await;
     recorded.map_err(JobError::failed("recording the promotion"))?;
+    let postmaster = step(|| Postmaster::find(data_dir)).await;
     // Nothing may come between the look at the clock and the order.
     connection.ready().await.map_err(asking())?;
     let permitted = permit.act();
@@ -83,8 +86,9 @@ pub(crate) async fn promote(
         return permitted.and(Err(JobError::other("the lease is too short by now")));
     }
     connection.execute("SELECT pg_promote(wait => false)", ANSWER).await.map_err(asking())?;
-    let promoted = tokio::time::timeout(PATIENCE, promoted(&context.config, &mut connection)).await;
-    promoted.map_err(|_| JobError::other(format!("not promoted within {PATIENCE:?}")))??;
+    let promoted = promoted(&context.config, &mut connection);
+    let promoted = unless_stalled(postmaster, PATIENCE, |_| false, promoted).await;
+    promoted.ok_or_else(|| JobError::other(format!("the promotion has made no progress for {PATIENCE:?}")))??;
     serves.notify_one();
     let heartbeat = connection.heartbeat(ANSWER).await.map_err(asking())?;
     if !matches!(heartbeat.role, RoleSeen::Primary(_)) {

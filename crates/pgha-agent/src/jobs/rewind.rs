@@ -90,6 +90,7 @@ pub(crate) async fn rewind(
         .await
         .map_err(JobError::failed("recording the rewind"))?;
     context.lose_slots(slots);
+    source::write_wal(&context, &from).await;
     let moved = said.lines().find(|line| line.contains("need to copy") || line.contains("no rewind required"));
     tracing::info!(source = %from.name, moved = moved.unwrap_or("nothing"), "rewound");
     Ok(())

@@ -80,6 +80,23 @@ pub(super) async fn tablespaces(context: &Context, source: &Upstream) -> Result<
     }
 }
 
+/// Makes the source write a WAL record. A rewound member is consistent at the source's insert position. At the start of a page
+/// that position is behind the page header, which only the next record brings, and an idle primary writes none.
+pub(super) async fn write_wal(context: &Context, source: &Upstream) {
+    let commit = async {
+        let source = connect(context, source).await?;
+        // The rewound member may be the only standby that a synchronous commit could wait for.
+        source.client.batch_execute("SET synchronous_commit = off; SELECT pg_catalog.pg_current_xact_id()").await?;
+        Ok::<(), SourceError>(())
+    };
+    let why = match tokio::time::timeout(PATIENCE, commit).await {
+        Ok(Ok(())) => return,
+        Ok(Err(error)) => error.to_string(),
+        Err(_) => format!("no answer within {PATIENCE:?}"),
+    };
+    tracing::warn!(source = %source.name, why, "cannot commit on the primary; this member may start only after its next write");
+}
+
 /// Of which kind it is that it does not answer.
 fn class(error: &SourceError) -> Class {
     let SourceError::Postgres(error) = error else { return Class::Environment };

@@ -12,6 +12,7 @@ use pgha_host::clock;
 use pgha_host::postmaster::{Postmaster, Startup};
 
 use super::copy_slots::has_logical_wal;
+use super::progress::Progress;
 use super::{JobError, Permit, step};
 use crate::context::Context;
 use crate::outside;
@@ -41,7 +42,7 @@ const APPEARANCE: Duration = Duration::from_secs(15);
 /// A standby that lives this long is left alone, ready or not.
 const CONSISTENCY: Duration = Duration::from_secs(5);
 
-/// Crash recovery and replay up to consistency may take this long (Patroni's `primary_start_timeout`).
+/// Crash recovery has failed if it makes no progress for this long.
 const READINESS: Duration = Duration::from_secs(300);
 
 /// Between two looks at a postmaster that starts.
@@ -85,10 +86,16 @@ pub(crate) async fn start(
         Mode::Standby(upstream) => {
             let control = control::read(&context.config.postgres.bin_dir, data_dir, APPEARANCE).await;
             let (control, _) = control.map_err(JobError::failed("reading the control file"))?;
-            step(|| timeline_reservation::forget_dangling(data_dir, control.timeline)).await.map_err(writing())?;
-            timeline_reservation::forget_order(&context.config.run_dir).map_err(writing())?;
             let state_dir = &context.config.state_dir;
             let is_led = upstream.is_some() && matches!(name, stream::Name::Drawn);
+            step(|| context.lineage.flush(state_dir)).await.map_err(JobError::file(state_dir))?;
+            // Without a leader, the last promotion may be missing from the records.
+            if let Some(lineage) = context.lineage.known().filter(|_| is_led) {
+                let disowned = step(|| timeline_reservation::disown_strays(data_dir, control.timeline, &lineage)).await;
+                disowned.map_err(writing())?;
+            }
+            step(|| timeline_reservation::forget_dangling(data_dir, control.timeline)).await.map_err(writing())?;
+            timeline_reservation::forget_order(&context.config.run_dir).map_err(writing())?;
             let stays = step(|| own_timeline::must_stay(state_dir, &control, is_led)).await;
             step(|| conf.write_upstream(upstream.as_ref())).await.map_err(writing())?;
             step(|| own_timeline::stay(state_dir, stays)).await.map_err(JobError::file(state_dir))?;
@@ -123,8 +130,13 @@ async fn ready(context: &Context, ordered: &Ordered, position: u64, standby: boo
     let begun = StdInstant::now();
     let (mut appeared, mut recovered) = (false, false);
     let mut last = Failure::new(Class::Other, log::hint(config));
-    while begun.elapsed() < READINESS {
-        let alive = Postmaster::find(data_dir).is_some();
+    let mut progress = Progress::new();
+    loop {
+        let postmaster = Postmaster::find(data_dir);
+        if progress.idle(postmaster) >= READINESS {
+            break;
+        }
+        let alive = postmaster.is_some();
         if appeared && !alive {
             return Err(ended(config, position, recovered).await);
         }
@@ -153,7 +165,7 @@ async fn ready(context: &Context, ordered: &Ordered, position: u64, standby: boo
         }
         tokio::time::sleep(if recovered { LOOK } else { FIRST_LOOK }).await;
     }
-    let why = format!("Postgres did not become ready within {READINESS:?}: {}", last.why);
+    let why = format!("Postgres is not ready, and has made no progress for {READINESS:?}: {}", last.why);
     Err(JobError::from(Failure { why, ..last }))
 }
 

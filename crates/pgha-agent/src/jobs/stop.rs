@@ -7,13 +7,18 @@ use std::time::{Duration, Instant};
 
 use pgha_host::postmaster::Postmaster;
 
+use super::progress::unless_stalled;
 use super::{JobError, step};
 use crate::context::Context;
-use crate::postgres::query::Connection;
+use crate::postgres::query::{Connection, QueryError};
 use crate::postgres::{archive_status, death, last_segment};
+use crate::signs_of_life;
 
-/// A clean stop that takes longer is ended by force; a walsender that waits for a dead receiver can hold it forever.
+/// A clean stop that makes no progress for this long is ended by force; a walsender that waits for a dead receiver can hold it forever.
 const PATIENCE: Duration = Duration::from_secs(60);
+
+/// For a statement whose progress is watched instead.
+const UNLIMITED: Duration = Duration::from_hours(24 * 365);
 
 /// Between two looks at what is left of Postgres.
 const PAUSE: Duration = Duration::from_millis(10);
@@ -62,7 +67,7 @@ pub(crate) async fn stop(context: Arc<Context>, how: Stop) -> Result<(), JobErro
         return Ok(());
     };
     if how.prepared {
-        prepare(&context, how).await;
+        prepare(&context, how, postmaster).await;
     }
     context.stopping.store(true, Ordering::Relaxed);
     let archiver = if how.last_wal == LastWal::Archived { None } else { postmaster.archiver() };
@@ -99,7 +104,13 @@ pub(crate) async fn stop(context: Arc<Context>, how: Stop) -> Result<(), JobErro
             () = hurrying => {}
         }
     };
-    if tokio::time::timeout(PATIENCE, stopped).await.is_err() {
+    let mut file = None;
+    let archives = |idle| {
+        extend_service_timeout(idle);
+        let before = std::mem::replace(&mut file, postmaster.file_of_archiver());
+        how.last_wal == LastWal::Archived && before.is_some() && before != file
+    };
+    if unless_stalled(Some(postmaster), PATIENCE, archives, stopped).await.is_none() {
         tracing::error!(seconds = PATIENCE.as_secs(), "Postgres does not stop; killing it");
         let kill = move || postmaster.kill_for_certain(Duration::from_secs(1));
         tokio::task::spawn_blocking(kill).await.map_err(JobError::failed("killing Postgres"))?;
@@ -108,12 +119,12 @@ pub(crate) async fn stop(context: Arc<Context>, how: Stop) -> Result<(), JobErro
 }
 
 /// Does what can be done of a stop while clients are served.
-async fn prepare(context: &Context, how: Stop) {
+async fn prepare(context: &Context, how: Stop, postmaster: Postmaster) {
     let begun = Instant::now();
     let left = || how.patience.saturating_sub(begun.elapsed());
     let has_archive = context.config.archive.is_some();
     let mut connection = Connection::new(&context.config, Duration::from_secs(2));
-    checkpoint(&mut connection).await;
+    checkpoint(&mut connection, postmaster).await;
     if has_archive && how.last_wal != LastWal::Archived {
         archive_backlog(&context.config.postgres.data_dir, left()).await;
     }
@@ -126,11 +137,25 @@ async fn prepare(context: &Context, how: Stop) {
     }
 }
 
-async fn checkpoint(connection: &mut Connection) {
-    let sql = "SET statement_timeout = 0; CHECKPOINT";
-    if let Err(error) = connection.execute(sql, PATIENCE).await {
+async fn checkpoint(connection: &mut Connection, postmaster: Postmaster) {
+    let checkpoint = async {
+        connection.ready().await?;
+        connection.execute("SET statement_timeout = 0; CHECKPOINT", UNLIMITED).await
+    };
+    let advances = |idle| {
+        extend_service_timeout(idle);
+        false
+    };
+    let done = unless_stalled(Some(postmaster), PATIENCE, advances, checkpoint).await;
+    if let Err(error) = done.unwrap_or(Err(QueryError::Timeout(PATIENCE))) {
+        connection.close();
         tracing::warn!(%error, "no checkpoint before the stop; the stop will take longer");
     }
+}
+
+/// If systemd is stopping the agent, it must wait for as long as this job does.
+fn extend_service_timeout(idle: Duration) {
+    signs_of_life::extend_timeout((2 * PATIENCE).saturating_sub(idle));
 }
 
 /// Lets the archive catch up for as long as it gets on: what has waited for long the others may have no more.

@@ -219,7 +219,7 @@ impl Conf {
             let mut kept = self.kept();
             (kept.raised, kept.asked) = (raised, asked);
         }
-        write_if_changed(&restore_gate::file(&self.config), &restore_gate::script(&self.config))?;
+        write_if_changed(&restore_gate::file(&self.config), &self.restore_gate())?;
         let conf = write_if_changed(&main, &text)?;
         let hba = self.write_hba()?;
         let mut overridden = self.purge_own(SYNC, &["synchronous_standby_names"])?;

@@ -12,6 +12,7 @@ pub(crate) mod death;
 mod door;
 pub(crate) mod inquiry;
 pub(crate) mod last_segment;
+pub(crate) mod lineage;
 mod locales;
 pub(crate) mod log;
 pub(crate) mod own_timeline;

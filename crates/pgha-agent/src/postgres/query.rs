@@ -180,6 +180,7 @@ SELECT pg_is_in_recovery() AS standby,
                    FROM pg_stat_get_activity(NULL) WHERE backend_type = 'checkpointer'), false) AS checkpointer_settled,
        coalesce((SELECT wait_event IN ('RecoveryWalStream', 'RecoveryRetrieveRetryInterval')
                    FROM pg_stat_get_activity(NULL) WHERE backend_type = 'startup'), false) AS at_the_end,
+       EXISTS (SELECT FROM pg_stat_get_activity(NULL) WHERE wait_event = 'RecoveryApplyDelay') AS delayed,
        $1 AS conflict,
        $2 AS fetches,
        CASE WHEN NOT pg_is_in_recovery() THEN pg_current_wal_flush_lsn()::text END AS flushed";
@@ -500,6 +501,7 @@ fn read(state: &Row, senders: &[Row], slots: &[Row], settings: &[Row]) -> Result
             checkpoint_pending: received > recovery.max(Some(checkpoint_timeline)),
             paused: state.try_get("paused")?,
             shortage: None,
+            delayed: state.try_get("delayed")?,
         };
         let (replayed_at, fetches) = (state.try_get("replayed_at")?, state.try_get("fetches")?);
         let role = RoleSeen::Standby { standby, conninfo, replayed_at, fetches };

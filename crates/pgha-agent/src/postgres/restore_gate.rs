@@ -4,7 +4,7 @@
 //! xlogrecovery.c). So an archive that is slow, or lost with the primary, would hold up the failover. The command begins with
 //! `restore_gate.sh`, and fails where it need not ask; Postgres looks in `pg_wal` then (`RestoreArchivedFile`, xlogarchive.c). The agent's marks
 //! count for [`FRESH`] only: a standby that has nobody to stream from for longer lives on the archive. The script also remembers, for as long,
-//! what the archive has not given.
+//! what the archive has not given, and fetches only the history files of the cluster's own timelines ([`super::lineage`]).
 
 use std::fs::File;
 use std::io;
@@ -15,7 +15,7 @@ use pgha_core::config::{Archive, Config};
 use pgha_host::files;
 use pgha_host::postmaster::Postmaster;
 
-use super::{own_timeline, timeline_reservation};
+use super::{lineage, own_timeline, timeline_reservation};
 
 const FRESH: Duration = Duration::from_secs(5);
 
@@ -81,8 +81,8 @@ pub(super) fn command(config: &Config) -> String {
     format!(r#"wanted="%f"; [ ! -e "{0}" ] || . "{0}";"#, file(config).display())
 }
 
-/// The content of [`file`].
-pub(super) fn script(config: &Config) -> String {
+/// The content of [`file`]. `fetch` is a command that fetches the file `$1` to the path `$2`.
+pub(super) fn script(config: &Config, fetch: &str) -> String {
     let files = [
         ("leaving", Mark::Leaving.file(config)),
         ("redirected", Mark::Redirected.file(config)),
@@ -92,7 +92,9 @@ pub(super) fn script(config: &Config) -> String {
         ("lacked", config.run_dir.join("lacked")),
         ("promotion", timeline_reservation::order_file(&config.run_dir)),
         ("own_timeline", own_timeline::file(&config.state_dir)),
+        ("lineage", lineage::file(&config.state_dir)),
     ];
     let files = files.map(|(name, path)| format!("{name}=\"{}\"\n", path.display())).concat();
-    format!("{files}fresh={}\n{}", FRESH.as_secs(), include_str!("restore_gate.sh"))
+    let (fresh, mark) = (FRESH.as_secs(), timeline_reservation::MARK);
+    format!("{files}fresh={fresh}\nmark='{mark}'\nfetch() {{ {fetch}; }}\n{}", include_str!("restore_gate.sh"))
 }

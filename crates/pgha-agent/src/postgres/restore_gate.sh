@@ -9,7 +9,11 @@ counts() { [ -e "$1" ] && true > "$now" && [ "$1" -nt "$now" ]; }
 
 is_closed() { counts "$leaving" || counts "$redirected"; }
 
+# An operator's point-in-time recovery must see the whole archive, or it would reuse a timeline ID.
+[ -e recovery.signal ] && return 0
+
 is_closed && exit 1
+history=
 case "$wanted" in
 00000001.history)
     # The first timeline has none.
@@ -25,6 +29,13 @@ case "$wanted" in
         # A promotion must not find that of the timeline which it begins.
         [ -e "$promotion" ] && grep -qsx "$wanted" "$promotion" && exit 1
         counts "$streaming" && exit 1
+    fi
+    if [ -e "$lineage" ]; then
+        # The cluster's first timeline from this ID on. Anything above the last one is stray.
+        while read -r history parent switch; do
+            [ "$((0x${history%.*}))" -ge "$((0x${wanted%.*}))" ] && break
+        done < "$lineage"
+        [ -n "$history" ] || exit 1
     fi
     ;;
 *)
@@ -54,3 +65,14 @@ fi
 
 # An agent that has closed the gate meanwhile has found no question that it could end.
 is_closed && exit 1
+[ -n "$history" ] || return 0
+
+# Postgres tries one ID after the other and follows the last one that has a history file. An ID that the cluster has skipped gets
+# a placeholder, once the cluster's next history is there. Postgres finds both in pg_wal after this command has failed.
+is_ours() { grep -qs "^${parent}[[:blank:]]${switch}[[:blank:]]" "$1"; }
+fetched=pg_wal/RECOVERYHISTORY
+if ! is_ours "pg_wal/$history"; then
+    { fetch "$history" "$fetched" && is_ours "$fetched" && sync "$fetched" && mv "$fetched" "pg_wal/$history"; } || exit 1
+fi
+[ -e "pg_wal/$wanted" ] || printf %s "$mark" > "pg_wal/$wanted"
+exit 1

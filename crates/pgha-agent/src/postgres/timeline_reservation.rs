@@ -13,10 +13,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use pgha_core::lsn::Timeline;
+use pgha_core::observation::Lineage;
 use pgha_host::files;
 
 /// Comments are allowed in history files (`readTimeLineHistory`).
-const MARK: &[u8] = b"# taken by a promotion that came to nothing here\n";
+pub(super) const MARK: &str = "# taken by a promotion that came to nothing here\n";
 
 /// More numbers than this are not taken by promotions: somebody wrote nonsense into ZooKeeper.
 const MANY: u32 = 100;
@@ -26,7 +27,7 @@ fn file(data_dir: &Path, number: u32) -> PathBuf {
 }
 
 fn is_mark(path: &Path) -> bool {
-    std::fs::read(path).is_ok_and(|bytes| bytes == MARK)
+    std::fs::read(path).is_ok_and(|bytes| bytes == MARK.as_bytes())
 }
 
 /// Whether a file of `pg_wal` is one of ours.
@@ -42,7 +43,7 @@ pub(crate) fn take(data_dir: &Path, own: Timeline, next: Timeline) -> io::Result
     }
     for path in (own.0.saturating_add(1)..next.0).map(|number| file(data_dir, number)) {
         if !path.exists() {
-            files::replace(&path, MARK)?;
+            files::replace(&path, MARK.as_bytes())?;
         }
     }
     Ok(())
@@ -72,6 +73,21 @@ pub(crate) fn archive(data_dir: &Path, own: Timeline, next: Timeline) -> io::Res
             if !status.with_added_extension("done").exists() {
                 files::replace(&status.with_added_extension("ready"), b"")?;
             }
+        }
+    }
+    Ok(())
+}
+
+/// Turns the history files of stray timelines above `own` into placeholders. Postgres follows what is in `pg_wal` whatever
+/// `restore_command` says.
+pub(crate) fn disown_strays(data_dir: &Path, own: Timeline, lineage: &Lineage) -> io::Result<()> {
+    for entry in std::fs::read_dir(data_dir.join("pg_wal"))? {
+        let path = entry?.path();
+        let number = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".history"));
+        let timeline = number.and_then(|number| u32::from_str_radix(number, 16).ok()).map(Timeline);
+        if timeline.is_some_and(|it| it > own && !lineage.contains_key(&it)) && !is_mark(&path) {
+            tracing::warn!(path = %path.display(), "discarding the history file of a timeline that is not the cluster's");
+            files::replace(&path, MARK.as_bytes())?;
         }
     }
     Ok(())

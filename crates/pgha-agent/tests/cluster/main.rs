@@ -15,6 +15,7 @@ mod operations;
 mod place;
 mod records;
 mod settings;
+mod timelines;
 mod timeouts;
 mod topology;
 mod unlogged;

@@ -4,6 +4,7 @@ mod cluster;
 mod data_dir;
 mod history;
 mod job;
+mod lineage;
 mod peers;
 mod places;
 mod postgres;
@@ -21,6 +22,7 @@ pub use cluster::{Cluster, Dcs, Leader, Member};
 pub use data_dir::DataDirHistory;
 pub use history::History;
 pub use job::{EndedJob, JobKind, Outcome, RunningJob};
+pub use lineage::Lineage;
 pub use peers::{PeerAnswers, PeerPosition, Promise};
 pub use places::Places;
 pub use postgres::{Control, ControlState, Death, Failing, Postgres, Refusal, Role, Running};
@@ -31,6 +33,7 @@ pub use synchronous_commit::SynchronousCommit;
 
 use crate::failure::Failure;
 use crate::lease::Lease;
+use crate::lsn::Timeline;
 use crate::overrides::RunningSetting;
 use crate::renewal::LastRenewal;
 use crate::time::{Instant, Millis};
@@ -64,6 +67,9 @@ pub struct Observation {
     /// What a Postgres that runs does not get done.
     #[serde(default)]
     pub failing: Option<Failing>,
+    /// The highest timeline that the last search of the archive found above the cluster's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archived_timeline: Option<Timeline>,
     /// What the other members answered when last asked.
     pub peers: Option<PeerAnswers>,
     /// The kernel watchdog.

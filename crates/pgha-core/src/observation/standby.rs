@@ -32,6 +32,9 @@ pub struct Standby {
     /// Why, where it is not that somebody has asked for it.
     #[serde(default)]
     pub shortage: Option<Shortage>,
+    /// Replay waits for `recovery_min_apply_delay`. A lost stream is not reconnected until the local WAL is replayed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub delayed: bool,
 }
 
 /// A setting of which a standby has less than the primary that wrote its WAL.

@@ -151,6 +151,7 @@ fn observation(role: Role) -> Observation {
             origin: Origin::AlterSystem,
             needs_restart: false,
         }],
+        archived_timeline: None,
         places: Some(Places { reserved: 3, senders: 10, slots: 10, slots_taken: 4, connections: 100, clients: 9 }),
         ensemble: Ensemble {
             servers: BTreeMap::from([("10.0.0.1:2181".to_owned(), true), ("10.0.0.2:2181".to_owned(), false)]),
@@ -189,6 +190,7 @@ fn standby() -> Role {
         slots: Slots::default(),
         checkpoint_pending: true,
         paused: false,
+        delayed: false,
         shortage: None,
     })
 }

@@ -232,6 +232,7 @@ impl World {
             // All that is there is replayed first.
             let takes = Span(takes.0 + server.replays_until.since(now).0);
             invariant::in_time::check(self, host, "promotes");
+            invariant::stray::check_promotion(self, host, timeline);
             self.later(takes, Event::Promoted(Who { host, start: number }));
             return Step::Again(LOOK, 2);
         }

@@ -152,7 +152,13 @@ impl World {
                 history.promoted(timeline);
             }
         }
+        if let Dcs::Seen(cluster) = &dcs
+            && let Some(lineage) = cluster.lineage()
+        {
+            at.pg.lineage = Some(lineage);
+        }
         let mut observation = Observation {
+            archived_timeline: self.archive.strays(self.now, Span::secs(10)).max(),
             data_dir_history: DataDirHistory { old_data_kept: at.pg.old.is_some(), ..at.pg.data_dir_history },
             job: agent.job.as_ref().map(|job| job.view),
             death,
@@ -332,6 +338,7 @@ impl World {
                 slots: data.slots.shown(server, server.primary),
                 checkpoint_pending: streaming && data.checkpoint_timeline < branch,
                 paused: server.short.is_some() || replay_paused,
+                delayed: false,
                 shortage: server.short.map(|_| Shortage { setting: "max_connections".to_owned(), has: 1, needs: 2 }),
             })
         };

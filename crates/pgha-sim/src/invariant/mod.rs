@@ -14,6 +14,7 @@ pub mod offered;
 pub mod permanent;
 pub mod rejoin;
 pub mod spared;
+pub mod stray;
 pub mod strict;
 pub mod timeline;
 pub mod undisturbed;

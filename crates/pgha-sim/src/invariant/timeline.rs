@@ -24,7 +24,7 @@ pub fn check(world: &mut World, host: usize, branch: BranchId) {
         return;
     }
     let twin = (0..branch)
-        .filter(|id| !world.oracle.late.contains(id))
+        .filter(|id| !world.oracle.late.contains(id) && !world.archive.is_stray(*id))
         .map(|id| world.wal.branch(id))
         .find(|other| other.timeline == begun.timeline && other.system == begun.system);
     if let Some(twin) = twin {

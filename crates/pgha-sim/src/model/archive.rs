@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use pgha_core::lsn::Timeline;
+use pgha_core::observation::Lineage;
 
 use super::wal::{BranchId, Position, Wal};
+use crate::time::{Span, Time};
 
 /// Length of a segment.
 const SEGMENT: u64 = 1000;
@@ -16,6 +18,8 @@ pub struct Archive {
     histories: BTreeMap<u32, Option<BranchId>>,
     /// How far the segments of a branch go; those of its ancestors are there before them.
     ends: BTreeMap<BranchId, u64>,
+    /// Branches of servers outside the cluster, and when each was archived.
+    strays: BTreeMap<BranchId, Time>,
 }
 
 impl Archive {
@@ -46,6 +50,30 @@ impl Archive {
         }
     }
 
+    /// A restored backup that was promoted at `at` archives its history and two segments.
+    pub fn add_stray(&mut self, wal: &Wal, at: Position, now: Time) {
+        self.add(wal, at.branch, Self::full(at.lsn) + 2 * SEGMENT);
+        self.strays.insert(at.branch, now);
+    }
+
+    /// Whether a server outside the cluster began this branch.
+    pub fn is_stray(&self, branch: BranchId) -> bool {
+        self.strays.contains_key(&branch)
+    }
+
+    /// The stray timelines that have been here for `age` or longer.
+    pub fn strays(&self, now: Time, age: Span) -> impl Iterator<Item = Timeline> {
+        let is_old = move |branch: BranchId| self.strays.get(&branch).is_some_and(|since| now.since(*since) >= age);
+        self.histories.iter().filter(move |(_, branch)| branch.is_some_and(is_old)).map(|(id, _)| Timeline(*id))
+    }
+
+    /// A member has taken this ID before any agent could find the stray timeline. The model does not mix their files.
+    pub fn forget_stray(&mut self, timeline: Timeline) {
+        if self.histories.get(&timeline.0).copied().flatten().is_some_and(|branch| self.is_stray(branch)) {
+            self.histories.remove(&timeline.0);
+        }
+    }
+
     /// The highest timeline in sequence that is used: `findNewestTimeLine` looks for one history after the other.
     pub fn newest(&self, from: Timeline) -> Timeline {
         let mut newest = from;
@@ -68,9 +96,13 @@ impl Archive {
     }
 
     /// How far data at `at` gets with what is here. It follows the newest timeline, if that is one of its own future
-    /// (`rescanLatestTimeLine`).
-    pub fn replayed(&self, wal: &Wal, at: Position) -> Position {
-        let newest = self.newest(wal.timeline(at.branch));
+    /// (`rescanLatestTimeLine`). With a `lineage`, it finds only those timelines.
+    pub fn replayed(&self, wal: &Wal, at: Position, lineage: Option<&Lineage>) -> Position {
+        let own = wal.timeline(at.branch);
+        let newest = lineage.map_or(self.newest(own), |lineage| {
+            let later = lineage.keys().filter(|timeline| **timeline > own);
+            later.take_while(|timeline| self.histories.contains_key(&timeline.0)).last().copied().unwrap_or(own)
+        });
         let target = self.histories.get(&newest.0).copied().flatten();
         let follows = |branch: &BranchId| wal.contains(Position { branch: *branch, lsn: u64::MAX }, at);
         let branch = target.filter(follows).unwrap_or(at.branch);
@@ -90,10 +122,10 @@ mod tests {
         let at = |lsn| Position { lsn, ..root };
         archive.add(&wal, root.branch, 2000);
         let next = wal.promote(at(2500), Timeline(2), 1);
-        assert_eq!(archive.replayed(&wal, at(1500)), at(2000));
+        assert_eq!(archive.replayed(&wal, at(1500), None), at(2000));
         archive.add(&wal, next.branch, 4000);
-        assert_eq!(archive.replayed(&wal, at(1500)), Position { lsn: 4000, ..next });
-        assert_eq!(archive.replayed(&wal, at(2600)), at(2600));
+        assert_eq!(archive.replayed(&wal, at(1500), None), Position { lsn: 4000, ..next });
+        assert_eq!(archive.replayed(&wal, at(2600), None), at(2600));
         assert_eq!(archive.newest(Timeline(1)), Timeline(3));
     }
 }

@@ -329,6 +329,8 @@ pub struct Postgres {
     pub old: Option<Data>,
     /// What the agent noted of it.
     pub data_dir_history: DataDirHistory,
+    /// The timelines that `restore_command` may fetch, once the agent knows them.
+    pub lineage: Option<pgha_core::observation::Lineage>,
     /// The server.
     pub server: Option<Server>,
     /// Counts starts.

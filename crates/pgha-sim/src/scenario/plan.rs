@@ -129,6 +129,8 @@ pub enum Fault {
     Break(usize, Breakage),
     /// A directory is missing that standbys need in replay: a tablespace on the primary's host alone.
     Missing(usize),
+    /// A restored backup is promoted and abandoned, and leaves its timeline in the archive.
+    StrayTimeline,
     /// Crash recovery takes as long as this lasts.
     SlowRecovery(usize),
     /// A host's processes do not reach ZooKeeper, but everything else.

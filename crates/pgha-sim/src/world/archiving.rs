@@ -3,6 +3,9 @@
 use crate::invariant;
 use crate::model::archive::Archive;
 use crate::model::postgres::Life;
+use crate::model::wal::Position;
+use crate::mutant::Mutant;
+use crate::scenario::Fault;
 use crate::time::Span;
 use crate::world::World;
 
@@ -37,13 +40,34 @@ impl World {
 
     /// A standby that streams from nobody replays what it finds in the archive.
     pub(crate) fn restore(&mut self, host: usize) {
+        // In the other histories the filter would only delay a standby, and change what their seeds are known for.
+        let has_stray = self.scenario.faults.iter().any(|planned| planned.fault == Fault::StrayTimeline);
+        let is_filtered = has_stray && !self.is(Mutant::FollowStrayTimeline);
         let pg = &mut self.hosts[host].pg;
         let (Some(server), Some(data)) = (&mut pg.server, &mut pg.data) else { return };
-        let at = self.archive.replayed(&self.wal, data.at);
+        let at = self.archive.replayed(&self.wal, data.at, pg.lineage.as_ref().filter(|_| is_filtered));
         if server.promoting.is_none() && at != data.at {
             server.restored = self.now;
             data.at = at;
             data.catch_up(&self.wal);
+            invariant::stray::check_replay(self, host, at);
+        }
+    }
+
+    /// An operator restores a backup, promotes it at the end of the archive, and abandons it.
+    pub(crate) fn rehearse_restore(&mut self, leader: usize) {
+        let pg = &self.hosts[leader].pg;
+        let (Some(server), Some(data)) = (&pg.server, &pg.data) else { return };
+        let end = Position { lsn: self.archive.end(&self.wal, data.at.branch), ..data.at };
+        let newest = self.archive.newest(self.wal.timeline(end.branch));
+        let is_archived = self.wal.on_the_way(end.branch, end.lsn) == end && end.lsn > 0;
+        // An ID that a member has reserved, but not archived, cannot be protected.
+        let is_free = self.zk.committed.cluster.history.reserved.is_some_and(|reserved| reserved <= newest);
+        let is_known = (0..self.scenario.members).all(|member| self.hosts[member].pg.lineage.is_some());
+        if server.primary && is_archived && is_free && is_known {
+            let stray = self.wal.promote(end, newest, leader);
+            self.archive.add_stray(&self.wal, stray, self.now);
+            self.reached.mark("stray timeline in the archive");
         }
     }
 

@@ -52,6 +52,7 @@ impl Fault {
             | Self::RewindFails(_)
             | Self::Break(..)
             | Self::Missing(_)
+            | Self::StrayTimeline
             | Self::StopEnsemble
             | Self::Blackout(_)
             | Self::Failover(_)
@@ -203,6 +204,7 @@ impl World {
                     self.later(Span::millis(100), Event::Misses(Who { host, start }));
                 }
             }
+            Fault::StrayTimeline => self.rehearse_restore(leader),
             Fault::SlowRecovery(host) => {
                 self.hosts[host].recovers_until = until;
                 self.kill_postgres(host, "a fault");

@@ -32,6 +32,7 @@ const AGENT_TESTS: &[&str] = &[
     "records::where_all_records_are_lost_only_the_last_primary_leads_again_by_itself",
     "settings::a_typing_error_is_refused_by_name_and_a_unit_is_taken",
     "settings::postgres_and_the_catalog_agree",
+    "timelines::members_rejoin_a_primary_that_is_idle_at_the_start_of_a_segment",
     "timeouts::only_members_get_the_short_replication_timeouts",
     "topology::permanent_slots_survive_a_failover",
     "unlogged::the_primary_names_unlogged_tables_of_all_databases",

@@ -21,18 +21,29 @@ impl Conf {
     }
 
     pub(super) fn restore_command(&self) -> String {
-        let fetch = match &self.config.archive {
-            None => return String::new(),
-            Some(Archive::Pgbackrest { stanza, config }) => {
-                format!("{} archive-get %f \"%p\"", self.pgbackrest(config, stanza))
-            }
-            Some(Archive::Directory { path }) => {
-                format!("{} archive get {}/%f %p", word(&self.own_binary), word(path))
-            }
-        };
+        let Some(fetch) = self.fetch("%f", "%p") else { return String::new() };
         // A program that is missing or was killed has not found it: of its own status, above 125, Postgres would end
         // (`RestoreArchivedFile`), on every member in which it is broken.
         format!("{} {fetch} || exit 1", restore_gate::command(&self.config))
+    }
+
+    /// The script with which `restore_command` begins.
+    pub(super) fn restore_gate(&self) -> String {
+        // Postgres does not expand the script's text.
+        let fetch = self.fetch("$1", "$2").map(|command| command.replace("%%", "%"));
+        restore_gate::script(&self.config, fetch.as_deref().unwrap_or("false"))
+    }
+
+    /// Fetches the file `name` to the path `target`; `None` without an archive.
+    fn fetch(&self, name: &str, target: &str) -> Option<String> {
+        Some(match self.config.archive.as_ref()? {
+            Archive::Pgbackrest { stanza, config } => {
+                format!("{} archive-get {name} \"{target}\"", self.pgbackrest(config, stanza))
+            }
+            Archive::Directory { path } => {
+                format!("{} archive get {}/{name} {target}", word(&self.own_binary), word(path))
+            }
+        })
     }
 
     /// It refuses to work for a Postgres that is elsewhere than its own configuration says.

@@ -54,6 +54,7 @@ pub(super) fn housekeeping(
     }
     let mut slots = slots::of_leader(&mut view, cluster, primary);
     actions.append(&mut slots);
+    actions.extend(reserve_stray(&view, cluster, version));
     let others = |(name, member): (&NodeName, &Member)| name != view.me() && member.is_running;
     let lonely = settings.is_synchronous() && cluster.sync.standbys.is_empty() && cluster.members.iter().any(others);
     let waited_for = view.memory.leading.unconfirmed.iter().filter(|(name, _)| cluster.sync.standbys.contains(*name));
@@ -66,6 +67,13 @@ pub(super) fn housekeeping(
         (false, true) => decision.within(LONELY),
         (false, false) => decision,
     }
+}
+
+/// Reserves the ID of a stray timeline in the archive, so that whichever member is promoted next skips it. If the reservations
+/// are lost, writing one would cancel the margin of the next promotion.
+fn reserve_stray(view: &View<'_>, cluster: &Cluster, version: i32) -> Option<Action> {
+    let (timeline, reserved) = (view.obs.archived_timeline?, cluster.history.reserved?);
+    (timeline > reserved).then_some(Action::Write(Write::ReserveTimeline { version, timeline }))
 }
 
 /// There is nothing to do about synchronous standbys; which is not to say that all is well.

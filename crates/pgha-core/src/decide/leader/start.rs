@@ -114,7 +114,8 @@ pub(super) fn promote(
         actions.push(Action::Write(Write::WriteSync { version, sync: cluster.sync.version, record }));
     }
     actions.push(Action::SetSyncNames(StandbyNames::without_standbys(settings).render()));
-    let timeline = cluster.history.next_timeline(timeline.max(view.memory.reserved.unwrap_or(timeline)));
+    let taken = view.memory.reserved.max(view.obs.archived_timeline);
+    let timeline = cluster.history.next_timeline(timeline.max(taken.unwrap_or(timeline)));
     actions.push(Action::Write(Write::ReserveTimeline { version, timeline }));
     actions.push(Action::Promote { epoch: lease.epoch, not_after: lease.fence_at(view.timing()), timeline });
     // While that goes on, and last, because it can do without: the others come at once, and who is turned away tries again

@@ -79,9 +79,10 @@ pub(super) fn following(
     if !standby.streaming && upstream.is_some() {
         let halt = Halt {
             reason: Reason::NotStreaming { leader: leader.clone() },
-            position: standby.position(),
+            // A standby with a backlog replays it all before it connects again.
+            position: standby.replayed,
             upstream: standby.upstream.clone(),
-            paused: standby.paused,
+            paused: standby.paused || standby.delayed,
         };
         return standing_still(view, cluster, leader, halt);
     }

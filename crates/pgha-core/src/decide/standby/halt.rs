@@ -17,7 +17,7 @@ pub(super) struct Halt {
     pub(super) reason: Reason,
     pub(super) position: Lsn,
     pub(super) upstream: Option<NodeName>,
-    /// People have stopped replay.
+    /// An operator has paused or delayed replay.
     pub(super) paused: bool,
 }
 

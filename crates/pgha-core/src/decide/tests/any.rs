@@ -161,6 +161,7 @@ prop_compose! {
             namesake: None,
             promise: promise.map(|(epoch, left)| Promise { to: name("peer"), epoch: Epoch(epoch), until: NOW + Millis(left) }),
             last_renewal: last_renewal.map(|(version, ago)| LastRenewal { version: Some(version), seen: NOW - Millis(ago) }),
+            archived_timeline: None,
             settings: Vec::new(),
             places: None,
             ensemble: Ensemble::default(),

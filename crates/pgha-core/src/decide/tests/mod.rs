@@ -114,6 +114,7 @@ fn standby() -> Postgres {
         slots: Slots::default(),
         checkpoint_pending: false,
         paused: false,
+        delayed: false,
         shortage: None,
     };
     running(Role::Standby(standby))
@@ -212,6 +213,7 @@ fn observe(cluster: Cluster, postgres: Postgres) -> Observation {
         settings: Vec::new(),
         places: None,
         death: None,
+        archived_timeline: None,
         last_death: None,
         failing: None,
         ensemble: Ensemble::default(),

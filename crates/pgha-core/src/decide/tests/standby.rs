@@ -386,6 +386,31 @@ fn recovery_that_waits_for_wal_that_never_comes_is_given_up() {
 }
 
 #[test]
+fn a_standby_that_replays_a_backlog_or_delays_replay_is_not_stalled() {
+    let second_reason = |replayed: u64, delayed: bool| {
+        let mut memory = Memory::default();
+        let mut turn = |now, replayed| {
+            let mut obs = observe(cluster(Some("peer")), standby());
+            let Postgres::Running(running) = &mut obs.postgres else { unreachable!() };
+            let Role::Standby(standby) = &mut running.role else { unreachable!() };
+            (standby.streaming, standby.upstream, standby.delayed) = (false, Some(name("peer")), delayed);
+            (standby.received, standby.replayed) = (Lsn(1000), Lsn(replayed));
+            obs.now = now;
+            let positions = [(name("peer"), peer_at(1000))].into();
+            obs.peers = Some(PeerAnswers { asked: now, positions, ..PeerAnswers::default() });
+            let decision = decide(&settings(), &memory, &obs);
+            memory = decision.memory;
+            decision.reason.code()
+        };
+        turn(NOW, 100);
+        turn(NOW + settings().stall_timeout, replayed)
+    };
+    assert_eq!(second_reason(100, false), "giving_up_streaming");
+    assert_eq!(second_reason(200, false), "not_streaming");
+    assert_eq!(second_reason(100, true), "not_streaming");
+}
+
+#[test]
 fn a_replay_that_is_paused_for_want_of_a_setting_is_restarted_in_turn() {
     let mut all = cluster(Some("peer"));
     let memory = |ago| Memory {

@@ -1,0 +1,27 @@
+//! The timelines that a member may follow.
+//!
+//! Postgres follows the highest timeline that it finds in the archive, whoever put it there. A restored backup that is promoted
+//! with archiving enabled leaves one that the cluster never had.
+
+use std::collections::BTreeMap;
+
+use super::Cluster;
+use crate::lsn::{Switch, Timeline};
+use crate::wire::Initialize;
+
+/// The cluster's current timeline and its ancestors, each with the switch that began it. Timeline 1 has no entry.
+pub type Lineage = BTreeMap<Timeline, Switch>;
+
+impl Cluster {
+    /// `None` while the records are missing or damaged; a member then keeps what it knew.
+    pub fn lineage(&self) -> Option<Lineage> {
+        let (switches, newest) = (&self.history.switches.0, self.history.timeline());
+        let announced = || self.members.get(&self.leader.as_ref()?.name)?.timeline;
+        let is_first = || self.history.newest.or_else(announced) == Some(Timeline(1));
+        if !matches!(self.initialize, Initialize::Done(_)) || switches.is_empty() && !is_first() {
+            return None;
+        }
+        let begun = switches.iter().skip(1).map(|switch| switch.parent).chain([newest]);
+        Some(begun.zip(switches.iter().cloned()).collect())
+    }
+}
