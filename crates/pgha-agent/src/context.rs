@@ -19,6 +19,7 @@ use crate::live::{Current, Live};
 use crate::postgres::conf::Conf;
 use crate::postgres::lineage::LineageFile;
 use crate::quarantine::QuarantineIndex;
+use crate::staleness::StalenessTracker;
 use crate::tls::Certificates;
 
 /// One per agent.
@@ -42,6 +43,7 @@ pub(crate) struct Context {
     /// Postgres is about to stop, or has been told to: new clients are not to come. REST knows it at once.
     pub(crate) stopping: Arc<AtomicBool>,
     pub(crate) balancers: Balancers,
+    pub(crate) staleness: Mutex<StalenessTracker>,
     /// Held by who makes, or removes, the directories of [`Self::leftovers`].
     pub(crate) copying: tokio::sync::Mutex<()>,
     /// What is in quarantine.
@@ -87,6 +89,7 @@ impl Context {
             promises,
             stopping: Arc::default(),
             balancers: Balancers::default(),
+            staleness: Mutex::default(),
             copying: tokio::sync::Mutex::default(),
             quarantined,
             lost_slots: Mutex::default(),

@@ -27,6 +27,7 @@ mod quarantine;
 mod released;
 mod rest;
 mod signs_of_life;
+mod staleness;
 mod systemd;
 mod tls;
 mod watchdog;

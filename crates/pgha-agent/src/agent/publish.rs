@@ -2,8 +2,8 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, PoisonError};
 
 use pgha_core::config::{Config, Reloadable, Tags, Tls, WatchdogMode};
 use pgha_core::name::{NodeName, StreamName};
@@ -24,6 +24,7 @@ use super::seen::Seen;
 use crate::context::Context;
 use crate::postgres::query::{Heartbeat, RoleSeen};
 use crate::postgres::stream;
+use crate::staleness::{Sample, Staleness};
 
 /// The version that Patroni's tools are told. They compare it with the features that a member supports.
 pub(crate) const PATRONI_VERSION: &str = "4.1.4";
@@ -68,6 +69,7 @@ impl Agent {
             epoch: leader.map(|cluster| cluster.epoch.epoch),
             stopping: self.context.stopping.clone(),
             running: seen.heartbeat.is_some() || matches!(observation.postgres, Postgres::Refusing { .. }),
+            staleness: self.staleness(seen, &documents),
             reason: self.reason.clone(),
             findings: self.findings.clone(),
             watchdog: self.watchdog_words(),
@@ -100,6 +102,21 @@ impl Agent {
             self.context.stopping.store(false, Ordering::Relaxed);
         }
         member
+    }
+
+    fn staleness(&self, seen: &Seen, documents: &Documents) -> Staleness {
+        let (leader, in_zookeeper) = (documents.status.optime, matches!(seen.observation.dcs, Dcs::Seen(_)));
+        let (written, replayed, streams) = match seen.heartbeat.as_ref().map(|heartbeat| &heartbeat.role) {
+            Some(RoleSeen::Standby { standby, .. }) if standby.streaming => {
+                (leader.max(standby.received), Some(standby.replayed), true)
+            }
+            Some(RoleSeen::Standby { standby, .. }) => (leader, Some(standby.replayed), false),
+            Some(RoleSeen::Primary(primary)) => (primary.flushed, Some(primary.flushed), true),
+            None => (leader, None, false),
+        };
+        let sample =
+            Sample { written, replayed, informed: in_zookeeper || streams, led: streams || documents.leader.is_some() };
+        self.context.staleness.lock().unwrap_or_else(PoisonError::into_inner).observe(clock::now(), sample)
     }
 
     /// `off`, `ready`, `armed`, or what is wrong with it.

@@ -24,6 +24,7 @@ use pgha_member::service::Service;
 
 use crate::dcs::Health;
 use crate::postgres::query::{Archiver, Heartbeat};
+use crate::staleness::Staleness;
 
 /// One turn of the loop, for REST. Answers are made from it alone; they never wait for the loop.
 #[derive(Debug, Clone)]
@@ -39,6 +40,7 @@ pub(crate) struct Published {
     pub(crate) epoch: Option<Epoch>,
     /// Postgres answers.
     pub(crate) running: bool,
+    pub(crate) staleness: Staleness,
     pub(crate) reason: Option<(Reason, jiff::Timestamp)>,
     /// What an operator should know beside that, and since when it has been so.
     pub(crate) findings: Arc<BTreeMap<Finding, jiff::Timestamp>>,
@@ -107,6 +109,7 @@ impl Published {
             epoch: None,
             stopping: Arc::default(),
             running: false,
+            staleness: Staleness::default(),
             reason: None,
             findings: Arc::default(),
             watchdog: "unknown".into(),

@@ -82,14 +82,15 @@ pub(super) async fn answer<B>(
     let query: Vec<Parameter> = Query::try_from_uri(request.uri()).map(|Query(query)| query).unwrap_or_default();
     let balancer = Balancer::of(request.headers());
     let waits = balancer.is_some_and(|balancer| balancer != Balancer::SendsClients);
-    let told = |now: &Published| now.reason.is_some() && (!waits || succeeds(now, clock::now(), check, &query));
+    let passes = |now: &Published| succeeds(now, clock::now(), check, &query) && is_current(now, &query, waits);
+    let told = |now: &Published| now.reason.is_some() && (!waits || passes(now));
     // An answer that tells a balancer nothing new may come late.
     if !told(&api.published.borrow()) {
         // What comes of it is asked below.
         drop(tokio::time::timeout(HOLD, api.published.clone().wait_for(|now| told(now))).await);
     }
     let published = api.published.borrow().clone();
-    let healthy = succeeds(&published, clock::now(), check, &query);
+    let healthy = passes(&published);
     if balancer.is_some() {
         let clients = if check == Check::Primary { Clients::Writers } else { Clients::Readers };
         let certified = matches!(approach, Approach::Agent | Approach::Certified);
@@ -181,6 +182,18 @@ fn is_replica(published: &Published, query: &[Parameter]) -> bool {
         value(query, "replication_state").is_none_or(|state| status.replication_state.as_deref() == Some(state));
     let near = limit(query).is_none_or(|limit| lag(published) <= limit);
     runs && !stale && stream && near && !status.tags.noloadbalance() && tags_match(published, query)
+}
+
+/// Whether a standby is within `max_staleness` and `max_isolation`; a primary always is. One that the balancer has `excluded` must
+/// get within half of each, so that it does not flap at the limit.
+fn is_current(published: &Published, query: &[Parameter], excluded: bool) -> bool {
+    let within = |name: &str, age: Millis| {
+        let limit = value(query, name).and_then(|limit| parse_long(limit, Some(Unit::MILLISECOND)).ok());
+        limit.is_none_or(|limit| age <= Millis(u64::try_from(limit).unwrap_or(0) / if excluded { 2 } else { 1 }))
+    };
+    let staleness = published.staleness;
+    published.status.role != MemberRole::Replica
+        || (within("max_staleness", staleness.behind) && within("max_isolation", staleness.isolated))
 }
 
 fn is_ready(published: &Published, query: &[Parameter]) -> bool {

@@ -14,6 +14,7 @@ use jiff::Timestamp;
 use pgha_core::config::Config;
 use pgha_core::finding::Finding;
 use pgha_core::reason::Reason;
+use pgha_core::time::Millis;
 use pgha_core::wire::{MemberRole, MemberState, PatroniStatus};
 use pgha_interface::{check, string_literals};
 use pgha_zookeeper::{ServerState, ServerStatus};
@@ -25,6 +26,7 @@ use super::health::{self, Check};
 use super::{metrics, router};
 use crate::agent::Published;
 use crate::context::Context;
+use crate::staleness::Staleness;
 
 const CLIENT: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
@@ -43,6 +45,7 @@ fn standby(dir: &Path) -> Api {
     let finding = Finding::LogicalSlotsUndeclared { slots: "app".to_owned() };
     let mut published = Published {
         running: true,
+        staleness: Staleness { behind: Millis(1), isolated: Millis(1) },
         status: PatroniStatus::bare(MemberState::Running, MemberRole::Replica),
         reason: Some((Reason::Leading, Timestamp::UNIX_EPOCH)),
         findings: Arc::new(BTreeMap::from([(finding, Timestamp::UNIX_EPOCH)])),

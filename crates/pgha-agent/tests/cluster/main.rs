@@ -13,6 +13,7 @@ mod hosts;
 mod journals;
 mod operations;
 mod place;
+mod readers;
 mod records;
 mod settings;
 mod timelines;
