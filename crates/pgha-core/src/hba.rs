@@ -134,13 +134,15 @@ const OPTIONS: [(&str, &[&str]); 25] = [
 
 /// A word, and whether it was quoted: a quoted keyword is a name.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Token {
-    text: String,
+pub struct Token {
+    /// The word without its quotes.
+    pub text: String,
     quoted: bool,
 }
 
 impl Token {
-    fn is_keyword(&self, word: &str) -> bool {
+    /// Whether it is this word, unquoted.
+    pub fn is_keyword(&self, word: &str) -> bool {
         !self.quoted && self.text == word
     }
 }
@@ -189,7 +191,7 @@ fn one<'a>(field: &'a [Token], what: &'static str) -> Result<&'a Token, HbaError
 }
 
 /// The fields of a line, each a list of words.
-fn fields(line: &str) -> Result<Vec<Vec<Token>>, HbaError> {
+pub fn fields(line: &str) -> Result<Vec<Vec<Token>>, HbaError> {
     let mut rest = line.chars().peekable();
     let mut fields = Vec::new();
     while rest.peek().is_some() {

@@ -45,7 +45,10 @@ impl Remote<'_> {
             (true, _) => Ok(true),
             (false, "t") => Err(self.failure(step, "a standby answered instead of the primary")),
             (false, said) if said.contains("is not permitted to log in") => Ok(false),
-            (false, "f") => Err(self.failure(step, "the primary answered instead of a standby")),
+            (false, "f") => Err(self.failure(
+                step,
+                "the primary answered instead of a standby: do all standbys lag by more than haproxy.max_read_lag?",
+            )),
             (false, said) => Err(self.failure(step, said)),
         }
     }
@@ -55,7 +58,8 @@ impl Remote<'_> {
         let step = "open the statistics page";
         let scheme = if tls { "--cacert /etc/haproxy/pgha-ca.crt https" } else { "http" };
         let script = format!("curl -sSf -m 5 -o /dev/null -K - {scheme}://127.0.0.1:{}/", cluster.haproxy.stats_port);
-        let input = format!("user = \"admin:{}\"\n", secrets.get("haproxy_stats_password"));
+        let password = secrets.get("haproxy_stats_password").replace('\\', "\\\\").replace('"', "\\\"");
+        let input = format!("user = \"admin:{password}\"\n");
         let output = self.run(step, &script, input.as_bytes(), Duration::from_secs(20)).await?;
         if output.ok() { Ok(()) } else { Err(self.failure(step, output.complaint())) }
     }

@@ -8,7 +8,7 @@ use pgha_core::config::{Clear, Tags, VerifyClient, WatchdogMode};
 use pgha_core::name::{ClusterName, NodeName};
 use pgha_core::timing::{Profile, Timing};
 
-use crate::inventory::{Role, Synchronous, Tls};
+use crate::inventory::{ReadBalance, Role, Synchronous, Tls};
 use crate::legacy::LegacyAccess;
 
 /// Port of the agent's REST API.
@@ -119,6 +119,14 @@ pub struct Haproxy {
     pub stats_networks: Vec<String>,
     /// Whether the statistics page is served over HTTPS.
     pub stats_tls: bool,
+    /// Whether the inventory sets `postgres.clients`; otherwise the balancer accepts every network.
+    pub restricts_clients: bool,
+    /// Seconds that a session may be without traffic.
+    pub idle_timeout: Option<u32>,
+    /// Seconds that a standby may be behind and still get new readers.
+    pub max_read_lag: Option<u32>,
+    /// How readers are distributed over the standbys.
+    pub read_balance: ReadBalance,
 }
 
 /// Who may ask the agents.

@@ -100,6 +100,8 @@ pub struct Facts {
     pub missing: BTreeSet<String>,
     /// Versions that could be installed of packages that are not; a host without package lists knows none.
     pub candidates: BTreeMap<String, String>,
+    /// IPv4 addresses of the interfaces, each with its prefix length.
+    pub interfaces: Vec<String>,
     /// TCP listeners.
     pub listeners: Vec<ListenerFact>,
     /// Status codes of the agent's REST API.
@@ -326,6 +328,7 @@ impl Facts {
                     let version = |text: &str| text.strip_prefix("pgBackRest ").map(str::to_owned);
                     facts.pgbackrest = PgbackrestVersions { installed: version(installed), running: version(running) };
                 }
+                ["interface", address] => facts.interfaces.push((*address).to_owned()),
                 ["locale", name] => _ = facts.locales.insert(name.to_ascii_lowercase().replace('-', "")),
                 ["watchdog", device, group] => {
                     facts.watchdogs.insert((*device).to_owned(), (*group).to_owned());

@@ -26,6 +26,7 @@ if [ -n "$data" ]; then
     fi
     say data "$real" "$owner"
 fi
+ip -o -4 address show 2>/dev/null | while read -r _ _ _ address _; do say interface "$address"; done
 say glibc "$(getconf GNU_LIBC_VERSION 2>/dev/null)"
 if command -v pgbackrest >/dev/null; then
     server=$(systemctl show -P MainPID pgha-pgbackrest.service 2>/dev/null)

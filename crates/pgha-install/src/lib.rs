@@ -29,6 +29,7 @@ mod leave;
 pub mod legacy;
 pub mod maintenance;
 pub mod manifest;
+mod network;
 pub mod openssh;
 pub mod operation;
 pub mod outcome;

@@ -62,6 +62,7 @@ pub fn judge(blueprint: &Blueprint, facts: &BTreeMap<String, Facts>) -> Findings
     existing::leaving(blueprint, facts, &mut findings);
     existing::forgotten(blueprint, facts, &mut findings);
     format1::judge(blueprint, facts, &mut findings);
+    findings.remarks.extend(blueprint.access_warnings(facts));
     findings.remarks.extend(blueprint.left_for_later(facts).map(str::to_owned));
     findings.remarks.extend(warnings(blueprint, facts));
     findings.remarks.extend(match blueprint.pki.rotation() {

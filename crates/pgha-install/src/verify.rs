@@ -11,7 +11,7 @@ use crate::event::{Event, Failure};
 use crate::inventory::Role;
 use crate::outcome::Outcome;
 use crate::remote::Remote;
-use crate::role::has_stats_tls;
+use crate::role::{has_stats_tls, hba_obstacle};
 
 /// Agents have asked every server again within this.
 const SETTLED: Duration = Duration::from_secs(10);
@@ -25,6 +25,11 @@ impl Run<'_> {
         self.verified(format!("{} is the primary, {} follow it", primary.name(), count - 1));
         let balancers = self.with(Role::Haproxy).map(|balancer| async move {
             let ports = &cluster.haproxy;
+            if let Some(rule) = cluster.databases.first().and_then(|it| hba_obstacle(cluster, self.facts, it)) {
+                let text = format!("{}: no test login through HAProxy, which `{rule}` may refuse", balancer.name());
+                self.reporter.say(&Event::Remark { text });
+                return balancer.ask_statistics(cluster, secrets, has_stats_tls(cluster, self.facts)).await;
+            }
             let (writers, readers, ()) = tokio::try_join!(
                 primary.ask_balancer(balancer.host, ports.port, cluster, secrets, false),
                 primary.ask_balancer(balancer.host, ports.read_port, cluster, secrets, count > 1),

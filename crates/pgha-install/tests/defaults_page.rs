@@ -1,6 +1,7 @@
 //! Generates `docs/reference/defaults.md`. `PGHA_BLESS=1` rewrites the page.
 
 use pgha_core::parameters::defaults::{DEFAULTS, FORMER, MEMBER_TIMEOUT, ParameterDefault, Source, slot_wal_keep_size};
+use pgha_install::role::HAPROXY_DEFAULTS;
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/defaults.md");
 
@@ -19,11 +20,16 @@ fn former() -> String {
     FORMER.iter().map(|it| format!("| `{}` | `{}` | {} |\n", it.name, it.value, now(it.replacement))).collect()
 }
 
+fn haproxy() -> String {
+    HAPROXY_DEFAULTS.iter().map(|(directive, reason)| format!("| `{directive}` | {reason} |\n")).collect()
+}
+
 #[test]
 fn the_page_is_up_to_date() {
     let page = include_str!("defaults_page.md.in")
         .replace("{parameters}\n", &parameters())
         .replace("{former}\n", &former())
+        .replace("{haproxy}\n", &haproxy())
         .replace("{member_timeout}", MEMBER_TIMEOUT)
         .replace("{slot_wal}", &slot_wal_keep_size(0));
     if std::env::var_os("PGHA_BLESS").is_some() {

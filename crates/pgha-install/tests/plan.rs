@@ -138,7 +138,9 @@ fn summaries(plan: &HostPlan) -> Vec<&str> {
 #[test]
 fn released_systemd_units() {
     let keep = tempfile::tempdir().unwrap();
-    let blueprint = blueprint(Cluster { firewall: true, ..example("lab") }, keep.path());
+    let mut cluster = Cluster { firewall: true, ..example("lab") };
+    "db3".clone_into(&mut cluster.hosts[2].cluster_address);
+    let blueprint = blueprint(cluster, keep.path());
     let mut units = Vec::new();
     for host in &blueprint.cluster.hosts {
         let mut fake = Fake::default();

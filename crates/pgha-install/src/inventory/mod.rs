@@ -1,5 +1,6 @@
 //! `inventory.toml`: what the user writes. Parsed here, checked in [`validate`], errors drawn in [`report`].
 
+mod duration;
 pub mod edit;
 mod login;
 mod paths;
@@ -13,10 +14,11 @@ use crate::cluster::{Cluster, Way};
 use crate::openssh::{self, Known};
 use crate::replace;
 
+pub use duration::TimeLimit;
 pub use report::InventoryError;
 pub use sections::{
     ArchiveSection, ClusterSection, DatabaseSection, HaproxySection, HostSection, Inventory, PostgresSection,
-    RestSection, Role, SshSection, Synchronous, Tls, ZookeeperSection, ZookeeperTls,
+    ReadBalance, RestSection, Role, SshSection, Synchronous, Tls, ZookeeperSection, ZookeeperTls,
 };
 
 /// Reads an inventory file and checks it as a whole. What it does not say about logging in, the user's own OpenSSH does.

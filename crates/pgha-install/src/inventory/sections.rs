@@ -8,6 +8,8 @@ use pgha_core::timing::Profile;
 use serde::Deserialize;
 use toml::Spanned;
 
+use super::duration::TimeLimit;
+
 /// The whole file.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -139,6 +141,24 @@ pub struct HaproxySection {
     pub stats_networks: Option<Spanned<Vec<String>>>,
     /// Whether the statistics page is served over HTTPS.
     pub stats_tls: Option<bool>,
+    /// How long a session may be without traffic.
+    pub idle_timeout: Option<TimeLimit>,
+    /// How far a standby may be behind and still get new readers.
+    pub max_read_lag: Option<TimeLimit>,
+    /// How readers are distributed over the standbys.
+    #[serde(default)]
+    pub read_balance: ReadBalance,
+}
+
+/// HAProxy's `balance` algorithm on the read port.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize, serde::Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ReadBalance {
+    /// The standby with the fewest sessions.
+    #[default]
+    Leastconn,
+    /// One standby per client address, which encrypted cancel requests need.
+    Source,
 }
 
 /// Section `[zookeeper]`.
@@ -182,7 +202,7 @@ pub struct PostgresSection {
     /// Settings of `postgresql.conf`.
     #[serde(default)]
     pub parameters: BTreeMap<Spanned<String>, Spanned<toml::Value>>,
-    /// Lines of `pg_hba.conf` after the ones that pgha writes.
+    /// Lines of `pg_hba.conf` between those for pgha's own roles and those for `clients`.
     #[serde(default)]
     pub hba: Vec<Spanned<String>>,
     /// Networks from which clients connect.

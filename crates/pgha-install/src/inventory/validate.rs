@@ -29,6 +29,8 @@ use crate::openssh::{Known, expand_home};
 const POSTGRES_VERSION: u16 = 15;
 /// Settings that pgha owns, and that a release accepted in `[postgres.parameters]`. Its inventories must still load.
 const ONCE_ACCEPTED: [&str; 3] = ["archive_cleanup_command", "recovery_end_command", "update_process_title"];
+/// In seconds: long enough for the standbys to replay a burst of writes.
+const MAX_READ_LAG: u32 = 20;
 const LOOPBACK: &str = "127.0.0.0/8";
 /// Roles that the agent makes for itself.
 const RESERVED_ROLES: &[&str] = &["postgres", "replicator", "pgha_rewind", "public", "none"];
@@ -47,7 +49,7 @@ pub(super) fn validate(inventory: &Inventory, known: Known<'_>) -> Result<Cluste
     let first = inventory.hosts.first().map(|host| host.address.as_ref().unwrap_or(&host.name));
     let known_hosts = first.and_then(|first| known(first.get_ref()).known_hosts);
     let port = nonzero(inventory.cluster.port.as_ref(), 5432, "cluster.port", &mut problems);
-    let haproxy = haproxy(&inventory.haproxy, &mut problems);
+    let haproxy = haproxy(&inventory.haproxy, inventory.postgres.clients.is_some(), &mut problems);
     ensemble(inventory, &mut problems);
     members(inventory, &mut problems);
     let archive = archive(inventory, &mut problems);
@@ -515,7 +517,7 @@ fn plain_path(path: &Path) -> bool {
     })
 }
 
-fn haproxy(section: &HaproxySection, problems: &mut Problems) -> Haproxy {
+fn haproxy(section: &HaproxySection, restricts_clients: bool, problems: &mut Problems) -> Haproxy {
     let networks = match &section.stats_networks {
         None => [LOOPBACK, "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"].map(str::to_owned).to_vec(),
         Some(networks) => {
@@ -530,6 +532,10 @@ fn haproxy(section: &HaproxySection, problems: &mut Problems) -> Haproxy {
         stats_port: nonzero(section.stats_port.as_ref(), 7000, "haproxy.stats_port", problems),
         stats_networks: networks,
         stats_tls: section.stats_tls.unwrap_or(true),
+        restricts_clients,
+        idle_timeout: section.idle_timeout.and_then(|limit| limit.0),
+        max_read_lag: section.max_read_lag.map_or(Some(MAX_READ_LAG), |limit| limit.0),
+        read_balance: section.read_balance,
     }
 }
 

@@ -16,6 +16,7 @@ pub struct File {
     hidden: Option<&'static str>,
     check: Option<String>,
     package: Option<String>,
+    disturbance: Option<String>,
 }
 
 impl File {
@@ -30,6 +31,7 @@ impl File {
             hidden: None,
             check: None,
             package: None,
+            disturbance: None,
         }
     }
 
@@ -77,6 +79,13 @@ impl File {
     #[must_use]
     pub fn replaces_conffile_of(mut self, package: &str) -> Self {
         self.package = Some(package.to_owned());
+        self
+    }
+
+    /// What the new text does to the cluster's users, if they should be asked first.
+    #[must_use]
+    pub fn disturbs(mut self, how: Option<String>) -> Self {
+        self.disturbance = how;
         self
     }
 
@@ -134,8 +143,9 @@ impl Resource for File {
     }
 
     fn diff(&self, facts: &Facts, _before: &Before) -> Option<Change> {
+        let disturbance = self.disturbance.clone().map(Danger::Disturbance);
         let Some(there) = facts.files.get(&self.path) else {
-            return Some(Change::new(ChangeKind::Create, self.written(false)));
+            return Some(Change::new(ChangeKind::Create, self.written(false)).endangers(disturbance));
         };
         let same_text = there.sum == self.content.sum() && there.target.is_none();
         let mut detail = rights(there, &self.access);
@@ -151,7 +161,7 @@ impl Resource for File {
         let danger = foreign.then(|| {
             Danger::Loss(format!("{} is somebody's work; it is replaced and kept as {0}.before-pgha", self.path))
         });
-        Some(Change::new(ChangeKind::Update, self.written(foreign)).detailed(detail).endangers(danger))
+        Some(Change::new(ChangeKind::Update, self.written(foreign)).detailed(detail).endangers(danger.or(disturbance)))
     }
 }
 

@@ -13,15 +13,15 @@ use serde::Serialize;
 use super::blueprint::HostContext;
 use super::certificates::{
     AUTHORITY, Certificates, ENSEMBLE_AUTHORITY, TLS, allowlist, answers_in_clear, certificates, own_certificate,
-    postgres_tls,
 };
+use super::hba;
 use super::known::{CONFIG, UNIT, had};
 use super::steps::{Phase, StepBuilder};
 use crate::cluster::{Archive, REST_PORT, ZOOKEEPER_PORT, ZOOKEEPER_TLS_PORT};
 use crate::content::Content;
 use crate::defaults;
 use crate::facts::Facts;
-use crate::inventory::{Role, Synchronous, Tls};
+use crate::inventory::{Role, Synchronous};
 use crate::legacy::{LegacyAccess, is_format_1};
 use crate::pki::{Authority, Pair, Use};
 use crate::render::RenderError;
@@ -336,17 +336,7 @@ fn units(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(), Rende
                 waiting.join(", ")
             )
         };
-        let turned_away = if turns_plain_clients_away(context) {
-            "; clients that do not speak TLS are turned away from now on (postgres.tls = \"allow\" lets them in)"
-        } else {
-            ""
-        };
-        let superuser = if turns_superuser_away(context) {
-            "; the role postgres can no longer come from other hosts (postgres.superuser names networks from which it may)"
-        } else {
-            ""
-        };
-        unit = unit.restart_hurts(format!("it is the primary: {how}{turned_away}{superuser}"));
+        unit = unit.restart_hurts(format!("it is the primary: {how}{}", hba::changes(context)));
     }
     if is_format_1(context.facts) && !context.facts.is_primary() && context.facts.runs(POSTGRES) {
         unit = restart_standby(unit, steps);
@@ -438,7 +428,7 @@ fn values<'a>(context: &'a HostContext<'_>) -> Values<'a> {
         port: cluster.port,
         advertise: host.endpoint(cluster.port),
         replication_networks: cluster.replication_networks(),
-        hba: hba(context),
+        hba: hba::lines(context),
         tls: certificates(context),
         defaults: settings(steady(from_memory(context.facts.memory, shares_memory), context.facts)),
         parameters: settings(cluster.parameters.clone()),
@@ -489,39 +479,6 @@ fn settings(map: BTreeMap<String, String>) -> Vec<Setting> {
             value,
         })
         .collect()
-}
-
-/// Clients come through the balancer or from their own networks; either way with a password that never travels in clear.
-fn hba(context: &HostContext<'_>) -> Vec<String> {
-    let cluster = context.cluster;
-    let by_tls = postgres_tls(cluster, context.all) == Tls::Require;
-    let balancers = cluster
-        .with(Role::Haproxy)
-        .filter_map(|host| host.cluster_address.parse::<std::net::IpAddr>().ok())
-        .map(|address| format!("{address}/{}", if address.is_ipv4() { 32 } else { 128 }));
-    let kind = if by_tls { "hostssl" } else { "host" };
-    let superuser = cluster.superuser.iter().map(|network| format!("{kind} all postgres {network} scram-sha-256"));
-    let all = cluster.clients.iter().cloned().chain(balancers);
-    superuser
-        .chain((!context.keeps(LegacyAccess::RemoteSuperuser)).then(|| NO_SUPERUSER.to_owned()))
-        .chain(all.map(|network| format!("{kind} all all {network} scram-sha-256")))
-        .chain(cluster.hba.iter().cloned())
-        .collect()
-}
-
-/// Nobody else is the superuser from another host.
-const NO_SUPERUSER: &str = "host all postgres all reject";
-
-/// Whether clients could come without TLS, and cannot any more.
-fn turns_plain_clients_away(context: &HostContext<'_>) -> bool {
-    let lets_in = |config: Config| config.postgres.hba.iter().any(|line| line.starts_with("host all all "));
-    postgres_tls(context.cluster, context.all) == Tls::Require && had(context.facts).is_some_and(lets_in)
-}
-
-/// Whether the superuser could come from other hosts, and cannot any more.
-fn turns_superuser_away(context: &HostContext<'_>) -> bool {
-    let was_open = |config: Config| config.postgres.hba.iter().all(|line| line != NO_SUPERUSER);
-    !context.keeps(LegacyAccess::RemoteSuperuser) && had(context.facts).is_some_and(was_open)
 }
 
 /// What follows from a host's memory. A container that shares all memory with its neighbours gets a modest share.

@@ -1,5 +1,6 @@
 //! What each role puts on a host: from cluster, host and facts to resources in order.
 
+mod addresses;
 mod agent;
 mod base;
 mod blueprint;
@@ -7,6 +8,7 @@ mod certificates;
 mod encryption;
 pub(crate) mod firewall;
 mod haproxy;
+mod hba;
 mod known;
 mod pgbackrest;
 mod steps;
@@ -17,7 +19,9 @@ use std::collections::BTreeMap;
 pub use blueprint::Blueprint;
 use blueprint::HostContext;
 use encryption::Stage;
+pub use haproxy::HAPROXY_DEFAULTS;
 pub(crate) use haproxy::has_stats_tls;
+pub(crate) use hba::obstacle as hba_obstacle;
 pub(crate) use known::had;
 pub(crate) use pgbackrest::{last_backup, passphrase};
 use steps::StepBuilder;
@@ -102,6 +106,11 @@ impl Blueprint {
             return Ok(Vec::new());
         };
         agent::awaiting_restart(&HostContext { blueprint: self, cluster: &self.cluster, host, facts, all })
+    }
+
+    /// Access rules of the inventory that do not do what they seem to.
+    pub fn access_warnings(&self, all: &BTreeMap<String, Facts>) -> Vec<String> {
+        hba::warnings(&self.cluster, all)
     }
 
     /// ZooKeeper's servers, as the inventory has them.

@@ -13,7 +13,8 @@ use anyhow::{Context, Result};
 use crate::{packages, shell};
 
 /// For the tests that run real servers, and scripts for hosts, on this machine.
-const SERVERS: [&str; 6] = ["curl", "default-jre-headless", "haproxy", "pgbackrest", "postgresql-15", "zookeeper"];
+const SERVERS: [&str; 8] =
+    ["curl", "default-jre-headless", "haproxy", "iproute2", "nftables", "pgbackrest", "postgresql-15", "zookeeper"];
 
 /// Installs what every test run needs, and `more`.
 pub(super) fn install_packages(more: &[&str]) -> Result<()> {

@@ -1,0 +1,41 @@
+//! Where pgha's HAProxy differs from a stock one in what clients see, for the reference page.
+
+/// The directive as `haproxy.cfg` has it with the default inventory, and its reason.
+pub const HAPROXY_DEFAULTS: &[(&str, &str)] = &[
+    ("timeout connect 250ms", "A connection to a lost primary is retried soon. 2 s with `timing = \"wide\"`."),
+    (
+        "retries 20",
+        "With the connect timeout, a client waits 5 s for a slow server (3 s with `\"fast\"`, 10 s with `\"wide\"`).",
+    ),
+    ("option redispatch 1", "Each retry chooses a server again, and so reaches a new primary."),
+    (
+        "srvtcpka-idle 4s",
+        "Three probes, 2 s apart, end an idle session 10 s after its server's host is lost. A busy or blocked backend still answers them.",
+    ),
+    (
+        "clitcpka-idle 1m",
+        "Six probes, 10 s apart, release the locks and the connection slot of a lost client after 2 minutes.",
+    ),
+    ("timeout client-fin 1h", "Frees a connection that PostgreSQL has closed and the client has not."),
+    (
+        "tcp-request inspect-delay 5s",
+        "The first bytes identify a cancel request. PostgreSQL clients send them at once.",
+    ),
+    (
+        "lua.await_primary 10",
+        "New clients wait up to 10 s for a primary (30 s with `\"wide\"`) instead of reconnecting in a loop.",
+    ),
+    (
+        "on-error sudden-death",
+        "After a failed connection, one failed check takes the primary down. Its sessions are closed only if PostgreSQL is unreachable too, or another member is the primary.",
+    ),
+    ("http-check disable-on-404", "A member that is stopping or lagging gets no new sessions and keeps its open ones."),
+    ("balance leastconn", "Sessions are long, so readers go to the standby with the fewest. See `read_balance`."),
+    ("max_staleness=20s", "A standby that is further behind gets no new readers. See `max_read_lag`."),
+    ("option logasap", "A session is logged when it begins, so that the client of an open session can be found."),
+    ("init-addr libc,255.255.255.255", "A host name that does not resolve takes down only that server."),
+    (
+        "max-spread-checks 1ms",
+        "Servers are down after a start or reload until their first check, which therefore runs at once.",
+    ),
+];

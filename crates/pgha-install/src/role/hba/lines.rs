@@ -1,0 +1,110 @@
+//! The lines of `pg_hba.conf` that follow the agent's own, which admit the members' roles and cannot be overridden.
+
+use std::collections::BTreeMap;
+
+use pgha_core::config::Config;
+
+use super::rule::Rule;
+use crate::cluster::{Cluster, Database};
+use crate::facts::Facts;
+use crate::inventory::{Role, Tls};
+use crate::legacy::{self, LegacyAccess};
+use crate::network::Network;
+use crate::role::blueprint::HostContext;
+use crate::role::certificates::postgres_tls;
+use crate::role::known::had;
+
+/// Precedes the operator's rules, so that one for `all` users does not admit the superuser.
+const NO_SUPERUSER: &str = "host all postgres all reject";
+
+/// The lines in their order; the first match wins.
+pub(super) struct Lines {
+    /// The operator's rules that reject only the superuser.
+    pub(super) superuser_rejections: Vec<String>,
+    pub(super) superuser: Vec<String>,
+    pub(super) operator: Vec<String>,
+    /// Every role with a password, from `clients` and from the balancers.
+    clients: Vec<String>,
+}
+
+impl Lines {
+    pub(super) fn of(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Self {
+        let kind = if postgres_tls(cluster, all) == Tls::Require { "hostssl" } else { "host" };
+        let allow = |user: &str, network: &str| format!("{kind} all {user} {network} scram-sha-256");
+        let is_closed = !legacy::kept(cluster, all).contains(&LegacyAccess::RemoteSuperuser);
+        let superuser = cluster.superuser.iter().map(|network| allow("postgres", network));
+        let balancers = cluster.with(Role::Haproxy).filter_map(|host| Network::parse(&host.cluster_address));
+        let clients = cluster.clients.iter().cloned().chain(balancers.map(|address| address.to_string()));
+        let comes_first = |line: &String| is_closed && Rule::parse(line).is_some_and(|it| it.rejects_only_superuser());
+        let (superuser_rejections, operator) = cluster.hba.iter().cloned().partition(comes_first);
+        Self {
+            superuser_rejections,
+            superuser: superuser.chain(is_closed.then(|| NO_SUPERUSER.to_owned())).collect(),
+            operator,
+            clients: clients.map(|network| allow("all", &network)).collect(),
+        }
+    }
+}
+
+/// `hba` of `agent.toml`.
+pub(in crate::role) fn lines(context: &HostContext<'_>) -> Vec<String> {
+    let Lines { superuser_rejections, superuser, operator, clients } = Lines::of(context.cluster, context.all);
+    [superuser_rejections, superuser, operator, clients].concat()
+}
+
+/// The operator's rules, in the order of the inventory.
+fn rules(cluster: &Cluster) -> Vec<Rule> {
+    cluster.hba.iter().filter_map(|line| Rule::parse(line)).collect()
+}
+
+/// Whom the new lines shut out, as clauses that each begin with a semicolon.
+pub(in crate::role) fn changes(context: &HostContext<'_>) -> String {
+    let Some(Config { postgres, .. }) = had(context.facts) else { return String::new() };
+    let (before, after) = (postgres.hba, lines(context));
+    let mut text = String::new();
+    let allowed_plaintext = |line: &String| line.starts_with("host all all ") && !context.cluster.hba.contains(line);
+    if postgres_tls(context.cluster, context.all) == Tls::Require && before.iter().any(allowed_plaintext) {
+        text += "; clients that do not speak TLS are turned away from now on (postgres.tls = \"allow\" lets them in)";
+    }
+    if !context.keeps(LegacyAccess::RemoteSuperuser) && before.iter().all(|line| line != NO_SUPERUSER) {
+        text += "; the role postgres can no longer come from other hosts (postgres.superuser names networks from which it may)";
+    }
+    let position = |lines: &[String], rule: &Rule| lines.iter().position(|line| *line == rule.line);
+    for rule in rules(context.cluster).iter().filter(|rule| !rule.is_local() && rule.method != "scram-sha-256") {
+        // Earlier releases put these rules last, where they had no effect on clients that pgha admitted.
+        if position(&before, rule).is_none_or(|was| Some(was) > position(&after, rule)) {
+            let effect = if rule.rejects() { "rejects" } else { "replaces SCRAM authentication for" };
+            text += &format!("; `{}` now {effect} the clients that it matches", rule.line);
+        }
+    }
+    text
+}
+
+/// The first of the operator's rules that may keep the owner of `database` from logging in through a balancer with its password.
+pub(crate) fn obstacle(cluster: &Cluster, all: &BTreeMap<String, Facts>, database: &Database) -> Option<String> {
+    let tls = postgres_tls(cluster, all) != Tls::Off;
+    let may_be_balancer = |network: Network| {
+        let mut addresses = cluster.with(Role::Haproxy).map(|host| Network::parse(&host.cluster_address));
+        addresses.any(|address| address.is_none_or(|address| network.contains(address)))
+    };
+    let obstructs = |rule: &Rule| {
+        let takes_password = ["scram-sha-256", "md5", "password", "trust"].contains(&rule.method.as_str());
+        (!takes_password || rule.line.contains("clientcert="))
+            && rule.may_match_login(&database.name, &database.owner, tls)
+            && rule.network().is_none_or(may_be_balancer)
+    };
+    rules(cluster).into_iter().find(obstructs).map(|rule| rule.line)
+}
+
+/// The networks from which the operator's rules reject every client. Only a balancer can enforce that for its own clients.
+pub(in crate::role) fn blocked(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Vec<Network> {
+    let tls_required = postgres_tls(cluster, all) == Tls::Require;
+    let rules = rules(cluster);
+    let blocked = rules.iter().enumerate().filter_map(|(index, rule)| {
+        let network =
+            rule.network().filter(|network| rule.rejects_everyone(tls_required) && *network != Network::ALL)?;
+        let mut exceptions = rules[..index].iter().filter(|earlier| !earlier.rejects() && !earlier.is_local());
+        exceptions.all(|earlier| earlier.network().is_some_and(|other| !other.overlaps(network))).then_some(network)
+    });
+    blocked.collect()
+}

@@ -1,0 +1,9 @@
+//! Client access as `pg_hba.conf` expresses it.
+
+mod lines;
+mod rule;
+mod warnings;
+
+pub(crate) use lines::obstacle;
+pub(super) use lines::{blocked, changes, lines};
+pub(super) use warnings::warnings;

@@ -1,0 +1,181 @@
+//! What the installer plans and says for an inventory's access rules.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use pgha_core::config::Config;
+use pgha_install::cluster::Leaving;
+use pgha_install::content::Content;
+use pgha_install::facts::{Facts, FileFact};
+use pgha_install::inventory;
+use pgha_install::operation::Operation;
+use pgha_install::pki::Pki;
+use pgha_install::plan::HostPlan;
+use pgha_install::programs::Programs;
+use pgha_install::render::Templates;
+use pgha_install::resource::Danger;
+use pgha_install::role::{Blueprint, HAPROXY_DEFAULTS};
+use pgha_install::secrets::Secrets;
+
+pub(crate) const HOSTS: &str = r#"hosts = [
+    { name = "db1", address = "10.77.0.11", roles = ["postgres", "zookeeper"] },
+    { name = "db2", address = "10.77.0.12", roles = ["postgres"] },
+    { name = "db3", address = "10.77.0.13", roles = ["postgres"] },
+    { name = "lb1", address = "10.77.0.14", roles = ["haproxy", "archive"] },
+]
+"#;
+const MAP: &str = "/etc/haproxy/pgha-clients.map";
+
+/// A cluster on hosts that have nothing but a network interface.
+pub(crate) struct Planned {
+    pub(crate) blueprint: Blueprint,
+    facts: BTreeMap<String, Facts>,
+}
+
+impl Planned {
+    /// `directory` may hold a secrets file, `cluster.secrets.toml`.
+    pub(crate) fn new(text: &str, directory: &Path) -> Self {
+        let (cluster, path) = (inventory::parse("cluster.toml", text).unwrap(), directory.join("cluster.toml"));
+        let facts = |number| Facts {
+            interfaces: vec!["127.0.0.1/8".to_owned(), format!("10.77.0.{number}/24")],
+            ..Facts::default()
+        };
+        let facts =
+            cluster.hosts.iter().zip(11..).map(|(host, number)| (host.name.to_string(), facts(number))).collect();
+        let program = || Content::new(Vec::new());
+        let blueprint = Blueprint {
+            secrets: Secrets::load(&path, &cluster).unwrap(),
+            pki: Pki::load(&path, &cluster).unwrap(),
+            programs: Programs { agent: program(), guard: program(), pghactl: program(), machine: None },
+            templates: Templates::new().unwrap(),
+            leaving: Leaving::default(),
+            cluster,
+        };
+        Self { blueprint, facts }
+    }
+
+    fn with(sections: &str) -> Self {
+        Self::new(&format!("{HOSTS}{sections}"), tempfile::tempdir().unwrap().path())
+    }
+
+    fn plan(&self, name: &str) -> HostPlan {
+        let host = self.blueprint.cluster.hosts.iter().find(|host| host.name.as_str() == name).unwrap();
+        HostPlan::make(&self.blueprint, host, &self.facts).unwrap()
+    }
+
+    /// The text of each file that a host gets, by path.
+    pub(crate) fn files(&self, host: &str) -> BTreeMap<String, String> {
+        let written = self.plan(host).items.into_iter().filter_map(|item| match item.change.operation {
+            Operation::WriteFile(file) => Some((file.path, String::from_utf8_lossy(file.content.bytes()).into_owned())),
+            _ => None,
+        });
+        written.collect()
+    }
+
+    pub(crate) fn hba(&self) -> Vec<String> {
+        Config::parse(&self.files("db1")["/etc/pgha/agent.toml"]).unwrap().postgres.hba
+    }
+}
+
+#[test]
+fn the_balancer_restricts_clients_only_as_the_inventory_asks() {
+    for (postgres, expected) in [
+        ("", "0.0.0.0/0 allow"),
+        (r#"clients = ["samenet", "::/0"]"#, "10.77.0.0/24 allow, 127.0.0.0/8 allow"),
+        ("clients = [\"10.0.0.0/8\"]\nsuperuser = [\"192.0.2.0/24\"]", "10.0.0.0/8 allow, 127.0.0.0/8 allow"),
+        (
+            "clients = [\"10.0.0.0/8\"]\nsuperuser = [\"192.0.2.0/24\", \"10.77.0.14/32\"]",
+            "10.0.0.0/8 allow, 10.77.0.14/32 allow, 127.0.0.0/8 allow, 192.0.2.0/24 allow",
+        ),
+        (r#"hba = ["host all all 192.0.2.0 255.255.255.0 reject"]"#, "0.0.0.0/0 allow, 192.0.2.0/24 deny"),
+        (r#"hba = ["host app app 192.0.2.7/32 md5", "host all all 192.0.2.0/24 reject"]"#, "0.0.0.0/0 allow"),
+    ] {
+        let files = Planned::with(&format!("[postgres]\n{postgres}")).files("lb1");
+        assert_eq!(files[MAP].lines().skip(1).collect::<Vec<_>>().join(", "), expected, "{postgres}");
+    }
+}
+
+#[test]
+fn the_plan_says_whom_the_balancer_will_refuse() {
+    let dangers = |postgres: &str, before: Option<&str>| -> Vec<String> {
+        let mut planned = Planned::with(&format!("[postgres]\n{postgres}"));
+        let files = &mut planned.facts.get_mut("lb1").unwrap().files;
+        files.insert("/etc/systemd/system/haproxy.service.d/pgha.conf".to_owned(), FileFact::default());
+        files.extend(
+            before.map(|text| (MAP.to_owned(), FileFact { text: Some(text.to_owned()), ..FileFact::default() })),
+        );
+        let dangers = planned.plan("lb1").items.into_iter().filter_map(|item| item.change.danger);
+        dangers.map(|(Danger::Disturbance(text) | Danger::Loss(text))| text).collect()
+    };
+    let clients = r#"clients = ["10.0.0.0/8"]"#;
+    assert_eq!(dangers("", None), [""; 0]);
+    assert_eq!(
+        dangers(clients, None),
+        ["HAProxy will refuse clients outside 10.0.0.0/8, 127.0.0.0/8 (postgres.clients)"]
+    );
+    assert_eq!(dangers(clients, Some("10.1.0.0/16 allow\n")), [""; 0]);
+    assert_eq!(dangers(clients, Some("192.0.2.0/24 allow\n")), ["HAProxy will refuse clients from 192.0.2.0/24"]);
+}
+
+#[test]
+fn operators_rules_come_after_the_superusers_and_before_the_catch_all() {
+    let rules = r#"hba = ["host all all all md5", "host all postgres 192.0.2.9/32 reject"]"#;
+    assert_eq!(
+        Planned::with(&format!("[postgres]\nsuperuser = [\"192.0.2.0/24\"]\n{rules}")).hba(),
+        [
+            "host all postgres 192.0.2.9/32 reject",
+            "hostssl all postgres 192.0.2.0/24 scram-sha-256",
+            "host all postgres all reject",
+            "host all all all md5",
+            "hostssl all all samenet scram-sha-256",
+            "hostssl all all 10.77.0.14/32 scram-sha-256",
+        ]
+    );
+}
+
+#[test]
+fn rules_that_mislead_are_reported() {
+    for (postgres, expected) in [
+        (r#"hba = ["host app app all reject", "local all all peer", "host all all 192.0.2.0/24 reject"]"#, None),
+        (r#"superuser = ["192.0.2.0/24"]"#, None),
+        (r#"superuser = ["samenet"]"#, Some("postgres.superuser includes HAProxy on lb1")),
+        (r#"hba = ["host app app 10.0.0.0/8 trust"]"#, Some("gets in without a password")),
+        (r#"hba = ["host app app 10.77.0.0/24 reject"]"#, Some("applies to clients from every network")),
+        (r#"hba = ["host app app 192.0.2.0/24 reject"]"#, Some("does not apply through HAProxy")),
+        (r#"hba = ["hostssl all postgres 192.0.2.0/24 cert"]"#, Some("`host all postgres all reject` comes first")),
+        (r#"hba = ["local all postgres reject"]"#, Some("`local all postgres peer` comes first")),
+        (
+            r#"hba = ["host all a,b all md5", "hostssl app b 10.0.0.0/8 reject"]"#,
+            Some("`host all a,b all md5` comes first"),
+        ),
+        (r#"hba = ["host replication all all reject"]"#, Some("between the members")),
+        ("superuser = [\"192.0.2.0/24\"]\nhba = [\"host all all all reject\"]", Some("does not apply to postgres")),
+    ] {
+        let planned = Planned::with(&format!("[postgres]\n{postgres}"));
+        let warnings = planned.blueprint.access_warnings(&planned.facts);
+        assert_eq!(warnings.len(), expected.iter().count(), "{postgres}: {warnings:?}");
+        assert!(expected.is_none_or(|expected| warnings[0].contains(expected)), "{postgres}: {warnings:?}");
+    }
+}
+
+#[test]
+fn limits_are_settings() {
+    let config = |haproxy: &str| {
+        Planned::with(&format!("[haproxy]\n{haproxy}")).files("lb1")["/etc/haproxy/haproxy.cfg"].clone()
+    };
+    let default = config("");
+    for (directive, _) in HAPROXY_DEFAULTS {
+        assert!(default.contains(directive), "{directive}");
+    }
+    // The sections after these serve health checks and statistics.
+    let sessions = default.split("\nlisten ").next().unwrap();
+    assert!(!sessions.contains("timeout client ") && !sessions.contains("timeout server "), "{sessions}");
+    let chosen = config("idle_timeout = \"8h\"\nmax_read_lag = \"off\"\nread_balance = \"source\"");
+    assert!(
+        chosen.contains("timeout client 28800s")
+            && chosen.contains("balance source")
+            && !chosen.contains("max_staleness")
+    );
+    let error = inventory::parse("t", &format!("{HOSTS}[haproxy]\nidle_timeout = \"30d\"")).unwrap_err();
+    assert!(error.to_string().contains("\"1s\" to \"24d\""), "{error}");
+}
