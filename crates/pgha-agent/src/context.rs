@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use anyhow::Context as _;
 use pgha_core::config::{Config, Secrets};
+use pgha_core::consumers::Consumers;
 use pgha_core::lsn::SegmentSize;
 use pgha_core::name::SlotName;
 use pgha_core::parameters::Catalog;
@@ -52,6 +53,7 @@ pub(crate) struct Context {
     catalog: Mutex<Arc<Catalog>>,
     /// Logical slots that were here, and are not since the data was brought in line with a primary.
     lost_slots: Mutex<BTreeSet<SlotName>>,
+    consumers: Mutex<Consumers>,
 }
 
 /// The passwords, from their file.
@@ -93,6 +95,7 @@ impl Context {
             copying: tokio::sync::Mutex::default(),
             quarantined,
             lost_slots: Mutex::default(),
+            consumers: Mutex::default(),
             catalog: Mutex::new(Arc::new(Catalog::built_in())),
         })
     }
@@ -105,6 +108,11 @@ impl Context {
     /// Logical slots that this member has lost since this agent began.
     pub(crate) fn lost_slots(&self) -> BTreeSet<SlotName> {
         self.lost_slots.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// How far logical consumers got.
+    pub(crate) fn consumers(&self) -> MutexGuard<'_, Consumers> {
+        self.consumers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// These are gone.

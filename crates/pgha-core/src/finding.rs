@@ -12,7 +12,7 @@ use std::fmt;
 
 use crate::decide::{Memory, Settings};
 use crate::failure::{Class, Failure};
-use crate::lsn::Timeline;
+use crate::lsn::{Lsn, Timeline};
 use crate::name::{NodeName, SlotName, StreamName};
 use crate::observation::Places;
 use crate::observation::{
@@ -86,7 +86,17 @@ findings! {
     /// Slots.
     LogicalSlotsDropped { slots: String } = "logical_slots_dropped", "logical slots that nobody had declared ({slots}) are gone from here since this member is a standby, which cannot keep them: their consumers have lost what they had not read", "make them anew on the primary, let their consumers copy the data again, and name them in the cluster's setting `slots`; this is told until the agent is restarted";
     /// Slots.
-    PermanentSlotFails { slot: SlotName, why: String } = "permanent_slot_fails", "the permanent slot {slot} {why}", "mend what it names (`wal_level = logical` for the whole cluster, the package of the output plugin, the database in the cluster's setting `slots`); until then a failover may lose the slot, and what its consumer has not read by then";
+    PermanentSlotFails { slot: SlotName, why: String } = "permanent_slot_fails", "the permanent slot {slot} {why}", "mend what it names (`wal_level = logical` for the whole cluster, the package of the output plugin, its name in the parameter `output_plugin_libraries` since PostgreSQL 15.19, the database in the cluster's setting `slots`); until then a failover may lose the slot, and what its consumer has not read by then";
+    /// Slots.
+    SlotAtRisk { slot: SlotName } = "slot_at_risk", "the slot {slot} retains more than half of max_slot_wal_keep_size; at the limit PostgreSQL invalidates it", "start its consumer and check that it confirms its position, or raise max_slot_wal_keep_size (`pghactl config set`) if the disks have room";
+    /// Slots.
+    LogicalSlotLost { slot: SlotName, how: &'static str } = "logical_slot_lost", "the permanent logical slot {slot} {how}: its consumer gets an error, and pgha does not recreate the slot, because that would skip changes", "stop the consumer; on the primary drop the slot if it exists (`pg_drop_replication_slot`) and create it again (`pg_create_logical_replication_slot`); then resynchronize the consumer from a new snapshot";
+    /// Slots.
+    LogicalSlotDiffers { slot: SlotName, plugin: String, declared: String } = "logical_slot_differs", "the permanent logical slot {slot} uses the plugin {plugin}, but the cluster setting `slots` declares {declared}", "correct `slots`; or let the consumer read all changes, then drop the slot on the primary and create it with the new plugin";
+    /// Slots.
+    LogicalSlotAhead { slot: SlotName, confirmed: Lsn, timeline: Timeline, fork: Lsn } = "logical_slot_ahead", "the consumer of the slot {slot} confirmed {confirmed} on timeline {timeline}, which a failover ended at {fork}: it may hold discarded transactions, and skip new ones if it resumes from its own position", "resynchronize the consumer from a new snapshot; `pghactl discarded` lists the discarded transactions; this is reported for 24 hours, or until the agent restarts";
+    /// Slots.
+    LogicalSlotMaybeAhead { slot: SlotName, transactions: u64, timeline: Timeline } = "logical_slot_maybe_ahead", "a failover discarded {transactions} committed transactions of timeline {timeline}, and the consumer of the slot {slot} may have received them", "compare the consumer's data with `pghactl discarded`, and resynchronize it if it has any of them; this is reported for 24 hours, or until the agent restarts";
     /// Slots.
     LogicalSlotsMissing { slots: String, why: String } = "logical_slots_missing", "permanent logical slots ({slots}) have no copy on this standby: {why}", "a failover to this member would lose them: mend what it names; the copy is tried again by itself";
     /// Places.
@@ -217,6 +227,7 @@ pub fn findings(of: &Settings, memory: &Memory, observation: &Observation) -> BT
                 found.extend(undeclared(cluster, primary));
                 let stray = observation.archived_timeline.filter(|timeline| *timeline > running.timeline);
                 found.extend(stray.map(|timeline| Finding::StrayTimeline { timeline }));
+                found.extend(lost_slots(cluster, primary));
                 found.extend(namesakes(memory, observation.now, cluster, primary));
                 found.extend(held_up(memory, observation.now, cluster));
                 found.extend(observation.places.iter().flat_map(|it| taken(&of.me, cluster, primary, it)));
@@ -245,6 +256,21 @@ fn undeclared(cluster: &Cluster, primary: &Primary) -> Option<Finding> {
     let declared = |slot: &&SlotName| permanent.contains_key(*slot);
     let slots: Vec<&SlotName> = primary.slots.logical.keys().filter(|slot| !declared(slot)).collect();
     (!slots.is_empty()).then(|| Finding::LogicalSlotsUndeclared { slots: listed(slots) })
+}
+
+/// Permanent logical slots that have existed, and that this primary cannot serve.
+fn lost_slots(cluster: &Cluster, primary: &Primary) -> Vec<Finding> {
+    let lost = |slot: &SlotName| {
+        let how = match primary.slots.logical.get(slot) {
+            Some(it) if it.invalidated => "is invalidated (it exceeded max_slot_wal_keep_size)",
+            None if cluster.status.logical_slots.contains_key(slot) => {
+                "is missing (it was dropped, or this member had no copy when it was promoted)"
+            }
+            Some(_) | None => return None,
+        };
+        Some(Finding::LogicalSlotLost { slot: slot.clone(), how })
+    };
+    cluster.settings().logical_slots().filter_map(lost).collect()
 }
 
 /// What a primary has no more places for, or soon will not have.

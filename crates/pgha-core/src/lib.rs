@@ -6,6 +6,7 @@
 //! | [`observation`], [`action`], [`reason`] | the words it is written in |
 //! | [`failure`] | why a slow action failed, and of which kind that is |
 //! | [`finding`] | what an operator should know beside the reason of a decision |
+//! | [`consumers`] | logical consumers that a failover left ahead of the cluster |
 //! | [`lease`], [`timing`], [`time`] | how long a primary may serve |
 //! | [`supervision`] | when an agent that stands still is replaced |
 //! | [`sync`] | synchronous standbys, one safe step at a time |
@@ -23,6 +24,7 @@
 
 pub mod action;
 pub mod config;
+pub mod consumers;
 pub mod decide;
 pub mod failure;
 pub mod finding;

@@ -7,5 +7,6 @@ pub mod data_dir;
 pub mod files;
 pub mod heartbeat;
 pub mod lease_file;
+pub mod parameters;
 pub mod postmaster;
 pub mod program;

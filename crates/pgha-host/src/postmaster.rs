@@ -140,6 +140,16 @@ impl Postmaster {
         Some(Archiver { process: archiver, before: before.map(|(child, _)| *child).collect() })
     }
 
+    /// Its walsenders.
+    pub fn walsenders(self) -> Vec<Walsender> {
+        let walsender = |process: Self| {
+            let title = process.title()?;
+            let client = title.split_once(": walsender ")?.1.to_owned();
+            Some(Walsender { process, client })
+        };
+        self.children().into_iter().filter_map(walsender).collect()
+    }
+
     /// Kills the programs of `restore_command` that have this among their arguments. The shell is spared: recovery ends the server
     /// where the command itself dies of a signal (`RestoreArchivedFile`, xlogarchive.c).
     pub fn end_restore_command(self, argument: &str) {
@@ -286,6 +296,34 @@ impl Archiver {
             for process in command.children().into_iter().chain([command]) {
                 let _ = kill(Pid::from_raw(process.pid), Signal::SIGKILL);
             }
+        }
+    }
+}
+
+/// A process that serves a replication connection.
+#[derive(Debug)]
+pub struct Walsender {
+    process: Postmaster,
+    /// The rest of its title: role, client address and activity.
+    client: String,
+}
+
+impl Walsender {
+    /// Its process ID.
+    pub fn pid(&self) -> i32 {
+        self.process.pid
+    }
+
+    /// Whether its client logged in as this role.
+    pub fn has_role(&self, role: &str) -> bool {
+        self.client.strip_prefix(role).is_some_and(|rest| rest.starts_with(' '))
+    }
+
+    /// Does what `pg_terminate_backend` does. If the client does not read, the process then blocks while it sends the error
+    /// message, until it is terminated a second time (`ProcessClientWriteInterrupt`).
+    pub fn terminate(&self) {
+        if self.process.is_alive() {
+            let _ = kill(Pid::from_raw(self.process.pid), Signal::SIGTERM);
         }
     }
 }

@@ -6,7 +6,6 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 use pgha_core::config::Config;
-use pgha_core::parameters::Catalog;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 
 /// Runs a service with the configuration of `path`: exit code 1 if that fails, 2 if the configuration cannot be used.
@@ -20,7 +19,10 @@ pub fn with_config(path: &Path, run: impl FnOnce(Config) -> anyhow::Result<()>) 
 /// Checks the configuration of `path`, with what Postgres would refuse and the agent would leave out: exit code 0, or 2.
 pub fn check_config(path: &Path) -> ExitCode {
     let left_out = |config: Config| {
-        let refused = config.refused_by(&Catalog::built_in());
+        let postgres = &config.postgres;
+        let names =
+            postgres.parameters.keys().chain(postgres.defaults.keys()).chain(config.bootstrap.parameters.keys());
+        let refused = config.refused_by(&crate::parameters::catalog(&postgres.bin_dir, names));
         let lines: Vec<String> = refused.iter().map(|refused| format!("\n  {refused}")).collect();
         let problem = format!("{}: Postgres would refuse:{}", path.display(), lines.concat());
         if lines.is_empty() { Ok(()) } else { Err(anyhow::anyhow!(problem)) }

@@ -33,6 +33,8 @@ pub struct Probes {
     pub users: BTreeSet<String>,
     /// `package:path` of configuration files that may be replaced while they are as the package left them.
     pub conffiles: BTreeSet<String>,
+    /// Names of parameters that the installed Postgres is asked for.
+    pub parameters: BTreeSet<String>,
     /// Port of Postgres, on hosts with a member.
     pub port: Option<u16>,
     /// Data directory, on hosts with a member.
@@ -74,6 +76,8 @@ pub struct Facts {
     pub glibc: String,
     /// Versions of pgBackRest.
     pub pgbackrest: PgbackrestVersions,
+    /// Parameters that the installed Postgres does not know, of those asked for.
+    pub unknown_parameters: BTreeSet<String>,
     /// Locales that exist.
     pub locales: BTreeSet<String>,
     /// Watchdog devices, each with its group.
@@ -245,6 +249,7 @@ impl Probes {
         list("units", &self.units);
         list("packages", &self.packages);
         list("users", &self.users);
+        list("parameters", &self.parameters);
         list("conffiles", &self.conffiles);
         let _infallible = writeln!(script, "port={}", self.port.map(|port| port.to_string()).unwrap_or_default());
         let _infallible = writeln!(script, "data={}", quote(self.data_dir.as_deref().unwrap_or_default()));
@@ -329,6 +334,7 @@ impl Facts {
                     facts.pgbackrest = PgbackrestVersions { installed: version(installed), running: version(running) };
                 }
                 ["interface", address] => facts.interfaces.push((*address).to_owned()),
+                ["unknown_parameter", name] => _ = facts.unknown_parameters.insert((*name).to_owned()),
                 ["locale", name] => _ = facts.locales.insert(name.to_ascii_lowercase().replace('-', "")),
                 ["watchdog", device, group] => {
                     facts.watchdogs.insert((*device).to_owned(), (*group).to_owned());

@@ -1,5 +1,5 @@
 # Prints what is true of this host, one fact per line, fields parted by tabs. Changes nothing. The installer puts
-# `files`, `shown`, `units`, `packages`, `users`, `port`, `data` and `conffiles` in front.
+# `files`, `shown`, `units`, `packages`, `users`, `parameters`, `port`, `data` and `conffiles` in front.
 export LC_ALL=C TZ=UTC PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 tab=$(printf '\t')
 say() { first=$1; shift; printf '%s' "$first"; for field; do printf '\t%s' "$field"; done; printf '\n'; }
@@ -34,6 +34,10 @@ if command -v pgbackrest >/dev/null; then
         "$(runuser -u postgres -- "/proc/${server:-0}/exe" version 2>/dev/null </dev/null)"
 fi
 locale -a 2>/dev/null | while read -r name; do say locale "$name"; done
+for name in $parameters; do
+    /usr/lib/postgresql/15/bin/postgres -C "$name" -D / --config-file=/dev/null 2>&1 </dev/null |
+        grep -q 'unrecognized configuration parameter' && say unknown_parameter "$name"
+done
 # Only looked at from outside: whoever opens a watchdog arms it.
 for device in /dev/watchdog*; do [ -c "$device" ] && say watchdog "$device" "$(stat -c %G "$device")"; done
 for device in /sys/class/watchdog/*; do

@@ -4,6 +4,7 @@ mod existing;
 mod findings;
 mod format1;
 mod identity;
+mod parameters;
 mod pgbackrest;
 
 use std::collections::BTreeMap;
@@ -50,6 +51,7 @@ pub fn judge(blueprint: &Blueprint, facts: &BTreeMap<String, Facts>) -> Findings
         disk(host, facts, &mut findings);
         ports(cluster, host, facts, &mut findings);
         watchdog(cluster, host, facts, &mut findings);
+        parameters::judge(host, facts, &mut findings);
         for other in &facts.clusters {
             findings.remarks.push(format!("{}: {other} is a cluster of somebody else's, and is left alone", host.name));
         }
@@ -430,6 +432,25 @@ mod tests {
         assert!(judged(text, "glibc 2.36").refusals.is_empty());
         let wanted = judged(&format!("{text}\n[postgres]\nmixed_glibc = true\n"), "glibc 2.31");
         assert!(wanted.refusals.is_empty() && wanted.remarks.iter().any(|it| it.contains("2.31")), "{wanted:?}");
+    }
+
+    #[test]
+    fn the_postgres_of_a_host_decides_which_parameters_exist() {
+        let text = "hosts = [{ name = \"a\", roles = [\"postgres\", \"zookeeper\", \"archive\"] }]\n\
+                    [postgres.parameters]\nadded_in_a_minor_release = 1\noutput_plugin_libraries = \"wal2json\"";
+        let blueprint = blueprint(inventory::parse("cluster.toml", text).unwrap());
+        let host = &blueprint.cluster.hosts[0];
+        assert_eq!(blueprint.probes(host).unwrap().parameters.len(), 2);
+        let steps = blueprint.steps(host, &BTreeMap::new()).unwrap();
+        assert!(steps.iter().any(|step| step.resource.id() == "command parameters"), "a fresh host checks them later");
+        let judged = |unknown: &[&str]| {
+            let unknown_parameters = unknown.iter().map(|name| (*name).to_owned()).collect();
+            judge(&blueprint, &BTreeMap::from([("a".to_owned(), Facts { unknown_parameters, ..good("a") })]))
+        };
+        assert_eq!(judged(&[]).refusals, []);
+        assert!(judged(&["added_in_a_minor_release"]).refusals[0].what.contains("added_in_a_minor_release"));
+        let older = judged(&["output_plugin_libraries"]);
+        assert!(older.refusals.is_empty() && older.remarks.iter().any(|it| it.contains("output_plugin")), "{older:?}");
     }
 
     #[test]

@@ -152,6 +152,10 @@ pub enum Mutant {
     ExpireMemberSlots,
     /// Standbys do not advance the permanent slots of members.
     FreezeMemberSlots,
+    /// A primary drops an invalidated logical slot and creates it again.
+    RecreateInvalidatedSlots,
+    /// A primary that has no copy of a logical slot creates a new one.
+    RecreateMissingSlots,
 }
 
 impl Mutant {
@@ -198,6 +202,8 @@ impl Mutant {
             Self::ExpireMemberSlots | Self::FreezeMemberSlots => {
                 (0..scenario.members).any(|member| scenario.has_member_slot(member))
             }
+            Self::RecreateInvalidatedSlots => scenario.has_logical_slots() && scenario.slots_overflow,
+            Self::RecreateMissingSlots => scenario.has_logical_slots(),
             Self::RenewWithoutPositions => has(|fault| matches!(fault, Fault::Mistake(Mistake::Restored(_)))),
             _ => true,
         }
@@ -332,6 +338,7 @@ impl Mutant {
                 let settings = ClusterSettings { synchronous_mode_strict: false, ..cluster.settings().clone() };
                 *cluster.config = Some(settings.into());
             }
+            Self::RecreateMissingSlots => cluster.status.logical_slots.clear(),
             Self::AdvanceSlotsTooFar => {
                 for position in cluster.status.slots.values_mut() {
                     *position = Lsn(position.0 + 1000);
@@ -384,6 +391,7 @@ impl Mutant {
                     }
                 }
             }
+            Self::RecreateInvalidatedSlots => recreate_invalidated(turn),
             Self::ForgetOrders => memory.order = None,
             Self::ForgetMembers => {
                 if let Some(known) = &mut memory.known {
@@ -450,5 +458,17 @@ fn add_without_record(turn: &mut Turn) {
             let count = record.standbys.len() - record.quorum;
             *action = Action::SetSyncNames(StandbyNames::Of(Form::Any, count, streams.collect()).render());
         }
+    }
+}
+
+/// Orders a new slot in place of each permanent logical slot that is invalidated on a primary.
+fn recreate_invalidated(turn: &mut Turn) {
+    let (Dcs::Seen(cluster), Some(primary)) = (&turn.observation.dcs, turn.observation.postgres.primary()) else {
+        return;
+    };
+    let mut slots = cluster.settings().slots.clone();
+    slots.retain(|name, _| primary.slots.logical.get(name).is_some_and(|slot| slot.invalidated));
+    if !slots.is_empty() {
+        turn.actions.extend([Action::DropSlots(slots.keys().cloned().collect()), Action::CreateLogicalSlots(slots)]);
     }
 }

@@ -53,6 +53,8 @@ pub struct Scenario {
     pub one_link: bool,
     /// What agents do comes late now and then.
     pub late_effects: bool,
+    /// A logical slot exceeds `max_slot_wal_keep_size` whenever its consumer goes away.
+    pub slots_overflow: bool,
     /// Everything that will happen.
     pub faults: Vec<Planned>,
 }
@@ -325,6 +327,7 @@ impl Scenario {
             spare,
             one_link,
             late_effects: fastrand::Rng::with_seed(seed ^ 0x5EED_0015).u8(0..3) == 0,
+            slots_overflow: fastrand::Rng::with_seed(seed ^ 0x5EED_CDC0_51A7_0F10).u8(0..6) == 0,
             faults,
         }
     }

@@ -18,6 +18,7 @@ mod archive_conflicts;
 mod archive_wait;
 mod backup_watch;
 mod configuration;
+mod consumers;
 mod databases;
 mod deadlines;
 mod failing;
@@ -130,6 +131,7 @@ pub(crate) struct Agent {
     /// When settings were last restored that somebody had overridden.
     restored: Option<Instant>,
     slots: slots::SlotWork,
+    consumers: consumers::ConsumerWatch,
     databases: databases::Databases,
     backups: backup_watch::BackupWatch,
     reading: Option<tokio::task::JoinHandle<()>>,
@@ -224,6 +226,7 @@ impl Agent {
             loads_anyway: true,
             restored: None,
             slots: slots::SlotWork::default(),
+            consumers: consumers::ConsumerWatch::default(),
             databases: databases::Databases::default(),
             backups: backup_watch::BackupWatch::default(),
             reading: None,

@@ -87,6 +87,9 @@ impl Agent {
             }),
             without_place: without_place(&settings.me, seen),
             places: places(seen.heartbeat.as_ref()),
+            slots: (seen.heartbeat.iter().flat_map(|heartbeat| &heartbeat.slot_details))
+                .map(|(name, details)| (name.clone(), details.safe_bytes))
+                .collect(),
             can_lead: standing.can_lead,
             patience: memory.candidate.patience(settings),
             takeover: self.way.last(),

@@ -9,7 +9,7 @@ use axum::body::Bytes;
 use pgha_core::config::Config;
 use pgha_core::finding::Finding;
 use pgha_core::lease::Lease;
-use pgha_core::name::{Epoch, NodeName};
+use pgha_core::name::{Epoch, NodeName, SlotName};
 use pgha_core::observation::{JobKind, Promise};
 use pgha_core::reason::Reason;
 use pgha_core::renewal::RenewalId;
@@ -59,6 +59,8 @@ pub(crate) struct Published {
     pub(crate) without_place: BTreeSet<NodeName>,
     /// Places of the server by name: how many there are, and how many are taken.
     pub(crate) places: [(&'static str, u32, u32); 3],
+    /// The server's replication slots, each with its `safe_wal_size`.
+    pub(crate) slots: BTreeMap<SlotName, Option<i64>>,
     /// Nothing about this member itself keeps it from leading.
     pub(crate) can_lead: bool,
     /// How long a renewal of the leader's lease may be missing.
@@ -122,6 +124,7 @@ impl Published {
             position: None,
             without_place: BTreeSet::new(),
             places: places(None),
+            slots: BTreeMap::new(),
             can_lead: false,
             patience: None,
             takeover: None,

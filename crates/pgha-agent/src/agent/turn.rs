@@ -111,6 +111,7 @@ impl Agent {
         let found = findings(self.member.settings(), self.member.memory(), &seen.observation).into_iter();
         let found =
             found.chain(self.gaps.findings()).chain(self.context.conf.corrected()).chain(self.configuration.finding());
+        let found = found.chain(self.consumers.care(&self.context, seen, self.decoder.config()));
         let found = found.chain(self.lost_slots()).chain(self.reach.look(&self.context, seen.observation.now));
         let found =
             found.chain(self.slots.care(seen, self.decoder.config())).chain(self.databases.care(&self.context, seen));

@@ -69,6 +69,7 @@ pub(crate) async fn copy(
     }
     // Each step leaves something that the next start understands: no data, then a whole standby.
     if data_dir.exists() {
+        super::consumers::record(&context, divergence).await;
         context.lose_slots(step(|| slots::logical(data_dir)).await);
         step(|| outside::remove(&old, &[data_dir, &new])).await.map_err(JobError::file(&old))?;
         step(|| std::fs::rename(data_dir, &old)).await.map_err(JobError::file(data_dir))?;

@@ -5,6 +5,7 @@
 //! up a Postgres, or make one writable, needs the job's [`Permit`], which is revoked in the moment in which the job is given up.
 
 mod bootstrap;
+mod consumers;
 mod copy;
 mod copy_slots;
 mod error;

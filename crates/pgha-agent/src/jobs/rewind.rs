@@ -41,6 +41,7 @@ pub(crate) async fn rewind(
     check_open(parts.into_iter().chain(wanted)).await?;
     // They are left out of what it brings in line (`excludeDirContents`, filemap.c).
     let slots = step(|| slots::logical(data_dir)).await;
+    super::consumers::record(&context, divergence).await;
     let disks = step(|| FileSystems::of(data_dir)).await.map_err(JobError::file(data_dir))?;
     quarantine::keep(&context, divergence).await.map_err(JobError::failed("putting WAL into quarantine"))?;
     step(|| context.data_dir_history.record(|it| it.rewinds(true)))

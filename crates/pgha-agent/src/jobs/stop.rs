@@ -10,6 +10,7 @@ use pgha_host::postmaster::Postmaster;
 use super::progress::unless_stalled;
 use super::{JobError, step};
 use crate::context::Context;
+use crate::postgres::foreign_senders::Members;
 use crate::postgres::query::{Connection, QueryError};
 use crate::postgres::{archive_status, death, last_segment};
 use crate::signs_of_life;
@@ -66,9 +67,12 @@ pub(crate) async fn stop(context: Arc<Context>, how: Stop) -> Result<(), JobErro
     let Some(postmaster) = step(|| Postmaster::find(data_dir)).await else {
         return Ok(());
     };
+    let mut connection = Connection::new(&context.config, Duration::from_secs(2));
     if how.prepared {
-        prepare(&context, how, postmaster).await;
+        prepare(&context, &mut connection, how, postmaster).await;
     }
+    let members = Members::find(postmaster, &mut connection, &context.config.postgres.replication_user).await;
+    drop(connection);
     context.stopping.store(true, Ordering::Relaxed);
     let archiver = if how.last_wal == LastWal::Archived { None } else { postmaster.archiver() };
     if let Some(archiver) = &archiver
@@ -102,6 +106,7 @@ pub(crate) async fn stop(context: Arc<Context>, how: Stop) -> Result<(), JobErro
         tokio::select! {
             () = died => {}
             () = hurrying => {}
+            never = members.terminate_others(postmaster) => match never {},
         }
     };
     let mut file = None;
@@ -119,19 +124,18 @@ pub(crate) async fn stop(context: Arc<Context>, how: Stop) -> Result<(), JobErro
 }
 
 /// Does what can be done of a stop while clients are served.
-async fn prepare(context: &Context, how: Stop, postmaster: Postmaster) {
+async fn prepare(context: &Context, connection: &mut Connection, how: Stop, postmaster: Postmaster) {
     let begun = Instant::now();
     let left = || how.patience.saturating_sub(begun.elapsed());
     let has_archive = context.config.archive.is_some();
-    let mut connection = Connection::new(&context.config, Duration::from_secs(2));
-    checkpoint(&mut connection, postmaster).await;
+    checkpoint(connection, postmaster).await;
     if has_archive && how.last_wal != LastWal::Archived {
         archive_backlog(&context.config.postgres.data_dir, left()).await;
     }
     context.stopping.store(true, Ordering::Relaxed);
     context.balancers.turn_away(left()).await;
     if let Some(size) = context.segment_size().filter(|_| has_archive)
-        && let Err(error) = last_segment::fill(&mut connection, size, FILLING.min(left())).await
+        && let Err(error) = last_segment::fill(connection, size, FILLING.min(left())).await
     {
         tracing::debug!(%error, "the last segment is not filled; the stop will take longer");
     }

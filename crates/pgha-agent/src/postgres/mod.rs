@@ -10,6 +10,7 @@ pub(crate) mod data_dir;
 pub(crate) mod databases;
 pub(crate) mod death;
 mod door;
+pub(crate) mod foreign_senders;
 pub(crate) mod inquiry;
 pub(crate) mod last_segment;
 pub(crate) mod lineage;

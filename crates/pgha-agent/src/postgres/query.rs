@@ -47,6 +47,20 @@ pub(crate) struct Heartbeat {
     pub(crate) replication: Vec<pgha_core::wire::rest::Replication>,
     /// Walsenders of connections that have copied the name of a member's standby.
     pub(crate) borrowers: Vec<i32>,
+    /// What no decision depends on, for each slot.
+    pub(crate) slot_details: BTreeMap<SlotName, SlotDetails>,
+    /// A checkpoint waits for the walsender of a slot that it invalidates.
+    pub(crate) invalidation_waits: bool,
+}
+
+/// More columns of `pg_replication_slots`.
+#[derive(Debug, Clone)]
+pub(crate) struct SlotDetails {
+    pub(crate) plugin: Option<String>,
+    /// `safe_wal_size`; `None` without a limit, and for an invalidated slot.
+    pub(crate) safe_bytes: Option<i64>,
+    /// It retains more than half of `max_slot_wal_keep_size`.
+    pub(crate) at_risk: bool,
 }
 
 /// A row of `pg_settings`.
@@ -181,6 +195,8 @@ SELECT pg_is_in_recovery() AS standby,
        coalesce((SELECT wait_event IN ('RecoveryWalStream', 'RecoveryRetrieveRetryInterval')
                    FROM pg_stat_get_activity(NULL) WHERE backend_type = 'startup'), false) AS at_the_end,
        EXISTS (SELECT FROM pg_stat_get_activity(NULL) WHERE wait_event = 'RecoveryApplyDelay') AS delayed,
+       EXISTS (SELECT FROM pg_stat_get_activity(NULL)
+                WHERE backend_type = 'checkpointer' AND wait_event = 'ReplicationSlotDrop') AS invalidation_waits,
        $1 AS conflict,
        $2 AS fetches,
        CASE WHEN NOT pg_is_in_recovery() THEN pg_current_wal_flush_lsn()::text END AS flushed";
@@ -200,7 +216,9 @@ const SLOTS: &str = "
 SELECT slot_name::text AS name, slot_type = 'logical' AS logical, active,
        (CASE slot_type WHEN 'logical' THEN confirmed_flush_lsn ELSE restart_lsn END)::text AS position,
        coalesce(wal_status = 'lost' OR (slot_type = 'physical' AND xmin IS NOT NULL AND pg_is_in_recovery()), false)
-         AS spoilt
+         AS spoilt,
+       plugin::text AS plugin, hashtext(datoid::text || ' ' || plugin::text) AS source, safe_wal_size,
+       coalesce(safe_wal_size < pg_size_bytes(current_setting('max_slot_wal_keep_size')) / 2, false) AS at_risk
   FROM pg_get_replication_slots() WHERE NOT temporary";
 
 const SENDERS: &str = "
@@ -471,7 +489,7 @@ fn read(state: &Row, senders: &[Row], slots: &[Row], settings: &[Row]) -> Result
     let checkpoint_timeline: i32 = state.try_get("checkpoint_timeline")?;
     let replication = senders.iter().map(replication_row).collect::<Result<Vec<_>, _>>()?;
     let borrowers = borrowers(senders)?;
-    let slots = read_slots(slots)?;
+    let (slots, slot_details) = read_slots(slots)?;
     let (timeline, role) = if standby {
         let recovery: Option<i32> = state.try_get("recovery_timeline")?;
         let received: Option<i32> = state.try_get("received_timeline")?;
@@ -549,6 +567,8 @@ fn read(state: &Row, senders: &[Row], slots: &[Row], settings: &[Row]) -> Result
         },
         replication,
         borrowers,
+        slot_details,
+        invalidation_waits: state.try_get("invalidation_waits")?,
     })
 }
 
@@ -596,17 +616,24 @@ fn sender(row: &Row) -> Result<Sender, QueryError> {
     })
 }
 
-fn read_slots(rows: &[Row]) -> Result<Slots, QueryError> {
-    let mut slots = Slots::default();
+fn read_slots(rows: &[Row]) -> Result<(Slots, BTreeMap<SlotName, SlotDetails>), QueryError> {
+    let (mut slots, mut details) = (Slots::default(), BTreeMap::new());
     for row in rows {
         let Some(name) = SlotName::parse(&row.try_get::<String>("name")?) else { continue };
         let position: Option<String> = row.try_get("position")?;
         let position = position.and_then(|text| text.parse().ok()).unwrap_or(Lsn::INVALID);
-        let slot = Slot { active: row.try_get("active")?, invalidated: row.try_get("spoilt")?, position };
+        let slot = Slot {
+            active: row.try_get("active")?,
+            invalidated: row.try_get("spoilt")?,
+            position,
+            source: row.try_get("source")?,
+        };
+        let (plugin, safe_bytes) = (row.try_get("plugin")?, row.try_get("safe_wal_size")?);
+        details.insert(name.clone(), SlotDetails { plugin, safe_bytes, at_risk: row.try_get("at_risk")? });
         let kind = if row.try_get("logical")? { &mut slots.logical } else { &mut slots.physical };
         kind.insert(name, slot);
     }
-    Ok(slots)
+    Ok((slots, details))
 }
 
 fn replication_row(row: &Row) -> Result<pgha_core::wire::rest::Replication, QueryError> {

@@ -3,12 +3,13 @@
 //! A directory without a whole state file ends every start in a panic, and a logical slot under a lower `wal_level` in a
 //! fatal error. On a standby such slots are copies, and can be done without.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::DirBuilder;
 use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
+use pgha_core::lsn::Lsn;
 use pgha_core::name::SlotName;
 use pgha_host::files;
 
@@ -18,6 +19,8 @@ const HEADER: usize = 16;
 /// The name comes first (`NAMEDATALEN`), then the database, then the persistency.
 const DATABASE: usize = HEADER + 64;
 const PERSISTENCY: usize = DATABASE + 4;
+/// After the persistency come two transaction IDs, `restart_lsn` and `invalidated_at`.
+const CONFIRMED: usize = PERSISTENCY + 28;
 
 /// A state file that is whole.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,6 +51,12 @@ impl State {
         self.word(PERSISTENCY) == 0
     }
 
+    /// `confirmed_flush_lsn` when Postgres last saved the slot.
+    fn confirmed(&self) -> Lsn {
+        let bytes = self.bytes.get(CONFIRMED..CONFIRMED + 8).and_then(|bytes| bytes.try_into().ok());
+        Lsn(bytes.map_or(0, u64::from_ne_bytes))
+    }
+
     /// Puts it where Postgres, which must be stopped, finds it when it starts; whole or not at all.
     pub(crate) fn write(&self, data_dir: &Path, name: &SlotName) -> io::Result<()> {
         let dir = data_dir.join("pg_replslot").join(name.as_str());
@@ -70,13 +79,18 @@ pub(crate) fn count(data_dir: &Path) -> u64 {
 
 /// The logical ones that a data directory has.
 pub(crate) fn logical(data_dir: &Path) -> BTreeSet<SlotName> {
+    confirmed(data_dir).into_keys().collect()
+}
+
+/// The same, each with the position that its consumer had confirmed when it was last saved.
+pub(crate) fn confirmed(data_dir: &Path) -> BTreeMap<SlotName, Lsn> {
     let entries = std::fs::read_dir(data_dir.join("pg_replslot")).into_iter().flatten().flatten();
-    let is_logical = |path: &Path| {
-        let state = std::fs::read(path.join("state")).ok().and_then(State::parse);
-        state.is_some_and(|state| state.is_logical() && state.is_persistent())
+    let logical = |entry: std::fs::DirEntry| {
+        let state = State::parse(std::fs::read(entry.path().join("state")).ok()?)?;
+        let name = SlotName::parse(&entry.file_name().to_string_lossy())?;
+        (state.is_logical() && state.is_persistent()).then(|| (name, state.confirmed()))
     };
-    let logical = entries.filter(|entry| is_logical(&entry.path()));
-    logical.filter_map(|entry| SlotName::parse(&entry.file_name().to_string_lossy())).collect()
+    entries.filter_map(logical).collect()
 }
 
 /// Removes what would keep a standby from starting. Gives the names.

@@ -88,6 +88,11 @@ fn vet_with(context: &Context, cluster: &Settings, member: &Settings, bounds: &B
 /// What would be refused after a change of the cluster's settings and was not before. Runs programs.
 pub(crate) fn newly_refused(context: &Context, before: &ClusterConfig, after: &ClusterConfig) -> Vec<Refused> {
     let mut examiner = Examiner::new(context);
+    if *examiner.catalog == Catalog::built_in() {
+        // No server has listed its parameters yet.
+        let names = after.settings().parameters.keys();
+        examiner.catalog = Arc::new(pgha_host::parameters::catalog(&context.config.postgres.bin_dir, names));
+    }
     let catalog = examiner.catalog.clone();
     let known: BTreeSet<Refused> = before.refused_by(&catalog).into_iter().collect();
     let mut new: Vec<Refused> = after.refused_by(&catalog).into_iter().filter(|it| !known.contains(it)).collect();

@@ -116,6 +116,7 @@ pub(super) fn render(context: &Context, published: &Published) -> String {
         }
     }
     text.push_str(&servers(config, published));
+    text.push_str(&super::slot_metrics::render(config, published));
     if !published.findings.is_empty() {
         let _ = writeln!(text, "# HELP pgha_finding What an operator should know.\n# TYPE pgha_finding gauge");
         let mut counts = BTreeMap::<&str, usize>::new();

@@ -19,6 +19,7 @@ mod patience;
 #[cfg(test)]
 mod released;
 mod restart;
+mod slot_metrics;
 mod switchover;
 mod unlogged;
 mod witness;

@@ -49,6 +49,7 @@ fn standby(dir: &Path) -> Api {
         status: PatroniStatus::bare(MemberState::Running, MemberRole::Replica),
         reason: Some((Reason::Leading, Timestamp::UNIX_EPOCH)),
         findings: Arc::new(BTreeMap::from([(finding, Timestamp::UNIX_EPOCH)])),
+        slots: BTreeMap::from([(pgha_core::name::SlotName::parse("cdc").unwrap(), Some(0))]),
         ..Published::new(&context.config, None)
     };
     published.zookeeper.servers = Arc::new([ServerStatus {

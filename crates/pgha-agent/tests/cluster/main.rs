@@ -6,6 +6,7 @@ mod access;
 mod alone;
 mod archive;
 mod causes;
+mod consumers;
 mod disk;
 mod exhaustion;
 mod field;

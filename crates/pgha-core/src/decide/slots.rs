@@ -6,9 +6,9 @@ use super::memory::SlotCopying;
 use super::topology;
 use super::view::View;
 use crate::action::Action;
-use crate::lsn::Lsn;
+use crate::lsn::{Lsn, Timeline};
 use crate::name::{NodeName, SlotName};
-use crate::observation::{Cluster, JobKind, PermanentSlot, Primary, Slots, Standby};
+use crate::observation::{Cluster, JobKind, PermanentSlot, Primary, Slot, Slots, Standby};
 use crate::time::Millis;
 
 /// The slots that are there whoever leads.
@@ -71,7 +71,6 @@ fn unused(
         .filter(|slot| of_a_member(slot) || is_own(slot) || is_obsolete(slot) || given_up(slot) || wrong(slot, false))
         .chain(invalidated.map(|(name, _)| name))
         .chain(logical().map(|(name, _)| name).filter(|slot| was_permanent(slot) || wrong(slot, true)))
-        .chain(logical().filter(|(name, slot)| slot.invalidated && is_logical(permanent, name)).map(|(name, _)| name))
         .cloned()
         .collect()
 }
@@ -90,21 +89,32 @@ fn exchange(unused: BTreeSet<SlotName>, wanted: Vec<SlotName>, slots: &Slots, fr
     actions
 }
 
+/// Whether a permanent logical slot has never existed, as far as a primary on `timeline` can know. Only such a slot is created: in
+/// place of one that is lost, a new slot would start later, and its consumer would miss the changes in between without an error.
+fn is_new(cluster: &Cluster, timeline: Timeline, slot: &SlotName) -> bool {
+    // The first renewal on this timeline completes the list.
+    cluster.status.timeline == Some(timeline) && !cluster.status.logical_slots.contains_key(slot)
+}
+
 /// What a leader does about its slots.
-pub(super) fn of_leader(view: &mut View<'_>, cluster: &Cluster, primary: &Primary) -> Vec<Action> {
+pub(super) fn of_leader(view: &mut View<'_>, cluster: &Cluster, timeline: Timeline, primary: &Primary) -> Vec<Action> {
     let (slots, permanent) = (&primary.slots, cluster.permanent_slots());
     let mut wanted = physical(cluster, &permanent, view.me(), view.me());
     // Of members that are away: WAL is kept for them, whoever led when they went.
     let away = |slot: &&SlotName| view.memory.away.contains_key(*slot) && !view.is_given_up(slot, cluster.settings());
     wanted.extend(cluster.status.retain_slots.iter().filter(away).cloned());
-    let unused = unused(view, cluster, &permanent, &wanted, slots);
+    let mut unused = unused(view, cluster, &permanent, &wanted, slots);
+    // Otherwise a slot that is removed from the settings and added again between two renewals would be gone, and count as lost.
+    unused.retain(|slot| !(slots.logical.contains_key(slot) && cluster.status.logical_slots.contains_key(slot)));
     let free = view.free_slots();
     let without = wanted.iter().filter(|slot| !slots.has(slot)).count();
     let mut actions = exchange(unused, wanted, slots, free);
     // A member without its slot comes first.
     let left = free.saturating_sub(without);
     let missing: BTreeMap<SlotName, PermanentSlot> = (permanent.iter())
-        .filter(|(name, kind)| ***kind != PermanentSlot::Physical && !slots.has(name))
+        .filter(|(name, kind)| {
+            ***kind != PermanentSlot::Physical && !slots.has(name) && is_new(cluster, timeline, name)
+        })
         .map(|(name, kind)| (SlotName::clone(name), PermanentSlot::clone(kind)))
         .take(left)
         .collect();
@@ -141,6 +151,13 @@ fn positions<'a>(cluster: &'a Cluster, leader: &NodeName) -> Option<&'a BTreeMap
     (leads_on.is_some() && leads_on == cluster.status.timeline).then_some(&cluster.status.slots)
 }
 
+/// Whether a standby's copy of a logical slot must make room for a new copy: it is invalidated, or an operator has recreated the
+/// primary's slot with another database or plugin.
+fn is_stale(cluster: &Cluster, name: &SlotName, copy: &Slot) -> bool {
+    let original = cluster.status.logical_slots.get(name).copied().flatten();
+    copy.invalidated || original.zip(copy.source).is_some_and(|(original, copy)| original != copy)
+}
+
 /// What a standby does about its slots.
 pub(super) fn of_standby(view: &mut View<'_>, cluster: &Cluster, leader: &NodeName, standby: &Standby) -> Vec<Action> {
     let (slots, permanent) = (&standby.slots, cluster.permanent_slots());
@@ -149,6 +166,9 @@ pub(super) fn of_standby(view: &mut View<'_>, cluster: &Cluster, leader: &NodeNa
     // None but our copies can be here. One that is left from a time as primary holds WAL for ever, and rows of the catalogs may
     // be gone that its consumer would need (Postgres 15 does not notice that on a standby).
     unused.extend(slots.logical.keys().filter(|slot| !is_logical(&permanent, slot)).cloned());
+    unused.extend(
+        slots.logical.iter().filter(|(name, copy)| is_stale(cluster, name, copy)).map(|(name, _)| name.clone()),
+    );
     let mut actions = exchange(unused, wanted, slots, view.free_slots());
     // Where nobody streams through them they would keep WAL for ever. The slot of an absent member stays where it is.
     let behind: BTreeMap<SlotName, Lsn> = (permanent.into_keys().chain(kept_for_members(cluster, leader, view.me())))

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::history::History;
 use super::primary::{Primary, Sender};
-use super::slots::PermanentSlot;
+use super::slots::{PermanentSlot, Slots};
 use crate::lsn::{Lsn, Timeline};
 use crate::name::{Epoch, NodeName, SlotName, StreamName};
 use crate::time::Instant;
@@ -112,6 +112,22 @@ impl Cluster {
             *known = position.max(*known);
         }
         furthest
+    }
+
+    /// [`Status::logical_slots`] as a primary on `timeline` with these slots renews it. A slot stays listed for as long as it is declared.
+    pub fn established_slots(&self, timeline: Timeline, slots: &Slots) -> BTreeMap<SlotName, Option<i32>> {
+        if self.config.is_none() {
+            return self.status.logical_slots.clone();
+        }
+        let entry = |name: &SlotName| {
+            // A slot that is being created has no position yet.
+            let own = slots.logical.get(name).filter(|slot| slot.position != Lsn::INVALID).map(|slot| slot.source);
+            // A previous primary of an older version has published only the position.
+            let published = self.status.timeline != Some(timeline) && self.status.slots.contains_key(name);
+            own.or_else(|| self.status.logical_slots.get(name).copied()).or(published.then_some(None))
+        };
+        let logical = self.permanent_slots().into_iter().filter(|(_, kind)| **kind != PermanentSlot::Physical);
+        logical.filter_map(|(name, _)| Some((name.clone(), entry(name)?))).collect()
     }
 
     /// What a member had confirmed to the leader, or as the leader had flushed, by the last renewal.

@@ -27,6 +27,9 @@ pub struct Slot {
     pub invalidated: bool,
     /// `confirmed_flush_lsn` of a logical one, `restart_lsn` of a physical one: what lies before is not needed any more.
     pub position: Lsn,
+    /// A hash of a logical slot's database and plugin.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source: Option<i32>,
 }
 
 impl Slots {

@@ -119,6 +119,18 @@ impl Catalog {
         Self::of(built_in())
     }
 
+    /// Whether this may be a parameter of the server itself that a later minor release has added.
+    pub fn lacks(&self, name: &str) -> bool {
+        class(name).is_none() && matches!(self.check(name, ""), Err(Refusal::Unknown { .. }))
+    }
+
+    /// Adds a parameter of which only the name is known. Any value passes [`Self::check`].
+    pub fn add(&mut self, name: &str) {
+        let definition =
+            Definition { name: name.to_owned(), kind: Kind::Text, internal: false, of_start: false, absent: false };
+        self.definitions.entry(name.to_ascii_lowercase()).or_insert(definition);
+    }
+
     /// Checks one setting of a file; `Err` is what Postgres would refuse, or pgha.
     pub fn check(&self, name: &str, text: &str) -> Result<Checked, Refusal> {
         let lower = name.to_ascii_lowercase();

@@ -25,6 +25,15 @@ pub struct Status {
     /// Slots of members, of those that are away too, that the leader keeps WAL for.
     #[serde(default, deserialize_with = "names", skip_serializing_if = "BTreeSet::is_empty")]
     pub retain_slots: BTreeSet<SlotName>,
+    /// Permanent logical slots that have existed on a primary, each with its [`Slot::source`](crate::observation::Slot::source).
+    /// No agent creates them again. Ours alone.
+    #[serde(
+        default,
+        rename = "pgha_logical_slots",
+        deserialize_with = "sources",
+        skip_serializing_if = "BTreeMap::is_empty"
+    )]
+    pub logical_slots: BTreeMap<SlotName, Option<i32>>,
 }
 
 impl Status {
@@ -68,6 +77,12 @@ fn slots<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<SlotName
 fn names<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeSet<SlotName>, D::Error> {
     let raw = Option::<Vec<String>>::deserialize(deserializer)?.unwrap_or_default();
     Ok(raw.iter().filter_map(|name| SlotName::parse(name)).collect())
+}
+
+fn sources<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<SlotName, Option<i32>>, D::Error> {
+    let raw = Option::<BTreeMap<String, Value>>::deserialize(deserializer)?.unwrap_or_default();
+    let source = |value: &Value| i32::try_from(value.as_i64()?).ok();
+    Ok(raw.iter().filter_map(|(name, value)| Some((SlotName::parse(name)?, source(value)))).collect())
 }
 
 #[cfg(test)]

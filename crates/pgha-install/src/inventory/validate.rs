@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use pgha_core::name::{ClusterName, NodeName};
 use pgha_core::parameters::start::{UnknownHost, misfits};
-use pgha_core::parameters::{Catalog, Checked, owned};
+use pgha_core::parameters::{Catalog, Checked, Refusal, owned};
 use pgha_core::timing::Timing;
 use pgha_core::{config, hba};
 use toml::Spanned;
@@ -836,6 +836,10 @@ fn parameters(section: &PostgresSection, problems: &mut Problems) -> (BTreeMap<S
             Ok(Checked::Known(_)) => {}
             Ok(Checked::Placeholder) => remarks.push(format!(
                 "{key}: no library of PostgreSQL 15 itself has such a setting; it has no effect unless one that you install has"
+            )),
+            // Unlike any known name, so no typo: a newer minor release may have it. The hosts' Postgres decides.
+            Err(Refusal::Unknown { nearest: None }) if catalog.lacks(name.get_ref()) => remarks.push(format!(
+                "{key}: pgha does not know this parameter; its name is checked against the PostgreSQL of each host"
             )),
             Err(why) => {
                 let (span, label) =

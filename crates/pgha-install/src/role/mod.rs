@@ -10,6 +10,7 @@ pub(crate) mod firewall;
 mod haproxy;
 mod hba;
 mod known;
+mod parameters;
 mod pgbackrest;
 mod steps;
 mod zookeeper;
@@ -96,6 +97,7 @@ impl Blueprint {
         pgbackrest::add(&context, &mut steps)?;
         if host.has(Role::Postgres) {
             agent::add(&context, &mut steps)?;
+            parameters::add(&context, &mut steps);
         }
         Ok(steps.finish())
     }
@@ -147,6 +149,10 @@ impl Blueprint {
             data_dir: member.then(|| self.cluster.data_dir()),
             ..Probes::default()
         };
+        if host.has(Role::Postgres) {
+            // Those with a dot belong to libraries.
+            probes.parameters.extend(self.cluster.parameters.keys().filter(|name| !name.contains('.')).cloned());
+        }
         let steps = if leaves { Vec::new() } else { self.steps(host, &BTreeMap::new())? };
         for step in steps {
             step.resource.probe(&mut probes);

@@ -87,6 +87,7 @@ fn cluster() -> Cluster {
                 slots: [(name("db-3").slot(), Lsn(7))].into(),
                 timeline: Some(Timeline(2)),
                 retain_slots: BTreeSet::from([name("db-3").slot()]),
+                ..Status::default()
             },
             6,
         ),

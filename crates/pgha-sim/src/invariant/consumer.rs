@@ -1,7 +1,7 @@
 //! A consumer of a permanent logical slot misses no change, whoever leads.
 //!
-//! Source: docs/reference/cluster-settings.md, "Permanent slots": it may be given again what it confirmed, and misses nothing. Where a
-//! leader had no such slot and made it anew, there is nothing to go on from.
+//! Source: docs/reference/cluster-settings.md, "Permanent slots": it may be given again what it confirmed, and misses nothing. If
+//! its slot is invalidated or missing, it gets an error until an operator recreates the slot.
 
 use super::Violation;
 use crate::world::World;

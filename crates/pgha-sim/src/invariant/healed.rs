@@ -17,6 +17,7 @@ const LATELY: u64 = 5000;
 impl World {
     /// Ends the history if the cluster has healed, and looks again soon as long as it may take its time.
     pub(crate) fn check_healed(&mut self) {
+        (0..self.consumers.len()).for_each(|consumer| self.recreate_lost_slot(consumer));
         // Members copy logical slots in turns, one lease after another (`slots::to_copy`). Only slots get that time.
         let copies = self.consumers.iter().any(|consumer| consumer.logical) && self.unserved(false).is_none();
         let turns = if copies { self.scenario.members as u64 - 1 } else { 0 };

@@ -15,8 +15,14 @@ pub struct Consumer {
     pub logical: bool,
     /// Everything up to these it has read and confirmed; some of it the cluster may have lost.
     pub has: Vec<Position>,
-    /// Where its slot was made, and made anew: what lies before is given to nobody.
+    /// Where its slot was first created, and where an operator recreated it: it expects no changes from before.
     pub made: Vec<Position>,
+    /// A primary has published the slot's position, and `status` has not been deleted or damaged since.
+    pub published: bool,
+    /// It had not when an agent last ordered the slot's creation.
+    pub ordered_as_new: bool,
+    /// How many attempts in a row found the slot invalidated or missing.
+    pub errors: u32,
     /// What it had confirmed in time for every member to know it at the end.
     pub settled: u64,
     /// The server that it reads from.
@@ -31,6 +37,9 @@ impl Consumer {
             logical: *kind != PermanentSlot::Physical,
             has: Vec::new(),
             made: Vec::new(),
+            published: false,
+            ordered_as_new: false,
+            errors: 0,
             settled: 0,
             reads: None,
         }

@@ -47,7 +47,7 @@ impl Slot {
         self.lost
     }
 
-    /// Whether the agent has to recreate it: it is lost, or it holds back vacuum from a standby.
+    /// Whether it is of no use: it is lost, or it holds back vacuum from a standby.
     pub fn is_invalidated(&self, on_primary: bool) -> bool {
         self.lost || (self.kind != Kind::Logical && self.feedback && !on_primary)
     }
@@ -86,6 +86,18 @@ impl Slots {
     /// Adds one, unless its name is taken.
     pub fn create(&mut self, name: SlotName, slot: Slot) {
         self.0.entry(name).or_insert(slot);
+    }
+
+    /// A checkpoint invalidates one.
+    pub fn invalidate(&mut self, name: &SlotName) {
+        if let Some(slot) = self.0.get_mut(name) {
+            slot.lost = true;
+        }
+    }
+
+    /// Drops one and creates it again.
+    pub fn recreate(&mut self, name: SlotName, slot: Slot) {
+        self.0.insert(name, slot);
     }
 
     /// Drops one, unless somebody uses it. Returns it with its member, if it was a member's.
@@ -159,6 +171,7 @@ impl Slots {
                 active: slot.is_active(server),
                 invalidated: slot.is_invalidated(is_primary),
                 position,
+                source: None,
             };
             let of_its_kind = if logical { &mut shown.logical } else { &mut shown.physical };
             of_its_kind.insert(name.clone(), seen);

@@ -205,6 +205,11 @@ impl World {
         let since = self.vacant_since.unwrap_or(self.now);
         self.vacant_since = tree.leader.is_none().then_some(since);
         self.zk.committed = tree.clone();
+        let status = &tree.cluster.status;
+        for consumer in &mut self.consumers {
+            consumer.published =
+                status.timeline.is_some() && (consumer.published || status.slots.contains_key(&consumer.slot));
+        }
         let Some(leader) = self.zk.leader else { return };
         let term = self.zk.term;
         for server in 0..self.zk.servers.len() {

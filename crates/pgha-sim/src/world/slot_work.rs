@@ -7,9 +7,12 @@ use pgha_core::name::SlotName;
 use crate::event::{Event, Who};
 use crate::invariant;
 use crate::model::network::CLIENTS;
-use crate::model::postgres::Life;
+use crate::model::postgres::{Life, Server};
 use crate::model::slots::{Kind, Slot, SlotWork};
 use crate::world::World;
+
+/// Errors that a consumer gets before an operator recreates its slot.
+const NOTICED: u32 = 15;
 
 impl World {
     /// Physical slots are made where the last checkpoint began (`ReplicationSlotReserveWal`).
@@ -48,6 +51,9 @@ impl World {
         let Some(agent) = self.agent(who) else { return };
         if !std::mem::replace(&mut agent.works_on_slots, true) {
             // Decoding all the WAL in between may take its time, as may transactions that a new slot waits for.
+            if matches!(work, SlotWork::Create(_)) {
+                self.consumers.iter_mut().for_each(|consumer| consumer.ordered_as_new = !consumer.published);
+            }
             let most = if self.rng.u8(0..32) == 0 { 8000 } else { 100 };
             let takes = self.between(2, most);
             self.later(takes, Event::SlotWork { who, work: Box::new(work) });
@@ -70,7 +76,7 @@ impl World {
                     data.slots.create(name.clone(), Slot::new(Kind::Logical, at.lsn));
                 }
                 self.say(|world| format!("{}: makes {slots:?} at {at:?}", world.names[host]));
-                for consumer in self.consumers.iter_mut().filter(|consumer| slots.contains(&consumer.slot)) {
+                for consumer in self.consumers.iter_mut().filter(|it| it.ordered_as_new && slots.contains(&it.slot)) {
                     consumer.made.push(at);
                 }
             }
@@ -98,13 +104,23 @@ impl World {
             self.consumers[index].reads = None;
             if let Some(data) = &mut self.hosts[who.host].pg.data {
                 data.slots.attach(&name, None);
+                if away && self.scenario.slots_overflow && self.consumers[index].logical {
+                    data.slots.invalidate(&name);
+                }
             }
         }
         let Some(host) = reads.map(|who| who.host).or_else(|| self.offered_primary()).filter(|_| !away) else { return };
         let pg = &mut self.hosts[host].pg;
         let Some(server) = pg.server.as_ref().filter(|it| it.writable() && it.stuck_until <= now) else { return };
         let Some(data) = &mut pg.data else { return };
-        let Some(slot) = data.slots.usable(&name) else { return };
+        let Some(slot) = data.slots.usable(&name) else {
+            self.consumers[index].errors += 1;
+            if self.consumers[index].errors >= NOTICED {
+                self.recreate_lost_slot(index);
+            }
+            return;
+        };
+        self.consumers[index].errors = 0;
         let (number, from, at) = (server.number, slot.position, data.at);
         data.slots.attach(&name, Some(number));
         if reads.is_none() {
@@ -127,6 +143,21 @@ impl World {
         let has = self.wal.on_the_way(at.branch, known.max(end));
         self.consumers[index].has.retain(|had| !self.wal.contains(has, *had));
         self.consumers[index].has.push(has);
+    }
+
+    /// An operator follows the advice of the finding `logical_slot_lost`, and resynchronizes the consumer.
+    pub(crate) fn recreate_lost_slot(&mut self, index: usize) {
+        let Some(host) = self.offered_primary() else { return };
+        let (consumer, pg) = (&mut self.consumers[index], &mut self.hosts[host].pg);
+        let Some(data) = pg.data.as_mut().filter(|_| pg.server.as_ref().is_some_and(Server::writable)) else { return };
+        let is_listed = self.zk.committed.cluster.status.logical_slots.contains_key(&consumer.slot);
+        if !is_listed || data.slots.usable(&consumer.slot).is_some() {
+            return;
+        }
+        let (name, at) = (consumer.slot.clone(), data.at);
+        data.slots.recreate(name.clone(), Slot::new(Kind::Logical, at.lsn));
+        consumer.made.push(at);
+        self.say(|world| format!("{}: an operator recreates {name} at {at:?}", world.names[host]));
     }
 
     /// Whether a consumer can go on reading from a server.

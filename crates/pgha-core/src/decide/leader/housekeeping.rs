@@ -52,7 +52,7 @@ pub(super) fn housekeeping(
     if primary.checkpoint_pending {
         actions.extend(view.checkpoint(running.timeline));
     }
-    let mut slots = slots::of_leader(&mut view, cluster, primary);
+    let mut slots = slots::of_leader(&mut view, cluster, running.timeline, primary);
     actions.append(&mut slots);
     actions.extend(reserve_stray(&view, cluster, version));
     let others = |(name, member): (&NodeName, &Member)| name != view.me() && member.is_running;

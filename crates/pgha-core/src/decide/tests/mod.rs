@@ -98,7 +98,7 @@ fn primary() -> Postgres {
 
 fn slots(of: &[(&str, bool)]) -> Slots {
     let slot = |(it, active): &(&str, bool)| {
-        (name(it).slot(), Slot { active: *active, invalidated: false, position: Lsn(900) })
+        (name(it).slot(), Slot { active: *active, position: Lsn(900), ..Slot::default() })
     };
     Slots { physical: of.iter().map(slot).collect(), logical: BTreeMap::new() }
 }

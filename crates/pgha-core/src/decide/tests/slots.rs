@@ -205,6 +205,45 @@ fn permanent_slots_of_a_standby_move_with_the_leaders_and_are_made_anew_when_spo
     assert_eq!(look(invalidated, invalidated), [Action::DropSlots([slot("backup"), slot("cdc")].into())]);
 }
 
+#[test]
+fn a_logical_slot_is_created_only_once() {
+    let cdc = SlotName::parse("cdc").unwrap();
+    let mut all = Cluster { config: with_permanent_slots().config, ..cluster(Some("me")) };
+    let actions = |all: &Cluster, slot: Option<Slot>| {
+        let mut obs = holding(all, &[("peer", true), ("backup", false)]);
+        let Postgres::Running(running) = &mut obs.postgres else { unreachable!() };
+        let Role::Primary(primary) = &mut running.role else { unreachable!() };
+        primary.slots.logical.extend(slot.map(|slot| (cdc.clone(), slot)));
+        decided(&obs).actions
+    };
+    // The previous primary, of an older version, had the slot.
+    (all.status.timeline, all.status.slots) = (Some(Timeline(0)), [(cdc.clone(), Lsn(950))].into());
+    assert_eq!(actions(&all, None), []);
+    let established = all.established_slots(Timeline(1), &Slots::default());
+    (all.status.timeline, all.status.slots) = (Some(Timeline(1)), [].into());
+    assert!(matches!(actions(&all, None)[..], [Action::CreateLogicalSlots(_)]));
+    all.status.logical_slots = established;
+    assert_eq!(actions(&all, None), []);
+    assert_eq!(actions(&all, Some(Slot { invalidated: true, ..Slot::default() })), []);
+    assert_eq!(all.established_slots(Timeline(1), &Slots::default()), all.status.logical_slots);
+    all.config = cluster(Some("me")).config;
+    assert_eq!(all.established_slots(Timeline(1), &Slots::default()), [].into(), "it is no longer declared");
+}
+
+#[test]
+fn a_copy_with_another_database_or_plugin_is_dropped() {
+    let cdc = SlotName::parse("cdc").unwrap();
+    let mut all = with_permanent_slots();
+    all.status.logical_slots.insert(cdc.clone(), Some(1));
+    for (source, dropped) in [(1, false), (2, true)] {
+        let mut obs = holding(&all, &[("backup", false)]);
+        let Postgres::Running(running) = &mut obs.postgres else { unreachable!() };
+        let Role::Standby(standby) = &mut running.role else { unreachable!() };
+        standby.slots.logical.insert(cdc.clone(), Slot { source: Some(source), ..Slot::default() });
+        assert_eq!(drops(&decided(&obs)), dropped);
+    }
+}
+
 /// Simulated seed 4202434: until its first renewal the record showed how far the slots of the leader before had been, beyond
 /// where the two parted.
 #[test]

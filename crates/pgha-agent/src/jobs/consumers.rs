@@ -1,0 +1,14 @@
+//! Reads the logical slots of a diverged data directory before a rewind or a clone removes them.
+
+use super::step;
+use crate::context::Context;
+use crate::postgres::slots;
+use crate::quarantine::DivergencePoint;
+
+/// Records how far their consumers got, which may be beyond the fork point.
+pub(super) async fn record(context: &Context, divergence: Option<DivergencePoint>) {
+    let Some(divergence) = divergence else { return };
+    for (slot, confirmed) in step(|| slots::confirmed(&context.config.postgres.data_dir)).await {
+        context.consumers().had(slot, divergence.timeline, confirmed);
+    }
+}

@@ -1,0 +1,40 @@
+//! The metrics of replication slots.
+
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+
+use pgha_core::config::Config;
+use pgha_core::finding::Finding;
+use pgha_core::name::SlotName;
+
+use crate::agent::Published;
+
+pub(super) fn render(config: &Config, published: &Published) -> String {
+    let (mut lost, mut ahead) = (BTreeSet::new(), BTreeSet::new());
+    for finding in published.findings.keys() {
+        match finding {
+            Finding::LogicalSlotLost { slot, .. } => _ = lost.insert(slot),
+            Finding::LogicalSlotAhead { slot, .. } => _ = ahead.insert(slot),
+            _ => {}
+        }
+    }
+    let slots: BTreeSet<&SlotName> = published.slots.keys().chain(lost.union(&ahead).copied()).collect();
+    let mut text = String::new();
+    let mut metric = |metric: &str, help: &str, value: &dyn Fn(&SlotName) -> Option<i64>| {
+        let _ = writeln!(text, "# HELP {metric} {help}\n# TYPE {metric} gauge");
+        let (scope, name) = (&config.cluster, &config.name);
+        for (slot, value) in slots.iter().filter_map(|slot| Some((slot, value(slot)?))) {
+            let _ = writeln!(text, "{metric}{{scope=\"{scope}\",name=\"{name}\",slot=\"{slot}\"}} {value}");
+        }
+    };
+    metric("pgha_slot_safe_wal_bytes", "WAL that can be written before the slot is invalidated.", &|slot| {
+        *published.slots.get(slot)?
+    });
+    metric("pgha_slot_lost", "The permanent logical slot is invalidated or missing on this primary.", &|slot| {
+        Some(lost.contains(slot).into())
+    });
+    metric("pgha_slot_ahead", "The slot's consumer confirmed WAL that a failover discarded.", &|slot| {
+        Some(ahead.contains(slot).into())
+    });
+    text
+}

@@ -1,0 +1,24 @@
+//! The parameters of the installed Postgres, for when no server runs that could list them.
+
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use pgha_core::parameters::Catalog;
+
+/// The built-in catalog, and those of `names` that only the program in `bin_dir` knows: minor releases add parameters.
+pub fn catalog<'a>(bin_dir: &Path, names: impl IntoIterator<Item = &'a String>) -> Catalog {
+    let mut catalog = Catalog::built_in();
+    for name in names {
+        if catalog.lacks(name) && is_known(bin_dir, name) {
+            catalog.add(name);
+        }
+    }
+    catalog
+}
+
+/// `--describe-config` would omit parameters that are not in the sample configuration. `-C` needs no data directory.
+fn is_known(bin_dir: &Path, name: &str) -> bool {
+    let mut command = Command::new(bin_dir.join("postgres"));
+    command.args(["-C", name, "-D", "/", "--config-file=/dev/null"]).current_dir("/");
+    command.stdin(Stdio::null()).output().is_ok_and(|output| output.status.success())
+}
