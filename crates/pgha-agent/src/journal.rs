@@ -302,6 +302,7 @@ mod tests {
             nostream: false,
             stall_timeout: Millis::from_secs(300),
             torn_tail_bytes: 0,
+            handover_lag_bytes: 0,
         }
     }
 

@@ -101,6 +101,10 @@ findings! {
     LogicalSlotsMissing { slots: String, why: String } = "logical_slots_missing", "permanent logical slots ({slots}) have no copy on this standby: {why}", "a failover to this member would lose them: mend what it names; the copy is tried again by itself";
     /// Places.
     ConnectionsTaken { connections: u32, reserved: u32 } = "connections_taken", "all {connections} connections are taken: new clients are refused, and {reserved} are kept for the superuser and pgha", "end sessions that nobody needs (pg_stat_activity shows them), put a pooler in front, or raise max_connections for the cluster (`pghactl config set`) and restart";
+    /// Logins.
+    LoginsFail { why: String } = "logins_fail", "new clients cannot log in to this member, although existing sessions work: {why}", "repair what the error names on this host; `pghactl restart` recreates shared memory and the socket. The agent fails over or restarts Postgres by itself if that can help and the cluster is not paused";
+    /// Logins.
+    LoginsBlocked { why: String } = "logins_blocked", "the agent's test login does not succeed, for a cause that a failover would not remove: {why}", "end the session that locks a system catalog (`pg_locks`), reset the setting of the role or database, or reduce the load";
     /// Places.
     NoPlace { leader: NodeName } = "no_place", "{leader} has no walsender, slot or connection left for this member: it does not stream", "`pghactl why` of that member says which, and what takes the places; nothing is wrong with the data here";
     /// Places.
@@ -208,6 +212,10 @@ pub fn findings(of: &Settings, memory: &Memory, observation: &Observation) -> BT
         found.insert(Finding::ReplayPaused { why: standby.shortage.as_ref().map_or_else(asked, Shortage::to_string) });
     }
     found.extend(failing(observation));
+    found.extend(observation.logins.as_ref().filter(|it| it.lasted >= of.timing.heartbeat).map(|failure| {
+        let why = failure.why.clone();
+        if failure.cause.is_local() { Finding::LoginsFail { why } } else { Finding::LoginsBlocked { why } }
+    }));
     found.extend(match observation.disk {
         Disk::Sound => None,
         Disk::Full => Some(Finding::DiskFull),

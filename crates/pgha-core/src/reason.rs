@@ -97,6 +97,12 @@ reasons! {
     /// Leader.
     CatchingUpSync = "catching_up_sync", Info, "I am the primary; waiting until the standby has everything committed before it became synchronous";
     /// Leader.
+    AwaitingReplay { standby: NodeName, megabytes: u64 } = "awaiting_replay", Notice, "I am the primary; the handover waits until {standby} has caught up: {megabytes} MB of WAL left to replay";
+    /// Leader.
+    FailingOverForLogins { why: String } = "failing_over_for_logins", Warning, "new clients cannot log in: stopping Postgres so that a healthy standby takes over; the error: {why}";
+    /// Anywhere.
+    RestartingForLogins { why: String } = "restarting_for_logins", Warning, "new clients cannot log in: restarting Postgres; the error: {why}";
+    /// Leader.
     HandingOver { to: String } = "handing_over", Notice, "stopping Postgres cleanly to hand over to {to}";
     /// Leader.
     HandedOver = "handed_over", Notice, "Postgres is stopped cleanly: releasing the leadership";
@@ -220,7 +226,7 @@ reasons! {
     /// No leader.
     PeerAhead { peer: NodeName } = "peer_ahead", Info, "there is no leader; {peer} has more WAL than I have";
     /// No leader.
-    PeerPreferred { peer: NodeName } = "peer_preferred", Info, "there is no leader; {peer} has as much as I have and a greater failover_priority";
+    PeerPreferred { peer: NodeName } = "peer_preferred", Info, "there is no leader; {peer} has as much as I have, and a greater failover_priority or less to replay";
     /// No leader.
     Promised { to: NodeName } = "promised", Warning, "there is no leader in ZooKeeper; {to} cannot reach it and has my promise not to lead";
     /// No leader.
@@ -243,6 +249,8 @@ reasons! {
     NoFailoverTag = "nofailover_tag", Info, "there is no leader; the tag nofailover keeps me from it";
     /// No leader.
     ReplayPaused { shortage: Shortage } = "replay_paused", Warning, "there is no leader; my replay is paused, because {shortage}: I have to restart Postgres before I can lead";
+    /// No leader.
+    LoginsFail { why: String } = "logins_fail", Warning, "there is no leader; I am not a candidate because new clients cannot log in here: {why}";
     /// No leader.
     OtherCandidate { candidate: NodeName } = "other_candidate", Info, "there is no leader; {candidate} was asked to take over";
     /// No leader.

@@ -114,6 +114,31 @@ impl Postmaster {
         self.titles().iter().any(waits)
     }
 
+    /// How often it has gone to sleep. An idle postmaster wakes up for little else than a new connection.
+    pub fn wakeups(self) -> Option<u64> {
+        let status = std::fs::read_to_string(self.proc("status")).ok()?;
+        status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:")?.trim().parse().ok())
+    }
+
+    /// Whether a signal or a debugger has stopped it.
+    pub fn is_suspended(self) -> bool {
+        stat(self.pid).is_some_and(|stat| matches!(stat.state, 'T' | 't'))
+    }
+
+    /// Whether it sleeps although a connection to `socket` is waiting to be accepted (state 02 in `/proc/net/unix`).
+    pub fn ignores(self, socket: &Path) -> bool {
+        let path = format!(" {}", socket.display());
+        let waits = |line: &str| line.ends_with(&path) && line.split_ascii_whitespace().nth(5) == Some("02");
+        std::fs::read(self.proc("net/unix")).is_ok_and(|sockets| String::from_utf8_lossy(&sockets).lines().any(waits))
+            && stat(self.pid).is_some_and(|stat| stat.state == 'S')
+    }
+
+    /// Whether a file in `/dev/shm` that it has mapped was deleted.
+    pub fn has_lost_shared_memory(self) -> bool {
+        let is_lost = |line: &str| line.contains(" /dev/shm/PostgreSQL.") && line.ends_with("(deleted)");
+        std::fs::read_to_string(self.proc("maps")).is_ok_and(|maps| maps.lines().any(is_lost))
+    }
+
     /// How long it and its children have used the processor, those included that have ended.
     pub fn processor_time(self) -> Duration {
         let children: u64 = self.children().iter().filter_map(|child| Some(stat(child.pid)?.used)).sum();

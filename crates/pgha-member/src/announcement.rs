@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use pgha_core::config::Tags;
-use pgha_core::decide::{Memory, Settings, can_lead, makes_cluster};
+use pgha_core::decide::{Memory, Settings, can_lead, is_replay_behind, makes_cluster};
 use pgha_core::lsn::{Lsn, Timeline};
 use pgha_core::name::{Epoch, NodeName};
 use pgha_core::observation::{ControlState, Dcs, JobKind, Observation, Postgres, Role};
@@ -31,6 +31,8 @@ pub struct Standing {
     pub epoch: Option<Epoch>,
     /// There is no cluster yet, and it has data for one, or is getting it.
     pub makes_cluster: bool,
+    /// Its promotion would first have to replay a backlog of WAL.
+    pub replay_behind: bool,
 }
 
 impl Standing {
@@ -64,7 +66,8 @@ impl Standing {
         let relay = memory.following.relay(settings).cloned();
         let epoch = newest_epoch(memory, observation);
         let makes_cluster = makes_cluster(settings, memory, observation);
-        Self { state, role, timeline, checkpoint_pending, can_lead, relay, epoch, makes_cluster }
+        let replay_behind = is_replay_behind(settings, observation);
+        Self { state, role, timeline, checkpoint_pending, can_lead, relay, epoch, makes_cluster, replay_behind }
     }
 
     /// Writes it into what the member says of itself.
@@ -76,6 +79,7 @@ impl Standing {
         member.pgha_cannot_lead = !self.can_lead;
         member.pgha_epoch = self.epoch;
         member.pgha_makes_cluster = self.makes_cluster;
+        member.pgha_replay_behind = self.replay_behind;
     }
 
     /// The tags of a member, as others are to see them.

@@ -269,6 +269,7 @@ fn member_view(member: &wire::Member) -> Member {
         stream: member.pgha_stream.clone(),
         epoch: member.pgha_epoch,
         makes_cluster: member.pgha_makes_cluster,
+        replay_behind: member.pgha_replay_behind,
     }
 }
 

@@ -228,6 +228,7 @@ impl Member {
             death: None,
             last_death: None,
             failing: None,
+            logins: None,
             watchdog: Watchdog::Off,
             guard_alive: false,
             disk: Disk::Sound,

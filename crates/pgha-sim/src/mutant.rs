@@ -156,6 +156,14 @@ pub enum Mutant {
     RecreateInvalidatedSlots,
     /// A primary that has no copy of a logical slot creates a new one.
     RecreateMissingSlots,
+    /// The agent checks Postgres only over its existing session.
+    TrustOldSession,
+    /// A primary whose logins fail assumes that those of its standbys work.
+    TrustStandbyLogins,
+    /// A switchover checks what the candidate has received, not what it has replayed.
+    IgnoreReplayLag,
+    /// A preferred standby counts as behind by an answer that is older than the vacancy.
+    OutrunPreferred,
 }
 
 impl Mutant {
@@ -193,6 +201,9 @@ impl Mutant {
             }
             // Where other faults are, there are other reasons to wait.
             Self::TryServersInTurn | Self::AskNoWitness => scenario.one_link,
+            Self::TrustOldSession => has(|fault| matches!(fault, Fault::LoseSharedMemory(_))),
+            Self::IgnoreReplayLag => has(|fault| matches!(fault, Fault::DelayReplay(_))),
+            Self::TrustStandbyLogins | Self::OutrunPreferred => scenario.calm,
             Self::PromiseBriefly | Self::ForgetElectorate => failsafe,
             Self::FollowStrayTimeline | Self::ReuseStrayTimeline => has(|fault| *fault == Fault::StrayTimeline),
             Self::IgnoreIdentity => has(|fault| matches!(fault, Fault::Mistake(Mistake::WrongData(_)))),
@@ -243,6 +254,25 @@ impl Mutant {
                 }
             }
             Self::ReuseStrayTimeline => observation.archived_timeline = None,
+            Self::TrustOldSession => observation.logins = None,
+            Self::TrustStandbyLogins if observation.logins.is_some() => {
+                cluster.members.values_mut().for_each(|member| member.can_lead = true);
+            }
+            Self::IgnoreReplayLag => {
+                if let Postgres::Running(running) = &mut observation.postgres
+                    && let Role::Primary(primary) = &mut running.role
+                    && !cluster.failover.is_empty()
+                {
+                    for sender in &mut primary.senders {
+                        sender.replayed = sender.flushed;
+                    }
+                }
+            }
+            Self::OutrunPreferred => {
+                for peer in observation.peers.iter_mut().flat_map(|peers| peers.positions.values_mut()) {
+                    peer.looked = observation.now;
+                }
+            }
             Self::ForgetPromise => observation.promise = None,
             Self::IgnoreFailsafeRecord if observation.lease.is_none() => cluster.failsafe.members.clear(),
             Self::IgnoreQuorum if observation.lease.is_none() => cluster.sync.quorum = 0,

@@ -1,5 +1,6 @@
 //! What a history is made of: the cluster, its settings, and the faults that will come. All of it from one seed.
 
+mod candidates;
 mod mistakes;
 mod plan;
 
@@ -51,6 +52,8 @@ pub struct Scenario {
     pub spare: Option<usize>,
     /// Nothing goes wrong but that links between two hosts are cut, one at a time.
     pub one_link: bool,
+    /// Its only faults are those of `candidates`, one at a time: what the agents decide is then predictable.
+    pub calm: bool,
     /// What agents do comes late now and then.
     pub late_effects: bool,
     /// A logical slot exceeds `max_slot_wal_keep_size` whenever its consumer goes away.
@@ -73,6 +76,7 @@ impl Scenario {
             nostream: None,
             remote_apply: false,
             spare: None,
+            calm: false,
             faults,
             ..Self::of(seed)
         }
@@ -306,6 +310,17 @@ impl Scenario {
             let at = at + Span::secs(rng.u64(0..70));
             faults.push(Planned { at, lasts: Span(1), fault: Fault::Switchover(None) });
         }
+        // With this constant no seed that was in seeds.txt or mutants.txt before draws any.
+        let mut rng = fastrand::Rng::with_seed(seed ^ 0x5EED_76A3_9FF6_03DC);
+        let has_episodes = rng.u32(0..16) == 0 && wanted > 0 && !one_link;
+        let calm = has_episodes && rng.bool();
+        if calm {
+            faults.clear();
+        }
+        if has_episodes {
+            faults.extend(candidates::episodes(&mut rng, members));
+        }
+        let preferred = if calm { Some(rng.usize(0..members)) } else { preferred };
         let namesakes = |planned: &Planned| matches!(planned.fault, Fault::Mistake(Mistake::Namesake(..)));
         let spare = faults.iter().any(namesakes).then(|| members.max(servers));
         faults.sort_by_key(|planned| planned.at);
@@ -326,8 +341,9 @@ impl Scenario {
             remote_apply,
             spare,
             one_link,
-            late_effects: fastrand::Rng::with_seed(seed ^ 0x5EED_0015).u8(0..3) == 0,
             slots_overflow: fastrand::Rng::with_seed(seed ^ 0x5EED_CDC0_51A7_0F10).u8(0..6) == 0,
+            calm,
+            late_effects: !calm && fastrand::Rng::with_seed(seed ^ 0x5EED_0015).u8(0..3) == 0,
             faults,
         }
     }
@@ -335,6 +351,12 @@ impl Scenario {
     /// The member that `member` streams from in place of the leader.
     pub fn relayed(&self, member: usize) -> Option<usize> {
         self.relay.filter(|(it, _)| *it == member).map(|(_, from)| from)
+    }
+
+    /// The replay lag that a handover accepts. Simulated WAL is small, so it is lowered where a fault is meant to exceed it.
+    pub fn handover_lag_bytes(&self) -> u64 {
+        let delays = self.faults.iter().any(|planned| matches!(planned.fault, Fault::DelayReplay(_)));
+        if delays { 1000 } else { u64::MAX }
     }
 
     /// Whether some permanent slot is a logical one.

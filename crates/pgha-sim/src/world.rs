@@ -13,6 +13,7 @@ mod clients;
 mod commits;
 mod ensemble;
 mod faults;
+mod logins;
 mod machine;
 mod mistakes;
 pub(crate) mod postgres;
@@ -21,6 +22,7 @@ mod settings;
 mod slot_work;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use pgha_core::decide::{Electorate, KnownCluster};
 use pgha_core::lease::Lease;
@@ -104,6 +106,10 @@ pub struct Host {
     pub rewind_fails_until: Time,
     /// Its Postgres, as a standby, replays nothing until then.
     pub replay_paused_until: Time,
+    /// Where a delayed replay stands meanwhile.
+    pub replay_delayed_at: Option<u64>,
+    /// From when until when a library is missing that new sessions load.
+    pub library_missing: Range<Time>,
     /// Its data directory cannot be read until then.
     pub unreadable_until: Time,
     /// Postgres does not start until then.
@@ -219,6 +225,8 @@ impl World {
                 slow_disk_until: Time(0),
                 rewind_fails_until: Time(0),
                 replay_paused_until: Time(0),
+                replay_delayed_at: None,
+                library_missing: Time(0)..Time(0),
                 unreadable_until: Time(0),
                 start_fails_until: Time(0),
                 missing_until: Time(0),

@@ -10,6 +10,7 @@ mod pause;
 mod reinit;
 mod restart;
 mod rolling_restart;
+mod strict;
 mod switchover;
 mod unlogged;
 mod version;

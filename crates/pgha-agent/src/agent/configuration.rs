@@ -155,6 +155,7 @@ pub(super) fn settings(config: &Config, tags: &Tags) -> Settings {
         nostream: tags.nostream,
         stall_timeout: STALL_TIMEOUT,
         torn_tail_bytes: TORN,
+        handover_lag_bytes: Settings::default_handover_lag_bytes(),
         watchdog_required: config.watchdog.mode == WatchdogMode::Required,
     }
 }

@@ -23,6 +23,7 @@ mod databases;
 mod deadlines;
 mod failing;
 mod lease;
+mod logins;
 mod notes;
 mod observe;
 mod orders;
@@ -102,6 +103,7 @@ pub(crate) struct Agent {
     known: seen::Known,
     dcs_seen: Option<Instant>,
     probe: probe::PostgresProbe,
+    logins: logins::Logins,
     lease_file: LeaseFile,
     watchdog: Watchdog,
     job: Option<Job>,
@@ -197,6 +199,7 @@ impl Agent {
             zookeeper: ZooKeeper::new(config, context.live.now().certificates.ensemble.clone(), wake.clone()),
             dcs_seen: None,
             probe: probe::PostgresProbe::new(&context, &wake),
+            logins: logins::Logins::default(),
             lease_file,
             watchdog,
             job: None,

@@ -10,8 +10,8 @@ use pgha_core::config::join_host_port;
 use pgha_core::failure::{Class, Failure};
 use pgha_core::lsn::Timeline;
 use pgha_core::observation::{
-    Attachment, DataDirHistory, Dcs, Death, EndedJob, JobKind, Observation, Outcome, Postgres, Request, Role, Running,
-    Watchdog,
+    Attachment, DataDirHistory, Dcs, Death, EndedJob, JobKind, LoginFailure, Observation, Outcome, Postgres, Request,
+    Role, Running, Watchdog,
 };
 use pgha_core::places;
 use pgha_core::restart;
@@ -23,6 +23,7 @@ use pgha_member::decode::Documents;
 use pgha_member::schedule::Due;
 
 use super::Agent;
+use super::logins::Hints;
 use super::probe::{BRIEF, Dying, Gone};
 use super::seen::{Seen, upstream};
 use crate::jobs;
@@ -85,6 +86,7 @@ impl Agent {
         let death = self.last_words().await;
         self.last_death.take_if(|(_, seen)| clock::now().since(*seen) >= MOURNED);
         let failing = self.ear.listen(&self.context, &self.wake, (&postgres, heartbeat.as_ref()), clock::now());
+        let logins = self.failing_logins(&dcs, &postgres, heartbeat.as_ref());
         let namesake = self.namesake(&documents).await;
         let data_dir_history =
             DataDirHistory { old_data_kept: self.probe.leftovers, ..self.context.data_dir_history.read() };
@@ -98,6 +100,7 @@ impl Agent {
             last_death: self.last_death.as_ref().map(|(death, _)| death.clone()),
             failing,
             archived_timeline: self.timeline_watch.poll(&self.context, &dcs, &postgres, now),
+            logins,
             watchdog: self.watchdog.state(),
             guard_alive: heartbeat::is_alive(&self.context.config.run_dir, now),
             disk: self.disk.state(now),
@@ -113,6 +116,18 @@ impl Agent {
             ..self.member.observation(now, dcs, postgres, &self.context.promises.lock())
         };
         Seen { observation: Arc::new(observation), documents: Arc::new(documents), snapshot, heartbeat, looked }
+    }
+
+    fn failing_logins(
+        &mut self,
+        dcs: &Dcs,
+        postgres: &Postgres,
+        heartbeat: Option<&Heartbeat>,
+    ) -> Option<LoginFailure> {
+        // The last connection slots are left to operators, and one login that waits for a lock is enough.
+        let is_crowded = heartbeat.is_some_and(|it| it.places.is_full()) || self.probe.connection().is_opening();
+        let hints = Hints { hold: is_crowded || self.job.is_some(), leader_unfit: Hints::is_leader_unfit(dcs) };
+        self.logins.look((&self.context, &self.wake), (self.probe.postmaster(), postgres), hints)
     }
 
     /// Takes up what an earlier process has scheduled, and asks for the restart whose time has come.

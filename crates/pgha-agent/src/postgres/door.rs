@@ -36,7 +36,7 @@ pub(crate) enum QueryError {
 const SERVES_NOBODY: [&str; 5] = ["57P01", "57P02", "57P03", "58", "XX"];
 
 /// A database that every server has, and that nobody needs to close to clients.
-const TEMPLATE: &str = "template1";
+pub(super) const TEMPLATE: &str = "template1";
 
 /// Those that tell of damage, a missing file among others: such a server serves nobody.
 const DAMAGE: [&str; 2] = ["58", "XX"];
@@ -65,7 +65,7 @@ impl QueryError {
         error.is_closed() || error.code() == Some(&SqlState::ADMIN_SHUTDOWN)
     }
 
-    fn code(&self) -> Option<&SqlState> {
+    pub(super) fn code(&self) -> Option<&SqlState> {
         match self {
             Self::Postgres(error) => error.code(),
             _ => None,
@@ -121,6 +121,11 @@ fn describe(error: &tokio_postgres::Error) -> String {
     }
 }
 
+/// The Unix socket of the local Postgres.
+pub(crate) fn socket(config: &Config) -> PathBuf {
+    config.postgres.socket_dir.join(format!(".s.PGSQL.{}", config.postgres.port))
+}
+
 /// How to open a session.
 #[derive(Debug, Clone)]
 pub(crate) struct Door {
@@ -149,6 +154,13 @@ impl Door {
         Self::with(config, database, "synchronous_commit=local")
     }
 
+    /// To this database, with the `session_preload_libraries` that clients get.
+    pub(crate) fn with_libraries(config: &Config, database: &str) -> Self {
+        let mut door = Self::to(config, database);
+        door.params.options(format!("{} -c log_disconnections=off", session::options()));
+        door
+    }
+
     /// To whichever place of the server is open.
     pub(crate) fn anywhere(config: &Config) -> Self {
         Self { insists: true, ..Self::to(config, "postgres") }
@@ -168,8 +180,7 @@ impl Door {
         let options = format!("{} -c {setting}", session::superuser_options());
         let mut params = tokio_postgres::Config::new();
         params.user(&config.postgres.superuser).dbname(database).application_name("pgha").options(options);
-        let socket = config.postgres.socket_dir.join(format!(".s.PGSQL.{}", config.postgres.port));
-        Self { params, socket, insists: false, lost: None }
+        Self { params, socket: socket(config), insists: false, lost: None }
     }
 
     /// Opens one like those of clients. A stopped postmaster accepts and stays mute, and a login waits for whoever has locked

@@ -16,6 +16,7 @@ pub(crate) mod last_segment;
 pub(crate) mod lineage;
 mod locales;
 pub(crate) mod log;
+pub(crate) mod login;
 pub(crate) mod own_timeline;
 pub(crate) mod query;
 pub(crate) mod restore_gate;

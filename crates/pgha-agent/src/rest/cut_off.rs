@@ -2,6 +2,7 @@
 //!
 //! To the cluster all is well then, and to its clients nothing is: hosts often have one network for clients and one for each other.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
@@ -81,7 +82,8 @@ async fn reached(api: &Api, published: &Published, balancers: &BTreeSet<IpAddr>)
     let live = api.context.live.now();
     let answers = join_all(standbys.map(|(name, member)| async {
         let status = peers::status(member, &live, PEERS.duration()).await?;
-        (status.can_lead && !status.balancers.is_disjoint(balancers)).then(|| name.clone())
+        (status.can_lead && !status.balancers.is_disjoint(balancers))
+            .then(|| (Reverse(member.tags.failover_priority()), name.clone()))
     }));
-    answers.await.into_iter().flatten().next()
+    answers.await.into_iter().flatten().min().map(|(_, name)| name)
 }

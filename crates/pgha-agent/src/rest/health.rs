@@ -6,6 +6,7 @@ use std::time::Duration;
 use axum::extract::Query;
 use axum::http::{HeaderMap, Method, Request, StatusCode};
 use axum::response::{IntoResponse, Response};
+use pgha_core::finding::Finding;
 use pgha_core::parameters::value::{Unit, parse_long};
 use pgha_core::reason::Reason;
 use pgha_core::time::{Instant, Millis};
@@ -174,6 +175,7 @@ fn is_alive(published: &Published, now: Instant) -> bool {
 fn is_replica(published: &Published, query: &[Parameter]) -> bool {
     let status = &published.status;
     let runs = status.role == MemberRole::Replica && status.state == MemberState::Running && published.running;
+    let runs = runs && !published.findings.keys().any(|finding| matches!(finding, Finding::LoginsFail { .. }));
     // A standby that replays nothing shows clients an old state.
     let stale = matches!(&status.xlog, Some(Xlog::Standby { paused: true, .. })) && lag(published) > 0;
     // So does a cluster that is coming back.

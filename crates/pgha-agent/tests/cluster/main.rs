@@ -5,6 +5,7 @@
 mod access;
 mod alone;
 mod archive;
+mod candidates;
 mod causes;
 mod consumers;
 mod disk;

@@ -10,6 +10,11 @@ pub fn can_lead(settings: &Settings, memory: &Memory, obs: &Observation) -> bool
     barred(settings, memory, obs).is_none()
 }
 
+/// Whether this member is a standby whose promotion would first have to replay a backlog of WAL.
+pub fn is_replay_behind(settings: &Settings, obs: &Observation) -> bool {
+    obs.postgres.standby().is_some_and(|it| it.received.ahead_of(it.replayed) > settings.handover_lag_bytes)
+}
+
 /// Why this member may not lead, if it were its turn.
 pub(super) fn barred(settings: &Settings, memory: &Memory, obs: &Observation) -> Option<Reason> {
     if settings.nofailover {
@@ -22,6 +27,8 @@ pub(super) fn barred(settings: &Settings, memory: &Memory, obs: &Observation) ->
         Some(Reason::DiskFailing { disk })
     } else if let Some(shortage) = obs.postgres.shortage() {
         Some(Reason::ReplayPaused { shortage: shortage.clone() })
+    } else if let Some(failure) = obs.logins.as_ref().filter(|failure| failure.cause.is_local()) {
+        Some(Reason::LoginsFail { why: failure.why.clone() })
     } else if let Postgres::Refusing { as_primary: false, refusal } = &obs.postgres {
         Some(Reason::PostgresRefuses { refusal: refusal.clone() })
     } else {

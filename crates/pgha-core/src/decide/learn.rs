@@ -26,6 +26,7 @@ pub(super) fn learn(memory: &mut Memory, settings: &Settings, obs: &Observation)
     let looked = memory.looked.replace(obs.now);
     let slept = looked.is_some_and(|last| obs.now.since(last) >= settings.timing.ttl);
     memory.following.learn(settings, obs);
+    memory.logins.learn(obs);
     memory.candidate.learn(settings, obs, slept);
     if let Dcs::Seen(cluster) = &obs.dcs {
         shown(memory, obs, cluster);

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::leader::memory::Leading;
+use super::login_repair::LoginRepair;
 use super::standby::memory::Following;
 use super::vacant::known::KnownCluster;
 use super::vacant::memory::Candidate;
@@ -51,6 +52,8 @@ pub struct Memory {
     pub away: BTreeMap<SlotName, Instant>,
     /// Since when the disk is not sound and no WAL gets through to it.
     pub disk: Option<DiskTrouble>,
+    /// What was done about failing logins.
+    pub logins: LoginRepair,
     /// What ZooKeeper showed last keeps this member from starting Postgres unasked: a pause, or another host of its name.
     pub held: bool,
     /// When this member last looked.

@@ -16,6 +16,8 @@ mod identity;
 mod lately;
 mod leader;
 mod learn;
+mod login_repair;
+mod logins;
 mod memory;
 mod settings;
 mod shutdown;
@@ -33,7 +35,7 @@ mod tests;
 use std::convert::Infallible;
 use std::ops::ControlFlow::{self, Break, Continue};
 
-pub use candidacy::can_lead;
+pub use candidacy::{can_lead, is_replay_behind};
 pub use lately::Longest;
 pub use leader::memory::{Electorate, Leading};
 pub use memory::{Backoff, CheckpointOrder, DiskTrouble, Memory, Order, SlotCopying};

@@ -29,4 +29,14 @@ pub struct Settings {
     /// confirmed, and lack nothing that anybody waited for.
     #[serde(default)]
     pub torn_tail_bytes: u64,
+    /// A standby with no more WAL than this to replay counts as caught up in a planned handover.
+    #[serde(default = "Settings::default_handover_lag_bytes")]
+    pub handover_lag_bytes: u64,
+}
+
+impl Settings {
+    /// One WAL segment, which takes a fraction of a second to replay.
+    pub const fn default_handover_lag_bytes() -> u64 {
+        16 << 20
+    }
 }

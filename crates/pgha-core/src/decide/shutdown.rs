@@ -13,6 +13,7 @@ pub(super) fn shutdown(view: View<'_>) -> ControlFlow<Verdict, View<'_>> {
     if view.obs.request != Some(Request::Shutdown) {
         return Continue(view);
     }
+    let view = leader::before_shutdown(view)?;
     let renewal = leader::renewal(&view);
     // A job that waits for a disk for ever ends with the process.
     let job = view.obs.job.filter(|job| !job.is_spent());

@@ -190,6 +190,8 @@ pub struct Member {
     pub epoch: Option<Epoch>,
     /// There is no cluster yet, and it has data for one, or is getting it.
     pub makes_cluster: bool,
+    /// It has received so much more WAL than it has replayed that its promotion would be slow.
+    pub replay_behind: bool,
 }
 
 impl Default for Member {
@@ -211,6 +213,7 @@ impl Default for Member {
             stream: None,
             epoch: None,
             makes_cluster: false,
+            replay_behind: false,
         }
     }
 }

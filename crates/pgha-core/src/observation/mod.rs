@@ -5,6 +5,7 @@ mod data_dir;
 mod history;
 mod job;
 mod lineage;
+mod logins;
 mod peers;
 mod places;
 mod postgres;
@@ -23,6 +24,7 @@ pub use data_dir::DataDirHistory;
 pub use history::History;
 pub use job::{EndedJob, JobKind, Outcome, RunningJob};
 pub use lineage::Lineage;
+pub use logins::{LoginCause, LoginFailure};
 pub use peers::{PeerAnswers, PeerPosition, Promise};
 pub use places::Places;
 pub use postgres::{Control, ControlState, Death, Failing, Postgres, Refusal, Role, Running};
@@ -70,6 +72,9 @@ pub struct Observation {
     /// The highest timeline that the last search of the archive found above the cluster's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archived_timeline: Option<Timeline>,
+    /// Why new clients cannot log in to a Postgres that runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub logins: Option<LoginFailure>,
     /// What the other members answered when last asked.
     pub peers: Option<PeerAnswers>,
     /// The kernel watchdog.

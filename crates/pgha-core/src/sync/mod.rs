@@ -225,8 +225,9 @@ fn wanted<'a>(
                 && primary.sync_names.split('"').any(|part| part == standby.stream.as_str());
             // Commits wait in vain for those that stall: anybody else is better, for as long as there is one.
             // Where they wait for those alone that never lead, nobody could take over.
-            let order =
-                (stalled.contains(name), member.nofailover, Reverse(member.sync_priority), !recorded, !waited_for);
+            // Only a synchronous standby can be promoted, so `failover_priority` has to count here.
+            let priority = Reverse((member.sync_priority, member.failover_priority));
+            let order = (stalled.contains(name), member.nofailover, priority, !recorded, !waited_for);
             Some(((order, Reverse(position), name), standby))
         })
         .collect();

@@ -84,6 +84,9 @@ pub struct Member {
     /// pgha's own: there is no cluster yet, and it has data for one, or is getting it.
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "codec::is_false")]
     pub pgha_makes_cluster: bool,
+    /// pgha's own: it has received so much more WAL than it has replayed that its promotion would be slow.
+    #[serde(default, deserialize_with = "or_default", skip_serializing_if = "codec::is_false")]
+    pub pgha_replay_behind: bool,
     /// pgha's own: its Postgres has a certificate of the cluster's authority for the address in `conn_url`.
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "codec::is_false")]
     pub pgha_tls: bool,
@@ -123,6 +126,7 @@ impl Member {
             pgha_tablespaces: BTreeSet::new(),
             pgha_epoch: None,
             pgha_makes_cluster: false,
+            pgha_replay_behind: false,
             pgha_tls: false,
             other: Map::new(),
         }

@@ -50,6 +50,7 @@ fn head() -> Head {
         nostream: true,
         stall_timeout: Millis(1500),
         torn_tail_bytes: 16 << 20,
+        handover_lag_bytes: 16 << 20,
     };
     Head::new(at(0), at(-7), settings, ClusterSettings::default().into())
 }
@@ -142,6 +143,7 @@ fn observation(role: Role) -> Observation {
         request: Some(Request::Reinitialize),
         disk: Disk::Full,
         up_since: Instant(7),
+        logins: None,
         namesake: Some("10.0.0.9:8008".to_owned()),
         promise: Some(Promise { to: name("db-2"), epoch: Epoch(3), until: Instant(8) }),
         last_renewal: Some(LastRenewal { version: Some(9), seen: Instant(3) }),

@@ -117,6 +117,7 @@ impl World {
         let death = self.hosts[host].agent.as_deref_mut().and_then(|agent| agent.dying.take());
         let postgres = self.look(who);
         let failing = self.failing(host, &postgres);
+        let logins = self.failing_logins(host, &postgres);
         let watchdog = match (self.has_watchdog(host), self.hosts[host].resets_at) {
             (false, _) => Watchdog::Unusable,
             (true, None) => Watchdog::Ready,
@@ -163,6 +164,7 @@ impl World {
             job: agent.job.as_ref().map(|job| job.view),
             death,
             failing,
+            logins,
             watchdog,
             guard_alive,
             disk: at.disk,
@@ -324,9 +326,10 @@ impl World {
             // A walreceiver is started at the end of what is there.
             let complete = streaming || server.replays_until <= self.now;
             let known = server.replayed(data, self.now);
+            let stands_at = server.short.or(host.replay_delayed_at.map(|at| at.min(known)));
             Role::Standby(Standby {
-                received: if streaming || server.short.is_some() { Lsn(known) } else { Lsn::INVALID },
-                replayed: Lsn(server.short.unwrap_or(known)),
+                received: if streaming || stands_at.is_some() { Lsn(known) } else { Lsn::INVALID },
+                replayed: Lsn(stands_at.unwrap_or(known)),
                 complete,
                 streaming,
                 upstream,

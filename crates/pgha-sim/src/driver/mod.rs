@@ -50,6 +50,7 @@ impl World {
             failover_priority: if self.scenario.preferred == Some(member) { 2 } else { 1 },
             stall_timeout: Millis::from_secs(20),
             torn_tail_bytes: 0,
+            handover_lag_bytes: self.scenario.handover_lag_bytes(),
             watchdog_required: self.scenario.without_watchdog.is_some(),
             replicatefrom: self.scenario.relayed(member).map(|relay| self.names[relay].clone()),
             nostream: self.scenario.nostream == Some(member),
@@ -298,6 +299,8 @@ impl World {
         if matches!(reason, Reason::GivingUpStarting { .. } | Reason::GivingUpUnresponsive { .. }) {
             invariant::rejoin::check_given_up(self, host);
         }
+        invariant::logins::check_decision(self, host, &reason);
+        invariant::caught_up::check(self, host, &reason);
         for action in &writes {
             self.reached.acted(action);
             invariant::strict::check(self, who, action);

@@ -1,6 +1,7 @@
 //! What must hold in every history, one property a file, each with its source.
 
 pub mod ahead;
+pub mod caught_up;
 pub mod consumer;
 pub mod fenced;
 pub mod former;
@@ -9,9 +10,11 @@ pub mod held;
 pub mod in_time;
 pub mod kept;
 pub mod link;
+pub mod logins;
 pub mod member_slots;
 pub mod offered;
 pub mod permanent;
+pub mod preferred;
 pub mod rejoin;
 pub mod spared;
 pub mod stray;

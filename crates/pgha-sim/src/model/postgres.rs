@@ -201,6 +201,8 @@ pub struct Server {
     pub stuck_until: Time,
     /// All places are taken: it serves the sessions that it has, and refuses new ones, its agent's too, until then.
     pub refuses_until: Time,
+    /// When its shared memory files were deleted.
+    pub lost_shared_memory: Option<Time>,
     /// Dies then: a signal is on its way.
     pub dying: bool,
     /// A standby that was just started replays what it had before until then, and shows only how far that has come.
@@ -267,6 +269,7 @@ impl Server {
             promoting: None,
             stuck_until: Time(0),
             refuses_until: Time(0),
+            lost_shared_memory: None,
             dying: false,
             replays_until: since,
             upstream,

@@ -123,6 +123,12 @@ pub enum Fault {
     RewindFails(usize),
     /// An operator pauses the replay of a standby: of a synchronous one, where there is one.
     PauseReplay(usize),
+    /// A standby receives WAL and replays none of it: a synchronous one, if there is one.
+    DelayReplay(usize),
+    /// A server's shared memory files are deleted: no new client can log in until it is restarted.
+    LoseSharedMemory(usize),
+    /// A library that every new session loads is missing on this host, or on all.
+    MissingLibrary(Option<usize>),
     /// Postgres does not start for a while.
     StartFails(usize),
     /// A standby cannot use what it has any more.

@@ -48,6 +48,7 @@ impl World {
     /// A client writes one row: mostly to whom its balancer takes for the primary, now and then to anybody.
     pub(crate) fn client(&mut self, client: u32) {
         invariant::offered::check(self);
+        invariant::logins::check_repaired(self);
         let again = self.between(300, 1100);
         self.later(again, Event::Client(client));
         let members = self.scenario.members;

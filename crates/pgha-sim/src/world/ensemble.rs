@@ -370,6 +370,7 @@ impl World {
             self.say(|world| format!("{} writes {}", world.names[who.host], told(&write)));
             if let Some(epoch) = taken {
                 invariant::ahead::check(self, who.host);
+                invariant::preferred::check(self, who.host);
                 self.forgive(who.host, epoch);
             }
             let before = self.zk.committed.leader;

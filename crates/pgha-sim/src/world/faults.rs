@@ -42,6 +42,9 @@ impl Fault {
             Self::SlowRecovery(host) => Self::SlowRecovery(aim(host)),
             Self::LoseZooKeeper(host) => Self::LoseZooKeeper(aim(host)),
             Self::PauseReplay(host) => Self::PauseReplay(aim(host)),
+            Self::DelayReplay(host) => Self::DelayReplay(aim(host)),
+            Self::LoseSharedMemory(host) => Self::LoseSharedMemory(aim(host)),
+            Self::MissingLibrary(host) => Self::MissingLibrary(host.map(aim)),
             Self::DiskFails(host, disk) => Self::DiskFails(aim(host), disk),
             Self::Mistake(mistake) => Self::Mistake(mistake.aimed_at(leader)),
             Self::KillServer(_)
@@ -92,7 +95,7 @@ impl World {
         let mut planned = self.scenario.faults[index];
         let leader = self.zk.committed.leader.map_or(0, |(leader, _)| self.member(leader));
         planned.fault = planned.fault.aimed_at(leader);
-        if let Fault::PauseReplay(host) = &mut planned.fault {
+        if let Fault::PauseReplay(host) | Fault::DelayReplay(host) = &mut planned.fault {
             let waited_for = self.zk.committed.cluster.sync.standbys.first();
             *host = waited_for.and_then(|name| self.names.iter().position(|it| it == name)).unwrap_or(*host);
         }
@@ -196,6 +199,21 @@ impl World {
             }
             Fault::RewindFails(host) => self.hosts[host].rewind_fails_until = until,
             Fault::PauseReplay(host) => self.hosts[host].replay_paused_until = until,
+            Fault::DelayReplay(host) => {
+                let at = &mut self.hosts[host];
+                at.replay_paused_until = until;
+                at.replay_delayed_at = at.pg.data.as_ref().map(|data| data.at.lsn);
+            }
+            Fault::LoseSharedMemory(host) => {
+                if let Some(server) = &mut self.hosts[host].pg.server {
+                    server.lost_shared_memory.get_or_insert(self.now);
+                }
+            }
+            Fault::MissingLibrary(only) => {
+                for host in (0..self.hosts.len()).filter(|host| only.is_none_or(|only| only == *host)) {
+                    self.hosts[host].library_missing = self.now..until;
+                }
+            }
             Fault::StartFails(host) => self.hosts[host].start_fails_until = until,
             Fault::Break(host, breakage) => self.break_data(host, breakage),
             Fault::Missing(host) => {
@@ -312,6 +330,10 @@ impl World {
                 self.later(Span::millis(500), Event::FaultEnd(index));
             }
             Fault::PauseReplay(host) => self.resume_replay(host),
+            Fault::DelayReplay(host) => {
+                self.hosts[host].replay_delayed_at = None;
+                self.resume_replay(host);
+            }
             Fault::Maintenance => {
                 self.check_orders_done();
                 self.set_paused(false);

@@ -1,6 +1,7 @@
 //! `reinit`: the data of a member are fetched anew.
 
 use super::members::show_members;
+use super::strict::warn_of_blocked_commits;
 use crate::agents::{Snapshot, agent_of};
 use crate::cli::Reinit;
 use crate::failure::Failure;
@@ -21,6 +22,7 @@ pub(super) async fn reinit(settings: &Settings, arguments: &Reinit) -> Result<()
     }
     let agent = credentials.give_to(agent_of(settings, member)?);
     show_members(&snapshot)?;
+    warn_of_blocked_commits(&snapshot, member, &agent).await?;
     let question = format!("Remove the data of {} and fetch them anew?", member.name);
     screen::confirm(&question, arguments.yes)?;
     let answer = agent.reinitialize().await?;

@@ -4,6 +4,7 @@ use pgha_core::name::NodeName;
 use pgha_core::wire::rest::RestartBody;
 
 use super::members::show_members;
+use super::strict::warn_of_blocked_commits;
 use crate::agents::{Snapshot, agent_of};
 use crate::cli::Restart;
 use crate::failure::Failure;
@@ -23,6 +24,7 @@ pub(super) async fn restart(settings: &Settings, member: &NodeName, arguments: &
         return Ok(());
     }
     show_members(&snapshot)?;
+    warn_of_blocked_commits(&snapshot, member, &agent).await?;
     let warning = if member.role.is_leader() { " It is the leader: writes stop meanwhile." } else { "" };
     let when = arguments.at.as_ref().map(|at| format!(" at {at}")).unwrap_or_default();
     let question = format!("Restart the Postgres of {}{when}?{warning}", member.name);

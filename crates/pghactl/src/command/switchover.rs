@@ -1,5 +1,6 @@
 //! `switchover`: the leader hands over.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
 use pgha_client::{Answer, Client};
@@ -73,7 +74,25 @@ pub(super) async fn hand_over(
         let body = body.clone();
         async move { agent.switchover(&body).await }
     });
-    answer_or_outcome(settings, Some(&leader.name), body.candidate.as_ref(), answer).await
+    tokio::select! {
+        outcome = answer_or_outcome(settings, Some(&leader.name), body.candidate.as_ref(), answer) => outcome,
+        never = show_catch_up(settings, leader) => match never {},
+    }
+}
+
+/// Shows how much the candidate has left to replay, for as long as the leader waits for it.
+async fn show_catch_up(settings: &Settings, leader: &MemberView) -> Infallible {
+    let mut shown = String::new();
+    loop {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        let Ok(agent) = agent_of(settings, leader) else { continue };
+        let Ok(status) = agent.pgha().await else { continue };
+        if status.code == "awaiting_replay" && status.reason != shown {
+            // A closed pipe must not hide the outcome of the switchover.
+            let _ = screen::say(&format!("{}: {}", leader.name, status.reason));
+            shown = status.reason;
+        }
+    }
 }
 
 /// The member of that name, unless it leads already.

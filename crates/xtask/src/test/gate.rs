@@ -23,6 +23,7 @@ const AGENT_TESTS: &[&str] = &[
     "access::a_query_on_a_standby_holds_no_failover_up",
     "alone::a_former_primary_keeps_to_its_own_timeline_until_it_knows_the_leader",
     "archive::an_archive_that_hangs_keeps_no_standby_from_taking_over",
+    "candidates::a_primary_without_its_shared_memory_is_replaced",
     "causes::what_fails_is_told_in_its_own_words",
     "consumers::stalled_replication_clients_do_not_delay_a_switchover",
     "disk::a_primary_is_fenced_in_time_while_its_data_directory_cannot_be_read",

@@ -2,7 +2,9 @@
 
 use std::ops::ControlFlow::{self, Break, Continue};
 
+use super::super::logins;
 use super::super::view::{Verdict, View};
+use super::replay_lag::{self, Readiness};
 use crate::action::{Action, Write};
 use crate::name::NodeName;
 use crate::observation::{Cluster, JobKind, Member, Primary, RunningJob};
@@ -77,8 +79,15 @@ fn has_votes(view: &View<'_>, cluster: &Cluster) -> bool {
     cluster.sync.standbys.iter().filter(runs).count() > cluster.sync.quorum
 }
 
+/// A fault of this host that another member may not have.
+pub(super) fn failing_host<'a>(view: View<'a>, cluster: &Cluster) -> ControlFlow<Verdict, View<'a>> {
+    let view = failing_disk(view, cluster)?;
+    let has_candidate = view.obs.logins.is_some() && has_failover_candidate(&view, cluster);
+    logins::of_primary(view, cluster, has_candidate)
+}
+
 /// A primary whose disk fails serves nobody for long: another member takes over while it can still be stopped in order.
-pub(super) fn failing_disk<'a>(view: View<'a>, cluster: &Cluster) -> ControlFlow<Verdict, View<'a>> {
+fn failing_disk<'a>(view: View<'a>, cluster: &Cluster) -> ControlFlow<Verdict, View<'a>> {
     let settings = cluster.settings();
     let Some(disk) = view.failing_disk().filter(|_| !settings.pause && has_failover_candidate(&view, cluster)) else {
         return Continue(view);
@@ -99,9 +108,9 @@ pub(super) fn due_request(view: &View<'_>, cluster: &Cluster) -> Option<i32> {
     (for_me && request.member.as_ref() != Some(view.me())).then_some(seen)
 }
 
-/// A switchover or failover was asked for.
+/// A switchover or failover was asked for. The primary continues to serve while the candidate catches up.
 pub(super) fn requested<'a>(
-    view: View<'a>,
+    mut view: View<'a>,
     cluster: &Cluster,
     version: i32,
     primary: &Primary,
@@ -122,43 +131,53 @@ pub(super) fn requested<'a>(
         };
         return Break(refused(view, why));
     }
-    let settings = cluster.settings();
-    let fit = |name: &NodeName| {
-        let Some(member) = cluster.members.get(name) else {
-            return Err(format!("{name} is not alive"));
-        };
-        let streams = member.sender_in(primary).is_some();
-        if member.nofailover {
-            Err(format!("{name} is tagged nofailover"))
-        } else if !member.can_lead {
-            Err(format!("{name} cannot lead; `pghactl why {name}` says why"))
-        } else if settings.is_synchronous() && !cluster.sync.standbys.contains(name) {
-            Err(format!("{name} is not a synchronous standby"))
-        } else if settings.is_synchronous() && !has_votes(&view, cluster) {
-            Err(format!("{} other standbys must run to vote for {name}", cluster.sync.quorum))
-        } else if !streams {
-            Err(format!("{name} is not streaming"))
-        } else {
-            Ok(())
-        }
-    };
-    let chosen = match &request.member {
-        Some(candidate) => fit(candidate).map(|()| candidate.clone()),
+    let candidates = match &request.member {
+        Some(candidate) => fit(&view, cluster, primary, candidate).map(|()| vec![candidate]),
         // The others do nothing of themselves.
-        None if settings.pause => Err("the cluster is paused, and it needs a candidate then".to_owned()),
-        None => cluster
-            .members
-            .keys()
-            .find(|name| *name != view.me() && fit(name).is_ok())
-            .cloned()
-            .ok_or_else(|| "no member is fit to take over".to_owned()),
+        None if cluster.settings().pause => Err("the cluster is paused, and it needs a candidate then".to_owned()),
+        None => Ok(fit_members(&view, cluster, primary)),
     };
-    let chosen = chosen.and_then(|to| match view.backing_off(JobKind::Stop) {
+    let candidates = candidates.and_then(|candidates| match view.backing_off(JobKind::Stop) {
         Some(failed) => Err(format!("Postgres could not be stopped: {}", failed.failure.why)),
-        None => Ok(to),
+        None => Ok(candidates),
     });
-    match chosen {
-        Err(why) => Break(refused(view, why)),
-        Ok(to) => Break(view.say(Reason::HandingOver { to: to.to_string() }, vec![Action::Stop { checkpoint: true }])),
+    let readiness = match (candidates, &request.member) {
+        (Err(why), _) => Readiness::Refused(why),
+        // A failover is the operator's way to override the check.
+        (Ok(_), Some(candidate)) if request.leader.is_none() => Readiness::Ready(candidate.clone()),
+        (Ok(candidates), _) => replay_lag::check(&mut view, cluster, primary, &candidates, Some((request, failover))),
+    };
+    match readiness {
+        Readiness::Waiting => Continue(view),
+        Readiness::Refused(why) => Break(refused(view, why)),
+        Readiness::Ready(to) => {
+            Break(view.say(Reason::HandingOver { to: to.to_string() }, vec![Action::Stop { checkpoint: true }]))
+        }
+    }
+}
+
+/// The members that a planned handover could go to.
+pub(super) fn fit_members<'c>(view: &View<'_>, cluster: &'c Cluster, primary: &Primary) -> Vec<&'c NodeName> {
+    cluster.members.keys().filter(|name| *name != view.me() && fit(view, cluster, primary, name).is_ok()).collect()
+}
+
+/// Why a planned handover cannot go to this member.
+fn fit(view: &View<'_>, cluster: &Cluster, primary: &Primary, name: &NodeName) -> Result<(), String> {
+    let Some(member) = cluster.members.get(name) else {
+        return Err(format!("{name} is not alive"));
+    };
+    let synchronous = cluster.settings().is_synchronous();
+    if member.nofailover {
+        Err(format!("{name} is tagged nofailover"))
+    } else if !member.can_lead {
+        Err(format!("{name} cannot lead; `pghactl why {name}` says why"))
+    } else if synchronous && !cluster.sync.standbys.contains(name) {
+        Err(format!("{name} is not a synchronous standby"))
+    } else if synchronous && !has_votes(view, cluster) {
+        Err(format!("{} other standbys must run to vote for {name}", cluster.sync.quorum))
+    } else if member.sender_in(primary).is_none() {
+        Err(format!("{name} is not streaming"))
+    } else {
+        Ok(())
     }
 }

@@ -30,7 +30,8 @@ pub(super) fn housekeeping(
         let record = SyncRecord::clone(&cluster.sync);
         return view.say(Reason::ConfirmingSync, vec![write(record)]).within(SETTLING);
     }
-    let stalled = view.stalled();
+    let mut stalled = view.stalled();
+    stalled.extend(view.memory.leading.catch_up.iter().flat_map(|wait| wait.replace.iter().cloned()));
     let barrier = std::mem::take(&mut view.memory.leading.sync_barrier);
     let (step, barrier) = sync::step(view.me(), settings, &cluster.sync, primary, &cluster.members, &stalled, barrier);
     view.memory.leading.sync_barrier = barrier;

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::super::lately::Longest;
 use super::super::settings::Settings;
 use super::super::stall::Stall;
+use super::catch_up::CatchUp;
 use crate::lsn::Lsn;
 use crate::name::{NodeName, StreamName};
 use crate::observation::{Cluster, Dcs, Observation, Postgres, Primary, Sender};
@@ -47,6 +48,8 @@ pub struct Leading {
     pub mute_since: Option<Instant>,
     /// How long it has done so and then answered.
     pub mute: Longest,
+    /// A planned handover waits for a standby to replay its WAL.
+    pub catch_up: Option<CatchUp>,
 }
 
 impl Leading {
@@ -55,6 +58,7 @@ impl Leading {
         let led = obs.lease.is_some_and(|lease| obs.data_dir_history.last_leader_epoch == Some(lease.epoch));
         self.down_since = (led && !obs.postgres.is_up()).then(|| self.down_since.unwrap_or(obs.now));
         self.learn_silence(obs);
+        self.catch_up.take_if(|wait| !wait.is_current(obs));
         let primary = obs.postgres.primary();
         let last = self.written.map(|(flushed, _)| flushed);
         self.written = primary.map(|primary| (primary.flushed, last.is_some_and(|last| last != primary.flushed)));

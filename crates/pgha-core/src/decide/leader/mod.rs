@@ -6,19 +6,23 @@
 //! | `serving` | it is: what comes before everything else |
 //! | `housekeeping` | and all is well: synchronous standbys, slots |
 //! | `handover` | another member could do better |
+//! | `replay_lag`, `catch_up` | a planned handover waits for its candidate |
 //! | `lease` | always |
 
+mod catch_up;
 mod handover;
 mod housekeeping;
 mod lease;
 pub(super) mod memory;
+mod replay_lag;
 mod serving;
 mod start;
 
 pub(super) use handover::overdue;
-use handover::{due_request, failing_disk, recovery_is_overdue, start_is_overdue};
+use handover::{due_request, failing_host, recovery_is_overdue, start_is_overdue};
 use lease::leave;
 pub(super) use lease::{arming, leaving, next_look, renewal};
+pub(super) use serving::before_shutdown;
 
 use std::ops::ControlFlow::{Break, Continue};
 
@@ -144,7 +148,7 @@ fn refusing(view: View<'_>, cluster: &Cluster, version: i32, refusal: &Refusal) 
         let reason = Reason::CannotLead { why: format!("Postgres refuses my session: {refusal}") };
         return leave(view, version, reason);
     }
-    let view = match failing_disk(view, cluster) {
+    let view = match failing_host(view, cluster) {
         Continue(view) => view,
         Break(decision) => return decision,
     };

@@ -4,13 +4,16 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow::{self, Break, Continue};
 
 use super::super::memory::Backoff;
-use super::super::view::{Verdict, View};
-use super::handover::{failing_disk, requested};
+use super::super::view::{SETTLING, Verdict, View};
+use super::catch_up::CatchUp;
+use super::handover::{failing_host, fit_members, requested};
 use super::housekeeping::housekeeping;
+use super::lease::{next_look, renewal};
+use super::replay_lag::{self, Readiness};
 use crate::action::{Action, Write};
 use crate::lsn::Timeline;
 use crate::name::NodeName;
-use crate::observation::{Cluster, JobKind, Primary, Request, Running};
+use crate::observation::{Cluster, Dcs, JobKind, Postgres, Primary, Request, Role, Running};
 use crate::reason::Reason;
 use crate::time::Millis;
 use crate::wire::{Initialize, SyncRecord};
@@ -49,7 +52,7 @@ pub(super) fn serving(
     if view.obs.request == Some(Request::Restart) {
         return view.say(Reason::Restarting, vec![Action::Stop { checkpoint: true }]);
     }
-    let view = match failing_disk(view, cluster) {
+    let view = match failing_host(view, cluster) {
         Continue(view) => view,
         Break(decision) => return decision,
     };
@@ -67,7 +70,39 @@ pub(super) fn serving(
         Continue(view) => view,
         Break(decision) => return decision,
     };
-    housekeeping(view, cluster, version, running, primary)
+    keep_serving(view, cluster, version, running, primary)
+}
+
+/// A primary whose agent is asked to stop continues to serve for a while if every candidate has WAL to replay.
+pub(in crate::decide) fn before_shutdown(mut view: View<'_>) -> ControlFlow<Verdict, View<'_>> {
+    let obs = view.obs;
+    let (Dcs::Seen(cluster), Postgres::Running(running), None) = (&obs.dcs, &obs.postgres, obs.job) else {
+        return Continue(view);
+    };
+    let (Role::Primary(primary), Some(version)) = (&running.role, cluster.epoch.version) else { return Continue(view) };
+    let leads = cluster.leader.as_ref().is_some_and(|leader| leader.is_my_session && leader.name == *view.me());
+    if !leads || cluster.epoch.leader.as_ref() != Some(view.me()) || cluster.settings().pause {
+        return Continue(view);
+    }
+    let candidates = fit_members(&view, cluster, primary);
+    if !matches!(replay_lag::check(&mut view, cluster, primary, &candidates, None), Readiness::Waiting) {
+        return Continue(view);
+    }
+    let (mut actions, wake) = (renewal(&view), next_look(&view));
+    let mut verdict = keep_serving(view, cluster, version, running, primary);
+    actions.append(&mut verdict.actions);
+    Break(Verdict { actions, ..verdict }.within(wake))
+}
+
+/// Housekeeping continues while a handover waits: commits must not wait for a synchronous standby that has failed meanwhile.
+fn keep_serving(view: View<'_>, cluster: &Cluster, version: i32, running: &Running, primary: &Primary) -> Verdict {
+    let waiting = view.memory.leading.catch_up.as_ref().map(CatchUp::reason);
+    let verdict = housekeeping(view, cluster, version, running, primary);
+    match waiting {
+        Some(reason) if verdict.reason == Reason::Leading => Verdict { reason, ..verdict }.within(SETTLING),
+        Some(_) => verdict.within(SETTLING),
+        None => verdict,
+    }
 }
 
 /// Keeps the members that may lead on record, or the record empty while failsafe mode is off.

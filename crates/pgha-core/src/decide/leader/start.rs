@@ -52,6 +52,9 @@ pub(super) fn stopped(view: View<'_>, cluster: &Cluster, version: i32, control: 
     if !served {
         return view.say(Reason::StartingToLead, vec![Action::Start(StartAs::Standby(None))]);
     }
+    if can_fail_over && view.memory.logins.hands_over() && control.state == ControlState::ShutDown {
+        return view.say(Reason::HandedOver, release);
+    }
     let asked = view.obs.request == Some(Request::Restart);
     if can_fail_over && settings.is_synchronous() && !asked {
         // Promotion beats crash recovery, and the standby has every acknowledged commit.

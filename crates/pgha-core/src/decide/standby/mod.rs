@@ -13,10 +13,13 @@ pub(super) mod memory;
 mod rejoin;
 mod upstream;
 
+use std::ops::ControlFlow::{Break, Continue};
+
 use self::following::following;
 use self::halt::{Halt, mute, standing_still};
 use self::rejoin::{ENDS, back, copy, diverged};
 use self::upstream::{is_unsure_of_upstream, redirected, upstream};
+use super::logins;
 use super::view::{SOON, Verdict, View};
 use crate::action::Action;
 use crate::name::NodeName;
@@ -64,6 +67,10 @@ pub(super) fn decide(view: View<'_>, cluster: &Cluster, leader: &NodeName) -> Ve
             _ => view.say(Reason::Reinitializing, vec![Action::Stop { checkpoint: false }]),
         };
     }
+    let view = match logins::of_standby(view, source.is_some_and(|primary| primary.can_lead)) {
+        Continue(view) => view,
+        Break(verdict) => return verdict,
+    };
     match (&obs.postgres, source) {
         (Postgres::Running(running), _) => match &running.role {
             Role::Standby(standby) => following(view, cluster, leader, upstream, running, standby),

@@ -158,6 +158,7 @@ prop_compose! {
             request,
             disk,
             up_since: Instant(1),
+            logins: None,
             namesake: None,
             promise: promise.map(|(epoch, left)| Promise { to: name("peer"), epoch: Epoch(epoch), until: NOW + Millis(left) }),
             last_renewal: last_renewal.map(|(version, ago)| LastRenewal { version: Some(version), seen: NOW - Millis(ago) }),

@@ -4,8 +4,11 @@ mod any;
 mod fence;
 mod handover;
 mod leader;
+mod logins;
 mod making;
 mod pause;
+mod preference;
+mod replay_lag;
 mod silence;
 mod slots;
 mod standby;
@@ -68,6 +71,7 @@ fn settings() -> Settings {
         nostream: false,
         stall_timeout: Millis::from_secs(30),
         torn_tail_bytes: 16,
+        handover_lag_bytes: Settings::default_handover_lag_bytes(),
     }
 }
 
@@ -207,6 +211,7 @@ fn observe(cluster: Cluster, postgres: Postgres) -> Observation {
         request: None,
         disk: Disk::Sound,
         up_since: Instant(1),
+        logins: None,
         namesake: None,
         promise: None,
         last_renewal: None,

@@ -5,6 +5,7 @@
 //! | `ready` | only a standby that runs can lead |
 //! | `race` | the questions that a standby asks before it leads |
 //! | `votes` | what the other members answer |
+//! | `preference` | which of several equally advanced standbys goes first |
 //! | `bid` | the write that reaches for the leadership |
 //! | `unmade` | there is no cluster yet |
 //! | `lost` | ZooKeeper has lost the records of the cluster |
@@ -18,6 +19,7 @@ pub(super) mod doubt;
 pub(super) mod known;
 mod lost;
 pub(super) mod memory;
+mod preference;
 mod race;
 mod ready;
 pub(super) mod signs;

@@ -3,6 +3,7 @@
 use std::ops::ControlFlow::{self, Break, Continue};
 
 use super::super::candidacy::barred;
+use super::super::logins;
 use super::super::memory::Backoff;
 use super::super::view::{Verdict, View};
 use crate::action::{Action, StartAs};
@@ -42,11 +43,14 @@ pub(super) fn standby(view: View<'_>) -> ControlFlow<Verdict, (View<'_>, &Runnin
 
 /// Whether nothing about this member itself keeps it from leading. `forced`: an operator wants it, whatever it has.
 pub(super) fn fit(view: View<'_>, forced: bool) -> Passed<'_> {
+    let view = logins::of_standby(view, false)?;
     let Some(reason) = barred(view.settings, view.memory, view.obs) else { return Continue(view) };
     // A full disk is better than no primary at all: nothing can be deleted without one.
     let vacant = view.memory.candidate.vacant_since.map(|since| view.now().since(since));
     let long = vacant.is_some_and(|length| length >= Millis(view.timing().ttl.0 * 3));
-    if reason == (Reason::DiskFailing { disk: Disk::Full }) && (long || forced) {
+    // Likewise failing logins, whose cause an operator may have to repair on a primary.
+    let tolerable = matches!(reason, Reason::DiskFailing { disk: Disk::Full } | Reason::LoginsFail { .. });
+    if tolerable && (long || forced) {
         return Continue(view);
     }
     // It is started again at once: others that can lead do so meanwhile.

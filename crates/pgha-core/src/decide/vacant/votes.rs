@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow::{self, Break, Continue};
 
-use super::super::view::{Verdict, View};
+use super::super::view::{SETTLING, Verdict, View};
+use super::preference::{is_outdated, is_preferred};
 use crate::action::Action;
 use crate::lsn::{Lsn, Timeline};
 use crate::name::NodeName;
@@ -43,16 +44,17 @@ pub(super) fn count<'v>(view: View<'v>, cluster: &Cluster, mine: At, by: Needed)
     let Some(answers) = fresh(&view, &rivals) else {
         return Break(view.say(Reason::AskingPeers, vec![Action::AskPeers(rivals)]).within(OTHERS_TURN));
     };
-    let mut asked = answers.positions.iter().filter(|(name, peer)| rivals.contains(*name) && peer.can_lead);
+    let asked = answers.positions.iter().filter(|(name, peer)| rivals.contains(*name) && peer.can_lead);
     if let Some((peer, _)) = asked.clone().find(|(_, peer)| is_ahead(peer, mine, by)) {
         return Break(view.say(Reason::PeerAhead { peer: peer.clone() }, vec![]).within(OTHERS_TURN));
     }
-    let is_preferred = |name: &NodeName, peer: &PeerPosition| {
-        let priority = cluster.members.get(name).map(|member| member.failover_priority);
-        (peer.timeline, peer.position) == mine && priority > Some(view.settings.failover_priority)
-    };
-    if let Some((peer, _)) = asked.find(|(name, peer)| by.patience && is_preferred(name, peer)) {
+    let preferred: Vec<_> = asked.filter(|(name, _)| by.patience && is_preferred(&view, cluster, name)).collect();
+    if let Some((peer, _)) = preferred.iter().copied().find(|(_, peer)| (peer.timeline, peer.position) == mine) {
         return Break(view.say(Reason::PeerPreferred { peer: peer.clone() }, vec![]).within(OTHERS_TURN));
+    }
+    if preferred.iter().any(|(_, peer)| is_outdated(&view, answers, peer)) {
+        let again = (view.now().since(answers.asked) >= SETTLING).then(|| Action::AskPeers(rivals.clone()));
+        return Break(view.say(Reason::AskingPeers, vec![]).and(again).within(SETTLING));
     }
     let votes = votes(&view, cluster, answers, mine, by);
     if votes < needed {
