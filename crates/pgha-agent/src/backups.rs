@@ -17,6 +17,8 @@ const PATIENCE: Duration = Duration::from_secs(150);
 pub(crate) struct Contents {
     /// The oldest first.
     pub(crate) backups: Vec<Backup>,
+    /// The oldest segment of WAL.
+    pub(crate) oldest: Option<String>,
     /// The newest segment of WAL.
     pub(crate) newest: Option<String>,
     /// A backup is under way that takes the data of this host.
@@ -47,6 +49,7 @@ struct Stanza {
 
 #[derive(Deserialize)]
 struct Archived {
+    min: Option<String>,
     max: Option<String>,
 }
 
@@ -122,9 +125,9 @@ fn read(info: &[u8]) -> anyhow::Result<Contents> {
         is_damaged: it.error == Some(true),
     };
     let Some(stanza) = stanzas.into_iter().next() else { return Ok(Contents::default()) };
-    let newest = stanza.archive.into_iter().next_back().and_then(|archived| archived.max);
+    let (oldest, newest) = stanza.archive.into_iter().next_back().map_or((None, None), |it| (it.min, it.max));
     let is_begun = stanza.status.lock.is_some_and(|lock| lock.backup.held);
-    Ok(Contents { backups: stanza.backup.into_iter().map(backup).collect(), newest, is_begun })
+    Ok(Contents { backups: stanza.backup.into_iter().map(backup).collect(), oldest, newest, is_begun })
 }
 
 #[cfg(test)]
@@ -150,7 +153,12 @@ mod tests {
             (Some("00000002000000010000001A".to_owned()), Timestamp::from_second(1_798_131_075).unwrap());
         assert_eq!(
             info(archive, backup, 0, "ok").unwrap(),
-            Contents { backups: vec![Backup { label, start, ended, is_damaged: false }], newest, is_begun: false }
+            Contents {
+                backups: vec![Backup { label, start, ended, is_damaged: false }],
+                oldest: Some("000000010000000000000001".to_owned()),
+                newest,
+                is_begun: false
+            }
         );
         assert_eq!(info("", "", 1, "missing stanza path").unwrap(), Contents::default());
         let refused = info("", "", 99, "[HostConnectError] unable to connect").unwrap_err().to_string();

@@ -23,6 +23,7 @@ mod live;
 mod outside;
 mod postgres;
 mod quarantine;
+mod readiness;
 #[cfg(test)]
 mod released;
 mod rest;

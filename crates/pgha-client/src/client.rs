@@ -11,7 +11,9 @@ use hyper::header::{AUTHORIZATION, CONNECTION, CONTENT_TYPE, HOST, HeaderValue};
 use hyper::{Method, Request};
 use pgha_core::config::split_host_port;
 use pgha_core::name::NodeName;
-use pgha_core::wire::rest::{DiscardedList, FailsafeBody, RestartBody, SwitchoverBody, Unlogged, WitnessBody};
+use pgha_core::wire::rest::{
+    DiscardedList, FailsafeBody, RestartBody, SourceReport, SwitchoverBody, Unlogged, WitnessBody,
+};
 use pgha_core::wire::{ClusterConfig, ClusterView, History, PatroniStatus, PghaStatus, WireError};
 use serde_json::{Map, Value};
 
@@ -214,6 +216,12 @@ impl Client {
     /// `POST /witness`: whether the member hears of another one; an error where it does not.
     pub async fn witness(&self, member: &NodeName) -> Result<Answer, ClientError> {
         self.ask("/witness", WitnessBody { member: member.clone() }.render(), self.deadlines.read).await
+    }
+
+    /// `POST /pgha/source`: the member scans its files for what would make a rewind or a clone from it fail.
+    pub async fn source(&self) -> Result<SourceReport, ClientError> {
+        let reply = self.call(Method::POST, "/pgha/source", Bytes::new(), self.deadlines.complete).await?;
+        self.parsed(&reply, SourceReport::parse)
     }
 
     /// `POST /reload`: the member reads its configuration again.

@@ -139,6 +139,18 @@ findings! {
     BackupLate { last: String } = "backup_late", "backups do not come to their end; the last one that did: {last}", "`journalctl --unit=pgha-backup` on the archive's host says why, and `systemctl start pgha-backup` there tries again; without a backup nothing can be restored, and WAL fills the archive";
     /// Archive.
     BackupDamaged { label: String } = "backup_damaged", "pages in the backup {label} do not match their checksums: the primary's disk or memory had damaged them", "`pgbackrest info --set` on the archive's host names the files; a standby may have them whole (`pg_amcheck`), and so may the backup before, which is kept until there are two newer full ones";
+    /// Recovery readiness.
+    FileBlocksRecovery { path: String, problem: String } = "file_blocks_recovery", "a rewind, clone, backup or restart would fail: {path} {problem}", "fix that file (`chown postgres:`, `chmod`) or move it out of the data directory; a rewind or clone that it would break waits until then";
+    /// Recovery readiness.
+    NoSpaceForClone { directory: String } = "no_space_for_clone", "the disk of {directory} has less free space than the data on it, so a clone would not fit next to the old data", "free some space or enlarge the disk; otherwise a member that needs a clone waits until an operator moves its old data away";
+    /// Recovery readiness.
+    RoleRepaired { role: String, what: String } = "role_repaired", "the role {role} was changed, and the agent has restored its {what}", "nothing is left to do; change the passwords of pgha's roles with `pgha-install rotate --passwords`, not in SQL; this is reported for an hour";
+    /// Recovery readiness.
+    RoleBroken { role: String, why: String } = "role_broken", "the role {role} does not work as pgha needs, and the agent cannot repair it: {why}", "fix what it names as a superuser; if no superuser can log in, see docs/guides/troubleshooting.md, \"The superuser is locked out\"";
+    /// Recovery readiness.
+    RepositoryUnusable { why: String } = "repository_unusable", "this member cannot use the WAL archive, and as the primary would archive nothing: {why}", "check the archive host and the network; with pgBackRest install the same version on all hosts, and run pgha-install, which restores its configuration, certificates and stanza";
+    /// Recovery readiness.
+    BackupUnrestorable { label: String, missing: String } = "backup_unrestorable", "the newest backup, {label}, cannot be restored up to the present: the repository lacks {missing}", "the archive host starts a new backup within five minutes (`journalctl --unit=pgha-archive-check` there); find out what deleted files from the repository";
     /// Disk.
     DiskFull = "disk_full", "the disk of the data directory, or of pg_wal, is full: writes fail", "make room, and delete nothing in pg_wal: what holds WAL there is an archive that fails, or a slot that nobody reads (pg_replication_slots)";
     /// Disk.
@@ -181,6 +193,21 @@ findings! {
     ZooKeeperAtLimit { serving: usize, servers: usize, missing: String } = "zookeeper_at_limit", "only {serving} of {servers} ZooKeeper servers serve this host, {missing} not: one more loss stops the cluster", "see whether pgha-zookeeper runs there, and whether this host reaches it";
     ZooKeeperSlow { limit: Millis, margin: Millis } = "zookeeper_slow", "ZooKeeper has taken more than {limit} to answer within the last minute; a lease bears {margin} at each renewal", "see whether the disks and processors of the ZooKeeper hosts are overloaded; timing.profile = \"wide\" bears more";
 }
+
+/// The codes of findings that mean that a rewind, a clone, a restore or a restart would fail.
+pub const ENDANGER_RECOVERY: [&str; 11] = [
+    "archive_gap",
+    "archiving_fails",
+    "backup_damaged",
+    "backup_late",
+    "backup_unrestorable",
+    "directory_closed",
+    "file_blocks_recovery",
+    "no_space_for_clone",
+    "repository_unusable",
+    "role_broken",
+    "start_refused",
+];
 
 /// Where a setting of `postgresql.conf` was asked for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -509,6 +536,7 @@ mod tests {
     fn codes_are_unique() {
         let codes: BTreeSet<_> = Finding::TABLE.iter().map(|row| row.0).collect();
         assert_eq!(codes.len(), Finding::TABLE.len());
+        assert!(ENDANGER_RECOVERY.iter().all(|code| codes.contains(code)));
     }
 
     /// `docs/reference/findings.md` is made from the table above; `PGHA_BLESS=1` writes it anew.

@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use pgha_core::wire::ClusterConfig;
-use pgha_core::wire::rest::{ClusterView, MemberView, ViewRole};
+use pgha_core::wire::rest::{ClusterView, FindingView, MemberView, PghaStatus, ViewRole};
 
 use crate::cluster::WATCHDOG;
 use crate::ensemble::Ensemble;
@@ -110,6 +110,8 @@ pub struct Facts {
     pub listeners: Vec<ListenerFact>,
     /// Status codes of the agent's REST API.
     pub agent: BTreeMap<String, u16>,
+    /// What the agent reports.
+    pub findings: Vec<FindingView>,
     /// Units of running clusters of Postgres that are the distribution's, and not ours.
     pub clusters: BTreeSet<String>,
     /// How many servers of the ensemble follow this host's, where that leads.
@@ -402,6 +404,10 @@ impl Facts {
                 ["until", end] if !end.is_empty() => {
                     let first = facts.certified_until.take().filter(|known| known.as_str() < *end);
                     facts.certified_until = Some(first.unwrap_or_else(|| (*end).to_owned()));
+                }
+                ["findings", encoded] => {
+                    let text = STANDARD.decode(encoded).unwrap_or_default();
+                    facts.findings = PghaStatus::parse(&text).map(|status| status.findings).unwrap_or_default();
                 }
                 ["members", encoded] => {
                     let text = STANDARD.decode(encoded).unwrap_or_default();

@@ -131,6 +131,7 @@ if command -v curl >/dev/null && [ -n "$port" ]; then
         say agent "$path" "$(curl -s -m 3 -o /dev/null -w '%{http_code}' "http://127.0.0.1:8008/$path")"
     done
     curl -s -m 3 http://127.0.0.1:8008/patroni | grep -Eq '"pause": ?true' && say paused yes
+    say findings "$(curl -sf -m 3 http://127.0.0.1:8008/pgha | base64 -w0)"
     say members "$(curl -sf -m 3 http://127.0.0.1:8008/cluster | base64 -w0)"
     if curl -sf -m 3 -o /dev/null http://127.0.0.1:8008/primary; then
         say settings "$(curl -sf -m 3 http://127.0.0.1:8008/config | base64 -w0)"

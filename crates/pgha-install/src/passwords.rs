@@ -45,6 +45,14 @@ impl Run<'_> {
             let hint = Some("run again when one is: it goes on from there".to_owned());
             return Err(self.fail(Failure { host: None, step: "set passwords".to_owned(), cause, hint }));
         };
+        // The primary's agent sets the passwords back to those of its own secrets file, even if its host is about to leave.
+        let is_leaving = self.blueprint.leaving.has(primary.host);
+        let item = self.plan.hosts.iter().flat_map(|plan| &plan.items).find(|item| item.id == id);
+        if let Some(item) = item.filter(|_| is_leaving) {
+            self.step(primary, &item.change).await.map_err(|failure| self.fail(failure))?;
+            let reload = format!("systemctl reload {}", units::AGENT);
+            primary.order("reload the agent", &reload).await.map_err(|failure| self.fail(failure))?;
+        }
         let passwords = DatabasePlan { passwords: self.plan.database.passwords.clone(), ..DatabasePlan::default() };
         let blueprint = self.blueprint;
         let set = primary.make_databases(&blueprint.cluster, &passwords, &blueprint.secrets, false).await;

@@ -1,5 +1,7 @@
 //! `pgha-install status`: how the hosts are, beside what the inventory says.
 
+use pgha_core::finding::ENDANGER_RECOVERY;
+use pgha_core::wire::rest::FindingView;
 use serde::Serialize;
 
 use crate::cluster::Host;
@@ -27,6 +29,8 @@ pub struct HostStatus {
     pub postgres: Option<String>,
     /// The day on which its first certificate ends.
     pub certified_until: Option<String>,
+    /// Its agent's findings that endanger a recovery.
+    pub findings: Vec<FindingView>,
 }
 
 impl HostStatus {
@@ -65,6 +69,12 @@ impl HostStatus {
             differences: plan.map_or(0, |plan| plan.items.len()),
             postgres: host.has(Role::Postgres).then(|| facts.packages.get("postgresql-15").cloned()).flatten(),
             certified_until: facts.certified_until.as_ref().and_then(|end| Some(end.get(..10)?.to_owned())),
+            findings: facts
+                .findings
+                .iter()
+                .filter(|it| ENDANGER_RECOVERY.contains(&it.code.as_str()))
+                .cloned()
+                .collect(),
         }
     }
 
@@ -72,11 +82,11 @@ impl HostStatus {
     pub fn is_well(&self) -> bool {
         let bad =
             |state: Option<&str>| state.is_some_and(|state| ["not ready", "no quorum", "no vote"].contains(&state));
-        self.answers && !bad(self.member) && !bad(self.zookeeper) && self.stopped.is_empty()
+        self.answers && !bad(self.member) && !bad(self.zookeeper) && self.stopped.is_empty() && self.findings.is_empty()
     }
 }
 
-/// The hosts as a table.
+/// The hosts as a table, followed by their findings.
 pub fn table(hosts: &[HostStatus]) -> String {
     let mut rows =
         vec![["HOST", "MEMBER", "ZOOKEEPER", "SERVICES", "INVENTORY", "CERTIFICATES", "POSTGRES"].map(str::to_owned)];
@@ -114,13 +124,33 @@ pub fn table(hosts: &[HostStatus]) -> String {
         let cells: Vec<String> = row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}")).collect();
         cells.join("  ").trim_end().to_owned()
     };
-    rows.iter().map(line).collect::<Vec<_>>().join("\n")
+    let findings = hosts.iter().flat_map(|HostStatus { host, findings, .. }| {
+        findings.iter().map(move |it| format!("\n{host}: {}: {}\n  {}", it.code, it.text, it.advice))
+    });
+    rows.iter().map(line).chain(findings).collect::<Vec<_>>().join("\n")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::facts::UnitFact;
+
+    #[test]
+    fn only_findings_that_endanger_a_recovery_need_attention() {
+        use pgha_core::finding::Finding;
+
+        let hosts = "hosts = [{ name = 'db1', address = '10.0.0.1', roles = ['postgres', 'zookeeper', 'archive'] }]";
+        let cluster = crate::inventory::parse("t", hosts).unwrap();
+        let status = |finding: Finding| {
+            let facts =
+                Facts { findings: vec![FindingView::new(&finding, jiff::Timestamp::UNIX_EPOCH)], ..Facts::default() };
+            HostStatus { member: None, zookeeper: None, ..HostStatus::of(&cluster.hosts[0], Some(&facts), None) }
+        };
+        assert!(status(Finding::RoleRepaired { role: "replicator".to_owned(), what: "password".to_owned() }).is_well());
+        let unready = status(Finding::NoSpaceForClone { directory: "/data".to_owned() });
+        assert!(!unready.is_well());
+        assert!(table(&[unready]).contains("\ndb1: no_space_for_clone: the disk of /data"));
+    }
 
     #[test]
     fn a_host_is_told_in_a_line() {

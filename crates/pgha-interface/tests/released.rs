@@ -73,6 +73,7 @@ fn released_rest_response_keys() {
         ("GET /pgha", "PghaStatus"),
         ("GET /pgha/discarded", "DiscardedList"),
         ("GET /pgha/unlogged", "Unlogged"),
+        ("POST /pgha/source", "SourceReport"),
     ];
     let mut entries = bodies(&Schema::output(&[CORE]), &types);
     // These enums are converted to strings, so their values are not in the serde attributes.

@@ -99,7 +99,8 @@ impl Agent {
                 let (context, source) = (self.context.clone(), source(seen, &leader)?);
                 let (parted, parameters) =
                     (divergence(&self.context, seen), cluster_parameters(&self.context, self.decoder.config()));
-                self.begin(JobKind::Rewind, false, |_| jobs::rewind(context, parameters, source, parted))?;
+                let agent = self.agent_of(seen, &leader);
+                self.begin(JobKind::Rewind, false, |_| jobs::rewind(context, parameters, source, agent, parted))?;
             }
             Action::Clone(leader) => {
                 let (context, source) = (self.context.clone(), source(seen, &leader)?);
@@ -107,7 +108,8 @@ impl Agent {
                 let tablespaces = seen.documents.members.get(&leader).map(|it| &it.pgha_tablespaces);
                 let tablespaces = tablespaces.into_iter().flatten().map(PathBuf::from).collect();
                 let rate = self.decoder.config().and_then(|config| config.settings().copy_rate);
-                self.begin(JobKind::Clone, false, |_| jobs::copy(context, source, tablespaces, parted, rate))?;
+                let agent = self.agent_of(seen, &leader);
+                self.begin(JobKind::Clone, false, |_| jobs::copy(context, source, agent, tablespaces, parted, rate))?;
             }
             Action::RemoveOldData => {
                 if self.removal.as_ref().is_none_or(tokio::task::JoinHandle::is_finished) {

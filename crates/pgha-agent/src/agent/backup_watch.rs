@@ -29,6 +29,9 @@ type Look = (anyhow::Result<Contents>, usize);
 /// Between two looks, and before the first: a new primary has other things to do, and a new cluster is about to begin its first backup.
 const PAUSE: Millis = Millis::from_secs(600);
 
+/// The same while there is a finding: `pgha-install status` fails until it has cleared.
+const PAUSE_IN_TROUBLE: Millis = Millis::from_secs(60);
+
 /// A backup is begun each day, and may take more than one.
 const LATE: SignedDuration = SignedDuration::from_hours(72);
 
@@ -55,6 +58,9 @@ impl BackupWatch {
                 }
                 self.found.retain(|finding| *finding != Finding::ArchiveBehind);
                 self.found.extend((waiting >= BEHIND).then_some(Finding::ArchiveBehind));
+                if !self.found.is_empty() {
+                    self.again = Some(observation.now + PAUSE_IN_TROUBLE);
+                }
             }
         }
         let now = observation.now;
@@ -101,7 +107,7 @@ mod tests {
             is_damaged,
         };
         let codes = |backups: &[Backup], is_begun| {
-            let contents = Contents { backups: backups.to_vec(), newest: None, is_begun };
+            let contents = Contents { backups: backups.to_vec(), is_begun, ..Contents::default() };
             judge(&contents, now).iter().map(Finding::code).collect::<Vec<_>>()
         };
         assert_eq!(codes(&[], true), [""; 0], "it is the first one");

@@ -73,6 +73,7 @@ use crate::disk::Probe;
 use crate::jobs::Job;
 use crate::journal::Journal;
 use crate::lease_record::Inherited;
+use crate::readiness::Readiness;
 use crate::signs_of_life::SignsOfLife;
 use crate::watchdog::Watchdog;
 use crate::{quarantine, systemd};
@@ -127,6 +128,7 @@ pub(crate) struct Agent {
     timeline_watch: timeline_watch::TimelineWatch,
     settings_care: settings::SettingsCare,
     reach: reach::Reach,
+    readiness: Readiness,
     configuration: configuration::Configuration,
     /// At the next reload Postgres loads its files whether ours have changed or not.
     loads_anyway: bool,
@@ -224,6 +226,7 @@ impl Agent {
             timeline_watch: timeline_watch::TimelineWatch::default(),
             settings_care: settings::SettingsCare::new(),
             reach: reach::Reach::default(),
+            readiness: Readiness::start(&context)?,
             configuration: configuration::Configuration::default(),
             // A Postgres that has outlived its agent may have read other certificates than there are now.
             loads_anyway: true,

@@ -23,6 +23,11 @@ use super::seen::Seen;
 use crate::live::Current;
 
 impl Agent {
+    /// A client for another member's agent.
+    pub(super) fn agent_of(&self, seen: &Seen, name: &NodeName) -> Option<Client> {
+        client(seen.documents.members.get(name)?, &self.context.live.now())
+    }
+
     /// Asks members how far they are. Where the leader is one of them its agent or its Postgres may answer; or another member hears of
     /// it, from which this one is cut off.
     pub(super) async fn ask_peers(&self, names: &BTreeSet<NodeName>, seen: &Seen) -> PeerAnswers {

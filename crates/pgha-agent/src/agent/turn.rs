@@ -7,9 +7,10 @@ use std::time::Duration;
 use pgha_core::action::Action;
 use pgha_core::decide::Memory;
 use pgha_core::finding::{Finding, findings};
-use pgha_core::observation::{Observation, Postgres};
+use pgha_core::observation::{Dcs, Observation, Postgres};
 use pgha_core::overrides::{Episodes, RunningSetting};
 use pgha_core::reason::{Reason, Severity};
+use pgha_core::wire::Initialize;
 use pgha_host::clock;
 use pgha_member::member::{Came, Effect, Rest};
 use pgha_member::transaction::Transaction;
@@ -117,6 +118,7 @@ impl Agent {
             found.chain(self.slots.care(seen, self.decoder.config())).chain(self.databases.care(&self.context, seen));
         let found = found.chain(self.backups.care(&self.context, &seen.observation));
         let found = found.chain(self.archive_conflicts.care(&self.context, seen));
+        let found = found.chain(self.readiness_findings(&seen.observation));
         let leads = matches!(seen.heartbeat.as_ref().map(|it| &it.role), Some(RoleSeen::Primary(_)));
         let held = if leads { self.held_back(&seen.documents) } else { Vec::new() };
         // As they were when ZooKeeper last answered.
@@ -126,6 +128,14 @@ impl Agent {
         let identity =
             current.certificates.identity.as_ref().and_then(|identity| identity.finding(jiff::Timestamp::now()));
         found.chain(held).chain(of_settings).chain(identity).collect()
+    }
+
+    /// Roles are repaired only under a valid lease, and not before the first leader has created them.
+    fn readiness_findings(&self, observation: &Observation) -> Vec<Finding> {
+        let serves = self.member.service().is_primary(clock::now(), &self.member.settings().timing);
+        let is_new = matches!(&observation.dcs, Dcs::Seen(it) if !matches!(it.initialize, Initialize::Done(_)));
+        let is_full = observation.places.is_some_and(|places| places.is_full());
+        self.readiness.exchange(serves && !is_new, is_full)
     }
 
     async fn write(&mut self, write: Transaction) -> Came {

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use pgha_client::Client;
 use pgha_core::failure::{Class, Failure};
 use pgha_core::observation::DataDirHistory;
 use pgha_host::files;
@@ -15,12 +16,14 @@ use crate::outside::{self, tablespaces};
 use crate::postgres::conf::{COPY, Upstream};
 use crate::postgres::{slots, supervisor};
 use crate::quarantine::{self, DivergencePoint};
+use crate::readiness::{own_files, preflight};
 
 /// See the module. `wanted` are the tablespaces of the source, as that has announced them: a copy needs a connection for
 /// replication and no other, which clients cannot take away. `rate`: the most that it may take of the source (kB/s).
 pub(crate) async fn copy(
     context: Arc<Context>,
     from: Upstream,
+    its_agent: Option<Client>,
     wanted: Vec<PathBuf>,
     divergence: Option<DivergencePoint>,
     rate: Option<u32>,
@@ -38,6 +41,7 @@ pub(crate) async fn copy(
     let wal_dir = context.config.postgres.wal_dir.as_deref();
     let above = new.parent().map(Path::to_path_buf).into_iter().chain(outside::wal::home(wal_dir, &[data_dir, &old]));
     check_open(wanted.into_iter().chain(above)).await?;
+    preflight::clone(&context, from.name.as_str(), its_agent.as_ref()).await.map_err(JobError::environment)?;
     let disk = step(|| FileSystems::around(&new)).await.map_err(JobError::file(&new))?;
     let mut args = vec![
         format!("--pgdata={}", new.display()),
@@ -57,6 +61,7 @@ pub(crate) async fn copy(
     if let Err(error) = run(&context.program("pg_basebackup"), &args).await {
         return Err(failed(&context, &from, &error));
     }
+    step(|| own_files::drop_sources(&new, data_dir)).await.map_err(JobError::file(&new))?;
     // Once more for its parts on other disks, which are known only now.
     let synced = step(|| disk.sync().and_then(|()| FileSystems::of(&new)?.sync())).await;
     synced.map_err(JobError::file(&new))?;
@@ -72,6 +77,7 @@ pub(crate) async fn copy(
         super::consumers::record(&context, divergence).await;
         context.lose_slots(step(|| slots::logical(data_dir)).await);
         step(|| outside::remove(&old, &[data_dir, &new])).await.map_err(JobError::file(&old))?;
+        step(|| own_files::set_aside(data_dir)).await.map_err(JobError::file(data_dir))?;
         step(|| std::fs::rename(data_dir, &old)).await.map_err(JobError::file(data_dir))?;
         // Before what is recorded of it is forgotten.
         step(|| files::sync_parent(data_dir)).await.map_err(JobError::file(data_dir))?;
@@ -83,6 +89,7 @@ pub(crate) async fn copy(
     step(|| tablespaces::swap(&new, &old)).await.map_err(|error| unfit(&error))?;
     step(|| std::fs::rename(&new, data_dir)).await.map_err(JobError::file(data_dir))?;
     step(|| files::sync_parent(data_dir)).await.map_err(JobError::file(data_dir))?;
+    step(|| own_files::put_back(data_dir)).await.map_err(JobError::file(data_dir))?;
     tracing::info!(source = %from.name, bytes, "copied");
     Ok(())
 }

@@ -9,6 +9,7 @@ use postgres_protocol::password::scram_sha_256;
 use super::JobError;
 use crate::context::Context;
 use crate::postgres::query::Connection;
+use crate::readiness::roles::REWIND_FUNCTIONS;
 
 /// See the module. Doing it twice is harmless.
 pub(crate) async fn prepare(context: Arc<Context>) -> Result<(), JobError> {
@@ -30,13 +31,7 @@ fn roles(context: &Context) -> String {
     };
     let mut sql = role(&postgres.replication_user, "REPLICATION", &current.secrets.replication_password);
     sql += &role(&postgres.rewind_user, "", &current.secrets.rewind_password);
-    // What pg_rewind needs when its role is not a superuser (pg_rewind's reference page).
-    for function in [
-        "pg_ls_dir(text, boolean, boolean)",
-        "pg_stat_file(text, boolean)",
-        "pg_read_binary_file(text)",
-        "pg_read_binary_file(text, bigint, bigint, boolean)",
-    ] {
+    for function in REWIND_FUNCTIONS {
         let role = escape_identifier(&postgres.rewind_user);
         sql += &format!("GRANT EXECUTE ON FUNCTION pg_catalog.{function} TO {role};\n");
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use pgha_client::Client;
 use pgha_core::failure::Class;
 use pgha_core::observation::DataDirHistory;
 
@@ -15,6 +16,7 @@ use crate::postgres::conf::{Bounds, Upstream};
 use crate::postgres::vet::{Reader, vet};
 use crate::postgres::{slots, supervisor};
 use crate::quarantine::{self, DivergencePoint};
+use crate::readiness::{own_files, preflight};
 
 /// See the module. WAL that the leader does not have is put into quarantine first: it may hold commits that were never
 /// acknowledged, and `pg_rewind` deletes it.
@@ -22,6 +24,7 @@ pub(crate) async fn rewind(
     context: Arc<Context>,
     parameters: BTreeMap<String, String>,
     from: Upstream,
+    its_agent: Option<Client>,
     divergence: Option<DivergencePoint>,
 ) -> Result<(), JobError> {
     let data_dir = &context.config.postgres.data_dir;
@@ -39,6 +42,8 @@ pub(crate) async fn rewind(
     fit.map_err(|error| JobError::environment(error.to_string()))?;
     let parts = step(|| outside::parts(data_dir)).await.map_err(JobError::file(data_dir))?;
     check_open(parts.into_iter().chain(wanted)).await?;
+    step(|| own_files::put_back(data_dir)).await.map_err(JobError::file(data_dir))?;
+    preflight::rewind(&context, from.name.as_str(), its_agent.as_ref()).await.map_err(JobError::environment)?;
     // They are left out of what it brings in line (`excludeDirContents`, filemap.c).
     let slots = step(|| slots::logical(data_dir)).await;
     super::consumers::record(&context, divergence).await;
@@ -62,7 +67,12 @@ pub(crate) async fn rewind(
     // Without a restore_command it would refuse to begin (`getRestoreCommand`).
     args.extend(context.config.archive.as_ref().map(|_| "--restore-target-wal".to_owned()));
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
+    let all_aside = step(|| own_files::set_aside_for_rewind(data_dir)).await.map_err(JobError::file(data_dir))?;
     let ran = run(&context.program("pg_rewind"), &args).await;
+    if ran.is_ok() && all_aside {
+        step(|| own_files::drop_sources(data_dir, data_dir)).await.map_err(JobError::file(data_dir))?;
+    }
+    step(|| own_files::put_back(data_dir)).await.map_err(JobError::file(data_dir))?;
     // Also where it changed nothing: before it compares, it has an unclean data directory recovered by a Postgres that
     // does not sync (`ensureCleanShutdown` in pg_rewind.c), and ends without a sync of its own where it fails.
     // The source may have had tablespaces that were not here before.

@@ -26,6 +26,7 @@ use crate::postgres::stream;
 use crate::postgres::supervisor::{self, Ordered};
 use crate::postgres::timeline_reservation;
 use crate::postgres::vet::{Reader, vet};
+use crate::readiness::own_files;
 
 /// How to start.
 #[derive(Debug, Clone)]
@@ -67,6 +68,7 @@ pub(crate) async fn start(
         return Err(JobError::environment(why));
     }
     let writing = || JobError::file(data_dir);
+    step(|| own_files::put_back(data_dir)).await.map_err(writing())?;
     let bounds = match mode {
         Mode::Primary { .. } => step(|| Bounds::of_primary(ceilings, data_dir)).await,
         Mode::Standby(_) => {

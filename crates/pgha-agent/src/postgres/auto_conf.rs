@@ -1,5 +1,4 @@
-//! `postgresql.auto.conf`: what `ALTER SYSTEM` has set, and what tools leave there that restore backups. It is read last, and
-//! copied to new members with the data.
+//! `postgresql.auto.conf`: what `ALTER SYSTEM` has set, and what tools leave there that restore backups. It is read last.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -10,13 +9,17 @@ use pgha_host::files;
 use super::conf::line::{quote, setting_in};
 
 /// Its name in the data directory.
-pub(super) const FILE: &str = "postgresql.auto.conf";
+pub(crate) const FILE: &str = "postgresql.auto.conf";
 
 /// Its settings by name in lower case; of several lines the last one counts.
 pub(crate) fn read(data_dir: &Path) -> io::Result<BTreeMap<String, String>> {
-    let text = text(data_dir)?;
+    Ok(settings(&text(data_dir)?))
+}
+
+/// The same for the text of any configuration file.
+pub(crate) fn settings(text: &str) -> BTreeMap<String, String> {
     let settings = text.lines().map(|line| (setting_in(line), value_in(line)));
-    Ok(settings.filter(|(name, _)| name.starts_with(|first: char| first.is_ascii_alphabetic())).collect())
+    settings.filter(|(name, _)| name.starts_with(|first: char| first.is_ascii_alphabetic())).collect()
 }
 
 /// Gives settings another value, or none.

@@ -2,7 +2,7 @@
 
 pub(crate) mod archive_end;
 pub(crate) mod archive_status;
-mod auto_conf;
+pub(crate) mod auto_conf;
 pub(crate) mod conf;
 pub(crate) mod conflict;
 pub(crate) mod control;

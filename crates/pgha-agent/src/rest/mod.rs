@@ -20,6 +20,7 @@ mod patience;
 mod released;
 mod restart;
 mod slot_metrics;
+mod source;
 mod switchover;
 mod unlogged;
 mod witness;
@@ -141,6 +142,7 @@ fn router(api: Api) -> Router {
         ("/reinitialize", post(restart::reinitialize)),
         ("/failsafe", post(failsafe::promise)),
         ("/witness", post(witness::witness)),
+        ("/pgha/source", post(source::report)),
     ];
     let changes = routes(changes).route_layer(middleware::from_fn_with_state(api.clone(), access::check));
     let private = middleware::from_fn_with_state(api.clone(), access::private);

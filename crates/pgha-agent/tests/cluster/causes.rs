@@ -6,12 +6,12 @@ use super::field::await_finding;
 use super::{SOON, two_members};
 use crate::world::{self, World};
 
-async fn run(world: &mut World, name: &str, sql: &str) {
+pub(super) async fn run(world: &mut World, name: &str, sql: &str) {
     world.member(name).connect().await.unwrap().batch_execute(sql).await.unwrap();
 }
 
 /// Waits until a member does not tell of this any more.
-async fn await_mended(world: &mut World, name: &str, code: &str) {
+pub(super) async fn await_mended(world: &mut World, name: &str, code: &str) {
     let begun = Instant::now();
     while world.member(name).why().await.is_none_or(|why| why.findings.iter().any(|finding| finding.code == code)) {
         assert!(begun.elapsed() < SOON, "{name} goes on telling of {code}\n{}", world.logs());
@@ -27,11 +27,13 @@ async fn what_fails_is_told_in_its_own_words() {
     let (mut world, primary, standby) = two_members().await;
 
     // A standby that cannot log in.
-    run(&mut world, &primary, "ALTER ROLE replicator PASSWORD 'other'").await;
+    let passfile = world.member(&standby).dir.join("run/pgpass");
+    let passwords = std::fs::read(&passfile).unwrap();
+    std::fs::write(&passfile, "*:*:*:replicator:other\n").unwrap();
     run(&mut world, &primary, "SELECT pg_terminate_backend(pid) FROM pg_stat_replication").await;
     let told = await_finding(&mut world, &standby, "stream_refused").await;
     assert!(told.contains("password authentication failed for user \"replicator\""), "{told}");
-    run(&mut world, &primary, r"ALTER ROLE replicator PASSWORD 'r:e\p'").await;
+    std::fs::write(&passfile, passwords).unwrap();
     world.await_standbys(&[&standby], SOON).await;
     await_mended(&mut world, &standby, "stream_refused").await;
 

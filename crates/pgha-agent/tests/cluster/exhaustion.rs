@@ -25,7 +25,7 @@ pub(super) async fn end_sessions_of_the_agent(session: &tokio_postgres::Client, 
     let limit = if all { "ALL" } else { "1" };
     let sql = format!(
         "SELECT pg_terminate_backend(pid, 5000) FROM (SELECT pid FROM pg_stat_activity \
-          WHERE application_name = 'pgha' ORDER BY backend_start LIMIT {limit}) AS own"
+          WHERE application_name LIKE 'pgha%' ORDER BY backend_start LIMIT {limit}) AS own"
     );
     session.batch_execute(&sql).await.unwrap();
 }

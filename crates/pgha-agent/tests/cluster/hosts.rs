@@ -128,12 +128,12 @@ async fn tablespaces_are_copied_beside_the_old_ones_and_rewound() {
         assert_eq!(rows(&mut world, "two", "inside").await, 1000);
     }
     // A copy needs a place for replication alone.
-    run(&mut world, "one", "ALTER ROLE pgha_rewind NOLOGIN").await;
+    run(&mut world, "one", "ALTER DATABASE postgres CONNECTION LIMIT 0").await;
     reinit(&mut world, "two").await;
     let copies = world.member("two").log().matches("copied source=one").count();
     await_log(&mut world, "two", "copied source=one", copies + 1).await;
     world.await_standbys(&["two"], SOON).await;
-    run(&mut world, "one", "ALTER ROLE pgha_rewind LOGIN").await;
+    run(&mut world, "one", "ALTER DATABASE postgres CONNECTION LIMIT -1").await;
     await_tidy(&mut world, "two", &own, 1).await;
     assert_eq!(rows(&mut world, "two", "inside").await, 1000);
     // The other one comes back, and finds a tablespace that it never had.

@@ -16,6 +16,7 @@ mod journals;
 mod operations;
 mod place;
 mod readers;
+mod readiness;
 mod records;
 mod settings;
 mod timelines;

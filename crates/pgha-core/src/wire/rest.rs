@@ -13,6 +13,7 @@ mod discarded;
 mod ensemble;
 mod pgha;
 mod request;
+mod source;
 mod status;
 mod unlogged;
 
@@ -23,5 +24,6 @@ pub use discarded::{Discarded, DiscardedList, DiscardedTransaction};
 pub use ensemble::{EnsembleView, ServerView, ServerWord};
 pub use pgha::{FindingView, PghaStatus, Takeover};
 pub use request::{FailsafeBody, RestartBody, SwitchoverBody, WitnessBody};
+pub use source::SourceReport;
 pub use status::{About, PatroniStatus, Replication, Xlog};
 pub use unlogged::Unlogged;

@@ -32,6 +32,7 @@ const AGENT_TESTS: &[&str] = &[
     "hosts::wal_on_a_disk_of_its_own_stays_there",
     "operations::a_reload_takes_up_agent_toml",
     "readers::a_standby_gets_readers_only_within_the_lag_bound",
+    "readiness::the_primary_repairs_the_roles_that_members_need",
     "records::where_all_records_are_lost_only_the_last_primary_leads_again_by_itself",
     "settings::a_typing_error_is_refused_by_name_and_a_unit_is_taken",
     "settings::postgres_and_the_catalog_agree",

@@ -1,0 +1,72 @@
+//! The checks right before a rewind or a clone: a job that cannot finish must not start.
+//!
+//! Both sides scan their files at that moment, because a finding can be a minute old. The source's agent does so on request.
+//! If it does not answer, or is too old to know the request, only this side is checked.
+
+use std::path::Path;
+
+use pgha_client::Client;
+use pgha_core::wire::rest::SourceReport;
+
+use super::obstacle::Obstacle;
+use super::scan::{Depth, Scan};
+use super::space::{self, Shortage};
+use crate::context::Context;
+
+/// What another member needs to know before it takes data from this one. Waits for the disk.
+pub(crate) fn source_report(data_dir: &Path) -> SourceReport {
+    let scan = Scan::of(data_dir, Depth::Full);
+    SourceReport {
+        rewind_obstacle: scan.blocking(|it| it.rewind_source).map(Obstacle::to_string),
+        clone_obstacle: scan.blocking(|it| it.clone_source).map(Obstacle::to_string),
+        bytes: scan.bytes,
+    }
+}
+
+/// Why a rewind from the member `name`, whose agent is `agent`, cannot finish. Waits for the disk.
+pub(crate) async fn rewind(context: &Context, name: &str, agent: Option<&Client>) -> Result<(), String> {
+    let data_dir = &context.config.postgres.data_dir;
+    let own = Scan::of(data_dir, Depth::Full);
+    if let Some(obstacle) = own.blocking(|it| it.rewind_target) {
+        return Err(refusal("rewind", "this member", obstacle));
+    }
+    let Some(source) = ask(name, agent).await else { return Ok(()) };
+    if let Some(obstacle) = &source.rewind_obstacle {
+        return Err(refusal("rewind", name, obstacle));
+    }
+    let shortage = space::for_rewind(data_dir, &own.bytes, &source.bytes);
+    shortage.map_or(Ok(()), |it| Err(no_space("rewind", &it, "free some space")))
+}
+
+/// The same for a clone.
+pub(crate) async fn clone(context: &Context, name: &str, agent: Option<&Client>) -> Result<(), String> {
+    let data_dir = &context.config.postgres.data_dir;
+    if data_dir.exists()
+        && let Some(obstacle) = Scan::of(&context.old_data_dir(), Depth::Full).blocking(|it| it.removal)
+    {
+        return Err(refusal("clone", "this member", obstacle));
+    }
+    let Some(source) = ask(name, agent).await else { return Ok(()) };
+    if let Some(obstacle) = &source.clone_obstacle {
+        return Err(refusal("clone", name, obstacle));
+    }
+    let advice = format!("free some space, or move the old data ({}) to another disk", data_dir.display());
+    space::for_clone(data_dir, &source.bytes).map_or(Ok(()), |it| Err(no_space("clone", &it, &advice)))
+}
+
+async fn ask(name: &str, agent: Option<&Client>) -> Option<SourceReport> {
+    let report = agent?.source().await;
+    report.inspect_err(|error| tracing::warn!(source = name, %error, "cannot check the source's files")).ok()
+}
+
+fn refusal(job: &str, member: &str, obstacle: impl std::fmt::Display) -> String {
+    format!("the {job} was not started because it could not finish: on {member}, {obstacle}; fix or remove that file")
+}
+
+fn no_space(job: &str, Shortage { directory, needed, free }: &Shortage, advice: &str) -> String {
+    let (needed, free) = (needed.div_ceil(1 << 20), free >> 20);
+    format!(
+        "the {job} was not started because it needs {needed} MB on the disk of {}, which has {free} MB free; {advice}",
+        directory.display()
+    )
+}

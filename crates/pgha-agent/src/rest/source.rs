@@ -1,0 +1,20 @@
+//! A member that is about to rewind or clone asks whether this one's files allow that.
+
+use axum::extract::State;
+use tokio::sync::Mutex;
+
+use super::api::{Answer, Api, Refusal, json};
+use crate::readiness::preflight;
+
+/// One scan at a time, so that a disk that hangs holds only one thread.
+static SCANNING: Mutex<()> = Mutex::const_new(());
+
+/// Scans the data directory now, on another thread.
+pub(super) async fn report(State(api): State<Api>) -> Answer {
+    let turn = SCANNING.lock().await;
+    let scan = tokio::task::spawn_blocking(move || {
+        let _turn = turn;
+        preflight::source_report(&api.context.config.postgres.data_dir)
+    });
+    Ok(json(&scan.await.map_err(Refusal::unavailable)?))
+}
