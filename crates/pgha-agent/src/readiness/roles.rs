@@ -92,7 +92,9 @@ impl Keeper<'_> {
         let may_stay = self.session.is_some() || !is_crowded;
         let mut session = self.session.take().unwrap_or_else(|| Connection::to(config, "postgres", DEADLINE));
         let mut checked = self.check_in(&mut session).await;
-        self.session = (may_stay && checked.is_ok()).then_some(session);
+        // A login that waits for a lock on `pg_authid` occupies a connection even if abandoned, so it is awaited again.
+        let is_waiting = matches!(checked, Err(QueryError::Timeout(_)));
+        self.session = (is_waiting || may_stay && checked.is_ok()).then_some(session);
         if checked.as_ref().is_err_and(|error| is_one_of(error, &DATABASE_CLOSED)) {
             checked = self.check_in(&mut Connection::to(config, "template1", DEADLINE)).await;
         }
