@@ -30,7 +30,7 @@ pub(crate) const GATE: Duration = Duration::from_secs(120);
 /// And for how long it must be so.
 pub(crate) const SETTLE: Duration = Duration::from_secs(1);
 /// Why a step was not begun.
-const INTERRUPTED: &str = "not begun: somebody has interrupted the run";
+const INTERRUPTED: &str = "not started: the run was interrupted";
 
 /// A run that has a plan.
 pub(crate) struct Run<'a> {
@@ -70,7 +70,8 @@ impl<'a> Run<'a> {
         }
         let rolled = self.roll(&rollout).await;
         if rolled.is_err() && self.plan.pause {
-            let text = "the cluster is paused: nobody takes over until a run has come to its end, or `pghactl resume`";
+            let text =
+                "the cluster is paused: automatic failover is off until a run completes or you run `pghactl resume`";
             self.reporter.say(&Event::Remark { text: text.to_owned() });
         }
         let mut primary = rolled?;
@@ -83,7 +84,7 @@ impl<'a> Run<'a> {
             primary = self.await_members().await?;
         }
         if !self.plan.settings.is_empty() {
-            self.stage("the cluster's settings");
+            self.stage("cluster settings");
             primary.set(&self.plan.settings).await.map_err(|failure| self.fail(failure))?;
         }
         self.databases(primary).await?;
@@ -117,7 +118,7 @@ impl<'a> Run<'a> {
         self.reconfigure(Progress::Complete).await.map_err(|failure| self.fail(failure))?;
         let primary = self.await_members().await?;
         if self.plan.pause {
-            self.stage("the pause ends");
+            self.stage("resume automatic failover");
             primary.resume().await.map_err(|failure| self.fail(failure))?;
         }
         Ok(primary)
@@ -196,7 +197,7 @@ impl<'a> Run<'a> {
         }
         self.judge(&join_all(others.iter().map(|(remote, plan)| self.host(phase, remote, plan))).await)?;
         if phase == Phase::Ensemble {
-            self.reporter.say(&Event::Waiting { what: "ZooKeeper has a quorum".to_owned() });
+            self.reporter.say(&Event::Waiting { what: "ZooKeeper quorum".to_owned() });
             let changed = hosts.iter().filter(|(_, plan)| plan.in_phase(phase).next().is_some());
             self.judge(&join_all(changed.map(|(remote, _)| remote.await_zookeeper())).await)?;
         }
@@ -205,7 +206,7 @@ impl<'a> Run<'a> {
 
     /// One host: files and the restarts that they need, between two gates. Whatever fails leaves the next host as it is.
     async fn turn(&self, (remote, plan): Work<'a>, agents: &[String]) -> Result<(), Failure> {
-        self.stage(format!("{} alone", plan.host));
+        self.stage(format!("rolling change on {}", plan.host));
         let member = remote.host.has(Role::Postgres);
         let paused = self.plan.pause || self.facts.values().any(|facts| facts.paused);
         if plan.in_phase(Phase::Ensemble).next().is_some() {
@@ -248,7 +249,7 @@ impl<'a> Run<'a> {
     /// Has Postgres restarted where a setting waits for that, and tells how it goes.
     async fn settle(&self, remote: &Remote<'_>, agents: &[String]) -> Result<(), Failure> {
         let tell = |why: &str| {
-            let (host, step) = (remote.name(), "wait for a whole cluster".to_owned());
+            let (host, step) = (remote.name(), "wait for a healthy cluster".to_owned());
             self.reporter.say(&Event::StepWaits { host, step, why: why.to_owned() });
         };
         remote.settle(agents, tell).await
@@ -280,10 +281,10 @@ impl<'a> Run<'a> {
             return Ok(());
         }
         Err(Failure {
-            hint: Some("mend the others first; nothing that runs was interrupted".to_owned()),
+            hint: Some("fix the other hosts first; no running service was interrupted".to_owned()),
             ..remote.failure(
                 "restart the ZooKeeper server",
-                format!("{others} of the other {} servers are at work: without this one nobody could lead", all - 1),
+                format!("{others} of the other {} servers are running: stopping this one would lose quorum", all - 1),
             )
         })
     }
@@ -344,7 +345,7 @@ impl<'a> Run<'a> {
         if !self.interrupt.is_asked() {
             return Ok(());
         }
-        let hint = Some("run again to go on from here".to_owned());
+        let hint = Some("run again to continue".to_owned());
         Err(Failure { hint, ..remote.failure(step, INTERRUPTED) })
     }
 
@@ -353,7 +354,7 @@ impl<'a> Run<'a> {
         match &plan.manifest {
             Some(manifest) => {
                 remote.apply(manifest, |_| {}).await?;
-                remote.order("end what was begun", &format!("rm -f {BEGUN}")).await
+                remote.order("clear the unfinished-run marker", &format!("rm -f {BEGUN}")).await
             }
             None => Ok(()),
         }
@@ -366,7 +367,8 @@ impl<'a> Run<'a> {
         };
         let changed = self.plan.hosts.iter().any(touches);
         if changed {
-            self.reporter.say(&Event::Waiting { what: "one member is the primary, the others follow it".to_owned() });
+            self.reporter
+                .say(&Event::Waiting { what: "one primary, with the other members as its standbys".to_owned() });
         }
         // A role read on one host may be gone when another host answers: a second look settles it. Where nobody leads, as after an outage of all,
         // members agree on somebody first.
@@ -396,11 +398,11 @@ impl<'a> Run<'a> {
             host: None,
             step: "find the primary".to_owned(),
             cause: if names.is_empty() {
-                "every member is a replica".to_owned()
+                "every member is a standby".to_owned()
             } else {
-                format!("more than one member says it is the primary: {}", names.join(", "))
+                format!("more than one member reports that it is the primary: {}", names.join(", "))
             },
-            hint: Some("look at `pghactl list` and `journalctl -u pgha-agent` on the database hosts".to_owned()),
+            hint: Some("check `pghactl list` and `journalctl -u pgha-agent` on the database hosts".to_owned()),
         }))
     }
 
@@ -423,8 +425,13 @@ impl<'a> Run<'a> {
             return Ok(());
         }
         blueprint.secrets.are_set().map_err(|error| {
-            let (step, cause) = ("keep the secrets".to_owned(), error.to_string());
-            self.fail(Failure { host: None, step, cause, hint: Some("run again: it sets them once more".to_owned()) })
+            let (step, cause) = ("save the secrets file".to_owned(), error.to_string());
+            self.fail(Failure {
+                host: None,
+                step,
+                cause,
+                hint: Some("run again to set the passwords again".to_owned()),
+            })
         })
     }
 }

@@ -100,8 +100,7 @@ impl Remote<'_> {
         for (other, seen) in others.iter().zip(seen) {
             if !seen?.ok() {
                 let cause = format!(
-                    "{} does not see what {} has written to {}: that directory must be one and the same on all database \
-                     hosts. Mount it there, and run again",
+                    "{} cannot see the file that {} wrote to {}: mount the same shared directory on all database hosts, and run again",
                     other.name(),
                     self.name(),
                     archive.display()
@@ -135,7 +134,7 @@ impl Remote<'_> {
             Ok(count)
         } else {
             let cause = format!(
-                "the last segment was not archived ({count} were before){}",
+                "the last WAL segment was not archived ({count} archived before it){}",
                 self.journal(units::POSTGRES).await
             );
             Err(self.failure(step, cause))

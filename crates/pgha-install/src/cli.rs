@@ -9,41 +9,40 @@ use pgha_install::run::Aim;
 
 const AFTER: &str = "\
 WHAT IT DOES
-  Connects to every host of the inventory over SSH, looks at it, compares
-  what is there with what the inventory asks for, prints the differences,
-  removes them and checks the finished cluster through the balancer. Running
-  it again changes nothing where nothing differs. An interrupted run is
-  resumed by running it again.
+  Connects to every host of the inventory over SSH, compares its state with
+  the inventory, prints a plan, applies it and verifies the cluster through
+  HAProxy. Runs are idempotent: hosts that match the inventory are left
+  unchanged. To resume an interrupted run, run the same command again.
 
 FILES
   STEM is the inventory's path without `.toml`.
-  STEM.secrets.toml   passwords, made once; keep it with the inventory
-  STEM.log            events of every run, one JSON object a line
-  STEM.figures.json   what `check` has measured last
-  STEM.pki/           the cluster's own authority, the hosts' certificates
-  STEM.toml.old       the inventory before `remove` or `replace` has changed it
-  ~/.ssh/known_hosts  keys of the hosts, unless ssh.known_hosts of the
+  STEM.secrets.toml   generated passwords; keep it with the inventory
+  STEM.log            events of every run, one JSON object per line
+  STEM.figures.json   the latest measurements of `check`
+  STEM.pki/           the cluster CAs and the hosts' certificates
+  STEM.toml.old       the inventory before `remove` or `replace` changed it
+  ~/.ssh/known_hosts  SSH host keys, unless ssh.known_hosts in the
                       inventory names another file
 
 EXIT STATUS
-  0  the cluster is as the inventory says (--plan: the plan was made)
+  0  the cluster matches the inventory (--plan: the plan was printed)
   1  failed, declined or refused by a check; the message names host, step,
      cause and what to try
-  2  wrong usage, or an inventory or program that cannot be used
+  2  invalid usage, inventory or binaries
   3  with --plan --check: there are differences
-  4  some hosts failed, others have gone on; run again when the cause is
-     removed (status: something is to be looked after)
+  4  some hosts failed, the others were updated; fix the cause and run
+     again (status: the cluster needs attention)
 
 EXAMPLES
-  pgha-install check inventory.toml              see whether the hosts are fit
-  pgha-install inventory.toml                    install, or bring up to date
-  pgha-install status inventory.toml             show how the hosts are
+  pgha-install check inventory.toml              run the preflight checks
+  pgha-install inventory.toml                    install or update the cluster
+  pgha-install status inventory.toml             show the state of the hosts
   pgha-install inventory.toml --plan             show what would change
   pgha-install inventory.toml --plan --check     the same for scripts
-  pgha-install replace inventory.toml db1 db4    another host in the place of a dead one
-  pgha-install rotate inventory.toml             another authority and new certificates
-  pgha-install rotate inventory.toml --passwords other passwords for the cluster's own roles
-  pgha-install inventory.toml --accept-host-key  first contact with new hosts
+  pgha-install replace inventory.toml db1 db4    replace a failed host
+  pgha-install rotate inventory.toml             rotate the CA and certificates
+  pgha-install rotate inventory.toml --passwords rotate the internal passwords
+  pgha-install inventory.toml --accept-host-key  connect to new hosts
 
 docs/reference/inventory.md describes every section and key of the inventory.";
 
@@ -60,7 +59,7 @@ docs/reference/inventory.md describes every section and key of the inventory.";
     disable_help_subcommand = true
 )]
 pub(crate) struct Cli {
-    /// The inventory: hosts, their roles, a few choices (TOML)
+    /// The inventory: hosts, their roles and cluster options (TOML)
     #[arg(value_name = "INVENTORY", required = true)]
     inventory: Option<PathBuf>,
 
@@ -75,19 +74,19 @@ pub(crate) struct Cli {
     #[arg(long, requires = "plan", global = true)]
     pub(crate) check: bool,
 
-    /// Do not ask before something that disturbs a running cluster
+    /// Do not prompt before changes that disrupt a running cluster
     #[arg(long, short = 'y', global = true)]
     pub(crate) yes: bool,
 
-    /// Accept unknown host keys and record them; a changed key is refused all the same
+    /// Accept unknown host keys and record them; a changed key is still rejected
     #[arg(long, global = true)]
     pub(crate) accept_host_key: bool,
 
-    /// A file whose first line is the password that sudo asks for on the hosts; without it you are asked
+    /// Read the sudo password for the hosts from the first line of this file instead of prompting
     #[arg(long, value_name = "FILE", global = true)]
     pub(crate) sudo_password_file: Option<PathBuf>,
 
-    /// Where the pgha-agent, pgha-guard and pghactl to install are [default: beside pgha-install]
+    /// Directory with the pgha-agent, pgha-guard and pghactl binaries [default: that of pgha-install]
     #[arg(long, value_name = "DIRECTORY", global = true)]
     pub(crate) programs: Option<PathBuf>,
 
@@ -99,21 +98,21 @@ pub(crate) struct Cli {
 /// What to do in place of an installation.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// See whether the hosts are fit: everything that speaks against a run, and what disks and network can do
+    /// Run the preflight checks, and measure disk and network latency
     Check {
-        /// The inventory: hosts, their roles, a few choices (TOML)
+        /// The inventory: hosts, their roles and cluster options (TOML)
         #[arg(value_name = "INVENTORY")]
         inventory: PathBuf,
     },
-    /// Show how the hosts are: members, ZooKeeper, services, and what differs from the inventory
+    /// Show the state of members, ZooKeeper and services, and differences from the inventory
     Status {
-        /// The inventory: hosts, their roles, a few choices (TOML)
+        /// The inventory: hosts, their roles and cluster options (TOML)
         #[arg(value_name = "INVENTORY")]
         inventory: PathBuf,
     },
-    /// Restart what pgha runs, one host after the other, the primary last and after it has handed over
+    /// Restart services one host at a time; the primary goes last, after a switchover
     Restart {
-        /// The inventory: hosts, their roles, a few choices (TOML)
+        /// The inventory: hosts, their roles and cluster options (TOML)
         #[arg(value_name = "INVENTORY")]
         inventory: PathBuf,
 
@@ -121,13 +120,13 @@ pub(crate) enum Verb {
         #[arg(value_name = "HOST")]
         hosts: Vec<String>,
 
-        /// Only what runs for this role; may be repeated
+        /// Only the services of this role; may be repeated
         #[arg(long, value_parser = ["postgres", "zookeeper", "haproxy", "archive"])]
         role: Vec<String>,
     },
-    /// Reboot hosts, one after the other, the primary last and after it has handed over
+    /// Reboot hosts one at a time; the primary goes last, after a switchover
     Reboot {
-        /// The inventory: hosts, their roles, a few choices (TOML)
+        /// The inventory: hosts, their roles and cluster options (TOML)
         #[arg(value_name = "INVENTORY")]
         inventory: PathBuf,
 
@@ -135,13 +134,13 @@ pub(crate) enum Verb {
         #[arg(value_name = "HOST")]
         hosts: Vec<String>,
 
-        /// Only where a newer kernel or library waits for it
+        /// Only hosts that need a reboot for a kernel or library update
         #[arg(long)]
         needed: bool,
     },
-    /// Bring PostgreSQL and all other packages that pgha uses to their newest minor versions, one host after the other
+    /// Upgrade PostgreSQL and the other packages that pgha uses to their latest minor versions, one host at a time
     Upgrade {
-        /// The inventory: hosts, their roles, a few choices (TOML)
+        /// The inventory: hosts, their roles and cluster options (TOML)
         #[arg(value_name = "INVENTORY")]
         inventory: PathBuf,
 
@@ -149,74 +148,73 @@ pub(crate) enum Verb {
         #[arg(value_name = "HOST")]
         hosts: Vec<String>,
     },
-    /// Take hosts out of the cluster, and out of the inventory; their data stay there
+    /// Remove hosts from the cluster and the inventory; their data is kept
     Remove {
-        /// The inventory: hosts, their roles, a few choices (TOML)
+        /// The inventory: hosts, their roles and cluster options (TOML)
         #[arg(value_name = "INVENTORY")]
         inventory: PathBuf,
 
-        /// Names of the hosts; they need not answer
+        /// Names of the hosts; they may be unreachable
         #[arg(value_name = "HOST", required = true)]
         hosts: Vec<String>,
 
-        /// Remove databases, backups and the like as well
+        /// Also delete databases, backups and other data
         #[arg(long)]
         with_data: bool,
     },
-    /// Put another host in the place of one, which may be dead: with the same roles, in the cluster and in the inventory
+    /// Replace a host, which may be down, with a new one that has the same roles; updates the inventory
     Replace {
-        /// The inventory: hosts, their roles, a few choices (TOML)
+        /// The inventory: hosts, their roles and cluster options (TOML)
         #[arg(value_name = "INVENTORY")]
         inventory: PathBuf,
 
-        /// The host that goes
+        /// The host to replace
         old: String,
 
-        /// The name of the host that comes
+        /// The name of the new host
         new: String,
 
         /// Its address [default: its name]
         #[arg(long)]
         address: Option<String>,
 
-        /// Its address for the other hosts, where that is another one
+        /// Its address on the cluster network, if different
         #[arg(long, value_name = "ADDRESS")]
         cluster_address: Option<String>,
     },
-    /// End the cluster: take from all hosts what was put there; data stay
+    /// Stop the cluster and uninstall pgha from all hosts; data is kept
     Destroy {
-        /// The inventory: hosts, their roles, a few choices (TOML)
+        /// The inventory: hosts, their roles and cluster options (TOML)
         #[arg(value_name = "INVENTORY")]
         inventory: PathBuf,
 
-        /// The cluster's name, in place of the question for it; --yes is not enough
+        /// Confirm with the cluster's name instead of at the prompt; --yes is not enough
         #[arg(long)]
         name: Option<String>,
 
-        /// Remove databases, backups and the like as well
+        /// Also delete databases, backups and other data
         #[arg(long)]
         with_data: bool,
     },
-    /// Give all hosts certificates of another authority, or other passwords, while the cluster goes on
+    /// Rotate the CA and all certificates, or passwords, without downtime
     Rotate {
-        /// The inventory: hosts, their roles, a few choices (TOML)
+        /// The inventory: hosts, their roles and cluster options (TOML)
         #[arg(value_name = "INVENTORY")]
         inventory: PathBuf,
 
-        /// Only make the other authority known to the hosts, so that clients can learn of it; the next `rotate` goes on
+        /// Only distribute the new CA certificate, so that clients can trust it first; the next `rotate` continues
         #[arg(long, conflicts_with_all = ["passwords", "role", "host_keys"])]
         announce: bool,
 
-        /// In place of certificates: the passwords of the cluster's own roles, of REST, of the statistics and of ZooKeeper's administrator
+        /// Rotate passwords instead: those of the internal roles, the REST API, the statistics page and the ZooKeeper administrator
         #[arg(long)]
         passwords: bool,
 
-        /// In place of certificates: the password of this role, which owns databases; its clients need the new one from then on
+        /// Rotate this database owner's password instead; its clients need the new one to connect
         #[arg(long, value_name = "OWNER")]
         role: Vec<String>,
 
-        /// In place of certificates: put on record which SSH host keys the hosts have now, and strike off those that they
-        /// have no more
+        /// Update known_hosts instead: record the hosts' current SSH keys and remove the obsolete ones
         #[arg(long, conflicts_with_all = ["passwords", "role"])]
         host_keys: bool,
     },

@@ -19,7 +19,7 @@ impl Remote<'_> {
     pub(crate) async fn set(&self, changes: &[SettingChange]) -> Result<(), Failure> {
         let words = changes.iter().map(|change| quote(&format!("{}={}", change.name, change.after)));
         let script = words.fold(format!("{PGHACTL} config set"), |text, word| format!("{text} {word}"));
-        self.order("change the cluster's settings", &script).await
+        self.order("change the cluster settings", &script).await
     }
 
     /// Notes that the installer pauses the cluster: a later run ends the pause where this one is broken off.
@@ -34,17 +34,17 @@ impl Remote<'_> {
 
     /// A standby takes over.
     pub(crate) async fn switch_over(&self) -> Result<(), Failure> {
-        self.order("hand over", &format!("{PGHACTL} switchover --yes")).await
+        self.order("switch over", &format!("{PGHACTL} switchover --yes")).await
     }
 
     /// Ends the pause.
     pub(crate) async fn resume(&self) -> Result<(), Failure> {
-        self.order("end the pause", &format!("{PGHACTL} resume")).await
+        self.order("resume automatic failover", &format!("{PGHACTL} resume")).await
     }
 
     /// Removes the mark of a pause that is over.
     pub(crate) async fn forget_pause(&self) -> Result<(), Failure> {
-        self.order("end the pause", &format!("rm -f {PAUSED}")).await
+        self.order("resume automatic failover", &format!("rm -f {PAUSED}")).await
     }
 
     pub(crate) async fn order(&self, step: &str, script: &str) -> Result<(), Failure> {
@@ -60,7 +60,7 @@ impl Remote<'_> {
         secrets: &Secrets,
         waits: bool,
     ) -> Result<(), Failure> {
-        let step = "make roles, passwords and databases";
+        let step = "create roles and databases, set passwords";
         let sql =
             sql(plan, waits, |owner| postgres_protocol::password::scram_sha_256(secrets.of_role(owner).as_bytes()));
         let script = format!(

@@ -230,7 +230,7 @@ pub enum FactsError {
     #[error(transparent)]
     Ssh(#[from] SshError),
     /// The script did not come to its end.
-    #[error("the host did not answer what it was asked (exit status {status}): {said}")]
+    #[error("cannot collect facts from the host (exit status {status}): {said}")]
     Cut {
         /// Exit status of the script.
         status: u32,

@@ -98,16 +98,16 @@ pub fn judge(cluster: &Cluster, all: &BTreeMap<String, Figures>) -> Verdict {
     for (host, figures) in all {
         for (address, port, how) in &figures.closed {
             let why = match how.as_str() {
-                "silent" => "a firewall in between drops what is sent there",
-                _ => "a firewall refuses it, or nothing can listen there",
+                "silent" => "a firewall drops the packets",
+                _ => "a firewall rejects the connection, or the port cannot be bound",
             };
-            closed.push(format!("{host} does not reach port {port} of {}: {why}", name(address)));
+            closed.push(format!("{host} cannot reach port {port} of {}: {why}", name(address)));
         }
         if !figures.clock {
-            remarks.push(format!("{host}: no time service keeps its clock (`apt-get install chrony`)"));
+            remarks.push(format!("{host}: the clock is not synchronized by NTP (`apt-get install chrony`)"));
         }
         for manager in &figures.managers {
-            remarks.push(format!("{host}: {manager} runs there, and may manage a Postgres of its own"));
+            remarks.push(format!("{host}: {manager} is running and may manage another PostgreSQL instance"));
         }
         for (address, bytes) in &figures.mtu {
             let back = all.get(&name(address)).and_then(|peer| {
@@ -115,7 +115,10 @@ pub fn judge(cluster: &Cluster, all: &BTreeMap<String, Figures>) -> Verdict {
                 peer.mtu.get(&own.cluster_address)
             });
             if back.is_some_and(|back| back < bytes) {
-                remarks.push(format!("{host} sends longer packets ({bytes} bytes) than {} does to it", name(address)));
+                remarks.push(format!(
+                    "{host} uses a larger MTU ({bytes} bytes) than {} on the path between them",
+                    name(address)
+                ));
             }
         }
     }
@@ -156,7 +159,7 @@ mod tests {
         };
         let verdict = judged(&text(300, "0.0012"));
         assert_eq!((verdict.timing, verdict.remarks.len()), (Some(Profile::Fast), 3), "{verdict:?}");
-        assert!(verdict.closed[0].starts_with("b does not reach port 2181 of a: a firewall"), "{verdict:?}");
+        assert!(verdict.closed[0].starts_with("b cannot reach port 2181 of a: a firewall"), "{verdict:?}");
         assert_eq!(judged(&text(300, "0.2")).timing, Some(Profile::Balanced));
         assert_eq!(judged(&text(90_000_000, "9e-05")).timing, None);
         assert_eq!(Figures::read("clock\tyes\n"), None, "it was cut off");

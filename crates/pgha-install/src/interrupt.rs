@@ -22,7 +22,7 @@ impl Interrupt {
                     // What runs on a host ends with the connection, or holds the host's lock until it has ended.
                     std::process::exit(BROKEN_OFF);
                 }
-                let text = "ending after the steps at hand; again to break them off";
+                let text = "stopping after the current steps; interrupt again to abort them";
                 // With nowhere to say it, the run ends all the same.
                 let _closed = writeln!(std::io::stderr(), "\n{text}");
             }

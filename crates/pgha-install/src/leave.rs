@@ -13,7 +13,7 @@ use crate::role::Phase;
 
 /// A host that cannot be cleaned leaves all the same, once nobody hears of it.
 fn sick(failure: Failure) -> Failure {
-    let hint = "run again; where the host is broken, switch it off first: it leaves without being cleaned".to_owned();
+    let hint = "run again; if the host is broken, power it off first, and it is removed without cleanup".to_owned();
     Failure { hint: failure.hint.or(Some(hint)), ..failure }
 }
 
@@ -28,7 +28,7 @@ impl Run<'_> {
         let mut leaving = self.work(&self.plan.leaving.iter().collect::<Vec<_>>());
         leaving.sort_by_key(|(_, plan)| leads(&plan.host));
         for (remote, plan) in leaving.into_iter().filter(|(_, plan)| plan.in_phase(Phase::Agents).next().is_some()) {
-            self.stage(format!("{} leaves", plan.host));
+            self.stage(format!("remove {}", plan.host));
             // One that is in use may be the last that the others can do with.
             let in_use = !paused && self.facts.get(&plan.host).is_some_and(Facts::is_in_use);
             if let Some(member) = members.first().filter(|_| in_use) {
@@ -45,7 +45,7 @@ impl Run<'_> {
 
     /// A standby takes over from `primary`; `member` is asked for it.
     pub(crate) async fn hand_over(&self, member: &Remote<'_>, primary: &Remote<'_>) -> Result<(), Failure> {
-        self.told(primary, "hand over", member.switch_over()).await
+        self.told(primary, "switch over", member.switch_over()).await
     }
 
     /// Takes away what is left on hosts that have left.
@@ -54,7 +54,7 @@ impl Run<'_> {
         if leaving.iter().all(|(_, plan)| plan.items.is_empty()) {
             return Ok(());
         }
-        self.stage("what is left on hosts that have left");
+        self.stage("clean up removed hosts");
         let cleared = leaving.into_iter().map(|(remote, plan)| self.host(Phase::Cluster, remote, plan));
         let cleared = join_all(cleared).await.into_iter().map(|cleared| cleared.map_err(sick));
         self.judge(&cleared.collect::<Vec<_>>())

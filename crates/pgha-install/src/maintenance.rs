@@ -120,14 +120,15 @@ impl Maintenance {
         let mut items = Vec::new();
         let mut add = |phase, id: &str, change| items.push(Item { phase, id: id.to_owned(), change });
         let balances = host.has(Role::Haproxy);
-        let ends = |what: &str| Danger::Disturbance(format!("{what} ends every connection that runs through it"));
+        let ends = |what: &str| Danger::Disturbance(format!("{what} closes all connections through this HAProxy"));
         if let Kind::Reboot(needed) = self.kind {
             if needs.reboot || !needed {
                 let reboot = Change::new(ChangeKind::Restart, Operation::Reboot);
                 let alone = host.has(Role::Zookeeper) && cluster.with(Role::Zookeeper).count() == 1;
-                let stops = || "it has the only ZooKeeper server: the database stops until it is back".to_owned();
+                let stops =
+                    || "it runs the only ZooKeeper server: the database is unavailable until it is back".to_owned();
                 let danger =
-                    alone.then(|| Danger::Disturbance(stops())).or_else(|| balances.then(|| ends("its reboot")));
+                    alone.then(|| Danger::Disturbance(stops())).or_else(|| balances.then(|| ends("the reboot")));
                 add(Phase::Ensemble, REBOOT, reboot.endangers(danger.or_else(|| hands_over(host, facts))));
             }
             return items;
@@ -141,7 +142,7 @@ impl Maintenance {
             let names = needs.newer.iter().map(|it| it.name.clone()).collect();
             let danger = balances && needs.newer.iter().any(|it| it.name == "haproxy");
             let upgrade = Change::new(ChangeKind::Restart, Operation::UpgradePackages { names });
-            let upgrade = upgrade.detailed(detail.collect()).endangers(danger.then(|| ends("a newer haproxy")));
+            let upgrade = upgrade.detailed(detail.collect()).endangers(danger.then(|| ends("upgrading haproxy")));
             add(Phase::Prepare, PACKAGES, upgrade);
         }
         // Packages whose newer version a unit runs with after its next start alone.
@@ -168,7 +169,8 @@ impl Maintenance {
             }
         }
         if wanted(Role::Postgres) && facts.runs(units::POSTGRES) && is_old(units::POSTGRES, &["postgresql-15"]) {
-            let restart = order("restart Postgres", format!("{PGHACTL} restart {} --yes", host.name), units::POSTGRES);
+            let restart =
+                order("restart PostgreSQL", format!("{PGHACTL} restart {} --yes", host.name), units::POSTGRES);
             add(Phase::Agents, POSTGRES, restart.endangers(hands_over(host, facts)));
         }
         items
@@ -177,7 +179,7 @@ impl Maintenance {
 
 fn hands_over(host: &Host, facts: &Facts) -> Option<Danger> {
     let leads = host.has(Role::Postgres) && facts.is_primary();
-    leads.then(|| Danger::Disturbance("it is the primary: a standby takes over first".to_owned()))
+    leads.then(|| Danger::Disturbance("it is the primary: a switchover comes first".to_owned()))
 }
 
 fn order(summary: &str, script: String, unit: &str) -> Change {
@@ -215,7 +217,7 @@ mod tests {
         assert_eq!(needs.newer.len(), 1, "a new dependency is no newer version");
         assert_eq!(
             summaries(&maintenance(Kind::Upgrade), &cluster, needs.clone()),
-            ["a upgrade postgresql-15", "a restart pgha-pgbackrest.service", "a restart Postgres"]
+            ["a upgrade postgresql-15", "a restart pgha-pgbackrest.service", "a restart PostgreSQL"]
         );
         assert_eq!(summaries(&maintenance(Kind::Upgrade), &cluster, Needs::default()), Vec::<String>::new());
         assert_eq!(summaries(&maintenance(Kind::Reboot(true)), &cluster, needs), ["a reboot"]);
@@ -227,7 +229,7 @@ mod tests {
                 "b restart pgha-pgbackrest.service",
                 "b restart pgha-guard.service",
                 "b restart pgha-agent.service",
-                "b restart Postgres"
+                "b restart PostgreSQL"
             ]
         );
     }

@@ -91,8 +91,9 @@ impl Manifest {
         let gone = || self.resources.iter().filter(|(id, _)| !wanted.resources.contains_key(*id));
         let units = gone().filter_map(|(id, _)| {
             let unit = id.strip_prefix("unit ")?.to_owned();
-            let danger =
-                Danger::Disturbance(format!("{unit} is stopped for good: the inventory has no use for it here"));
+            let danger = Danger::Disturbance(format!(
+                "{unit} will be stopped and disabled: the inventory no longer needs it on this host"
+            ));
             Some((id.clone(), Change::new(ChangeKind::Remove, Operation::StopUnit { unit }).endangers(Some(danger))))
         });
         let files = gone().filter_map(|(id, sum)| {
@@ -120,7 +121,7 @@ mod tests {
             manifest(&["directory /data", "file /etc/a", "file /etc/b", "packages", "unit a.service", "user u"]);
         let leftovers = before.leftovers(&manifest(&["file /etc/b"]));
         let summaries: Vec<&str> = leftovers.iter().map(|(_, change)| change.summary.as_str()).collect();
-        assert_eq!(summaries, ["stop a.service for good", "remove /etc/a"]);
+        assert_eq!(summaries, ["stop and disable a.service", "remove /etc/a"]);
         assert_eq!(serde_json::from_str::<Manifest>(&before.text()).unwrap(), before);
     }
 }

@@ -147,18 +147,18 @@ impl Operation {
     pub fn summary(&self, anew: bool) -> String {
         match self {
             Self::WriteFile(WriteFile { path, .. }) if anew => format!("write {path}"),
-            Self::MakeDirectory { path, .. } if anew => format!("make {path}"),
+            Self::MakeDirectory { path, .. } if anew => format!("create {path}"),
             Self::WriteFile(WriteFile { path, .. }) | Self::MakeDirectory { path, .. } => format!("change {path}"),
             Self::RemoveFile { path, .. } => format!("remove {path}"),
             Self::InstallPackages { names } => format!("install {}", names.join(" ")),
             Self::UpgradePackages { names } => format!("upgrade {}", names.join(" ")),
-            Self::RestorePackages => "bring back the versions of before".to_owned(),
+            Self::RestorePackages => "restore the previous package versions".to_owned(),
             Self::Reboot => "reboot".to_owned(),
             Self::AddUser { name, .. } => format!("add user {name}"),
             Self::MaskUnit { unit } => format!("mask {unit}"),
-            Self::ReloadSystemd => "make systemd read its files again".to_owned(),
+            Self::ReloadSystemd => "reload systemd".to_owned(),
             Self::RunUnit { unit, verb, .. } => format!("{verb} {unit}"),
-            Self::StopUnit { unit } => format!("stop {unit} for good"),
+            Self::StopUnit { unit } => format!("stop and disable {unit}"),
             Self::RunScript { summary, .. } => summary.clone(),
         }
     }

@@ -41,8 +41,8 @@ impl Run<'_> {
         let roles = join_all(known.iter().map(|member| self.member(member, true))).await;
         let primary = known.iter().zip(roles).find(|(_, role)| matches!(role, Ok(MemberRole::Primary)));
         let Some((primary, _)) = primary else {
-            let cause = "no member is the primary at the moment".to_owned();
-            let hint = Some("run again when one is: it goes on from there".to_owned());
+            let cause = "the cluster currently has no primary".to_owned();
+            let hint = Some("run again when there is a primary; the run continues from this step".to_owned());
             return Err(self.fail(Failure { host: None, step: "set passwords".to_owned(), cause, hint }));
         };
         // The primary's agent sets the passwords back to those of its own secrets file, even if its host is about to leave.

@@ -34,13 +34,13 @@ pub enum PlanError {
         source: RenderError,
     },
     /// A member that does not answer could not log in to the others afterwards.
-    #[error("other passwords need every member: one that has the old ones could not follow the primary any more")]
+    #[error("changing passwords requires every member: one with the old passwords could no longer replicate")]
     PasswordsNeedAll {
         /// The member.
         host: String,
     },
     /// A member that does not answer counts its lease by the timing of before.
-    #[error("another timing needs every member: one that counts its lease by the old one might lead with it")]
+    #[error("changing `timing` requires every member: one with the old lease duration could become the leader")]
     TimingNeedsAll {
         /// The member.
         host: String,
@@ -60,9 +60,9 @@ impl PlanError {
         match self {
             Self::Render { .. } => None,
             Self::PasswordsNeedAll { .. } => {
-                Some("wait until it is back; or `pgha-install remove` it, where it is gone for good")
+                Some("wait until the host is back, or run `pgha-install remove` if it is permanently lost")
             }
-            Self::TimingNeedsAll { .. } => Some("wait until it is back, or leave `timing` as it was"),
+            Self::TimingNeedsAll { .. } => Some("wait until the host is back, or leave `timing` unchanged"),
         }
     }
 }
@@ -341,7 +341,7 @@ impl Plan {
     pub fn dangers(&self, alive: bool) -> Vec<String> {
         let mut dangers = Vec::new();
         if self.hosts.is_empty() && !self.leaving.is_empty() {
-            dangers.push("the cluster ends: no host is left in it".to_owned());
+            dangers.push("the cluster will be destroyed: no hosts remain".to_owned());
         }
         for plan in self.all() {
             for item in &plan.items {
@@ -354,12 +354,12 @@ impl Plan {
         }
         if self.database.other_passwords {
             dangers.push(
-                "members have other passwords than the secrets file, whose passwords are set now: is that an old copy of it?".to_owned(),
+                "the members' passwords differ from the secrets file and will be overwritten: check that the file is not an outdated copy".to_owned(),
             );
         }
         let owners = self.database.passwords.iter().filter(|role| ROLES.iter().all(|(own, _)| own != role));
         dangers.extend(
-            owners.map(|owner| format!("{owner} gets another password: its clients need that for new connections")),
+            owners.map(|owner| format!("the password of {owner} will change: its clients need the new one to connect")),
         );
         if self.synchronous_gap {
             dangers.push(
@@ -370,12 +370,12 @@ impl Plan {
         }
         if self.pause {
             dangers.push(
-                "the cluster is paused until all members have the new timing: nobody takes over meanwhile".to_owned(),
+                "the cluster is paused until all members have the new timing: there is no automatic failover during that time".to_owned(),
             );
         }
         let named = self.settings.iter().filter(|change| !change.former_default);
         dangers.extend(named.map(|SettingChange { name, before, after, .. }| {
-            format!("the cluster has {name} = {before}, and gets {after}: take that out of the inventory to keep what somebody has set")
+            format!("{name} will change from {before} to {after}: remove it from the inventory to keep the cluster's current value")
         }));
         dangers
     }
@@ -399,16 +399,19 @@ impl fmt::Display for Plan {
             }
         }
         if self.pause {
-            writeln!(f, "The cluster is paused until all members have the new timing: nobody takes over meanwhile.")?;
+            writeln!(
+                f,
+                "The cluster is paused until all members have the new timing: there is no automatic failover during that time."
+            )?;
         }
         if let Some(EnsembleChange { before, after, unlists_clients }) = &self.ensemble {
             writeln!(f, "ensemble:")?;
             if before != after {
-                writeln!(f, "  ~ change ZooKeeper's servers")?;
+                writeln!(f, "  ~ reconfigure the ZooKeeper ensemble")?;
                 writeln!(f, "      -{}\n      +{}", before.join(", "), after.join(", "))?;
             }
             if *unlists_clients {
-                writeln!(f, "  ~ leave port {ZOOKEEPER_PORT} to each server's own settings")?;
+                writeln!(f, "  ~ move port {ZOOKEEPER_PORT} from the ensemble configuration to each server's own")?;
             }
         }
         if !self.settings.is_empty() {
@@ -425,13 +428,13 @@ impl fmt::Display for Plan {
         if !self.database.is_empty() {
             writeln!(f, "database:")?;
             for owner in &self.database.owners {
-                writeln!(f, "  + make role {owner}")?;
+                writeln!(f, "  + create role {owner}")?;
             }
             for role in &self.database.passwords {
-                writeln!(f, "  ~ set the password of {role}; the old one is refused from then on")?;
+                writeln!(f, "  ~ set the password of {role}; the old one stops working")?;
             }
             for database in &self.database.databases {
-                writeln!(f, "  + make database {} owned by {}", database.name, database.owner)?;
+                writeln!(f, "  + create database {} owned by {}", database.name, database.owner)?;
             }
         }
         let hosts = self.all().filter(|host| !host.items.is_empty()).count();

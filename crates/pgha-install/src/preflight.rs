@@ -42,7 +42,7 @@ pub fn judge(blueprint: &Blueprint, facts: &BTreeMap<String, Facts>) -> Findings
         if !facts.root {
             findings.refuse(
                 host,
-                format!("user {} is not root, and sudo is off", host.ssh.user),
+                format!("user {} is not root, and sudo is disabled", host.ssh.user),
                 "remove `sudo = false` from the inventory",
             );
         }
@@ -53,7 +53,7 @@ pub fn judge(blueprint: &Blueprint, facts: &BTreeMap<String, Facts>) -> Findings
         watchdog(cluster, host, facts, &mut findings);
         parameters::judge(host, facts, &mut findings);
         for other in &facts.clusters {
-            findings.remarks.push(format!("{}: {other} is a cluster of somebody else's, and is left alone", host.name));
+            findings.remarks.push(format!("{}: {other} is not managed by pgha and is left unchanged", host.name));
         }
     }
     duplicate_identities(&known, &mut findings);
@@ -70,11 +70,11 @@ pub fn judge(blueprint: &Blueprint, facts: &BTreeMap<String, Facts>) -> Findings
     findings.remarks.extend(match blueprint.pki.rotation() {
         Rotation::Settled | Rotation::Ending => None,
         Rotation::Announced => {
-            Some("hosts get to know another authority; `pgha-install rotate` goes on from there".to_owned())
+            Some("a CA rotation is in progress (new CA announced); `pgha-install rotate` continues it".to_owned())
         }
-        Rotation::Signing => {
-            Some("hosts get certificates of another authority; `pgha-install rotate` finishes that".to_owned())
-        }
+        Rotation::Signing => Some(
+            "a CA rotation is in progress (certificates being reissued); `pgha-install rotate` completes it".to_owned(),
+        ),
     });
     findings
 }
@@ -91,14 +91,14 @@ fn libraries(cluster: &Cluster, known: &[(&Host, &Facts)], findings: &mut Findin
     let Some((first, base)) = members.next() else { return };
     for (host, facts) in members.filter(|(_, facts)| facts.glibc != base.glibc) {
         let what = format!(
-            "its C library is {}, that of {} is {}: they may sort texts differently, and indexes break with a failover",
+            "it has glibc {}, but {} has {}: collations may differ, which corrupts indexes after a failover",
             facts.glibc, first.name, base.glibc
         );
         if cluster.mixed_glibc {
             findings.remarks.push(format!("{}: {what}", host.name));
         } else {
-            let help = "give all members the same release of the distribution; or set `mixed_glibc = true` in [postgres] where \
-                        all texts are sorted by \"C\"";
+            let help = "run the same distribution release on all members, or set `mixed_glibc = true` in [postgres] if you use \
+             only the \"C\" collation";
             findings.refuse(host, what, help);
         }
     }
@@ -111,7 +111,7 @@ fn distribution(host: &Host, facts: &Facts, findings: &mut Findings) {
     else {
         let why = match (facts.os.as_str(), facts.os_version.as_str()) {
             ("debian", "11") | ("ubuntu", "22.04") => {
-                "; its ZooKeeper (3.4) and polkit (0.105) are too old: polkit there cannot allow one unit only"
+                "; its ZooKeeper (3.4) and polkit (0.105) are too old: that polkit cannot grant access to a single unit"
             }
             _ => "",
         };
@@ -119,13 +119,13 @@ fn distribution(host: &Host, facts: &Facts, findings: &mut Findings) {
         return;
     };
     if !facts.systemd {
-        findings.refuse(host, "systemd does not run this host", "boot it with systemd as its first process");
+        findings.refuse(host, "the host is not running systemd", "boot it with systemd as the init process");
     }
     let installed = facts.packages.contains_key("postgresql-15");
     if host.has(Role::Postgres) && !native && !installed && !facts.candidates.contains_key("postgresql-15") {
         findings.refuse(
             host,
-            format!("{name} does not come with postgresql-15, and its package lists know no other source"),
+            format!("{name} does not ship postgresql-15, and no configured repository provides it"),
             "on the host: apt-get install postgresql-common && /usr/share/postgresql-common/pgdg/apt.postgresql.org.sh -y",
         );
     }
@@ -139,7 +139,7 @@ fn machine(host: &Host, facts: &Facts, programs: &Programs, findings: &mut Findi
         findings.refuse(
             host,
             format!("the host is {}, but pgha-agent is built for {machine}", facts.machine),
-            "build the programs for the host and name their directory with --programs",
+            "build the binaries for the host's architecture and pass their directory with --programs",
         );
     }
 }
@@ -152,13 +152,13 @@ fn disk(host: &Host, facts: &Facts, findings: &mut Findings) {
             findings.refuse(
                 host,
                 format!(
-                    "disk too full: {} needs {} MiB, and {} MiB are free on {}",
+                    "not enough disk space: {} needs {} MiB, but {} MiB are free on {}",
                     disk.path,
                     needed / 1024,
                     disk.free / 1024,
                     disk.target
                 ),
-                format!("make room, or give {} a larger disk", disk.path),
+                format!("free some space, or move {} to a larger disk", disk.path),
             );
         }
     }
@@ -203,7 +203,7 @@ fn ports(cluster: &Cluster, host: &Host, facts: &Facts, findings: &mut Findings)
                     listener.process,
                     if listener.unit.is_empty() { &listener.address } else { &listener.unit }
                 ),
-                format!("{unit} needs it: stop the other one, or choose another port in the inventory"),
+                format!("{unit} needs this port: stop the other process, or choose another port in the inventory"),
             );
         }
     }
@@ -219,7 +219,7 @@ fn watchdog(cluster: &Cluster, host: &Host, facts: &Facts, findings: &mut Findin
         findings.refuse(
             host,
             what,
-            help.unwrap_or_else(|| "set cluster.watchdog = \"automatic\" to do without".to_owned()),
+            help.unwrap_or_else(|| "set cluster.watchdog = \"automatic\" to run without one".to_owned()),
         );
     } else {
         findings.remarks.push(help.map_or(what.clone(), |help| format!("{what}: {help}")));
@@ -235,23 +235,23 @@ fn watchdog_lack(device: &str, facts: &Facts) -> Option<(String, Option<String>)
     let others: Vec<&str> = facts.watchdogs.keys().filter(|other| !same(other)).map(String::as_str).collect();
     let another = match others.as_slice() {
         [] => String::new(),
-        some => format!(", or name another in cluster.watchdog_device ({})", some.join(", ")),
+        some => format!(", or set cluster.watchdog_device to another device ({})", some.join(", ")),
     };
     if !facts.watchdogs.keys().any(same)
         && facts.systemd_watchdog.as_ref().is_none_or(|(systemd_watchdog, _)| !same(systemd_watchdog))
     {
         let first = Facts::is_same_watchdog(device, WATCHDOG);
         if facts.watchdogs.is_empty() && first {
-            let lack = "it has no device, and its kernel has no module softdog".to_owned();
+            let lack = "there is no watchdog device, and the kernel has no softdog module".to_owned();
             return (!facts.softdog).then_some((lack, None));
         }
         let there = if others.is_empty() { "none".to_owned() } else { others.join(", ") };
-        return Some((format!("there is no {device} ({there})"), Some("mend cluster.watchdog_device".to_owned())));
+        return Some((format!("there is no {device} ({there})"), Some("correct cluster.watchdog_device".to_owned())));
     }
     if let Some((_, every)) = facts.systemd_watchdog.as_ref().filter(|(systemd_watchdog, _)| same(systemd_watchdog)) {
-        let help = "set RuntimeWatchdogSec=off in a file of /etc/systemd/system.conf.d there and run `systemctl daemon-reexec`";
+        let help = "set RuntimeWatchdogSec=off in a file in /etc/systemd/system.conf.d on the host and run `systemctl daemon-reexec`";
         return Some((
-            format!("systemd is set to feed {device} (RuntimeWatchdogSec={every})"),
+            format!("systemd is configured to use {device} (RuntimeWatchdogSec={every})"),
             Some(format!("{help}{another}")),
         ));
     }
@@ -260,7 +260,7 @@ fn watchdog_lack(device: &str, facts: &Facts) -> Option<(String, Option<String>)
         return Some((lack, Some(format!("load its driver without nowayout{another}"))));
     }
     let program = facts.watchdog_holder(device)?;
-    Some((format!("{program} holds {device}"), Some(format!("stop and disable that{another}"))))
+    Some((format!("{program} holds {device}"), Some(format!("stop and disable that program{another}"))))
 }
 
 /// Hosts that are copies of one image often share what should tell them apart.
@@ -274,7 +274,7 @@ fn duplicate_identities(known: &[(&Host, &Facts)], findings: &mut Findings) {
         (
             "host name",
             |facts: &Facts| facts.hostname.clone(),
-            "on one of them: hostnamectl set-hostname NAME; or is one address in the inventory wrong?",
+            "on one of them: hostnamectl set-hostname NAME; also check the addresses in the inventory",
         ),
     ] {
         let mut seen: BTreeMap<String, &Host> = BTreeMap::new();
@@ -300,7 +300,7 @@ fn clocks(known: &[(&Host, &Facts)], findings: &mut Findings) {
             findings.refuse(
                 fast,
                 format!("its clock is {}.{} s ahead of {}'s", apart / 1000, apart % 1000 / 100, slow.name),
-                "set the clocks, best by a time service: apt-get install chrony",
+                "synchronize the clocks with NTP: apt-get install chrony",
             );
         }
     }
@@ -381,21 +381,21 @@ mod tests {
         let cases: [Case; 13] = [
             (|facts| facts.os_version = "11".to_owned(), "too old"),
             (|facts| facts.os = "fedora".to_owned(), "is not supported"),
-            (|facts| facts.os_version = "13".to_owned(), "does not come with postgresql-15"),
+            (|facts| facts.os_version = "13".to_owned(), "does not ship postgresql-15"),
             (|facts| facts.machine = "aarch64".to_owned(), "is built for x86_64"),
-            (|facts| facts.disks[0].free = 1024, "disk too full: /var needs 2048 MiB, and 1 MiB"),
+            (|facts| facts.disks[0].free = 1024, "not enough disk space: /var needs 2048 MiB, but 1 MiB"),
             (|facts| facts.machine_id = "id-b".to_owned(), "the same machine-id"),
             (|facts| facts.hostname = "b".to_owned(), "the same host name"),
             (|facts| facts.clock = ClockAhead { least: 90_500, most: 90_900 }, "its clock is 90.5 s ahead of b's"),
             (|facts| facts.root = false, "is not root"),
-            (|facts| facts.systemd = false, "systemd does not run"),
+            (|facts| facts.systemd = false, "not running systemd"),
             (
                 |facts| _ = facts.files.insert("/etc/pgha/secrets.toml".to_owned(), FileFact::default()),
-                "has passwords already (/etc/pgha/secrets.toml), and /nowhere/t.secrets.toml is not there",
+                "already has passwords (/etc/pgha/secrets.toml), but /nowhere/t.secrets.toml is missing",
             ),
             (
                 |facts| _ = facts.files.insert("/etc/pgbackrest/tls/ca.crt".to_owned(), FileFact::default()),
-                "and /nowhere/t.pki/ca.crt is not there",
+                "but /nowhere/t.pki/ca.crt is missing",
             ),
             (
                 |facts| {
@@ -511,7 +511,7 @@ mod tests {
             facts.systemd_watchdog = Some(("/dev/watchdog0".to_owned(), "30s".to_owned()));
         };
         let (refusals, remarks) = watched("required", systemd_watchdog);
-        let what = "a: no kernel watchdog: systemd is set to feed /dev/watchdog (RuntimeWatchdogSec=30s)";
+        let what = "a: no kernel watchdog: systemd is configured to use /dev/watchdog (RuntimeWatchdogSec=30s)";
         assert_eq!(refusals[0].what, what);
         assert!(refusals[0].help.contains("RuntimeWatchdogSec=off"), "{}", refusals[0].help);
         assert_eq!(remarks, [""; 0]);
@@ -543,7 +543,7 @@ mod tests {
         };
         let (refusals, _) = watched("required", stuck);
         assert!(refusals[0].what.contains("nowayout"), "{refusals:?}");
-        assert!(refusals[0].help.ends_with("another in cluster.watchdog_device (/dev/watchdog1)"), "{refusals:?}");
+        assert!(refusals[0].help.ends_with("to another device (/dev/watchdog1)"), "{refusals:?}");
         assert_eq!(watched("required", |facts| facts.softdog = false).0.len(), 1);
         assert_eq!(watched("required", |_| {}), (vec![], vec![]));
     }

@@ -22,7 +22,7 @@ pub struct Programs {
 #[derive(Debug, thiserror::Error)]
 pub enum ProgramError {
     /// It cannot be read.
-    #[error("cannot read {}: {source}; put it beside pgha-install, or name its directory with --programs", path.display())]
+    #[error("cannot read {}: {source}; put it next to pgha-install, or pass its directory with --programs", path.display())]
     Unreadable {
         /// Where it was looked for.
         path: PathBuf,
@@ -30,13 +30,13 @@ pub enum ProgramError {
         source: io::Error,
     },
     /// It is no program for Linux.
-    #[error("{} is not a Linux program (ELF)", path.display())]
+    #[error("{} is not a Linux (ELF) binary", path.display())]
     Foreign {
         /// The file.
         path: PathBuf,
     },
     /// They are for different machines.
-    #[error("the programs in {} are built for different machines", directory.display())]
+    #[error("the binaries in {} are built for different architectures", directory.display())]
     Mixed {
         /// Where they are.
         directory: PathBuf,

@@ -13,7 +13,7 @@ use crate::gate::{ZOOKEEPER, asks_zookeeper};
 use crate::inventory::Role;
 use crate::remote::Remote;
 
-const STEP: &str = "change ZooKeeper's servers";
+const STEP: &str = "reconfigure the ZooKeeper ensemble";
 /// How long the servers may take to know of each other what they have agreed on.
 const PATIENCE: Duration = Duration::from_secs(15);
 
@@ -36,7 +36,7 @@ impl Run<'_> {
         if voters == ensemble.voters && !ensemble.lists_clients {
             return Ok(());
         }
-        self.stage("ZooKeeper's servers");
+        self.stage("ZooKeeper ensemble");
         let wanted = Ensemble { voters, lists_clients: false, ..ensemble };
         server.reconfigure(self.blueprint.secrets.get("zookeeper_password"), &wanted).await
     }
@@ -45,7 +45,7 @@ impl Run<'_> {
 impl Remote<'_> {
     /// The ensemble that this host's server is part of, where that serves.
     pub(crate) async fn ensemble(&self) -> Result<Option<Ensemble>, Failure> {
-        let output = self.run("look at ZooKeeper", &asks_zookeeper("conf"), &[], Duration::from_secs(20)).await?;
+        let output = self.run("check ZooKeeper", &asks_zookeeper("conf"), &[], Duration::from_secs(20)).await?;
         Ok(Ensemble::read(&output.stdout))
     }
 
@@ -57,7 +57,7 @@ impl Remote<'_> {
         let output = self.run(STEP, &script, &asked, Duration::from_secs(60)).await?;
         let received = STANDARD.decode(output.stdout.trim()).unwrap_or_default();
         reconfigured(&received)
-            .map_err(|why| self.failure(STEP, format!("the ensemble keeps those that it has: {why}")))?;
+            .map_err(|why| self.failure(STEP, format!("the ensemble keeps its current servers: {why}")))?;
         let since = Instant::now();
         while since.elapsed() < PATIENCE {
             let now = self.ensemble().await?;
@@ -66,6 +66,6 @@ impl Remote<'_> {
             }
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
-        Err(self.failure(STEP, "the ensemble was asked, and does not have them"))
+        Err(self.failure(STEP, "the ensemble does not list the requested servers after the reconfiguration"))
     }
 }

@@ -77,8 +77,8 @@ impl Remote<'_> {
         let step = "take the lock";
         let script = format!(
             "exec 9<>{LOCK}; if ! flock -n 9; then read -r pid since owner <{LOCK}; \
-             echo \"another run is at work: $owner has held {LOCK} for $(($(date +%s) - since)) s (process $pid)\" >&2; exit {}; fi; \
-             if ! flock -n {STEP} true; then echo \"a step of a run that was broken off still runs: $(cat {STEP})\" >&2; exit {}; fi; \
+             echo \"another run is in progress: $owner has held {LOCK} for $(($(date +%s) - since)) s (process $pid)\" >&2; exit {}; fi; \
+             if ! flock -n {STEP} true; then echo \"a step of an interrupted run is still running: $(cat {STEP})\" >&2; exit {}; fi; \
              echo \"$$ $(date +%s) {owner}\" >{LOCK}; echo held; exec cat >/dev/null",
             HELD.0, LEFT.0
         );
@@ -95,8 +95,8 @@ impl Remote<'_> {
                 return Err(self.failure(step, output.complaint()));
             };
             if began.elapsed() >= patience {
-                let hint = "wait for it to end; if it is dead, end the process on";
-                let hint = Some(format!("{hint} {}: the lock goes with it", self.host.name));
+                let hint = "wait for it to finish; if it hangs, kill the process on";
+                let hint = Some(format!("{hint} {}: that releases the lock", self.host.name));
                 return Err(Failure { hint, ..self.failure(step, why) });
             }
             if told != why {
@@ -116,7 +116,7 @@ impl Remote<'_> {
             return Err(self.failure(step, ordered.complaint()));
         }
         let began = Instant::now();
-        tell("waiting until it is back");
+        tell("waiting for the host to come back");
         while began.elapsed() < patience {
             tokio::time::sleep(Duration::from_secs(1)).await;
             if self.session.renew().await.is_ok()
@@ -128,8 +128,8 @@ impl Remote<'_> {
             }
         }
         Err(Failure {
-            hint: Some("see its console; the hosts that come next are as they were".to_owned()),
-            ..self.failure(step, format!("it is not back after {} s", patience.as_secs()))
+            hint: Some("check its console; the remaining hosts are unchanged".to_owned()),
+            ..self.failure(step, format!("the host is still unreachable after {} s", patience.as_secs()))
         })
     }
 
@@ -176,7 +176,7 @@ impl Remote<'_> {
         let script = format!("journalctl -u {unit} -n 15 --no-pager -o short-iso --no-hostname -q");
         match self.session.run(&script, &[], Duration::from_secs(20)).await {
             Ok(output) if !output.stdout.trim().is_empty() => {
-                format!("\nlast words of {unit}:\n{}", output.stdout.trim_end())
+                format!("\nlast log lines of {unit}:\n{}", output.stdout.trim_end())
             }
             _ => String::new(),
         }

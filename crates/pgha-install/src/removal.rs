@@ -25,7 +25,7 @@ pub(crate) fn changes(cluster: &Cluster, facts: &Facts, with_data: bool) -> Vec<
     let of_member = [units::AGENT, units::POSTGRES, units::GUARD];
     if has(units::AGENT) {
         let hands_over = facts.is_primary() && !cluster.hosts.is_empty();
-        let first = if hands_over { ", which is the primary: a standby takes over first" } else { "" };
+        let first = if hands_over { "; it is the primary, so a switchover comes first" } else { "" };
         let danger = Danger::Disturbance(format!("its member leaves the cluster{first}"));
         for unit in of_member {
             let danger = (unit == units::AGENT).then(|| danger.clone());
@@ -42,7 +42,8 @@ pub(crate) fn changes(cluster: &Cluster, facts: &Facts, with_data: bool) -> Vec<
     };
     let others = resources("unit ").into_iter().map(|(unit, _)| unit).collect::<BTreeSet<_>>();
     for unit in others.into_iter().filter(|unit| !of_member.contains(unit) && *unit != units::FIREWALL) {
-        let danger = (unit == units::HAPROXY).then(|| Danger::Disturbance(format!("{unit} is stopped for good")));
+        let danger =
+            (unit == units::HAPROXY).then(|| Danger::Disturbance(format!("{unit} will be stopped and disabled")));
         add(Phase::Cluster, format!("unit {unit}"), stop(unit).endangers(danger));
     }
     for (path, sum) in resources("file ") {
@@ -55,14 +56,14 @@ pub(crate) fn changes(cluster: &Cluster, facts: &Facts, with_data: bool) -> Vec<
     };
     let data = data(cluster, facts, has);
     if with_data && !data.is_empty() {
-        let danger = Danger::Loss(format!("its data are removed: {}", data.join(", ")));
+        let danger = Danger::Loss(format!("its data will be deleted: {}", data.join(", ")));
         // The directory itself may be a mount.
         let quoted: Vec<String> = data.iter().map(|path| quote(path)).collect();
         let script = format!(
             "for path in {}; do if [ -d \"$path\" ]; then find -H \"$path\" -xdev -mindepth 1 -delete; rmdir \"$path\" 2>/dev/null || true; fi; done",
             quoted.join(" ")
         );
-        let remove = Change::new(ChangeKind::Remove, order("remove its data", script));
+        let remove = Change::new(ChangeKind::Remove, order("delete the data", script));
         add(Phase::Cluster, "data".to_owned(), remove.endangers(Some(danger)));
     }
     let script = format!(
@@ -74,7 +75,11 @@ pub(crate) fn changes(cluster: &Cluster, facts: &Facts, with_data: bool) -> Vec<
         manifest::DIRECTORY,
         paths("directory ")
     );
-    add(Phase::Cluster, "manifest".to_owned(), Change::new(ChangeKind::Remove, order("forget the cluster", script)));
+    add(
+        Phase::Cluster,
+        "manifest".to_owned(),
+        Change::new(ChangeKind::Remove, order("remove the installer's state", script)),
+    );
     changes
 }
 

@@ -56,7 +56,7 @@ impl Templates {
             .into_iter()
             .find(|variable| !context.contains_key(variable));
         if let Some(unknown) = unknown {
-            return Err(wrong(format!("nothing is called `{unknown}`")));
+            return Err(wrong(format!("unknown variable `{unknown}`")));
         }
         self.0.render(name, &context).map_err(|error| wrong(error.to_string()))
     }

@@ -35,7 +35,7 @@ pub(crate) async fn needs(
     remotes: &[Remote<'_>],
 ) -> Result<BTreeMap<String, Needs>, Failure> {
     let asked = remotes.iter().filter(|remote| maintenance.concerns(remote.host)).map(|remote| async move {
-        let step = "look for what is old";
+        let step = "check for pending updates and restarts";
         let probes = blueprint.probes(remote.host).map_err(|error| remote.failure(step, error.to_string()))?;
         let packages = probes.packages.into_iter().collect::<Vec<_>>().join(" ");
         let update = if maintenance.kind == Kind::Upgrade { "yes" } else { "" };
@@ -90,7 +90,7 @@ impl<'a> Run<'a> {
         agents: &[String],
         settle: Duration,
     ) -> Result<Option<HostLock>, Failure> {
-        self.stage(format!("{} alone", plan.host));
+        self.stage(format!("rolling change on {}", plan.host));
         let interrupts = |phase| plan.in_phase(phase).next().is_some();
         if remote.host.has(Role::Zookeeper) && interrupts(Phase::Ensemble) {
             self.spares_server(remote).await?;
@@ -147,7 +147,7 @@ impl<'a> Run<'a> {
     /// Gives a host the versions of before again, where it fails with the `newer` packages; tells what came of it beside that failure.
     async fn go_back(&self, visit: &Visit<'a, '_>, newer: &[&str], items: &[&Item], failure: Failure) -> Failure {
         let host = visit.remote.name();
-        self.stage(format!("{host} goes back to the versions of before"));
+        self.stage(format!("roll back the packages on {host}"));
         let back = async {
             self.step(visit.remote, &Change::new(ChangeKind::Restart, Operation::RestorePackages)).await?;
             // A Postgres that the newer version could not start is started by its agent.
@@ -159,12 +159,12 @@ impl<'a> Run<'a> {
         };
         let hint = match back.await {
             Ok(_) => format!(
-                "{host} has the versions of before again, and the cluster is whole; hosts that come later are as they were. Keep the newer \
-                 ones away until they are mended: apt-mark hold {}",
+                "{host} was rolled back to the previous versions, and the cluster is healthy; the remaining hosts \
+                 are unchanged. Hold the packages until the new versions are fixed: apt-mark hold {}",
                 newer.join(" ")
             ),
             Err(error) => format!(
-                "{host} could not go back to the versions of before ({}: {}); hosts that come later are as they were",
+                "{host} could not be rolled back to the previous versions ({}: {}); the remaining hosts are unchanged",
                 error.step, error.cause
             ),
         };

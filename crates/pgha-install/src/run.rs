@@ -122,8 +122,8 @@ async fn connect<'a>(
             Ok(remote) => remotes.push(remote),
             Err((host, error @ SshError::Unreachable { .. })) if blueprint.leaving.has(host) => {
                 let text = format!(
-                    "{} does not answer ({error}), and keeps all that it has. It would be a member again if it ever started: wipe it, or run \
-                     `pgha-install rotate`, which makes its certificates worthless",
+                    "{} is unreachable ({error}) and was not cleaned up. It would rejoin the cluster if it started \
+                     again: wipe it, or run `pgha-install rotate` to invalidate its certificates",
                     host.name
                 );
                 reporter.say(&Event::Remark { text });
@@ -302,12 +302,17 @@ async fn pass(
     let kept = blueprint.secrets.save().and_then(|()| blueprint.secrets.owe(&plan.database.passwords));
     let kept = kept.map_err(|error| error.to_string());
     if let Err(cause) = kept.and_then(|()| blueprint.pki.save().map_err(|error| error.to_string())) {
-        reporter.say(&Event::Failed(Failure { host: None, step: "keep the secrets".to_owned(), cause, hint: None }));
+        reporter.say(&Event::Failed(Failure {
+            host: None,
+            step: "save the secrets file".to_owned(),
+            cause,
+            hint: None,
+        }));
         return Err(Outcome::Failed);
     }
     let past = Past::now(&options.owner, options.verb);
     let noted = remotes.iter().map(|remote| async {
-        let (step, changes) = ("note that a run begins", plan.changes_on(&remote.name()));
+        let (step, changes) = ("record the start of the run", plan.changes_on(&remote.name()));
         if changes == 0 {
             return Ok(());
         }
@@ -364,7 +369,7 @@ async fn survey(
     facts: &BTreeMap<String, Facts>,
     reporter: &Reporter,
 ) -> bool {
-    reporter.say(&Event::Waiting { what: "the hosts measure their disks and the network".to_owned() });
+    reporter.say(&Event::Waiting { what: "disk and network measurements".to_owned() });
     let mut measured_figures = BTreeMap::new();
     for measured in survey::measure(&blueprint.cluster, remotes, facts).await {
         match measured {
@@ -377,7 +382,7 @@ async fn survey(
     }
     let measured = Survey { at: jiff::Timestamp::now(), hosts: measured_figures };
     if let Err(error) = measured.save(&options.figures) {
-        reporter.say(&Event::Remark { text: format!("{} cannot be written: {error}", options.figures.display()) });
+        reporter.say(&Event::Remark { text: format!("cannot write {}: {error}", options.figures.display()) });
     }
     let Verdict { closed, remarks, timing } = figures::judge(&blueprint.cluster, &measured.hosts);
     for text in remarks {
@@ -406,7 +411,7 @@ async fn survey(
         }),
         slower => {
             let allowed =
-                slower.map_or_else(|| "no timing at all".to_owned(), |slower| format!("\"{}\" at most", name(slower)));
+                slower.map_or_else(|| "no timing preset".to_owned(), |slower| format!("\"{}\" at most", name(slower)));
             let text = format!(
                 "timing = \"{}\" is too fast for these disks and this network: they allow {allowed}",
                 name(wanted)
@@ -419,7 +424,7 @@ async fn survey(
 
 async fn gather(blueprint: &Blueprint, remotes: &[Remote<'_>], reporter: &Reporter) -> Option<BTreeMap<String, Facts>> {
     let answers = remotes.iter().map(|remote| async move {
-        let step = "look at the host";
+        let step = "inspect the host";
         let probes = blueprint.probes(remote.host).map_err(|error| remote.failure(step, error.to_string()))?;
         let facts = facts::gather(&remote.session, &probes).await.map_err(|error| match error {
             facts::FactsError::Ssh(error @ SshError::NoSudo { .. }) => remote.broken("become root", &error),

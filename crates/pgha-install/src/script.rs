@@ -147,7 +147,7 @@ fn keep(names: &[String]) -> String {
 
 fn restore() -> String {
     format!(
-        "set -eu; cd {BEFORE}; if [ -e missing ]; then echo \"no repository has the versions of before any more: $(xargs <missing)\" >&2; exit 1; \
+        "set -eu; cd {BEFORE}; if [ -e missing ]; then echo \"the previous versions are no longer in any repository: $(xargs <missing)\" >&2; exit 1; \
          fi; {WAIT}; {READY}; {APT_GET} --allow-downgrades install ./*.deb"
     )
 }

@@ -94,12 +94,12 @@ pub fn table(hosts: &[HostStatus]) -> String {
         let or_none = |state: Option<&str>| state.unwrap_or("-").to_owned();
         rows.push(if host.answers {
             let services = if host.stopped.is_empty() {
-                "run".to_owned()
+                "running".to_owned()
             } else {
                 format!("stopped: {}", host.stopped.join(", "))
             };
             let differences = match host.differences {
-                0 => "as it says".to_owned(),
+                0 => "up to date".to_owned(),
                 1 => "1 difference".to_owned(),
                 more => format!("{more} differences"),
             };
@@ -115,7 +115,7 @@ pub fn table(hosts: &[HostStatus]) -> String {
                 postgres,
             ]
         } else {
-            [host.host.as_str(), "?", "?", "no answer", "?", "?", "?"].map(str::to_owned)
+            [host.host.as_str(), "?", "?", "unreachable", "?", "?", "?"].map(str::to_owned)
         });
     }
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
@@ -172,8 +172,8 @@ mod tests {
             .collect();
         assert_eq!(
             lines[1],
-            ["db1", "primary", "leader", "stopped: pgha-pgbackrest.service", "as it says", "until 2027-01-31", "-"]
+            ["db1", "primary", "leader", "stopped: pgha-pgbackrest.service", "up to date", "until 2027-01-31", "-"]
         );
-        assert_eq!(lines[2], ["db2", "?", "?", "no answer", "?", "?", "?"]);
+        assert_eq!(lines[2], ["db2", "?", "?", "unreachable", "?", "?", "?"]);
     }
 }

@@ -54,7 +54,7 @@ fn remove(cli: &Cli, first: &str, text: &str, names: &[String], with_data: bool)
     let leave = |text: &str| edit::without(text, names);
     let after = load(cli, &leave(text).map_err(|error| broken(&error))?).map_err(|error| Early {
         message: format!(
-            "error: without {} the inventory cannot be used. Give the host's roles to others first, or `replace` it:\n{}",
+            "error: the inventory is invalid without {}. Move the host's roles to other hosts first, or `replace` it:\n{}",
             names.join(", "),
             error.message
         ),
@@ -80,29 +80,31 @@ fn replace(cli: &Cli, old: &str, new: &Successor) -> Result<Outcome, Early> {
             return remove(cli, &text, &text, &[old.to_owned()], false);
         }
         return Err(wrong(format!(
-            "{} is in the inventory already: give it the roles of {old} there, and run `pgha-install`",
+            "{} is already in the inventory: assign it the roles of {old} there, and run `pgha-install`",
             new.name
         )));
     }
     if former.cluster_address != former.address && new.cluster_address.is_none() {
         return Err(wrong(format!(
-            "{old} has a `cluster_address`: say with --cluster-address where the other hosts reach {}",
+            "{old} has a `cluster_address`: pass --cluster-address with the address at which the other hosts reach {}",
             new.name
         )));
     }
     let state = look_at(cli, &before, former)?;
     if is_same && state != HostState::Unreachable {
         let address = &former.address;
-        return Err(wrong(format!("{old} answers at {address}: switch it off, or give the other host another name")));
+        return Err(wrong(format!(
+            "{old} is still reachable at {address}: power it off, or give the new host another name"
+        )));
     }
     let after = load(cli, &edit::replaced(&text, old, new).map_err(|error| broken(&error))?)?;
     let successor = known(&after.hosts, &new.name)?;
     if look_at(cli, &after, successor)? == HostState::Unreachable {
-        return Err(wrong(format!("{} does not answer at {}: nothing was changed", successor.name, successor.address)));
+        return Err(wrong(format!("{} is unreachable at {}: nothing was changed", successor.name, successor.address)));
     }
     if former.has(Role::Archive) {
         let text =
-            format!("{} begins with a full backup; those of before stay in /var/lib/pgbackrest of {old}", new.name);
+            format!("{} starts with a full backup; earlier backups stay in /var/lib/pgbackrest on {old}", new.name);
         Reporter::new(cli.json, &[]).say(&Event::Remark { text });
     }
     if state == HostState::InUse {
@@ -141,7 +143,7 @@ fn known<'a>(hosts: &'a [Host], name: &str) -> Result<&'a Host, Early> {
 }
 
 fn broken(error: &dyn std::error::Error) -> Early {
-    Early { code: USAGE, message: format!("error: the inventory cannot be changed: {error}") }
+    Early { code: USAGE, message: format!("error: cannot update the inventory: {error}") }
 }
 
 /// After a run that has done it the inventory says so, too; the file of before stays beside it. Somebody may have changed that meanwhile.
@@ -153,12 +155,9 @@ fn keep(cli: &Cli, end: Outcome, before: &str, edit: impl Fn(&str) -> Result<Str
     let after = edit(&read(cli)?).map_err(|error| broken(&error))?;
     let old = inventory::put(path, before, &after).map_err(|error| Early {
         code: FAILED,
-        message: format!(
-            "error: {} cannot be changed ({error}); it should have this text now:\n{after}",
-            path.display()
-        ),
+        message: format!("error: cannot update {} ({error}); replace its contents with:\n{after}", path.display()),
     })?;
-    let text = format!("{} has other hosts now; {} is as it was", path.display(), old.display());
+    let text = format!("updated the hosts in {}; the previous version is saved as {}", path.display(), old.display());
     Reporter::new(cli.json, &[]).say(&Event::Remark { text });
     Ok(())
 }
@@ -193,12 +192,12 @@ fn host_keys(cli: &Cli) -> Result<Outcome, Early> {
                     0 => String::new(),
                     _ => format!("; new: {}", record.fingerprints()),
                 };
-                format!("{}: keys struck off: {}{added}", host.name, record.removed)
+                format!("{}: host keys removed: {}{added}", host.name, record.removed)
             }
-            Ok(_) => format!("{}: its keys are on record", host.name),
+            Ok(_) => format!("{}: the recorded host keys are up to date", host.name),
             Err(error) => {
                 failed += 1;
-                format!("{}: {error}; its keys stay on record as they are", host.name)
+                format!("{}: {error}; its recorded host keys are unchanged", host.name)
             }
         };
         reporter.say(&Event::Remark { text });
@@ -221,7 +220,7 @@ fn renew(cli: &Cli, renewals: &[Renewal]) -> Result<Outcome, Early> {
     });
     if let Some(unknown) = named.into_iter().find(|name| !owners.contains(name.as_str())) {
         let known = owners.into_iter().collect::<Vec<_>>().join(", ");
-        let message = format!("error: {unknown} owns no database of the inventory; these do: {known}");
+        let message = format!("error: {unknown} does not own a database in the inventory; the owners are: {known}");
         return Err(Early { code: USAGE, message });
     }
     let mut end = start(cli, &blueprint)?;

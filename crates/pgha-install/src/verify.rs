@@ -22,7 +22,7 @@ impl Run<'_> {
         let (cluster, secrets) = (&self.blueprint.cluster, &self.blueprint.secrets);
         let changed = self.plan.changes() > 0;
         let count = self.with(Role::Postgres).count();
-        self.verified(format!("{} is the primary, {} follow it", primary.name(), count - 1));
+        self.verified(format!("{} is the primary; standbys: {}", primary.name(), count - 1));
         let balancers = self.with(Role::Haproxy).map(|balancer| async move {
             let ports = &cluster.haproxy;
             if let Some(rule) = cluster.databases.first().and_then(|it| hba_obstacle(cluster, self.facts, it)) {
@@ -39,21 +39,19 @@ impl Run<'_> {
                 return Ok(());
             }
             self.verified(format!(
-                "{} leads writers (port {}) to the primary and readers (port {}) to {}",
+                "{} routes writes (port {}) to the primary and reads (port {}) to {}",
                 balancer.name(),
                 ports.port,
                 ports.read_port,
-                if count > 1 { "the standbys" } else { "it, too" }
+                if count > 1 { "the standbys" } else { "the primary" }
             ));
             Ok(())
         });
         let members = self.with(Role::Postgres).map(|member| async move {
             if member.is_pending().await? {
-                let how = "`sudo pghactl restart --cluster --pending` restarts all that wait, one at a time";
-                let text = format!(
-                    "{}: Postgres runs with old values of some settings until it is restarted: {how}",
-                    member.name()
-                );
+                let how = "`sudo pghactl restart --cluster --pending` restarts the affected members, one at a time";
+                let text =
+                    format!("{}: some settings take effect only after PostgreSQL is restarted: {how}", member.name());
                 self.reporter.say(&Event::Remark { text });
             }
             for finding in self.lasting(member).await? {
@@ -81,12 +79,13 @@ impl Run<'_> {
             if let Archive::Pgbackrest { host, .. } = &cluster.archive
                 && self.remotes.iter().all(|remote| remote.host.name.as_str() != host)
             {
-                self.reporter
-                    .say(&Event::Remark { text: format!("{host} is away: nothing is archived until it is back") });
+                self.reporter.say(&Event::Remark {
+                    text: format!("{host} is unreachable: WAL is not archived until it is back"),
+                });
                 return Ok(());
             }
             let segments = primary.check_archiver(cluster, changed && repository.is_none()).await?;
-            self.verified(format!("the archive takes WAL ({segments} segments so far)"));
+            self.verified(format!("WAL archiving works ({segments} segments so far)"));
             Ok(())
         };
         let (mut results, found, archived) = tokio::join!(join_all(balancers), join_all(members), archive);

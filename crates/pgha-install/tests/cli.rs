@@ -61,7 +61,7 @@ fn an_unreachable_host_is_status_1_and_leaves_its_log_alone() {
     let output = run(directory.path(), INVENTORY, &["--programs", programs.path().to_str().unwrap()]);
     let said = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(1), "{said}");
-    assert!(said.contains("a: connect: no connection to 127.0.0.1 port 1"), "{said}");
+    assert!(said.contains("a: connect: cannot connect to 127.0.0.1 port 1"), "{said}");
     assert!(said.contains("try: "), "{said}");
     assert_eq!(left_behind(directory.path()), ["cluster.log", "cluster.toml"]);
     let output =

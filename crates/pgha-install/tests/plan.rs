@@ -101,14 +101,14 @@ impl Fake {
             Operation::RunScript { summary, .. } => match summary.split(' ').next().unwrap() {
                 "generate" => _ = facts.locales.insert("en_us.utf8".to_owned()),
                 "load" => _ = facts.watchdogs.insert("/dev/watchdog".to_owned(), "root".to_owned()),
-                "let" => {
+                "grant" => {
                     for group in facts.watchdogs.values_mut() {
                         "postgres".clone_into(group);
                     }
                 }
-                "make" => self.touch("archive", "archive.info"),
+                "create" => self.touch("archive", "archive.info"),
                 "start" => self.touch("backup", "latest"),
-                "forget" => _ = facts.files.remove(manifest::PATH),
+                "remove" => _ = facts.files.remove(manifest::PATH),
                 other => panic!("unknown script: {other}"),
             },
         }
@@ -333,8 +333,8 @@ fn a_host_that_leaves_keeps_its_data_and_nothing_else() {
             let known = BTreeMap::from([(name.to_owned(), machine.facts.clone())]);
             let plan = Plan { hosts: Vec::new(), ..Plan::make(&blueprint, &known).unwrap() };
             let [leaving] = plan.leaving.as_slice() else { panic!("{plan}") };
-            assert_eq!(summaries(leaving).contains(&"remove its data"), with_data, "{plan}");
-            assert_eq!(plan.dangers(false).iter().any(|danger| danger.contains("its data are removed")), with_data);
+            assert_eq!(summaries(leaving).contains(&"delete the data"), with_data, "{plan}");
+            assert_eq!(plan.dangers(false).iter().any(|danger| danger.contains("its data will be deleted")), with_data);
             // A first run that was broken off has written down no more than what it meant to do.
             let mut broken_off = machine.facts.clone();
             let begun = broken_off.files.remove(manifest::PATH).unwrap();

@@ -21,7 +21,9 @@ impl TryFrom<String> for TimeLimit {
         let seconds = parse_long(&text, Some(Unit::SECOND)).ok().and_then(|seconds| u32::try_from(seconds).ok());
         match seconds {
             Some(seconds @ 1..=MAX_SECONDS) => Ok(Self(Some(seconds))),
-            _ => Err(format!("`{text}` is not a time limit\nexpected \"off\", or \"1s\" to \"24d\" in s, min, h or d")),
+            _ => Err(format!(
+                "`{text}` is not a valid timeout\nexpected \"off\", or \"1s\" to \"24d\" in s, min, h or d"
+            )),
         }
     }
 }

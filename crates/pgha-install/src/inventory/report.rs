@@ -40,7 +40,7 @@ impl InventoryError {
     /// An error of the TOML reader.
     pub(super) fn syntax(name: &str, text: &str, error: &toml::de::Error) -> Self {
         let mut lines = error.message().trim().lines();
-        let title = plainly(lines.next().unwrap_or("not TOML"));
+        let title = plainly(lines.next().unwrap_or("invalid TOML"));
         let help = lines.collect::<Vec<_>>().join("; ");
         let span = clamp(text, &error.span().unwrap_or(0..0));
         let help = match advice(&title, &text[..span.start], &text[span.clone()]) {
@@ -68,22 +68,19 @@ impl InventoryError {
 /// What the reader says, in the words of somebody who writes an inventory, not a program.
 fn plainly(title: &str) -> String {
     [
-        ("invalid type: string", "this cannot be the text"),
-        ("invalid type: integer", "this cannot be the number"),
-        ("invalid value: integer", "this cannot be the number"),
-        ("invalid type: floating point", "this cannot be the number"),
-        ("invalid type: boolean", "this cannot be"),
-        ("invalid type: sequence", "this cannot be a list"),
-        ("invalid type: map", "this cannot be a table"),
+        ("invalid type: integer", "invalid number"),
+        ("invalid value: integer", "invalid number"),
+        ("invalid type: floating point", "invalid number"),
+        ("invalid type: sequence", "invalid type: array"),
+        ("invalid type: map", "invalid type: table"),
         ("expected u16", "expected a number from 0 to 65535, without quotes"),
-        ("expected u32", "expected a whole number, without quotes"),
+        ("expected u32", "expected a non-negative integer, without quotes"),
         ("expected a boolean", "expected true or false, without quotes"),
-        ("expected a sequence", "expected a list in square brackets"),
-        ("expected a string", "expected a text in quotes"),
+        ("expected a sequence", "expected an array in square brackets"),
+        ("expected a string", "expected a quoted string"),
         ("unknown field", "unknown key"),
         ("unknown variant", "unknown value"),
         ("missing field", "missing key"),
-        ("duplicate key", "this is given twice"),
     ]
     .iter()
     .fold(title.to_owned(), |title, (theirs, ours)| title.replace(theirs, ours))
@@ -92,10 +89,10 @@ fn plainly(title: &str) -> String {
 /// What to write instead of `text`, where the mistake is a common one.
 fn advice(title: &str, before: &str, text: &str) -> Option<String> {
     if text.contains(['\u{201c}', '\u{201d}', '\u{201e}', '\u{2018}', '\u{2019}']) {
-        return Some("write straight quotes, as in \"db1\"".to_owned());
+        return Some("use straight quotes, as in \"db1\"".to_owned());
     }
-    if title == "this is given twice" && before.ends_with('[') {
-        return Some("what there are several of has two brackets, each time: `[[hosts]]`".to_owned());
+    if title == "duplicate key" && before.ends_with('[') {
+        return Some("for an array of tables, start each entry with double brackets: `[[hosts]]`".to_owned());
     }
     // "unknown key `host`, expected one of `cluster`, `hosts`"
     let mut words = title.strip_prefix("unknown ")?.split('`').skip(1).step_by(2);

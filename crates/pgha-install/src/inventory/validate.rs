@@ -156,12 +156,12 @@ fn cluster_name(inventory: &Inventory, problems: &mut Problems) -> Option<Cluste
     };
     if name.get_ref() == "global" && inventory.hosts.iter().any(|host| has(host, Role::Archive)) {
         let help = "it is also the name of the stanza, and pgBackRest reserves `global`: choose another name";
-        problems.at(name.span(), "cluster.name cannot be used", "this name", help);
+        problems.at(name.span(), "invalid cluster.name", "this name", help);
     }
     match ClusterName::try_from(name.get_ref().as_str()) {
         Ok(good) => Some(good),
         Err(error) => {
-            problems.at(name.span(), "cluster.name cannot be used", "this name", error.to_string());
+            problems.at(name.span(), "invalid cluster.name", "this name", error.to_string());
             None
         }
     }
@@ -189,7 +189,7 @@ fn watchdog_device(inventory: &Inventory, problems: &mut Problems) -> String {
     if number.is_none_or(|number| !number.bytes().all(|byte| byte.is_ascii_digit())) {
         problems.at(
             device.span(),
-            "cluster.watchdog_device is no kernel watchdog",
+            "cluster.watchdog_device is not a kernel watchdog",
             "this device",
             format!("expected {WATCHDOG}, {WATCHDOG}0, {WATCHDOG}1 ..."),
         );
@@ -213,8 +213,7 @@ fn nonzero(given: Option<&Spanned<u16>>, default: u16, key: &str, problems: &mut
 
 fn hosts(inventory: &Inventory, known: Known<'_>, problems: &mut Problems) -> Vec<Host> {
     if inventory.hosts.is_empty() {
-        problems
-            .global("the inventory names no hosts", "add [[hosts]] entries, each with `name`, `address` and `roles`");
+        problems.global("the inventory has no hosts", "add [[hosts]] entries, each with `name`, `address` and `roles`");
     }
     let mut names: BTreeMap<String, &Spanned<String>> = BTreeMap::new();
     let mut addresses: BTreeMap<(String, u16), Range<usize>> = BTreeMap::new();
@@ -228,7 +227,7 @@ fn hosts(inventory: &Inventory, known: Known<'_>, problems: &mut Problems) -> Ve
                 "used again here",
                 (first.span(), "first used here".to_owned()),
                 format!("two hosts are named `{name}`"),
-                "give each host a name of its own",
+                "give each host a unique name",
             );
         }
         let at = section.address.as_ref().unwrap_or(&section.name);
@@ -237,9 +236,9 @@ fn hosts(inventory: &Inventory, known: Known<'_>, problems: &mut Problems) -> Ve
         if let Err(jump) = &login {
             problems.at(
                 jump.clone(),
-                "this is no way to a host",
-                "this text",
-                "expected `[USER@]HOST[:PORT]`, with commas between several",
+                "invalid jump host",
+                "this value",
+                "expected `[USER@]HOST[:PORT]`, or a comma-separated list of them",
             );
         }
         let login = login.unwrap_or_default();
@@ -250,7 +249,7 @@ fn hosts(inventory: &Inventory, known: Known<'_>, problems: &mut Problems) -> Ve
                 "used again here",
                 (first, "first used here".to_owned()),
                 format!("two hosts have the address `{address}`"),
-                "give each host an address of its own",
+                "give each host a unique address",
             );
         }
         let inside = section.cluster_address.as_ref().unwrap_or(at);
@@ -262,16 +261,16 @@ fn hosts(inventory: &Inventory, known: Known<'_>, problems: &mut Problems) -> Ve
                 "used again here",
                 (first, "first used here".to_owned()),
                 format!("two hosts have the cluster address `{}`", inside.get_ref()),
-                "give each host a cluster_address of its own",
+                "give each host a unique cluster_address",
             );
         }
         for spot in [Some(at), section.cluster_address.as_ref()].into_iter().flatten() {
             if spot.get_ref().parse::<std::net::Ipv6Addr>().is_ok() {
                 problems.at(
                     spot.span(),
-                    format!("`{}` cannot be used: agents and Postgres do not listen on IPv6", spot.get_ref()),
+                    format!("`{}` cannot be used: the agent and PostgreSQL do not listen on IPv6", spot.get_ref()),
                     "this address",
-                    "expected an IPv4 address or a host name that has one",
+                    "expected an IPv4 address or a host name that resolves to one",
                 );
             } else if !plain_address(spot.get_ref()) {
                 problems.at(
@@ -290,9 +289,9 @@ fn hosts(inventory: &Inventory, known: Known<'_>, problems: &mut Problems) -> Ve
         {
             problems.at(
                 inside.span(),
-                format!("the other hosts do not reach this one as `{}`", inside.get_ref()),
+                format!("the other hosts cannot reach this host at `{}`", inside.get_ref()),
                 "this address",
-                "expected the address that it has in the network of the cluster; `cluster_address` where that is not the one for SSH",
+                "expected its address on the cluster network; set `cluster_address` if that differs from the SSH address",
             );
         }
         let roles = roles(section, problems);
@@ -307,15 +306,15 @@ fn hosts(inventory: &Inventory, known: Known<'_>, problems: &mut Problems) -> Ve
                 tags: section.tags.clone(),
             }),
             Err(error) => {
-                problems.at(section.name.span(), "the host's name cannot be used", "this name", error.to_string());
+                problems.at(section.name.span(), "invalid host name", "this name", error.to_string());
             }
         }
     }
     for section in inventory.hosts.iter().map(|host| &host.ssh).chain([&inventory.ssh]) {
         nonzero(section.port.as_ref(), 22, "ssh.port", problems);
         if let Some(user) = section.user.as_ref().filter(|user| !is_login(user.get_ref())) {
-            let expected = "expected the name of a user on the hosts, without a host or a password";
-            problems.at(user.span(), "ssh.user cannot be a login name", "this name", expected);
+            let expected = "expected a user name, without host or password";
+            problems.at(user.span(), "ssh.user is not a valid login name", "this name", expected);
         }
     }
     slots(inventory, problems);
@@ -338,7 +337,7 @@ fn relays(inventory: &Inventory, problems: &mut Problems) {
         if own || !members.contains(relay.as_str()) {
             problems.at(
                 section.name.span(),
-                format!("host `{}` is to stream from `{relay}`", section.name.get_ref()),
+                format!("host `{}` cannot replicate from `{relay}`", section.name.get_ref()),
                 "tags.replicatefrom of this host",
                 if own { "expected another member" } else { "expected the name of a host with the role postgres" },
             );
@@ -383,9 +382,9 @@ fn roles(section: &HostSection, problems: &mut Problems) -> BTreeSet<Role> {
             problems.between(
                 role.span(),
                 "again here",
-                (first, "named here".to_owned()),
+                (first, "first listed here".to_owned()),
                 format!("host `{}` has the role `{}` twice", section.name.get_ref(), role.get_ref().as_str()),
-                "name each role once",
+                "list each role once",
             );
         }
     }
@@ -422,14 +421,14 @@ fn ensemble(inventory: &Inventory, problems: &mut Problems) {
     match servers.as_slice() {
         [] => problems.global(
             "no host has the role `zookeeper`",
-            "give the role to 3 hosts (or 5; 1 is enough for a trial): without ZooKeeper nobody can be elected primary",
+            "assign the role to 3 or 5 hosts (1 is enough for testing): leader election needs ZooKeeper",
         ),
         [.., last] if servers.len().is_multiple_of(2) => problems.at(
             last.roles.span(),
             format!("{} hosts have the role `zookeeper`", servers.len()),
             "one too many, or one too few",
             format!(
-                "expected an odd number: {} servers survive the loss of no more than {} do",
+                "expected an odd number: {} servers tolerate no more failures than {}",
                 servers.len(),
                 servers.len() - 1
             ),
@@ -440,7 +439,7 @@ fn ensemble(inventory: &Inventory, problems: &mut Problems) {
 
 fn members(inventory: &Inventory, problems: &mut Problems) {
     if !inventory.hosts.is_empty() && !inventory.hosts.iter().any(|host| has(host, Role::Postgres)) {
-        problems.global("no host has the role `postgres`", "give the role to 2 or more hosts");
+        problems.global("no host has the role `postgres`", "assign the role to 2 or more hosts");
     }
 }
 
@@ -463,12 +462,12 @@ fn archive(inventory: &Inventory, problems: &mut Problems) -> Option<Archive> {
                     "this host has the role `archive`",
                     (span, "but the archive is a directory".to_owned()),
                     "an archive of kind `directory` needs no archive host",
-                    "take the role away, or set kind = \"pgbackrest\"",
+                    "remove the role, or set kind = \"pgbackrest\"",
                 );
             } else if !path.is_absolute() || !plain_path(path) {
                 problems.at(
                     span,
-                    format!("archive.path = \"{}\" cannot be used", path.display()),
+                    format!("invalid archive.path \"{}\"", path.display()),
                     "this archive",
                     "expected an absolute path of letters, digits, `/`, `.`, `_` and `-`",
                 );
@@ -481,8 +480,8 @@ fn archive(inventory: &Inventory, problems: &mut Problems) -> Option<Archive> {
             problems.at(
                 span,
                 "no host has the role `archive`",
-                "this archive has no home",
-                "give one host the role `archive`, best one without the role `postgres`",
+                "this archive needs a host",
+                "assign the role `archive` to one host, preferably one without the role `postgres`",
             );
             None
         }
@@ -490,7 +489,7 @@ fn archive(inventory: &Inventory, problems: &mut Problems) -> Option<Archive> {
             if !inventory.hosts.is_empty() {
                 problems.global(
                     "there is no WAL archive",
-                    "give one host the role `archive`, or write [archive] with kind = \"directory\" and the path of a shared mount",
+                    "assign the role `archive` to one host, or add [archive] with kind = \"directory\" and the path of a shared mount",
                 );
             }
             None
@@ -608,8 +607,8 @@ fn ports(inventory: &Inventory, port: u16, haproxy: &Haproxy, archive: Option<&A
         if has(host, Role::Zookeeper) {
             let span = span_of(Role::Zookeeper);
             add(ZOOKEEPER_TLS_PORT, "ZooKeeper (role `zookeeper`)", span.clone());
-            add(ZOOKEEPER_PEER_PORTS.0, "ZooKeeper's followers (role `zookeeper`)", span.clone());
-            add(ZOOKEEPER_PEER_PORTS.1, "ZooKeeper's elections (role `zookeeper`)", span);
+            add(ZOOKEEPER_PEER_PORTS.0, "the ZooKeeper quorum port (role `zookeeper`)", span.clone());
+            add(ZOOKEEPER_PEER_PORTS.1, "the ZooKeeper election port (role `zookeeper`)", span);
         }
         let pgbackrest = matches!(archive, Some(Archive::Pgbackrest { .. }));
         if pgbackrest && (has(host, Role::Postgres) || has(host, Role::Archive)) {
@@ -634,11 +633,11 @@ fn ports(inventory: &Inventory, port: u16, haproxy: &Haproxy, archive: Option<&A
                 listener.span.clone(),
                 listener.what.clone(),
                 (first.span.clone(), first.what.clone()),
-                format!("two roles want port {} of host `{}`", listener.port, host.name.get_ref()),
+                format!("two services use port {} on host `{}`", listener.port, host.name.get_ref()),
                 if has(host, Role::Haproxy) && has(host, Role::Postgres) {
-                    "give HAProxy other ports: [haproxy] port = 5000, read_port = 5001"
+                    "change the HAProxy ports: [haproxy] port = 5000, read_port = 5001"
                 } else {
-                    "give one of them another port, or move a role to another host"
+                    "change one of the ports, or move a role to another host"
                 },
             );
         }
@@ -660,14 +659,14 @@ fn postgres(section: &PostgresSection, problems: &mut Problems) -> PostgresChoic
         if line.get_ref().contains(['\n', '\0']) {
             problems.at(
                 line.span(),
-                "a line of postgres.hba holds a line break",
+                "an entry of postgres.hba contains a line break",
                 "this entry",
                 "expected one line of pg_hba.conf per entry",
             );
         } else if let Err(error) = hba::check(line.get_ref()) {
             problems.at(
                 line.span(),
-                "Postgres would refuse this line of pg_hba.conf",
+                "invalid pg_hba.conf line",
                 "this entry",
                 format!("{error}; the form is `TYPE DATABASE USER ADDRESS METHOD`, and `local` has no ADDRESS"),
             );
@@ -684,9 +683,9 @@ fn firewall(section: &ClusterSection, hosts: &[Host], problems: &mut Problems) -
     if let Some(named) = hosts.iter().find(|host| host.cluster_address.parse::<IpAddr>().is_err()) {
         problems.at(
             wanted.span(),
-            format!("cluster.firewall needs addresses, and {} has a name", named.name),
-            "this choice",
-            "give each host an `address`, or a `cluster_address`, that is a number",
+            format!("cluster.firewall needs IP addresses, but {} has a host name", named.name),
+            "this setting",
+            "set `address` or `cluster_address` to an IP address for every host",
         );
     }
     true
@@ -714,8 +713,8 @@ fn names(list: &[Spanned<String>], key: &str, others: &[u8], such: &str, problem
         // apt takes `-x` for an option and `.x` for a pattern, and removes `x-`.
         let instructs_apt = key == "postgres.packages" && (text.starts_with(['-', '+', '.']) || text.ends_with('-'));
         if text.trim_start_matches('%').is_empty() || instructs_apt || !text.bytes().all(plain) {
-            let title = format!("{key}: `{}` cannot be a name", name.get_ref());
-            problems.at(name.span(), title, "this entry", format!("expected one such as \"{such}\""));
+            let title = format!("{key}: `{}` is not a valid name", name.get_ref());
+            problems.at(name.span(), title, "this entry", format!("expected a name such as \"{such}\""));
         }
     }
     list.iter().map(|name| name.get_ref().clone()).collect()
@@ -732,13 +731,13 @@ fn tls(section: &PostgresSection, remarks: &mut Vec<String>, problems: &mut Prob
         Some(tls) if *tls.get_ref() != Tls::Off => problems.between(
             name.span(),
             "this setting",
-            (tls.span(), "here pgha is to set it".to_owned()),
-            format!("postgres.parameters.{} and postgres.tls contradict each other", name.get_ref()),
-            "leave one of them out: with postgres.tls members get certificates of the cluster's authority",
+            (tls.span(), "this makes pgha set it".to_owned()),
+            format!("postgres.parameters.{} conflicts with postgres.tls", name.get_ref()),
+            "remove one of them: with postgres.tls, members use certificates from the cluster CA",
         ),
         Some(_) => {}
         None => remarks.push(format!(
-            "postgres.parameters.{} is set: TLS is left to your own settings (as with postgres.tls = \"off\")",
+            "postgres.parameters.{} is set: pgha does not manage TLS for PostgreSQL (as with postgres.tls = \"off\")",
             name.get_ref()
         )),
     }
@@ -755,10 +754,7 @@ fn directories(section: &PostgresSection, problems: &mut Problems) -> (Vec<Strin
         let (what, help) = if !path.is_absolute() || !plain_path(path) || path.parent().is_none() {
             ("cannot be used", "expected an absolute path of letters, digits, and `/ . _ -`")
         } else if all[..place].iter().any(|(_, other)| crosses(other.get_ref())) {
-            (
-                "is within another directory of these, or has one in it",
-                "give each tablespace, and WAL, a directory of its own",
-            )
+            ("overlaps another of these directories", "use a separate directory for WAL and for each tablespace")
         } else if let Some(why) = crosses_data(path).or_else(|| unfit(path)) {
             why
         } else {
@@ -772,8 +768,7 @@ fn directories(section: &PostgresSection, problems: &mut Problems) -> (Vec<Strin
 
 fn crosses_data(path: &Path) -> Option<(&'static str, &'static str)> {
     let crosses = DATA_DIRS.iter().any(|data| path.starts_with(data) || Path::new(data).starts_with(path));
-    crosses
-        .then_some(("crosses the data directory", "a fresh copy replaces the data directory: give it a place outside"))
+    crosses.then_some(("overlaps the data directory", "cloning replaces the data directory: use a path outside it"))
 }
 
 /// Data directories, and what a copy makes beside one.
@@ -791,7 +786,7 @@ fn locales(section: &PostgresSection, problems: &mut Problems) -> Vec<String> {
         if !plain || !name.split_once('.').is_some_and(|(language, set)| !language.is_empty() && !set.is_empty()) {
             problems.at(
                 locale.span(),
-                format!("postgres.locales: `{name}` is no locale with a character set"),
+                format!("postgres.locales: `{name}` is not a locale name with an encoding"),
                 "this entry",
                 "expected a name such as \"de_DE.UTF-8\"",
             );
@@ -816,15 +811,15 @@ fn parameters(section: &PostgresSection, problems: &mut Problems) -> (BTreeMap<S
             _ => {
                 problems.at(
                     value.span(),
-                    format!("{key} has a value that no setting takes"),
+                    format!("{key} has an invalid value"),
                     "this value",
-                    "expected a text of one line, a number, true or false",
+                    "expected a single-line string, a number, true or false",
                 );
                 continue;
             }
         };
         if !name.get_ref().is_ascii() {
-            problems.at(name.span(), format!("{key} cannot be used"), "this setting", "expected a name in ASCII");
+            problems.at(name.span(), format!("{key} cannot be used"), "this setting", "expected an ASCII name");
             continue;
         }
         let was_accepted = ONCE_ACCEPTED.iter().any(|known| name.get_ref().eq_ignore_ascii_case(known));
@@ -835,7 +830,7 @@ fn parameters(section: &PostgresSection, problems: &mut Problems) -> (BTreeMap<S
         match catalog.check(name.get_ref(), &text) {
             Ok(Checked::Known(_)) => {}
             Ok(Checked::Placeholder) => remarks.push(format!(
-                "{key}: no library of PostgreSQL 15 itself has such a setting; it has no effect unless one that you install has"
+                "{key} is not a parameter of PostgreSQL 15 or its bundled modules; it has no effect unless an extension defines it"
             )),
             // Unlike any known name, so no typo: a newer minor release may have it. The hosts' Postgres decides.
             Err(Refusal::Unknown { nearest: None }) if catalog.lacks(name.get_ref()) => remarks.push(format!(
@@ -844,7 +839,7 @@ fn parameters(section: &PostgresSection, problems: &mut Problems) -> (BTreeMap<S
             Err(why) => {
                 let (span, label) =
                     if why.is_of_name() { (name.span(), "this setting") } else { (value.span(), "this value") };
-                problems.at(span, format!("{key} would be refused"), label, why.to_string());
+                problems.at(span, format!("invalid setting {key}"), label, why.to_string());
                 continue;
             }
         }
@@ -854,7 +849,7 @@ fn parameters(section: &PostgresSection, problems: &mut Problems) -> (BTreeMap<S
     for misfit in misfits(&catalog, &lower, &UnknownHost) {
         let place = section.parameters.keys().find(|name| name.get_ref().eq_ignore_ascii_case(&misfit.name));
         if let Some(name) = place {
-            let title = format!("Postgres would not start with this postgres.parameters.{}", misfit.name);
+            let title = format!("PostgreSQL would not start with this value of postgres.parameters.{}", misfit.name);
             problems.at(name.span(), title, "this setting", misfit.refusal.to_string());
         }
     }
@@ -879,9 +874,9 @@ fn databases(inventory: &Inventory, problems: &mut Problems) -> Vec<Database> {
             if !good || name.starts_with("pg_") || reserved.contains(&name) {
                 problems.at(
                     spot.span(),
-                    format!("`{name}` cannot be the name of a {what}"),
+                    format!("`{name}` is not a valid {what} name"),
                     "this name",
-                    "expected 1 to 63 of a-z, 0-9 and `_`, no digit first, and no name that Postgres or pgha keeps for itself",
+                    "expected 1 to 63 characters of a-z, 0-9 and `_`, not starting with a digit, and not reserved by PostgreSQL or pgha",
                 );
             }
         }
@@ -889,9 +884,9 @@ fn databases(inventory: &Inventory, problems: &mut Problems) -> Vec<Database> {
             problems.between(
                 section.name.span(),
                 "again here",
-                (first, "first named here".to_owned()),
+                (first, "first listed here".to_owned()),
                 format!("two databases are named `{}`", section.name.get_ref()),
-                "name each database once",
+                "list each database once",
             );
         }
         databases.push(Database { name: section.name.get_ref().clone(), owner: owner.get_ref().clone() });
@@ -904,17 +899,17 @@ fn remarks_on(hosts: &[Host]) -> Vec<String> {
     let count = |role: Role| hosts.iter().filter(|host| host.has(role)).count();
     let mut remarks = Vec::new();
     if count(Role::Postgres) == 1 {
-        remarks.push("only one host has the role `postgres`: nothing can take over from it".to_owned());
+        remarks.push("only one host has the role `postgres`: failover is not possible".to_owned());
     }
     if count(Role::Zookeeper) == 1 {
         remarks.push(
-            "only one host has the role `zookeeper`: while it is down the database is down, too; use 3 in production"
+            "only one host has the role `zookeeper`: the database is down whenever that host is; use 3 in production"
                 .to_owned(),
         );
     }
     if count(Role::Haproxy) == 0 {
         remarks.push(
-            "no host has the role `haproxy`: clients must name all members and target_session_attrs=read-write"
+            "no host has the role `haproxy`: clients must list all members and set target_session_attrs=read-write"
                 .to_owned(),
         );
     }

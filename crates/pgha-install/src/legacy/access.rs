@@ -40,7 +40,7 @@ impl LegacyAccess {
             Self::RemoteSuperuser => {
                 ("the role postgres may connect from client networks", "postgres", "superuser = []")
             }
-            Self::RestPlaintext => ("the REST API answers other hosts without TLS", "rest", "clear = \"nothing\""),
+            Self::RestPlaintext => ("the REST API accepts remote requests without TLS", "rest", "clear = \"nothing\""),
             Self::StatsPlaintext => ("HAProxy serves its statistics page without TLS", "haproxy", "stats_tls = true"),
             Self::ZookeeperPlaintext => (
                 "ZooKeeper accepts any client on port 2181, and lets it change the leader",
@@ -48,6 +48,6 @@ impl LegacyAccess {
                 "tls = \"require\"",
             ),
         };
-        format!("as before the upgrade, {what}; to end that, set `{line}` in [{section}] of the inventory")
+        format!("as before the upgrade, {what}; to change that, set `{line}` in [{section}] of the inventory")
     }
 }

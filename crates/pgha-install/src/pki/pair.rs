@@ -20,7 +20,7 @@ pub enum PkiError {
         source: io::Error,
     },
     /// The cryptography failed; most likely a file there is not what it was.
-    #[error("the certificates in {}: {source}; restore the directory from a copy", path.display())]
+    #[error("the certificates in {}: {source}; restore the directory from a backup", path.display())]
     Crypto {
         /// The directory.
         path: PathBuf,
@@ -29,8 +29,8 @@ pub enum PkiError {
     },
     /// The authority's key is elsewhere, and it has not signed everything yet.
     #[error(
-        "in {}, these requests have to be signed by the authority, whose key is not there: {}; put each certificate beside its request, \
-         with the ending .crt, and run again",
+        "the CA key is not in {}, so the CA must sign these requests: {}; save each certificate next to its request \
+         with the extension .crt, and run again",
         path.display(),
         missing.join(", ")
     )]
@@ -54,8 +54,9 @@ pub enum PkiError {
     },
     /// Only who has an authority's key can put another one in its place.
     #[error(
-        "the authority's key is not in {}. Add the new authority's certificate at the end of ca.crt there, and run; then move it to the \
-         front, run, and have the requests signed that it writes; at last remove the old one, and run",
+        "the CA key is not in {}. To rotate an external CA, append the new CA certificate to ca.crt there and run \
+         pgha-install; move it to the top, run again and have the new requests signed; finally remove the old \
+         certificate and run once more",
         path.display()
     )]
     KeyElsewhere {

@@ -32,13 +32,14 @@ fn restored(cluster: &Cluster, known: &[(&Host, &Facts)], findings: &mut Finding
         return;
     }
     findings.remarks.push(format!(
-        "no database host has belonged to this cluster yet, and {home} has backups of it: it comes back from the newest one, with all WAL that \
-         was archived since"
+        "all database hosts are new, and {home} has backups of this cluster: it will be restored from the latest \
+         backup and all WAL archived since"
     ));
     if known.iter().any(|(_, facts)| facts.ensemble.is_some()) {
         findings.remarks.push(format!(
-            "ZooKeeper remembers the cluster, and the new members wait for one that has its data (`waiting_for_cluster`). If nobody has: stop \
-             pgha-agent on all of them, run `sudo pgha-agent forget {}` on one, and start it again",
+            "ZooKeeper still holds this cluster's state, so the new members wait for a member with its data \
+             (`waiting_for_cluster`). If none exists: stop pgha-agent on all members, run `sudo pgha-agent forget \
+             {}` on one, and start the agents again",
             cluster.name
         ));
     }
@@ -53,10 +54,10 @@ pub(super) fn forgotten(blueprint: &Blueprint, all: &BTreeMap<String, Facts>, fi
     let told = cluster.hosts.iter().filter_map(|host| Some((host, all.get(host.name.as_str())?)));
     let Some((host, facts)) = told.into_iter().find(|(_, facts)| !facts.members.is_empty()) else { return };
     for (name, address) in facts.members.iter().filter(|(name, _)| !known(name)) {
-        let what = format!("{name} ({address}) is a member of the cluster, and the inventory does not have it");
-        let help = format!("put it back, and `pgha-install remove {name}` takes it out in order");
+        let what = format!("{name} ({address}) is a member of the cluster but is not in the inventory");
+        let help = format!("add it to the inventory again, then run `pgha-install remove {name}` to remove it cleanly");
         if facts.leader.as_ref() == Some(name) {
-            findings.refuse(host, format!("{what}; it leads"), help);
+            findings.refuse(host, format!("{what}; it is the leader"), help);
         } else {
             findings.remarks.push(format!("{what}: {help}"));
         }
@@ -88,8 +89,8 @@ pub(super) fn leaving(blueprint: &Blueprint, all: &BTreeMap<String, Facts>, find
 fn another(host: &Host, manifest: &Manifest, findings: &mut Findings) {
     findings.refuse(
         host,
-        format!("another inventory manages it, with passwords of its own (cluster {})", manifest.cluster),
-        format!("run that one; where it is gone for good, remove {} there", manifest::PATH),
+        format!("the host is managed by another inventory with different passwords (cluster {})", manifest.cluster),
+        format!("use that inventory; if it is permanently lost, remove {} on the host", manifest::PATH),
     );
 }
 
@@ -103,9 +104,9 @@ fn repository(blueprint: &Blueprint, known: &[(&Host, &Facts)], findings: &mut F
         if *encrypt && is && known != blueprint.secrets.of_archive() {
             findings.refuse(
                 host,
-                "the repository is encrypted with another passphrase than the secrets file has: nobody could read it any more",
+                "the repository's passphrase differs from the one in the secrets file: the backups would become unreadable",
                 format!(
-                    "get {} from whoever ran the installer last; the passphrase is in /etc/pgbackrest/pgbackrest.conf of this host, too",
+                    "get {} from the operator who last ran the installer; the passphrase is also in /etc/pgbackrest/pgbackrest.conf on this host",
                     blueprint.secrets.path().display()
                 ),
             );
@@ -114,12 +115,12 @@ fn repository(blueprint: &Blueprint, known: &[(&Host, &Facts)], findings: &mut F
         if is == *encrypt {
             continue;
         }
-        let (is, wanted) = if is { ("encrypted", "one that is not") } else { ("not encrypted", "an encrypted one") };
+        let (is, wanted) = if is { ("encrypted", "an unencrypted one") } else { ("not encrypted", "an encrypted one") };
         findings.refuse(
             host,
-            format!("the repository in /var/lib/pgbackrest is {is}, and archive.encrypt asks for {wanted}: it cannot be converted"),
-            "keep archive.encrypt as it was; or move /var/lib/pgbackrest/archive and /var/lib/pgbackrest/backup elsewhere, and run \
-             again: a new repository begins with a full backup",
+            format!("the repository in /var/lib/pgbackrest is {is}, but archive.encrypt requires {wanted}: it cannot be converted"),
+            "leave archive.encrypt unchanged, or move /var/lib/pgbackrest/archive and /var/lib/pgbackrest/backup \
+             elsewhere and run again: a new repository starts with a full backup",
         );
     }
 }
@@ -130,7 +131,7 @@ fn keepsakes(blueprint: &Blueprint, known: &[(&Host, &Facts)], findings: &mut Fi
     let authority = |authority| (pki.has_made_up(authority), pki.file(authority));
     let ((cluster, cluster_file), (ensemble, ensemble_file)) =
         (authority(Authority::Cluster), authority(Authority::Ensemble));
-    let what = "an authority for certificates";
+    let what = "a CA";
     for (is_new, path, on_host, what) in [
         (secrets.is_new(), secrets.path().to_owned(), paths::SECRETS, "passwords"),
         (cluster, cluster_file.clone(), paths::AUTHORITY, what),
@@ -144,9 +145,9 @@ fn keepsakes(blueprint: &Blueprint, known: &[(&Host, &Facts)], findings: &mut Fi
             let file = path.display();
             findings.refuse(
                 host,
-                format!("it belongs to a cluster that has {what} already ({on_host}), and {file} is not there"),
+                format!("the host belongs to a cluster that already has {what} ({on_host}), but {file} is missing"),
                 format!(
-                    "get {file} from whoever installed the cluster; to begin anew, remove {on_host} from its hosts"
+                    "get {file} from the operator who installed the cluster; to start over, remove {on_host} from its hosts"
                 ),
             );
         }
@@ -164,8 +165,8 @@ fn owners(blueprint: &Blueprint, known: &[(&Host, &Facts)], findings: &mut Findi
         if facts.runs(unit) && !host.has(Role::Postgres) && manifest.has_unit(unit) {
             findings.refuse(
                 host,
-                "a member of the cluster runs there, and the inventory has none on this host",
-                "give it its role back; `pgha-install remove` takes a whole host out of the cluster",
+                "the host runs a cluster member, but does not have the role `postgres` in the inventory",
+                "restore the role; `pgha-install remove` removes an entire host from the cluster",
             );
         }
     }
@@ -187,8 +188,8 @@ fn ensemble(cluster: &Cluster, known: &[(&Host, &Facts)], findings: &mut Finding
     if let (Some((old, _)), Some((host, _))) = (old.first(), new) {
         findings.refuse(
             host,
-            format!("its ZooKeeper server would be new, and the servers of before ({}, ...) have no quorum", old.name),
-            "start those first: `systemctl start pgha-zookeeper` on their hosts; a cluster that is to begin anew needs empty hosts",
+            format!("cannot add its ZooKeeper server: the existing servers ({}, ...) have no quorum", old.name),
+            "start them first with `systemctl start pgha-zookeeper` on their hosts; a new cluster needs clean hosts",
         );
     }
 }

@@ -17,9 +17,8 @@ pub(super) fn judge(blueprint: &Blueprint, known: &[(&Host, &Facts)], findings: 
         if let Some(manifest) = Manifest::of(facts).filter(is_another) {
             findings.refuse(
                 host,
-                format!("it belongs to the cluster {}, and the inventory calls that {}", manifest.cluster, cluster.name),
-                "a cluster keeps its name: give it back. An inventory for another cluster begins without the secrets file of this one, and \
-                 on other hosts",
+                format!("the host belongs to cluster {}, but the inventory names the cluster {}", manifest.cluster, cluster.name),
+                "a cluster cannot be renamed: restore the name. For a new cluster, use other hosts and do not reuse this secrets file",
             );
         } else if host.has(Role::Postgres) && facts.runs(units::AGENT) {
             member(cluster, host, facts, findings);
@@ -32,10 +31,10 @@ fn member(cluster: &Cluster, host: &Host, facts: &Facts, findings: &mut Findings
     if has.name.as_str() != host.name.as_str() {
         findings.refuse(
             host,
-            format!("its member is called {}", has.name),
+            format!("its member is named {}", has.name),
             format!(
-                "a member keeps its name, by which the others know what it has: give it back. Where {} is to be no member any more, stop its \
-                 agent there first (`systemctl disable --now pgha-agent`)",
+                "a member cannot be renamed, because the cluster tracks its data by name: restore the name. To \
+                 retire {}, first stop its agent on the host (`systemctl disable --now pgha-agent`)",
                 has.name
             ),
         );
@@ -49,17 +48,14 @@ fn member(cluster: &Cluster, host: &Host, facts: &Facts, findings: &mut Findings
     if has.postgres.port != cluster.port {
         findings.refuse(
             host,
-            format!(
-                "its Postgres takes connections on port {}, and the inventory says {}",
-                has.postgres.port, cluster.port
-            ),
-            "a cluster keeps its port while it runs: give it back",
+            format!("PostgreSQL listens on port {}, but the inventory specifies {}", has.postgres.port, cluster.port),
+            "the port of a running cluster cannot be changed: restore the previous value",
         );
     } else if has.postgres.advertise != wanted {
         findings.refuse(
             host,
-            format!("the other members reach it at {}, and the inventory says {wanted}", has.postgres.advertise),
-            "give it its address back; or take it out first (`pgha-install remove`), and add it again with the other one",
+            format!("the other members reach it at {}, but the inventory specifies {wanted}", has.postgres.advertise),
+            "restore its address, or remove the host (`pgha-install remove`) and add it again with the new address",
         );
     }
 }

@@ -23,7 +23,7 @@ pub(super) fn version_skew(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> 
         }
         if facts.pgbackrest.is_server_outdated() {
             lines.push(format!(
-                "{name}: the pgBackRest server still runs another version than the installed one: `pgha-install` restarts it"
+                "{name}: the running pgBackRest server is not the installed version: run `pgha-install` to restart it"
             ));
         }
     }
@@ -65,6 +65,6 @@ mod tests {
         for other in [with("2.54.2", "2.54.2"), offered("2.54.2-1.pgdg120+1")] {
             assert!(skew(other)[0].starts_with("b: pgBackRest is version 2.54.2, but 2.45 on the archive host a"));
         }
-        assert!(skew(with("2.45", "2.44"))[0].starts_with("b: the pgBackRest server still runs"));
+        assert!(skew(with("2.45", "2.44"))[0].starts_with("b: the running pgBackRest server"));
     }
 }

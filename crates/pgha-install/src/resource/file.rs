@@ -159,7 +159,10 @@ impl Resource for File {
         }
         let foreign = self.foreign(facts);
         let danger = foreign.then(|| {
-            Danger::Loss(format!("{} is somebody's work; it is replaced and kept as {0}.before-pgha", self.path))
+            Danger::Loss(format!(
+                "{} was not written by pgha; it will be replaced and saved as {0}.before-pgha",
+                self.path
+            ))
         });
         Some(Change::new(ChangeKind::Update, self.written(foreign)).detailed(detail).endangers(danger.or(disturbance)))
     }

@@ -28,7 +28,7 @@ impl Resource for Mask {
         }
         // A unit that only starts others is active when it has done so.
         let works = facts.runs(self.0) && facts.units.get(self.0).is_some_and(|unit| unit.sub != "exited");
-        let danger = works.then(|| Danger::Loss(format!("{} runs, and is stopped for good", self.0)));
+        let danger = works.then(|| Danger::Loss(format!("{} is running and will be stopped and disabled", self.0)));
         Some(Change::new(ChangeKind::Create, Operation::MaskUnit { unit: self.0.to_owned() }).endangers(danger))
     }
 }
@@ -149,7 +149,7 @@ impl Resource for Unit {
         let newer: Vec<String> =
             newer.chain(self.restart_because.iter().map(|why| format!(" because {why}"))).collect();
         if !newer.is_empty() || (known.is_none() && !inputs.is_empty()) {
-            let unknown = || vec![" because nobody has written down with which files it was started".to_owned()];
+            let unknown = || vec![" because there is no record of the files it was started with".to_owned()];
             let why = if known.is_some() { newer } else { unknown() };
             let danger = self.danger.clone().map(Danger::Disturbance);
             return Some(run(ChangeKind::Restart, Verb::Restart, inputs).detailed(why).endangers(danger));

@@ -187,7 +187,7 @@ fn places(context: &HostContext<'_>, steps: &mut StepBuilder) {
         Phase::Prepare,
         Command::new(
             "data-directory",
-            format!("give the file system that is mounted on {data_dir} to postgres"),
+            format!("make postgres the owner of the file system mounted on {data_dir}"),
             format!("set -eu; chown postgres:postgres {data_dir}/.; chmod 700 {data_dir}/."),
             |facts, _before| {
                 let owner = facts.data_dir.as_ref().map(|dir| dir.mount_owner.as_str());
@@ -206,7 +206,7 @@ fn watchdog(context: &HostContext<'_>, steps: &mut StepBuilder) {
         Phase::Prepare,
         Command::new(
             "softdog",
-            "load the kernel's software watchdog (the host has no other)",
+            "load the softdog module (the host has no hardware watchdog)",
             "modprobe softdog",
             |facts, _before| facts.container.is_none() && facts.softdog && facts.watchdogs.is_empty(),
         ),
@@ -215,7 +215,7 @@ fn watchdog(context: &HostContext<'_>, steps: &mut StepBuilder) {
         Phase::Prepare,
         Command::new(
             "watchdog",
-            "let the agent open the watchdog",
+            "grant the agent access to the watchdog",
             "set -eu; udevadm control --reload; udevadm trigger --action=change --sysname-match='watchdog*'; udevadm settle",
             |facts, before| {
                 let closed = facts.watchdogs.values().any(|group| group != "postgres");
@@ -312,7 +312,8 @@ fn units(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(), Rende
     let fixed = fixed_part(&agent_config(context)?);
     // Somebody has changed it since, and may have restarted them with that.
     let has = context.facts.files.get(CONFIG).and_then(|file| file.text.as_ref()).map(|text| fixed_part(text));
-    let edited = has.is_some_and(|has| has != fixed).then_some("/etc/pgha/agent.toml is another than it should be");
+    let edited =
+        has.is_some_and(|has| has != fixed).then_some("/etc/pgha/agent.toml differs from the expected configuration");
     let guard = Unit::new(GUARD).restart_on([GUARD_PROGRAM]).restart_on_part(FIXED, &fixed).restart_because(edited);
     steps.add(Phase::Services, guard);
     let mut unit = Unit::new(UNIT)
@@ -327,12 +328,11 @@ fn units(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(), Rende
     if context.facts.is_primary() {
         let waiting = awaiting_restart(context)?;
         let how = if waiting.is_empty() {
-            "Postgres runs on while its agent is restarted, and another member takes over if the agent does not come back before \
-             its lease ends"
+            "PostgreSQL keeps running while its agent restarts; the cluster fails over if the agent is not back before its lease expires"
                 .to_owned()
         } else {
             format!(
-                "a standby takes over, and Postgres is restarted on every member, one at a time, for {}",
+                "a standby takes over, and PostgreSQL is restarted on every member, one at a time, for {}",
                 waiting.join(", ")
             )
         };

@@ -112,11 +112,12 @@ pub(super) fn answers_in_clear(cluster: &Cluster, all: &BTreeMap<String, Facts>,
 pub(super) fn left_for_later(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Option<&'static str> {
     let plain = || configurations(cluster, all).any(|config| config.postgres.tls.is_none());
     if answers_in_clear(cluster, all, Stage::next(cluster, all)) {
-        return Some("balancers look at agents by TLS, which cease to answer in clear in the next pass");
+        return Some("HAProxy switches its health checks to TLS; agents stop accepting plaintext in the next pass");
     }
     match postgres_tls(cluster, all) {
-        Tls::Off => some_ask(cluster, all)
-            .then_some("members cease to ask each other for certificates, and lose them in the next pass"),
-        _ => plain().then_some("members get certificates, and ask each other for them in the next pass"),
+        Tls::Off => some_ask(cluster, all).then_some(
+            "members stop requiring certificates from each other; the certificates are removed in the next pass",
+        ),
+        _ => plain().then_some("members receive certificates, and require them from each other in the next pass"),
     }
 }

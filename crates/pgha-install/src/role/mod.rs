@@ -128,8 +128,7 @@ impl Blueprint {
     /// What one pass over the hosts begins and another one has to finish.
     pub fn left_for_later(&self, all: &BTreeMap<String, Facts>) -> Option<&'static str> {
         let on_the_way = Stage::next(&self.cluster, all) < Stage::Required;
-        let servers =
-            on_the_way.then_some("ZooKeeper and its clients go over to certificates, one step with each pass");
+        let servers = on_the_way.then_some("ZooKeeper and its clients switch to mutual TLS, one step per pass");
         servers.or_else(|| certificates::left_for_later(&self.cluster, all))
     }
 

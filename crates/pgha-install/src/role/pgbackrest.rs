@@ -113,7 +113,7 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         include_str!("../../../../units/systemd/system/pgha-pgbackrest.service"),
     ));
     let outdated =
-        context.facts.pgbackrest.is_server_outdated().then_some("another version of pgBackRest is installed");
+        context.facts.pgbackrest.is_server_outdated().then_some("a different pgBackRest version is installed");
     let unit = Unit::new(UNIT).restart_on([CONFIG.to_owned()]).restart_on(certificates).restart_because(outdated);
     steps.add(Phase::Services, unit);
     if repository {
@@ -210,7 +210,7 @@ fn stanza_and_backup(stanza: &str, steps: &mut StepBuilder) {
         Phase::Cluster,
         Command::new(
             "stanza",
-            format!("make the archive's stanza {stanza}"),
+            format!("create the pgBackRest stanza {stanza}"),
             format!(
                 "runuser -u postgres -- pgbackrest --config={CONFIG} --stanza={stanza} --log-level-console=warn stanza-create"
             ),
@@ -228,7 +228,7 @@ fn stanza_and_backup(stanza: &str, steps: &mut StepBuilder) {
         Phase::Cluster,
         Command::new(
             "first-backup",
-            "start the first full backup (it goes on in the background)",
+            "start the first full backup (it continues in the background)",
             format!("systemctl start --no-block {BACKUP}"),
             move |facts, _before| {
                 let running = facts.units.get(BACKUP).is_some_and(|unit| unit.active == "activating");

@@ -68,7 +68,7 @@ impl Show for Bars {
         match event {
             Event::Remark { text } => self.print(&format!("note: {text}")),
             Event::Connecting { host, address } => self.set(host, format!("connecting to {address}")),
-            Event::Gathered { host } => self.set(host, "looked at".to_owned()),
+            Event::Gathered { host } => self.set(host, "inspected".to_owned()),
             Event::Measured { host, figures } => self.print(&reader::figures(host, figures)),
             Event::Status { .. } => {
                 for bar in self.hosts.values() {

@@ -17,7 +17,7 @@ pub trait Show: Send {
 /// What a host has measured, in one line.
 pub(super) fn figures(host: &str, figures: &Figures) -> String {
     let syncs =
-        figures.syncs.iter().map(|(disk, millis)| format!("a write is on the disk of {disk} within {millis:.1} ms"));
+        figures.syncs.iter().map(|(disk, millis)| format!("a synchronous write to {disk} takes up to {millis:.1} ms"));
     let mut parts: Vec<String> = syncs.collect();
     let trips = || figures.round_trips.values().copied();
     if let Some(longest) = trips().max_by(f64::total_cmp) {
@@ -32,22 +32,22 @@ pub(super) fn status(event: &Event) -> String {
     let Event::Status { hosts, measured, last_backup, runs } = event else { return String::new() };
     let mut text = status::table(hosts);
     if let Some(began) = last_backup {
-        text.push_str(&format!("\n\nThe newest backup was begun at {began}, by the clock of the archive's host."));
+        text.push_str(&format!("\n\nThe latest backup started at {began} (archive host time)."));
     }
     if !runs.is_empty() {
-        text.push_str("\n\nThe last runs that have changed something:");
+        text.push_str("\n\nRecent runs that made changes:");
     }
     for Past { at, by, verb, changes, hosts } in runs {
         text.push_str(&format!("\n  {at}  {by}  {verb}: {changes} changes on {hosts} hosts"));
     }
     match measured {
         Some(survey) => {
-            text.push_str(&format!("\n\nWhat `pgha-install check` has measured ({:.0}):", survey.at));
+            text.push_str(&format!("\n\nMeasured by `pgha-install check` ({:.0}):", survey.at));
             for (host, seen) in &survey.hosts {
                 text.push_str(&format!("\n  {}", figures(host, seen).trim_start_matches("measured: ")));
             }
         }
-        None => text.push_str("\n\nNothing was measured yet: `pgha-install check` does that."),
+        None => text.push_str("\n\nNo measurements yet: run `pgha-install check`."),
     }
     text
 }

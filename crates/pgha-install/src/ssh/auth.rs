@@ -36,7 +36,7 @@ where
         }
     }
     Err(if tried.is_empty() {
-        "there is no key to try: no ssh-agent and no key file".to_owned()
+        "no key to try: no ssh-agent and no key file".to_owned()
     } else {
         format!("the host refused every key ({})", tried.join(", "))
     })
@@ -55,9 +55,9 @@ where
     let unusable = |error: russh::keys::Error| format!("cannot use the key {}: {error}", path.display());
     let key = match load_secret_key(path, None) {
         Err(russh::keys::Error::KeyIsEncrypted) => {
-            let passphrase = keyring.answer(format!("Passphrase of the key {}", path.display())).await;
+            let passphrase = keyring.answer(format!("Passphrase for key {}", path.display())).await;
             let passphrase = passphrase.ok_or_else(|| {
-                format!("the key {} has a passphrase, and nobody can be asked: ssh-add {0}", path.display())
+                format!("cannot prompt for the passphrase of the key {}: run ssh-add {0}", path.display())
             })?;
             load_secret_key(path, Some(&passphrase)).map_err(unusable)?
         }

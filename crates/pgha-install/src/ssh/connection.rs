@@ -110,7 +110,7 @@ pub(super) async fn speak(
     let silent = |_elapsed| SshError::Unreachable {
         address: address.clone(),
         port: login.port,
-        why: format!("it does not speak SSH within {} s", SPEAK.as_secs()),
+        why: format!("no SSH handshake within {} s", SPEAK.as_secs()),
     };
     let mut handle = timeout(SPEAK, client::connect_stream(Arc::new(config), stream, keys)).await.map_err(silent)??;
     // Somebody may have to be asked for a passphrase.

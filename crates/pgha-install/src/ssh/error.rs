@@ -8,7 +8,7 @@ use std::time::Duration;
 #[derive(Debug, thiserror::Error)]
 pub enum SshError {
     /// The file of known keys cannot be used.
-    #[error("cannot use the file of known host keys {}: {source}", path.display())]
+    #[error("cannot use the known_hosts file {}: {source}", path.display())]
     KnownHosts {
         /// The file.
         path: PathBuf,
@@ -16,7 +16,7 @@ pub enum SshError {
         source: io::Error,
     },
     /// No TCP connection.
-    #[error("no connection to {address} port {port}: {why}")]
+    #[error("cannot connect to {address} port {port}: {why}")]
     Unreachable {
         /// Address of the host.
         address: String,
@@ -43,9 +43,9 @@ pub enum SshError {
     },
     /// The host shows another key than the recorded one.
     #[error(
-        "the host key of {address} has changed: it now shows {fingerprint}, but {}:{line} records another key; somebody \
-         may be in between, or the host was installed anew; if you are sure, remove that line and run again with \
-         --accept-host-key", file.display()
+        "the host key of {address} has changed: it is now {fingerprint}, but {}:{line} records another key; this \
+         may be a man-in-the-middle attack, or the host was reinstalled; if you trust the new key, remove that line \
+         and run again with --accept-host-key", file.display()
     )]
     ChangedKey {
         /// Address of the host.
@@ -94,7 +94,7 @@ pub enum SshError {
         why: String,
     },
     /// The host lets us in, and runs nothing.
-    #[error("user {user} can log in, and may not run commands: {why}")]
+    #[error("user {user} can log in but cannot run commands: {why}")]
     NoCommands {
         /// Login name.
         user: String,
@@ -102,10 +102,10 @@ pub enum SshError {
         why: String,
     },
     /// The connection broke.
-    #[error("the connection broke: {0}")]
+    #[error("connection lost: {0}")]
     Broken(String),
     /// The command showed no sign of life.
-    #[error("no answer for {} s", .0.as_secs())]
+    #[error("no response for {} s", .0.as_secs())]
     Silent(Duration),
 }
 
@@ -120,20 +120,21 @@ impl SshError {
     pub fn hint(&self) -> Option<&'static str> {
         match self {
             Self::Unreachable { .. } => {
-                Some("is the host up, is sshd running on that port, and does no firewall stand in between?")
+                Some("check that the host is up, that sshd listens on that port, and that no firewall blocks it")
             }
             Self::Login { .. } => Some(
                 "set ssh.user and ssh.key in the inventory to an account whose authorized_keys holds the matching public key",
             ),
             Self::NoSudo { .. } => Some(
-                "run where you can be asked for the password, or with --sudo-password-file; or give the account passwordless sudo (a file in \
-                 /etc/sudoers.d with `USER ALL=(ALL) NOPASSWD: ALL`); or log in as root",
+                "run in a terminal to be prompted for the password, or pass --sudo-password-file; or grant the \
+                 account passwordless sudo (a file in /etc/sudoers.d with `USER ALL=(ALL) NOPASSWD: ALL`); or log \
+                 in as root",
             ),
             Self::NoCommands { .. } => Some(
-                "the account needs a shell (see /etc/passwd), and its key no `command=` in authorized_keys; or set another ssh.user",
+                "the account needs a login shell (see /etc/passwd) and a key without `command=` in authorized_keys; or set another ssh.user",
             ),
             Self::Certificate { .. } => Some(
-                "have the host's key signed anew for this name, or record the key itself in place of the `@cert-authority` line",
+                "have the host key signed again for this name, or record the key itself instead of the `@cert-authority` line",
             ),
             Self::Broken(_) | Self::Silent(_) => Some("run the same command again: finished steps are not repeated"),
             _ => None,

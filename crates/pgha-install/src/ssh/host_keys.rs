@@ -25,10 +25,10 @@ pub enum HostKeysError {
     #[error(transparent)]
     Ssh(#[from] SshError),
     /// It has not answered with a key.
-    #[error("ssh-keyscan finds no key of the host's own sshd")]
+    #[error("ssh-keyscan on the host returned no host keys")]
     None,
     /// The record cannot be read or written.
-    #[error("cannot use the file of known host keys: {0}")]
+    #[error("cannot use the known_hosts file: {0}")]
     File(#[from] io::Error),
 }
 

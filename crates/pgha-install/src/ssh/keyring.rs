@@ -26,7 +26,7 @@ impl Keyring {
     pub(super) async fn sudo(&self, user: &str) -> Option<String> {
         match &self.sudo {
             Some(password) => Some(password.clone()),
-            None => self.answer(format!("Password of {user} for sudo")).await,
+            None => self.answer(format!("sudo password for {user}")).await,
         }
     }
 
@@ -58,7 +58,7 @@ mod tests {
             Some(question.to_uppercase())
         });
         let (first, second) = tokio::join!(keyring.sudo("ops"), keyring.sudo("ops"));
-        assert_eq!((first.as_deref(), second.as_deref()), (Some("PASSWORD OF OPS FOR SUDO"), first.as_deref()));
+        assert_eq!((first.as_deref(), second.as_deref()), (Some("SUDO PASSWORD FOR OPS"), first.as_deref()));
         assert_eq!(asked.load(Ordering::Relaxed), 1);
     }
 }

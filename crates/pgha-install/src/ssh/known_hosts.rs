@@ -112,7 +112,7 @@ impl KnownHosts {
         }
         let invalid = |why: &str| Verdict::Invalid { why: why.to_owned() };
         if certificate.cert_type() != CertType::Host {
-            return invalid("it is one for a user");
+            return invalid("it is a user certificate");
         }
         let principals = certificate.valid_principals();
         let is_for = |name: &&str| {
@@ -120,20 +120,20 @@ impl KnownHosts {
             principals.iter().any(|pattern| glob(pattern.to_ascii_lowercase().as_bytes(), name.as_bytes()))
         };
         if !names.iter().any(is_for) {
-            return Verdict::Invalid { why: format!("it is for {}", listed(principals)) };
+            return Verdict::Invalid { why: format!("it was issued for {}", listed(principals)) };
         }
         if now < certificate.valid_after() {
-            return invalid("it is not valid yet: compare the clocks");
+            return invalid("it is not valid yet: check the clocks");
         }
         if now >= certificate.valid_before() {
             return invalid("it has expired");
         }
         if !certificate.critical_options().is_empty() {
-            return invalid("it has critical options, and none is known for hosts");
+            return invalid("it has critical options, which are not defined for host certificates");
         }
         match certificate.validate_at(now, [&signer.fingerprint(HashAlg::Sha256)]) {
             Ok(()) => Verdict::Known,
-            Err(_) => invalid("its signature is wrong"),
+            Err(_) => invalid("its signature is invalid"),
         }
     }
 

@@ -31,10 +31,8 @@ impl Output {
 
     /// The words of a failed command that matter: its first error, and its last words.
     pub fn complaint(&self) -> String {
-        let words = [self.stderr.trim(), self.stdout.trim()]
-            .into_iter()
-            .find(|text| !text.is_empty())
-            .unwrap_or("it said nothing");
+        let words =
+            [self.stderr.trim(), self.stdout.trim()].into_iter().find(|text| !text.is_empty()).unwrap_or("no output");
         let lines: Vec<&str> = words.lines().collect();
         let tail = lines.len().saturating_sub(LAST_WORDS);
         let first_error = lines[..tail].iter().find(|line| line.to_ascii_lowercase().contains("error"));

@@ -47,7 +47,7 @@ impl Received {
             ChannelMsg::ExtendedData { data, .. } => self.stderr.push(&data),
             ChannelMsg::ExitStatus { exit_status } => self.status = Some(exit_status),
             ChannelMsg::ExitSignal { signal_name, .. } => {
-                self.stderr.push(format!("ended by signal {signal_name:?}").as_bytes());
+                self.stderr.push(format!("terminated by signal {signal_name:?}").as_bytes());
                 self.status = Some(255);
             }
             _ => {}
@@ -151,7 +151,7 @@ impl Session {
                 // It waits for another password.
                 return Err(SshError::NoSudo {
                     user: self.host.ssh.user.clone(),
-                    why: "the password is wrong".to_owned(),
+                    why: "incorrect password".to_owned(),
                 });
             }
             if received.stdout.has_begun() && received.stdout.words().starts_with(b"held\n") {
@@ -227,7 +227,7 @@ impl Session {
         let matters = |line: &&str| !line.trim().is_empty() && !line.contains("unable to resolve host");
         let by_sudo = |line: &&str| line.contains("sudo");
         let lines = || output.stderr.lines().chain(output.stdout.lines()).filter(matters);
-        let why = lines().find(by_sudo).or_else(|| lines().next_back()).unwrap_or("it said nothing").trim().to_owned();
+        let why = lines().find(by_sudo).or_else(|| lines().next_back()).unwrap_or("no output").trim().to_owned();
         if self.host.ssh.sudo && lines().any(|line| by_sudo(&line)) {
             SshError::NoSudo { user, why }
         } else {

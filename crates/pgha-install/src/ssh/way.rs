@@ -61,7 +61,7 @@ fn unreachable(address: &str, port: u16, why: impl Into<String>) -> SshError {
 async fn straight(address: &str, port: u16) -> Result<Box<dyn Stream>, SshError> {
     let stream = timeout(CONNECT, tokio::net::TcpStream::connect((address, port)))
         .await
-        .map_err(|_elapsed| unreachable(address, port, format!("no answer within {} s", CONNECT.as_secs())))?
+        .map_err(|_elapsed| unreachable(address, port, format!("timed out after {} s", CONNECT.as_secs())))?
         .map_err(|error| unreachable(address, port, error.to_string()))?;
     Ok(Box::new(stream))
 }
@@ -72,8 +72,8 @@ async fn next(from: Option<&Handle<Keys>>, address: &str, port: u16) -> Result<B
     let opened = from.channel_open_direct_tcpip(address, port.into(), "127.0.0.1", 0);
     let channel = timeout(CONNECT, opened)
         .await
-        .map_err(|_elapsed| unreachable(address, port, "the host in between gets no answer"))?
-        .map_err(|error| unreachable(address, port, format!("the host in between says: {error}")))?;
+        .map_err(|_elapsed| unreachable(address, port, "the connection from the jump host timed out"))?
+        .map_err(|error| unreachable(address, port, format!("the jump host reports: {error}")))?;
     Ok(Box::new(channel.into_stream()))
 }
 
@@ -104,7 +104,7 @@ fn run(command: &str, address: &str, login: &Login) -> Result<(Box<dyn Stream>, 
         .stderr(Stdio::null());
     let mut child = shell.kill_on_drop(true).spawn().map_err(|error| failed(error.to_string()))?;
     let (Some(output), Some(input)) = (child.stdout.take(), child.stdin.take()) else {
-        return Err(failed("it has no streams".to_owned()));
+        return Err(failed("cannot open its stdin and stdout".to_owned()));
     };
     Ok((Box::new(tokio::io::join(output, input)), child))
 }

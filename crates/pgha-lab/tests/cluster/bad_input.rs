@@ -49,7 +49,7 @@ const MISTAKES: [Mistake; 4] = [
         "port-clash.toml",
         "[\"haproxy\"",
         "[\"postgres\", \"haproxy\"",
-        ["two roles want port 5432 of host `lb1`", "port-clash.toml:30:22"],
+        ["two services use port 5432 on host `lb1`", "port-clash.toml:30:22"],
     ),
 ];
 
@@ -64,7 +64,7 @@ pub(crate) fn unreachable_host(site: &Site<'_>) -> Result<String> {
     untouched(site, |site| {
         let host = site.lab.host("db3")?;
         host.cut()?;
-        let words = ["db3: connect: no connection to 10.77.0.13 port 22"];
+        let words = ["db3: connect: cannot connect to 10.77.0.13 port 22"];
         let result = refuses(site, &site.inventory(), FAILED, &words);
         host.heal()?;
         result
@@ -94,7 +94,7 @@ pub(crate) fn full_disk(site: &Site<'_>) -> Result<String> {
     untouched(site, |site| {
         let host = site.lab.host("db1")?;
         host.run(FILL)?;
-        let words = ["db1: check: disk too full: /var needs 2048 MiB, and"];
+        let words = ["db1: check: not enough disk space: /var needs 2048 MiB, but"];
         let result = refuses(site, &site.inventory(), FAILED, &words);
         host.run(EMPTY)?;
         result

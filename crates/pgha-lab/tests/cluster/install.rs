@@ -71,7 +71,7 @@ pub(crate) fn second_run(site: &Site<'_>) -> Result<String> {
     );
     ensure!(took < RERUN, "it took {:.1} s", took.as_secs_f64());
     let status = site.status()?;
-    let well = status.text.matches("run       as it says").count();
+    let well = status.text.matches("running   up to date").count();
     ensure!(status.code == Some(0) && well == 4, "exit status {:?}:\n{}", status.code, status.text);
     Ok(format!("after {:.1} s", took.as_secs_f64()))
 }

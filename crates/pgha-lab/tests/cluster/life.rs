@@ -57,7 +57,7 @@ pub(crate) fn broken_minor_upgrade(site: &Site<'_>) -> Result<String> {
     let report = in_use(site, || {
         let said = site.order("upgrade", &[])?;
         ensure!(said.code == Some(1), "exit status {:?}:\n{}", said.code, said.text);
-        ensure!(said.text.contains("has the versions of before again"), "{}", said.text);
+        ensure!(said.text.contains("was rolled back to the previous versions"), "{}", said.text);
         Ok(())
     })?;
     ensure!(report.holds() && report.longest_gap < HANDOVER, "{report}");
@@ -126,7 +126,7 @@ pub(crate) fn unlisted_member(site: &Site<'_>) -> Result<String> {
     fs::write(site.inventory(), toml::to_string(&inventory)?)?;
     let said = site.install(&site.inventory(), &["--plan"])?;
     fs::write(site.inventory(), text)?;
-    ensure!(said.text.contains(&format!("{SPARE} ({ADDRESS}) is a member of the cluster, and")), "{}", said.text);
+    ensure!(said.text.contains(&format!("{SPARE} ({ADDRESS}) is a member of the cluster but")), "{}", said.text);
     Ok("told".to_owned())
 }
 

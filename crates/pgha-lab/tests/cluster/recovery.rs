@@ -155,7 +155,7 @@ pub(crate) fn all_databases_lost(site: &Site<'_>) -> Result<String> {
     )?;
     let said = site.install(&site.inventory(), &["--yes"])?;
     ensure!(said.code == Some(0), "exit status {:?}:\n{}", said.code, said.text);
-    ensure!(said.text.contains("it comes back from the newest one"), "{}", said.text);
+    ensure!(said.text.contains("it will be restored from the latest backup"), "{}", said.text);
     let after = cluster.await_complete(LIMIT)?;
     ensure!(cluster.write("SELECT row FROM outlives")? == [[Some("1".to_owned())]]);
     Ok(format!("led by {}", after.primary))

@@ -26,13 +26,13 @@ const DEFAULTS: &str = "[ssh]";
 pub(crate) fn rename_refused(site: &Site<'_>) -> Result<String> {
     let before = fs::read_to_string(site.inventory())?;
     let changes = [
-        ("name = \"main\"", "name = \"shop\"", "it belongs to the cluster main"),
-        ("name = \"main\"", "name = \"main\"\nport = 6432", "takes connections on port 5432"),
-        ("name = \"db2\"", "name = \"other\"", "its member is called db2"),
+        ("name = \"main\"", "name = \"shop\"", "belongs to cluster main"),
+        ("name = \"main\"", "name = \"main\"\nport = 6432", "listens on port 5432"),
+        ("name = \"db2\"", "name = \"other\"", "its member is named db2"),
         (
             "address = \"10.77.0.12\"",
             "address = \"10.77.0.12\"\ncluster_address = \"10.77.0.99\"",
-            "the inventory says 10.77.0.99:5432",
+            "the inventory specifies 10.77.0.99:5432",
         ),
     ];
     for (from, to, why) in &changes {
@@ -138,7 +138,7 @@ pub(crate) fn killed_installer(site: &Site<'_>) -> Result<String> {
     let said = loop {
         let said = site.install(&site.inventory(), &["--yes"])?;
         // The step at hand ends by itself.
-        if began.elapsed() > CONVERGED || !said.text.contains("a step of a run that was broken off still runs") {
+        if began.elapsed() > CONVERGED || !said.text.contains("a step of an interrupted run is still running") {
             break said;
         }
     };

@@ -34,7 +34,7 @@ pub(crate) fn host_certificate(site: &Site<'_>) -> Result<String> {
     let recorded = fs::read_to_string(site.lab.known_hosts())?;
     for (principal, code, words) in [
         (address, 0, "db3"),
-        ("db9", 1, "db3: connect: the host certificate of 10.77.0.13 cannot be trusted: it is for db9"),
+        ("db9", 1, "db3: connect: the host certificate of 10.77.0.13 cannot be trusted: it was issued for db9"),
     ] {
         let authority = host.run(&CERTIFIED.replace("PRINCIPAL", principal))?;
         let others = recorded.lines().filter(|line| !line.contains(address)).collect::<Vec<_>>().join("\n");
@@ -68,7 +68,7 @@ pub(crate) fn missing_secrets(site: &Site<'_>) -> Result<String> {
     fs::copy(site.inventory(), &theirs)?;
     let said = site.install(&theirs, &["--yes"])?;
     for words in
-        ["db1: check: it belongs to a cluster that has passwords already", "elsewhere.secrets.toml is not there"]
+        ["db1: check: the host belongs to a cluster that already has passwords", "elsewhere.secrets.toml is missing"]
     {
         ensure!(said.code == Some(1) && said.text.contains(words), "exit status {:?}:\n{}", said.code, said.text);
     }

@@ -43,7 +43,7 @@ fn order(operator: &Operator<'_>, verb: &str, words: &[&str]) -> Result<Duration
     let began = Instant::now();
     let output = operator.command(verb, words).output().context("cannot run pgha-install")?;
     let said = String::from_utf8_lossy(&output.stdout);
-    let tells = |line: &&str| [" == ", "hand over", "made; "].iter().any(|word| line.contains(word));
+    let tells = |line: &&str| [" == ", "switch over", "made; "].iter().any(|word| line.contains(word));
     said.lines().filter(tells).for_each(saw);
     ensure!(output.status.success(), "{said}{}", String::from_utf8_lossy(&output.stderr));
     Ok(began.elapsed())

@@ -64,10 +64,10 @@ pub(in crate::role) fn changes(context: &HostContext<'_>) -> String {
     let mut text = String::new();
     let allowed_plaintext = |line: &String| line.starts_with("host all all ") && !context.cluster.hba.contains(line);
     if postgres_tls(context.cluster, context.all) == Tls::Require && before.iter().any(allowed_plaintext) {
-        text += "; clients that do not speak TLS are turned away from now on (postgres.tls = \"allow\" lets them in)";
+        text += "; clients without TLS will be rejected (postgres.tls = \"allow\" accepts them)";
     }
     if !context.keeps(LegacyAccess::RemoteSuperuser) && before.iter().all(|line| line != NO_SUPERUSER) {
-        text += "; the role postgres can no longer come from other hosts (postgres.superuser names networks from which it may)";
+        text += "; the role postgres can no longer connect remotely (postgres.superuser lists the networks to allow)";
     }
     let position = |lines: &[String], rule: &Rule| lines.iter().position(|line| *line == rule.line);
     for rule in rules(context.cluster).iter().filter(|rule| !rule.is_local() && rule.method != "scram-sha-256") {
