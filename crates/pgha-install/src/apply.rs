@@ -411,7 +411,7 @@ impl<'a> Run<'a> {
             let (host, step) = (remote.name(), "wait for the member".to_owned());
             self.reporter.say(&Event::StepWaits { host, step, why: why.to_owned() });
         };
-        remote.await_member(settled, &self.copying, tell).await
+        remote.await_member(self.blueprint.cluster.port, settled, &self.copying, tell).await
     }
 
     async fn databases(&self, primary: &Remote<'_>) -> Result<(), Outcome> {

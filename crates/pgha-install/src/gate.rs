@@ -5,13 +5,15 @@ use std::time::{Duration, Instant};
 
 use pgha_core::reason::Reason;
 use pgha_core::wire::rest::{FindingView, PghaStatus};
+use serde::Deserialize;
 
+use crate::catch_up::CatchUp;
 use crate::cluster::{Host, REST_PORT, ZOOKEEPER_TLS_PORT};
 use crate::event::Failure;
 use crate::remote::Remote;
 use crate::role::paths::PGHACTL;
 use crate::role::units;
-use crate::ssh::quote;
+use crate::ssh::{Output, quote};
 
 /// How long a ZooKeeper server may take to find its ensemble.
 const ENSEMBLE_SECONDS: u32 = 90;
@@ -33,9 +35,6 @@ const OF_SETTINGS: [&str; 5] =
 /// Succeeds where data of a member is copied or rewound.
 const COPIES: &str = "pgrep -u postgres -x 'pg_basebackup|pg_rewind|pgbackrest' -a | grep -Eqv ' (server|info)$'";
 
-/// Prints the WAL segment that recovery is replaying, from the title of the startup process.
-const RECOVERY: &str = "pgrep -u postgres -a -x postgres | grep -Eo 'startup recovering [0-9A-F]{24}'";
-
 /// How a host's ZooKeeper server is spoken with.
 pub(crate) const ZOOKEEPER: &str = include_str!("zookeeper.sh");
 
@@ -44,6 +43,31 @@ pub(crate) const ZOOKEEPER: &str = include_str!("zookeeper.sh");
 pub(crate) enum MemberRole {
     Primary,
     Replica,
+}
+
+/// An agent's last decision, from `GET /pgha`. Only the code is the same in every release.
+#[derive(Deserialize)]
+struct Decision {
+    code: String,
+    reason: String,
+}
+
+impl Decision {
+    /// Any other text, such as the status of the agent's unit, is a reason without a code.
+    fn of(said: &str) -> Self {
+        let text = if said.is_empty() { "its agent says nothing" } else { said };
+        serde_json::from_str(said).unwrap_or_else(|_| Self { code: String::new(), reason: text.to_owned() })
+    }
+
+    /// Whether the member is waited for without a limit, because data is copied or what was copied is replayed.
+    fn is_part_of(&self, copying: &Copying) -> bool {
+        // What was copied replays WAL before it answers.
+        if self.code == Reason::ReplayingArchive.code() || (self.code == Reason::Starting.code() && copying.goes_on()) {
+            copying.note();
+            return true;
+        }
+        self.code == Reason::WaitingForCluster.code() && copying.goes_on()
+    }
 }
 
 /// When a member was last seen to copy data, and when a recovery last advanced: others wait for either.
@@ -117,6 +141,7 @@ impl Remote<'_> {
     /// Waits until this member is the primary or follows one; tells what it does meanwhile.
     pub(crate) async fn await_member(
         &self,
+        postgres_port: u16,
         settled: bool,
         copying: &Copying,
         tell: impl Fn(&str),
@@ -128,7 +153,7 @@ impl Remote<'_> {
         loop {
             let began = Instant::now();
             let output = self.run(step, &script, &[], Duration::from_secs(60)).await?;
-            let state = match output.stdout.trim() {
+            let decision = match output.stdout.trim() {
                 "primary" => return Ok(MemberRole::Primary),
                 "replica" => return Ok(MemberRole::Replica),
                 "copying" => {
@@ -136,27 +161,14 @@ impl Remote<'_> {
                     tell("copying data");
                     continue;
                 }
-                said if said.contains(&Reason::ReplayingArchive.to_string()) => {
-                    copying.note();
-                    tell(said);
-                    continue;
-                }
-                // What was copied replays WAL before it answers.
-                said if said.contains(&Reason::Starting.to_string()) && copying.goes_on() => {
-                    copying.note();
-                    tell(said);
-                    continue;
-                }
-                said if said.contains(&Reason::WaitingForCluster.to_string()) && copying.goes_on() => {
-                    tell(said);
-                    continue;
-                }
-                "" => "its agent says nothing".to_owned(),
-                said => said.to_owned(),
+                said => Decision::of(said),
             };
-            tell(&state);
+            tell(&decision.reason);
+            if decision.is_part_of(copying) {
+                continue;
+            }
             waited += began.elapsed();
-            let now = self.run(step, RECOVERY, &[], Duration::from_secs(20)).await?.stdout;
+            let now = self.run(step, &look_at_recovery(postgres_port), &[], Duration::from_secs(20)).await?.stdout;
             // A recovery that crashes and starts over does not get any further.
             if recovery.as_ref().is_none_or(|furthest| now > *furthest) && recovery.replace(now).is_some() {
                 copying.note_recovery();
@@ -166,8 +178,9 @@ impl Remote<'_> {
             }
             if waited >= limit {
                 let cause = format!(
-                    "neither primary nor replica after {} s: {state}{}{}",
+                    "neither primary nor replica after {} s: {}{}{}",
                     waited.as_secs(),
+                    decision.reason,
                     self.journal(units::AGENT).await,
                     self.journal(units::POSTGRES).await
                 );
@@ -194,9 +207,7 @@ impl Remote<'_> {
         limit: Duration,
         settle: Duration,
     ) -> Result<(), Failure> {
-        let script = format!("{} wait --timeout {}s --settle {}s", pghactl(agents), limit.as_secs(), settle.as_secs());
-        let output =
-            self.run_aloud("wait for a whole cluster", &script, limit + Duration::from_secs(30), |_| {}).await?;
+        let output = self.wait_while_catching_up(agents, limit, settle).await?;
         // A `pghactl` of before this run may not know the command: the host's own gate comes later.
         if output.ok() || output.status == 2 {
             return Ok(());
@@ -205,6 +216,29 @@ impl Remote<'_> {
             hint: Some("the hosts that come next are as they were; mend that, and run again".to_owned()),
             ..self.failure("wait for a whole cluster", output.complaint())
         })
+    }
+
+    /// Runs `pghactl wait`, and again for as long as a standby has come nearer to the primary meanwhile.
+    async fn wait_while_catching_up(
+        &self,
+        agents: &[String],
+        limit: Duration,
+        settle: Duration,
+    ) -> Result<Output, Failure> {
+        let step = "wait for a whole cluster";
+        let wait = format!("{} wait --timeout {}s --settle {}s", pghactl(agents), limit.as_secs(), settle.as_secs());
+        let lags = format!("curl -s -m 5 http://127.0.0.1:{REST_PORT}/cluster");
+        let mut catch_up = CatchUp::default();
+        catch_up.progresses(&self.run(step, &lags, &[], Duration::from_secs(20)).await?.stdout);
+        loop {
+            let output = self.run(step, &wait, &[], limit + Duration::from_secs(30)).await?;
+            if output.ok()
+                || output.status == 2
+                || !catch_up.progresses(&self.run(step, &lags, &[], Duration::from_secs(20)).await?.stdout)
+            {
+                return Ok(output);
+            }
+        }
     }
 
     /// Waits until the agent knows that a changed setting waits for a restart of Postgres; one that comes to the same value does not.
@@ -227,14 +261,10 @@ impl Remote<'_> {
 
     /// An error where the member cannot use what it has been given; `before` are its findings of before.
     pub(crate) async fn takes_settings(&self, before: &[FindingView]) -> Result<(), Failure> {
-        let is_new = |finding: &FindingView| before.iter().all(|old| old.text != finding.text);
-        let findings = self.findings().await?;
-        let refused =
-            findings.into_iter().find(|finding| OF_SETTINGS.contains(&finding.code.as_str()) && is_new(finding));
-        match refused {
+        match newly_refused(before, &self.findings().await?) {
             Some(finding) => Err(Failure {
                 hint: Some(format!("{}; the hosts that come next are as they were", finding.advice)),
-                ..self.failure("see whether the member takes its settings", finding.text)
+                ..self.failure("see whether the member takes its settings", finding.text.clone())
             }),
             None => Ok(()),
         }
@@ -245,12 +275,16 @@ impl Remote<'_> {
     pub(crate) async fn settle(&self, agents: &[String], tell: impl Fn(&str)) -> Result<(), Failure> {
         let script = format!("{} restart --cluster --pending --yes --wait 90s --settle 2s", pghactl(agents));
         let hear = |line: &str| {
-            // `   3 s  db2: restarting (standby)`
+            // For display only: `   3 s  db2: restarting (standby)`
             if let Some((_, step)) = line.split_once(" s  ") {
                 tell(step);
             }
         };
-        let output = self.run_aloud("wait for a whole cluster", &script, RESTART, hear).await?;
+        // `--wait` is a hard limit, and a standby may need longer to catch up.
+        let mut output = self.wait_while_catching_up(agents, Duration::from_secs(90), Duration::ZERO).await?;
+        if output.ok() || output.status == 2 {
+            output = self.run_aloud("wait for a whole cluster", &script, RESTART, hear).await?;
+        }
         if output.ok() {
             return Ok(());
         }
@@ -280,6 +314,23 @@ fn pghactl(agents: &[String]) -> String {
     agents.iter().fold(PGHACTL.to_owned(), |text, agent| format!("{text} --agent {}", quote(agent)))
 }
 
+/// Prints the WAL segment that recovery is replaying, from the title of the startup process. Every standby has such a title, so it
+/// counts only while PostgreSQL rejects connections (status 1 of `pg_isready`).
+fn look_at_recovery(port: u16) -> String {
+    format!(
+        "runuser -u postgres -- pg_isready -q -h /var/run/postgresql -p {port}; [ $? = 1 ] && \
+         pgrep -u postgres -a -x postgres | grep -Eo 'startup recovering [0-9A-F]{{24}}'"
+    )
+}
+
+/// A finding about settings of whose kind there are more than before. A new agent may word the old ones differently.
+fn newly_refused<'a>(before: &[FindingView], now: &'a [FindingView]) -> Option<&'a FindingView> {
+    let count = |findings: &[FindingView], code: &str| findings.iter().filter(|finding| finding.code == code).count();
+    let has_grown = |code: &str| OF_SETTINGS.contains(&code) && count(now, code) > count(before, code);
+    let grown = now.iter().filter(|finding| has_grown(&finding.code));
+    grown.min_by_key(|finding| before.iter().any(|old| old.text == finding.text))
+}
+
 /// Prints the role of the member whose agent has this port, or what it does instead. The clock ends the look, because each
 /// question to an agent that is mute takes seconds. So does a count, because a host's clock may be set back.
 fn look_at_member(port: u16) -> String {
@@ -290,7 +341,7 @@ fn look_at_member(port: u16) -> String {
          then echo replica; exit 0; fi; \
          [ $(date +%s) -lt $end ] || break; sleep 0.25; done; \
          if {COPIES}; then echo copying; exit 0; fi; \
-         systemctl show -P StatusText {}",
+         curl -sf -m 2 http://127.0.0.1:{port}/pgha || systemctl show -P StatusText {}",
         LOOK_SECONDS * 4,
         units::AGENT
     )
@@ -299,6 +350,25 @@ fn look_at_member(port: u16) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_code_of_a_reason_decides_and_not_its_sentence() {
+        let copying = Copying::default();
+        let waits = |code: &str| Decision::of(&format!(r#"{{"code":"{code}","reason":"x"}}"#)).is_part_of(&copying);
+        assert!(!Decision::of(&Reason::ReplayingArchive.to_string()).is_part_of(&copying));
+        let codes = ["starting", "waiting_for_cluster", "replaying_archive", "starting", "waiting_for_cluster", "busy"];
+        assert_eq!(codes.map(waits), [false, false, true, true, true, false]);
+    }
+
+    #[test]
+    fn a_reworded_finding_is_not_new() {
+        let findings = |texts: &[&str]| -> Vec<FindingView> {
+            let finding = |text| serde_json::json!({ "code": "setting_left_out", "text": text, "advice": "", "since": "2026-01-01T00:00:00+00:00" });
+            texts.iter().map(|text| serde_json::from_value(finding(text)).unwrap()).collect()
+        };
+        assert!(newly_refused(&findings(&["a"]), &findings(&["A"])).is_none());
+        assert_eq!(newly_refused(&findings(&["a"]), &findings(&["a", "b"])).unwrap().text, "b");
+    }
 
     /// The installer would give the host up, and tell nothing of the agent.
     #[test]

@@ -10,6 +10,7 @@
 #![forbid(unsafe_code)]
 
 mod apply;
+mod catch_up;
 mod check;
 pub mod cluster;
 pub mod content;

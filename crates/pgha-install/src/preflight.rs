@@ -4,6 +4,7 @@ mod existing;
 mod findings;
 mod format1;
 mod identity;
+mod once_accepted;
 mod parameters;
 mod pgbackrest;
 
@@ -61,6 +62,7 @@ pub fn judge(blueprint: &Blueprint, facts: &BTreeMap<String, Facts>) -> Findings
     libraries(cluster, &known, &mut findings);
     identity::judge(blueprint, &known, &mut findings);
     existing::judge(blueprint, &known, &mut findings);
+    once_accepted::judge(blueprint, &known, &mut findings);
     existing::leaving(blueprint, facts, &mut findings);
     existing::forgotten(blueprint, facts, &mut findings);
     format1::judge(blueprint, facts, &mut findings);

@@ -7,10 +7,12 @@ use crate::ssh::{Output, Session, SshError};
 
 /// How often a silent command is sampled before it times out.
 const SAMPLES: u32 = 4;
+/// The unit of CPU times in `/proc`.
+const TICK: Duration = Duration::from_millis(10);
 /// Replaces the session's own timeout, which only knows about output.
 const UNLIMITED: Duration = Duration::from_secs(365 * 24 * 3600);
 
-/// Like [`Session::run_aloud`], but gives up only if the command's processes also do no I/O and use no CPU for `patience`.
+/// Like [`Session::run_aloud`], but gives up only if the command's processes also do no I/O and use next to no CPU for `patience`.
 pub(crate) async fn run(
     session: &Session,
     script: &str,
@@ -32,16 +34,37 @@ pub(crate) async fn run(
     }
 }
 
-/// Returns when the samples have been the same for `patience`. A failed sample is no progress.
+/// Returns when no sample has shown work for `patience`. A failed sample is no progress.
 async fn stalls(patience: Duration, progressed: &Cell<Instant>, sample: impl AsyncFn() -> Option<String>) {
-    let mut last = None;
+    let (mut last, mut taken) = (Sample::default(), Instant::now());
     while progressed.get().elapsed() < patience {
         tokio::time::sleep(patience / SAMPLES).await;
-        let now = sample().await;
-        if now.is_some() && now != last {
+        let Some(now) = sample().await.as_deref().map(Sample::of) else { continue };
+        if now.shows_work_since(&last, taken.elapsed()) {
             progressed.set(Instant::now());
-            last = now;
         }
+        (last, taken) = (now, Instant::now());
+    }
+}
+
+/// What a command's processes have done so far.
+#[derive(Default)]
+struct Sample {
+    io: String,
+    cpu: Duration,
+}
+
+impl Sample {
+    /// Reads the output of [`sampler`].
+    fn of(text: &str) -> Self {
+        let (io, times): (Vec<&str>, Vec<&str>) = text.lines().partition(|line| line.contains(':'));
+        let ticks = times.iter().flat_map(|line| line.split(' ')).filter_map(|ticks| ticks.parse::<u32>().ok());
+        Self { io: io.join("\n"), cpu: ticks.map(|ticks| TICK * ticks).sum() }
+    }
+
+    /// A process that only polls gains ticks, too, so CPU time counts above 1 % of the interval.
+    fn shows_work_since(&self, last: &Self, interval: Duration) -> bool {
+        self.io != last.io || self.cpu.saturating_sub(last.cpu) > interval / 100
     }
 }
 
@@ -49,7 +72,7 @@ async fn stalls(patience: Duration, progressed: &Cell<Instant>, sample: impl Asy
 fn sampler(marker: &str) -> String {
     format!(
         "for file in $(grep -lsxzF {marker} /proc/[0-9]*/environ); do \
-         cat \"${{file%/*}}/io\"; cut -d ' ' -f 1,14,15 \"${{file%/*}}/stat\"; done 2>/dev/null"
+         cat \"${{file%/*}}/io\"; sed 's/.*) //' \"${{file%/*}}/stat\" | cut -d ' ' -f 12-15; done 2>/dev/null"
     )
 }
 
@@ -71,6 +94,14 @@ mod tests {
         child.kill().unwrap();
         child.wait().unwrap();
         stalled.is_ok()
+    }
+
+    #[test]
+    fn the_ticks_of_an_idle_loop_are_no_progress() {
+        let works =
+            |now| Sample::of(now).shows_work_since(&Sample::of("rchar: 1\n10 10 0 0\n"), Duration::from_secs(100));
+        let samples = ["rchar: 1\n30 40 0 0\n", "rchar: 1\n90 40 0 0\n", "rchar: 2\n10 10 0 0\n"];
+        assert_eq!(samples.map(works), [false, true, true]);
     }
 
     #[tokio::test]

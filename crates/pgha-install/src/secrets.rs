@@ -109,16 +109,18 @@ impl Secrets {
         let before = values.len();
         let is_new = values.is_empty();
         for key in keys(cluster) {
-            if let Some(why) = unusable(&key, values.entry(key.clone()).or_insert_with(generate)) {
-                return Err(SecretsError::Text {
-                    path,
-                    why: format!("{key} {why}: change it, or delete it to have one generated"),
-                });
-            }
+            values.entry(key).or_insert_with(generate);
         }
         values.entry(INSTALLATION.to_owned()).or_insert_with(generate);
         values.entry("rest_username".to_owned()).or_insert_with(|| "pgha".to_owned());
         Ok(Self { incomplete_on_disk: values.len() != before, replaces: false, is_new, path, values })
+    }
+
+    /// One sentence for each password that not every program can use.
+    pub(crate) fn unusable(&self, cluster: &Cluster) -> Vec<String> {
+        let sentence =
+            |key: &String| Some(format!("{key} in {} {}", self.path.display(), unusable(key, self.get(key))?));
+        keys(cluster).iter().filter_map(sentence).collect()
     }
 
     /// Writes the file if it lacks something.

@@ -67,22 +67,12 @@ pub(crate) fn blueprint(cli: &Cli, cluster: Cluster, leaving: Leaving) -> Result
 
 /// The certificates. If an earlier release has overwritten a CA's certificate, the members still have it.
 fn pki(cli: &Cli, cluster: &Cluster) -> Result<Pki, PkiError> {
-    loop {
-        let (path, on_hosts) = match Pki::load(cli.inventory(), cluster) {
-            Err(PkiError::Overwritten { path, on_hosts }) => (path, on_hosts),
-            loaded => return loaded,
-        };
-        let fetch = |host| {
-            let session = log_in(cli, cluster, host).ok()?.ok()?;
-            let script = format!("cat {on_hosts}");
-            let output = surroundings().ok()?.0.block_on(session.run(&script, &[], Duration::from_secs(20))).ok()?;
-            output.ok().then_some(output.stdout)
-        };
-        let Some(certificate) = cluster.with(inventory::Role::Postgres).find_map(fetch) else {
-            return Err(PkiError::Overwritten { path, on_hosts });
-        };
-        std::fs::write(&path, certificate).map_err(|source| PkiError::Io { path, source })?;
-    }
+    Pki::load_or_fetch(cli.inventory(), cluster, |host, file| {
+        let session = log_in(cli, cluster, host).ok()?.ok()?;
+        let script = format!("cat {file}");
+        let output = surroundings().ok()?.0.block_on(session.run(&script, &[], Duration::from_secs(20))).ok()?;
+        output.ok().then_some(output.stdout)
+    })
 }
 
 /// One for all runs of the process: Ctrl-C counts between them, too.

@@ -11,11 +11,12 @@ use std::process::Command;
 use pgha_core::config::{self, Config};
 use pgha_install::cluster::{Cluster, Leaving};
 use pgha_install::content::Content;
-use pgha_install::facts::{DataDir, Facts};
+use pgha_install::facts::{DataDir, Facts, FileFact};
 use pgha_install::inventory;
 use pgha_install::operation::Operation;
 use pgha_install::pki::Pki;
 use pgha_install::plan::HostPlan;
+use pgha_install::preflight;
 use pgha_install::programs::Programs;
 use pgha_install::render::Templates;
 use pgha_install::role::Blueprint;
@@ -28,6 +29,8 @@ const SPECIAL: [&str; 9] =
 /// Encrypted with the passphrase itself.
 const INFO: &str = "archive/main/archive.info";
 
+const SECRETS: &str = "/etc/pgha/secrets.toml";
+
 const HOST: &str = "[[hosts]]\nname = 'a'\naddress = '10.0.0.1'\nroles = ['postgres', 'zookeeper', 'archive']\n";
 
 /// Puts `text` in the place of `@`, as a TOML string.
@@ -35,17 +38,29 @@ fn fill(template: &str, text: &str) -> String {
     template.replace('@', &toml::Value::from(text).to_string())
 }
 
-/// The files that a new host gets.
-fn files(cluster: Cluster, inventory: &Path, facts: Facts) -> BTreeMap<String, String> {
+fn blueprint(cluster: Cluster, inventory: &Path) -> Blueprint {
     let program = || Content::new(Vec::new());
-    let blueprint = Blueprint {
+    Blueprint {
         secrets: Secrets::load(inventory, &cluster).unwrap(),
         pki: Pki::load(inventory, &cluster).unwrap(),
         programs: Programs { agent: program(), guard: program(), pghactl: program(), machine: None },
         templates: Templates::new().unwrap(),
         leaving: Leaving::default(),
         cluster,
-    };
+    }
+}
+
+/// Whether the preflight has a refusal, and whether it has a remark, that mentions `word`, on a host with these files.
+fn verdict(blueprint: &Blueprint, has: &[&str], word: &str) -> (bool, bool) {
+    let private = FileFact { owner: "postgres".to_owned(), mode: 0o700, ..FileFact::default() };
+    let files = has.iter().map(|path| ((*path).to_owned(), private.clone())).collect();
+    let found = preflight::judge(blueprint, &[("a".to_owned(), Facts { files, ..Facts::default() })].into());
+    (found.refusals.iter().any(|it| it.what.contains(word)), found.remarks.iter().any(|it| it.contains(word)))
+}
+
+/// The files that a new host gets.
+fn files(cluster: Cluster, inventory: &Path, facts: Facts) -> BTreeMap<String, String> {
+    let blueprint = blueprint(cluster, inventory);
     let plan = HostPlan::make(&blueprint, &blueprint.cluster.hosts[0], &[("a".to_owned(), facts)].into()).unwrap();
     let written = plan.items.into_iter().filter_map(|item| match item.change.operation {
         Operation::WriteFile(file) => Some((file.path, String::from_utf8(file.content.bytes().to_vec()).unwrap())),
@@ -67,19 +82,23 @@ fn what_reaches_a_command_unquoted_is_refused() {
     let paths = [with_host("postgres.tablespaces = [@]"), with_host("postgres.wal_dir = @"), archive];
     for template in &paths {
         assert!(inventory::parse("t", &fill(template, "/srv/a")).is_ok(), "{template}");
-        let special = SPECIAL.map(|text| format!("/srv/{text}"));
-        let unfit = ["/", "/var/lib", "/usr", "/srv/../etc", "/home/wal", "/tmp/wal", "/var/lib/postgresql/15/pgha/a"];
-        for path in special.iter().map(String::as_str).chain(unfit) {
-            assert_refused(template, path);
+        for text in SPECIAL {
+            assert_refused(template, &format!("/srv/{text}"));
+        }
+        for path in ["/usr", "/srv/../etc", "/home/wal", "/tmp/wal", "/var/lib/pgha"] {
+            let cluster = inventory::parse("t", &fill(template, path)).unwrap();
+            let (blueprint, word) = (blueprint(cluster, Path::new("/nowhere/t.toml")), format!("`{path}`"));
+            assert_eq!(verdict(&blueprint, &[SECRETS], &word), (true, false), "{path}");
+            assert_eq!(verdict(&blueprint, &[SECRETS, path], &word), (false, true), "{path}");
         }
     }
     let words: [(&str, &str, &[&str]); 10] = [
         ("cluster.name = @", "shop", &["global"]),
-        ("cluster.operators = [@]", "%dba", &["%"]),
+        ("cluster.operators = [@]", "%dba", &[]),
         ("cluster.watchdog_device = @", "/dev/watchdog1", &[]),
-        ("postgres.packages = [@]", "g++", &["--purge", "openssh-server-", ".."]),
+        ("postgres.packages = [@]", "g++", &[]),
         ("postgres.locales = [@]", "de_DE.utf8", &["--purge.x"]),
-        ("postgres.clients = [@]", "10.0.0.0/8", &["10.0.0.0/+8"]),
+        ("postgres.clients = [@]", "10.0.0.0/8", &[]),
         ("postgres.parameters = { @ = 1 }", "my.note", &["my.täg", "a.b.c"]),
         ("postgres.superuser = [@]", "samenet", &[]),
         ("rest.allowlist = [@]", "10.0.0.0/8", &[]),
@@ -95,6 +114,15 @@ fn what_reaches_a_command_unquoted_is_refused() {
     for (template, text) in of_host.iter().flat_map(|template| SPECIAL.map(|text| (template, text))) {
         assert_refused(template, text);
     }
+}
+
+#[test]
+fn lists_that_a_release_accepted_still_load_and_instruct_nothing() {
+    let lists = "postgres.packages = ['--purge', 'openssh-server-', '..', 'g++']\ncluster.operators = ['%']\n\
+                 postgres.clients = ['10.0.0.0/+8']";
+    let cluster = inventory::parse("t", &format!("{lists}\n{HOST}")).unwrap();
+    assert_eq!(cluster.remarks.iter().filter(|remark| remark.contains("is ignored")).count(), 4);
+    assert_eq!([cluster.packages, cluster.operators, cluster.clients].concat(), ["g++", "10.0.0.0/8"]);
 }
 
 #[test]
@@ -128,8 +156,10 @@ fn passwords_reach_the_agent_and_pgbackrest_unchanged() {
     };
     for (key, text) in keys.into_iter().flat_map(|key| ["", "two\nlines", "cr\r", "nul\0"].map(|text| (key, text))) {
         set(&[key], text);
-        let error = Secrets::load(&inventory, &cluster).unwrap_err().to_string();
-        assert!(error.contains(key) && !error.contains("two"), "{error}");
+        let blueprint = blueprint(cluster.clone(), &inventory);
+        assert_eq!(verdict(&blueprint, &[], key), (true, false), "{key}");
+        assert_eq!(verdict(&blueprint, &[SECRETS], key), (false, true), "{key}");
+        assert_eq!(verdict(&blueprint, &[], "two\n"), (false, false));
     }
     for text in SPECIAL.into_iter().filter(|text| !text.contains('\n')) {
         set(&[&keys[..], &["rest_username", "rest_password"]].concat(), text);

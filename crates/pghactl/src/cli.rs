@@ -299,9 +299,9 @@ pub(crate) struct Restart {
 /// `pghactl wait`.
 #[derive(Debug, Args)]
 pub(crate) struct Wait {
-    /// How long that may take; the time starts over while a standby is catching up
-    #[arg(long, value_name = "LENGTH", default_value = "2min")]
-    pub(crate) timeout: Millis,
+    /// How long that may take. Without it: 2min, which start over while a standby is catching up
+    #[arg(long, value_name = "LENGTH")]
+    pub(crate) timeout: Option<Millis>,
 
     /// For how long the cluster must be whole
     #[arg(long, value_name = "LENGTH", default_value = "5s")]

@@ -15,6 +15,7 @@ use crate::openssh::{self, Known};
 use crate::replace;
 
 pub use duration::TimeLimit;
+pub(crate) use paths::unfit;
 pub use report::InventoryError;
 pub use sections::{
     ArchiveSection, ClusterSection, DatabaseSection, HaproxySection, HostSection, Inventory, PostgresSection,

@@ -17,8 +17,17 @@ const SHARED: [&str; 8] = [
 const HIDDEN: [&str; 10] =
     ["/home", "/root", "/run/user", "/tmp", "/var/tmp", "/boot", "/dev", "/etc", "/proc", "/sys"];
 
-/// What is wrong with an absolute path, and what to do.
-pub(super) fn unfit(path: &Path) -> Option<(&'static str, &'static str)> {
+/// Data directories, and what a copy makes beside one.
+const DATA_DIRS: [&str; 3] =
+    ["/var/lib/postgresql/15/pgha", "/var/lib/postgresql/15/pgha.new", "/var/lib/postgresql/15/pgha.old"];
+
+pub(super) fn crosses_data(path: &Path) -> Option<(&'static str, &'static str)> {
+    let crosses = DATA_DIRS.iter().any(|data| path.starts_with(data) || Path::new(data).starts_with(path));
+    crosses.then_some(("overlaps the data directory", "cloning replaces the data directory: use a path outside it"))
+}
+
+/// What is wrong with an absolute path, and what to do. Releases accepted these paths, so it is the preflight that judges them.
+pub(crate) fn unfit(path: &Path) -> Option<(&'static str, &'static str)> {
     if path.components().any(|part| part == Component::ParentDir) {
         Some(("contains `..`", "systemd ignores such paths: write it without `..`"))
     } else if SHARED.iter().any(|shared| Path::new(shared).starts_with(path)) {
@@ -26,6 +35,6 @@ pub(super) fn unfit(path: &Path) -> Option<(&'static str, &'static str)> {
     } else if HIDDEN.iter().any(|hidden| path.starts_with(hidden)) {
         Some(("is not available to the agent's systemd unit", "use a directory below /srv, /mnt or /var/lib"))
     } else {
-        None
+        crosses_data(path)
     }
 }

@@ -13,7 +13,7 @@ use pgha_core::{config, hba};
 use toml::Spanned;
 
 use super::login::login;
-use super::paths::unfit;
+use super::paths::crosses_data;
 use super::report::Problem;
 use super::sections::{
     ArchiveSection, ClusterSection, HaproxySection, HostSection, Inventory, PostgresSection, RestSection, Role, Tls,
@@ -67,6 +67,8 @@ pub(super) fn validate(inventory: &Inventory, known: Known<'_>) -> Result<Cluste
         names(&inventory.postgres.packages, "postgres.packages", b"+-.", "postgresql-15-pgvector", &mut problems);
     let operators =
         names(&inventory.cluster.operators, "cluster.operators", b"%_-.", "alice\" or \"%dba", &mut problems);
+    let packages = without(packages, "postgres.packages", instructs_apt, &mut remarks);
+    let operators = without(operators, "cluster.operators", |name| name.trim_matches('%').is_empty(), &mut remarks);
     match (name, archive) {
         (Some(name), Some(archive)) if problems.0.is_empty() => Ok(Cluster {
             name,
@@ -471,8 +473,6 @@ fn archive(inventory: &Inventory, problems: &mut Problems) -> Option<Archive> {
                     "this archive",
                     "expected an absolute path of letters, digits, `/`, `.`, `_` and `-`",
                 );
-            } else if let Some((what, help)) = unfit(path).or_else(|| crosses_data(path)) {
-                problems.at(span, format!("archive.path = \"{}\" {what}", path.display()), "this archive", help);
             }
             Some(Archive::Directory { path: path.clone() })
         }
@@ -563,7 +563,7 @@ fn cidrs(networks: &Spanned<Vec<String>>, key: &str, problems: &mut Problems) {
 }
 
 fn is_cidr(text: &str) -> bool {
-    let Some((address, bits)) = text.split_once('/').filter(|(_, bits)| !bits.starts_with('+')) else {
+    let Some((address, bits)) = text.split_once('/') else {
         return false;
     };
     match (address.parse::<IpAddr>(), bits.parse::<u8>()) {
@@ -702,17 +702,28 @@ fn networks(list: Option<&Spanned<Vec<String>>>, key: &str, usual: &[&str], prob
             "expected \"samenet\" or CIDR notation, as in \"10.0.0.0/8\"",
         );
     }
-    list.get_ref().clone()
+    // PostgreSQL reads `/+8`; nftables does not.
+    list.get_ref().iter().map(|network| network.replace("/+", "/")).collect()
+}
+
+/// Leaves out the names that a release accepted although they cannot name anything.
+fn without(mut names: Vec<String>, key: &str, is_void: fn(&str) -> bool, remarks: &mut Vec<String>) -> Vec<String> {
+    let void = names.iter().filter(|name| is_void(name));
+    remarks.extend(void.map(|name| format!("{key}: `{name}` is ignored, because it is not a valid name")));
+    names.retain(|name| !is_void(name));
+    names
+}
+
+/// apt takes `-x` for an option and `.x` for a pattern, and removes `x-`.
+fn instructs_apt(package: &str) -> bool {
+    package.starts_with(['-', '+', '.']) || package.ends_with('-')
 }
 
 /// A list of names that are letters, digits and `others`.
 fn names(list: &[Spanned<String>], key: &str, others: &[u8], such: &str, problems: &mut Problems) -> Vec<String> {
     for name in list {
         let plain = |byte: u8| byte.is_ascii_alphanumeric() || others.contains(&byte);
-        let text = name.get_ref();
-        // apt takes `-x` for an option and `.x` for a pattern, and removes `x-`.
-        let instructs_apt = key == "postgres.packages" && (text.starts_with(['-', '+', '.']) || text.ends_with('-'));
-        if text.trim_start_matches('%').is_empty() || instructs_apt || !text.bytes().all(plain) {
+        if name.get_ref().is_empty() || !name.get_ref().bytes().all(plain) {
             let title = format!("{key}: `{}` is not a valid name", name.get_ref());
             problems.at(name.span(), title, "this entry", format!("expected a name such as \"{such}\""));
         }
@@ -755,7 +766,7 @@ fn directories(section: &PostgresSection, problems: &mut Problems) -> (Vec<Strin
             ("cannot be used", "expected an absolute path of letters, digits, and `/ . _ -`")
         } else if all[..place].iter().any(|(_, other)| crosses(other.get_ref())) {
             ("overlaps another of these directories", "use a separate directory for WAL and for each tablespace")
-        } else if let Some(why) = crosses_data(path).or_else(|| unfit(path)) {
+        } else if let Some(why) = crosses_data(path) {
             why
         } else {
             continue;
@@ -765,15 +776,6 @@ fn directories(section: &PostgresSection, problems: &mut Problems) -> (Vec<Strin
     let text = |path: &Spanned<PathBuf>| path.get_ref().display().to_string();
     (section.tablespaces.iter().map(text).collect(), section.wal_dir.as_ref().map(text))
 }
-
-fn crosses_data(path: &Path) -> Option<(&'static str, &'static str)> {
-    let crosses = DATA_DIRS.iter().any(|data| path.starts_with(data) || Path::new(data).starts_with(path));
-    crosses.then_some(("overlaps the data directory", "cloning replaces the data directory: use a path outside it"))
-}
-
-/// Data directories, and what a copy makes beside one.
-const DATA_DIRS: [&str; 3] =
-    ["/var/lib/postgresql/15/pgha", "/var/lib/postgresql/15/pgha.new", "/var/lib/postgresql/15/pgha.old"];
 
 /// Locales to be made, with the one that the cluster itself has.
 fn locales(section: &PostgresSection, problems: &mut Problems) -> Vec<String> {

@@ -4,12 +4,17 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::pair::{Pair, PkiError, make_private};
-use super::subject::{Authority, RELOCATED};
+use super::subject::{Authority, RELOCATED, Use};
 use crate::replace;
 
 /// Exists while a CA's key is lost, because an earlier release has stored a host's certificate over the CA.
 pub(super) fn lost(directory: &Path, authority: Authority) -> PathBuf {
     directory.join(format!("{}.lost", authority.file()))
+}
+
+/// Whether the directory is of format 1, in which only pgBackRest has certificates.
+pub(super) fn is_format_1(directory: &Path) -> bool {
+    !directory.join(Use::Agent.directory()).exists()
 }
 
 /// Moves the host certificates away that an earlier release has stored under the name of a CA.
@@ -43,7 +48,7 @@ fn is_for_host(certificate: &str, host: &str) -> bool {
     label.is_some_and(|label| label.split([' ', ',']).any(|name| name == host)) && !is_ca(certificate)
 }
 
-fn is_ca(certificate: &str) -> bool {
+pub(super) fn is_ca(certificate: &str) -> bool {
     let parsed = x509_parser::pem::parse_x509_pem(certificate.as_bytes());
     parsed.is_ok_and(|(_, pem)| pem.parse_x509().is_ok_and(|parsed| parsed.is_ca()))
 }

@@ -17,6 +17,7 @@ use jiff::Timestamp;
 use rcgen::{Issuer, KeyPair};
 
 use crate::cluster::{Cluster, Host};
+use crate::inventory::Role;
 
 use pair::make_private;
 pub use pair::{Pair, PkiError};
@@ -52,6 +53,25 @@ impl Pki {
     /// Reads the directory beside `inventory` and makes what it lacks, or what ends soon. Nothing is written before [`Pki::save`].
     pub fn load(inventory: &Path, cluster: &Cluster) -> Result<Self, PkiError> {
         Self::load_at(inventory, cluster, Timestamp::now())
+    }
+
+    /// Like [`Pki::load`], but gets an overwritten CA certificate back from the members; `fetch` reads a file on a host.
+    pub fn load_or_fetch(
+        inventory: &Path,
+        cluster: &Cluster,
+        fetch: impl Fn(&Host, &str) -> Option<String>,
+    ) -> Result<Self, PkiError> {
+        for _ in Authority::ALL {
+            let (path, on_hosts) = match Self::load(inventory, cluster) {
+                Err(PkiError::Overwritten { path, on_hosts }) => (path, on_hosts),
+                loaded => return loaded,
+            };
+            // A later run of that release may have installed the host's certificate as the CA.
+            let mut fetched = cluster.with(Role::Postgres).filter_map(|host| fetch(host, &on_hosts));
+            let Some(certificate) = fetched.find(|text| collision::is_ca(text)) else { break };
+            std::fs::write(&path, certificate).map_err(|source| PkiError::Io { path, source })?;
+        }
+        Self::load(inventory, cluster)
     }
 
     fn load_at(inventory: &Path, cluster: &Cluster, now: Timestamp) -> Result<Self, PkiError> {
@@ -121,6 +141,17 @@ impl Pki {
                 }));
                 let certificate = std::fs::read_to_string(&path).map_err(|source| PkiError::Io { path, source })?;
                 return Ok(Pair { certificate, key: String::new() });
+            }
+            // The upgrade needs the key, and only pgBackRest trusts the old CA.
+            None if is_lost && collision::is_format_1(&directory) => {
+                self.warnings.extend((authority == Authority::Cluster).then(|| {
+                    format!(
+                        "an earlier release has overwritten {} for the host with that name, so a new CA is created: WAL \
+                         archiving pauses until all hosts have it",
+                        path.display()
+                    )
+                }));
+                self.made(authority.certify(cluster.name.as_str()).map_err(crypto)?)
             }
             None if is_lost => {
                 return Err(PkiError::Overwritten {

@@ -42,9 +42,11 @@ pub enum PkiError {
     },
     /// An earlier release has stored a host's certificate over a CA.
     #[error(
-        "an earlier release has overwritten {} with the certificate of the host with that name: copy {on_hosts} from a database host \
-         to that path, and run again",
-        path.display()
+        "an earlier release has overwritten {} with the certificate of the host with that name, and no database host that could be \
+         reached has the CA's certificate in {on_hosts}: copy it to that path from a host or a backup, and run again. If no copy is \
+         left, delete {} to create a new CA; members cannot verify each other until all have it",
+        path.display(),
+        path.with_extension("lost").display()
     )]
     Overwritten {
         /// Where the CA's certificate belongs.

@@ -136,10 +136,11 @@ fn a_released_cluster_whose_host_overwrote_the_ca_keeps_working_and_can_rotate()
         let directory = tempfile::tempdir().unwrap();
         let (inventory, cluster) = (directory.path().join("lab.toml"), cluster(name));
         let mut before = released(&inventory, &cluster);
-        if let Err(PkiError::Overwritten { path, .. }) = Pki::load(&inventory, &cluster) {
-            let authority = if name == "ca" { Authority::Cluster } else { Authority::Ensemble };
-            fs::write(path, before.authority(authority)).unwrap();
-        }
+        let of_host = fs::read_to_string(before.path().join(format!("{name}.crt"))).unwrap();
+        let refused = Pki::load_or_fetch(&inventory, &cluster, |_, _| Some(of_host.clone()));
+        assert_eq!(matches!(refused, Err(PkiError::Overwritten { .. })), name != "next-ca");
+        let authority = if name == "ca" { Authority::Cluster } else { Authority::Ensemble };
+        Pki::load_or_fetch(&inventory, &cluster, |_, _| Some(before.authority(authority).to_owned())).unwrap();
         for step in [Rotation::Settled, Rotation::Announced, Rotation::Signing, Rotation::Ending, Rotation::Settled] {
             let now = load(&inventory, &cluster);
             assert_eq!(now.rotation(), step, "{name}");
@@ -150,6 +151,19 @@ fn a_released_cluster_whose_host_overwrote_the_ca_keeps_working_and_can_rotate()
         }
         assert!(accepts(&before, &before, &cluster, in_years(99)) && before.warnings().is_empty(), "{name}");
     }
+}
+
+#[test]
+fn format_1_gets_a_new_ca_if_a_host_overwrote_the_old_one() {
+    let directory = tempfile::tempdir().unwrap();
+    let (inventory, cluster) = (directory.path().join("lab.toml"), cluster("ca"));
+    let old = Pki::load(&inventory, &cluster).unwrap();
+    fs::create_dir(old.path()).unwrap();
+    old.of(Use::Archive, &cluster.hosts[0]).unwrap().write(old.path(), "ca").unwrap();
+    let new = load(&inventory, &cluster);
+    assert!(!new.has_made_up(Authority::Cluster) && new.warnings()[0].contains("a new CA"));
+    let again = load(&inventory, &cluster);
+    assert!(accepts(&new, &again, &cluster, in_years(0)) && again.warnings().is_empty());
 }
 
 /// HAProxy's `verifyhost` compares a member's name with DNS names only.

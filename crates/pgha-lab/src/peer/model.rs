@@ -9,6 +9,7 @@ use crate::{
 const CONFIG: &str = "/etc/pgha/zookeeper/zoo.cfg";
 const SERVERS: &str = "/etc/pgha/zookeeper/servers";
 const BEGIN: &str = "/usr/local/lib/pgha/zookeeper-config";
+const REPAIR: &str = "/usr/local/lib/pgha/zookeeper-repair";
 const JAVA: &str = "/usr/local/lib/pgha/zookeeper-java";
 const DATA: &str = "/var/lib/pgha-zookeeper";
 const UNIT: &str = "/etc/systemd/system/pgha-zookeeper.service";
@@ -43,6 +44,7 @@ pub struct Model {
     config: String,
     servers: String,
     begin: String,
+    repair: String,
     java: String,
     unit: String,
     /// Each server's number, in the order of [`DATABASES`].
@@ -67,6 +69,7 @@ impl Model {
             config: in_clear(&first.run(&format!("cat {CONFIG}"))?),
             servers: first.run(&format!("cat {SERVERS}"))?,
             begin: first.run(&format!("cat {BEGIN}"))?,
+            repair: first.run(&format!("cat {REPAIR}"))?,
             java: first.run(&format!("cat {JAVA}"))?,
             unit: first.run(&format!("cat {UNIT}"))?,
             numbers: DATABASES.iter().map(number).collect::<Result<_>>()?,
@@ -95,6 +98,7 @@ impl Model {
         put(host, CONFIG, &self.config, ("root", "0644"))?;
         put(host, SERVERS, &self.servers, ("root", "0644"))?;
         put(host, BEGIN, &self.begin, ("root", "0755"))?;
+        put(host, REPAIR, &self.repair, ("root", "0755"))?;
         put(host, JAVA, &self.java, ("root", "0755"))?;
         put(host, UNIT, &self.unit, ("root", "0644"))?;
         // Its directory is there and keeps its owner.

@@ -14,7 +14,7 @@ use pgha_core::time::Millis;
 use pgha_core::wire::rest::{RestartBody, SwitchoverBody};
 use tokio::time::{Instant, sleep};
 
-use self::catch_up::CatchUp;
+use self::catch_up::Deadline;
 use self::look::look;
 use self::plan::{Difference, Plan, Role, Step, View};
 use self::trouble::Trouble;
@@ -30,8 +30,6 @@ use crate::settings::{Credentials, Settings};
 
 /// Between two looks.
 const PAUSE: Duration = Duration::from_millis(500);
-/// How long each step may take, unless the command line says otherwise.
-const PATIENCE: Millis = Millis::from_secs(120);
 /// After a switchover has been answered, all agents know of it within this.
 const NEWS: Duration = Duration::from_secs(10);
 
@@ -117,7 +115,7 @@ struct UnderWay {
 impl Run<'_> {
     /// Nothing has been done: a trouble that stays is a refusal.
     async fn first_step(&mut self) -> Result<Settled, Failure> {
-        let deadline = Instant::now() + self.first;
+        let deadline = Deadline::fixed(Instant::now() + self.first);
         self.settled_step(deadline).await.map_err(|troubles| {
             Failure::Refused(format!("nothing was restarted, because the cluster is not whole:{}", list(&troubles)))
         })
@@ -125,9 +123,8 @@ impl Run<'_> {
 
     async fn all_steps(&mut self) -> Result<(), Failure> {
         loop {
-            let limited = self.under_way.as_ref().filter(|_| self.timeout.is_some());
-            let since = limited.map_or_else(Instant::now, |step| step.since);
-            let settled = self.settled_step(since + self.timeout.unwrap_or(PATIENCE).duration()).await;
+            let since = self.under_way.as_ref().map_or_else(Instant::now, |step| step.since);
+            let settled = self.settled_step(Deadline::new(self.timeout, since)).await;
             let Settled { step, snapshot, view } =
                 settled.map_err(|troubles| Failure::Stopped(troubles_in_words(&troubles)))?;
             match step {
@@ -142,16 +139,13 @@ impl Run<'_> {
     /// The next step, once looks have agreed on it for a while; the error is what stands against any step at the deadline.
     ///
     /// Members learn of changed settings, and of each other, one after the other: a single look may be between two of them.
-    async fn settled_step(&mut self, mut deadline: Instant) -> Result<Settled, Vec<Trouble>> {
-        let mut catch_up = CatchUp::default();
+    async fn settled_step(&mut self, mut deadline: Deadline) -> Result<Settled, Vec<Trouble>> {
         let mut agreed: Option<(Step, Instant)> = None;
         loop {
             let looked = look(self.settings).await;
             let step = match &looked {
                 Ok((_, view)) => {
-                    if catch_up.progresses(view) {
-                        deadline = Instant::now() + self.timeout.unwrap_or(PATIENCE).duration();
-                    }
+                    deadline.observe(view);
                     self.seen = Some(view.clone());
                     self.plan.next_step(view)
                 }
@@ -160,7 +154,7 @@ impl Run<'_> {
             let now = Instant::now();
             match (step, agreed.take()) {
                 (Step::Wait(troubles), _) => {
-                    if now >= deadline || troubles.iter().any(Trouble::is_final) {
+                    if now >= deadline.at || troubles.iter().any(Trouble::is_final) {
                         return Err(troubles);
                     }
                 }
@@ -173,7 +167,7 @@ impl Run<'_> {
                     agreed = Some((same, since));
                 }
                 (step, before) => {
-                    if before.is_some() && now >= deadline + self.settle * 4 {
+                    if before.is_some() && now >= deadline.at + self.settle * 4 {
                         return Err(vec![Trouble::Restless]);
                     }
                     self.complete();

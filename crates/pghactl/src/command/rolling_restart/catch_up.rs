@@ -1,24 +1,56 @@
-//! Whether a standby is catching up. While one is, a timeout starts over.
+//! The end of a wait. A default timeout starts over while a standby is catching up; one from the command line never does.
 
 use std::collections::BTreeMap;
+
+use pgha_core::time::Millis;
+use tokio::time::Instant;
 
 use super::plan::View;
 
 /// A smaller change of the lag (bytes) can be noise: one WAL segment.
 const STEP: u64 = 16 << 20;
+/// How long a wait may go without progress, unless the command line limits it.
+const PATIENCE: Millis = Millis::from_secs(120);
+
+/// When a wait ends.
+pub(super) struct Deadline {
+    pub(super) at: Instant,
+    /// `None` if the deadline is fixed.
+    catch_up: Option<CatchUp>,
+}
+
+impl Deadline {
+    pub(super) fn fixed(at: Instant) -> Self {
+        Self { at, catch_up: None }
+    }
+
+    /// `limit` after `since`; without a limit, [`PATIENCE`] after the last progress.
+    pub(super) fn new(limit: Option<Millis>, since: Instant) -> Self {
+        match limit {
+            Some(limit) => Self::fixed(since + limit.duration()),
+            None => Self { at: Instant::now() + PATIENCE.duration(), catch_up: Some(CatchUp::default()) },
+        }
+    }
+
+    pub(super) fn observe(&mut self, view: &View) {
+        self.observe_lags(view.members.iter().filter_map(|member| Some((member.name.as_str(), member.lag?))));
+    }
+
+    fn observe_lags<'a>(&mut self, lags: impl IntoIterator<Item = (&'a str, u64)>) {
+        for (member, lag) in lags {
+            if self.catch_up.as_mut().is_some_and(|catch_up| catch_up.is_nearer(member, lag)) {
+                self.at = Instant::now() + PATIENCE.duration();
+            }
+        }
+    }
+}
 
 /// The smallest lag seen of each standby. Only a new minimum is progress, so a standby that replays more slowly than the primary
 /// writes is not waited for without end.
 #[derive(Default)]
-pub(super) struct CatchUp(BTreeMap<String, u64>);
+struct CatchUp(BTreeMap<String, u64>);
 
 impl CatchUp {
-    /// Whether a standby is nearer to the primary than in any view before.
-    pub(super) fn progresses(&mut self, view: &View) -> bool {
-        let lags = view.members.iter().filter_map(|member| Some((&member.name, member.lag?)));
-        lags.filter(|(name, lag)| self.is_nearer(name, *lag)).count() > 0
-    }
-
     fn is_nearer(&mut self, member: &str, lag: u64) -> bool {
         let least = self.0.entry(member.to_owned()).or_insert(lag);
         let is_nearer = least.saturating_sub(lag) >= STEP;
@@ -32,6 +64,16 @@ impl CatchUp {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn progress_extends_only_the_default_timeout() {
+        for (limit, is_extended) in [(Some(Millis::from_secs(5)), false), (None, true)] {
+            let past = Instant::now();
+            let mut deadline = Deadline { at: past, ..Deadline::new(limit, past) };
+            deadline.observe_lags([("db2", 9 * STEP), ("db2", STEP)]);
+            assert_eq!(deadline.at > past, is_extended);
+        }
+    }
 
     #[test]
     fn only_a_new_minimum_of_the_lag_is_progress() {

@@ -2,7 +2,7 @@
 
 use tokio::time::{Instant, sleep};
 
-use super::catch_up::CatchUp;
+use super::catch_up::Deadline;
 use super::look::look;
 use super::plan::{Plan, Step};
 use super::trouble::Trouble;
@@ -15,15 +15,10 @@ use crate::settings::Settings;
 /// `pghactl wait`.
 pub(in crate::command) async fn wait(settings: &Settings, arguments: &Wait) -> Result<(), Failure> {
     let plan = Plan::new(true);
-    let mut catch_up = CatchUp::default();
-    let mut deadline = Instant::now() + arguments.timeout.duration();
+    let mut deadline = Deadline::new(arguments.timeout, Instant::now());
     let mut whole_since = None;
     loop {
-        let looked = look(settings).await;
-        if looked.as_ref().is_ok_and(|(_, view)| catch_up.progresses(view)) {
-            deadline = Instant::now() + arguments.timeout.duration();
-        }
-        let troubles = match looked {
+        let troubles = match look(settings).await.inspect(|(_, view)| deadline.observe(view)) {
             Ok((_, view)) => match plan.next_step(&view) {
                 Step::Wait(troubles) => troubles,
                 _ => Vec::new(),
@@ -35,7 +30,7 @@ pub(in crate::command) async fn wait(settings: &Settings, arguments: &Wait) -> R
             if now - *whole_since.get_or_insert(now) >= arguments.settle.duration() {
                 return Ok(screen::say("The cluster is whole.")?);
             }
-        } else if now >= deadline {
+        } else if now >= deadline.at {
             return Err(Failure::Refused(format!("the cluster is not whole:{}", list(&troubles))));
         } else {
             whole_since = None;
