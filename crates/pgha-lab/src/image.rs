@@ -32,7 +32,7 @@ const INCLUDED: [&str; 12] = [
     "systemd-sysv",
 ];
 /// What installers may ask for; fetched with all that it depends on.
-const OFFERED: [&str; 21] = [
+const OFFERED: [&str; 23] = [
     "acl",
     "chrony",
     "dbus",
@@ -41,12 +41,14 @@ const OFFERED: [&str; 21] = [
     "hatop",
     "jq",
     "libpam-systemd",
+    "libpostgresql-jdbc-java",
     "locales",
     "lz4",
     "netcat-openbsd",
     "pgbackrest",
     "polkitd",
     "postgresql-15",
+    "postgresql-15-cron",
     "postgresql-15-pgaudit",
     "postgresql-client-15",
     "postgresql-contrib",

@@ -2,6 +2,9 @@
 
 use pgha_lab::faults::{self, Fault};
 
+use crate::applications::{
+    access, balancer, cdc, client, cron, dump, dumpall, jdbc, listen, prepared, replay, settings, stalls, subscription,
+};
 use crate::sections::{Group, Section};
 use crate::site::Site;
 use crate::{archive, bad_input, ensemble, install, intruder, life, passwords, recovery, rollout, rough, tls, upgrade};
@@ -85,6 +88,37 @@ pub(crate) fn recovery() -> Group {
     ]))
 }
 
+pub(crate) fn applications() -> Group {
+    let clients = [
+        // Early, so that the job's first run and the other sections' switchovers need no time of their own.
+        Section::new("cron-schedule", cron::schedule),
+        Section::new("stalled-clients", stalls::all),
+        Section::new("dump-switchover", dump::across_switchover),
+        Section::new("foreign-dumpall", dumpall::load).undone_by(dumpall::restore_roles),
+        Section::new("cdc-switchover", cdc::across_switchover),
+        Section::new("cdc-unconfirmed", cdc::unconfirmed),
+        Section::new("subscriptions", subscription::across_switchover).undone_by(subscription::remove),
+        Section::new("prepared-transactions", prepared::survive).undone_by(prepared::roll_back),
+        Section::new("listen-notify", listen::across_switchover),
+        Section::new("cron-switchover", cron::across_switchover).after("cron-schedule"),
+        Section::new("jdbc-query-timeout", jdbc::query_timeout),
+        Section::new("jdbc-canceled-commit", jdbc::canceled_commit).undone_by(replay::resume),
+        Section::new("client-networks", access::client_networks),
+        Section::new("hba-reject", access::hba_reject),
+        Section::new("client-in-log", balancer::client_in_log),
+        Section::new("psql-cancel", balancer::cancel),
+        Section::new("disabled-server", balancer::disabled_server).undone_by(balancer::restart),
+        Section::new("lagging-reader", replay::lagging_reader).undone_by(replay::resume),
+        Section::new("lagging-candidate", replay::lagging_candidate).undone_by(replay::resume),
+    ];
+    let setup = [
+        Section::new("client-host", client::set_up),
+        Section::new("guide-settings", settings::apply).after("client-host"),
+    ];
+    let clients = clients.map(|section| section.after("guide-settings"));
+    Group::new(installed(setup.into_iter().chain(clients))).with_host(client::HOST)
+}
+
 pub(crate) fn upgrade() -> Group {
     let after_upgrade = [
         Section::new("rows-and-settings", upgrade::data::rows_and_settings),
@@ -123,7 +157,7 @@ fn fault(fault: &'static Fault) -> Section {
 
 #[test]
 fn each_section_can_be_selected() {
-    for group in [story(), faults(), install(), lifecycle(), security(), recovery(), upgrade()] {
+    for group in [story(), faults(), install(), lifecycle(), security(), recovery(), applications(), upgrade()] {
         for name in group.names() {
             let selected: Vec<_> = group.select(Some(name)).unwrap().iter().map(|section| section.name).collect();
             assert_eq!(selected.last(), Some(&name), "{selected:?}: a duplicate, or a later prerequisite");

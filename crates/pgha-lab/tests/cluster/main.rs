@@ -4,6 +4,7 @@
 //! `target/release`, or in `PGHA_BIN_DIR`). `cargo xtask test` runs the story and `cargo xtask test --long` the others; a
 //! plain `cargo test` ignores them.
 
+mod applications;
 mod archive;
 mod bad_input;
 mod ensemble;
@@ -56,6 +57,12 @@ fn group_security() -> Result<()> {
 #[ignore = "needs root: cargo xtask test --long recovery"]
 fn group_recovery() -> Result<()> {
     groups::recovery().run()
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test --long applications"]
+fn group_applications() -> Result<()> {
+    groups::applications().run()
 }
 
 #[test]

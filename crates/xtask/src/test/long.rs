@@ -27,6 +27,8 @@ pub(super) enum Group {
     Security,
     /// PITR, and the loss of ZooKeeper's data or of all database hosts
     Recovery,
+    /// Dumps, CDC, subscriptions, JDBC and other clients through HAProxy and across a switchover
+    Applications,
     /// From each release to this version, under load
     Upgrade,
     /// 10,000 simulated histories whose seeds depend on the commit
@@ -108,7 +110,7 @@ impl Group {
             Self::Upgrade => Ok(RELEASES.iter().map(|release| release.name().to_owned()).collect()),
             Self::Simulation => Ok(Vec::new()),
             Self::Lab => Ok(lab_tests(suites)?.into_iter().flat_map(|(_, tests)| tests).collect()),
-            Self::Faults | Self::Install | Self::Lifecycle | Self::Security | Self::Recovery => {
+            Self::Faults | Self::Install | Self::Lifecycle | Self::Security | Self::Recovery | Self::Applications => {
                 suites.cluster()?.sections(&self.name())
             }
         }
@@ -130,11 +132,13 @@ impl Group {
             }
             Self::Simulation => stage(&|| simulate(run.suites)),
             Self::Lab => stage(&|| lab(run)),
-            Self::Faults | Self::Install | Self::Lifecycle | Self::Security | Self::Recovery => stage(&|| {
-                let mut test = run.suites.cluster()?.group(&name, run.binaries);
-                test.envs(run.section.map(|section| ("PGHA_SECTION", section)));
-                shell::test(test)
-            }),
+            Self::Faults | Self::Install | Self::Lifecycle | Self::Security | Self::Recovery | Self::Applications => {
+                stage(&|| {
+                    let mut test = run.suites.cluster()?.group(&name, run.binaries);
+                    test.envs(run.section.map(|section| ("PGHA_SECTION", section)));
+                    shell::test(test)
+                })
+            }
         }
     }
 }
