@@ -1,8 +1,12 @@
-//! `cargo xtask bench`: the same faults on a cluster of ours and on one of Patroni's, on the same kind of hosts.
+//! `cargo xtask bench`: the same faults on a cluster of ours and on one of Patroni's, or of another build of pgha, on the
+//! same kind of hosts.
 
-use std::{path::Path, process::ExitCode};
+use std::{
+    path::{Path, PathBuf},
+    process::ExitCode,
+};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use pgha_lab::{
     Lab,
@@ -25,6 +29,9 @@ pub(crate) struct Options {
     /// Play each so many times on pgha, and report the median; the peer plays each once
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
     times: u32,
+    /// Compare with the pgha binaries in this directory instead of with Patroni
+    #[arg(long, value_name = "DIRECTORY")]
+    baseline: Option<PathBuf>,
     #[command(flatten)]
     place: report::Place,
     #[command(flatten)]
@@ -34,12 +41,12 @@ pub(crate) struct Options {
 /// Prepares as the caller, measures as root.
 pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     let subjects = chosen(&options.only)?;
+    let baseline = options.baseline.as_deref().map(baseline).transpose()?;
     pgha_lab::requirements::check_system()?;
     let directory = options.place.directory("bench")?;
     let programs = options.programs.ready()?;
-    let mut report = Report { peer: Programs::version(), ..Report::default() };
     // Root finds what the caller has made, or tries once more and says why there is none.
-    let peer = peer(&directory);
+    let other = baseline.map_or_else(|| Other::Patroni(peer(&directory)), Other::Baseline);
     if !shell::is_root() {
         let mut words = vec!["bench".to_owned(), format!("--programs={}", programs.display())];
         words.push(format!("--into={}", directory.display()));
@@ -47,28 +54,38 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
         if !options.only.is_empty() {
             words.push(format!("--only={}", options.only.join(",")));
         }
+        if let Other::Baseline(baseline) = &other {
+            words.push(format!("--baseline={}", baseline.display()));
+        }
         return shell::again(&words);
     }
 
-    let bench = Bench { subjects, programs: &programs, directory: &directory };
-    let model = bench.ours(&mut report, options.times)?;
-    let missing = match peer {
-        Ok(programs) => bench
-            .theirs(&mut report, &programs, &model)
-            .err()
-            .map(|error| format!("Patroni could not be measured to the end: {error:#}")),
-        Err(error) => Some(format!("Patroni cannot be installed here, and pgha's figures stand alone: {error:#}")),
+    let bench = Bench { subjects, programs: &programs, directory: &directory, times: options.times };
+    let report = match other {
+        Other::Patroni(peer) => bench.against_patroni(peer)?,
+        Other::Baseline(baseline) => bench.against_baseline(&baseline)?,
     };
-    if let Some(missing) = missing {
-        let missing = missing.replace('\n', " ");
-        println!("\n{missing}");
-        report.missing.push(missing);
-    }
     report::write(&directory, report.markdown(), &report)?;
     println!("\n{}\nwritten to {}", report.markdown(), directory.display());
-    // What is measured of the peer is no promise of ours.
-    let held = report.sides.first().is_some_and(Side::holds);
+    // What is measured of the other side is no promise of ours.
+    let held = report.sides.iter().any(|side| side.name == PGHA.name && side.holds());
     Ok(if held { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// What this build is compared with.
+enum Other {
+    Patroni(Result<Programs>),
+    /// The directory of another build.
+    Baseline(PathBuf),
+}
+
+/// The absolute path of a directory that has all of pgha's binaries.
+fn baseline(directory: &Path) -> Result<PathBuf> {
+    for program in stage::PROGRAMS {
+        let path = directory.join(program);
+        ensure!(path.is_file(), "{} is missing: --baseline needs the directory of a release build", path.display());
+    }
+    Ok(std::path::absolute(directory)?)
 }
 
 /// The peer's programs, where this machine can get them.
@@ -86,14 +103,42 @@ struct Bench<'a> {
     /// Our own ones.
     programs: &'a Path,
     directory: &'a Path,
+    /// Trials of each subject on a cluster of pgha.
+    times: u32,
 }
 
 impl Bench<'_> {
-    /// Our own cluster; what the peer takes over from it.
-    fn ours(&self, report: &mut Report, times: u32) -> Result<Model> {
+    fn against_patroni(&self, peer: Result<Programs>) -> Result<Report> {
+        let mut report = Report { peer: Some(Programs::version()), ..Report::default() };
+        let model = self.ours(&mut report, PGHA.name, self.programs)?;
+        let missing = match peer {
+            Ok(programs) => self
+                .theirs(&mut report, &programs, &model)
+                .err()
+                .map(|error| format!("Patroni could not be measured to the end: {error:#}")),
+            Err(error) => Some(format!("Patroni cannot be installed here, and pgha's figures stand alone: {error:#}")),
+        };
+        if let Some(missing) = missing {
+            let missing = missing.replace('\n', " ");
+            println!("\n{missing}");
+            report.missing.push(missing);
+        }
+        Ok(report)
+    }
+
+    /// The baseline comes first, so that a ratio above 1 means that this build is slower.
+    fn against_baseline(&self, baseline: &Path) -> Result<Report> {
+        let mut report = Report::default();
+        self.ours(&mut report, "baseline", baseline)?;
+        self.ours(&mut report, PGHA.name, self.programs)?;
+        Ok(report)
+    }
+
+    /// A cluster of pgha on new hosts; what the peer takes over from it.
+    fn ours(&self, report: &mut Report, name: &'static str, programs: &Path) -> Result<Model> {
         let lab = Lab::up(&cluster::HOSTS)?;
-        let cluster = stage::install(&lab, self.programs)?;
-        self.side(report, PGHA.name, &cluster, &PGHA, times)?;
+        let cluster = stage::install(&lab, programs)?;
+        self.side(report, name, &cluster, &PGHA, self.times)?;
         let model = Model::of(&cluster)?;
         lab.down()?;
         Ok(model)

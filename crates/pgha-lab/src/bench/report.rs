@@ -56,9 +56,9 @@ impl Side {
 /// The comparison.
 #[derive(Debug, Default, serde::Serialize)]
 pub struct Report {
-    /// The version of the peer.
-    pub peer: &'static str,
-    /// Ours first: the others are measured by it.
+    /// The version of Patroni; `None` if two builds of pgha are compared.
+    pub peer: Option<&'static str>,
+    /// The ratios are relative to the first.
     pub sides: Vec<Side>,
     /// Why a side, or part of it, is missing.
     pub missing: Vec<String>,
@@ -73,8 +73,8 @@ impl Report {
             again; in the last row, from switching the host on to its database as a standby that streams. The ratio is to \
             the first column. *Lost*: rows that were acknowledged and are not there afterwards, of each in turn.\n\n"
             .to_owned();
-        if self.sides.len() > 1 {
-            let _infallible = writeln!(text, "The peer is Patroni {}.\n", self.peer);
+        if let Some(peer) = self.peer.filter(|_| self.sides.len() > 1) {
+            let _infallible = writeln!(text, "The peer is Patroni {peer}.\n");
         }
         for missing in &self.missing {
             let _infallible = writeln!(text, "{missing}\n");
@@ -164,7 +164,8 @@ mod tests {
 
     #[test]
     fn each_side_is_measured_by_the_first() {
-        let report = Report { peer: "4", sides: vec![side("pgha", 2.0, 0), side("Patroni", 5.0, 3)], missing: vec![] };
+        let report =
+            Report { peer: Some("4"), sides: vec![side("pgha", 2.0, 0), side("Patroni", 5.0, 3)], missing: vec![] };
         let text = report.markdown();
         assert!(
             text.contains("| fault | pgha, s | Patroni, s | ratio | lost |\n|---|---:|---:|---:|---:|\n"),
@@ -175,12 +176,20 @@ mod tests {
     }
 
     #[test]
+    fn a_comparison_of_two_builds_names_no_peer() {
+        let sides = vec![side("baseline", 2.0, 0), side("pgha", 3.0, 0)];
+        let text = Report { sides, ..Report::default() }.markdown();
+        assert!(text.contains("| planned switchover | 2.00 | 3.00 | 1.5 | 0, 0 |\n"), "{text}");
+        assert!(!text.contains("Patroni"), "{text}");
+    }
+
+    #[test]
     fn what_is_missing_is_said() {
         let mut other = Side::new("Patroni");
         let error = crate::Error::State("it\nfailed".to_owned());
         other.entries.push(Entry::new(&SUBJECTS[0], Err(error)));
         let missing = vec!["Nothing came.".to_owned()];
-        let text = Report { peer: "4", sides: vec![side("pgha", 0.0, 0), other], missing }.markdown();
+        let text = Report { peer: Some("4"), sides: vec![side("pgha", 0.0, 0), other], missing }.markdown();
         assert!(text.contains("| planned switchover | 0.00 | – | – | 0, – |\n"), "{text}");
         assert!(text.contains("Nothing came.") && text.contains("Patroni, planned switchover: it failed"), "{text}");
     }
