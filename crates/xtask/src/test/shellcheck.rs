@@ -19,7 +19,6 @@ const EXEMPT: [&str; 14] = [
     "crates/pgha-lab/image/machine.sh",
     "units/lib/archive-check",
     "units/lib/backup",
-    "units/lib/resolve",
     "units/lib/zookeeper-config",
     "units/lib/zookeeper-java",
     "vagrant/pack-box",
