@@ -67,6 +67,8 @@ pub(crate) fn serve(
     runtime.spawn(cut_off::watch(api.clone()));
     std::thread::Builder::new()
         .name("rest".to_owned())
+        // The unit's `RUST_MIN_STACK` is too small for the handlers of a debug build. Only used pages are locked.
+        .stack_size(1 << 20)
         .spawn(move || runtime.block_on(answer(listener, router, api)))?;
     Ok(())
 }
