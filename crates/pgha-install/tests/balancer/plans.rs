@@ -87,6 +87,10 @@ fn the_balancer_restricts_clients_only_as_the_inventory_asks() {
             "clients = [\"10.0.0.0/8\"]\nsuperuser = [\"192.0.2.0/24\", \"10.77.0.14/32\"]",
             "10.0.0.0/8 allow, 10.77.0.14/32 allow, 127.0.0.0/8 allow, 192.0.2.0/24 allow",
         ),
+        (
+            "clients = [\"10.0.0.0/8\"]\nhba = [\"host app reporting 192.0.2.0/24 md5\"]",
+            "10.0.0.0/8 allow, 127.0.0.0/8 allow, 192.0.2.0/24 allow",
+        ),
         (r#"hba = ["host all all 192.0.2.0 255.255.255.0 reject"]"#, "0.0.0.0/0 allow, 192.0.2.0/24 deny"),
         (r#"hba = ["host app app 192.0.2.7/32 md5", "host all all 192.0.2.0/24 reject"]"#, "0.0.0.0/0 allow"),
     ] {
@@ -134,12 +138,23 @@ fn operators_rules_come_after_the_superusers_and_before_the_catch_all() {
 }
 
 #[test]
+fn no_rule_opens_the_balancer_without_a_password_or_closes_it_to_all() {
+    let hba = |rules: &str| Planned::with(&format!("[postgres]\nhba = [{rules}]")).hba();
+    for rule in ["host all all 10.0.0.0/8 trust", "host all all samenet ident", "host all all all reject"] {
+        assert_eq!(hba(&format!("{rule:?}")).last().unwrap(), rule);
+    }
+    let rules = ["host all all 127.0.0.1/32 trust", "hostssl app app all scram-sha-256", "host all all all reject"];
+    assert_eq!(hba(&rules.map(|rule| format!("{rule:?}")).join(", "))[1..4], rules);
+}
+
+#[test]
 fn rules_that_mislead_are_reported() {
     for (postgres, expected) in [
         (r#"hba = ["host app app all reject", "local all all peer", "host all all 192.0.2.0/24 reject"]"#, None),
         (r#"superuser = ["192.0.2.0/24"]"#, None),
         (r#"superuser = ["samenet"]"#, Some("postgres.superuser includes HAProxy on lb1")),
-        (r#"hba = ["host app app 10.0.0.0/8 trust"]"#, Some("gets in without a password")),
+        (r#"hba = ["host app app 10.0.0.0/8 trust"]"#, Some("would get in without a password")),
+        (r#"hba = ["host all all all reject"]"#, Some("would be rejected")),
         (r#"hba = ["host app app 10.77.0.0/24 reject"]"#, Some("applies to clients from every network")),
         (r#"hba = ["host app app 192.0.2.0/24 reject"]"#, Some("does not apply through HAProxy")),
         (r#"hba = ["hostssl all postgres 192.0.2.0/24 cert"]"#, Some("`host all postgres all reject` comes first")),
@@ -149,7 +164,7 @@ fn rules_that_mislead_are_reported() {
             Some("`host all a,b all md5` comes first"),
         ),
         (r#"hba = ["host replication all all reject"]"#, Some("between the members")),
-        ("superuser = [\"192.0.2.0/24\"]\nhba = [\"host all all all reject\"]", Some("does not apply to postgres")),
+        ("superuser = [\"192.0.2.0/24\"]\nhba = [\"host app all all reject\"]", Some("does not apply to postgres")),
     ] {
         let planned = Planned::with(&format!("[postgres]\n{postgres}"));
         let warnings = planned.blueprint.access_warnings(&planned.facts);

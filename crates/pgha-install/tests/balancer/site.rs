@@ -28,19 +28,19 @@ port = 5000
 read_port = 5001
 [postgres]
 clients = ["192.0.2.0/24"]
-hba = ["host all intern all reject", "host all all all trust"]
+hba = ["host all intern all reject", "host all all all scram-sha-256"]
 "#;
-const SETUP: &str = r#"set -eu
+const SETUP: &str = r"set -eu
 for dir in /run /etc/haproxy /var/lib/haproxy; do mount -t tmpfs tmpfs $dir; done
 mkdir /run/haproxy /run/site; chown postgres /run/site
 cp /etc/hosts /run/hosts; mount --bind /run/hosts /etc/hosts
 ip link set lo up
 for address in 192.0.2.9 198.51.100.9 10.77.0.14; do ip address add $address/32 dev lo; done
 for n in 1 2 3; do ip route add local 10.77.0.1$n dev lo src 10.77.0.14; done
-"#;
+";
 const POSTGRES: &str = r#"set -eu; cd /run/site; PATH=/usr/lib/postgresql/15/bin:$PATH
 initdb --no-sync --wal-segsize=1 -D db1 >/dev/null
-printf 'CREATE ROLE app LOGIN SUPERUSER\nCREATE ROLE intern LOGIN\nCREATE TABLE t (line text)\n' | postgres --single -D db1 postgres >/dev/null
+printf 'CREATE ROLE app LOGIN SUPERUSER PASSWORD $$secret$$\nCREATE ROLE intern LOGIN\nCREATE TABLE t (line text)\n' | postgres --single -D db1 postgres >/dev/null
 cp pg_hba.conf db1/; cp -r db1 db2; cp -r db1 db3
 for n in 1 2 3; do
     install -m 600 db$n-postgres.pem db$n/server.pem
@@ -96,7 +96,11 @@ pub(crate) fn set_role(member: &str, role: &str) {
 pub(crate) fn psql(host: &str, port: u16, user: &str) -> Command {
     let mut psql = Command::new("/usr/lib/postgresql/15/bin/psql");
     psql.arg("-XAtq").arg(format!("host={host} port={port} user={user} dbname=postgres sslmode=require"));
-    psql.env("LC_ALL", "C").stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    psql.env("LC_ALL", "C")
+        .env("PGPASSWORD", "secret")
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
     psql
 }
 

@@ -34,6 +34,7 @@ fn wanted(context: &HostContext<'_>) -> Map {
     let mut clients = BTreeSet::from([Network::ALL]);
     if cluster.haproxy.restricts_clients {
         clients = addresses.networks(&cluster.clients);
+        clients.extend(hba::admitted(cluster));
         if cluster.clients.iter().any(|network| network == "samenet") {
             clients.extend(addresses.subnets(context.host));
         }

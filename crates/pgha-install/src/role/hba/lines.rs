@@ -25,6 +25,8 @@ pub(super) struct Lines {
     pub(super) operator: Vec<String>,
     /// Every role with a password, from `clients` and from the balancers.
     clients: Vec<String>,
+    /// The operator's rules that would open the balancers to clients without a password, or close them to all clients.
+    pub(super) last: Vec<String>,
 }
 
 impl Lines {
@@ -36,20 +38,41 @@ impl Lines {
         let balancers = cluster.with(Role::Haproxy).filter_map(|host| Network::parse(&host.cluster_address));
         let clients = cluster.clients.iter().cloned().chain(balancers.map(|address| address.to_string()));
         let comes_first = |line: &String| is_closed && Rule::parse(line).is_some_and(|it| it.rejects_only_superuser());
-        let (superuser_rejections, operator) = cluster.hba.iter().cloned().partition(comes_first);
+        let (superuser_rejections, others): (_, Vec<String>) = cluster.hba.iter().cloned().partition(comes_first);
+        let (mut operator, mut last, mut admits_proxied) = (Vec::new(), Vec::new(), false);
+        for line in others {
+            let rule = Rule::parse(&line).filter(|rule| may_cover_balancer(cluster, rule));
+            let comes_last = rule.as_ref().is_some_and(|rule| {
+                let is_final_reject = rule.rejects_everyone(true) && rule.network() == Some(Network::ALL);
+                rule.needs_no_password() || (is_final_reject && !admits_proxied)
+            });
+            admits_proxied |= !comes_last && rule.is_some_and(|rule| !rule.rejects() && !rule.is_for_replication());
+            if comes_last { last.push(line) } else { operator.push(line) }
+        }
         Self {
             superuser_rejections,
             superuser: superuser.chain(is_closed.then(|| NO_SUPERUSER.to_owned())).collect(),
             operator,
             clients: clients.map(|network| allow("all", &network)).collect(),
+            last,
         }
     }
 }
 
+fn may_cover_balancer(cluster: &Cluster, rule: &Rule) -> bool {
+    let covers = |address: Option<Network>| match (rule.network(), address) {
+        (Some(network), Some(address)) => network.contains(address),
+        (Some(network), None) => !Network::LOOPBACK.contains(network),
+        // A keyword or a host name; pgha does not use IPv6.
+        (None, _) => !rule.is_local() && !rule.address.contains(':') && rule.address != "localhost",
+    };
+    cluster.with(Role::Haproxy).any(|host| covers(Network::parse(&host.cluster_address)))
+}
+
 /// `hba` of `agent.toml`.
 pub(in crate::role) fn lines(context: &HostContext<'_>) -> Vec<String> {
-    let Lines { superuser_rejections, superuser, operator, clients } = Lines::of(context.cluster, context.all);
-    [superuser_rejections, superuser, operator, clients].concat()
+    let Lines { superuser_rejections, superuser, operator, clients, last } = Lines::of(context.cluster, context.all);
+    [superuser_rejections, superuser, operator, clients, last].concat()
 }
 
 /// The operator's rules, in the order of the inventory.
@@ -69,10 +92,14 @@ pub(in crate::role) fn changes(context: &HostContext<'_>) -> String {
     if !context.keeps(LegacyAccess::RemoteSuperuser) && before.iter().all(|line| line != NO_SUPERUSER) {
         text += "; the role postgres can no longer connect remotely (postgres.superuser lists the networks to allow)";
     }
-    let position = |lines: &[String], rule: &Rule| lines.iter().position(|line| *line == rule.line);
+    let catch_all =
+        |lines: &[String]| lines.iter().position(|it| it.contains(" all all ") && !context.cluster.hba.contains(it));
+    let is_in_effect = |lines: &[String], rule: &Rule| {
+        lines.iter().position(|line| *line == rule.line).is_some_and(|own| catch_all(lines).is_none_or(|it| own < it))
+    };
     for rule in rules(context.cluster).iter().filter(|rule| !rule.is_local() && rule.method != "scram-sha-256") {
         // Earlier releases put these rules last, where they had no effect on clients that pgha admitted.
-        if position(&before, rule).is_none_or(|was| Some(was) > position(&after, rule)) {
+        if is_in_effect(&after, rule) && !is_in_effect(&before, rule) {
             let effect = if rule.rejects() { "rejects" } else { "replaces SCRAM authentication for" };
             text += &format!("; `{}` now {effect} the clients that it matches", rule.line);
         }
@@ -93,7 +120,19 @@ pub(crate) fn obstacle(cluster: &Cluster, all: &BTreeMap<String, Facts>, databas
             && rule.may_match_login(&database.name, &database.owner, tls)
             && rule.network().is_none_or(may_be_balancer)
     };
-    rules(cluster).into_iter().find(obstructs).map(|rule| rule.line)
+    let Lines { operator, .. } = Lines::of(cluster, all);
+    operator.iter().filter_map(|line| Rule::parse(line)).find(obstructs).map(|rule| rule.line)
+}
+
+/// The networks that the operator's rules admit explicitly.
+pub(in crate::role) fn admitted(cluster: &Cluster) -> Vec<Network> {
+    let admits = |rule: &Rule| !rule.rejects() && !rule.is_for_replication();
+    rules(cluster)
+        .into_iter()
+        .filter(admits)
+        .filter_map(|rule| rule.network())
+        .filter(|it| *it != Network::ALL)
+        .collect()
 }
 
 /// The networks from which the operator's rules reject every client. Only a balancer can enforce that for its own clients.

@@ -5,5 +5,5 @@ mod rule;
 mod warnings;
 
 pub(crate) use lines::obstacle;
-pub(super) use lines::{blocked, changes, lines};
+pub(super) use lines::{admitted, blocked, changes, lines};
 pub(super) use warnings::warnings;

@@ -59,6 +59,10 @@ impl Rule {
         self.method == "reject"
     }
 
+    pub(super) fn needs_no_password(&self) -> bool {
+        matches!(self.method.as_str(), "trust" | "ident")
+    }
+
     /// Whether it rejects every client of its network that may connect at all.
     pub(super) fn rejects_everyone(&self, tls_required: bool) -> bool {
         let every_type = self.kind == "host" || (tls_required && self.kind == "hostssl");

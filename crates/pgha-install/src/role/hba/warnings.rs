@@ -41,6 +41,10 @@ pub(in crate::role) fn warnings(cluster: &Cluster, all: &BTreeMap<String, Facts>
             earlier.push(rule);
         }
     }
+    warnings.extend(lines.last.iter().filter_map(|line| Rule::parse(line)).map(|rule| {
+        let harm = if rule.rejects() { "be rejected" } else { "get in without a password" };
+        format!("postgres.hba: `{}` has no effect on postgres.clients and HAProxy, because all of HAProxy's clients would {harm}", rule.line)
+    }));
     warnings
 }
 
@@ -83,13 +87,6 @@ fn proxied(addresses: Addresses<'_>, rule: &Rule) -> Option<String> {
             format!("does not apply through HAProxy, where PostgreSQL sees HAProxy's address instead of the client's: {remedy}")
         });
     }
-    match rule.method.as_str() {
-        "trust" | "ident" => {
-            Some(format!("includes HAProxy on {covered}: every client that HAProxy accepts gets in without a password"))
-        }
-        "reject" if !is_for_all => {
-            Some(format!("includes HAProxy on {covered}, so it applies to clients from every network"))
-        }
-        _ => None,
-    }
+    (rule.rejects() && !is_for_all)
+        .then(|| format!("includes HAProxy on {covered}, so it applies to clients from every network"))
 }
