@@ -6,10 +6,17 @@ local LEASE = 20 -- s
 local CONNECT_TIMEOUT = 1 -- s
 -- Sessions are closed if their host has accepted no connection for this long.
 local HOST_TIMEOUT = 5 -- s
+-- Readers' sessions are closed if their server has been unhealthy for this long.
+local HEALTH_TIMEOUT = 30 -- s
 local AGENT_PORT = 8008
 local BACKENDS = { "primary", "replicas", "isolated" }
 -- Check results with which an agent denies being the primary: 503 and 404.
 local REFUSALS = { L7STS = true, L7OKC = true }
+
+-- During an upgrade, this script can meet a configuration that lacks some backends.
+local function servers_of(backend)
+    return (core.backends[backend] or {}).servers or {}
+end
 
 local function now()
     local time = core.now()
@@ -73,7 +80,7 @@ local seen = {}
 core.register_init(function()
     for _, backend in ipairs(BACKENDS) do
         seen[backend] = {}
-        for name, server in pairs(core.backends[backend].servers) do
+        for name, server in pairs(servers_of(backend)) do
             server:check_force_down()
             seen[backend][name] = "DOWN"
         end
@@ -142,7 +149,7 @@ end
 every(INTERVAL, follow_primary)
 every(4 * INTERVAL, function()
     for _, backend in ipairs({ "replicas", "isolated" }) do
-        for name, server in pairs(core.backends[backend].servers) do
+        for name, server in pairs(servers_of(backend)) do
             advance(backend, name, server)
         end
     end
@@ -185,8 +192,24 @@ end
 
 core.register_init(function()
     for _, backend in ipairs(BACKENDS) do
-        for _, server in pairs(core.backends[backend].servers) do
+        for _, server in pairs(servers_of(backend)) do
             watch_host(server)
+        end
+    end
+end)
+
+-- The kernel of a member whose PostgreSQL hangs still accepts connections and answers keepalives.
+local unhealthy_since = {}
+every(1000, function()
+    for name, server in pairs(servers_of("health")) do
+        unhealthy_since[name] = inspect(server) == "DOWN" and (unhealthy_since[name] or now()) or nil
+        if unhealthy_since[name] and now() - unhealthy_since[name] >= HEALTH_TIMEOUT then
+            for _, backend in ipairs({ "replicas", "isolated" }) do
+                local readers = servers_of(backend)[name]
+                if inspect(readers) == "DOWN" then
+                    readers:shut_sess()
+                end
+            end
         end
     end
 end)
@@ -210,9 +233,12 @@ end
 
 local function is_in_use(name)
     for _, backend in ipairs(BACKENDS) do
-        local state, _, sessions = inspect(core.backends[backend].servers[name])
-        if state == "UP" or sessions > 0 then
-            return true
+        local server = servers_of(backend)[name]
+        if server then
+            local state, _, sessions = inspect(server)
+            if state == "UP" or sessions > 0 then
+                return true
+            end
         end
     end
     return false
