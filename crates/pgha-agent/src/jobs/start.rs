@@ -90,7 +90,10 @@ pub(crate) async fn start(
             let (control, _) = control.map_err(JobError::failed("reading the control file"))?;
             let state_dir = &context.config.state_dir;
             let is_led = upstream.is_some() && matches!(name, stream::Name::Drawn);
-            step(|| context.lineage.flush(state_dir)).await.map_err(JobError::file(state_dir))?;
+            // Streaming does not need the list, so a full state disk must not prevent the start.
+            if let Err(error) = step(|| context.lineage.flush(state_dir)).await {
+                tracing::warn!(%error, directory = %state_dir.display(), "cannot write the list of timelines");
+            }
             // Without a leader, the last promotion may be missing from the records.
             if let Some(lineage) = context.lineage.known().filter(|_| is_led) {
                 let disowned = step(|| timeline_reservation::disown_strays(data_dir, control.timeline, &lineage)).await;
