@@ -195,7 +195,8 @@ findings! {
 }
 
 /// The codes of findings that mean that a rewind, a clone, a restore or a restart would fail.
-pub const ENDANGER_RECOVERY: [&str; 11] = [
+pub const ENDANGER_RECOVERY: [&str; 13] = [
+    "archive_conflict",
     "archive_gap",
     "archiving_fails",
     "backup_damaged",
@@ -207,6 +208,7 @@ pub const ENDANGER_RECOVERY: [&str; 11] = [
     "repository_unusable",
     "role_broken",
     "start_refused",
+    "stray_timeline",
 ];
 
 /// Where a setting of `postgresql.conf` was asked for.
