@@ -214,7 +214,7 @@ pub(crate) enum Verb {
         #[arg(long, value_name = "OWNER")]
         role: Vec<String>,
 
-        /// Update known_hosts instead: record the hosts' current SSH keys and remove the obsolete ones
+        /// Update `known_hosts` instead: record the hosts' current SSH keys and remove the obsolete ones
         #[arg(long, conflicts_with_all = ["passwords", "role"])]
         host_keys: bool,
     },

@@ -69,7 +69,9 @@ impl Remote<'_> {
         patience: Duration,
         hear: impl Fn(&str),
     ) -> Result<Output, Failure> {
-        progress::run(&self.session, script, &[], patience, hear).await.map_err(|error| self.broken(step, &error))
+        Box::pin(progress::run(&self.session, script, &[], patience, hear))
+            .await
+            .map_err(|error| self.broken(step, &error))
     }
 
     /// Takes the host's lock, which ends with the connection. A step that a run has left behind is waited for.
@@ -167,7 +169,7 @@ impl Remote<'_> {
     /// Runs what changes the host. A lock names it for as long as it runs.
     async fn step(&self, step: &str, script: &Script, hear: impl Fn(&str)) -> Result<Output, Failure> {
         let text = format!("exec 9>>{STEP}; flock -s 9; echo {} >{STEP}; {}", quote(step), script.text);
-        let output = progress::run(&self.session, &text, &script.input, script.patience, hear).await;
+        let output = Box::pin(progress::run(&self.session, &text, &script.input, script.patience, hear)).await;
         output.map_err(|error| self.broken(step, &error))
     }
 

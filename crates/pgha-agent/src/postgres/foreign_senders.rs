@@ -46,13 +46,11 @@ impl Members {
         if !postmaster.walsenders().iter().any(|sender| sender.has_role(role)) {
             return Self::WithRole(role.to_owned());
         }
-        match tokio::time::timeout(QUERY_TIMEOUT, connection.text(SENDERS)).await {
-            Ok(Ok(senders)) => Self::Known(senders.unwrap_or_default().lines().filter_map(of_member).collect()),
-            Ok(Err(_)) | Err(_) => {
-                tracing::warn!(role, "cannot query the walsenders; the shutdown waits for all that have this role");
-                Self::WithRole(role.to_owned())
-            }
-        }
+        let Ok(Ok(senders)) = tokio::time::timeout(QUERY_TIMEOUT, connection.text(SENDERS)).await else {
+            tracing::warn!(role, "cannot query the walsenders; the shutdown waits for all that have this role");
+            return Self::WithRole(role.to_owned());
+        };
+        Self::Known(senders.unwrap_or_default().lines().filter_map(of_member).collect())
     }
 
     fn include(&self, sender: &Walsender) -> bool {

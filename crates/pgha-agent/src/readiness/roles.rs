@@ -122,7 +122,7 @@ impl Keeper<'_> {
             let Some(Repair { what, sql }) = catalog.repair(role, name, password) else { continue };
             match session.execute(&sql, DEADLINE).await {
                 Ok(()) if is_rotation && what == repairs::PASSWORD => {
-                    tracing::info!(role = name, "set the new password")
+                    tracing::info!(role = name, "set the new password");
                 }
                 Ok(()) => {
                     tracing::warn!(role = name, what, "repaired a role that pgha needs");

@@ -15,7 +15,7 @@ pub(super) fn judge(blueprint: &Blueprint, known: &[(&Host, &Facts)], findings: 
     let members: Vec<&Facts> = members.collect();
     let archive = match &cluster.archive {
         Archive::Directory { path } => path.to_str(),
-        _ => None,
+        Archive::Pgbackrest { .. } => None,
     };
     let tablespaces = cluster.tablespaces.iter().map(|path| ("postgres.tablespaces", path.as_str()));
     let others = [("postgres.wal_dir", cluster.wal_dir.as_deref()), ("archive.path", archive)];

@@ -76,7 +76,7 @@ pub(super) async fn hand_over(
     });
     tokio::select! {
         outcome = answer_or_outcome(settings, Some(&leader.name), body.candidate.as_ref(), answer) => outcome,
-        never = show_catch_up(settings, leader) => match never {},
+        never = Box::pin(show_catch_up(settings, leader)) => match never {},
     }
 }
 
@@ -112,8 +112,8 @@ pub(super) async fn answer_or_outcome(
     answer: impl Future<Output = Result<Answer, Failure>>,
 ) -> Result<Answer, Failure> {
     let leader = tokio::select! {
-        answer = answer => return answer,
-        leader = overtaken(settings, former) => leader,
+        answer = Box::pin(answer) => return answer,
+        leader = Box::pin(overtaken(settings, former)) => leader,
     };
     let lost = "the agent that was asked does not answer any more";
     match candidate {

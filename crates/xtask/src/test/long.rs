@@ -137,7 +137,7 @@ impl Group {
                     let mut test = run.suites.cluster()?.group(&name, run.binaries);
                     test.envs(run.section.map(|section| ("PGHA_SECTION", section)));
                     shell::test(test)
-                })
+                });
             }
         }
     }
