@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::blueprint::HostContext;
 use super::encryption::Stage;
-use super::haproxy;
+use super::haproxy::checks_encrypted;
 use super::known::{configurations, had};
 use crate::cluster::Cluster;
 use crate::facts::Facts;
@@ -105,7 +105,7 @@ pub(super) fn answers_in_clear(cluster: &Cluster, all: &BTreeMap<String, Facts>,
     let clear: BTreeSet<Clear> = configurations(cluster, all).map(|config| config.rest.clear).collect();
     // Where one member is closed already, every balancer has been seen to check by TLS.
     let all_open = clear.iter().eq([&Clear::Everything]);
-    stage < Stage::Required || (all_open && !haproxy::checks_encrypted(cluster, all))
+    stage < Stage::Required || (all_open && !checks_encrypted(cluster, all))
 }
 
 /// What is left for another run.
