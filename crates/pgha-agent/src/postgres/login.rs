@@ -85,6 +85,8 @@ fn cause(config: &Config, error: &QueryError) -> Option<LoginCause> {
 fn cause_of_answer(sqlstate: &str, message: &str) -> Option<LoginCause> {
     match sqlstate {
         "53300" => None,
+        // Clients have filled the lock table, and would do the same on the next primary.
+        "53200" if message.contains("out of shared memory") => Some(LoginCause::Other),
         _ if sqlstate.starts_with("53") => Some(LoginCause::Resources),
         // The name of the segment is there in every language.
         _ if message.contains("/PostgreSQL.") || message.contains("dynamic shared") => Some(LoginCause::Runtime),
@@ -125,6 +127,7 @@ mod tests {
             ("42501", "could not open file \"global/pg_filenode.map\": Permission denied", Some(LoginCause::Files)),
             ("22023", "\"base/5\" is not a valid data directory", Some(LoginCause::Files)),
             ("53200", "out of memory", Some(LoginCause::Resources)),
+            ("53200", "out of shared memory", Some(LoginCause::Other)),
             ("53300", "sorry, too many clients already", None),
             ("28P01", "password authentication failed for user \"postgres\"", None),
             ("28000", "pg_hba.conf rejects connection", None),
