@@ -43,7 +43,10 @@ pub(crate) async fn rewind(
     let parts = step(|| outside::parts(data_dir)).await.map_err(JobError::file(data_dir))?;
     check_open(parts.into_iter().chain(wanted)).await?;
     step(|| own_files::put_back(data_dir)).await.map_err(JobError::file(data_dir))?;
-    preflight::rewind(&context, from.name.as_str(), its_agent.as_ref()).await.map_err(JobError::environment)?;
+    preflight::rewind(&context, from.name.as_str(), its_agent.as_ref()).await.map_err(|blocked| match blocked {
+        preflight::Blocked::UntilFixed(why) => JobError::environment(why),
+        preflight::Blocked::NeedsClone(why) => JobError::data(why),
+    })?;
     // They are left out of what it brings in line (`excludeDirContents`, filemap.c).
     let slots = step(|| slots::logical(data_dir)).await;
     super::consumers::record(&context, divergence).await;

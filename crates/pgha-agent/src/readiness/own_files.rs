@@ -160,7 +160,15 @@ pub(crate) fn put_back(data_dir: &Path) -> io::Result<()> {
     if !aside.exists() || !data_dir.join("PG_VERSION").exists() {
         return Ok(());
     }
+    let parts: Vec<PathBuf> = outside::parts(data_dir)?.iter().filter_map(|part| part.canonicalize().ok()).collect();
     for name in names(&aside)? {
+        // The source may have created a tablespace under that name meanwhile. The member's own entry then gets another name.
+        let is_data =
+            data_dir.join(&name).canonicalize().is_ok_and(|it| parts.iter().any(|part| part.starts_with(&it)));
+        if is_data {
+            fs::rename(aside.join(&name), data_dir.join(&name).with_added_extension("own"))?;
+            continue;
+        }
         files::remove(&data_dir.join(&name))?;
         fs::rename(aside.join(&name), data_dir.join(&name))?;
     }

@@ -23,19 +23,29 @@ pub(crate) fn source_report(data_dir: &Path) -> SourceReport {
     }
 }
 
+/// Why a rewind was not started.
+#[derive(Debug)]
+pub(crate) enum Blocked {
+    /// An operator has to fix it.
+    UntilFixed(String),
+    /// The source has a file that only `pg_rewind` cannot read.
+    NeedsClone(String),
+}
+
 /// Why a rewind from the member `name`, whose agent is `agent`, cannot finish. Waits for the disk.
-pub(crate) async fn rewind(context: &Context, name: &str, agent: Option<&Client>) -> Result<(), String> {
+pub(crate) async fn rewind(context: &Context, name: &str, agent: Option<&Client>) -> Result<(), Blocked> {
     let data_dir = &context.config.postgres.data_dir;
     let own = Scan::of(data_dir, Depth::Full);
     if let Some(obstacle) = own.blocking(|it| it.rewind_target) {
-        return Err(refusal("rewind", "this member", obstacle));
+        return Err(Blocked::UntilFixed(refusal("rewind", "this member", obstacle)));
     }
     let Some(source) = ask(name, agent).await else { return Ok(()) };
     if let Some(obstacle) = &source.rewind_obstacle {
-        return Err(refusal("rewind", name, obstacle));
+        let why = refusal("rewind", name, obstacle);
+        return Err(if source.clone_obstacle.is_none() { Blocked::NeedsClone(why) } else { Blocked::UntilFixed(why) });
     }
     let shortage = space::for_rewind(data_dir, &own.bytes, &source.bytes);
-    shortage.map_or(Ok(()), |it| Err(no_space("rewind", &it, "free some space")))
+    shortage.map_or(Ok(()), |it| Err(Blocked::UntilFixed(no_space("rewind", &it, "free some space"))))
 }
 
 /// The same for a clone.
