@@ -65,7 +65,7 @@ fn transitions_are_told(reached: &Reached) {
     const NAMED: usize = 5;
     const OFTEN: u64 = 20;
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/internals/transitions.md");
-    if option_env!("PGHA_BLESS").is_some() {
+    if std::env::var_os("PGHA_BLESS").is_some() {
         let mut page = String::from(
             "# State transitions\n\n\
              For each [reason](../reference/reasons.md), the reasons that follow it in simulated histories with faults, most\n\
@@ -121,7 +121,7 @@ fn every_mutant_is_found() {
         }
     }
     assert!(missed.is_empty(), "not found within {FOUND_WITHIN} histories: {missed:?}");
-    if option_env!("PGHA_BLESS").is_some() {
+    if std::env::var_os("PGHA_BLESS").is_some() {
         std::fs::write(path, page).unwrap_or_else(|error| panic!("{path}: {error}"));
     }
 }
