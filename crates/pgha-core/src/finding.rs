@@ -64,27 +64,27 @@ macro_rules! findings {
 
 findings! {
     /// Replication.
-    Namesake { member: NodeName, client: String } = "namesake", "a connection from {client} streams under the name of {member}, and is not that member's standby: no commit waits for it", "give that receiver of WAL (a subscription, a backup tool, a copy of a member's data) another application_name";
+    Namesake { member: NodeName, client: String } = "namesake", "a connection from {client} uses the application_name of {member}, but is not its standby: it does not count as synchronous", "set another application_name for that subscription, backup tool or copied server";
     /// Places.
-    SlotsTaken { places: u32, members: String, unused: String } = "slots_taken", "all {places} replication slots are taken: {members} cannot stream, and the WAL that it needs is not kept; slots that nobody uses: {unused}", "drop slots that nobody needs (`SELECT pg_drop_replication_slot(name)`), and the member gets its own at once; or raise max_replication_slots for the cluster (`pghactl config set`) and restart";
+    SlotsTaken { places: u32, members: String, unused: String } = "slots_taken", "all {places} replication slots are in use: {members} cannot stream, and WAL is not retained for it; inactive slots: {unused}", "drop unneeded slots with `SELECT pg_drop_replication_slot(name)`, or raise max_replication_slots with `pghactl config set` and restart";
     /// Places.
-    SlotsCrowded { slots: String, left: u32, needed: u32 } = "slots_crowded", "slots that pgha does not know ({slots}) leave {left} places of max_replication_slots, and the members need {needed}", "drop those that nobody needs, name the others in the cluster's setting `slots`, or raise max_replication_slots for the cluster and restart";
+    SlotsCrowded { slots: String, left: u32, needed: u32 } = "slots_crowded", "undeclared slots ({slots}) leave {left} of max_replication_slots, but the members need {needed}", "drop unneeded slots and declare the others in the cluster setting `slots`, or raise max_replication_slots and restart";
     /// Places.
-    WalsendersTaken { places: u32, members: String } = "walsenders_taken", "all {places} walsenders are taken: {members} cannot stream", "end receivers of WAL that nobody needs (pg_stat_replication shows them), or raise max_wal_senders for the cluster (`pghactl config set`) and restart, standbys first";
+    WalsendersTaken { places: u32, members: String } = "walsenders_taken", "all {places} WAL senders are in use: {members} cannot stream", "terminate unneeded replication connections (see pg_stat_replication), or raise max_wal_senders with `pghactl config set` and restart, standbys first";
     /// Locales.
-    LocaleMissing { database: String, locale: String } = "locale_missing", "this host has not the locale {locale}, which the database {database} needs: nobody can connect to it here", "make the locale on this host before it leads (`locales` in [postgres] of the inventory; on Debian /etc/locale.gen and `locale-gen`)";
+    LocaleMissing { database: String, locale: String } = "locale_missing", "database {database} needs the locale {locale}, which this host lacks: connections to it fail here", "add the locale to `locales` in [postgres] of the inventory and run pgha-install";
     /// Locales.
-    CollationChanged { database: String, made: String, here: String } = "collation_changed", "the database {database} was made with version {made} of its collation, and this host has {here}: indexes of texts may be in another order here", "give all members the same release of the C library, or ICU; where this host's is the right one: REINDEX DATABASE on the primary, then ALTER DATABASE … REFRESH COLLATION VERSION";
+    CollationChanged { database: String, made: String, here: String } = "collation_changed", "database {database} was created with collation version {made}, but this host has {here}: text indexes may return wrong results here", "install the same glibc or ICU version on all members; if this host has the right one, run REINDEX DATABASE on the primary, then ALTER DATABASE … REFRESH COLLATION VERSION";
     /// Data outside of the data directory.
-    DirectoryClosed { directory: String, why: String } = "directory_closed", "the agent cannot write to {directory} ({why}), where data of this member is, or goes with its next copy: a rewind or a copy would fail", "name the directory of a tablespace in `tablespaces` of [postgres] in the inventory, the one above that of pg_wal in `wal_dir`, and run pgha-install; data that is right where a link leads belongs in the directory `data` there";
+    DirectoryClosed { directory: String, why: String } = "directory_closed", "the agent cannot write to {directory} ({why}), which this member's data needs: a rewind or clone would fail", "list a tablespace's directory in `tablespaces` in [postgres] of the inventory, or the parent of pg_wal in `wal_dir`, and run pgha-install; data directly in a symbolic link's target belongs in its subdirectory `data`";
     /// Locales.
-    IndexCollationChanged { database: String, collation: String, made: String, here: String } = "index_collation_changed", "indexes of the database {database} are sorted by version {made} of the collation {collation}, and this host has {here}: they may be in another order here", "give all members the same release of ICU and of the C library; where this host's is the right one: REINDEX those indexes on the primary, then ALTER COLLATION … REFRESH VERSION";
+    IndexCollationChanged { database: String, collation: String, made: String, here: String } = "index_collation_changed", "indexes in database {database} were built with version {made} of collation {collation}, but this host has {here}: they may return wrong results here", "install the same glibc and ICU versions on all members; if this host has the right ones, REINDEX those indexes on the primary, then run ALTER COLLATION … REFRESH VERSION";
     /// Extensions.
-    LibraryMissing { database: String, library: String, needs: String } = "library_missing", "this host has not the library {library}, which {needs} in the database {database} needs: what uses it fails here", "install its package on this host before it leads, in the version that the other members have";
+    LibraryMissing { database: String, library: String, needs: String } = "library_missing", "{needs} in database {database} needs the library {library}, which this host lacks", "install the same version of its package as on the other members (`packages` in [postgres] of the inventory)";
     /// Slots.
-    LogicalSlotsUndeclared { slots: String } = "logical_slots_undeclared", "logical slots that the cluster's settings do not name ({slots}): a failover loses them, and what their consumers have not read by then", "name them in the cluster's setting `slots` (`pghactl config set`), which keeps them through failovers; or drop those that nobody needs (`SELECT pg_drop_replication_slot(name)`)";
+    LogicalSlotsUndeclared { slots: String } = "logical_slots_undeclared", "undeclared logical slots ({slots}) do not survive a failover: their consumers would miss changes", "declare them in the cluster setting `slots` with `pghactl config set`, or drop unneeded ones with `SELECT pg_drop_replication_slot(name)`";
     /// Slots.
-    LogicalSlotsDropped { slots: String } = "logical_slots_dropped", "logical slots that nobody had declared ({slots}) are gone from here since this member is a standby, which cannot keep them: their consumers have lost what they had not read", "make them anew on the primary, let their consumers copy the data again, and name them in the cluster's setting `slots`; this is told until the agent is restarted";
+    LogicalSlotsDropped { slots: String } = "logical_slots_dropped", "undeclared logical slots ({slots}) were dropped when this member became a standby: their consumers have missed changes", "declare them in the cluster setting `slots`, and resynchronize their consumers; restart the agent to clear this finding";
     /// Slots.
     PermanentSlotFails { slot: SlotName, why: String } = "permanent_slot_fails", "the permanent slot {slot} {why}", "mend what it names (`wal_level = logical` for the whole cluster, the package of the output plugin, its name in the parameter `output_plugin_libraries` since PostgreSQL 15.19, the database in the cluster's setting `slots`); until then a failover may lose the slot, and what its consumer has not read by then";
     /// Slots.
@@ -98,47 +98,47 @@ findings! {
     /// Slots.
     LogicalSlotMaybeAhead { slot: SlotName, transactions: u64, timeline: Timeline } = "logical_slot_maybe_ahead", "a failover discarded {transactions} committed transactions of timeline {timeline}, and the consumer of the slot {slot} may have received them", "compare the consumer's data with `pghactl discarded`, and resynchronize it if it has any of them; this is reported for 24 hours, or until the agent restarts";
     /// Slots.
-    LogicalSlotsMissing { slots: String, why: String } = "logical_slots_missing", "permanent logical slots ({slots}) have no copy on this standby: {why}", "a failover to this member would lose them: mend what it names; the copy is tried again by itself";
+    LogicalSlotsMissing { slots: String, why: String } = "logical_slots_missing", "this standby has no copy of permanent logical slots ({slots}): {why}", "fix the reported cause, or a failover to this member loses them; the agent retries automatically";
     /// Places.
-    ConnectionsTaken { connections: u32, reserved: u32 } = "connections_taken", "all {connections} connections are taken: new clients are refused, and {reserved} are kept for the superuser and pgha", "end sessions that nobody needs (pg_stat_activity shows them), put a pooler in front, or raise max_connections for the cluster (`pghactl config set`) and restart";
+    ConnectionsTaken { connections: u32, reserved: u32 } = "connections_taken", "all {connections} connections are in use: new clients are refused; {reserved} are reserved for superusers and pgha", "terminate unneeded sessions (see pg_stat_activity), use a connection pooler, or raise max_connections with `pghactl config set` and restart";
     /// Logins.
     LoginsFail { why: String } = "logins_fail", "new clients cannot log in to this member, although existing sessions work: {why}", "repair what the error names on this host; `pghactl restart` recreates shared memory and the socket. The agent fails over or restarts Postgres by itself if that can help and the cluster is not paused";
     /// Logins.
     LoginsBlocked { why: String } = "logins_blocked", "the agent's test login does not succeed, for a cause that a failover would not remove: {why}", "end the session that locks a system catalog (`pg_locks`), reset the setting of the role or database, or reduce the load";
     /// Places.
-    NoPlace { leader: NodeName } = "no_place", "{leader} has no walsender, slot or connection left for this member: it does not stream", "`pghactl why` of that member says which, and what takes the places; nothing is wrong with the data here";
+    NoPlace { leader: NodeName } = "no_place", "not streaming: {leader} has no free WAL sender, replication slot or connection", "`pghactl why` shows which limit the upstream has reached; the data on this member is intact";
     /// Places.
-    PlacesShort { setting: &'static str, value: u32, needed: u32 } = "places_short", "{setting} = {value} on the running server, and the members need {needed}", "restart Postgres (`pghactl restart`), standbys first: its configuration has enough; where ALTER SYSTEM has set less, reset that before";
+    PlacesShort { setting: &'static str, value: u32, needed: u32 } = "places_short", "the server runs with {setting} = {value}, but the members need {needed}", "restart PostgreSQL with `pghactl restart`, standbys first; reset a lower value from ALTER SYSTEM before that";
     /// Places.
-    PlacesRaised { setting: &'static str, value: String, given: u32 } = "places_raised", "{setting} = {value} is asked for, and {given} is given: fewer would leave members without a place", "ask for at least that many (`pghactl config set`, or agent.toml of this member)";
+    PlacesRaised { setting: &'static str, value: String, given: u32 } = "places_raised", "{setting} = {value} is too low for the members: using {given}", "set at least that value, with `pghactl config set` or in the inventory";
     /// Settings.
-    SettingOverridden { setting: String, value: String, by: Origin } = "setting_overridden", "{setting} = '{value}' is in force, set by {by}, in place of the value that pgha needs", "pgha restores its own value at once where a reload does that; where the command line, a role or a database has it, remove it there, and restart Postgres";
+    SettingOverridden { setting: String, value: String, by: Origin } = "setting_overridden", "{setting} = '{value}' is set by {by} and overrides the value that pgha needs", "pgha restores its value if a reload can; if it comes from the command line, a role or a database, remove it there and restart PostgreSQL";
     /// Settings.
-    SettingWasOverridden { setting: String, by: Origin, cost: String } = "setting_was_overridden", "{setting} was set by {by} and is pgha's again{cost}", "find out who did that; the settings that pgha owns follow from the cluster's state (docs/reference/cluster-settings.md)";
+    SettingWasOverridden { setting: String, by: Origin, cost: String } = "setting_was_overridden", "{setting} was set by {by}, and pgha has restored its own value{cost}", "find out what changed it; pgha manages this parameter (docs/reference/cluster-settings.md)";
     /// Settings.
-    SettingAwaitsRestart { setting: String, value: String, cost: &'static str } = "setting_awaits_restart", "{setting} = '{value}' is in force until Postgres is restarted, and pgha needs another value{cost}", "restart Postgres (`pghactl restart`): its configuration is right";
+    SettingAwaitsRestart { setting: String, value: String, cost: &'static str } = "setting_awaits_restart", "the server runs with {setting} = '{value}' until its next restart, but pgha needs another value{cost}", "restart PostgreSQL with `pghactl restart`";
     /// Replication.
-    ReplayPaused { why: String } = "replay_paused", "replay is paused: {why}; reads on this standby are as old as that", "`SELECT pg_wal_replay_resume()` goes on where a person has paused it; for want of a setting the agent restarts Postgres by itself, unless the cluster is paused";
+    ReplayPaused { why: String } = "replay_paused", "WAL replay is paused, so reads on this standby are stale: {why}", "if an operator paused it, run `SELECT pg_wal_replay_resume()`; if a parameter is too low, the agent restarts PostgreSQL unless the cluster is paused";
     /// Replication.
-    StreamRefused { from: NodeName, why: String } = "stream_refused", "{from} does not stream to this member: {why}", "mend what it names: the role's password, `replication_networks`, the network between the two hosts, or a slot (`pghactl why` of that member says whether there is a place for one); the data here is good, and is neither rewound nor copied for that";
+    StreamRefused { from: NodeName, why: String } = "stream_refused", "cannot stream from {from}: {why}", "check the replication password, `replication_networks`, the network, and the upstream's slots (`pghactl why`); the data here is intact and is not rewound or reinitialized";
     /// Replication.
-    StreamBroken { from: NodeName, why: String } = "stream_broken", "the WAL of {from} does not go on from here: {why}", "nothing at once: after five minutes without WAL this member is restarted, then rewound, then copied anew by itself";
+    StreamBroken { from: NodeName, why: String } = "stream_broken", "cannot continue with the WAL of {from}: {why}", "no action is needed: after five minutes without WAL the agent restarts this member, then tries pg_rewind, then a clone";
     /// Settings.
-    HeldBack { setting: String, value: String, members: String } = "held_back", "{setting} = {value} is held back here until {members} run with as much", "restart those standbys first: `pghactl restart --cluster --pending` does it all in the right order";
+    HeldBack { setting: String, value: String, members: String } = "held_back", "{setting} = {value} is deferred on the primary until {members} run with that value", "run `pghactl restart --cluster --pending`, which restarts the members in the right order";
     /// Archive.
-    ArchiveGap { first: String, last: String } = "archive_gap", "WAL from {first} to {last} is not in the archive, and not on this member any more: nothing can be restored to a time between the backups before and after it", "with pgBackRest the archive's host begins a backup by itself, which closes the gap (`systemctl start pgha-backup` there does it at once); with a directory take a base backup from the primary (docs/guides/backup-and-restore.md), which is noticed within two minutes; where none is needed, remove archive-gap.json from the agent's state directory";
+    ArchiveGap { first: String, last: String } = "archive_gap", "WAL from {first} to {last} is missing from the archive and from this member: PITR cannot cross this gap", "with pgBackRest a new backup starts automatically (or run `systemctl start pgha-backup` on the archive host); with a directory archive, take a base backup from the primary (docs/guides/backup-and-restore.md), which is detected within two minutes; to dismiss the finding, remove archive-gap.json from the agent's state directory";
     /// Archive.
     StrayTimeline { timeline: Timeline } = "stray_timeline", "the archive has timeline {timeline}, which is not part of this cluster's history: members ignore it, but a restore follows it by default", "stop the server that created it (usually a restored backup that was promoted), then run `pghactl switchover`, which moves the cluster to a higher timeline; until then, give every restore the cluster's timeline as its target";
     /// Archive.
     ArchiveConflict { files: String, directory: String } = "archive_conflict", "the archive already had {files} with other content, so recovery across that WAL is unsafe; this member's version is saved in {directory}, and archiving continues", "make sure that no other server writes to the archive, run `pghactl switchover` to start a new timeline, take a full backup, and then remove that directory (docs/guides/troubleshooting.md, \"WAL archiving fails\")";
     /// Archive.
-    ArchivingFails { why: String, last: String } = "archiving_fails", "WAL does not get into the archive, and piles up here until the disk is full: {why}; last success: {last}", "mend what it names: the archive's host, its disk, or the way there; delete nothing in pg_wal (docs/guides/troubleshooting.md, \"WAL archiving fails\")";
+    ArchivingFails { why: String, last: String } = "archiving_fails", "WAL archiving fails, and pg_wal grows until the disk is full: {why}; last success: {last}", "check the archive host, its disk and the network; do not delete files in pg_wal (docs/guides/troubleshooting.md, \"WAL archiving fails\")";
     /// Archive.
-    ArchiveBehind = "archive_behind", "64 files of WAL or more wait for the archive, which takes one after the other: the disk fills up while more is written than it takes", "a bulk load ends by itself; if it does not, look at the network and the archive's disk, or write less; `archiving_fails` tells where the archive takes nothing";
+    ArchiveBehind = "archive_behind", "64 or more WAL files are waiting to be archived: WAL is written faster than it is archived", "this is normal during a bulk load; otherwise check the network and the archive's disk, and look for `archiving_fails`";
     /// Archive.
-    BackupLate { last: String } = "backup_late", "backups do not come to their end; the last one that did: {last}", "`journalctl --unit=pgha-backup` on the archive's host says why, and `systemctl start pgha-backup` there tries again; without a backup nothing can be restored, and WAL fills the archive";
+    BackupLate { last: String } = "backup_late", "backups are not completing; last successful backup: {last}", "on the archive host, see `journalctl --unit=pgha-backup` and retry with `systemctl start pgha-backup`; WAL in the archive does not expire without new backups";
     /// Archive.
-    BackupDamaged { label: String } = "backup_damaged", "pages in the backup {label} do not match their checksums: the primary's disk or memory had damaged them", "`pgbackrest info --set` on the archive's host names the files; a standby may have them whole (`pg_amcheck`), and so may the backup before, which is kept until there are two newer full ones";
+    BackupDamaged { label: String } = "backup_damaged", "backup {label} has page checksum errors, caused by the primary's disk or memory", "`pgbackrest info --set` on the archive host lists the files; a standby (check it with `pg_amcheck`) or the previous backup, which expires after two newer full ones, may have intact copies";
     /// Recovery readiness.
     FileBlocksRecovery { path: String, problem: String } = "file_blocks_recovery", "a rewind, clone, backup or restart would fail: {path} {problem}", "fix that file (`chown postgres:`, `chmod`) or move it out of the data directory; a rewind or clone that it would break waits until then";
     /// Recovery readiness.
@@ -152,46 +152,46 @@ findings! {
     /// Recovery readiness.
     BackupUnrestorable { label: String, missing: String } = "backup_unrestorable", "the newest backup, {label}, cannot be restored up to the present: the repository lacks {missing}", "the archive host starts a new backup within five minutes (`journalctl --unit=pgha-archive-check` there); find out what deleted files from the repository";
     /// Disk.
-    DiskFull = "disk_full", "the disk of the data directory, or of pg_wal, is full: writes fail", "make room, and delete nothing in pg_wal: what holds WAL there is an archive that fails, or a slot that nobody reads (pg_replication_slots)";
+    DiskFull = "disk_full", "the file system of the data directory or of pg_wal is full: writes fail", "free space, but do not delete files in pg_wal; WAL accumulates if archiving fails or a slot is inactive (see pg_replication_slots)";
     /// Disk.
-    DiskBroken { disk: Disk } = "disk_broken", "the disk of the data directory, or of pg_wal, {disk}", "look at `dmesg`; a file system that is read-only after an error stays so until it is mounted anew";
+    DiskBroken { disk: Disk } = "disk_broken", "the disk of the data directory or of pg_wal {disk}", "see `dmesg`; a file system that became read-only after an error must be remounted";
     /// Postgres.
-    PostgresDied { at: String, why: String } = "postgres_died", "Postgres has died at {at}: {why}", "where the words do not say it, look at its log (`journalctl -u pgha-postgres`) and at `dmesg`: if memory ran out give the host more, or Postgres less; if a process crashed see which query or extension it ran; this is told for an hour";
+    PostgresDied { at: String, why: String } = "postgres_died", "PostgreSQL crashed at {at}: {why}", "see `journalctl -u pgha-postgres` for the failed query or extension, and `dmesg` for the OOM killer; this finding clears after an hour";
     /// Settings.
-    WeakSetting { setting: String, value: String, whose: String, why: &'static str } = "weak_setting", "{setting} = {value}{whose}: {why}", "set it back (`pghactl config set`, or RESET with ALTER SYSTEM on this member, ALTER ROLE or ALTER DATABASE), unless that is what you want";
+    WeakSetting { setting: String, value: String, whose: String, why: &'static str } = "weak_setting", "{setting} = {value}{whose}: {why}", "unless this is intended, reset it with `pghactl config set`, ALTER SYSTEM, ALTER ROLE or ALTER DATABASE";
     /// Settings.
-    SettingLeftOut { setting: String, place: Place, why: String } = "setting_left_out", "{setting} in {place} is left out of postgresql.conf, because Postgres would not start or reload with it: {why}", "mend it, or remove it (`pghactl config set postgresql.parameters.NAME=null`; in agent.toml by the inventory)";
+    SettingLeftOut { setting: String, place: Place, why: String } = "setting_left_out", "{setting} in {place} is ignored, because PostgreSQL would not start or reload with it: {why}", "correct or remove it, with `pghactl config set postgresql.parameters.NAME=null` or in the inventory";
     /// Settings.
-    ClusterSettingUnusable { key: String, why: String } = "cluster_setting_unusable", "the cluster's setting {key} cannot be used: {why}", "mend it, or remove it (`pghactl config set NAME=null`)";
+    ClusterSettingUnusable { key: String, why: String } = "cluster_setting_unusable", "cluster setting {key} is invalid: {why}", "correct it, or remove it with `pghactl config set NAME=null`";
     /// Settings.
-    AlterSystemRefused { setting: String, value: String, why: String } = "alter_system_refused", "{setting} = '{value}' is set by ALTER SYSTEM on this member, and Postgres would not start with it: {why}", "ALTER SYSTEM RESET it; the agent takes it out of postgresql.auto.conf before the next start";
+    AlterSystemRefused { setting: String, value: String, why: String } = "alter_system_refused", "PostgreSQL would not start with {setting} = '{value}', set by ALTER SYSTEM on this member: {why}", "run ALTER SYSTEM RESET; otherwise the agent removes it from postgresql.auto.conf before the next start";
     /// Settings.
-    AlterSystemUndone { setting: String, value: String, why: String } = "alter_system_undone", "{setting} = '{value}' was set by ALTER SYSTEM on this member, and taken back before a start, because Postgres would not have started with it: {why}", "set what is right for the cluster with `pghactl config set`; this is told until the agent is restarted";
+    AlterSystemUndone { setting: String, value: String, why: String } = "alter_system_undone", "{setting} = '{value}', set by ALTER SYSTEM on this member, was reverted because PostgreSQL would not start with it: {why}", "set a valid value with `pghactl config set`; restart the agent to clear this finding";
     /// Settings.
-    StartRefused { why: String } = "start_refused", "Postgres would not start with the configuration files that others write: {why}", "mend postgresql.base.conf in the data directory, or what it includes";
+    StartRefused { why: String } = "start_refused", "PostgreSQL would not start, because of a configuration file that pgha does not manage: {why}", "correct postgresql.base.conf in the data directory, or the files that it includes";
     /// Settings.
-    WalLevelKept { value: String, slots: String } = "wal_level_kept", "wal_level = {value} is asked for, and logical is given: without it Postgres would not start, for there are logical slots ({slots})", "drop those that nobody needs (`SELECT pg_drop_replication_slot(name)`), or ask for logical (`pghactl config set`)";
+    WalLevelKept { value: String, slots: String } = "wal_level_kept", "wal_level = {value} is ignored: PostgreSQL needs logical to start while logical slots exist ({slots})", "drop unneeded slots with `SELECT pg_drop_replication_slot(name)`, or set wal_level = logical with `pghactl config set`";
     /// Slots.
-    LogicalSlotsUnmade { slots: String, value: String } = "logical_slots_unmade", "the cluster's settings name logical slots ({slots}), and Postgres runs with wal_level = {value}: they are not made", "set wal_level = logical for the cluster (`pghactl config set postgresql.parameters.wal_level=logical`) and restart all members, or take those slots out of `slots`";
+    LogicalSlotsUnmade { slots: String, value: String } = "logical_slots_unmade", "declared logical slots ({slots}) cannot be created with wal_level = {value}", "run `pghactl config set postgresql.parameters.wal_level=logical` and restart all members, or remove them from `slots`";
     /// Settings.
-    FileRefused { place: String, why: String } = "file_refused", "Postgres refuses {place}: {why}; a reload takes none or not all of its configuration, and the next start may fail", "mend that line, then `SELECT pg_reload_conf()`";
+    FileRefused { place: String, why: String } = "file_refused", "PostgreSQL rejects {place}: {why}; a reload may apply nothing, and the next start may fail", "correct that line, then run `SELECT pg_reload_conf()`";
     /// Settings.
-    HbaRefused { line: String, why: String } = "hba_refused", "the line `{line}` of `hba` would be refused by Postgres: {why}; the lines in force stay as they are, and where there are none they end before it", "mend `hba` of [postgres] in the inventory (agent.toml)";
+    HbaRefused { line: String, why: String } = "hba_refused", "the `hba` line `{line}` is invalid: {why}; the previous pg_hba.conf stays in effect, and a new one ends before this line", "correct `hba` in [postgres] of the inventory";
     /// Settings.
-    AlterSystem { setting: String, value: String } = "alter_system", "{setting} = '{value}' is set by ALTER SYSTEM on this member alone, and overrides the cluster's value", "ALTER SYSTEM RESET it, and set it for the cluster with `pghactl config set`";
+    AlterSystem { setting: String, value: String } = "alter_system", "{setting} = '{value}' is set by ALTER SYSTEM on this member only, and overrides the cluster's value", "run ALTER SYSTEM RESET, and set it for all members with `pghactl config set`";
     /// Configuration.
     CertificateEnds { file: String, on: String } = "certificate_ends", "the certificate {file} is good until {on}: then this member loses ZooKeeper and the other members", "run `pgha-install`; if you use your own CA, renew it or sign the requests that the installer writes";
     /// Configuration.
-    ConfigurationWaits { keys: String } = "configuration_waits", "agent.toml has other values for {keys} than the agent runs with", "`systemctl restart pgha-agent` takes them up; Postgres runs on";
+    ConfigurationWaits { keys: String } = "configuration_waits", "changes of {keys} in agent.toml need a restart of the agent", "run `systemctl restart pgha-agent`; PostgreSQL keeps running";
     /// Configuration.
-    ConfigurationRefused { why: String } = "configuration_refused", "agent.toml cannot be used, and the agent goes on with what it has read before: {why}", "mend the file, then `systemctl reload pgha-agent`: with this one the agent would not start";
+    ConfigurationRefused { why: String } = "configuration_refused", "agent.toml is invalid, and the agent keeps its previous configuration: {why}", "correct the file, then run `systemctl reload pgha-agent`; the agent would not start with this one";
     /// Replication.
-    ConfirmsNothing { member: NodeName } = "confirms_nothing", "commits wait for {member}, which streams and confirms nothing", "look at that member: its disk, its network, and where synchronous_commit is remote_apply whether somebody has paused its replay (`SELECT pg_wal_replay_resume()`)";
+    ConfirmsNothing { member: NodeName } = "confirms_nothing", "commits are waiting for {member}, which is connected but does not confirm WAL", "check that member's disk and network; with synchronous_commit = remote_apply, check whether its replay is paused (`SELECT pg_wal_replay_resume()`)";
 
     /// ZooKeeper, as this host sees it.
-    ZooKeeperReduced { serving: usize, servers: usize, missing: String, spare: usize } = "zookeeper_reduced", "{serving} of {servers} ZooKeeper servers serve this host, {missing} not: it can do without {spare} more", "see whether pgha-zookeeper runs there, and whether this host reaches it";
-    ZooKeeperAtLimit { serving: usize, servers: usize, missing: String } = "zookeeper_at_limit", "only {serving} of {servers} ZooKeeper servers serve this host, {missing} not: one more loss stops the cluster", "see whether pgha-zookeeper runs there, and whether this host reaches it";
-    ZooKeeperSlow { limit: Millis, margin: Millis } = "zookeeper_slow", "ZooKeeper has taken more than {limit} to answer within the last minute; a lease bears {margin} at each renewal", "see whether the disks and processors of the ZooKeeper hosts are overloaded; timing.profile = \"wide\" bears more";
+    ZooKeeperReduced { serving: usize, servers: usize, missing: String, spare: usize } = "zookeeper_reduced", "{serving} of {servers} ZooKeeper servers are available to this host (unavailable: {missing}); it tolerates {spare} more failures", "check that pgha-zookeeper runs there, and that this host can reach it";
+    ZooKeeperAtLimit { serving: usize, servers: usize, missing: String } = "zookeeper_at_limit", "only {serving} of {servers} ZooKeeper servers are available to this host (unavailable: {missing}): one more failure stops the cluster", "check that pgha-zookeeper runs there, and that this host can reach it";
+    ZooKeeperSlow { limit: Millis, margin: Millis } = "zookeeper_slow", "ZooKeeper took more than {limit} to respond in the last minute; the lease tolerates {margin} per renewal", "check the disk and CPU load of the ZooKeeper hosts, or set timing = \"wide\" in the inventory";
 }
 
 /// The codes of findings that mean that a rewind, a clone, a restore or a restart would fail.

@@ -61,41 +61,41 @@ macro_rules! reasons {
 
 reasons! {
     /// Leader.
-    Leading = "leading", Info, "I am the primary and my lease holds";
+    Leading = "leading", Info, "running as the primary with a valid lease";
     /// Leader.
-    LeadingAlone = "leading_alone", Warning, "I am the primary and my lease holds; no standby is synchronous: what is committed is on this host alone";
+    LeadingAlone = "leading_alone", Warning, "running as the primary without a synchronous standby: commits are stored on this host only";
     /// Leader.
-    CommitsWait = "commits_wait", Warning, "I am the primary and my lease holds; no standby is synchronous, and commits wait until one is (synchronous_mode_strict)";
+    CommitsWait = "commits_wait", Warning, "running as the primary without a synchronous standby: commits are blocked until there is one (synchronous_mode_strict)";
     /// Leader.
-    AwaitingRenewal = "awaiting_renewal", Warning, "the leadership is mine, but my lease does not hold, or ZooKeeper has only just answered again: doing nothing before that is settled";
+    AwaitingRenewal = "awaiting_renewal", Warning, "holding the leader lock, but the lease is not valid or ZooKeeper has only just reconnected: waiting for a renewal";
     /// Leader.
-    PreparingCluster = "preparing_cluster", Notice, "the new cluster runs: creating the roles that its members need";
+    PreparingCluster = "preparing_cluster", Notice, "creating pgha's roles in the new cluster";
     /// Leader.
-    ReplayingArchive = "replaying_archive", Notice, "the cluster comes back from its archive: replaying its WAL";
+    ReplayingArchive = "replaying_archive", Notice, "restoring the cluster from the archive: replaying WAL";
     /// Leader.
-    RecordingCluster = "recording_cluster", Notice, "the new cluster is complete: recording its identity";
+    RecordingCluster = "recording_cluster", Notice, "recording the system identifier of the new cluster";
     /// Leader.
     RecordingHistory = "recording_history", Notice, "recording the new timeline in the cluster's history";
     /// Leader.
-    RecordingFailsafe = "recording_failsafe", Notice, "recording which members may lead, for failsafe mode";
+    RecordingFailsafe = "recording_failsafe", Notice, "recording the member list for failsafe mode";
     /// Leader.
-    AddingSyncStandby { names: String } = "adding_sync_standby", Notice, "recording {names} as synchronous: Postgres waits for it and it has everything";
+    AddingSyncStandby { names: String } = "adding_sync_standby", Notice, "recording {names} as synchronous: it has caught up, and commits wait for it";
     /// Leader.
-    RemovingSyncStandby { names: String } = "removing_sync_standby", Notice, "striking {names} off the synchronous standbys before Postgres stops waiting";
+    RemovingSyncStandby { names: String } = "removing_sync_standby", Notice, "removing {names} from the synchronous standbys";
     /// Leader.
-    ChangingQuorum { quorum: usize } = "changing_quorum", Notice, "recording that a standby may take over once {quorum} others are not ahead of it";
+    ChangingQuorum { quorum: usize } = "changing_quorum", Notice, "recording the quorum: a standby can be promoted if it is not behind {quorum} others";
     /// Leader.
     ChangingSyncNames { awaited: String } = "changing_sync_names", Notice, "setting synchronous_standby_names: commits wait for {awaited}";
     /// Leader.
-    ClaimingSync = "claiming_sync", Notice, "recording myself as the primary whose standbys count as synchronous";
+    ClaimingSync = "claiming_sync", Notice, "recording this member as the primary in the synchronous replication state";
     /// Leader.
-    ConfirmingSync = "confirming_sync", Notice, "an earlier change of the synchronous record was not answered: writing the record again, so that it cannot come late";
+    ConfirmingSync = "confirming_sync", Notice, "ZooKeeper did not confirm the last change of the synchronous replication state: writing it again";
     /// Leader.
-    ReleasingAgain = "releasing_again", Notice, "my release of the leadership was not answered: releasing it again";
+    ReleasingAgain = "releasing_again", Notice, "ZooKeeper did not confirm the release of the leader lock: releasing it again";
     /// Leader.
-    WaitingForSync = "waiting_for_sync", Info, "I am the primary; waiting until every Postgres process has taken the new synchronous_standby_names";
+    WaitingForSync = "waiting_for_sync", Info, "running as the primary; waiting for all PostgreSQL processes to apply the new synchronous_standby_names";
     /// Leader.
-    CatchingUpSync = "catching_up_sync", Info, "I am the primary; waiting until the standby has everything committed before it became synchronous";
+    CatchingUpSync = "catching_up_sync", Info, "running as the primary; waiting for the new synchronous standby to receive all earlier commits";
     /// Leader.
     AwaitingReplay { standby: NodeName, megabytes: u64 } = "awaiting_replay", Notice, "I am the primary; the handover waits until {standby} has caught up: {megabytes} MB of WAL left to replay";
     /// Leader.
@@ -103,183 +103,183 @@ reasons! {
     /// Anywhere.
     RestartingForLogins { why: String } = "restarting_for_logins", Warning, "new clients cannot log in: restarting Postgres; the error: {why}";
     /// Leader.
-    HandingOver { to: String } = "handing_over", Notice, "stopping Postgres cleanly to hand over to {to}";
+    HandingOver { to: String } = "handing_over", Notice, "shutting PostgreSQL down for a switchover to {to}";
     /// Leader.
-    HandedOver = "handed_over", Notice, "Postgres is stopped cleanly: releasing the leadership";
+    HandedOver = "handed_over", Notice, "PostgreSQL has shut down cleanly: releasing the leader lock";
     /// Leader.
-    SwitchoverRefused { why: String } = "switchover_refused", Warning, "not switching over: {why}";
+    SwitchoverRefused { why: String } = "switchover_refused", Warning, "switchover refused: {why}";
     /// Leader.
-    SwitchoverDone = "switchover_done", Notice, "the requested switchover is done: clearing the request";
+    SwitchoverDone = "switchover_done", Notice, "the switchover is complete: clearing the request";
     /// Leader.
-    CrashedHandingOver = "crashed_handing_over", Warning, "Postgres died; a synchronous standby is ready: releasing the leadership to it";
+    CrashedHandingOver = "crashed_handing_over", Warning, "PostgreSQL crashed and a synchronous standby is ready: releasing the leader lock";
     /// Leader.
-    CrashedRestarting = "crashed_restarting", Warning, "Postgres died and no synchronous standby is ready: restarting it in place";
+    CrashedRestarting = "crashed_restarting", Warning, "PostgreSQL crashed and no synchronous standby is ready: restarting it";
     /// Leader.
-    StartOverdue = "start_overdue", Warning, "Postgres has not come back within primary_start_timeout: letting another member take over";
+    StartOverdue = "start_overdue", Warning, "PostgreSQL did not start within primary_start_timeout: releasing the leader lock";
     /// Leader.
-    StopOverdue = "stop_overdue", Warning, "Postgres has not stopped within primary_stop_timeout: killing it; its standbys have everything";
+    StopOverdue = "stop_overdue", Warning, "PostgreSQL did not stop within primary_stop_timeout: killing it; the standbys have all acknowledged commits";
     /// Leader.
-    StartingToLead = "starting_to_lead", Notice, "I hold the leadership: starting Postgres read-only, to be promoted";
+    StartingToLead = "starting_to_lead", Notice, "holding the leader lock: starting PostgreSQL as a standby before the promotion";
     /// Leader.
-    Promoting = "promoting", Notice, "I hold the leadership: promoting";
+    Promoting = "promoting", Notice, "holding the leader lock: promoting";
     /// Leader.
-    GuardMissing = "guard_missing", Warning, "not promoting: the guard process (pgha-guard) does not answer";
+    GuardMissing = "guard_missing", Warning, "not promoting: pgha-guard is not responding";
     /// Leader.
-    WatchdogRequired = "watchdog_required", Warning, "not leading: watchdog.mode is required and the watchdog cannot be used";
+    WatchdogRequired = "watchdog_required", Warning, "cannot be the primary: watchdog.mode is required, and the watchdog is unavailable";
     /// Leader.
-    CannotLead { why: String } = "cannot_lead", Warning, "giving the leadership up: {why}";
+    CannotLead { why: String } = "cannot_lead", Warning, "releasing the leader lock: {why}";
     /// Leader.
-    Bootstrapping = "bootstrapping", Notice, "making the cluster: anew, or from the backups in its archive";
+    Bootstrapping = "bootstrapping", Notice, "bootstrapping the cluster with initdb, or from the latest backup";
     /// Leader.
-    FirstStart = "first_start", Notice, "starting Postgres as the primary of a cluster that nobody else has data of";
+    FirstStart = "first_start", Notice, "starting PostgreSQL as the first primary of the cluster";
     /// Leader.
-    Restarting = "restarting", Notice, "restarting Postgres, as asked";
+    Restarting = "restarting", Notice, "restarting PostgreSQL as requested";
     /// Leader.
-    PostgresUnresponsive { why: String } = "postgres_mute", Warning, "Postgres does not answer queries: {why}";
+    PostgresUnresponsive { why: String } = "postgres_mute", Warning, "PostgreSQL is not responding to queries: {why}";
     /// Anywhere.
-    PostgresRefuses { refusal: Refusal } = "postgres_refuses", Warning, "Postgres lives and serves the sessions that it has, and refuses mine: {refusal}; leaving it as it is until it lets me in";
+    PostgresRefuses { refusal: Refusal } = "postgres_refuses", Warning, "PostgreSQL serves its existing sessions but refuses the agent's connection: {refusal}; taking no action";
     /// Leader.
-    Reowning = "reowning", Notice, "the agent was restarted within its lease: taking the leadership over from the old session";
+    Reowning = "reowning", Notice, "the agent restarted within its lease: moving the leader lock to its new ZooKeeper session";
     /// Leader.
-    RestoringEpoch = "restoring_epoch", Warning, "somebody deleted pgha/epoch: taking my own leadership anew to restore it";
+    RestoringEpoch = "restoring_epoch", Warning, "the znode pgha/epoch was deleted: acquiring the leader lock again to restore it";
     /// Leader.
-    FormerSession = "former_session", Info, "a former session holds the leadership under my name; waiting until it expires";
+    FormerSession = "former_session", Info, "an earlier session of this member holds the leader lock: waiting for it to expire";
     /// Leader.
-    DroppingStaleLock = "dropping_stale_lock", Notice, "removing the leadership of my previous life";
+    DroppingStaleLock = "dropping_stale_lock", Notice, "removing a leader lock that this member held before it restarted";
 
     /// Fencing.
-    LeaseOver = "lease_over", Warning, "the lease is over without a renewal: stopping Postgres at once";
+    LeaseOver = "lease_over", Warning, "the lease has expired: fencing PostgreSQL";
     /// Fencing.
-    Deposed { by: NodeName } = "deposed", Warning, "{by} is the leader now: stopping Postgres at once";
+    Deposed { by: NodeName } = "deposed", Warning, "{by} is now the leader: fencing PostgreSQL";
     /// Fencing.
-    StandingDown = "standing_down", Notice, "Postgres accepts no writes any more: disarming watchdog and guard";
+    StandingDown = "standing_down", Notice, "PostgreSQL no longer accepts writes: disarming the watchdog and the guard";
     /// Silence.
-    SilentLeading = "silent_leading", Warning, "ZooKeeper does not answer; serving until the lease ends";
+    SilentLeading = "silent_leading", Warning, "ZooKeeper is unreachable: running as the primary until the lease expires";
     /// Silence.
-    Failsafe = "failsafe", Warning, "ZooKeeper does not answer; serving for as long as every member promises not to lead (failsafe mode)";
+    Failsafe = "failsafe", Warning, "ZooKeeper is unreachable: running as the primary while all members confirm it (failsafe mode)";
     /// Silence.
-    SilentWaiting = "silent_waiting", Warning, "ZooKeeper does not answer; changing nothing";
+    SilentWaiting = "silent_waiting", Warning, "ZooKeeper is unreachable: taking no action";
     /// Silence.
-    SilentRestarting = "silent_restarting", Warning, "ZooKeeper does not answer, and Postgres has died under my lease: restarting it";
+    SilentRestarting = "silent_restarting", Warning, "ZooKeeper is unreachable, and PostgreSQL crashed while the lease is valid: restarting it";
     /// Silence.
-    SilentStarting = "silent_starting", Warning, "ZooKeeper does not answer: starting Postgres read-only, so that it can be read";
+    SilentStarting = "silent_starting", Warning, "ZooKeeper is unreachable: starting PostgreSQL read-only";
 
     /// Standby.
     Following { leader: NodeName } = "following", Info, "streaming from {leader}";
     /// Standby.
-    Replaying = "replaying", Info, "replaying from the archive, as the tag nostream asks";
+    Replaying = "replaying", Info, "replaying WAL from the archive (tag nostream)";
     /// Standby.
-    CopyingSlots { leader: NodeName } = "copying_slots", Notice, "copying the permanent logical slots that {leader} has and I lack; Postgres is restarted for it";
+    CopyingSlots { leader: NodeName } = "copying_slots", Notice, "copying permanent logical slots from {leader}; this restarts PostgreSQL";
     /// Standby.
-    Redirecting { leader: NodeName } = "redirecting", Notice, "following {leader}";
+    Redirecting { leader: NodeName } = "redirecting", Notice, "changing the upstream to {leader}";
     /// Standby.
     NotStreaming { leader: NodeName } = "not_streaming", Warning, "running, but not streaming from {leader}";
     /// Standby.
-    GivingUpStreaming { leader: NodeName } = "giving_up_streaming", Warning, "{leader} answers, but I have got no WAL for too long: stopping to rewind or copy";
+    GivingUpStreaming { leader: NodeName } = "giving_up_streaming", Warning, "{leader} is reachable, but no WAL has arrived for too long: stopping to rewind or reinitialize";
     /// Standby.
-    GivingUpStarting { times: u32, why: String } = "giving_up_starting", Warning, "Postgres has ended {times} times over its data: rewinding or copying; its last words: {why}";
+    GivingUpStarting { times: u32, why: String } = "giving_up_starting", Warning, "PostgreSQL exited {times} times because of errors in its data directory: rewinding or reinitializing; last error: {why}";
     /// Standby.
-    GivingUpUnresponsive { why: String } = "giving_up_mute", Warning, "Postgres runs, and has answered with nothing but damage for too long: stopping to rewind or copy; its words: {why}";
+    GivingUpUnresponsive { why: String } = "giving_up_mute", Warning, "PostgreSQL keeps reporting corrupt data: stopping to rewind or reinitialize; last error: {why}";
     /// Standby.
-    Diverged { leader: NodeName } = "diverged", Warning, "my WAL has left the history of {leader}: stopping to rewind";
+    Diverged { leader: NodeName } = "diverged", Warning, "the local WAL has diverged from {leader}: stopping to rewind";
     /// Standby.
-    RestartingToReplay { shortage: Shortage } = "restarting_to_replay", Notice, "replay is paused, because {shortage}: restarting Postgres with as much";
+    RestartingToReplay { shortage: Shortage } = "restarting_to_replay", Notice, "WAL replay is paused because {shortage}: restarting PostgreSQL with the primary's value";
     /// Standby.
-    Starting = "starting", Info, "Postgres is starting";
+    Starting = "starting", Info, "PostgreSQL is starting";
     /// Rejoin.
-    RejoinStart { leader: NodeName } = "rejoin_start", Notice, "same history as {leader}: starting as its standby";
+    RejoinStart { leader: NodeName } = "rejoin_start", Notice, "starting as a standby of {leader}; no rewind is needed";
     /// Rejoin.
-    RejoinRewind { leader: NodeName } = "rejoin_rewind", Notice, "history has parted from {leader}: rewinding";
+    RejoinRewind { leader: NodeName } = "rejoin_rewind", Notice, "the timeline has diverged from {leader}: running pg_rewind";
     /// Rejoin.
-    RejoinClone { leader: NodeName } = "rejoin_clone", Notice, "making a fresh copy, with {leader} as the source";
+    RejoinClone { leader: NodeName } = "rejoin_clone", Notice, "cloning from {leader}";
     /// Rejoin.
-    WaitingForHistory { leader: NodeName } = "waiting_for_history", Info, "waiting until {leader} has recorded its timeline";
+    WaitingForHistory { leader: NodeName } = "waiting_for_history", Info, "waiting for {leader} to record its timeline";
     /// Rejoin.
-    WaitingForCheckpoint { leader: NodeName } = "waiting_for_checkpoint", Info, "waiting until {leader} has written the checkpoint after its promotion";
+    WaitingForCheckpoint { leader: NodeName } = "waiting_for_checkpoint", Info, "waiting for the first checkpoint after the promotion of {leader}";
     /// Rejoin.
-    WaitingForLeader { leader: NodeName } = "waiting_for_leader", Info, "waiting until {leader} runs as primary";
+    WaitingForLeader { leader: NodeName } = "waiting_for_leader", Info, "waiting for {leader} to run as the primary";
     /// Rejoin.
-    DroppingOldData = "dropping_old_data", Notice, "nothing needs it any more: removing the data that a fresh copy replaced, or what a copy that was given up left";
+    DroppingOldData = "dropping_old_data", Notice, "removing a replaced data directory, or the remains of an interrupted clone";
     /// Rejoin.
-    Reinitializing = "reinitializing", Notice, "stopping Postgres for a fresh copy, as asked";
+    Reinitializing = "reinitializing", Notice, "stopping PostgreSQL to reinitialize it as requested";
 
     /// No leader.
-    TakingLeadership = "taking_leadership", Notice, "there is no leader and nobody is ahead of me: taking the leadership";
+    TakingLeadership = "taking_leadership", Notice, "no leader, and no member has more WAL: acquiring the leader lock";
     /// A leader that misses renewals.
-    DoubtingLeader { leader: NodeName } = "doubting_leader", Notice, "{leader} has missed a renewal of its lease: asking it whether it lives";
+    DoubtingLeader { leader: NodeName } = "doubting_leader", Notice, "{leader} has missed a lease renewal: probing it";
     /// A leader that has missed renewals.
-    LeftLeader { leader: NodeName } = "left_leader", Warning, "I have left {leader}, which had missed a renewal of its lease: waiting for one, or for the end of the lease";
+    LeftLeader { leader: NodeName } = "left_leader", Warning, "disconnected from {leader}, which missed a lease renewal: waiting for a renewal or for the lease to expire";
     /// No leader.
-    Evicting { leader: NodeName } = "evicting", Notice, "{leader} has not renewed its lease and nobody is ahead of me: taking the leadership from it";
+    Evicting { leader: NodeName } = "evicting", Notice, "{leader} has not renewed its lease, and no member has more WAL: taking over the leader lock";
     /// No leader.
-    RetakingLeadership = "retaking_leadership", Warning, "my leadership vanished within its lease: taking it again";
+    RetakingLeadership = "retaking_leadership", Warning, "the leader lock disappeared while the lease is valid: acquiring it again";
     /// No leader.
-    TakingToBootstrap = "taking_to_bootstrap", Notice, "there is no cluster yet: taking the leadership to make it";
+    TakingToBootstrap = "taking_to_bootstrap", Notice, "the cluster is not initialized: acquiring the leader lock to bootstrap it";
     /// No leader.
-    LeadingAgain = "leading_again", Warning, "ZooKeeper has lost the records of this cluster: taking the leadership again, because nobody has led it since or an operator wants me to";
+    LeadingAgain = "leading_again", Warning, "ZooKeeper has lost the cluster's data: acquiring the leader lock as the last primary, or as requested by an operator";
     /// No leader.
-    RecordsLost { awaited: String } = "records_lost", Warning, "ZooKeeper has lost the records of this cluster: waiting for {awaited}, which may have commits that I lack; if nobody leads soon, choose the member that has most, with `pghactl failover`";
+    RecordsLost { awaited: String } = "records_lost", Warning, "ZooKeeper has lost the cluster's data: waiting for {awaited}, which may have more commits; if no primary appears, promote the most advanced member with `pghactl failover`";
     /// No leader.
-    AskingPeers = "asking_peers", Notice, "there is no leader: asking the others how far they are";
+    AskingPeers = "asking_peers", Notice, "no leader: querying the WAL positions of the other members";
     /// No leader.
-    Detaching = "detaching", Notice, "there is no leader: leaving the last one, so that I can vote";
+    Detaching = "detaching", Notice, "no leader: disconnecting from the former primary before voting";
     /// No leader.
-    PeerAhead { peer: NodeName } = "peer_ahead", Info, "there is no leader; {peer} has more WAL than I have";
+    PeerAhead { peer: NodeName } = "peer_ahead", Info, "no leader; {peer} has more WAL";
     /// No leader.
     PeerPreferred { peer: NodeName } = "peer_preferred", Info, "there is no leader; {peer} has as much as I have, and a greater failover_priority or less to replay";
     /// No leader.
-    Promised { to: NodeName } = "promised", Warning, "there is no leader in ZooKeeper; {to} cannot reach it and has my promise not to lead";
+    Promised { to: NodeName } = "promised", Warning, "no leader in ZooKeeper; {to} is still the primary in failsafe mode";
     /// No leader.
-    JustBooted = "just_booted", Info, "there is no leader; this host has just booted and may have promised another not to lead";
+    JustBooted = "just_booted", Info, "no leader; this host has just booted, and waits for any failsafe promise from before the boot to expire";
     /// No leader.
-    NotInFailsafe = "not_in_failsafe", Warning, "there is no leader; the last one, in failsafe mode, did not count on me and may be alive; if it is not, `pghactl failover` makes me leader";
+    NotInFailsafe = "not_in_failsafe", Warning, "no leader; the last primary may be running in failsafe mode, and this member is not on its list; if that primary is down, use `pghactl failover`";
     /// No leader.
-    AwaitingLapse { leader: String } = "awaiting_lapse", Warning, "there is no leader, and {leader} has not given the leadership back: waiting until its lease must be over";
+    AwaitingLapse { leader: String } = "awaiting_lapse", Warning, "no leader, but {leader} did not release the lock: waiting for its lease to expire";
     /// No leader.
-    NoQuorum { votes: usize, needed: usize } = "no_quorum", Warning, "there is no leader; only {votes} of {needed} other members are known not to be ahead of me";
+    NoQuorum { votes: usize, needed: usize } = "no_quorum", Warning, "no leader; only {votes} of the required {needed} members have confirmed that they are not ahead";
     /// No leader.
-    NotSynchronous = "not_synchronous", Info, "there is no leader; I was not a synchronous standby and may lack commits";
+    NotSynchronous = "not_synchronous", Info, "no leader; this member was not a synchronous standby and may lack commits";
     /// No leader.
-    LacksConfirmed { confirmed: Lsn } = "lacks_confirmed", Warning, "there is no leader; I have less than {confirmed}, which I have confirmed: I am still replaying, or my data is older than it was";
+    LacksConfirmed { confirmed: Lsn } = "lacks_confirmed", Warning, "no leader; this member is behind {confirmed}, which it had confirmed: it is still replaying, or its data was replaced by an older copy";
     /// No leader.
-    TooFarBehind = "too_far_behind", Warning, "there is no leader; I am further behind than maximum_lag_on_failover";
+    TooFarBehind = "too_far_behind", Warning, "no leader; this member's lag exceeds maximum_lag_on_failover";
     /// No leader.
-    StaleTimeline = "stale_timeline", Warning, "there is no leader; my timeline is older than the cluster's";
+    StaleTimeline = "stale_timeline", Warning, "no leader; this member's timeline is older than the cluster's";
     /// No leader.
-    NoFailoverTag = "nofailover_tag", Info, "there is no leader; the tag nofailover keeps me from it";
+    NoFailoverTag = "nofailover_tag", Info, "no leader; this member has the tag nofailover";
     /// No leader.
-    ReplayPaused { shortage: Shortage } = "replay_paused", Warning, "there is no leader; my replay is paused, because {shortage}: I have to restart Postgres before I can lead";
+    ReplayPaused { shortage: Shortage } = "replay_paused", Warning, "no leader; WAL replay is paused because {shortage}: PostgreSQL needs a restart before it can be promoted";
     /// No leader.
     LoginsFail { why: String } = "logins_fail", Warning, "there is no leader; I am not a candidate because new clients cannot log in here: {why}";
     /// No leader.
-    OtherCandidate { candidate: NodeName } = "other_candidate", Info, "there is no leader; {candidate} was asked to take over";
+    OtherCandidate { candidate: NodeName } = "other_candidate", Info, "no leader; {candidate} is the requested candidate";
     /// No leader.
-    AwaitingSuccessor = "awaiting_successor", Info, "I have given the leadership back: waiting for another member to take it";
+    AwaitingSuccessor = "awaiting_successor", Info, "released the leader lock: waiting for another member to acquire it";
     /// No leader.
-    StartingUnled = "starting_unled", Notice, "there is no leader: starting read-only to be able to take over";
+    StartingUnled = "starting_unled", Notice, "no leader: starting PostgreSQL read-only to become a failover candidate";
     /// No leader.
-    WaitingForCluster = "waiting_for_cluster", Info, "waiting until the cluster has been made";
+    WaitingForCluster = "waiting_for_cluster", Info, "waiting for another member to bootstrap the cluster";
 
     /// Anywhere.
-    Busy { job: JobKind } = "busy", Info, "busy: {job}";
+    Busy { job: JobKind } = "busy", Info, "in progress: {job}";
     /// Anywhere.
-    JobStuck { job: JobKind } = "job_stuck", Warning, "beginning nothing: {job} was given up and has not ended, it waits for a disk";
+    JobStuck { job: JobKind } = "job_stuck", Warning, "blocked: {job} was canceled, but is still waiting for the disk";
     /// Anywhere.
-    BackingOff { job: JobKind, why: String } = "backing_off", Warning, "waiting before the next try: {job} failed: {why}";
+    BackingOff { job: JobKind, why: String } = "backing_off", Warning, "waiting to retry: {job} failed: {why}";
     /// Anywhere.
-    SystemIdMismatch { mine: SystemId, cluster: SystemId } = "system_id_mismatch", Warning, "the data directory belongs to another cluster (system identifier {mine}, not {cluster}): doing nothing; move it away to join";
+    SystemIdMismatch { mine: SystemId, cluster: SystemId } = "system_id_mismatch", Warning, "the data directory belongs to another cluster (system identifier {mine}, expected {cluster}): taking no action; move it away to clone this member";
     /// Anywhere.
-    DiskFailing { disk: Disk } = "disk_failing", Warning, "the disk under the data directory {disk}: not leading with it";
+    DiskFailing { disk: Disk } = "disk_failing", Warning, "cannot be the primary: the disk of the data directory {disk}";
     /// Anywhere.
-    DuplicateName { at: String } = "duplicate_name", Warning, "another host runs under my name ({at}): doing nothing; give one of the two another name";
+    DuplicateName { at: String } = "duplicate_name", Warning, "another agent uses the same member name ({at}): taking no action; rename one of them";
     /// Anywhere.
-    DataUnusable { why: String } = "data_unusable", Warning, "the data directory cannot be used: {why}";
+    DataUnusable { why: String } = "data_unusable", Warning, "the data directory is unusable: {why}";
     /// Anywhere.
-    Paused = "paused", Info, "paused: changing nothing";
+    Paused = "paused", Info, "automatic failover is paused: taking no action";
     /// Anywhere.
-    ShuttingDown = "shutting_down", Notice, "stopping Postgres before the agent ends";
+    ShuttingDown = "shutting_down", Notice, "stopping PostgreSQL before the agent exits";
     /// Anywhere.
-    ShutDown = "shut_down", Notice, "Postgres is stopped: the agent ends";
+    ShutDown = "shut_down", Notice, "PostgreSQL is stopped: the agent is exiting";
 }
 
 impl fmt::Display for JobKind {

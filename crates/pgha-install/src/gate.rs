@@ -55,7 +55,7 @@ struct Decision {
 impl Decision {
     /// Any other text, such as the status of the agent's unit, is a reason without a code.
     fn of(said: &str) -> Self {
-        let text = if said.is_empty() { "its agent says nothing" } else { said };
+        let text = if said.is_empty() { "the agent reports no status" } else { said };
         serde_json::from_str(said).unwrap_or_else(|_| Self { code: String::new(), reason: text.to_owned() })
     }
 
@@ -106,7 +106,7 @@ impl Remote<'_> {
             return Ok(());
         }
         let cause = format!(
-            "the server has found no quorum; is port 3888 open between the ZooKeeper hosts?{}",
+            "the server has no quorum; check that port 3888 is open between the ZooKeeper hosts{}",
             self.journal(units::ZOOKEEPER).await
         );
         Err(self.failure(step, cause))
@@ -114,13 +114,13 @@ impl Remote<'_> {
 
     /// Whether this server is part of an ensemble that serves, now.
     pub(crate) async fn serves_zookeeper(&self) -> Result<bool, Failure> {
-        let looked = self.run("look at ZooKeeper", &serves_zookeeper(), &[], Duration::from_secs(20)).await?;
+        let looked = self.run("check ZooKeeper", &serves_zookeeper(), &[], Duration::from_secs(20)).await?;
         Ok(looked.ok())
     }
 
     /// An error where this member cannot connect to one of the ensemble's servers, by the port that its agent is about to use.
     pub(crate) async fn reaches(&self, servers: &[&Host]) -> Result<(), Failure> {
-        let step = "look whether ZooKeeper can be reached by TLS";
+        let step = "check TLS access to ZooKeeper";
         for server in servers {
             let script = format!(
                 "timeout 5 bash -c 'exec 3<>/dev/tcp/{}/{ZOOKEEPER_TLS_PORT}' 2>&1 || {{ echo no answer; exit 1; }}",
@@ -129,7 +129,7 @@ impl Remote<'_> {
             let output = self.run(step, &script, &[], Duration::from_secs(20)).await?;
             if !output.ok() {
                 return Err(Failure {
-                    hint: Some("open that port between the hosts, as 2181 was, and run again".to_owned()),
+                    hint: Some("open that port between the hosts, like port 2181, and run again".to_owned()),
                     ..self
                         .failure(step, format!("port {ZOOKEEPER_TLS_PORT} of {}: {}", server.name, output.complaint()))
                 });
@@ -158,7 +158,7 @@ impl Remote<'_> {
                 "replica" => return Ok(MemberRole::Replica),
                 "copying" => {
                     copying.note();
-                    tell("copying data");
+                    tell("cloning or rewinding");
                     continue;
                 }
                 said => Decision::of(said),
@@ -196,7 +196,7 @@ impl Remote<'_> {
             "for path in primary replica readiness; do \
              curl -sf -m 5 -o /dev/null http://127.0.0.1:{REST_PORT}/$path; case $? in 7|22) ;; *) exit 1 ;; esac; done; ! {COPIES}"
         );
-        Ok(self.run("ask the agent", &script, &[], Duration::from_secs(30)).await?.ok())
+        Ok(self.run("query the agent", &script, &[], Duration::from_secs(30)).await?.ok())
     }
 
     /// Waits until the cluster is whole, and stays so for a while: the members of `agents` answer, run and stream, and commits wait for a
@@ -213,8 +213,8 @@ impl Remote<'_> {
             return Ok(());
         }
         Err(Failure {
-            hint: Some("the hosts that come next are as they were; mend that, and run again".to_owned()),
-            ..self.failure("wait for a whole cluster", output.complaint())
+            hint: Some("the remaining hosts are unchanged; fix the problem and run again".to_owned()),
+            ..self.failure("wait for a healthy cluster", output.complaint())
         })
     }
 
@@ -225,7 +225,7 @@ impl Remote<'_> {
         limit: Duration,
         settle: Duration,
     ) -> Result<Output, Failure> {
-        let step = "wait for a whole cluster";
+        let step = "wait for a healthy cluster";
         let wait = format!("{} wait --timeout {}s --settle {}s", pghactl(agents), limit.as_secs(), settle.as_secs());
         let lags = format!("curl -s -m 5 http://127.0.0.1:{REST_PORT}/cluster");
         let mut catch_up = CatchUp::default();
@@ -249,13 +249,13 @@ impl Remote<'_> {
 
     /// Whether Postgres runs with old values until it is restarted.
     pub(crate) async fn is_pending(&self) -> Result<bool, Failure> {
-        Ok(self.run("ask the agent", &is_pending(), &[], Duration::from_secs(20)).await?.ok())
+        Ok(self.run("query the agent", &is_pending(), &[], Duration::from_secs(20)).await?.ok())
     }
 
     /// What the member's agent finds wrong.
     pub(crate) async fn findings(&self) -> Result<Vec<FindingView>, Failure> {
         let script = format!("curl -s -m 5 http://127.0.0.1:{REST_PORT}/pgha");
-        let output = self.run("ask the agent", &script, &[], Duration::from_secs(20)).await?;
+        let output = self.run("query the agent", &script, &[], Duration::from_secs(20)).await?;
         Ok(PghaStatus::parse(output.stdout.as_bytes()).map(|status| status.findings).unwrap_or_default())
     }
 
@@ -263,8 +263,8 @@ impl Remote<'_> {
     pub(crate) async fn takes_settings(&self, before: &[FindingView]) -> Result<(), Failure> {
         match newly_refused(before, &self.findings().await?) {
             Some(finding) => Err(Failure {
-                hint: Some(format!("{}; the hosts that come next are as they were", finding.advice)),
-                ..self.failure("see whether the member takes its settings", finding.text.clone())
+                hint: Some(format!("{}; the remaining hosts are unchanged", finding.advice)),
+                ..self.failure("check that the member applied its settings", finding.text.clone())
             }),
             None => Ok(()),
         }
@@ -283,14 +283,14 @@ impl Remote<'_> {
         // `--wait` is a hard limit, and a standby may need longer to catch up.
         let mut output = self.wait_while_catching_up(agents, Duration::from_secs(90), Duration::ZERO).await?;
         if output.ok() || output.status == 2 {
-            output = self.run_aloud("wait for a whole cluster", &script, RESTART, hear).await?;
+            output = self.run_aloud("wait for a healthy cluster", &script, RESTART, hear).await?;
         }
         if output.ok() {
             return Ok(());
         }
         Err(Failure {
-            hint: Some("the other hosts are as they were; mend that, or undo the change, and run again".to_owned()),
-            ..self.failure("wait for a whole cluster", output.complaint())
+            hint: Some("the other hosts are unchanged; fix the problem or revert the change, and run again".to_owned()),
+            ..self.failure("wait for a healthy cluster", output.complaint())
         })
     }
 }

@@ -91,7 +91,7 @@ pub(crate) fn start(cli: &Cli, blueprint: &Blueprint) -> Result<Outcome, Early> 
     let failed = |message: String| Early { code: FAILED, message: format!("error: {message}") };
     let (runtime, interrupt) = surroundings()?;
     if interrupt.is_asked() {
-        return Err(failed("interrupted; run again to go on from here".to_owned()));
+        return Err(failed("interrupted; run again to continue".to_owned()));
     }
     let file = known_hosts_of(&blueprint.cluster)?;
     let hosts = blueprint.cluster.hosts.iter().chain(&blueprint.leaving.hosts);
@@ -186,7 +186,7 @@ pub(crate) fn follow_keys(
 fn known_hosts_of(cluster: &Cluster) -> Result<PathBuf, Early> {
     cluster.known_hosts.clone().or_else(known_hosts::default_path).ok_or_else(|| Early {
         code: FAILED,
-        message: "error: HOME is not set: name a file in ssh.known_hosts of the inventory".to_owned(),
+        message: "error: HOME is not set: set ssh.known_hosts in the inventory".to_owned(),
     })
 }
 
@@ -238,16 +238,16 @@ fn agree(cli: &Cli, blueprint: &Blueprint, dangers: &[String]) -> bool {
         // If nobody reads, nobody agrees: the answer below decides.
         let _closed = writeln!(error, "{line}");
     };
-    tell("This disturbs what is running:");
+    tell("These changes disrupt running services:");
     for danger in dangers {
         tell(&format!("  {danger}"));
     }
     if !std::io::stdin().is_terminal() {
         let how = if ends { "--name and the cluster's name" } else { "--yes" };
-        tell(&format!("error: nobody is there to be asked; run again with {how} to go on. Nothing was changed."));
+        tell(&format!("error: cannot prompt for confirmation; run again with {how} to continue. Nothing was changed."));
         return false;
     }
-    tell(if ends { "Go on? Type the name of the cluster:" } else { "Go on? Type yes:" });
+    tell(if ends { "Continue? Type the name of the cluster:" } else { "Continue? Type yes:" });
     let mut typed = String::new();
     std::io::stdin().read_line(&mut typed).is_ok() && typed.trim() == answer
 }

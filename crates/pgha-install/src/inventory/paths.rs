@@ -31,7 +31,7 @@ pub(crate) fn unfit(path: &Path) -> Option<(&'static str, &'static str)> {
     if path.components().any(|part| part == Component::ParentDir) {
         Some(("contains `..`", "systemd ignores such paths: write it without `..`"))
     } else if SHARED.iter().any(|shared| Path::new(shared).starts_with(path)) {
-        Some(("is a directory of the system", "it would be given to `postgres` alone: use a subdirectory"))
+        Some(("is a system directory", "only `postgres` would have access to it: use a subdirectory"))
     } else if HIDDEN.iter().any(|hidden| path.starts_with(hidden)) {
         Some(("is not available to the agent's systemd unit", "use a directory below /srv, /mnt or /var/lib"))
     } else {

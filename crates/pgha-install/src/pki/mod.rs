@@ -134,8 +134,8 @@ impl Pki {
             None if path.exists() => {
                 self.warnings.extend(is_lost.then(|| {
                     format!(
-                        "the key of {} is lost, because an earlier release has overwritten it for the host with that name: run \
-                         `pgha-install rotate` before you add a host or the certificates expire",
+                        "the key of {} is lost, because an earlier release overwrote it with the key of the host \
+                         with that name: run `pgha-install rotate` before you add a host or the certificates expire",
                         path.display()
                     )
                 }));
@@ -229,7 +229,7 @@ impl Pki {
     /// What an operator has to do before certificates expire.
     pub fn warnings(&self) -> Vec<String> {
         let (path, requests) = (self.directory.display(), self.requests.join(", "));
-        let sign = format!("certificates end soon: have these requests signed, in {path}: {requests}");
+        let sign = format!("certificates expire soon: have the CA sign these requests in {path}: {requests}");
         self.warnings.iter().cloned().chain((!requests.is_empty()).then_some(sign)).collect()
     }
 
