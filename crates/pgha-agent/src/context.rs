@@ -7,21 +7,21 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use anyhow::Context as _;
 use pgha_core::config::{Config, Secrets};
-use pgha_core::consumers::Consumers;
-use pgha_core::lsn::SegmentSize;
-use pgha_core::name::SlotName;
-use pgha_core::parameters::Catalog;
+use pgha_core::diagnostics::consumers::Consumers;
+use pgha_core::postgres::parameters::Catalog;
+use pgha_core::types::lsn::SegmentSize;
+use pgha_core::types::name::SlotName;
 use pgha_host::data_dir;
 
-use crate::balancers::Balancers;
-use crate::data_dir_history::HistoryFile;
-use crate::failsafe_promise::Promises;
-use crate::live::{Current, Live};
-use crate::postgres::conf::Conf;
-use crate::postgres::lineage::LineageFile;
+use crate::config::reloadable::{Current, Live};
+use crate::config::tls::Certificates;
+use crate::fencing::failsafe_promise::Promises;
+use crate::monitors::balancers::Balancers;
+use crate::monitors::staleness::StalenessTracker;
+use crate::postgres::config::Conf;
+use crate::postgres::datadir::history::HistoryFile;
+use crate::postgres::datadir::lineage::LineageFile;
 use crate::quarantine::QuarantineIndex;
-use crate::staleness::StalenessTracker;
-use crate::tls::Certificates;
 
 /// One per agent.
 #[derive(Debug)]

@@ -14,7 +14,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use pgha_core::config::{self, Config};
 use pgha_core::decide::Memory;
-use pgha_core::time::{Instant, Millis};
+use pgha_core::types::time::{Instant, Millis};
 use pgha_member::journal::{Course, Head, Step, Turn};
 use pgha_member::member::{self, Member};
 
@@ -281,9 +281,9 @@ mod tests {
     use std::sync::Arc;
 
     use pgha_core::decide::Settings;
-    use pgha_core::name::NodeName;
+    use pgha_core::lease::timing::Timing;
     use pgha_core::observation::{Dcs, Observation, Postgres};
-    use pgha_core::timing::Timing;
+    use pgha_core::types::name::NodeName;
     use pgha_core::wire::ClusterSettings;
     use pgha_member::journal::{Line, lines};
     use pgha_member::member::{Came, Look};

@@ -1,38 +1,23 @@
 //! `pgha-agent`: keeps one member of a highly available PostgreSQL cluster.
 
-mod agent;
 mod archive;
-mod archive_fetch;
-mod archive_gap;
-mod backups;
-mod balancers;
-mod boot;
-mod child;
+mod config;
 mod context;
-mod data_dir_history;
 mod dcs;
-mod disk;
-mod failsafe_promise;
-mod fd_store;
-mod file_systems;
+mod fencing;
+mod ha_loop;
 mod jobs;
 mod journal;
-mod lane;
-mod lease_record;
-mod live;
-mod outside;
+mod monitors;
 mod postgres;
 mod quarantine;
-mod readiness;
 #[cfg(test)]
 mod released;
 mod rest;
-mod signs_of_life;
-mod staleness;
-mod systemd;
-mod tls;
-mod watchdog;
+mod system;
 
+use crate::archive::directory;
+use crate::system::fd_store;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -110,8 +95,8 @@ fn main() -> ExitCode {
         Command::CheckConfig { config } => program::check_config(&config),
         Command::Forget { cluster, config } => program::with_config(&config, |config| forget(&config, &cluster)),
         Command::Archive { command } => program::outcome(match command {
-            ArchiveCommand::Put { archive, segment } => archive::put(&archive, &segment),
-            ArchiveCommand::Get { archived, target } => archive::get(&archived, &target),
+            ArchiveCommand::Put { archive, segment } => directory::put(&archive, &segment),
+            ArchiveCommand::Get { archived, target } => directory::get(&archived, &target),
         }),
     }
 }
@@ -137,7 +122,7 @@ fn run(config: Config, path: &std::path::Path) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().thread_stack_size(512 << 10).enable_all().build()?;
     let (agent, published) = {
         let _within = runtime.enter();
-        agent::Agent::new(context.clone(), kept.watchdog).context("cannot start a thread")?
+        ha_loop::Agent::new(context.clone(), kept.watchdog).context("cannot start a thread")?
     };
     let (commands, inbox) = tokio::sync::mpsc::channel(16);
     rest::serve(&context, kept.rest, published, commands)?;

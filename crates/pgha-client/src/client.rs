@@ -10,7 +10,7 @@ use hyper::body::Bytes;
 use hyper::header::{AUTHORIZATION, CONNECTION, CONTENT_TYPE, HOST, HeaderValue};
 use hyper::{Method, Request};
 use pgha_core::config::split_host_port;
-use pgha_core::name::NodeName;
+use pgha_core::types::name::NodeName;
 use pgha_core::wire::rest::{
     DiscardedList, FailsafeBody, RestartBody, SourceReport, SwitchoverBody, Unlogged, WitnessBody,
 };
@@ -188,7 +188,7 @@ impl Client {
 
     /// `POST /restart`: the member's Postgres is restarted. Waits as long as the request allows Postgres to take.
     pub async fn restart(&self, body: &RestartBody) -> Result<Answer, ClientError> {
-        let asked = body.timeout.map_or(Duration::ZERO, pgha_core::time::Millis::duration);
+        let asked = body.timeout.map_or(Duration::ZERO, pgha_core::types::time::Millis::duration);
         let within = self.deadlines.complete.max(asked + self.deadlines.change);
         self.ask_while_alive("/restart", body.render(), within).await
     }

@@ -11,39 +11,23 @@
 //! | [`supervision`] | when an agent that stands still is replaced |
 //! | [`sync`] | synchronous standbys, one safe step at a time |
 //! | [`overrides`] | settings that run otherwise than pgha wrote them, and what that cost |
-//! | [`rejoin`] | start, rewind or copy |
+//! | [`rejoin_method`] | start, rewind or copy |
 //! | [`wire`] | documents in ZooKeeper and bodies of REST calls, as Patroni writes them |
 //! | [`waldump`] | what was committed in a stretch of WAL |
 //! | [`config`] | `agent.toml`, shared by the installer that writes it and the agent that reads it |
 //! | [`parameters`] | what Postgres takes in `postgresql.conf`, and what it refuses |
 //! | [`hba`] | lines of `pg_hba.conf` that Postgres would refuse |
-//! | [`nearest`] | the name that somebody most likely meant |
+//! | [`suggestion`] | the name that somebody most likely meant |
 //! | [`name`], [`lsn`] | names, WAL positions, timelines |
 
 #![forbid(unsafe_code)]
 
-pub mod action;
 pub mod config;
-pub mod consumers;
 pub mod decide;
-pub mod failure;
-pub mod finding;
-pub mod hba;
+pub mod diagnostics;
 pub mod lease;
-pub mod lsn;
-pub mod name;
-pub mod nearest;
 pub mod observation;
-pub mod overrides;
-pub mod parameters;
-pub mod places;
-pub mod reason;
-pub mod rejoin;
-pub mod renewal;
-pub mod restart;
-pub mod supervision;
+pub mod postgres;
 pub mod sync;
-pub mod time;
-pub mod timing;
-pub mod waldump;
+pub mod types;
 pub mod wire;

@@ -13,7 +13,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use clap::Parser;
 use pgha_core::config::Config;
-use pgha_core::time::{Instant, Millis};
+use pgha_core::types::time::{Instant, Millis};
 use pgha_host::lease_file::{Guarded, LeaseFile, is_of_another_boot};
 use pgha_host::postmaster::Postmaster;
 use pgha_host::{clock, heartbeat, program};

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::time::Duration;
 
-use pgha_core::time::Instant;
+use pgha_core::types::time::Instant;
 use pgha_host::clock;
 use pgha_host::data_dir;
 use pgha_host::heartbeat;

@@ -8,9 +8,9 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use pgha_core::lease::Lease;
-use pgha_core::name::Epoch;
-use pgha_core::time::{Instant, Millis};
-use pgha_core::timing::Timing;
+use pgha_core::lease::timing::Timing;
+use pgha_core::types::name::Epoch;
+use pgha_core::types::time::{Instant, Millis};
 use pgha_host::lease_file::LeaseFile;
 use pgha_host::postmaster::Postmaster;
 use pgha_host::{clock, heartbeat};

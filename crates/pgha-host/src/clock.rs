@@ -2,7 +2,7 @@
 
 use nix::sys::time::TimeSpec;
 use nix::time::{ClockId, ClockNanosleepFlags, clock_gettime, clock_nanosleep};
-use pgha_core::time::Instant;
+use pgha_core::types::time::Instant;
 
 /// Milliseconds since boot.
 pub fn now() -> Instant {

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use pgha_core::time::{Instant, Millis};
+use pgha_core::types::time::{Instant, Millis};
 
 use crate::{clock, files};
 

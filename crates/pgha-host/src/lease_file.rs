@@ -7,8 +7,8 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use pgha_core::name::Epoch;
-use pgha_core::time::Instant;
+use pgha_core::types::name::Epoch;
+use pgha_core::types::time::Instant;
 use serde::{Deserialize as _, Serialize};
 use serde_json::Value;
 

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use pgha_core::parameters::Catalog;
+use pgha_core::postgres::parameters::Catalog;
 
 /// The built-in catalog, and those of `names` that only the program in `bin_dir` knows: minor releases add parameters.
 pub fn catalog<'a>(bin_dir: &Path, names: impl IntoIterator<Item = &'a String>) -> Catalog {

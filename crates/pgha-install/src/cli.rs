@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Parser, Subcommand};
+use pgha_install::engine::maintenance::{Kind, Maintenance};
+use pgha_install::engine::run::Aim;
 use pgha_install::inventory::Role;
-use pgha_install::maintenance::{Kind, Maintenance};
-use pgha_install::run::Aim;
 
 const AFTER: &str = "\
 WHAT IT DOES

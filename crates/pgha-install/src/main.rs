@@ -12,8 +12,8 @@ use std::io::Write as _;
 use std::process::ExitCode;
 
 use clap::Parser as _;
-use pgha_install::event::{Event, Failure};
-use pgha_install::show::Reporter;
+use pgha_install::output::Reporter;
+use pgha_install::output::event::{Event, Failure};
 
 use cli::Cli;
 use session::Early;

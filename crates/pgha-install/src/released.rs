@@ -1,10 +1,10 @@
 //! Checks the command line, exit codes, ports and the secrets file against the released interface.
 
 use clap::{CommandFactory as _, Parser as _};
-use pgha_install::cluster::{self, Cluster};
-use pgha_install::outcome::Outcome;
-use pgha_install::secrets::Secrets;
-use pgha_install::{interrupt, inventory};
+use pgha_install::credentials::secrets::Secrets;
+use pgha_install::engine::outcome::Outcome;
+use pgha_install::inventory::model::{self, Cluster};
+use pgha_install::{engine::interrupt, inventory};
 use pgha_interface::{check, command_line};
 
 use crate::cli::Cli;
@@ -49,12 +49,12 @@ fn released_ports() {
         ("haproxy read-write", defaults.haproxy.port),
         ("haproxy read-only", defaults.haproxy.read_port),
         ("haproxy statistics", defaults.haproxy.stats_port),
-        ("rest", cluster::REST_PORT),
-        ("pgbackrest", cluster::PGBACKREST_PORT),
-        ("zookeeper client", cluster::ZOOKEEPER_PORT),
-        ("zookeeper client tls", cluster::ZOOKEEPER_TLS_PORT),
-        ("zookeeper quorum", cluster::ZOOKEEPER_PEER_PORTS.0),
-        ("zookeeper election", cluster::ZOOKEEPER_PEER_PORTS.1),
+        ("rest", model::REST_PORT),
+        ("pgbackrest", model::PGBACKREST_PORT),
+        ("zookeeper client", model::ZOOKEEPER_PORT),
+        ("zookeeper client tls", model::ZOOKEEPER_TLS_PORT),
+        ("zookeeper quorum", model::ZOOKEEPER_PEER_PORTS.0),
+        ("zookeeper election", model::ZOOKEEPER_PEER_PORTS.1),
     ];
     check("ports", ports.map(|(service, port)| format!("{service} {port}")));
 }

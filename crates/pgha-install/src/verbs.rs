@@ -1,14 +1,14 @@
 //! What each verb does: one run, or several of them, and what becomes of the inventory.
 
-use pgha_install::cluster::{Host, Leaving};
-use pgha_install::event::Event;
+use pgha_install::credentials::pki::Rotation;
+use pgha_install::credentials::secrets::Renewal;
+use pgha_install::engine::outcome::Outcome;
 use pgha_install::inventory::edit::{self, Successor};
+use pgha_install::inventory::model::{Host, Leaving};
 use pgha_install::inventory::{self, Role};
-use pgha_install::outcome::Outcome;
-use pgha_install::pki::Rotation;
-use pgha_install::role::Blueprint;
-use pgha_install::secrets::Renewal;
-use pgha_install::show::Reporter;
+use pgha_install::output::Reporter;
+use pgha_install::output::event::Event;
+use pgha_install::roles::Blueprint;
 use toml_edit::TomlError;
 
 use crate::cli::{Cli, Verb};

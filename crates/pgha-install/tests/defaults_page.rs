@@ -1,7 +1,9 @@
 //! Generates `docs/reference/defaults.md`. `PGHA_BLESS=1` rewrites the page.
 
-use pgha_core::parameters::defaults::{DEFAULTS, FORMER, MEMBER_TIMEOUT, ParameterDefault, Source, slot_wal_keep_size};
-use pgha_install::role::HAPROXY_DEFAULTS;
+use pgha_core::postgres::parameters::defaults::{
+    DEFAULTS, FORMER, MEMBER_TIMEOUT, ParameterDefault, Source, slot_wal_keep_size,
+};
+use pgha_install::roles::HAPROXY_DEFAULTS;
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/defaults.md");
 

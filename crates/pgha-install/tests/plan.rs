@@ -6,23 +6,23 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use pgha_core::config::Config;
-use pgha_core::timing::Profile;
-use pgha_install::cluster::{Archive, Cluster, Host, Leaving};
-use pgha_install::content::Content;
-use pgha_install::ensemble::Ensemble;
-use pgha_install::facts::{DataDir, Facts, FileFact, UnitFact};
+use pgha_core::lease::timing::Profile;
+use pgha_install::credentials::pki::Pki;
+use pgha_install::credentials::secrets::Secrets;
+use pgha_install::engine::plan::{DatabasePlan, HostPlan, Plan, PlanError};
+use pgha_install::engine::rollout::Rollout;
+use pgha_install::host::content::Content;
+use pgha_install::host::ensemble::Ensemble;
+use pgha_install::host::facts::{DataDir, Facts, FileFact, UnitFact};
+use pgha_install::host::manifest;
+use pgha_install::host::operation::{Access, Operation, WriteFile};
+use pgha_install::host::script::{self, Script};
+use pgha_install::inventory::model::{Archive, Cluster, Host, Leaving};
 use pgha_install::inventory::{self, Role, Synchronous, Tls};
-use pgha_install::manifest;
-use pgha_install::operation::{Access, Operation, WriteFile};
-use pgha_install::pki::Pki;
-use pgha_install::plan::{DatabasePlan, HostPlan, Plan, PlanError};
-use pgha_install::programs::Programs;
-use pgha_install::render::Templates;
 use pgha_install::resource::{Change, ChangeKind};
-use pgha_install::role::{Blueprint, Phase};
-use pgha_install::rollout::Rollout;
-use pgha_install::script::{self, Script};
-use pgha_install::secrets::Secrets;
+use pgha_install::roles::binaries::Programs;
+use pgha_install::roles::templates::Templates;
+use pgha_install::roles::{Blueprint, Phase};
 
 const EXAMPLES: [&str; 4] = ["lab", "vagrant", "two-node", "three-node"];
 

@@ -9,18 +9,18 @@ use std::path::Path;
 use std::process::Command;
 
 use pgha_core::config::{self, Config};
-use pgha_install::cluster::{Cluster, Leaving};
-use pgha_install::content::Content;
-use pgha_install::facts::{DataDir, Facts, FileFact};
+use pgha_install::credentials::pki::Pki;
+use pgha_install::credentials::secrets::Secrets;
+use pgha_install::engine::plan::HostPlan;
+use pgha_install::host::content::Content;
+use pgha_install::host::facts::{DataDir, Facts, FileFact};
+use pgha_install::host::operation::Operation;
 use pgha_install::inventory;
-use pgha_install::operation::Operation;
-use pgha_install::pki::Pki;
-use pgha_install::plan::HostPlan;
+use pgha_install::inventory::model::{Cluster, Leaving};
 use pgha_install::preflight;
-use pgha_install::programs::Programs;
-use pgha_install::render::Templates;
-use pgha_install::role::Blueprint;
-use pgha_install::secrets::Secrets;
+use pgha_install::roles::Blueprint;
+use pgha_install::roles::binaries::Programs;
+use pgha_install::roles::templates::Templates;
 
 /// Each is special to a shell, TOML, systemd, a template, an INI file or a password file.
 const SPECIAL: [&str; 9] =

@@ -1,7 +1,7 @@
 //! Lists that are derived from type definitions and from `pgha-core`. The others are tested in the crate that owns the code.
 
-use pgha_core::finding::Finding;
-use pgha_core::reason::Reason;
+use pgha_core::diagnostics::finding::Finding;
+use pgha_core::diagnostics::reason::Reason;
 use pgha_core::wire::rest::ViewRole;
 use pgha_core::wire::{ClusterConfig, MemberRole, MemberState};
 use pgha_interface::{Schema, check, json_keys, string_literals};

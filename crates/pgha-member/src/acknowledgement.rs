@@ -1,8 +1,8 @@
 //! What an acknowledged write does to the lease.
 
 use pgha_core::lease::Lease;
-use pgha_core::time::Instant;
-use pgha_core::timing::Timing;
+use pgha_core::lease::timing::Timing;
+use pgha_core::types::time::Instant;
 
 use crate::transaction::Proof;
 
@@ -35,7 +35,7 @@ impl Acknowledgement {
 
 #[cfg(test)]
 mod tests {
-    use pgha_core::name::Epoch;
+    use pgha_core::types::name::Epoch;
 
     use super::*;
 

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use pgha_core::config::Tags;
 use pgha_core::decide::{Memory, Settings, can_lead, is_replay_behind, makes_cluster};
-use pgha_core::lsn::{Lsn, Timeline};
-use pgha_core::name::{Epoch, NodeName};
 use pgha_core::observation::{ControlState, Dcs, JobKind, Observation, Postgres, Role};
+use pgha_core::types::lsn::{Lsn, Timeline};
+use pgha_core::types::name::{Epoch, NodeName};
 use pgha_core::wire::{Initialize, Member, MemberRole, MemberState, MemberTags, Znode};
 
 use crate::decode::{Documents, OwnMember};

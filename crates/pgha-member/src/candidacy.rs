@@ -4,7 +4,7 @@
 //! earlier bid, which may be the very reason for it. Only a look that shows its leadership or a later one ends it. A server of
 //! ZooKeeper that lags may go on showing an older one after the bid was taken.
 
-use pgha_core::name::Epoch;
+use pgha_core::types::name::Epoch;
 
 /// What a member has reached for, and what it has seen.
 #[derive(Debug, Clone, Copy, Default)]

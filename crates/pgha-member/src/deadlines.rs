@@ -4,9 +4,9 @@
 //! left of it, but not less than a quarter of a heartbeat; no step is begun after that. Only a fence takes the time that it
 //! needs.
 
-use pgha_core::action::Action;
-use pgha_core::time::{Instant, Millis};
-use pgha_core::timing::Timing;
+use pgha_core::decide::action::Action;
+use pgha_core::lease::timing::Timing;
+use pgha_core::types::time::{Instant, Millis};
 
 /// How long another member may take to answer.
 pub const PEERS: Millis = Millis(400);
@@ -72,7 +72,7 @@ pub(crate) fn is_instant(action: &Action) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use pgha_core::timing::Profile;
+    use pgha_core::lease::timing::Profile;
 
     use super::*;
 

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use pgha_core::config::join_host_port;
-use pgha_core::lsn::{Switch, Timeline, TimelineHistory};
-use pgha_core::name::{Epoch, NodeName, SlotName, SystemId};
 use pgha_core::observation::{Cluster, History, Leader, Member};
+use pgha_core::types::lsn::{Switch, Timeline, TimelineHistory};
+use pgha_core::types::name::{Epoch, NodeName, SlotName, SystemId};
 use pgha_core::wire::{
     self, ClusterConfig, Document, EpochRecord, FailsafeRecord, Initialize, MemberRole, MemberState, Refusal, Refused,
     Status, SyncRecord, Timelines, WireError, Znode,

@@ -23,13 +23,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use pgha_core::action::{Action, Write};
+use pgha_core::decide::action::{Action, Write};
 use pgha_core::decide::{Memory, Settings};
 use pgha_core::lease::Lease;
-use pgha_core::lsn::Lsn;
+use pgha_core::lease::renewal::LastRenewal;
 use pgha_core::observation::{Dcs, Observation, Postgres, Promise, Role, Slots};
-use pgha_core::renewal::LastRenewal;
-use pgha_core::time::{Instant, Millis};
+use pgha_core::types::lsn::Lsn;
+use pgha_core::types::time::{Instant, Millis};
 use pgha_core::wire::ClusterConfig;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};

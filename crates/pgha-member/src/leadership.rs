@@ -3,10 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use pgha_core::action::Lapsed;
-use pgha_core::lsn::Lsn;
-use pgha_core::name::{Epoch, NodeName, SlotName};
+use pgha_core::decide::action::Lapsed;
 use pgha_core::observation::{Cluster, Role, Running};
+use pgha_core::types::lsn::Lsn;
+use pgha_core::types::name::{Epoch, NodeName, SlotName};
 use pgha_core::wire::{EpochRecord, Status, Znode};
 
 use crate::decode::Documents;

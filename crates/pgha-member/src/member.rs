@@ -14,16 +14,16 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use pgha_core::action::{Action, Write};
+use pgha_core::decide::action::{Action, Write};
 use pgha_core::decide::{Decision, Memory, Settings, decide_with};
+use pgha_core::diagnostics::reason::Reason;
 use pgha_core::lease::Lease;
-use pgha_core::lsn::{Timeline, TimelineHistory};
-use pgha_core::name::Epoch;
 use pgha_core::observation::{
     DataDirHistory, Dcs, Disk, EndedJob, Ensemble, JobKind, Observation, PeerAnswers, Postgres, Request, Watchdog,
 };
-use pgha_core::reason::Reason;
-use pgha_core::time::{Instant, Millis};
+use pgha_core::types::lsn::{Timeline, TimelineHistory};
+use pgha_core::types::name::Epoch;
+use pgha_core::types::time::{Instant, Millis};
 use pgha_core::wire::{self, ClusterConfig};
 use serde::{Deserialize, Serialize};
 

@@ -1,8 +1,8 @@
 //! Failsafe mode, the side that is asked: a member's word not to lead, and what it is bound to by that.
 
-use pgha_core::name::{Epoch, NodeName};
 use pgha_core::observation::Promise;
-use pgha_core::time::{Instant, Millis};
+use pgha_core::types::name::{Epoch, NodeName};
+use pgha_core::types::time::{Instant, Millis};
 
 use crate::candidacy::{Candidacy, Refusal};
 

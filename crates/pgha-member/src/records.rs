@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
-use pgha_core::lsn::{Timeline, TimelineHistory};
-use pgha_core::name::{NodeName, SystemId};
 use pgha_core::observation::Cluster;
+use pgha_core::types::lsn::{Timeline, TimelineHistory};
+use pgha_core::types::name::{NodeName, SystemId};
 use pgha_core::wire::{
     self, ClusterConfig, FailoverRequest, FailsafeRecord, HistoryLine, Initialize, IsoTime, Refusal, SyncRecord,
     Timelines, Znode,

@@ -1,7 +1,7 @@
 //! A restart at a set time: when it is due, and what may come in between.
 
 use jiff::Timestamp;
-use pgha_core::restart::{Conditions, Member, Scheduled};
+use pgha_core::decide::scheduled_restart::{Conditions, Member, Scheduled};
 use pgha_core::wire::{self, IsoTime, ScheduledRestart};
 
 use crate::decode::OwnMember;

@@ -1,12 +1,12 @@
 //! Whether clients may be sent to this member to write: the rule behind `GET /primary`.
 
 use pgha_core::decide::Electorate;
+use pgha_core::diagnostics::reason::Reason;
 use pgha_core::lease::Lease;
-use pgha_core::name::NodeName;
+use pgha_core::lease::timing::Timing;
 use pgha_core::observation::{Dcs, Observation, Postgres, Role};
-use pgha_core::reason::Reason;
-use pgha_core::time::Instant;
-use pgha_core::timing::Timing;
+use pgha_core::types::name::NodeName;
+use pgha_core::types::time::Instant;
 use pgha_core::wire::Initialize;
 
 /// What balancers are told until the next turn.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use pgha_core::name::NodeName;
+use pgha_core::types::name::NodeName;
 use pgha_core::wire::Znode;
 use serde::{Deserialize, Serialize};
 

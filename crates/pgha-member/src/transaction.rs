@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use pgha_core::name::Epoch;
+use pgha_core::types::name::Epoch;
 use pgha_core::wire::Znode;
 use serde::{Deserialize, Serialize};
 

@@ -1,8 +1,8 @@
 //! What the writes of a decision are in ZooKeeper.
 
-use pgha_core::action::Write;
-use pgha_core::name::NodeName;
+use pgha_core::decide::action::Write;
 use pgha_core::observation::{Cluster, Postgres};
+use pgha_core::types::name::NodeName;
 use pgha_core::wire::ClusterConfig;
 
 use crate::decode::Documents;

@@ -2,8 +2,8 @@
 
 use std::rc::Rc;
 
-use pgha_core::name::Epoch;
-use pgha_core::renewal::Renewal;
+use pgha_core::lease::renewal::Renewal;
+use pgha_core::types::name::Epoch;
 use pgha_member::transaction::Transaction;
 
 use crate::model::slots::SlotWork;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-use pgha_core::name::NodeName;
+use pgha_core::types::name::NodeName;
 
 use crate::invariant::Violation;
 use crate::journal::Journals;

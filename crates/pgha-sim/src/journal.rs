@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
-use pgha_core::name::NodeName;
-use pgha_core::time::Instant;
+use pgha_core::types::name::NodeName;
+use pgha_core::types::time::Instant;
 use pgha_member::journal::{Course, Head, Recorder, Turn};
 use pgha_member::member::{Came, Effect, Member};
 use pgha_member::promise::Promises;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use pgha_core::lsn::Timeline;
 use pgha_core::observation::DataDirHistory;
+use pgha_core::types::lsn::Timeline;
 
 use crate::model::postgres::Data;
 use crate::model::zookeeper::Damage;

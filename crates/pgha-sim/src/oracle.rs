@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use pgha_core::name::Epoch;
+use pgha_core::types::name::Epoch;
 
 use crate::event::Who;
 use crate::model::wal::{BranchId, Position};

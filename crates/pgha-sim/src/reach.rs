@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use pgha_core::action::{Action, Write};
-use pgha_core::reason::Reason;
+use pgha_core::decide::action::{Action, Write};
+use pgha_core::diagnostics::reason::Reason;
 
 /// Counts.
 #[derive(Debug, Default, Clone)]

@@ -6,10 +6,10 @@ mod plan;
 
 use std::collections::BTreeMap;
 
-use pgha_core::name::{NodeName, SlotName};
+use pgha_core::lease::timing::{Profile, Timing};
 use pgha_core::observation::{Disk, PermanentSlot};
-use pgha_core::time::Millis;
-use pgha_core::timing::{Profile, Timing};
+use pgha_core::types::name::{NodeName, SlotName};
+use pgha_core::types::time::Millis;
 use pgha_core::wire::{ClusterSettings, SynchronousMode};
 
 pub use plan::{Edit, FAULTS_OVER, Fault, LEADER, Moment, Planned, Strike};

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::ops::{Add, Sub};
 
-use pgha_core::time::Instant;
+use pgha_core::types::time::Instant;
 
 /// A length of true time, in microseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
@@ -99,7 +99,7 @@ mod tests {
         for drift in [-1000, 0, 1000] {
             let clock = Clock { offset: 77_000, drift };
             for millis in [0, 1, 999, 123_456, 600_000] {
-                let instant = clock.show(Time(millis * 1000)) + pgha_core::time::Millis(5);
+                let instant = clock.show(Time(millis * 1000)) + pgha_core::types::time::Millis(5);
                 let time = clock.when(instant);
                 assert!(
                     clock.show(time) >= instant && clock.show(time - Span::millis(2)) < instant,

@@ -26,10 +26,10 @@ use std::ops::Range;
 
 use pgha_core::decide::{Electorate, KnownCluster};
 use pgha_core::lease::Lease;
-use pgha_core::name::NodeName;
+use pgha_core::lease::timing::Timing;
 use pgha_core::observation::{Disk, Promise};
-use pgha_core::time::Instant;
-use pgha_core::timing::Timing;
+use pgha_core::types::name::NodeName;
+use pgha_core::types::time::Instant;
 
 use crate::driver::Agent;
 use crate::event::{Event, Queue, Who};

@@ -1,6 +1,6 @@
 //! What a member's write does, for invariants and for the story.
 
-use pgha_core::name::Epoch;
+use pgha_core::types::name::Epoch;
 use pgha_core::wire::Znode;
 use pgha_member::transaction::{Proof, Step, Transaction};
 

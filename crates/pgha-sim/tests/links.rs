@@ -1,6 +1,6 @@
 //! Every single link between two of three hosts is cut, both ways and each way: the leader stays, and commits go on.
 
-use pgha_core::timing::{Profile, Timing};
+use pgha_core::lease::timing::{Profile, Timing};
 use pgha_core::wire::SynchronousMode;
 use pgha_sim::history::play;
 use pgha_sim::scenario::{Fault, Planned, Scenario};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use clap::ValueEnum;
-use pgha_core::reason::Reason;
+use pgha_core::diagnostics::reason::Reason;
 use pgha_sim::history::{play, sweep};
 use pgha_sim::mutant::Mutant;
 use pgha_sim::reach::Reached;

@@ -5,7 +5,7 @@ use std::future::Future;
 use std::time::Duration;
 
 use pgha_client::{Answer, Client, ClientError};
-use pgha_core::name::{NodeName, SystemId};
+use pgha_core::types::name::{NodeName, SystemId};
 use pgha_core::wire::rest::MemberView;
 use pgha_core::wire::{ClusterView, PatroniStatus};
 use tokio::task::JoinSet;

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
-use pgha_core::name::NodeName;
-use pgha_core::time::Millis;
+use pgha_core::types::name::NodeName;
+use pgha_core::types::time::Millis;
 
 use crate::config_key::Assignment;
 use crate::table::Format;

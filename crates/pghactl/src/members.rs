@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use pgha_core::name::SystemId;
+use pgha_core::types::name::SystemId;
 use pgha_core::wire::ClusterView;
 use pgha_core::wire::rest::{Lag, MemberView, Position};
 use serde_json::{Value, json};

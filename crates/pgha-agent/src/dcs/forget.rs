@@ -7,7 +7,7 @@ use pgha_core::config::Config;
 use pgha_core::wire::{Paths, Znode};
 use pgha_zookeeper::{Answer, Client, Link, Options, Query, Refusal, Step};
 
-use crate::tls;
+use crate::config::tls;
 
 /// How long a server may take to be found.
 const PATIENCE: Duration = Duration::from_secs(10);

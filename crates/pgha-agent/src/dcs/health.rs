@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use pgha_core::lease::timing::Timing;
 use pgha_core::observation::Ensemble;
-use pgha_core::time::{Instant, Millis};
-use pgha_core::timing::Timing;
+use pgha_core::types::time::{Instant, Millis};
 use pgha_core::wire::rest::{EnsembleView, ServerView, ServerWord};
 use pgha_zookeeper::{ServerState, ServerStatus};
 

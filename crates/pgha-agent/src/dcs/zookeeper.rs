@@ -15,9 +15,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use pgha_core::config::Config;
-use pgha_core::name::NodeName;
-use pgha_core::renewal::{LastRenewal, Renewal, RenewalTracker};
-use pgha_core::time::Millis;
+use pgha_core::lease::renewal::{LastRenewal, Renewal, RenewalTracker};
+use pgha_core::types::name::NodeName;
+use pgha_core::types::time::Millis;
 use pgha_core::wire::{Paths, Znode};
 use pgha_host::clock;
 use pgha_member::acknowledgement::Acknowledgement;

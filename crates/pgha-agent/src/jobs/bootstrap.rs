@@ -10,10 +10,10 @@ use pgha_host::files;
 
 use super::run::run;
 use super::{JobError, step};
-use crate::backups::{self, Backup};
+use crate::archive::pgbackrest::{self, Backup};
 use crate::context::Context;
-use crate::file_systems::FileSystems;
-use crate::outside;
+use crate::postgres::datadir::external;
+use crate::system::syncfs::FileSystems;
 
 /// See the module.
 pub(crate) async fn bootstrap(context: Arc<Context>) -> Result<(), JobError> {
@@ -22,7 +22,7 @@ pub(crate) async fn bootstrap(context: Arc<Context>) -> Result<(), JobError> {
     if let Some(why) = step(|| context.moved()).await {
         return Err(JobError::environment(why));
     }
-    step(|| outside::remove(&new, &[data_dir])).await.map_err(JobError::file(&new))?;
+    step(|| external::remove(&new, &[data_dir])).await.map_err(JobError::file(&new))?;
     let recorded = step(|| context.data_dir_history.record(DataDirHistory::makes_cluster)).await;
     recorded.map_err(JobError::failed("recording that a cluster is being made"))?;
     let state_dir = &context.config.state_dir;
@@ -54,7 +54,7 @@ struct NewestBackup<'a> {
 /// asked again.
 async fn newest_backup(context: &Context) -> Result<Option<NewestBackup<'_>>, JobError> {
     let Some(Archive::Pgbackrest { stanza, config }) = &context.config.archive else { return Ok(None) };
-    let contents = backups::look(stanza, config).await.map_err(|error| {
+    let contents = pgbackrest::look(stanza, config).await.map_err(|error| {
         JobError::environment(format!(
             "{error:#}; it may have backups of this cluster, which has no data: make it answer"
         ))
@@ -74,7 +74,7 @@ impl NewestBackup<'_> {
             "--type=standby".to_owned(),
             "--no-delta".to_owned(),
         ];
-        let wal = outside::wal::fresh(context.config.postgres.wal_dir.as_deref(), &[]);
+        let wal = external::wal::fresh(context.config.postgres.wal_dir.as_deref(), &[]);
         args.extend(wal.map(|wal| format!("--link-map=pg_wal={}", wal.display())));
         args.push("restore".to_owned());
         let args: Vec<&str> = args.iter().map(String::as_str).collect();
@@ -101,7 +101,7 @@ async fn initdb(context: &Context, new: &Path) -> Result<(), JobError> {
         "--auth-host=scram-sha-256".to_owned(),
         "--no-sync".to_owned(),
     ];
-    let wal = outside::wal::fresh(postgres.wal_dir.as_deref(), &[]);
+    let wal = external::wal::fresh(postgres.wal_dir.as_deref(), &[]);
     args.extend(wal.map(|wal| format!("--waldir={}", wal.display())));
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     let made = run(&context.program("initdb"), &args).await;

@@ -2,7 +2,7 @@
 
 use super::step;
 use crate::context::Context;
-use crate::postgres::slots;
+use crate::postgres::datadir::slots;
 use crate::quarantine::DivergencePoint;
 
 /// Records how far their consumers got, which may be beyond the fork point.

@@ -8,15 +8,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use pgha_core::lsn::{Lsn, Segment};
-use pgha_core::name::SlotName;
+use pgha_core::types::lsn::{Lsn, Segment};
+use pgha_core::types::name::SlotName;
 
 use super::run::run;
 use super::{JobError, Stop, source, step, stop};
 use crate::context::Context;
-use crate::postgres::conf::Upstream;
-use crate::postgres::query::Connection;
-use crate::postgres::slots::State;
+use crate::postgres::client::heartbeat::Connection;
+use crate::postgres::config::Upstream;
+use crate::postgres::datadir::slots::State;
 
 /// What a state file cannot be longer than (`ReplicationSlotOnDisk` has some 200 bytes).
 const LONGEST: i64 = 65_536;

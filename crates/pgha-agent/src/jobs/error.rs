@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use pgha_core::failure::{Class, Failure};
+use pgha_core::diagnostics::failure::{Class, Failure};
 
 /// See the module.
 #[derive(Debug, thiserror::Error)]

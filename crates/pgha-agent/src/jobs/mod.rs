@@ -5,15 +5,15 @@
 //! up a Postgres, or make one writable, needs the job's [`Permit`], which is revoked in the moment in which the job is given up.
 
 mod bootstrap;
+mod clone;
 mod consumers;
-mod copy;
 mod copy_slots;
 mod error;
 mod permit;
-mod prepare;
 mod progress;
 mod promote;
 mod rewind;
+mod roles;
 mod run;
 mod source;
 mod start;
@@ -25,23 +25,23 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 pub(crate) use bootstrap::bootstrap;
-pub(crate) use copy::copy;
+pub(crate) use clone::copy;
 pub(crate) use copy_slots::copy_slots;
 pub(crate) use error::JobError;
 pub(crate) use permit::Permit;
-use pgha_core::failure::{Class, Failure};
+use pgha_core::diagnostics::failure::{Class, Failure};
 use pgha_core::observation::{EndedJob, JobKind, Outcome, RunningJob};
-use pgha_core::time::Instant;
+use pgha_core::types::time::Instant;
 use pgha_host::clock;
-pub(crate) use prepare::prepare;
 pub(crate) use promote::{Promotion, note as note_promotion, promote};
 pub(crate) use rewind::rewind;
+pub(crate) use roles::prepare;
 pub(crate) use start::{Mode, start};
 pub(crate) use stop::{LastWal, Stop, stop};
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinHandle;
 
-use crate::outside;
+use crate::postgres::datadir::external;
 
 /// Does what may wait for a disk. A job that was given up meanwhile ends here, before it begins anything else.
 pub(crate) async fn step<T>(work: impl FnOnce() -> T) -> T {
@@ -53,7 +53,7 @@ pub(crate) async fn step<T>(work: impl FnOnce() -> T) -> T {
 
 /// Ends a job that would find out halfway that the agent cannot write to one of these directories.
 async fn check_open(directories: impl IntoIterator<Item = PathBuf>) -> Result<(), JobError> {
-    match step(|| outside::closed(directories).next()).await {
+    match step(|| external::closed(directories).next()).await {
         Some(closed) => Err(JobError::environment(format!("{closed}: {}", closed.advice()))),
         None => Ok(()),
     }

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant as StdInstant};
 
 use pgha_core::config::Config;
-use pgha_core::lsn::{Segment, SegmentSize, Timeline, TimelineHistory};
-use pgha_core::name::Epoch;
 use pgha_core::observation::DataDirHistory;
-use pgha_core::time::Instant;
+use pgha_core::types::lsn::{Segment, SegmentSize, Timeline, TimelineHistory};
+use pgha_core::types::name::Epoch;
+use pgha_core::types::time::Instant;
 use pgha_host::clock;
 use pgha_host::postmaster::Postmaster;
 use tokio::sync::Notify;
@@ -17,10 +17,11 @@ use tokio::sync::Notify;
 use super::progress::unless_stalled;
 use super::{JobError, Permit, step};
 use crate::context::Context;
-use crate::postgres::archive_status::{is_ancestor, is_whole};
-use crate::postgres::query::{Connection, FETCHES, REPLAY_WAITS, RoleSeen};
-use crate::postgres::restore_gate::{self, Mark};
-use crate::postgres::{conflict, timeline_reservation};
+use crate::postgres::client::heartbeat::{Connection, FETCHES, REPLAY_WAITS, RoleSeen};
+use crate::postgres::client::recovery_conflict;
+use crate::postgres::config::restore_gate::{self, Mark};
+use crate::postgres::datadir::archive_status::{is_ancestor, is_whole};
+use crate::postgres::datadir::timeline_reservation;
 
 /// For one question.
 const ANSWER: Duration = Duration::from_secs(2);
@@ -124,7 +125,7 @@ async fn promoted(config: &Config, connection: &mut Connection) -> Result<(), Jo
                 return Err(JobError::other("replay is paused, and Postgres cannot be promoted so"));
             }
             Some("conflict") if stands_still => {
-                if let Err(error) = conflict::end(connection).await {
+                if let Err(error) = recovery_conflict::end(connection).await {
                     tracing::warn!(%error, "cannot end the client sessions that replay waits for; trying again");
                 }
                 known = None;

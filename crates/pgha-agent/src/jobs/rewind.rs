@@ -4,19 +4,20 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use pgha_client::Client;
-use pgha_core::failure::Class;
+use pgha_core::diagnostics::failure::Class;
 use pgha_core::observation::DataDirHistory;
 
 use super::run::run;
 use super::{JobError, check_open, source, step};
 use crate::context::Context;
-use crate::file_systems::FileSystems;
-use crate::outside::{self, tablespaces};
-use crate::postgres::conf::{Bounds, Upstream};
-use crate::postgres::vet::{Reader, vet};
-use crate::postgres::{slots, supervisor};
+use crate::monitors::readiness::{own_files, preflight};
+use crate::postgres::config::validation::{Reader, vet};
+use crate::postgres::config::{Bounds, Upstream};
+use crate::postgres::datadir::external::{self, tablespaces};
+use crate::postgres::datadir::slots;
+use crate::postgres::process::supervisor;
 use crate::quarantine::{self, DivergencePoint};
-use crate::readiness::{own_files, preflight};
+use crate::system::syncfs::FileSystems;
 
 /// See the module. WAL that the leader does not have is put into quarantine first: it may hold commits that were never
 /// acknowledged, and `pg_rewind` deletes it.
@@ -34,13 +35,13 @@ pub(crate) async fn rewind(
         // it would end recovery on the leader's own timeline. The manual advises a fresh copy.
         return Err(JobError::data("an earlier pg_rewind was interrupted"));
     }
-    if let Some(why) = step(|| outside::missing(data_dir)).await {
+    if let Some(why) = step(|| external::missing(data_dir)).await {
         return Err(JobError::environment(why));
     }
     let wanted = source::tablespaces(&context, &from).await?;
     let fit = step(|| tablespaces::check_new(&wanted, data_dir)).await;
     fit.map_err(|error| JobError::environment(error.to_string()))?;
-    let parts = step(|| outside::parts(data_dir)).await.map_err(JobError::file(data_dir))?;
+    let parts = step(|| external::parts(data_dir)).await.map_err(JobError::file(data_dir))?;
     check_open(parts.into_iter().chain(wanted)).await?;
     step(|| own_files::put_back(data_dir)).await.map_err(JobError::file(data_dir))?;
     preflight::rewind(&context, from.name.as_str(), its_agent.as_ref()).await.map_err(|blocked| match blocked {

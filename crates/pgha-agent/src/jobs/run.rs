@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::{ExitStatus, Stdio};
 
 use nix::libc::{SIGHUP, SIGINT, SIGKILL, SIGTERM};
-use pgha_core::failure::{self, Class, Failure};
+use pgha_core::diagnostics::failure::{self, Class, Failure};
 use tokio::process::Command;
 
 use super::JobError;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use pgha_client::tls::TlsError;
-use pgha_core::failure::{Class, Failure};
+use pgha_core::diagnostics::failure::{Class, Failure};
 use tokio::task::JoinHandle;
 use tokio_postgres::config::{ChannelBinding, SslMode};
 use tokio_postgres::error::SqlState;
@@ -12,10 +12,10 @@ use tokio_postgres::{Client, NoTls};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::{JobError, step};
+use crate::config::tls;
 use crate::context::Context;
-use crate::postgres::conf::Upstream;
-use crate::postgres::session;
-use crate::tls;
+use crate::postgres::client::session;
+use crate::postgres::config::Upstream;
 
 /// How long it may take to answer.
 const PATIENCE: Duration = Duration::from_secs(10);

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant as StdInstant};
 
 use pgha_core::config::Config;
-use pgha_core::failure::{Class, Failure};
-use pgha_core::name::Epoch;
-use pgha_core::time::Instant;
+use pgha_core::diagnostics::failure::{Class, Failure};
+use pgha_core::types::name::Epoch;
+use pgha_core::types::time::Instant;
 use pgha_host::clock;
 use pgha_host::postmaster::{Postmaster, Startup};
 
@@ -15,18 +15,18 @@ use super::copy_slots::has_logical_wal;
 use super::progress::Progress;
 use super::{JobError, Permit, step};
 use crate::context::Context;
-use crate::outside;
-use crate::postgres::conf::{Bounds, Upstream};
-use crate::postgres::control;
-use crate::postgres::log::{self, Log};
-use crate::postgres::own_timeline;
-use crate::postgres::query::Connection;
-use crate::postgres::slots;
-use crate::postgres::stream;
-use crate::postgres::supervisor::{self, Ordered};
-use crate::postgres::timeline_reservation;
-use crate::postgres::vet::{Reader, vet};
-use crate::readiness::own_files;
+use crate::monitors::readiness::own_files;
+use crate::postgres::client::heartbeat::Connection;
+use crate::postgres::config::application_name;
+use crate::postgres::config::validation::{Reader, vet};
+use crate::postgres::config::{Bounds, Upstream};
+use crate::postgres::datadir::control;
+use crate::postgres::datadir::external;
+use crate::postgres::datadir::own_timeline;
+use crate::postgres::datadir::slots;
+use crate::postgres::datadir::timeline_reservation;
+use crate::postgres::process::log::{self, Log};
+use crate::postgres::process::supervisor::{self, Ordered};
 
 /// How to start.
 #[derive(Debug, Clone)]
@@ -59,12 +59,12 @@ pub(crate) async fn start(
     parameters: BTreeMap<String, String>,
     ceilings: BTreeMap<String, u64>,
     mode: Mode,
-    name: stream::Name,
+    name: application_name::Name,
 ) -> Result<(), JobError> {
     let conf = &context.conf;
     let data_dir = &context.config.postgres.data_dir;
     supervisor::settle(&context.config).await.map_err(|error| JobError::other(error.to_string()))?;
-    if let Some(why) = step(|| context.moved().or_else(|| outside::missing(data_dir))).await {
+    if let Some(why) = step(|| context.moved().or_else(|| external::missing(data_dir))).await {
         return Err(JobError::environment(why));
     }
     let writing = || JobError::file(data_dir);
@@ -89,7 +89,7 @@ pub(crate) async fn start(
             let control = control::read(&context.config.postgres.bin_dir, data_dir, APPEARANCE).await;
             let (control, _) = control.map_err(JobError::failed("reading the control file"))?;
             let state_dir = &context.config.state_dir;
-            let is_led = upstream.is_some() && matches!(name, stream::Name::Drawn);
+            let is_led = upstream.is_some() && matches!(name, application_name::Name::Drawn);
             // Streaming does not need the list, so a full state disk must not prevent the start.
             if let Err(error) = step(|| context.lineage.flush(state_dir)).await {
                 tracing::warn!(%error, directory = %state_dir.display(), "cannot write the list of timelines");
@@ -113,7 +113,7 @@ pub(crate) async fn start(
             }
         }
     }
-    stream::prepare(&context.config.run_dir, &context.config.name, name)
+    application_name::prepare(&context.config.run_dir, &context.config.name, name)
         .map_err(JobError::file(&context.config.run_dir))?;
     let in_time = match mode {
         Mode::Primary { not_after, .. } => Some(not_after),

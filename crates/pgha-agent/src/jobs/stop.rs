@@ -10,10 +10,12 @@ use pgha_host::postmaster::Postmaster;
 use super::progress::unless_stalled;
 use super::{JobError, step};
 use crate::context::Context;
-use crate::postgres::foreign_senders::Members;
-use crate::postgres::query::{Connection, QueryError};
-use crate::postgres::{archive_status, death, last_segment};
-use crate::signs_of_life;
+use crate::postgres::client::foreign_senders::Members;
+use crate::postgres::client::heartbeat::{Connection, QueryError};
+use crate::postgres::client::last_segment;
+use crate::postgres::datadir::archive_status;
+use crate::postgres::process::exit;
+use crate::system::keepalive;
 
 /// A clean stop that makes no progress for this long is ended by force; a walsender that waits for a dead receiver can hold it forever.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -82,7 +84,7 @@ pub(crate) async fn stop(context: Arc<Context>, how: Stop) -> Result<(), JobErro
         archiver.begin_no_more();
     }
     postmaster.stop_fast().map_err(JobError::failed("signalling Postgres"))?;
-    let death = death::of(postmaster);
+    let death = exit::of(postmaster);
     let died = async {
         match death {
             Ok(death) => death.await,
@@ -159,7 +161,7 @@ async fn checkpoint(connection: &mut Connection, postmaster: Postmaster) {
 
 /// If systemd is stopping the agent, it must wait for as long as this job does.
 fn extend_service_timeout(idle: Duration) {
-    signs_of_life::extend_timeout((2 * PATIENCE).saturating_sub(idle));
+    keepalive::extend_timeout((2 * PATIENCE).saturating_sub(idle));
 }
 
 /// Lets the archive catch up for as long as it gets on: what has waited for long the others may have no more.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use pgha_core::wire::rest::DiscardedList;
 use tokio::sync::watch;
 
-use super::shelf;
+use super::layout;
 
 /// A question waits so long for a new reading, and is then answered by the last one.
 const FRESH_WITHIN: Duration = Duration::from_millis(300);
@@ -42,7 +42,7 @@ impl QuarantineIndex {
     /// Reads it again; waits for the disk.
     pub(crate) fn refresh(&self) {
         let _alone = self.reading.lock().unwrap_or_else(PoisonError::into_inner);
-        let reading = Reading { bytes: shelf::bytes(&self.state_dir), discarded: shelf::listed(&self.state_dir) };
+        let reading = Reading { bytes: layout::bytes(&self.state_dir), discarded: layout::listed(&self.state_dir) };
         // Before it is handed over: who asks after that gets another one.
         self.asked.store(false, Ordering::Release);
         self.last.send_replace(Arc::new(reading));

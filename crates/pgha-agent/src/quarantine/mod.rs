@@ -5,7 +5,7 @@
 //! go when there are too many of them, the lists stay.
 
 mod index;
-mod shelf;
+mod layout;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -16,8 +16,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use pgha_core::lsn::{Lsn, Segment, SegmentSize, Timeline};
-use pgha_core::waldump::{Changes, Relation, Tally};
+use pgha_core::postgres::waldump::{Changes, Relation, Tally};
+use pgha_core::types::lsn::{Lsn, Segment, SegmentSize, Timeline};
 use pgha_core::wire::rest::{Discarded, DiscardedTransaction};
 use pgha_host::files;
 use serde::{Deserialize, Serialize};
@@ -25,10 +25,10 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 use tokio::task::JoinHandle;
 
 pub(crate) use self::index::QuarantineIndex;
-use self::shelf::{directories, place, wal_of};
+use self::layout::{directories, place, wal_of};
 use crate::context::Context;
 use crate::jobs::step;
-use crate::postgres::query::Connection;
+use crate::postgres::client::heartbeat::Connection;
 
 /// For how long the names of tables are waited for, which only a running Postgres knows.
 const NAMES_WITHIN: Duration = Duration::from_secs(600);
@@ -335,7 +335,7 @@ fn name_of(Relation { tablespace, filenode, .. }: Relation) -> String {
 mod tests {
     use pgha_core::wire::rest::DiscardedList;
 
-    use super::shelf::listed;
+    use super::layout::listed;
     use super::*;
 
     #[test]

@@ -9,7 +9,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 use super::api::Api;
-use super::approach::{Approach, Origin};
+use super::peer_identity::{Approach, Origin};
 
 /// Lets a call through that may travel as it has come, or says how else.
 pub(super) async fn private(

@@ -12,8 +12,8 @@ use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use tokio::sync::{mpsc, watch};
 
-use crate::agent::{Command, Published};
 use crate::context::Context;
+use crate::ha_loop::{Command, Published};
 
 /// What every handler may use.
 #[derive(Clone)]

@@ -13,9 +13,9 @@ use serde_json::{Map, Value};
 use tokio::sync::oneshot;
 
 use super::api::{Answer, Api, Now, Refusal, json};
-use super::order::{file, write};
-use crate::agent::{Command, Published};
-use crate::postgres::vet::newly_refused;
+use super::requests::{file, write};
+use crate::ha_loop::{Command, Published};
+use crate::postgres::config::validation::newly_refused;
 
 /// The files of the configuration are read within this, unless their disk hangs.
 const READING: Duration = Duration::from_secs(10);

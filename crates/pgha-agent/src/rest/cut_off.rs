@@ -8,15 +8,15 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use pgha_core::name::NodeName;
-use pgha_core::time::{Instant, Millis};
+use pgha_core::types::name::NodeName;
+use pgha_core::types::time::{Instant, Millis};
 use pgha_core::wire::{FailoverRequest, MemberState, Znode};
 use pgha_host::clock;
 use pgha_member::deadlines::PEERS;
 
 use super::api::Api;
-use super::order::write;
-use crate::agent::{Published, peers};
+use super::requests::write;
+use crate::ha_loop::{Published, peers};
 
 /// Between two looks.
 const PAUSE: Duration = Duration::from_millis(500);

@@ -7,7 +7,7 @@ use pgha_core::wire::rest::{ClusterDocs, ClusterView};
 
 use super::api::{Api, Now, json, text_of};
 use super::metrics;
-use crate::agent::pgha_status;
+use crate::ha_loop::pgha_status;
 
 pub(super) async fn patroni(Now(published): Now) -> Response {
     text_of(StatusCode::OK, published.status_text.clone())

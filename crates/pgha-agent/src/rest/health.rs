@@ -6,19 +6,19 @@ use std::time::Duration;
 use axum::extract::Query;
 use axum::http::{HeaderMap, Method, Request, StatusCode};
 use axum::response::{IntoResponse, Response};
-use pgha_core::finding::Finding;
-use pgha_core::parameters::value::{Unit, parse_long};
-use pgha_core::reason::Reason;
-use pgha_core::time::{Instant, Millis};
+use pgha_core::diagnostics::finding::Finding;
+use pgha_core::diagnostics::reason::Reason;
+use pgha_core::postgres::parameters::value::{Unit, parse_long};
+use pgha_core::types::time::{Instant, Millis};
 use pgha_core::wire::rest::Xlog;
 use pgha_core::wire::{MemberRole, MemberState, SynchronousMode};
 use pgha_host::clock;
 
 use super::access::in_clear;
 use super::api::{Api, text_of};
-use super::approach::Approach;
-use crate::agent::Published;
-use crate::balancers::Clients;
+use super::peer_identity::Approach;
+use crate::ha_loop::Published;
+use crate::monitors::balancers::Clients;
 
 /// For so long a check that fails is kept waiting for the moment when it does not, or the agent has looked. Less than the `timeout check` of any
 /// `haproxy.cfg` that pgha-install writes.

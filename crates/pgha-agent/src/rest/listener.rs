@@ -7,7 +7,7 @@ use std::net::{TcpListener, ToSocketAddrs as _};
 use std::os::fd::AsFd as _;
 use std::time::{Duration, Instant};
 
-use crate::fd_store;
+use crate::system::fd_store;
 
 /// systemd closes a socket that was given back to it within this.
 const CLOSING: Duration = Duration::from_secs(1);

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use pgha_core::config::Config;
-use pgha_core::lsn::Lsn;
+use pgha_core::types::lsn::Lsn;
 use pgha_core::wire::rest::{ServerView, ServerWord, Xlog};
 use pgha_core::wire::{MemberRole, SynchronousMode};
 use pgha_host::clock;
 
 use super::health::loop_age;
-use crate::agent::Published;
 use crate::context::Context;
+use crate::ha_loop::Published;
 
 pub(super) fn render(context: &Context, published: &Published) -> String {
     let config = &context.config;

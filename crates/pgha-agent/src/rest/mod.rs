@@ -5,23 +5,23 @@
 
 mod access;
 mod api;
-mod approach;
 mod configuration;
-mod crowd;
+mod connection_limiter;
 mod cut_off;
 mod documents;
 mod failsafe;
 mod health;
 mod listener;
 mod metrics;
-mod order;
-mod patience;
+mod peer_identity;
 #[cfg(test)]
 mod released;
+mod requests;
 mod restart;
 mod slot_metrics;
 mod source;
 mod switchover;
+mod timeout;
 mod unlogged;
 mod witness;
 
@@ -41,12 +41,12 @@ use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
-use crate::agent::{Command, Published};
 use crate::context::Context;
+use crate::ha_loop::{Command, Published};
 use crate::rest::api::Api;
-use crate::rest::approach::{Origin, receive};
-use crate::rest::crowd::Crowd;
+use crate::rest::connection_limiter::Crowd;
 use crate::rest::health::Check;
+use crate::rest::peer_identity::{Origin, receive};
 
 /// Begins to answer, on a thread of its own: many questions do not hold the loop up, nor the loop an answer.
 pub(crate) fn serve(

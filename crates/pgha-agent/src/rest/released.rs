@@ -12,21 +12,21 @@ use hyper::service::Service as _;
 use hyper_util::service::TowerToHyperService;
 use jiff::Timestamp;
 use pgha_core::config::Config;
-use pgha_core::finding::Finding;
-use pgha_core::reason::Reason;
-use pgha_core::time::Millis;
+use pgha_core::diagnostics::finding::Finding;
+use pgha_core::diagnostics::reason::Reason;
+use pgha_core::types::time::Millis;
 use pgha_core::wire::{MemberRole, MemberState, PatroniStatus};
 use pgha_interface::{check, string_literals};
 use pgha_zookeeper::{ServerState, ServerStatus};
 use tokio::sync::{mpsc, watch};
 
 use super::api::Api;
-use super::approach::{Approach, Origin};
 use super::health::{self, Check};
+use super::peer_identity::{Approach, Origin};
 use super::{metrics, router};
-use crate::agent::Published;
 use crate::context::Context;
-use crate::staleness::Staleness;
+use crate::ha_loop::Published;
+use crate::monitors::staleness::Staleness;
 
 const CLIENT: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
@@ -49,7 +49,7 @@ fn standby(dir: &Path) -> Api {
         status: PatroniStatus::bare(MemberState::Running, MemberRole::Replica),
         reason: Some((Reason::Leading, Timestamp::UNIX_EPOCH)),
         findings: Arc::new(BTreeMap::from([(finding, Timestamp::UNIX_EPOCH)])),
-        slots: BTreeMap::from([(pgha_core::name::SlotName::parse("cdc").unwrap(), Some(0))]),
+        slots: BTreeMap::from([(pgha_core::types::name::SlotName::parse("cdc").unwrap(), Some(0))]),
         ..Published::new(&context.config, None)
     };
     published.zookeeper.servers = Arc::new([ServerStatus {

@@ -8,17 +8,17 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use jiff::Timestamp;
+use pgha_core::decide::scheduled_restart::{Conditions, Member, Scheduled};
 use pgha_core::observation::{JobKind, Request};
-use pgha_core::restart::{Conditions, Member, Scheduled};
 use pgha_core::wire::rest::RestartBody;
 use pgha_core::wire::{IsoTime, ParseIsoTimeError};
 use pgha_host::clock;
 use pgha_member::member::Stopping;
 
 use super::api::{Answer, Api, Now, Refusal};
-use super::order::{file, request};
-use super::patience::unless_stalled;
-use crate::agent::{Command, Failed, Published};
+use super::requests::{file, request};
+use super::timeout::unless_stalled;
+use crate::ha_loop::{Command, Failed, Published};
 
 pub(super) async fn restart(State(api): State<Api>, Now(published): Now, body: Bytes) -> Answer {
     let asked = if body.is_empty() { Ok(RestartBody::default()) } else { RestartBody::parse(&body) };
@@ -39,7 +39,7 @@ pub(super) async fn restart(State(api): State<Api>, Now(published): Now, body: B
     let begun = clock::now();
     request(&api, &published, Request::Restart).await?;
     let mut published = api.published.clone();
-    let patience = asked.timeout.map_or(Duration::from_secs(60), pgha_core::time::Millis::duration);
+    let patience = asked.timeout.map_or(Duration::from_secs(60), pgha_core::types::time::Millis::duration);
     let progresses =
         |now: &Published| asked.timeout.is_none() && matches!(now.job, Some(JobKind::Stop | JobKind::Start));
     let restarted = unless_stalled(&api, patience, progresses, async {

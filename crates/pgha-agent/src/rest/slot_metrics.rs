@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use pgha_core::config::Config;
-use pgha_core::finding::Finding;
-use pgha_core::name::SlotName;
+use pgha_core::diagnostics::finding::Finding;
+use pgha_core::types::name::SlotName;
 
-use crate::agent::Published;
+use crate::ha_loop::Published;
 
 pub(super) fn render(config: &Config, published: &Published) -> String {
     let (mut lost, mut ahead) = (BTreeSet::new(), BTreeSet::new());

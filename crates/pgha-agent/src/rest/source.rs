@@ -4,7 +4,7 @@ use axum::extract::State;
 use tokio::sync::Mutex;
 
 use super::api::{Answer, Api, Refusal, json};
-use crate::readiness::preflight;
+use crate::monitors::readiness::preflight;
 
 /// One scan at a time, so that a disk that hangs holds only one thread.
 static SCANNING: Mutex<()> = Mutex::const_new(());

@@ -7,16 +7,16 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use jiff::Timestamp;
-use pgha_core::name::NodeName;
 use pgha_core::observation::JobKind;
+use pgha_core::types::name::NodeName;
 use pgha_core::wire::rest::SwitchoverBody;
 use pgha_core::wire::{FailoverRequest, IsoTime, MemberRole, MemberState, Znode};
 use pgha_member::member::Stopping;
 
 use super::api::{Answer, Api, Now, Refusal};
-use super::order::write;
-use super::patience::unless_stalled;
-use crate::agent::Published;
+use super::requests::write;
+use super::timeout::unless_stalled;
+use crate::ha_loop::Published;
 
 /// A call may wait this long for a switchover that makes no progress.
 const SWITCHOVER: Duration = Duration::from_secs(60);

@@ -4,7 +4,7 @@ use axum::extract::State;
 use tokio::sync::Mutex;
 
 use super::api::{Answer, Api, Now, Refusal, json};
-use crate::postgres::unlogged::list;
+use crate::postgres::client::unlogged::list;
 
 /// The request needs no password, so concurrent ones must not use up `max_connections`.
 static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());

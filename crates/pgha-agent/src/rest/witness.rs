@@ -8,7 +8,7 @@ use pgha_core::wire::rest::WitnessBody;
 use pgha_member::deadlines::PEERS;
 
 use super::api::{Answer, Api, Now, Refusal};
-use crate::agent::peers;
+use crate::ha_loop::peers;
 
 /// Asks the leader's agent and its Postgres, now.
 pub(super) async fn witness(State(api): State<Api>, Now(published): Now, body: Bytes) -> Answer {

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use pgha_core::name::NodeName;
+use pgha_core::types::name::NodeName;
 use pgha_core::wire::rest::SwitchoverBody;
 use serde_json::json;
 

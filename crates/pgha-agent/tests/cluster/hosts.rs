@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use pgha_core::lsn::{Lsn, Segment, SegmentSize};
+use pgha_core::types::lsn::{Lsn, Segment, SegmentSize};
 use pgha_core::wire::rest::SwitchoverBody;
 
 use super::field::await_finding;

@@ -5,7 +5,7 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use pgha_core::finding::ENDANGER_RECOVERY;
+use pgha_core::diagnostics::finding::ENDANGER_RECOVERY;
 
 use super::causes::{await_mended, run};
 use super::field::await_finding;

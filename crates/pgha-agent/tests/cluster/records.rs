@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use pgha_core::name::NodeName;
+use pgha_core::types::name::NodeName;
 use pgha_core::wire::rest::SwitchoverBody;
 use zookeeper_client::{Client, Error};
 

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use pgha_core::postgres::{hba, parameters};
 use pgha_core::wire::ClusterConfig;
-use pgha_core::{hba, parameters};
 use serde_json::json;
 
 use super::field::await_finding;
@@ -256,9 +256,9 @@ async fn what_postgres_refuses_in_its_files_is_told() {
     // The rules for lines of pg_hba.conf are Postgres' own.
     let hba_file = world.member(&primary).dir.join("data/pg_hba.conf");
     let own = std::fs::read_to_string(&hba_file).unwrap();
-    let lines: Vec<&str> = include_str!("../../../pgha-core/src/hba/taken.conf")
+    let lines: Vec<&str> = include_str!("../../../pgha-core/src/postgres/hba/taken.conf")
         .lines()
-        .chain(include_str!("../../../pgha-core/src/hba/refused.conf").lines())
+        .chain(include_str!("../../../pgha-core/src/postgres/hba/refused.conf").lines())
         .collect();
     std::fs::write(&hba_file, lines.join("\n")).unwrap();
     let rows = client.query("SELECT line_number FROM pg_hba_file_rules WHERE type IS NULL", &[]).await;

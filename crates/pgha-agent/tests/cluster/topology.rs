@@ -265,7 +265,7 @@ async fn a_permanent_member_slot_does_not_expire() {
     tokio::time::sleep(Duration::from_secs(4)).await;
     assert_eq!(ask(&mut world, "one", names).await, "three,two");
     let kept = ask(&mut world, "two", position).await;
-    assert!(kept.parse::<pgha_core::lsn::Lsn>().is_ok(), "{kept}");
+    assert!(kept.parse::<pgha_core::types::lsn::Lsn>().is_ok(), "{kept}");
     assert_eq!(world.await_sync(SOON).await, "two");
     world.member("one").power_off();
     assert_eq!(world.await_primary(&["one"], SOON).await, "two");

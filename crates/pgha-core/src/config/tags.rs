@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::name::NodeName;
-use crate::nearest::nearest;
+use crate::diagnostics::suggestion::nearest;
+use crate::types::name::NodeName;
 
 /// Section `[tags]`: Patroni's names and meanings, and tags of one's own.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

@@ -2,8 +2,8 @@
 
 use super::memory::{Backoff, Memory};
 use super::settings::Settings;
+use crate::diagnostics::reason::Reason;
 use crate::observation::{Disk, JobKind, Observation, Postgres, Watchdog};
-use crate::reason::Reason;
 
 /// Whether nothing about this member itself keeps it from leading: for others that wait for it to.
 pub fn can_lead(settings: &Settings, memory: &Memory, obs: &Observation) -> bool {

@@ -3,9 +3,9 @@
 use std::ops::ControlFlow::{self, Break, Continue};
 
 use super::view::{Verdict, View};
-use crate::action::Action;
+use crate::decide::action::Action;
+use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, Dcs, Postgres, Watchdog};
-use crate::reason::Reason;
 
 /// A Postgres that may accept writes without a lease that holds is stopped at once, whatever else is the case.
 pub(super) fn lease_over(view: View<'_>) -> ControlFlow<Verdict, View<'_>> {

@@ -5,9 +5,9 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use super::leader;
 use super::memory::Order;
 use super::view::{Verdict, View};
-use crate::action::Action;
+use crate::decide::action::Action;
+use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, Postgres};
-use crate::reason::Reason;
 use crate::wire::Initialize;
 
 /// Another host is this member already: what this one wrote would be taken for the other's word.

@@ -2,12 +2,12 @@
 
 use super::memory::{Backoff, DiskTrouble, Memory, Order};
 use super::settings::Settings;
-use super::vacant::known::KnownCluster;
-use crate::failure::{Class, Failure};
-use crate::name::SlotName;
+use super::vacant::last_known_cluster::KnownCluster;
+use crate::decide::rejoin_method::RejoinStep;
+use crate::diagnostics::failure::{Class, Failure};
 use crate::observation::{Cluster, Dcs, Disk, JobKind, Observation, Outcome, Postgres, Request};
-use crate::rejoin::RejoinStep;
-use crate::time::{Instant, Millis};
+use crate::types::name::SlotName;
+use crate::types::time::{Instant, Millis};
 
 /// See the module.
 pub(super) fn learn(memory: &mut Memory, settings: &Settings, obs: &Observation) {

@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::settings::Settings;
-use crate::action::Action;
+use crate::decide::action::Action;
 use crate::observation::{LoginCause, LoginFailure, Observation};
-use crate::time::{Instant, Millis};
+use crate::types::time::{Instant, Millis};
 
 /// Postgres is not stopped again for the same cause within this time, unless the last restart repaired it.
 const AGAIN: Millis = Millis::from_secs(1800);

@@ -4,8 +4,8 @@ use std::ops::ControlFlow::{self, Break, Continue};
 
 use super::login_repair::Remedy;
 use super::view::{Verdict, View};
+use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, JobKind, LoginCause, LoginFailure};
-use crate::reason::Reason;
 
 /// A primary hands over if another member is healthy. Otherwise it restarts Postgres, but only if that is known to help: it would end
 /// the sessions that still work.

@@ -7,16 +7,16 @@ use serde::{Deserialize, Serialize};
 use super::leader::memory::Leading;
 use super::login_repair::LoginRepair;
 use super::standby::memory::Following;
-use super::vacant::known::KnownCluster;
+use super::vacant::last_known_cluster::KnownCluster;
 use super::vacant::memory::Candidate;
-use crate::failure::Failure;
-use crate::lsn::{Lsn, Timeline};
-use crate::name::SlotName;
+use crate::decide::rejoin_method::RejoinStep;
+use crate::diagnostics::failure::Failure;
+use crate::diagnostics::overrides::Episodes;
+use crate::diagnostics::reason::Reason;
 use crate::observation::JobKind;
-use crate::overrides::Episodes;
-use crate::reason::Reason;
-use crate::rejoin::RejoinStep;
-use crate::time::Instant;
+use crate::types::lsn::{Lsn, Timeline};
+use crate::types::name::SlotName;
+use crate::types::time::Instant;
 
 /// What one decision leaves for the next. Lost when the agent restarts, but for the electorate and the known cluster; nothing of it
 /// is needed for safety.

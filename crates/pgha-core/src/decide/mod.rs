@@ -9,25 +9,28 @@
 //!                                                                └─► vacant    nobody leads, or who does has let its lease lapse
 //! ```
 
-mod busy;
+pub mod action;
 mod candidacy;
 mod fence;
 mod identity;
-mod lately;
 mod leader;
 mod learn;
 mod login_repair;
 mod logins;
 mod memory;
+mod recent_maximum;
+pub mod rejoin_method;
+mod running_job;
+pub mod scheduled_restart;
 mod settings;
 mod shutdown;
-mod silence;
 mod slots;
 mod stall;
 mod standby;
 mod topology;
 mod vacant;
 mod view;
+mod zookeeper_outage;
 
 #[cfg(test)]
 mod tests;
@@ -36,25 +39,25 @@ use std::convert::Infallible;
 use std::ops::ControlFlow::{self, Break, Continue};
 
 pub use candidacy::{can_lead, is_replay_behind};
-pub use lately::Longest;
 pub use leader::memory::{Electorate, Leading};
 pub use memory::{Backoff, CheckpointOrder, DiskTrouble, Memory, Order, SlotCopying};
+pub use recent_maximum::Longest;
 pub use settings::Settings;
 pub use stall::Stall;
 pub use standby::memory::Following;
 pub(crate) use topology::streaming_from;
-use vacant::doubt;
-pub use vacant::known::KnownCluster;
+pub use vacant::bootstrap::makes_cluster;
+pub use vacant::failure_detector::Signs;
+pub use vacant::last_known_cluster::KnownCluster;
+use vacant::late_renewal;
 pub use vacant::memory::{Candidate, Detachment};
-pub use vacant::signs::Signs;
-pub use vacant::unmade::makes_cluster;
 use view::{SETTLING, SOON, Verdict, View};
 
-use crate::action::{Action, Write};
-use crate::name::NodeName;
+use crate::decide::action::{Action, Write};
+use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, Dcs, Observation};
-use crate::reason::Reason;
-use crate::time::Millis;
+use crate::types::name::NodeName;
+use crate::types::time::Millis;
 
 /// What to do, why, and when to look again at the latest.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -105,11 +108,11 @@ fn rules(view: View<'_>) -> ControlFlow<Verdict, Infallible> {
     let view = shutdown::shutdown(view)?;
     let view = identity::namesake(view)?;
     let cluster = match &view.obs.dcs {
-        Dcs::Silent { .. } => return Break(silence::decide(view)),
+        Dcs::Silent { .. } => return Break(zookeeper_outage::decide(view)),
         Dcs::Seen(cluster) => cluster.as_ref(),
     };
     let view = fence::deposed(view, cluster)?;
-    let view = busy::busy(view, cluster)?;
+    let view = running_job::busy(view, cluster)?;
     let view = identity::wrong_cluster(view, cluster)?;
     Break(match &cluster.leader {
         Some(leader) if leader.name == view.settings.me => leader::decide(view, cluster, leader.is_my_session),
@@ -123,7 +126,7 @@ fn rules(view: View<'_>) -> ControlFlow<Verdict, Infallible> {
 fn led(view: View<'_>, cluster: &Cluster, leader: &NodeName) -> Verdict {
     let candidate = &view.memory.candidate;
     let (next, has_left) = (candidate.next_look(view.settings, view.obs, cluster), candidate.has_left());
-    let (question, doubted) = (doubt::question(&view), candidate.misses_renewal(view.settings, view.obs));
+    let (question, doubted) = (late_renewal::question(&view), candidate.misses_renewal(view.settings, view.obs));
     let leader = leader.clone();
     let verdict = if doubted && question.is_some() {
         view.say(Reason::DoubtingLeader { leader }, vec![]).within(SETTLING)

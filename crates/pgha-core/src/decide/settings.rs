@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::name::NodeName;
-use crate::time::Millis;
-use crate::timing::Timing;
+use crate::lease::timing::Timing;
+use crate::types::name::NodeName;
+use crate::types::time::Millis;
 
 /// What a member knows without looking: from its own configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

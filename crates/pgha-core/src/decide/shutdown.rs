@@ -4,9 +4,9 @@ use std::ops::ControlFlow::{self, Break, Continue};
 
 use super::leader;
 use super::view::{Verdict, View};
-use crate::action::Action;
+use crate::decide::action::Action;
+use crate::diagnostics::reason::Reason;
 use crate::observation::{Dcs, JobKind, Postgres, Request};
-use crate::reason::Reason;
 
 /// The service shall stop: a primary hands over, a standby just stops.
 pub(super) fn shutdown(view: View<'_>) -> ControlFlow<Verdict, View<'_>> {

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::memory::SlotCopying;
 use super::topology;
 use super::view::View;
-use crate::action::Action;
-use crate::lsn::{Lsn, Timeline};
-use crate::name::{NodeName, SlotName};
+use crate::decide::action::Action;
 use crate::observation::{Cluster, JobKind, PermanentSlot, Primary, Slot, Slots, Standby};
-use crate::time::Millis;
+use crate::types::lsn::{Lsn, Timeline};
+use crate::types::name::{NodeName, SlotName};
+use crate::types::time::Millis;
 
 /// The slots that are there whoever leads.
 type Permanent<'a> = BTreeMap<&'a SlotName, &'a PermanentSlot>;

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::lsn::Lsn;
-use crate::time::Instant;
+use crate::types::lsn::Lsn;
+use crate::types::time::Instant;
 
 /// A standby that does not get on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

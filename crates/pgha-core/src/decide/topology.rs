@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::name::{NodeName, SlotName};
 use crate::observation::{Cluster, Member};
+use crate::types::name::{NodeName, SlotName};
 
 /// Where a member gets its WAL from while `leader` leads; `None` where it lives on the archive alone.
 ///
@@ -62,7 +62,7 @@ pub(super) fn copy_source(cluster: &Cluster, leader: &NodeName, me: &NodeName) -
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::lsn::Timeline;
+    use crate::types::lsn::Timeline;
 
     fn name(text: &str) -> NodeName {
         NodeName::try_from(text).unwrap()

@@ -6,13 +6,13 @@ use super::candidacy::{failing_disk, lacks_watchdog};
 use super::memory::{Backoff, CheckpointOrder, Memory};
 use super::settings::Settings;
 use super::stall::Stall;
-use crate::action::Action;
-use crate::lsn::Timeline;
-use crate::name::{NodeName, SlotName};
+use crate::decide::action::Action;
+use crate::diagnostics::reason::Reason;
+use crate::lease::timing::Timing;
 use crate::observation::{Cluster, Disk, JobKind, Observation};
-use crate::reason::Reason;
-use crate::time::{Instant, Millis};
-use crate::timing::Timing;
+use crate::types::lsn::Timeline;
+use crate::types::name::{NodeName, SlotName};
+use crate::types::time::{Instant, Millis};
 use crate::wire::ClusterSettings;
 
 /// A checkpoint that has not shown an effect for so long has failed, or is ordered again without harm.

@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 use super::history::History;
 use super::primary::{Primary, Sender};
 use super::slots::{PermanentSlot, Slots};
-use crate::lsn::{Lsn, Timeline};
-use crate::name::{Epoch, NodeName, SlotName, StreamName};
-use crate::time::Instant;
+use crate::types::lsn::{Lsn, Timeline};
+use crate::types::name::{Epoch, NodeName, SlotName, StreamName};
+use crate::types::time::Instant;
 use crate::wire::{
     ClusterConfig, ClusterSettings, Document, EpochRecord, FailoverRequest, FailsafeRecord, Initialize, Status,
     SyncRecord,

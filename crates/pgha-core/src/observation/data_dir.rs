@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Role, Running};
 use crate::lease::Lease;
-use crate::lsn::Timeline;
-use crate::name::{Epoch, SystemId};
+use crate::types::lsn::Timeline;
+use crate::types::name::{Epoch, SystemId};
 
 /// What this data directory has been through, kept across restarts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]

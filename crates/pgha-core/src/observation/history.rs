@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::lsn::{Timeline, TimelineHistory};
-use crate::name::NodeName;
+use crate::types::lsn::{Timeline, TimelineHistory};
+use crate::types::name::NodeName;
 
 /// The `history` and `pgha/timelines` znodes: the cluster's timeline, its ancestry, and how each timeline began.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

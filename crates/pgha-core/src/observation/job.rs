@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::failure::Failure;
-use crate::time::Instant;
+use crate::diagnostics::failure::Failure;
+use crate::types::time::Instant;
 
 /// A slow action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::Cluster;
-use crate::lsn::{Switch, Timeline};
+use crate::types::lsn::{Switch, Timeline};
 use crate::wire::Initialize;
 
 /// The cluster's current timeline and its ancestors, each with the switch that began it. Timeline 1 has no entry.

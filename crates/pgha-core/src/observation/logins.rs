@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::time::Millis;
-use crate::timing::Timing;
+use crate::lease::timing::Timing;
+use crate::types::time::Millis;
 
 /// The agent's latest test logins have all failed for the same cause.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,5 +1,6 @@
 //! Everything a decision may depend on, gathered by the agent at one moment.
 
+mod capacity;
 mod cluster;
 mod data_dir;
 mod history;
@@ -7,7 +8,6 @@ mod job;
 mod lineage;
 mod logins;
 mod peers;
-mod places;
 mod postgres;
 mod primary;
 mod slots;
@@ -19,6 +19,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+pub use capacity::Places;
 pub use cluster::{Cluster, Dcs, Leader, Member};
 pub use data_dir::DataDirHistory;
 pub use history::History;
@@ -26,19 +27,18 @@ pub use job::{EndedJob, JobKind, Outcome, RunningJob};
 pub use lineage::Lineage;
 pub use logins::{LoginCause, LoginFailure};
 pub use peers::{PeerAnswers, PeerPosition, Promise};
-pub use places::Places;
 pub use postgres::{Control, ControlState, Death, Failing, Postgres, Refusal, Role, Running};
 pub use primary::{Primary, Sender};
 pub use slots::{PermanentSlot, Slot, Slots};
 pub use standby::{Attachment, Shortage, Standby};
 pub use synchronous_commit::SynchronousCommit;
 
-use crate::failure::Failure;
+use crate::diagnostics::failure::Failure;
+use crate::diagnostics::overrides::RunningSetting;
 use crate::lease::Lease;
-use crate::lsn::Timeline;
-use crate::overrides::RunningSetting;
-use crate::renewal::LastRenewal;
-use crate::time::{Instant, Millis};
+use crate::lease::renewal::LastRenewal;
+use crate::types::lsn::Timeline;
+use crate::types::time::{Instant, Millis};
 
 /// The world as one member sees it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::lsn::{Lsn, Timeline};
-use crate::name::{Epoch, NodeName};
-use crate::renewal::RenewalId;
-use crate::time::Instant;
+use crate::lease::renewal::RenewalId;
+use crate::types::lsn::{Lsn, Timeline};
+use crate::types::name::{Epoch, NodeName};
+use crate::types::time::Instant;
 
 /// The word of a member not to lead for a while, given to a primary that cannot reach ZooKeeper.
 ///

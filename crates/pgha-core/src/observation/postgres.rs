@@ -5,10 +5,10 @@ use serde::{Deserialize, Serialize};
 
 use super::primary::Primary;
 use super::standby::{Shortage, Standby};
-use crate::failure::Failure;
-use crate::lsn::{Lsn, Timeline};
-use crate::name::SystemId;
-use crate::time::Instant;
+use crate::diagnostics::failure::Failure;
+use crate::types::lsn::{Lsn, Timeline};
+use crate::types::name::SystemId;
+use crate::types::time::Instant;
 
 /// The local Postgres.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

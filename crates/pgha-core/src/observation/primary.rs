@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::slots::Slots;
 use super::synchronous_commit::SynchronousCommit;
-use crate::lsn::Lsn;
 use crate::sync::Form;
+use crate::types::lsn::Lsn;
 
 /// A running primary.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

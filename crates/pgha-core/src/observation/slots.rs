@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::lsn::Lsn;
-use crate::name::SlotName;
+use crate::types::lsn::Lsn;
+use crate::types::name::SlotName;
 
 /// The replication slots of a server.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

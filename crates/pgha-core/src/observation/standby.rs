@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::slots::Slots;
-use crate::lsn::Lsn;
-use crate::name::NodeName;
+use crate::types::lsn::Lsn;
+use crate::types::name::NodeName;
 
 /// A running standby.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -33,9 +33,9 @@ pub use names::{StandbyNames, waits_in_vain};
 use names::{count, spell};
 use voters::{Voters, owners};
 
-use crate::lsn::Lsn;
-use crate::name::{NodeName, StreamName};
 use crate::observation::{Member, Primary, Sender};
+use crate::types::lsn::Lsn;
+use crate::types::name::{NodeName, StreamName};
 use crate::wire::{ClusterSettings, SyncRecord, SynchronousMode};
 
 /// The next step.

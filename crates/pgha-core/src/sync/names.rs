@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::form::Form;
-use crate::name::{NodeName, StreamName};
 use crate::observation::{Primary, Sender};
+use crate::types::name::{NodeName, StreamName};
 use crate::wire::{ClusterSettings, SynchronousMode};
 
 /// Stands in `synchronous_standby_names` when commits must wait and nobody is there. Nobody can have this name: Postgres makes a

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::names::StandbyNames;
-use crate::name::{NodeName, StreamName};
+use crate::types::name::{NodeName, StreamName};
 use crate::wire::ClusterSettings;
 
 /// The standbys that may take over, and how many votes each needs.

@@ -5,9 +5,9 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
 use super::WireError;
-use crate::lsn::Lsn;
-use crate::parameters::value::{Unit, parse_long};
-use crate::time::Millis;
+use crate::postgres::parameters::value::{Unit, parse_long};
+use crate::types::lsn::Lsn;
+use crate::types::time::Millis;
 
 /// Gives a type `parse` and `render`.
 macro_rules! document {

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{WireError, codec};
-use crate::name::{Epoch, NodeName};
+use crate::types::name::{Epoch, NodeName};
 
 /// The newest leadership. Persistent; changed only together with `leader`.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

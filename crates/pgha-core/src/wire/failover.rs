@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::codec;
 use super::{IsoTime, ParseIsoTimeError, WireError};
-use crate::name::NodeName;
+use crate::types::name::NodeName;
 
 /// A change of leader that somebody asked for.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::codec::document;
 use super::member::host_and_port;
-use crate::name::NodeName;
+use crate::types::name::NodeName;
 
 /// The members that may lead in failsafe mode: written by leaders only, under their epoch.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

@@ -5,7 +5,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Value, json};
 
 use super::codec::{self, document};
-use crate::lsn::{Lsn, Timeline};
+use crate::types::lsn::{Lsn, Timeline};
 
 /// Every change of timeline, oldest first.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

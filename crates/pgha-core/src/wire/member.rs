@@ -7,8 +7,8 @@ use serde_json::{Map, Value};
 
 use super::codec::{self, document};
 use super::{MemberRole, MemberState, MemberTags};
-use crate::lsn::{Lsn, Timeline};
-use crate::name::{Epoch, StreamName};
+use crate::types::lsn::{Lsn, Timeline};
+use crate::types::name::{Epoch, StreamName};
 
 /// What a member says of itself. Keys are written in Patroni's order, those without a value are left out.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,7 +63,7 @@ pub struct Member {
     /// pgha's own: something about it keeps it from leading; `GET /pgha` says what.
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "codec::is_false")]
     pub pgha_cannot_lead: bool,
-    /// pgha's own: what its Postgres runs with of [`crate::overrides::CAPACITIES`].
+    /// pgha's own: what its Postgres runs with of [`crate::diagnostics::overrides::CAPACITIES`].
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "BTreeMap::is_empty")]
     pub pgha_capacity: BTreeMap<String, u64>,
     /// pgha's own: names of `postgresql.conf` settings that it has for itself, whatever the cluster's say.

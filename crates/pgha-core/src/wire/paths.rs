@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::name::{ClusterName, NodeName};
+use crate::types::name::{ClusterName, NodeName};
 
 /// A znode of a cluster. Displayed as its path below the cluster's own.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::WireError;
-use crate::name::{NodeName, SystemId};
+use crate::types::name::{NodeName, SystemId};
 
 /// Znode `leader`: the name of the member that leads.
 #[derive(Debug, Clone, PartialEq, Eq)]

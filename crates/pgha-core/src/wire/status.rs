@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use super::WireError;
 use super::codec;
-use crate::lsn::{Lsn, Timeline};
-use crate::name::{NodeName, SlotName};
+use crate::types::lsn::{Lsn, Timeline};
+use crate::types::name::{NodeName, SlotName};
 
 /// How far the leader had written when it last renewed its lease, and which slots it keeps.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

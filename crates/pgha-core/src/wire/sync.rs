@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::WireError;
 use super::codec;
-use crate::name::NodeName;
+use crate::types::name::NodeName;
 
 /// The members that may take over in synchronous mode.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

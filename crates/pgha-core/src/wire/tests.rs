@@ -8,8 +8,8 @@ use serde_json::{Map, Value, json};
 
 use super::rest::{ClusterDocs, FailsafeBody, Lag, Position, RestartBody, SwitchoverBody, ViewRole, Xlog};
 use super::*;
-use crate::lsn::{Lsn, Timeline};
-use crate::name::{ClusterName, Epoch, NodeName};
+use crate::types::lsn::{Lsn, Timeline};
+use crate::types::name::{ClusterName, Epoch, NodeName};
 
 /// Reads and writes; what comes out must be what went in.
 macro_rules! golden {

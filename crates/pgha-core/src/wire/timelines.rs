@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::codec::document;
-use crate::lsn::Timeline;
-use crate::name::NodeName;
+use crate::types::lsn::Timeline;
+use crate::types::name::NodeName;
 
 /// The cluster's timeline, the numbers that are taken, and who began which.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,6 +1,6 @@
 //! Time limits in the inventory, with PostgreSQL's units.
 
-use pgha_core::parameters::value::{Unit, parse_long};
+use pgha_core::postgres::parameters::value::{Unit, parse_long};
 use serde::Deserialize;
 
 /// HAProxy's timers count milliseconds in 31 bits.

@@ -4,8 +4,8 @@ use std::ops::Range;
 use std::path::PathBuf;
 
 use super::sections::SshSection;
-use crate::cluster::{Hop, Login, Way};
-use crate::openssh::{Known, Settings, expand_home};
+use crate::inventory::model::{Hop, Login, Way};
+use crate::ssh::openssh::{Known, Settings, expand_home};
 
 /// Hosts before a host before a host …: `~/.ssh/config` may form a ring.
 const MOST_HOPS: usize = 8;

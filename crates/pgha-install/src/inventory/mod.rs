@@ -3,6 +3,8 @@
 mod duration;
 pub mod edit;
 mod login;
+pub mod model;
+pub(crate) mod network;
 mod paths;
 mod report;
 mod sections;
@@ -10,9 +12,9 @@ mod validate;
 
 use std::path::{Path, PathBuf};
 
-use crate::cluster::{Cluster, Way};
-use crate::openssh::{self, Known};
-use crate::replace;
+use crate::credentials::atomic_file;
+use crate::inventory::model::{Cluster, Way};
+use crate::ssh::openssh::{self, Known};
 
 pub use duration::TimeLimit;
 pub(crate) use paths::unfit;
@@ -38,8 +40,8 @@ pub fn put(path: &Path, before: &str, after: &str) -> std::io::Result<PathBuf> {
     // It may be a link to where it is kept.
     let target = std::fs::canonicalize(path)?;
     let permissions = std::fs::metadata(&target)?.permissions();
-    replace::like(&old, before.as_bytes(), permissions.clone())?;
-    replace::like(&target, after.as_bytes(), permissions)?;
+    atomic_file::like(&old, before.as_bytes(), permissions.clone())?;
+    atomic_file::like(&target, after.as_bytes(), permissions)?;
     Ok(old)
 }
 

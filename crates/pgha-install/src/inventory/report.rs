@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::path::PathBuf;
 
 use annotate_snippets::{AnnotationKind, Group, Level, Renderer, Snippet};
-use pgha_core::nearest::nearest;
+use pgha_core::diagnostics::suggestion::nearest;
 
 /// An inventory that cannot be used.
 #[derive(Debug, thiserror::Error)]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use pgha_core::config::{Clear, Tags, VerifyClient, WatchdogMode};
-use pgha_core::timing::Profile;
+use pgha_core::lease::timing::Profile;
 use serde::Deserialize;
 use toml::Spanned;
 

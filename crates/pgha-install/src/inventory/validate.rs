@@ -5,11 +5,11 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use pgha_core::name::{ClusterName, NodeName};
-use pgha_core::parameters::start::{UnknownHost, misfits};
-use pgha_core::parameters::{Catalog, Checked, Refusal, owned};
-use pgha_core::timing::Timing;
-use pgha_core::{config, hba};
+use pgha_core::lease::timing::Timing;
+use pgha_core::postgres::parameters::start::{UnknownHost, misfits};
+use pgha_core::postgres::parameters::{Catalog, Checked, Refusal, owned};
+use pgha_core::types::name::{ClusterName, NodeName};
+use pgha_core::{config, postgres::hba};
 use toml::Spanned;
 
 use super::login::login;
@@ -18,12 +18,12 @@ use super::report::Problem;
 use super::sections::{
     ArchiveSection, ClusterSection, HaproxySection, HostSection, Inventory, PostgresSection, RestSection, Role, Tls,
 };
-use crate::cluster::{
+use crate::engine::legacy::LegacyAccess;
+use crate::inventory::model::{
     Archive, Cluster, Database, Haproxy, Host, PGBACKREST_PORT, REST_PORT, Rest, WATCHDOG, ZOOKEEPER_PEER_PORTS,
     ZOOKEEPER_TLS_PORT,
 };
-use crate::legacy::LegacyAccess;
-use crate::openssh::{Known, expand_home};
+use crate::ssh::openssh::{Known, expand_home};
 
 /// The one major version that is installed and tested.
 const POSTGRES_VERSION: u16 = 15;

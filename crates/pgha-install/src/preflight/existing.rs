@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::findings::Findings;
-use crate::cluster::{Archive, Cluster, Host};
-use crate::facts::Facts;
+use crate::credentials::pki::Authority;
+use crate::host::facts::Facts;
+use crate::host::manifest::{self, Manifest};
 use crate::inventory::Role;
-use crate::manifest::{self, Manifest};
-use crate::pki::Authority;
-use crate::role::{Blueprint, knows_ensemble, passphrase, paths, units};
+use crate::inventory::model::{Archive, Cluster, Host};
+use crate::roles::{Blueprint, knows_ensemble, passphrase, paths, units};
 
 /// Refuses what would harm it.
 pub(super) fn judge(blueprint: &Blueprint, known: &[(&Host, &Facts)], findings: &mut Findings) {
@@ -197,8 +197,8 @@ fn ensemble(cluster: &Cluster, known: &[(&Host, &Facts)], findings: &mut Finding
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ensemble::Ensemble;
-    use crate::facts::FileFact;
+    use crate::host::ensemble::Ensemble;
+    use crate::host::facts::FileFact;
 
     #[test]
     fn new_servers_do_not_begin_without_the_old_ones() {

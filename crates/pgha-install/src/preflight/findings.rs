@@ -1,6 +1,6 @@
 //! What is found before a run: reasons not to begin, and what is worth saying.
 
-use crate::cluster::Host;
+use crate::inventory::model::Host;
 
 /// A reason not to begin.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::findings::Findings;
-use crate::facts::Facts;
-use crate::legacy::{is_format_1, recorded};
-use crate::role::Blueprint;
-use crate::settings;
+use crate::engine::legacy::{is_format_1, recorded};
+use crate::engine::settings;
+use crate::host::facts::Facts;
+use crate::roles::Blueprint;
 
 pub(super) fn judge(blueprint: &Blueprint, all: &BTreeMap<String, Facts>, findings: &mut Findings) {
     const FIRST: &str = "run `pgha-install` with the unchanged inventory first";

@@ -2,11 +2,11 @@
 //! old name, or look for each other in the old place, do not find each other any more.
 
 use super::findings::Findings;
-use crate::cluster::{Cluster, Host};
-use crate::facts::Facts;
+use crate::host::facts::Facts;
+use crate::host::manifest::Manifest;
 use crate::inventory::Role;
-use crate::manifest::Manifest;
-use crate::role::{Blueprint, had, units};
+use crate::inventory::model::{Cluster, Host};
+use crate::roles::{Blueprint, had, units};
 
 /// Refuses another name or place for what runs.
 pub(super) fn judge(blueprint: &Blueprint, known: &[(&Host, &Facts)], findings: &mut Findings) {

@@ -4,10 +4,10 @@
 use std::path::Path;
 
 use super::findings::{Findings, Refusal};
-use crate::cluster::{Archive, Host};
-use crate::facts::Facts;
+use crate::host::facts::Facts;
+use crate::inventory::model::{Archive, Host};
 use crate::inventory::unfit;
-use crate::role::{Blueprint, paths};
+use crate::roles::{Blueprint, paths};
 
 pub(super) fn judge(blueprint: &Blueprint, known: &[(&Host, &Facts)], findings: &mut Findings) {
     let cluster = &blueprint.cluster;

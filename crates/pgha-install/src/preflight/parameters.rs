@@ -1,10 +1,10 @@
 //! Parameters of the inventory that a host's Postgres does not know. Minor releases add parameters, so the built-in table cannot decide.
 
-use pgha_core::parameters::Catalog;
+use pgha_core::postgres::parameters::Catalog;
 
 use super::findings::Findings;
-use crate::cluster::Host;
-use crate::facts::Facts;
+use crate::host::facts::Facts;
+use crate::inventory::model::Host;
 
 /// A parameter of a newer minor release is only a remark: a refusal would also block the upgrade to that release.
 pub(super) fn judge(host: &Host, facts: &Facts, findings: &mut Findings) {

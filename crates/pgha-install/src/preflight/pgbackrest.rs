@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::cluster::{Archive, Cluster};
-use crate::facts::Facts;
+use crate::host::facts::Facts;
 use crate::inventory::Role;
+use crate::inventory::model::{Archive, Cluster};
 
 /// One line for each host that cannot exchange WAL or backups with the archive host.
 pub(super) fn version_skew(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Vec<String> {
@@ -39,7 +39,7 @@ fn version(facts: &Facts) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::facts::PgbackrestVersions;
+    use crate::host::facts::PgbackrestVersions;
 
     fn skew(member: Facts) -> Vec<String> {
         let hosts = "hosts = [{ name = 'a', roles = ['zookeeper', 'archive'] }, { name = 'b', roles = ['postgres'] }]";

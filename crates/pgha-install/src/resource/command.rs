@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Before, Change, ChangeKind, Resource};
-use crate::facts::{Facts, Probes};
-use crate::operation::Operation;
+use crate::host::facts::{Facts, Probes};
+use crate::host::operation::Operation;
 
 type Guard = Arc<dyn Fn(&Facts, &Before) -> bool + Send + Sync>;
 

@@ -1,10 +1,10 @@
 //! Files and directories: content, mode and owner. Files are replaced as a whole, never edited in place.
 
 use super::{Before, Change, ChangeKind, Danger, Resource};
-use crate::content::Content;
-use crate::diff;
-use crate::facts::{Facts, FileFact, Probes};
-use crate::operation::{Access, Operation, WriteFile};
+use crate::host::content::Content;
+use crate::host::facts::{Facts, FileFact, Probes};
+use crate::host::operation::{Access, Operation, WriteFile};
+use crate::resource::diff;
 
 /// A file.
 #[derive(Debug, Clone)]
@@ -93,7 +93,7 @@ impl File {
         let Some(there) = facts.files.get(&self.path) else {
             return false;
         };
-        let ours = there.text.as_ref().is_some_and(|text| text.contains(crate::render::MARK));
+        let ours = there.text.as_ref().is_some_and(|text| text.contains(crate::roles::templates::MARK));
         self.package.is_some() && !ours && !facts.pristine.contains(&self.path)
     }
 

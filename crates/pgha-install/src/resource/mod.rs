@@ -1,6 +1,7 @@
 //! Resources: the idempotent nouns of an installation. Each knows what to ask a host for, and what to do about the difference.
 
 mod command;
+pub(crate) mod diff;
 mod file;
 mod package;
 mod unit;
@@ -10,8 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use crate::facts::{Facts, Probes};
-use crate::operation::Operation;
+use crate::host::facts::{Facts, Probes};
+use crate::host::operation::Operation;
 
 pub use command::Command;
 pub use file::{Directory, File};

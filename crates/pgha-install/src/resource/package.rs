@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::{Before, Change, ChangeKind, Resource};
-use crate::facts::{Facts, Probes};
-use crate::operation::Operation;
+use crate::host::facts::{Facts, Probes};
+use crate::host::operation::Operation;
 
 /// Packages that are to be installed, in any version.
 #[derive(Debug, Clone)]

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::{Before, Change, ChangeKind, Danger, Resource};
-use crate::facts::{Facts, Probes};
-use crate::operation::{Operation, Verb};
-use crate::script;
+use crate::host::facts::{Facts, Probes};
+use crate::host::operation::{Operation, Verb};
+use crate::host::script;
 
 /// A unit that must never start.
 #[derive(Debug, Clone)]
@@ -167,7 +167,7 @@ impl Resource for Unit {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::facts::{FileFact, UnitFact};
+    use crate::host::facts::{FileFact, UnitFact};
 
     /// What is planned for a unit that runs, was started with `known`, and is to have `a` as its input, which may change in this run.
     fn diff(unit: &Unit, known: Option<&str>, changes: bool) -> Option<String> {

@@ -1,8 +1,8 @@
 //! System users that no package makes for us.
 
 use super::{Before, Change, ChangeKind, Resource};
-use crate::facts::{Facts, Probes};
-use crate::operation::Operation;
+use crate::host::facts::{Facts, Probes};
+use crate::host::operation::Operation;
 
 /// A system user with a group of the same name, without shell or login.
 #[derive(Debug, Clone)]

@@ -9,7 +9,7 @@ use russh::keys::agent::client::AgentClient;
 use russh::keys::{HashAlg, PrivateKeyWithHashAlg, load_secret_key};
 
 use super::keyring::Keyring;
-use crate::cluster::Login;
+use crate::inventory::model::Login;
 
 /// Logs in; on refusal tells what was tried.
 pub(super) async fn log_in<H>(handle: &mut Handle<H>, login: &Login, keyring: &Keyring) -> Result<(), String>

@@ -14,7 +14,7 @@ use super::auth;
 use super::error::SshError;
 use super::keyring::Keyring;
 use super::known_hosts::{self, KnownHosts, Verdict};
-use crate::cluster::Login;
+use crate::inventory::model::Login;
 
 /// How long a host may take to begin with SSH.
 const SPEAK: Duration = Duration::from_secs(15);

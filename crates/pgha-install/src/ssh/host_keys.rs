@@ -9,8 +9,8 @@ use russh::keys::{HashAlg, PublicKey};
 use super::error::SshError;
 use super::known_hosts::{self, KnownHosts};
 use super::session::Session;
-use crate::cluster::Host;
-use crate::replace;
+use crate::credentials::atomic_file;
+use crate::inventory::model::Host;
 
 /// Prints the keys that the host's own sshd shows, as `known_hosts` has them: files may have changed since it was started.
 const SCRIPT: &str = r#"at=$("$(command -v sshd || echo /usr/sbin/sshd)" -T 2>/dev/null | sed -n 's/^listenaddress //p' | head -n 1)
@@ -58,7 +58,7 @@ impl Record {
     pub fn write(&self, file: &Path) -> io::Result<()> {
         let permissions = std::fs::metadata(file)?.permissions();
         // It may be a link into somebody's collection.
-        replace::like(&std::fs::canonicalize(file)?, self.text.as_bytes(), permissions)
+        atomic_file::like(&std::fs::canonicalize(file)?, self.text.as_bytes(), permissions)
     }
 }
 

@@ -6,9 +6,10 @@ mod error;
 pub mod host_keys;
 mod keyring;
 pub mod known_hosts;
+pub mod openssh;
 mod output;
+mod route;
 mod session;
-mod way;
 
 pub use connection::Trust;
 pub use error::SshError;

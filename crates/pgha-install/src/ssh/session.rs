@@ -13,8 +13,8 @@ use super::connection::Trust;
 use super::error::SshError;
 use super::keyring::Keyring;
 use super::output::{BEGIN, Output, Stream};
-use super::way::{Connection, connect};
-use crate::cluster::Host;
+use super::route::{Connection, connect};
+use crate::inventory::model::Host;
 
 /// Connections to one host.
 pub struct Session {

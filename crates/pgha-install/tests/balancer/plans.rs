@@ -4,18 +4,18 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use pgha_core::config::Config;
-use pgha_install::cluster::Leaving;
-use pgha_install::content::Content;
-use pgha_install::facts::{Facts, FileFact};
+use pgha_install::credentials::pki::Pki;
+use pgha_install::credentials::secrets::Secrets;
+use pgha_install::engine::plan::HostPlan;
+use pgha_install::host::content::Content;
+use pgha_install::host::facts::{Facts, FileFact};
+use pgha_install::host::operation::Operation;
 use pgha_install::inventory;
-use pgha_install::operation::Operation;
-use pgha_install::pki::Pki;
-use pgha_install::plan::HostPlan;
-use pgha_install::programs::Programs;
-use pgha_install::render::Templates;
+use pgha_install::inventory::model::Leaving;
 use pgha_install::resource::Danger;
-use pgha_install::role::{Blueprint, HAPROXY_DEFAULTS};
-use pgha_install::secrets::Secrets;
+use pgha_install::roles::binaries::Programs;
+use pgha_install::roles::templates::Templates;
+use pgha_install::roles::{Blueprint, HAPROXY_DEFAULTS};
 
 pub(crate) const HOSTS: &str = r#"hosts = [
     { name = "db1", address = "10.77.0.11", roles = ["postgres", "zookeeper"] },

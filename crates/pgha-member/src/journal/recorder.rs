@@ -1,6 +1,6 @@
 //! Notes what a member is told in a turn, and what it asks for.
 
-use pgha_core::time::Instant;
+use pgha_core::types::time::Instant;
 
 use super::Step;
 use crate::member::{Came, Effect, Member};

@@ -8,24 +8,24 @@ use crate::member::{Look, Member as Stepped};
 use crate::promise::Promises;
 use crate::snapshot::Stored;
 use crate::transaction::{Step as Change, Transaction};
+use pgha_core::decide::rejoin_method::RejoinStep;
 use pgha_core::decide::{
     Backoff, Candidate, CheckpointOrder, DiskTrouble, Electorate, Following, Leading, SlotCopying, Stall,
 };
-use pgha_core::failure::{Class, Failure};
+use pgha_core::diagnostics::failure::{Class, Failure};
+use pgha_core::diagnostics::overrides::{Expected, Origin, RunningSetting};
 use pgha_core::lease::Lease;
-use pgha_core::lsn::{Switch, Timeline, TimelineHistory};
-use pgha_core::name::{Epoch, NodeName, SystemId};
+use pgha_core::lease::renewal::LastRenewal;
+use pgha_core::lease::timing::Timing;
 use pgha_core::observation::Places;
 use pgha_core::observation::{
     Attachment, Cluster, DataDirHistory, Death, Disk, EndedJob, Ensemble, Failing, History, JobKind, Leader, Member,
     Outcome, PeerAnswers, PeerPosition, Primary, Promise, Request, Running, RunningJob, Sender, Slot, Slots, Standby,
     Watchdog,
 };
-use pgha_core::overrides::{Expected, Origin, RunningSetting};
-use pgha_core::rejoin::RejoinStep;
-use pgha_core::renewal::LastRenewal;
 use pgha_core::sync::Form;
-use pgha_core::timing::Timing;
+use pgha_core::types::lsn::{Switch, Timeline, TimelineHistory};
+use pgha_core::types::name::{Epoch, NodeName, SystemId};
 use pgha_core::wire::{
     ClusterSettings, Document, EpochRecord, FailoverRequest, FailsafeRecord, Initialize, IsoTime, Status, SyncRecord,
     Znode,
@@ -242,7 +242,7 @@ fn memory() -> Memory {
         away: [(name("db-3").slot(), Instant(1))].into(),
         disk: Some(DiskTrouble { since: Instant(3), stuck: Instant(3), flushed: Some(Lsn(4)) }),
         slot_copies: [(
-            pgha_core::name::SlotName::parse("cdc").unwrap(),
+            pgha_core::types::name::SlotName::parse("cdc").unwrap(),
             SlotCopying { missing: Some(Instant(7)), ordered: Some(Instant(8)) },
         )]
         .into(),

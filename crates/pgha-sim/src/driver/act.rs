@@ -2,8 +2,8 @@
 
 use std::rc::Rc;
 
-use pgha_core::action::Action;
-use pgha_core::name::NodeName;
+use pgha_core::decide::action::Action;
+use pgha_core::types::name::NodeName;
 use pgha_member::acknowledgement::Acknowledgement;
 use pgha_member::member::Came;
 use pgha_member::transaction::{Proof, Transaction};

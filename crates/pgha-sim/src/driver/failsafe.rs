@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use pgha_core::name::{Epoch, NodeName};
 use pgha_core::observation::{PeerAnswers, PeerPosition};
+use pgha_core::types::name::{Epoch, NodeName};
 use pgha_member::deadlines::PEERS;
 use pgha_member::member::Came;
 

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use pgha_core::failure::{Class, Failure};
-use pgha_core::lsn::Timeline;
-use pgha_core::name::{Epoch, SlotName};
+use pgha_core::diagnostics::failure::{Class, Failure};
 use pgha_core::observation::{ControlState, JobKind, Outcome, RunningJob};
-use pgha_core::time::Instant;
+use pgha_core::types::lsn::Timeline;
+use pgha_core::types::name::{Epoch, SlotName};
+use pgha_core::types::time::Instant;
 use pgha_member::member::Came;
 
 use super::state::{Job, Late, Work};

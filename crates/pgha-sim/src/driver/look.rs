@@ -3,14 +3,14 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use pgha_core::failure::{Class, Failure, SILENT};
+use pgha_core::diagnostics::failure::{Class, Failure, SILENT};
 use pgha_core::lease::Lease;
-use pgha_core::lsn::Lsn;
+use pgha_core::lease::renewal::Renewal;
 use pgha_core::observation::{
     Attachment, DataDirHistory, Dcs, EndedJob, Failing, JobKind, Observation, Outcome, Postgres, Primary, Refusal,
     Role, Running, Sender, Shortage, Standby, SynchronousCommit, Watchdog,
 };
-use pgha_core::renewal::Renewal;
+use pgha_core::types::lsn::Lsn;
 use pgha_member::deadlines::look_within;
 use pgha_member::member::Look;
 

@@ -11,13 +11,13 @@ mod state;
 
 use std::sync::Arc;
 
-use pgha_core::action::Action;
 use pgha_core::config::Tags;
+use pgha_core::decide::action::Action;
 use pgha_core::decide::{Leading, Memory, Settings};
+use pgha_core::diagnostics::reason::{Reason, Severity};
 use pgha_core::lease::Lease;
-use pgha_core::reason::{Reason, Severity};
-use pgha_core::renewal::RenewalTracker;
-use pgha_core::time::{Instant, Millis};
+use pgha_core::lease::renewal::RenewalTracker;
+use pgha_core::types::time::{Instant, Millis};
 use pgha_core::wire;
 use pgha_member::acknowledgement::Acknowledgement;
 use pgha_member::announcement::Standing;
@@ -115,7 +115,7 @@ impl World {
     }
 
     /// The timings that decisions are made with. A mutant has others than the world.
-    fn timing_of_agents(&self) -> pgha_core::timing::Timing {
+    fn timing_of_agents(&self) -> pgha_core::lease::timing::Timing {
         let mut timing = self.timing;
         if self.mutant.is_some_and(Mutant::is_without_margins) {
             timing.guard = Millis(1);

@@ -2,8 +2,8 @@
 //!
 //! Source: docs/internals/safety.md, A2.
 
+use pgha_core::diagnostics::reason::Reason;
 use pgha_core::observation::Dcs;
-use pgha_core::reason::Reason;
 
 use super::Violation;
 use crate::world::World;

@@ -2,7 +2,7 @@
 //!
 //! Source: docs/internals/safety.md, A1.
 
-use pgha_core::reason::Reason;
+use pgha_core::diagnostics::reason::Reason;
 
 use super::Violation;
 use crate::time::Span;

@@ -4,7 +4,7 @@
 //! a logical one each member that may lead has a copy. What was confirmed before the faults were over is known everywhere at the end:
 //! positions go from the primary to ZooKeeper to its standbys, once a heartbeat each, and decoding may take its time.
 
-use pgha_core::name::SlotName;
+use pgha_core::types::name::SlotName;
 
 use crate::world::World;
 

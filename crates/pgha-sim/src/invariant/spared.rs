@@ -3,7 +3,7 @@
 //! Source: "too many" is the answer of a server that serves the sessions that it has. A primary is fenced for its lease, for its
 //! disk, or because somebody asked for that.
 
-use pgha_core::reason::Reason;
+use pgha_core::diagnostics::reason::Reason;
 
 use super::Violation;
 use crate::world::World;

@@ -2,7 +2,7 @@
 //!
 //! Source: "Timelines" in the PostgreSQL manual: `recovery_target_timeline = latest` follows the newest timeline in the archive.
 
-use pgha_core::lsn::Timeline;
+use pgha_core::types::lsn::Timeline;
 
 use super::Violation;
 use crate::model::wal::Position;

@@ -3,7 +3,7 @@
 //! Source: docs/reference/cluster-settings.md, `synchronous_mode_strict`: commits wait also when there is no standby. A standby that has left has
 //! every commit that was acknowledged, for as long as none is acknowledged without another on record.
 
-use pgha_core::action::{Action, Write};
+use pgha_core::decide::action::{Action, Write};
 use pgha_core::observation::{Postgres, Role};
 use pgha_core::sync::StandbyNames;
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use pgha_core::lsn::Timeline;
 use pgha_core::observation::Lineage;
+use pgha_core::types::lsn::Timeline;
 
 use super::wal::{BranchId, Position, Wal};
 use crate::time::{Span, Time};

@@ -1,7 +1,7 @@
 //! A consumer that reads through a permanent slot.
 
-use pgha_core::name::SlotName;
 use pgha_core::observation::PermanentSlot;
+use pgha_core::types::name::SlotName;
 
 use crate::event::Who;
 use crate::model::wal::{Position, Wal};

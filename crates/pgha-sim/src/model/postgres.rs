@@ -5,10 +5,10 @@
 
 use std::collections::VecDeque;
 
-use pgha_core::lsn::{Lsn, Timeline};
-use pgha_core::name::{StreamName, SystemId};
 use pgha_core::observation::{Control, ControlState, DataDirHistory};
 use pgha_core::sync::Form;
+use pgha_core::types::lsn::{Lsn, Timeline};
+use pgha_core::types::name::{StreamName, SystemId};
 
 use super::slots::{Slots, Users};
 use super::wal::{Position, Wal};

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use pgha_core::lsn::Lsn;
-use pgha_core::name::SlotName;
 use pgha_core::observation;
+use pgha_core::types::lsn::Lsn;
+use pgha_core::types::name::SlotName;
 
 /// `max_slot_wal_keep_size`.
 const MOST: u64 = 30_000;

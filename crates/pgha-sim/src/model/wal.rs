@@ -1,7 +1,7 @@
 //! The write-ahead log as it really is: a tree. Postgres knows its parts only by numbers, which two of them may share.
 
-use pgha_core::lsn::{Lsn, Switch, Timeline, TimelineHistory};
-use pgha_core::name::SystemId;
+use pgha_core::types::lsn::{Lsn, Switch, Timeline, TimelineHistory};
+use pgha_core::types::name::SystemId;
 
 /// A branch of the tree: what one member wrote after one promotion (or after `initdb`).
 pub type BranchId = u16;

@@ -10,7 +10,7 @@ mod tree;
 
 use std::rc::Rc;
 
-use pgha_core::name::NodeName;
+use pgha_core::types::name::NodeName;
 use pgha_member::decode::Decoder;
 
 pub use self::damage::{Damage, put};

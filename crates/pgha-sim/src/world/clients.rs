@@ -1,6 +1,6 @@
 //! Clients that write, and what they are told.
 
-use pgha_core::name::Epoch;
+use pgha_core::types::name::Epoch;
 
 use crate::event::{Event, Who};
 use crate::invariant;

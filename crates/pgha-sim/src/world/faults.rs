@@ -1,9 +1,9 @@
 //! Faults as they begin and end.
 
 use jiff::Timestamp;
-use pgha_core::name::NodeName;
+use pgha_core::lease::supervision;
 use pgha_core::observation::Request;
-use pgha_core::supervision;
+use pgha_core::types::name::NodeName;
 use pgha_core::wire::{ClusterConfig, ClusterSettings, FailoverRequest, IsoTime, SynchronousMode, Znode};
 use pgha_member::transaction::{Step, Transaction};
 

@@ -1,7 +1,7 @@
 //! What the test logins of an agent find.
 
 use pgha_core::observation::{LoginCause, LoginFailure, Postgres};
-use pgha_core::time::Millis;
+use pgha_core::types::time::Millis;
 
 use crate::time::Span;
 use crate::world::World;

@@ -1,6 +1,6 @@
 //! What a host has beside its agent and its Postgres: the guard, the kernel watchdog, and power.
 
-use pgha_core::time::Instant;
+use pgha_core::types::time::Instant;
 
 use crate::event::{Event, Who};
 use crate::invariant;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use pgha_core::decide::KnownCluster;
-use pgha_core::lsn::{Lsn, Timeline};
 use pgha_core::observation::{DataDirHistory, Request};
+use pgha_core::types::lsn::{Lsn, Timeline};
 use pgha_core::wire::{Initialize, SynchronousMode, Znode};
 use pgha_member::transaction::Transaction;
 

@@ -1,7 +1,7 @@
 //! Postgres as a process: it starts, is promoted, stops and dies.
 
-use pgha_core::lsn::Timeline;
 use pgha_core::observation::ControlState;
+use pgha_core::types::lsn::Timeline;
 
 use crate::driver::Agent;
 use crate::event::{Event, Who};

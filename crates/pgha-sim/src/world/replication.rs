@@ -1,7 +1,7 @@
 //! WAL on its way to standbys, and their confirmations.
 
-use pgha_core::failure::{Class, Failure};
-use pgha_core::name::StreamName;
+use pgha_core::diagnostics::failure::{Class, Failure};
+use pgha_core::types::name::StreamName;
 
 use crate::event::{Event, Who};
 use crate::invariant::Violation;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use pgha_core::name::SlotName;
+use pgha_core::types::name::SlotName;
 
 use crate::event::{Event, Who};
 use crate::invariant;

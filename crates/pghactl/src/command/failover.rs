@@ -1,7 +1,7 @@
 //! `failover`: somebody else leads, whoever did.
 
-use pgha_core::name::NodeName;
-use pgha_core::reason::Reason;
+use pgha_core::diagnostics::reason::Reason;
+use pgha_core::types::name::NodeName;
 use pgha_core::wire::rest::{PghaStatus, SwitchoverBody, ViewRole};
 
 use super::members::{leader_name, show_members};

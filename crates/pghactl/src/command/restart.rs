@@ -1,6 +1,6 @@
 //! `restart MEMBER`.
 
-use pgha_core::name::NodeName;
+use pgha_core::types::name::NodeName;
 use pgha_core::wire::rest::RestartBody;
 
 use super::members::show_members;

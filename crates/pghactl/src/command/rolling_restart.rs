@@ -9,8 +9,8 @@ mod whole;
 use std::time::Duration;
 
 use pgha_client::ClientError;
-use pgha_core::name::NodeName;
-use pgha_core::time::Millis;
+use pgha_core::types::name::NodeName;
+use pgha_core::types::time::Millis;
 use pgha_core::wire::rest::{RestartBody, SwitchoverBody};
 use tokio::time::{Instant, sleep};
 

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use pgha_client::{Answer, Client};
-use pgha_core::name::NodeName;
+use pgha_core::types::name::NodeName;
 use pgha_core::wire::rest::{MemberView, SwitchoverBody};
 
 use super::members::{leader_name, show_members};

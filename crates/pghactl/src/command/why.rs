@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use pgha_client::Client;
-use pgha_core::name::NodeName;
+use pgha_core::types::name::NodeName;
 use pgha_core::wire::PghaStatus;
 use pgha_core::wire::rest::{ClusterView, MemberView};
 use serde_json::{Value, json};

@@ -1,6 +1,6 @@
 //! Tables that patronictl 4.1.5 printed for the same clusters.
 
-use pgha_core::name::SystemId;
+use pgha_core::types::name::SystemId;
 use pgha_core::wire::ClusterView;
 
 use super::*;

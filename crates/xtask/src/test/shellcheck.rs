@@ -9,12 +9,12 @@ use crate::shell;
 /// Never add to this list.
 const EXEMPT: [&str; 14] = [
     ".ci/run",
-    "crates/pgha-agent/src/postgres/restore_gate.sh",
-    "crates/pgha-core/src/parameters/postgresql-15.sh",
-    "crates/pgha-install/src/facts.sh",
-    "crates/pgha-install/src/maintenance.sh",
-    "crates/pgha-install/src/survey.sh",
-    "crates/pgha-install/src/zookeeper.sh",
+    "crates/pgha-agent/src/postgres/config/restore_gate.sh",
+    "crates/pgha-core/src/postgres/parameters/postgresql-15.sh",
+    "crates/pgha-install/src/host/scripts/facts.sh",
+    "crates/pgha-install/src/host/scripts/maintenance.sh",
+    "crates/pgha-install/src/host/scripts/survey.sh",
+    "crates/pgha-install/src/host/scripts/zookeeper.sh",
     "crates/pgha-lab/image/customise.sh",
     "crates/pgha-lab/image/machine.sh",
     "units/lib/archive-check",

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::lsn::Lsn;
-use crate::name::NodeName;
+use crate::diagnostics::reason::Reason;
 use crate::observation::{Dcs, Observation, Request};
-use crate::reason::Reason;
-use crate::time::{Instant, Millis};
+use crate::types::lsn::Lsn;
+use crate::types::name::NodeName;
+use crate::types::time::{Instant, Millis};
 
 /// Under heavy load a healthy standby is always many bytes behind. It counts as caught up if it is no further behind in time than this.
 const RECENT: Millis = Millis(500);

@@ -5,11 +5,11 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use super::super::logins;
 use super::super::view::{Verdict, View};
 use super::replay_lag::{self, Readiness};
-use crate::action::{Action, Write};
-use crate::name::NodeName;
+use crate::decide::action::{Action, Write};
+use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, JobKind, Member, Primary, RunningJob};
-use crate::reason::Reason;
-use crate::time::Instant;
+use crate::types::name::NodeName;
+use crate::types::time::Instant;
 use crate::wire::Initialize;
 
 /// A slow action of a leader that another member should not wait for any longer.

@@ -4,12 +4,12 @@ use std::collections::btree_set::Difference;
 
 use super::super::slots;
 use super::super::view::{SETTLING, Verdict, View};
-use crate::action::{Action, Write};
-use crate::name::NodeName;
+use crate::decide::action::{Action, Write};
+use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, Member, Primary, Running};
-use crate::reason::Reason;
 use crate::sync::{self, Step};
-use crate::time::Millis;
+use crate::types::name::NodeName;
+use crate::types::time::Millis;
 use crate::wire::{ClusterSettings, SyncRecord};
 
 /// While commits wait for nobody and somebody could come, look again after this: until then one loss is a loss.

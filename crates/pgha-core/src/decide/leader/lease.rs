@@ -1,11 +1,11 @@
 //! What keeps a leadership alive, and what gives it back.
 
 use super::super::view::{Verdict, View};
-use crate::action::{Action, Write};
-use crate::name::{NodeName, SlotName};
+use crate::decide::action::{Action, Write};
+use crate::diagnostics::reason::Reason;
 use crate::observation::{Dcs, Postgres, Role, Watchdog};
-use crate::reason::Reason;
-use crate::time::Millis;
+use crate::types::name::{NodeName, SlotName};
+use crate::types::time::Millis;
 
 /// The next renewal, if it is due.
 pub(in crate::decide) fn renewal(view: &View<'_>) -> Vec<Action> {

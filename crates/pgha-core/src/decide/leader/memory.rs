@@ -4,16 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::super::lately::Longest;
+use super::super::recent_maximum::Longest;
 use super::super::settings::Settings;
 use super::super::stall::Stall;
 use super::catch_up::CatchUp;
-use crate::lsn::Lsn;
-use crate::name::{NodeName, StreamName};
+use crate::lease::timing::Timing;
 use crate::observation::{Cluster, Dcs, Observation, Postgres, Primary, Sender};
 use crate::sync::SyncBarrier;
-use crate::time::Instant;
-use crate::timing::Timing;
+use crate::types::lsn::Lsn;
+use crate::types::name::{NodeName, StreamName};
+use crate::types::time::Instant;
 
 /// What a leader remembers from one decision to the next.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

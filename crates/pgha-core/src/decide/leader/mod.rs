@@ -27,9 +27,9 @@ pub(super) use serving::before_shutdown;
 use std::ops::ControlFlow::{Break, Continue};
 
 use super::view::{Verdict, View};
-use crate::action::{Action, Write};
+use crate::decide::action::{Action, Write};
+use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, JobKind, Postgres, Refusal, Request, Role};
-use crate::reason::Reason;
 use crate::wire::Initialize;
 
 pub(super) fn decide(view: View<'_>, cluster: &Cluster, is_my_session: bool) -> Verdict {

@@ -4,10 +4,10 @@ use std::cmp::Reverse;
 
 use super::super::view::View;
 use super::catch_up::{CatchUp, megabytes};
-use crate::lsn::Lsn;
-use crate::name::NodeName;
 use crate::observation::{Cluster, Primary};
-use crate::time::Millis;
+use crate::types::lsn::Lsn;
+use crate::types::name::NodeName;
+use crate::types::time::Millis;
 use crate::wire::{FailoverRequest, SynchronousMode};
 
 /// The wait ends if the lag has not shrunk for this long. A standby that receives no WAL reports its replay position only every 10 s

@@ -10,12 +10,12 @@ use super::handover::{failing_host, fit_members, requested};
 use super::housekeeping::housekeeping;
 use super::lease::{next_look, renewal};
 use super::replay_lag::{self, Readiness};
-use crate::action::{Action, Write};
-use crate::lsn::Timeline;
-use crate::name::NodeName;
+use crate::decide::action::{Action, Write};
+use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, Dcs, JobKind, Postgres, Primary, Request, Role, Running};
-use crate::reason::Reason;
-use crate::time::Millis;
+use crate::types::lsn::Timeline;
+use crate::types::name::NodeName;
+use crate::types::time::Millis;
 use crate::wire::{Initialize, SyncRecord};
 
 /// A member that is away for so many leases is not counted on any more; until then its word is needed.

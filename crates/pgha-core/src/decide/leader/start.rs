@@ -6,13 +6,13 @@ use super::super::slots;
 use super::super::view::{SETTLING, Verdict, View};
 use super::handover::{due_request, has_failover_candidate, start_is_overdue};
 use super::lease::{arming, killing_and_leaving, leaving};
-use crate::action::{Action, StartAs, Write};
+use crate::decide::action::{Action, StartAs, Write};
+use crate::diagnostics::reason::Reason;
 use crate::lease::Lease;
-use crate::lsn::Timeline;
 use crate::observation::{Cluster, Control, ControlState, JobKind, Request, Standby};
-use crate::reason::Reason;
 use crate::sync::StandbyNames;
-use crate::time::Millis;
+use crate::types::lsn::Timeline;
+use crate::types::time::Millis;
 use crate::wire::{Initialize, SyncRecord};
 
 /// Postgres is at rest under my leadership: it died, was stopped to hand over, or was never started.

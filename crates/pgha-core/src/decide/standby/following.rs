@@ -2,15 +2,15 @@
 
 use super::super::slots;
 use super::super::view::{SOON, Verdict, View};
-use super::halt::{Halt, standing_still};
 use super::rejoin::diverged;
+use super::stalled_replication::{Halt, standing_still};
 use super::upstream::redirected;
-use crate::action::Action;
-use crate::name::NodeName;
+use crate::decide::action::Action;
+use crate::decide::rejoin_method;
+use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, Request, Running, Standby};
-use crate::reason::Reason;
-use crate::rejoin;
-use crate::time::Millis;
+use crate::types::name::NodeName;
+use crate::types::time::Millis;
 
 /// A restartpoint that was ordered shows its effect within this.
 const RESTARTPOINT: Millis = Millis::from_secs(5);
@@ -41,7 +41,7 @@ pub(super) fn following(
     }
     let source = cluster.members.get(leader);
     let parted = source.and_then(|source| {
-        rejoin::standby_has_parted(
+        rejoin_method::standby_has_parted(
             running.timeline,
             standby,
             &view.obs.data_dir_history,
@@ -65,7 +65,7 @@ pub(super) fn following(
     if parted == Some(true) {
         return diverged(view, cluster, leader);
     }
-    if !standby.streaming && rejoin::awaits_record(&view.obs.data_dir_history, &cluster.history) {
+    if !standby.streaming && rejoin_method::awaits_record(&view.obs.data_dir_history, &cluster.history) {
         return view.say(Reason::WaitingForHistory { leader: leader.clone() }, vec![]).within(SOON);
     }
     // A standby that commits wait for stays until another one takes its place.

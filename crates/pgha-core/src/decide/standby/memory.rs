@@ -4,10 +4,10 @@ use serde::{Deserialize, Serialize};
 
 use super::super::settings::Settings;
 use super::super::stall::Stall;
-use crate::name::NodeName;
+use crate::decide::rejoin_method::RejoinStep;
 use crate::observation::{Disk, Observation, Postgres};
-use crate::rejoin::RejoinStep;
-use crate::time::{Instant, Millis};
+use crate::types::name::NodeName;
+use crate::types::time::{Instant, Millis};
 
 /// A member that does not hand WAL on is tried again after so many standstills.
 const RELAY_SUSPENDED_FOR: u64 = 12;

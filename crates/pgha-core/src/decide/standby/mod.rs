@@ -8,24 +8,24 @@
 //! | `rejoin` | the way back: start, rewind, copy |
 
 mod following;
-mod halt;
 pub(super) mod memory;
 mod rejoin;
+mod stalled_replication;
 mod upstream;
 
 use std::ops::ControlFlow::{Break, Continue};
 
 use self::following::following;
-use self::halt::{Halt, mute, standing_still};
 use self::rejoin::{ENDS, back, copy, diverged};
+use self::stalled_replication::{Halt, mute, standing_still};
 use self::upstream::{is_unsure_of_upstream, redirected, upstream};
 use super::logins;
 use super::view::{SOON, Verdict, View};
-use crate::action::Action;
-use crate::name::NodeName;
+use crate::decide::action::Action;
+use crate::decide::rejoin_method::RejoinStep;
+use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, JobKind, Postgres, Request, Role};
-use crate::reason::Reason;
-use crate::rejoin::RejoinStep;
+use crate::types::name::NodeName;
 use crate::wire::Initialize;
 
 pub(super) fn decide(view: View<'_>, cluster: &Cluster, leader: &NodeName) -> Verdict {
@@ -78,10 +78,10 @@ pub(super) fn decide(view: View<'_>, cluster: &Cluster, leader: &NodeName) -> Ve
             Role::Primary(_) => view.say(Reason::Deposed { by: leader.clone() }, vec![Action::Fence]),
         },
         (Postgres::Starting { .. }, Some(source)) if view.memory.following.followed != upstream => {
-            if crate::rejoin::starts_parted(&obs.data_dir_history, source, &cluster.history) {
+            if crate::decide::rejoin_method::starts_parted(&obs.data_dir_history, source, &cluster.history) {
                 return diverged(view, cluster, leader);
             }
-            if crate::rejoin::awaits_record(&obs.data_dir_history, &cluster.history) {
+            if crate::decide::rejoin_method::awaits_record(&obs.data_dir_history, &cluster.history) {
                 return view.say(Reason::WaitingForHistory { leader: leader.clone() }, vec![]).within(SOON);
             }
             // It may need WAL that only this leader has to come up at all.

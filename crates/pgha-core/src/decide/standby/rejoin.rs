@@ -4,12 +4,12 @@ use super::super::memory::Backoff;
 use super::super::topology;
 use super::super::view::{SOON, Verdict, View};
 use super::upstream::upstream;
-use crate::action::{Action, StartAs};
-use crate::failure::Class;
-use crate::name::NodeName;
+use crate::decide::action::{Action, StartAs};
+use crate::decide::rejoin_method::{self, Plan, RejoinStep};
+use crate::diagnostics::failure::Class;
+use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, Control, JobKind, Member};
-use crate::reason::Reason;
-use crate::rejoin::{self, Plan, RejoinStep};
+use crate::types::name::NodeName;
 
 /// Postgres may end so often of its data, as far as anybody can tell, before that is given up.
 pub(super) const ENDS: u32 = 5;
@@ -40,7 +40,7 @@ pub(super) fn back(
         view.memory.following.escalate_to(view.memory.following.attempted.next().max(RejoinStep::Rewind));
         return view.say(reason, vec![]).within(SOON);
     }
-    let plan = rejoin::plan(
+    let plan = rejoin_method::plan(
         control,
         &view.obs.data_dir_history,
         view.me(),

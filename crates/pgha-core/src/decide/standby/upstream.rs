@@ -4,10 +4,10 @@ use std::borrow::Cow;
 
 use super::super::topology;
 use super::super::view::{SOON, Verdict, View};
-use crate::action::Action;
-use crate::name::NodeName;
+use crate::decide::action::Action;
+use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, Member};
-use crate::reason::Reason;
+use crate::types::name::NodeName;
 
 /// Where this member streams from: by its own tags, which its znode may not show yet.
 pub(super) fn upstream(view: &View<'_>, cluster: &Cluster, leader: &NodeName) -> Option<NodeName> {

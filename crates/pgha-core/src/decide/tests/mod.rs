@@ -1,20 +1,20 @@
 //! The rules, one situation at a time, a file for each family; what they all begin with is here.
 
 mod any;
+mod bootstrap;
 mod fence;
 mod handover;
 mod leader;
 mod logins;
-mod making;
 mod pause;
 mod preference;
 mod replay_lag;
-mod silence;
 mod slots;
 mod standby;
 mod sync;
 mod told;
 mod vacant;
+mod zookeeper_outage;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,23 +23,23 @@ use jiff::Timestamp;
 use proptest::prelude::*;
 
 use super::*;
-use crate::action::{Lapsed, StartAs};
-use crate::failure::{Class, Failure};
+use crate::decide::action::{Lapsed, StartAs};
+use crate::decide::rejoin_method::RejoinStep;
+use crate::diagnostics::failure::{Class, Failure};
+use crate::diagnostics::overrides::{Expected, Origin, RunningSetting};
 use crate::lease::Lease;
-use crate::lsn::{Lsn, Switch, Timeline, TimelineHistory};
-use crate::name::{Epoch, NodeName, SlotName, StreamName, SystemId};
+use crate::lease::renewal::LastRenewal;
+use crate::lease::timing::Timing;
 use crate::observation::Places;
 use crate::observation::{
     Attachment, Cluster, Control, ControlState, DataDirHistory, Death, Disk, EndedJob, Ensemble, Failing, History,
     JobKind, Leader, Member, Outcome, PeerAnswers, PeerPosition, PermanentSlot, Postgres, Primary, Promise, Refusal,
     Request, Role, Running, RunningJob, Sender, Shortage, Slot, Slots, Standby, SynchronousCommit, Watchdog,
 };
-use crate::overrides::{Expected, Origin, RunningSetting};
-use crate::rejoin::RejoinStep;
-use crate::renewal::LastRenewal;
 use crate::sync::{Form, StandbyNames};
-use crate::time::Instant;
-use crate::timing::Timing;
+use crate::types::lsn::{Lsn, Switch, Timeline, TimelineHistory};
+use crate::types::name::{Epoch, NodeName, SlotName, StreamName, SystemId};
+use crate::types::time::Instant;
 use crate::wire::{
     ClusterConfig, ClusterSettings, Document, EpochRecord, FailoverRequest, FailsafeRecord, Initialize, IsoTime,
     Status, SyncRecord, SynchronousMode,
@@ -290,7 +290,7 @@ fn short_standby() -> Postgres {
 
 /// The text of each finding.
 fn found(memory: &Memory, obs: &Observation) -> Vec<String> {
-    crate::finding::findings(&settings(), memory, obs).iter().map(ToString::to_string).collect()
+    crate::diagnostics::finding::findings(&settings(), memory, obs).iter().map(ToString::to_string).collect()
 }
 
 const CLASSES: [Class; 6] =

@@ -54,8 +54,10 @@ fn a_slot_is_not_asked_for_without_a_place() {
     assert_eq!(decided(&obs).actions, [Action::CreateSlots([name("fourth").slot()].into())]);
     obs.places = Some(places(3, 3));
     assert_eq!(said(&obs), ["leading"]);
-    let found: Vec<String> =
-        crate::finding::findings(&settings(), &Memory::default(), &obs).iter().map(ToString::to_string).collect();
+    let found: Vec<String> = crate::diagnostics::finding::findings(&settings(), &Memory::default(), &obs)
+        .iter()
+        .map(ToString::to_string)
+        .collect();
     let shows = |words: &str| found.iter().any(|text| text.contains(words));
     assert!(shows("all 3 replication slots are taken: fourth, third cannot stream"), "{found:?}");
     assert!(shows("nobody uses: backup"), "{found:?}");
@@ -413,7 +415,7 @@ fn a_permanent_member_slot_is_not_kept_where_it_would_never_advance() {
 fn a_permanent_member_slot_counts_once_against_capacity() {
     let all = with_member_slots("me", &["me", "peer", "gone"]);
     let unconfigured = Cluster { config: cluster(Some("me")).config, ..all.clone() };
-    assert_eq!(crate::places::needed(&all), crate::places::needed(&unconfigured));
+    assert_eq!(crate::postgres::capacity::needed(&all), crate::postgres::capacity::needed(&unconfigured));
     let created = |free: u32| {
         let obs = Observation { places: Some(places(free, 0)), ..holding(&all, &[]) };
         decided(&obs).actions.into_iter().find(|action| matches!(action, Action::CreateSlots(_)))

@@ -12,7 +12,7 @@ fn a_value_of_pghas_own_that_waits_for_a_restart_is_told_with_its_cost() {
         origin: Origin::Agent,
         needs_restart: true,
     }];
-    let found = crate::finding::findings(&settings(), &Memory::default(), &obs);
+    let found = crate::diagnostics::finding::findings(&settings(), &Memory::default(), &obs);
     let found: Vec<String> = found.iter().map(ToString::to_string).collect();
     assert!(matches!(&found[..], [text] if text.contains("no WAL is archived")), "{found:?}");
 }

@@ -1,7 +1,7 @@
 //! Which member takes over.
 
 use super::*;
-use crate::renewal::RenewalId;
+use crate::lease::renewal::RenewalId;
 
 #[test]
 fn the_only_synchronous_standby_takes_over_without_asking() {

@@ -3,10 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::super::settings::Settings;
-use super::signs::Signs;
-use crate::name::{Epoch, NodeName};
+use super::failure_detector::Signs;
 use crate::observation::{Attachment, Cluster, Dcs, Leader, Observation};
-use crate::time::{Instant, Millis};
+use crate::types::name::{Epoch, NodeName};
+use crate::types::time::{Instant, Millis};
 use crate::wire::Initialize;
 
 /// A signal has reached a process that waits, and was acted on, within this.

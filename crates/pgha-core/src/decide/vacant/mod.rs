@@ -14,29 +14,29 @@
 //! | `signs` | whether a leader lives whose lease may hold |
 //! | `doubt` | such a leader is asked |
 
-mod bid;
-pub(super) mod doubt;
-pub(super) mod known;
-mod lost;
+mod acquire_lock;
+pub(super) mod bootstrap;
+pub(super) mod failure_detector;
+pub(super) mod last_known_cluster;
+pub(super) mod late_renewal;
+mod lost_znodes;
 pub(super) mod memory;
 mod preference;
 mod race;
 mod ready;
-pub(super) mod signs;
-pub(super) mod unmade;
 mod votes;
 
 use std::ops::ControlFlow::{Break, Continue};
 
-use self::bid::bid;
+use self::acquire_lock::bid;
 use self::race::race;
 use self::ready::standby;
 use self::votes::OTHERS_TURN;
 use super::memory::Order;
 use super::view::{Verdict, View};
+use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, Postgres};
-use crate::reason::Reason;
-use crate::time::Millis;
+use crate::types::time::Millis;
 use crate::wire::Initialize;
 
 pub(super) fn decide(view: View<'_>, cluster: &Cluster) -> Verdict {
@@ -46,8 +46,8 @@ pub(super) fn decide(view: View<'_>, cluster: &Cluster) -> Verdict {
     match cluster.initialize {
         Initialize::Done(_) => made(view, cluster),
         Initialize::Absent | Initialize::Begun => match view.memory.known.clone() {
-            Some(known) => lost::decide(view, cluster, &known),
-            None => unmade::make(view, cluster),
+            Some(known) => lost_znodes::decide(view, cluster, &known),
+            None => bootstrap::make(view, cluster),
         },
     }
 }

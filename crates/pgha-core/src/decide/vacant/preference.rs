@@ -1,9 +1,9 @@
 //! Which of several standbys with the same WAL should be promoted.
 
 use super::super::view::View;
-use crate::name::NodeName;
 use crate::observation::{Cluster, PeerAnswers, PeerPosition};
-use crate::time::Millis;
+use crate::types::name::NodeName;
+use crate::types::time::Millis;
 
 /// An agent that has not observed its Postgres for so many heartbeats is not waited for.
 const HUNG: u64 = 3;

@@ -3,15 +3,15 @@
 use std::ops::ControlFlow::{Break, Continue};
 
 use super::super::view::{SETTLING, Verdict, View};
-use super::bid::bid;
+use super::acquire_lock::bid;
 use super::ready::{self, Passed};
 use super::votes::{self, Needed};
-use crate::action::Action;
-use crate::lsn::Timeline;
-use crate::name::{Epoch, NodeName};
+use crate::decide::action::Action;
+use crate::diagnostics::reason::Reason;
 use crate::observation::{Attachment, Cluster, Running, Standby};
-use crate::reason::Reason;
-use crate::time::Millis;
+use crate::types::lsn::Timeline;
+use crate::types::name::{Epoch, NodeName};
+use crate::types::time::Millis;
 use crate::wire::FailoverRequest;
 
 /// A replay that waits for a client session for so long may do so for much longer.

@@ -6,10 +6,10 @@ use super::super::candidacy::barred;
 use super::super::logins;
 use super::super::memory::Backoff;
 use super::super::view::{Verdict, View};
-use crate::action::{Action, StartAs};
+use crate::decide::action::{Action, StartAs};
+use crate::diagnostics::reason::Reason;
 use crate::observation::{Disk, JobKind, Postgres, Role, Running, Standby};
-use crate::reason::Reason;
-use crate::time::Millis;
+use crate::types::time::Millis;
 
 /// A question: either its answer decides, or the view is passed on.
 pub(super) type Passed<'v> = ControlFlow<Verdict, View<'v>>;

@@ -5,12 +5,12 @@ use std::ops::ControlFlow::{self, Break, Continue};
 
 use super::super::view::{SETTLING, Verdict, View};
 use super::preference::{is_outdated, is_preferred};
-use crate::action::Action;
-use crate::lsn::{Lsn, Timeline};
-use crate::name::NodeName;
+use crate::decide::action::Action;
+use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, PeerAnswers, PeerPosition};
-use crate::reason::Reason;
-use crate::time::Millis;
+use crate::types::lsn::{Lsn, Timeline};
+use crate::types::name::NodeName;
+use crate::types::time::Millis;
 
 /// Others may be on the point of taking over: look again after this.
 pub(super) const OTHERS_TURN: Millis = Millis(500);

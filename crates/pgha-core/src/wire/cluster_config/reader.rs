@@ -6,11 +6,11 @@ use serde_json::{Map, Value};
 
 use super::refused::Refused;
 use super::settings::{ClusterSettings, PARAMETERS, SynchronousMode, synchronous_mode};
-use crate::name::SlotName;
-use crate::nearest::nearest;
+use crate::diagnostics::suggestion::nearest;
 use crate::observation::PermanentSlot;
-use crate::parameters::did_you_mean;
-use crate::parameters::value::Unit;
+use crate::postgres::parameters::did_you_mean;
+use crate::postgres::parameters::value::Unit;
+use crate::types::name::SlotName;
 use crate::wire::codec::{long, milliseconds, scalar_text, seconds, truth, truthy};
 
 pub(super) const SYNCHRONOUS_MODE: &str = "synchronous_mode";
@@ -220,7 +220,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Under its name, or under the one that it had once.
-    fn length_of_time(&mut self, [name, old]: [&'static str; 2]) -> Option<crate::time::Millis> {
+    fn length_of_time(&mut self, [name, old]: [&'static str; 2]) -> Option<crate::types::time::Millis> {
         let current = self.get(name, SECONDS, seconds);
         let older = self.get(old, SECONDS, seconds);
         if self.object.contains_key(name) { current } else { older }

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 
-use crate::name::SlotName;
 use crate::observation::PermanentSlot;
-use crate::time::Millis;
+use crate::types::name::SlotName;
+use crate::types::time::Millis;
 use crate::wire::codec::truth;
 
 /// Under this, each key is a setting of `postgresql.conf`.

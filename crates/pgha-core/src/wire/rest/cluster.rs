@@ -8,8 +8,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value};
 
-use crate::lsn::{Lsn, Timeline};
-use crate::name::{ClusterName, NodeName};
+use crate::types::lsn::{Lsn, Timeline};
+use crate::types::name::{ClusterName, NodeName};
 use crate::wire::codec::{self, document};
 use crate::wire::member::host_and_port;
 use crate::wire::{

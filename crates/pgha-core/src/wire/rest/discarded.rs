@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::lsn::{Lsn, Timeline};
+use crate::types::lsn::{Lsn, Timeline};
 use crate::wire::codec::document;
 
 /// All that a member has put into quarantine and read, the oldest first.

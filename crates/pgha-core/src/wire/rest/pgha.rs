@@ -6,10 +6,10 @@ use std::net::IpAddr;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::finding::Finding;
-use crate::lsn::{Lsn, Timeline};
-use crate::name::{Epoch, NodeName};
-use crate::renewal::RenewalId;
+use crate::diagnostics::finding::Finding;
+use crate::lease::renewal::RenewalId;
+use crate::types::lsn::{Lsn, Timeline};
+use crate::types::name::{Epoch, NodeName};
 use crate::wire::IsoTime;
 use crate::wire::codec::document;
 use crate::wire::rest::EnsembleView;

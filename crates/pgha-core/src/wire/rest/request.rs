@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value};
 
-use crate::lsn::Lsn;
-use crate::name::{Epoch, NodeName};
-use crate::nearest::nearest;
-use crate::parameters::did_you_mean;
-use crate::time::Millis;
+use crate::diagnostics::suggestion::nearest;
+use crate::postgres::parameters::did_you_mean;
+use crate::types::lsn::Lsn;
+use crate::types::name::{Epoch, NodeName};
+use crate::types::time::Millis;
 use crate::wire::WireError;
 use crate::wire::codec::{self, document};
 

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value};
 
-use crate::lsn::{Lsn, Timeline};
-use crate::name::SystemId;
+use crate::types::lsn::{Lsn, Timeline};
+use crate::types::name::SystemId;
 use crate::wire::codec::{self, document};
 use crate::wire::{MemberRole, MemberState, MemberTags, ScheduledRestart, ValueChange};
 

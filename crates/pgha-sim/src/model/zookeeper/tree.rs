@@ -3,9 +3,9 @@
 use std::cell::OnceCell;
 use std::sync::Arc;
 
-use pgha_core::name::NodeName;
+use pgha_core::lease::renewal::Renewal;
 use pgha_core::observation::{Cluster, Leader};
-use pgha_core::renewal::Renewal;
+use pgha_core::types::name::NodeName;
 use pgha_core::wire::Znode;
 use pgha_member::decode::{Decoder, Documents, OwnMember};
 use pgha_member::snapshot::{Snapshot, Stored};
@@ -161,7 +161,7 @@ impl Tree {
 
 #[cfg(test)]
 mod tests {
-    use pgha_core::name::Epoch;
+    use pgha_core::types::name::Epoch;
     use pgha_member::leadership;
 
     use super::*;

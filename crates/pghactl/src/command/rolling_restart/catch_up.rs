@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use pgha_core::time::Millis;
+use pgha_core::types::time::Millis;
 use tokio::time::Instant;
 
 use super::plan::View;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use pgha_client::{Client, ClientError};
-use pgha_core::parameters::value::parse_int;
+use pgha_core::postgres::parameters::value::parse_int;
 use pgha_core::wire::rest::{Lag, MemberView, PatroniStatus, PghaStatus, ViewRole, Xlog};
 use pgha_core::wire::{ClusterConfig, MemberState, SynchronousMode};
 

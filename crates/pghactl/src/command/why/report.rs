@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
-use pgha_core::reason::{Reason, Severity};
-use pgha_core::time::Millis;
+use pgha_core::diagnostics::reason::{Reason, Severity};
+use pgha_core::types::time::Millis;
 use pgha_core::wire::PghaStatus;
 use pgha_core::wire::rest::{EnsembleView, FindingView, Lag, MemberView, ServerView, ServerWord, ViewRole};
 

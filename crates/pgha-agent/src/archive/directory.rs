@@ -1,0 +1,126 @@
+//! WAL archive of kind `directory`: what `archive_command` and `restore_command` run.
+//!
+//! `cp` is not enough: an archived segment must be on disk before Postgres recycles its own, must never be seen half
+//! written, and must never be replaced by a different one (the manual's section "Setting Up WAL Archiving").
+
+use std::fs::{DirEntry, File};
+use std::io::{self, Read};
+use std::path::Path;
+use std::time::Duration;
+
+use pgha_host::files;
+
+use crate::postgres::datadir::timeline_reservation;
+
+/// Where files are until they are complete.
+const INCOMING: &str = ".incoming";
+
+/// A temporary file that nobody has written to for so long.
+const ABANDONED: Duration = Duration::from_secs(3600);
+
+/// Puts `segment` into `archive`. One that is already there with the same content is fine, and a truncated copy is replaced.
+pub(crate) fn put(archive: &Path, segment: &Path) -> anyhow::Result<()> {
+    let name = segment.file_name().ok_or_else(|| anyhow::anyhow!("{} has no file name", segment.display()))?;
+    let target = archive.join(name);
+    if target.exists() {
+        // A number that we took may turn out to be a timeline that somebody has archived.
+        if same(segment, &target)? || timeline_reservation::is_taken(segment) {
+            return Ok(());
+        }
+        if !begins_with(segment, &target)? {
+            anyhow::bail!("{} is already there with other content; refusing to replace it", target.display());
+        }
+        files::remove(&target)?;
+    }
+    let incoming = archive.join(INCOMING);
+    // Not the archive's own directory: its disk may not be mounted.
+    match std::fs::create_dir(&incoming) {
+        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
+            anyhow::bail!("{}: {error}", incoming.display());
+        }
+        _ => {}
+    }
+    remove_leftovers(&incoming);
+    // Two members may archive the same segment at once: each its own temporary name.
+    let temporary = incoming.join(format!("{}.{}", name.to_string_lossy(), std::process::id()));
+    let copied = std::fs::copy(segment, &temporary).and_then(|_| File::open(&temporary)?.sync_all());
+    let linked = copied.and_then(|()| std::fs::hard_link(&temporary, &target));
+    files::remove(&temporary)?;
+    match linked {
+        Ok(()) => Ok(files::sync_parent(&target)?),
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists && same(segment, &target)? => Ok(()),
+        Err(error) => Err(anyhow::anyhow!("{}: {error}", target.display())),
+    }
+}
+
+/// Removes what runs that were killed have left. What cannot be removed does no harm.
+fn remove_leftovers(incoming: &Path) {
+    let is_old = |entry: &DirEntry| {
+        let modified = entry.metadata().and_then(|it| it.modified());
+        modified.is_ok_and(|modified| modified.elapsed().is_ok_and(|age| age > ABANDONED))
+    };
+    for left in std::fs::read_dir(incoming).into_iter().flatten().flatten().filter(is_old) {
+        let _ = std::fs::remove_file(left.path());
+    }
+}
+
+/// Fetches `archived` to `target`. Postgres takes a failure for "not there".
+pub(crate) fn get(archived: &Path, target: &Path) -> anyhow::Result<()> {
+    std::fs::copy(archived, target).map_err(|error| anyhow::anyhow!("{}: {error}", archived.display()))?;
+    Ok(())
+}
+
+/// Whether two files have the same content.
+pub(crate) fn same(one: &Path, other: &Path) -> io::Result<bool> {
+    Ok(one.metadata()?.len() == other.metadata()?.len() && begins_with(one, other)?)
+}
+
+fn begins_with(file: &Path, prefix: &Path) -> io::Result<bool> {
+    let (mut one, mut other) = (File::open(prefix)?, File::open(file)?);
+    if one.metadata()?.len() > other.metadata()?.len() {
+        return Ok(false);
+    }
+    let (mut a, mut b) = (vec![0; 1 << 16], vec![0; 1 << 16]);
+    loop {
+        let read = one.read(&mut a)?;
+        if read == 0 {
+            return Ok(true);
+        }
+        other.read_exact(&mut b[..read])?;
+        if a[..read] != b[..read] {
+            return Ok(false);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::SystemTime;
+
+    use super::*;
+
+    #[test]
+    fn a_segment_is_never_replaced() {
+        let dir = tempfile::tempdir().unwrap();
+        let archive = dir.path().join("archive");
+        std::fs::create_dir(&archive).unwrap();
+        let segment = dir.path().join("000000010000000000000001");
+        std::fs::write(&segment, b"one").unwrap();
+        let left = archive.join(INCOMING).join("000000010000000000000000.7");
+        std::fs::create_dir(archive.join(INCOMING)).unwrap();
+        std::fs::write(&left, b"hal").unwrap();
+        File::options().write(true).open(&left).unwrap().set_modified(SystemTime::now() - 2 * ABANDONED).unwrap();
+        put(&archive, &segment).unwrap();
+        put(&archive, &segment).unwrap();
+        for truncated in ["", "on"] {
+            std::fs::write(archive.join("000000010000000000000001"), truncated).unwrap();
+            put(&archive, &segment).unwrap();
+        }
+        std::fs::write(&segment, b"two").unwrap();
+        assert!(put(&archive, &segment).is_err());
+        let back = dir.path().join("back");
+        get(&archive.join("000000010000000000000001"), &back).unwrap();
+        assert_eq!(std::fs::read(&back).unwrap(), b"one");
+        assert_eq!(std::fs::read_dir(archive.join(INCOMING)).unwrap().count(), 0, "a temporary file was left");
+    }
+}

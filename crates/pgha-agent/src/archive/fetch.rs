@@ -1,0 +1,64 @@
+//! Fetches one file from the WAL archive for the agent's own checks. Unlike Postgres, they tell a missing file from an archive
+//! that fails.
+
+use std::fs::File;
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context as _, bail};
+use pgha_core::config::{Archive, Config};
+use tokio::process::Command;
+
+use crate::system::command;
+
+/// pgBackRest itself gives up on an unreachable host after two minutes.
+const TIMEOUT: Duration = Duration::from_secs(150);
+
+/// Exit statuses of `pgbackrest archive-get`.
+const NOT_FOUND: i32 = 1;
+const FILE_READ_ERROR: i32 = 42;
+const ARCHIVE_DUPLICATE_ERROR: i32 = 45;
+
+/// What the archive has under a name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Fetched {
+    /// The file, which is now at the target path.
+    Found,
+    Missing,
+    /// A file that cannot be decompressed or decrypted, or several versions of it.
+    Damaged,
+}
+
+/// `target` is an absolute path.
+pub(crate) async fn fetch(config: &Config, name: &str, target: &Path) -> anyhow::Result<Fetched> {
+    match &config.archive {
+        None => Ok(Fetched::Missing),
+        Some(Archive::Directory { path }) => {
+            let (archived, target) = (path.join(name), target.to_owned());
+            let copy = move || io::copy(&mut File::open(archived)?, &mut File::create(target)?);
+            match tokio::task::spawn_blocking(copy).await? {
+                Ok(_) => Ok(Fetched::Found),
+                Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Fetched::Missing),
+                Err(error) => bail!("{}: {error}", path.join(name).display()),
+            }
+        }
+        Some(Archive::Pgbackrest { stanza, config: file }) => {
+            let mut command = Command::new("pgbackrest");
+            command
+                .arg(format!("--config={}", file.display()))
+                .arg(format!("--stanza={stanza}"))
+                .arg(format!("--pg1-path={}", config.postgres.data_dir.display()))
+                .args(["--no-archive-async", "archive-get", name])
+                .arg(target)
+                .current_dir("/");
+            let output = command::output(command, TIMEOUT).await.context("pgbackrest archive-get")?;
+            match output.status.code() {
+                Some(0) => Ok(Fetched::Found),
+                Some(NOT_FOUND) => Ok(Fetched::Missing),
+                Some(FILE_READ_ERROR | ARCHIVE_DUPLICATE_ERROR) => Ok(Fetched::Damaged),
+                _ => bail!("pgbackrest archive-get {name}: {}", String::from_utf8_lossy(&output.stderr).trim()),
+            }
+        }
+    }
+}

@@ -1,0 +1,372 @@
+//! WAL that was not archived although it should have been: archived again where it is still there, else told until a backup
+//! that began later makes it needless.
+//!
+//! The host of a pgBackRest archive looks for missing segments as well, and begins such a backup by itself
+//! (`pgha-archive-check`). For a directory people take backups, as often as they need them.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, SystemTime};
+
+use pgha_core::config::Archive;
+use pgha_core::diagnostics::finding::Finding;
+use pgha_core::diagnostics::overrides::Unarchived;
+use pgha_core::types::lsn::{Segment, SegmentSize, Timeline};
+use pgha_host::postmaster::Postmaster;
+use pgha_host::{clock, files};
+use serde::{Deserialize, Serialize};
+use tokio::runtime::Handle;
+
+use crate::archive::pgbackrest::{self, Backup};
+use crate::context::Context;
+use crate::postgres::config::COPY;
+use crate::postgres::datadir::archive_status::{self, Doubtful};
+
+/// Segments of one timeline that are neither in the archive nor in `pg_wal`.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+struct Gap {
+    /// The name of the first one.
+    first: String,
+    /// The name of the last one.
+    last: String,
+}
+
+/// The gaps that this member knows of; kept in the state directory.
+#[derive(Debug, Clone)]
+pub(crate) struct ArchiveGaps {
+    context: Arc<Context>,
+    known: Arc<Mutex<BTreeSet<Gap>>>,
+    /// Held by who changes that, on a thread that may wait for the disk; says whether the file is as it should be.
+    kept: Arc<Mutex<bool>>,
+}
+
+/// The file; agents of older versions keep a single gap.
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum File {
+    Gaps(BTreeSet<Gap>),
+    Gap(Gap),
+}
+
+/// Between two looks for what closes a gap.
+const LOOK: Duration = Duration::from_secs(60);
+
+/// Between the first two looks whether Postgres is done with a file.
+const A_MOMENT: Duration = Duration::from_millis(100);
+
+/// The clock of the files, and what Postgres was asked, are as exact as this.
+const MARGIN: Duration = Duration::from_secs(1);
+
+impl ArchiveGaps {
+    /// Reads what an earlier agent has left, and looks for what closes it from here on.
+    pub(crate) fn open(context: &Arc<Context>) -> Self {
+        let path = file(context);
+        let known = match std::fs::read(&path).map(|bytes| parse(&bytes)) {
+            Ok(Ok(gaps)) => gaps,
+            Ok(Err(error)) => {
+                tracing::warn!(path = %path.display(), %error, "not a list of gaps in the archive: leaving it out");
+                BTreeSet::new()
+            }
+            Err(error) if error.kind() == io::ErrorKind::NotFound => BTreeSet::new(),
+            Err(error) => {
+                tracing::warn!(path = %path.display(), %error, "cannot read which WAL is missing in the archive");
+                BTreeSet::new()
+            }
+        };
+        let gaps =
+            Self { context: context.clone(), known: Arc::new(Mutex::new(known)), kept: Arc::new(Mutex::new(true)) };
+        tokio::spawn(gaps.clone().watch());
+        gaps
+    }
+
+    /// What an operator should know.
+    pub(crate) fn findings(&self) -> Vec<Finding> {
+        let finding = |gap: &Gap| Finding::ArchiveGap { first: gap.first.clone(), last: gap.last.clone() };
+        self.known().iter().map(finding).collect()
+    }
+
+    /// In the background: archives again what was not archived on this timeline.
+    pub(crate) fn close(&self, timeline: Timeline, unarchived: Unarchived) {
+        let Some(size) = self.context.segment_size() else { return };
+        let Unarchived { since, from, to } = unarchived;
+        let ago = |since| clock::now().since(since).duration() + MARGIN;
+        let doubtful = Doubtful {
+            from: Segment::of(timeline, from, size),
+            to: Segment::of(timeline, to, size),
+            since: since.map_or(SystemTime::UNIX_EPOCH, |since| SystemTime::now() - ago(since)),
+        };
+        let gaps = self.clone();
+        tokio::spawn(async move {
+            if let Err(error) = gaps.archive_again(size, doubtful).await {
+                tracing::error!(%error, %from, %to, "cannot archive again what was not archived");
+            }
+        });
+    }
+
+    async fn archive_again(self, size: SegmentSize, doubtful: Doubtful) -> io::Result<()> {
+        let data_dir = self.context.config.postgres.data_dir.clone();
+        let waited = Arc::new(apart(move || self.archive_now(size, &doubtful)).await?);
+        let mut pause = A_MOMENT;
+        let mut done = waited.is_empty();
+        while !done {
+            tokio::time::sleep(pause).await;
+            pause = (pause * 2).min(LOOK);
+            let (data_dir, waited) = (data_dir.clone(), waited.clone());
+            done = apart(move || {
+                let done = archive_status::archive_first_again(&data_dir, &waited)?;
+                if done { wake_archiver(&data_dir).map(|()| true) } else { Ok(false) }
+            })
+            .await?;
+        }
+        Ok(())
+    }
+
+    /// Gives what waited for the archive before: Postgres may be at one of these files still, with somebody else's command.
+    fn archive_now(&self, size: SegmentSize, doubtful: &Doubtful) -> io::Result<BTreeSet<String>> {
+        let data_dir = &self.context.config.postgres.data_dir;
+        let waited = archive_status::waiting(data_dir)?;
+        let again = archive_status::archive_again(data_dir, size, doubtful)?;
+        wake_archiver(data_dir)?;
+        tracing::info!(again, from = %doubtful.from, to = %doubtful.to, "archiving again what was not archived");
+        if let Some(gap) = Gap::between(data_dir, size, doubtful) {
+            tracing::error!(first = gap.first, last = gap.last, "WAL is missing in the archive");
+            self.remember(&mut self.keeping(), |known| known.extend([gap]));
+            // Another member may have archived it. An archive that does not answer takes its time.
+            let gaps = self.clone();
+            drop(tokio::task::spawn_blocking(move || gaps.look()));
+        }
+        Ok(waited)
+    }
+
+    fn known(&self) -> MutexGuard<'_, BTreeSet<Gap>> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn keeping(&self) -> MutexGuard<'_, bool> {
+        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Changes what is known, and its file.
+    fn remember(&self, kept: &mut bool, change: impl FnOnce(&mut BTreeSet<Gap>)) {
+        let gaps = {
+            let mut known = self.known();
+            change(&mut known);
+            known.clone()
+        };
+        let path = file(&self.context);
+        let written = if gaps.is_empty() {
+            files::remove(&path)
+        } else {
+            serde_json::to_vec(&gaps).map_err(io::Error::from).and_then(|bytes| files::replace(&path, &bytes))
+        };
+        if let Err(error) = &written {
+            tracing::warn!(path = %path.display(), %error, "cannot keep which WAL is missing in the archive");
+        }
+        *kept = written.is_ok();
+    }
+
+    /// Looks now and then, for as long as there are gaps.
+    async fn watch(self) {
+        loop {
+            tokio::time::sleep(LOOK).await;
+            if !self.known().is_empty() {
+                let gaps = self.clone();
+                // It panicked, and has said so itself: the next look may do better.
+                let _ = tokio::task::spawn_blocking(move || gaps.look()).await;
+            }
+        }
+    }
+
+    /// Forgets gaps that are closed, and all of them where somebody has removed the file.
+    fn look(&self) {
+        let mut kept = self.keeping();
+        if *kept && matches!(file(&self.context).try_exists(), Ok(false)) {
+            tracing::info!("somebody has removed the list of gaps in the archive: forgetting them");
+            self.known().clear();
+            return;
+        }
+        let known = self.known().clone();
+        let closed = match &self.context.config.archive {
+            None => return,
+            Some(Archive::Pgbackrest { stanza, config }) => {
+                let contents = Handle::current().block_on(pgbackrest::look(stanza, config));
+                let is_closed =
+                    |gap: &Gap, backups: &[Backup]| backups.iter().any(|backup| gap.is_before(&backup.start));
+                contents.map(|contents| known.into_iter().filter(|gap| is_closed(gap, &contents.backups)).collect())
+            }
+            Some(Archive::Directory { path }) => {
+                closed_in(path, self.context.segment_size(), known).map_err(anyhow::Error::from)
+            }
+        };
+        match closed {
+            Ok(closed) if closed.is_empty() && *kept => {}
+            Ok(closed) => {
+                for Gap { first, last } in &closed {
+                    tracing::info!(first, last, "a gap in the archive is closed");
+                }
+                self.remember(&mut kept, |known| known.retain(|gap| !closed.contains(gap)));
+            }
+            Err(error) => tracing::debug!(%error, "cannot see whether a gap in the archive is closed"),
+        }
+    }
+}
+
+impl Gap {
+    /// What is not there any more of WAL that may have been thrown away.
+    fn between(data_dir: &Path, size: SegmentSize, doubtful: &Doubtful) -> Option<Self> {
+        let next = |it: &Segment| Some(Segment::of(it.timeline, it.end(size), size));
+        let segments = std::iter::successors(Some(doubtful.from), next).take_while(|it| *it < doubtful.to);
+        let is_gone = |name: &String| !data_dir.join("pg_wal").join(name).exists();
+        let mut gone = segments.map(|it| it.to_string()).filter(is_gone);
+        let first = gone.next()?;
+        Some(Self { last: gone.last().unwrap_or_else(|| first.clone()), first })
+    }
+
+    /// Whether a backup whose WAL begins with this segment needs nothing of it. By position: what follows the number of the
+    /// timeline.
+    fn is_before(&self, start: &str) -> bool {
+        start.get(8..).zip(self.last.get(8..)).is_some_and(|(start, last)| start > last)
+    }
+
+    /// The names of its segments.
+    fn segments(&self, size: SegmentSize) -> impl Iterator<Item = String> {
+        let (first, last) = (Segment::parse(&self.first), Segment::parse(&self.last));
+        let next = move |it: &Segment| Some(Segment::of(it.timeline, it.end(size), size));
+        std::iter::successors(first, next).take_while(move |it| Some(*it) <= last).map(|it| it.to_string())
+    }
+}
+
+fn parse(bytes: &[u8]) -> serde_json::Result<BTreeSet<Gap>> {
+    serde_json::from_slice(bytes).map(|file| match file {
+        File::Gaps(gaps) => gaps,
+        File::Gap(gap) => [gap].into(),
+    })
+}
+
+fn file(context: &Context) -> PathBuf {
+    context.config.state_dir.join("archive-gap.json")
+}
+
+/// Left to itself the archiver looks once a minute (`PGARCH_AUTOWAKE_INTERVAL`); a reload wakes it at once (`PgArchiverMain`).
+fn wake_archiver(data_dir: &Path) -> io::Result<()> {
+    Postmaster::find(data_dir).map_or(Ok(()), Postmaster::reload)
+}
+
+/// On a thread that may wait for the disk.
+async fn apart<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 'static) -> io::Result<T> {
+    tokio::task::spawn_blocking(work).await?
+}
+
+/// Gaps that are closed in an archive that is a directory: another member has archived that WAL, or a base backup has begun
+/// behind it. Postgres archives a history file of each backup that is taken from a primary (`do_pg_backup_stop`).
+fn closed_in(archive: &Path, size: Option<SegmentSize>, gaps: BTreeSet<Gap>) -> io::Result<BTreeSet<Gap>> {
+    let names = std::fs::read_dir(archive)?.map(|entry| Ok(entry?.file_name().into_string().unwrap_or_default()));
+    let names: BTreeSet<String> = names.collect::<io::Result<_>>()?;
+    let has = |segment: &String| names.contains(segment);
+    let is_there = |gap: &Gap| has(&gap.last) && size.is_some_and(|size| gap.segments(size).all(|it| has(&it)));
+    // The name begins with that of the first segment.
+    let histories = || names.iter().filter_map(|name| Some((name, name.strip_suffix(".backup")?.get(..24)?)));
+    let is_backed_up =
+        |gap: &Gap| histories().any(|(name, start)| gap.is_before(start) && !is_of_a_copy(&archive.join(name)));
+    Ok(gaps.into_iter().filter(|gap| is_there(gap) || is_backed_up(gap)).collect())
+}
+
+/// Whether a backup became a member's data, and is none any more. So counts one of which nothing can be read.
+fn is_of_a_copy(history: &Path) -> bool {
+    let label = format!("LABEL: {COPY}");
+    std::fs::read_to_string(history).map_or(true, |text| text.lines().any(|line| line == label))
+}
+
+#[cfg(test)]
+mod tests {
+    use pgha_core::config::Config;
+
+    use super::*;
+
+    #[test]
+    fn what_is_not_there_any_more_is_named() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::create_dir_all(dir.path().join("pg_wal")).unwrap();
+        for number in [5, 6] {
+            std::fs::write(dir.path().join("pg_wal").join(gap(number, number).first), "").unwrap();
+        }
+        let between = |from, to| {
+            let segment = |number| Segment::parse(&gap(number, number).first).unwrap();
+            let doubtful = Doubtful { from: segment(from), to: segment(to), since: SystemTime::UNIX_EPOCH };
+            Gap::between(dir.path(), SegmentSize::USUAL, &doubtful)
+        };
+        assert_eq!(between(5, 7), None, "what is being written is missing nowhere");
+        assert_eq!(between(3, 7), Some(gap(3, 4)));
+        assert_eq!(between(4, 7), Some(gap(4, 4)));
+    }
+
+    fn gap(first: u32, last: u32) -> Gap {
+        let segment = |number: u32| format!("00000002{:08X}{number:08X}", 0);
+        Gap { first: segment(first), last: segment(last) }
+    }
+
+    fn context(dir: &Path) -> Arc<Context> {
+        let secrets = "superuser_password = 'a'\nreplication_password = 'b'\nrewind_password = 'c'\n\
+                       rest_username = 'd'\nrest_password = 'e'\n";
+        std::fs::write(dir.join("secrets"), secrets).unwrap();
+        let config = format!(
+            "cluster = \"main\"\nname = \"db1\"\nsecrets_file = {:?}\nstate_dir = {dir:?}\nrun_dir = {dir:?}\n\
+             [zookeeper]\nhosts = [\"z:1\"]\n[rest]\nadvertise = \"a:1\"\n[postgres]\nadvertise = \"a:2\"\n\
+             data_dir = {:?}\n[archive]\nkind = \"directory\"\npath = {dir:?}\n",
+            dir.join("secrets"),
+            dir.join("data"),
+        );
+        Arc::new(Context::open(Config::parse(&config).unwrap(), Path::new("agent.toml")).unwrap())
+    }
+
+    #[tokio::test]
+    async fn gaps_are_kept_until_they_are_closed_or_somebody_removes_their_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let context = context(dir.path());
+        let open = || ArchiveGaps::open(&context).findings().len();
+        let gaps = ArchiveGaps::open(&context);
+        for gap in [gap(3, 4), gap(7, 8)] {
+            gaps.remember(&mut gaps.keeping(), |known| known.extend([gap]));
+        }
+        gaps.look();
+        assert_eq!((gaps.findings().len(), open()), (2, 2), "a second gap does not take the place of the first");
+        let history = format!("{}.00000028.backup", gap(5, 5).first);
+        std::fs::write(dir.path().join(history), "LABEL: mine\n").unwrap();
+        gaps.look();
+        assert_eq!((gaps.findings().len(), open()), (1, 1));
+        std::fs::remove_file(file(&context)).unwrap();
+        gaps.look();
+        assert_eq!((gaps.findings().len(), open()), (0, 0));
+    }
+
+    #[test]
+    fn a_single_gap_is_read_and_so_are_several() {
+        let one = serde_json::to_vec(&gap(3, 4)).unwrap();
+        assert_eq!(parse(&one).unwrap(), [gap(3, 4)].into());
+        let several = BTreeSet::from([gap(3, 4), gap(7, 7)]);
+        assert_eq!(parse(&serde_json::to_vec(&several).unwrap()).unwrap(), several);
+        assert!(parse(b"{}").is_err());
+    }
+
+    #[test]
+    fn a_directory_shows_which_gaps_are_closed() {
+        let dir = tempfile::tempdir().unwrap();
+        let gaps = BTreeSet::from([gap(3, 4), gap(7, 8)]);
+        let closed = || closed_in(dir.path(), Some(SegmentSize::USUAL), gaps.clone()).unwrap();
+        let put = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).unwrap();
+        put(&gap(7, 7).first, "");
+        put("00000002.history", "");
+        assert!(closed().is_empty());
+        // Another member had the WAL.
+        put(&gap(8, 8).first, "");
+        assert_eq!(closed(), [gap(7, 8)].into());
+        let history = |segment: u32| format!("{}.00000028.backup", gap(segment, 0).first);
+        put(&history(4), "LABEL: pg_basebackup base backup\n");
+        put(&history(5), &format!("BACKUP FROM: primary\nLABEL: {COPY}\n"));
+        assert_eq!(closed(), [gap(7, 8)].into(), "one began in the gap, one is a member's data by now");
+        put(&history(6), "BACKUP FROM: primary\nLABEL: pg_basebackup base backup\n");
+        assert_eq!(closed(), gaps);
+    }
+}

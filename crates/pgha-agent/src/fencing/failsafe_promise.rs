@@ -1,0 +1,150 @@
+//! Failsafe mode, the side that is asked: this member's word not to lead.
+//!
+//! A primary that cannot reach ZooKeeper goes on for as long as every member that might lead promises not to. The word
+//! is given by the REST interface at once, without waiting for the loop; so before the loop reaches for the leadership it
+//! says so here, and from then on until it knows what has become of that no word is given ([`candidacy`]).
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use pgha_core::types::name::{Epoch, NodeName};
+use pgha_core::types::time::{Instant, Millis};
+use pgha_host::files;
+use pgha_member::{candidacy, promise};
+
+use crate::system::boot::Boot;
+
+/// What was promised, and whether anything may be.
+#[derive(Debug)]
+pub(crate) struct Promises {
+    path: PathBuf,
+    boot: Boot,
+    state: Mutex<promise::Promises>,
+}
+
+/// Why no word is given.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Refusal {
+    #[error(transparent)]
+    Engaged(#[from] candidacy::Refusal),
+    /// What is not kept is not promised.
+    #[error("the promise cannot be kept across a restart of the agent")]
+    Unkept,
+}
+
+impl Promises {
+    /// In `run_dir`: a promise outlives the agent, not the host. What a host that was just started may have promised is for
+    /// the decision; the clock does not tell, it is the same for a container and its host.
+    pub(crate) fn open(run_dir: &std::path::Path) -> io::Result<Self> {
+        let path = run_dir.join("promise.json");
+        let known = Boot::known(run_dir)?;
+        let promise = match std::fs::read(&path) {
+            Ok(bytes) => serde_json::from_slice(&bytes).map(Some),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => return Err(error),
+        };
+        if let (Some(boot), Ok(promise)) = (known, &promise) {
+            let state = Mutex::new(promise::Promises::remembering(promise.clone()));
+            return Ok(Self { path, boot, state });
+        }
+        if let Err(error) = promise {
+            tracing::warn!(path = %path.display(), %error, "not a promise; taking this for the host's start");
+        }
+        // What was promised is not known: as after a start of the host, when it is all forgotten.
+        let boot = Boot::begin(run_dir)?;
+        files::remove(&path)?;
+        Ok(Self { path, boot, state: Mutex::default() })
+    }
+
+    /// What was promised, for a moment: REST waits for it.
+    pub(crate) fn lock(&self) -> MutexGuard<'_, promise::Promises> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The host's, in which all of this was promised.
+    pub(crate) fn boot(&self) -> &Boot {
+        &self.boot
+    }
+
+    /// Gives this member's word, for `length` from `now`.
+    pub(crate) fn give(&self, to: NodeName, epoch: Epoch, now: Instant, length: Millis) -> Result<(), Refusal> {
+        let mut state = self.lock();
+        let promise = state.offer(to, epoch, now, length)?;
+        let kept = serde_json::to_vec(&promise).map_err(io::Error::from).and_then(|it| files::replace(&self.path, &it));
+        kept.map_err(|error| {
+            tracing::error!(path = %self.path.display(), %error, "cannot keep a promise; giving none");
+            Refusal::Unkept
+        })?;
+        state.give(promise);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LEADING: Refusal = Refusal::Engaged(candidacy::Refusal::Leading);
+
+    fn free(dir: &std::path::Path) -> Promises {
+        let promises = Promises::open(dir).unwrap();
+        promises.lock().looked(true, true, Some(Epoch(3)));
+        promises
+    }
+
+    fn give(promises: &Promises, epoch: u64, now: u64) -> Result<(), Refusal> {
+        promises.give(NodeName::try_from("a").unwrap(), Epoch(epoch), Instant(now), Millis(1000))
+    }
+
+    #[test]
+    fn a_word_binds_and_outlives_the_agent() {
+        let dir = tempfile::tempdir().unwrap();
+        let promises = free(dir.path());
+        assert_eq!(give(&promises, 3, 10), Ok(()));
+        assert!(!promises.lock().bid(Instant(1009), Epoch(4)));
+        let restarted = Promises::open(dir.path()).unwrap();
+        assert!(!restarted.lock().bid(Instant(1009), Epoch(4)));
+        assert!(restarted.lock().bid(Instant(1009), Epoch(5)), "another has led since");
+        assert!(promises.lock().bid(Instant(1010), Epoch(4)));
+    }
+
+    #[test]
+    fn a_promise_of_another_boot_is_of_another_clock() {
+        let dir = tempfile::tempdir().unwrap();
+        assert_eq!(give(&free(dir.path()), 3, 10), Ok(()));
+        std::fs::write(dir.path().join("up-since"), "another-boot 7").unwrap();
+        let restarted = Promises::open(dir.path()).unwrap();
+        assert!(restarted.lock().given().is_none() && restarted.boot().since() > Instant(7));
+    }
+
+    #[test]
+    fn garbage_counts_as_a_promise_that_is_forgotten() {
+        let dir = tempfile::tempdir().unwrap();
+        let before = free(dir.path()).boot().since();
+        std::fs::write(dir.path().join("promise.json"), b"\xff{").unwrap();
+        let restarted = Promises::open(dir.path()).unwrap();
+        assert!(restarted.lock().given().is_none() && restarted.boot().since() >= before);
+        assert!(!dir.path().join("promise.json").exists());
+    }
+
+    #[test]
+    fn who_reaches_for_the_leadership_gives_no_word() {
+        let dir = tempfile::tempdir().unwrap();
+        let promises = free(dir.path());
+        assert!(promises.lock().bid(Instant(0), Epoch(4)));
+        assert_eq!(give(&promises, 3, 0), Err(LEADING));
+        assert_eq!(give(&Promises::open(dir.path()).unwrap(), 3, 0), Err(LEADING), "before the first look");
+    }
+
+    #[test]
+    fn a_bid_that_is_refused_does_not_withdraw_the_one_before_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let promises = free(dir.path());
+        assert!(promises.lock().bid(Instant(0), Epoch(4)));
+        assert!(promises.lock().bid(Instant(0), Epoch(4)));
+        promises.lock().withdraw();
+        promises.lock().looked(true, true, Some(Epoch(3)));
+        assert_eq!(give(&promises, 3, 0), Err(LEADING));
+    }
+}

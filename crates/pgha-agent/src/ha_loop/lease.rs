@@ -1,0 +1,80 @@
+//! The lease of this member: what prolongs it, and who hears of that.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_util::future::join_all;
+use pgha_core::lease::Lease;
+use pgha_core::types::name::{Epoch, NodeName};
+use pgha_core::wire::rest::FailsafeBody;
+use pgha_host::clock;
+
+use super::Agent;
+use super::peers::agent_at;
+use crate::fencing::lease_record::LeaseRecord;
+
+impl Agent {
+    /// Acknowledged writes make the lease.
+    pub(super) fn take_acknowledgements(&mut self) {
+        for told in self.zookeeper.acknowledged() {
+            if let Some(lease) = self.member.acknowledged(&told) {
+                self.extend(lease);
+            }
+        }
+    }
+
+    /// A lease that holds longer than the last one did: the guard and the kernel watchdog hear of it at once.
+    fn extend(&mut self, lease: Lease) {
+        // A lease that the guard does not know of is none.
+        if let Err(error) = self.record(lease) {
+            tracing::error!(%error, "cannot write the lease file; not counting the renewal");
+            return;
+        }
+        self.member.hold(lease);
+        if let Some(seconds) = lease.watchdog_seconds(clock::now(), &self.member.settings().timing) {
+            self.watchdog.pet(seconds);
+        }
+        self.show_life();
+    }
+
+    /// For the guard, and for the agent that comes after this one.
+    pub(super) fn record(&self, lease: Lease) -> std::io::Result<()> {
+        let electorate = self.member.memory().leading.electorate.clone();
+        let addresses = if electorate.is_empty() { BTreeMap::new() } else { self.known.addresses.clone() };
+        self.lease_file.write(&LeaseRecord {
+            lease,
+            fence_at: lease.fence_at(&self.member.settings().timing),
+            postmaster: self.probe.postmaster(),
+            electorate,
+            addresses,
+        })
+    }
+
+    /// Failsafe mode: asks all these members for their word not to lead. The addresses are those of the last look at ZooKeeper.
+    pub(super) async fn ask_for_promises(&mut self, epoch: Epoch, members: &BTreeSet<NodeName>) {
+        let asked = clock::now();
+        let patience = self.member.acting().peers(asked).duration();
+        let config = &self.context.config;
+        let current = &self.context.live.now();
+        let body = FailsafeBody {
+            name: config.name.clone(),
+            conn_url: format!("postgres://{}/postgres", config.postgres.advertise),
+            api_url: config.api_url(),
+            epoch: Some(epoch),
+            slots: None,
+        };
+        let (body, addresses) = (&body, &self.known.addresses);
+        let answers = members.iter().map(|name| async move {
+            let address = addresses.get(name).ok_or_else(|| "its address is not known".to_owned())?;
+            let client = agent_at(address, current).map_err(|error| error.to_string())?;
+            let answer = tokio::time::timeout(patience, client.failsafe(body)).await;
+            answer.map_err(|_| format!("no answer within {patience:?}"))?.map(drop).map_err(|error| error.to_string())
+        });
+        let refused: Vec<String> = (members.iter().zip(join_all(answers).await))
+            .filter_map(|(name, answer)| Some(format!("{name}: {}", answer.err()?)))
+            .collect();
+        match self.member.promised(epoch, asked) {
+            Some(lease) if refused.is_empty() => self.extend(lease),
+            _ => tracing::warn!(?refused, "failsafe mode: not every member promises not to lead"),
+        }
+    }
+}

@@ -1,0 +1,231 @@
+//! Keeps the settings of the local Postgres fit to be read: asks it what it knows and refuses, and vets what is to be written.
+//!
+//! Both happen in the background. A change of the settings is written once it has been vetted.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use futures_util::FutureExt as _;
+use pgha_core::diagnostics::finding::Finding;
+use pgha_core::observation::Postgres;
+use pgha_core::observation::SynchronousCommit;
+use pgha_core::types::name::SlotName;
+use pgha_core::types::time::{Instant, Millis};
+use pgha_core::wire::{ClusterConfig, SynchronousMode};
+use pgha_member::decode::Documents;
+use tokio::sync::Notify;
+use tokio::task::JoinHandle;
+
+use super::observed::{Known, Seen};
+use crate::context::Context;
+use crate::postgres::client::catalog::{self, Altered, Answers, Given};
+use crate::postgres::client::heartbeat::{QueryError, RoleSeen};
+use crate::postgres::config::Bounds;
+use crate::postgres::config::validation::{Reader, Vetted, vet};
+
+/// A start and a reload of Postgres: what it knows follows from the one, what it refuses from the other.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Version {
+    started: String,
+    loaded: String,
+}
+
+/// What is known of the settings, and what is being found out.
+#[derive(Debug, Default)]
+pub(super) struct SettingsCare {
+    inquiry: Option<(Version, JoinHandle<Result<Answers, QueryError>>)>,
+    /// The last one that was asked.
+    asked: Option<Version>,
+    /// When it is asked again, whatever happens: a reload of files in which Postgres refuses something leaves no trace.
+    recheck: Instant,
+    /// After a question that was not answered.
+    not_before: Instant,
+    found: Vec<Finding>,
+    /// What `ALTER SYSTEM` has set.
+    altered: BTreeSet<Altered>,
+    given: Vec<Given>,
+    /// The names of those that may receive WAL, by their numbers.
+    roles: BTreeMap<i64, String>,
+    /// The server was a standby at the last answer.
+    was_standby: bool,
+    /// The settings have changed since they were last vetted.
+    changed: bool,
+    vetting: Option<JoinHandle<Vetted>>,
+    vetted: Option<Arc<Vetted>>,
+}
+
+/// Between two questions to a Postgres that was neither started nor reloaded.
+const RECHECK: Millis = Millis::from_secs(15);
+
+/// Between two questions where the first was not answered.
+const AGAIN: Millis = Millis::from_secs(5);
+
+impl SettingsCare {
+    /// Nothing has been vetted yet: this agent's own configuration may be another than that of the one before it.
+    pub(super) fn new() -> Self {
+        Self { changed: true, ..Self::default() }
+    }
+
+    /// The settings may be other ones by now.
+    pub(super) fn changed(&mut self) {
+        self.changed = true;
+    }
+
+    /// The name of a role that receives WAL, by its number.
+    pub(super) fn role(&self, number: &str) -> Option<&String> {
+        self.roles.get(&number.parse().ok()?)
+    }
+
+    /// What may be written.
+    pub(super) fn vetted(&self) -> Option<Arc<Vetted>> {
+        self.vetted.clone()
+    }
+
+    /// The most that commits of a role or a database wait for.
+    pub(super) fn synchronous_commit(&self) -> SynchronousCommit {
+        self.given.iter().filter_map(Given::synchronous_commit).max().unwrap_or(SynchronousCommit::Off)
+    }
+}
+
+impl SettingsCare {
+    /// Takes what was found out, and begins what is due. Says whether there is something new to be written. As long as the
+    /// cluster's settings are not known (`config`), what Postgres has stays.
+    pub(super) fn care(
+        &mut self,
+        (context, wake): (&Arc<Context>, &Arc<Notify>),
+        seen: &Seen,
+        known: &Known,
+        config: Option<&ClusterConfig>,
+    ) -> bool {
+        self.take_answers(context, seen);
+        let is_new = self.take_vetted();
+        if let Some(heartbeat) = &seen.heartbeat {
+            let version = Version { started: heartbeat.started.clone(), loaded: heartbeat.loaded.clone() };
+            self.inquire((context, wake), version, seen.observation.now);
+        }
+        let reader = match &seen.observation.postgres {
+            // Until it has said what it knows, nothing is held against it.
+            Postgres::Running(_) => self.asked.as_ref().map(|_| Reader::Running),
+            Postgres::Stopped(_) => Some(Reader::NextStart),
+            _ => None,
+        };
+        let due = self.changed && self.vetting.is_none() && config.is_some();
+        if let Some(reader) = reader.filter(|_| due) {
+            self.changed = false;
+            let (context, parameters, wake) = (context.clone(), cluster_parameters(context, config), wake.clone());
+            let floors = matches!(seen.heartbeat.as_ref().map(|it| &it.role), Some(RoleSeen::Standby { .. }))
+                .then(|| known.floors.clone());
+            self.vetting = Some(tokio::task::spawn_blocking(move || {
+                let data_dir = &context.config.postgres.data_dir;
+                let bounds = match floors {
+                    Some(least) => Bounds::of_standby(least, data_dir),
+                    None => Bounds::of_primary(BTreeMap::new(), data_dir),
+                };
+                let vetted = vet(&context, &parameters, &bounds, reader);
+                wake.notify_one();
+                vetted
+            }));
+        }
+        is_new
+    }
+
+    /// What an operator should know of the settings.
+    pub(super) fn findings(
+        &self,
+        context: &Context,
+        seen: &Seen,
+        config: Option<&ClusterConfig>,
+        documents: &Documents,
+    ) -> Vec<Finding> {
+        let slots = config.into_iter().flat_map(|config| documents.ignored_slots(config));
+        let unusable = config.into_iter().flat_map(ClusterConfig::refused).cloned().chain(slots).map(|refused| {
+            let why = format!("{}; {}", refused.why, refused.meanwhile());
+            Finding::ClusterSettingUnusable { key: refused.key, why }
+        });
+        let left_out = self.vetted.iter().flat_map(|vetted| vetted.findings());
+        // What is in force is seen at each heartbeat.
+        let refused = |name: &str| self.vetted.iter().any(|vetted| vetted.unfit.iter().any(|it| it.name == name));
+        let waits = self.altered.iter().filter(|it| it.waits && !refused(&it.name));
+        let waits = waits.map(|it| Finding::AlterSystem { setting: it.name.clone(), value: it.value.clone() });
+        let found = self.found.iter().cloned().chain(waits).chain(unmade_slots(seen, config));
+        let synchronous = config.is_some_and(|config| config.settings().synchronous_mode != SynchronousMode::Off);
+        let weak = self.given.iter().filter_map(|given| given.finding(synchronous));
+        unusable.chain(weak).chain(left_out).chain(found).chain(context.conf.refused_lines()).collect()
+    }
+
+    fn inquire(&mut self, (context, wake): (&Arc<Context>, &Arc<Notify>), version: Version, now: Instant) {
+        let known = self.asked.as_ref() == Some(&version) && now < self.recheck;
+        if self.inquiry.is_some() || known || now < self.not_before {
+            return;
+        }
+        let another = self.asked.as_ref().is_none_or(|asked| asked.started != version.started);
+        let (context, wake) = (context.clone(), wake.clone());
+        let asking = tokio::spawn(async move {
+            let answers = catalog::ask(&context, another).await;
+            wake.notify_one();
+            answers
+        });
+        self.inquiry = Some((version, asking));
+    }
+
+    fn take_answers(&mut self, context: &Context, seen: &Seen) {
+        let Some((version, asking)) = self.inquiry.take_if(|(_, asking)| asking.is_finished()) else {
+            return;
+        };
+        match asking.now_or_never() {
+            Some(Ok(Ok(answers))) => {
+                if let Some(catalog) = answers.catalog {
+                    context.learn_catalog(catalog);
+                    self.changed = true;
+                }
+                if self.altered != answers.altered {
+                    self.altered = answers.altered;
+                    self.changed = true;
+                }
+                // A primary has other timeouts. They are written here, and not while clients wait for the promotion.
+                let is_standby = seen.observation.postgres.standby().is_some();
+                self.changed |= std::mem::replace(&mut self.was_standby, is_standby) != is_standby;
+                self.found = answers.found;
+                self.given = answers.given;
+                self.roles = answers.roles;
+                self.asked = Some(version);
+                self.recheck = seen.observation.now + RECHECK;
+            }
+            Some(Ok(Err(error))) => {
+                tracing::debug!(%error, "Postgres does not say which settings it knows and refuses; asking again");
+                self.not_before = seen.observation.now + AGAIN;
+            }
+            // It panicked, and has said so itself.
+            _ => self.not_before = seen.observation.now + AGAIN,
+        }
+    }
+
+    fn take_vetted(&mut self) -> bool {
+        let Some(vetting) = self.vetting.take_if(|vetting| vetting.is_finished()) else { return false };
+        let vetted = vetting.now_or_never().and_then(Result::ok);
+        let is_new = vetted.is_some();
+        self.vetted = vetted.map(Arc::new).or(self.vetted.take());
+        is_new
+    }
+}
+
+/// Logical slots that somebody has declared, and that a server without their WAL cannot make.
+fn unmade_slots(seen: &Seen, config: Option<&ClusterConfig>) -> Option<Finding> {
+    let running = seen.heartbeat.as_ref()?.settings.iter().find(|setting| setting.name == "wal_level")?;
+    let slots = config?.settings().logical_slots().map(SlotName::as_str).collect::<Vec<_>>();
+    let unmade = running.value != "logical" && !slots.is_empty();
+    unmade.then(|| Finding::LogicalSlotsUnmade { slots: slots.join(", "), value: running.value.clone() })
+}
+
+/// `postgresql.conf` settings of the whole cluster.
+pub(super) fn cluster_parameters(context: &Context, config: Option<&ClusterConfig>) -> BTreeMap<String, String> {
+    let Some(config) = config else {
+        return context.live.now().settings.bootstrap.parameters.clone();
+    };
+    let mut parameters = config.settings().parameters.clone();
+    if config.settings().logical_slots().next().is_some() {
+        // Otherwise the primary would remove rows of catalogs that the copies of its logical slots still need.
+        parameters.insert("hot_standby_feedback".to_owned(), "on".to_owned());
+    }
+    parameters
+}

@@ -1,0 +1,161 @@
+//! Work on permanent slots that may take long: in the background, one piece at a time; and what did not come of it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use pgha_core::diagnostics::finding::Finding;
+use pgha_core::observation::{Dcs, PermanentSlot, Postgres, Role};
+use pgha_core::types::lsn::Lsn;
+use pgha_core::types::name::SlotName;
+use pgha_core::wire::ClusterConfig;
+use postgres_protocol::escape::escape_literal;
+use tokio::task::JoinHandle;
+
+use super::observed::Seen;
+use crate::context::Context;
+use crate::postgres::client::heartbeat::{Connection, QueryError};
+
+/// How long work on a slot may take.
+const PATIENCE: Duration = Duration::from_secs(600);
+
+/// What is done to a slot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Deed {
+    /// By a primary, where the slot is missing.
+    Make,
+    /// By a standby, where the slot is behind.
+    Move,
+}
+
+/// What became of each slot.
+type Outcomes = BTreeMap<SlotName, Result<(), String>>;
+
+/// What is under way, and what has failed.
+#[derive(Debug, Default)]
+pub(super) struct SlotWork {
+    at_work: Option<(Deed, JoinHandle<Outcomes>)>,
+    failed: BTreeMap<SlotName, (Deed, String)>,
+}
+
+impl SlotWork {
+    /// Begins, unless something is under way: the next look will find what is left.
+    fn begin(&mut self, deed: Deed, work: impl Future<Output = Outcomes> + Send + 'static) {
+        self.take_outcomes();
+        if self.at_work.is_none() {
+            self.at_work = Some((deed, tokio::spawn(work)));
+        }
+    }
+
+    fn take_outcomes(&mut self) {
+        let Some((deed, work)) = self.at_work.take_if(|(_, work)| work.is_finished()) else { return };
+        // It panicked, and has said so itself.
+        let Some(Ok(outcomes)) = work.now_or_never() else { return };
+        for (slot, outcome) in outcomes {
+            match outcome {
+                Ok(()) => self.failed.remove(&slot),
+                Err(why) => self.failed.insert(slot, (deed, why)),
+            };
+        }
+    }
+
+    /// What is still so, by the role of Postgres and the slots that it has.
+    fn findings(&mut self, role: &Role, is_permanent: impl Fn(&SlotName) -> bool) -> Vec<Finding> {
+        self.take_outcomes();
+        let lasts = |slot: &SlotName, deed: Deed| match role {
+            Role::Primary(primary) => deed == Deed::Make && !primary.slots.has(slot),
+            Role::Standby(standby) => deed == Deed::Move && standby.slots.has(slot),
+        };
+        self.failed.retain(|slot, (deed, _)| is_permanent(slot) && lasts(slot, *deed));
+        let failed = self.failed.iter();
+        failed.map(|(slot, (_, why))| Finding::PermanentSlotFails { slot: slot.clone(), why: why.clone() }).collect()
+    }
+}
+
+impl SlotWork {
+    /// The making of a logical slot waits for every transaction that runs.
+    pub(super) fn create_logical(&mut self, context: &Arc<Context>, slots: BTreeMap<SlotName, PermanentSlot>) {
+        let context = context.clone();
+        self.begin(Deed::Make, async move {
+            let mut outcomes = Outcomes::new();
+            for (name, kind) in slots {
+                let PermanentSlot::Logical { database, plugin } = kind else { continue };
+                let mut connection = Connection::to(&context.config, &database, Duration::from_secs(5));
+                let sql = format!(
+                    "SET statement_timeout = 0; SELECT pg_create_logical_replication_slot('{name}', {})",
+                    escape_literal(&plugin)
+                );
+                let done = connection.execute(&sql, PATIENCE).await;
+                if done.is_ok() {
+                    tracing::info!(slot = %name, database, plugin, "created a permanent logical slot");
+                }
+                outcomes.insert(name, told("cannot be made here", done));
+            }
+            outcomes
+        });
+    }
+
+    /// A logical slot reads all the WAL in between. Only in its own database can one be moved.
+    pub(super) fn advance(&mut self, context: &Arc<Context>, slots: BTreeMap<SlotName, Lsn>, seen: &Seen) {
+        let Dcs::Seen(cluster) = &seen.observation.dcs else { return };
+        let cluster = cluster.clone();
+        let context = context.clone();
+        self.begin(Deed::Move, async move {
+            let mut outcomes = Outcomes::new();
+            for (name, position) in slots {
+                let database = match cluster.settings().slots.get(&name) {
+                    Some(PermanentSlot::Logical { database, .. }) => database,
+                    _ => "postgres",
+                };
+                let mut connection = Connection::to(&context.config, database, Duration::from_secs(5));
+                let sql =
+                    format!("SET statement_timeout = 0; SELECT pg_replication_slot_advance('{name}', '{position}')");
+                let done = connection.execute(&sql, PATIENCE).await;
+                outcomes.insert(name, told("cannot be moved on here", done));
+            }
+            outcomes
+        });
+    }
+
+    /// Permanent slots with which something is wrong.
+    pub(super) fn care(&mut self, seen: &Seen, config: Option<&ClusterConfig>) -> Vec<Finding> {
+        let Postgres::Running(running) = &seen.observation.postgres else { return Vec::new() };
+        let settings = config.map(ClusterConfig::settings);
+        let is_permanent = |slot: &SlotName| settings.is_some_and(|settings| settings.slots.contains_key(slot));
+        self.findings(&running.role, is_permanent)
+    }
+}
+
+fn told(what: &str, done: Result<(), QueryError>) -> Result<(), String> {
+    done.map_err(|error| format!("{what}: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use pgha_core::observation::{Primary, Slot, Slots};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_slot_that_cannot_be_made_is_told_until_it_is_there() {
+        let slot = SlotName::parse("cdc").unwrap();
+        let mut work = SlotWork::default();
+        let outcomes = |outcome: Result<(), &str>| Outcomes::from([(slot.clone(), outcome.map_err(str::to_owned))]);
+        let mut role = Role::Primary(Primary::default());
+        let found = async |work: &mut SlotWork, outcome: Result<(), &str>, role: &Role| {
+            let outcomes = outcomes(outcome);
+            work.begin(Deed::Make, async { outcomes });
+            tokio::task::yield_now().await;
+            work.findings(role, |_| true)
+        };
+        let told = [Finding::PermanentSlotFails { slot: slot.clone(), why: "x".to_owned() }];
+        assert_eq!(found(&mut work, Err("x"), &role).await, told);
+        assert_eq!(found(&mut work, Ok(()), &role).await, []);
+        assert_eq!(found(&mut work, Err("x"), &role).await, told);
+        assert_eq!(work.findings(&role, |_| false), [], "nobody asks for it any more");
+        let Role::Primary(primary) = &mut role else { unreachable!() };
+        primary.slots = Slots { logical: [(slot.clone(), Slot::default())].into(), ..Slots::default() };
+        assert_eq!(found(&mut work, Err("x"), &role).await, [], "somebody has made it");
+    }
+}

@@ -1,0 +1,101 @@
+//! What the loop writes down without waiting for the disk: nothing that it decides depends on when it is there.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use pgha_core::decide::KnownCluster;
+use pgha_core::types::lsn::Timeline;
+use pgha_core::wire::ClusterConfig;
+use pgha_host::files;
+use tokio::task::JoinHandle;
+
+use crate::context::Context;
+use crate::jobs;
+
+/// The cluster's settings.
+const CONFIG: &str = "config.json";
+
+/// Its members, and who led last.
+const CLUSTER: &str = "cluster.json";
+
+/// What an earlier agent has kept of the cluster's settings.
+pub(super) fn kept_config(state_dir: &Path) -> Option<ClusterConfig> {
+    ClusterConfig::parse(&std::fs::read(state_dir.join(CONFIG)).ok()?).ok()
+}
+
+/// What an earlier agent knew of the cluster. A note that cannot be read says that there was one; a member that has none may take over a
+/// database that never belonged to any.
+pub(super) fn known_cluster(state_dir: &Path) -> Option<KnownCluster> {
+    let path = state_dir.join(CLUSTER);
+    let bytes = match std::fs::read(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
+        read => read,
+    };
+    let known = bytes.and_then(|bytes| serde_json::from_slice(&bytes).map_err(io::Error::from));
+    Some(known.unwrap_or_else(|error| {
+        tracing::warn!(path = %path.display(), %error, "cannot read who led last: ZooKeeper has to tell, or an operator");
+        KnownCluster::default()
+    }))
+}
+
+/// What is to be written, and the thread that writes.
+#[derive(Debug, Default)]
+pub(super) struct Notes {
+    /// The cluster's settings, in case ZooKeeper holds garbage when the next agent starts.
+    config: Option<ClusterConfig>,
+    /// The cluster as ZooKeeper shows it, in case that loses the records.
+    known: Option<KnownCluster>,
+    writing: Option<JoinHandle<()>>,
+}
+
+impl Notes {
+    /// These are the cluster's settings now.
+    pub(super) fn keep(&mut self, config: ClusterConfig) {
+        self.config = Some(config);
+    }
+
+    /// This is the cluster now.
+    pub(super) fn know(&mut self, cluster: KnownCluster) {
+        self.known = Some(cluster);
+    }
+
+    /// Begins to write what there is to write, unless that is under way; once a turn. `promoted`: the timeline of a
+    /// promotion that is not on record.
+    pub(super) fn write(&mut self, context: &Arc<Context>, promoted: Option<Timeline>) {
+        if self.writing.as_ref().is_some_and(|writing| !writing.is_finished()) {
+            return;
+        }
+        let unflushed = context.data_dir_history.is_unflushed();
+        let lineage = context.lineage.is_unflushed();
+        if !unflushed && !lineage && promoted.is_none() && self.config.is_none() && self.known.is_none() {
+            return;
+        }
+        let (context, config, known) = (context.clone(), self.config.take(), self.known.take());
+        self.writing = Some(tokio::task::spawn_blocking(move || {
+            if unflushed && let Err(error) = context.data_dir_history.flush() {
+                tracing::error!(%error, "cannot record which leadership Postgres serves under");
+            }
+            if let Some(timeline) = promoted
+                && let Err(error) = jobs::note_promotion(&context, timeline)
+            {
+                tracing::error!(%error, "cannot record the timeline of this promotion");
+            }
+            if lineage && let Err(error) = context.lineage.flush(&context.config.state_dir) {
+                tracing::warn!(%error, "cannot record the cluster's timelines for restore_command");
+            }
+            let keep = |name: &str, bytes: &[u8], what: &str| {
+                let path = context.config.state_dir.join(name);
+                if let Err(error) = files::replace(&path, bytes) {
+                    tracing::warn!(path = %path.display(), %error, "cannot keep {what}");
+                }
+            };
+            if let Some(config) = config {
+                keep(CONFIG, &config.render(), "a copy of the cluster's settings");
+            }
+            if let Some(known) = known.and_then(|known| serde_json::to_vec(&known).ok()) {
+                keep(CLUSTER, &known, "a note of the cluster's members and its leader");
+            }
+        }));
+    }
+}

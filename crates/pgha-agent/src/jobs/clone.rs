@@ -1,0 +1,132 @@
+//! A fresh copy of the leader, made beside the old data and put in its place only when it is whole.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use pgha_client::Client;
+use pgha_core::diagnostics::failure::{Class, Failure};
+use pgha_core::observation::DataDirHistory;
+use pgha_host::files;
+
+use super::run::{RunError, run};
+use super::{JobError, check_open, step};
+use crate::context::Context;
+use crate::monitors::readiness::{own_files, preflight};
+use crate::postgres::config::{COPY, Upstream};
+use crate::postgres::datadir::external::{self, tablespaces};
+use crate::postgres::datadir::slots;
+use crate::postgres::process::supervisor;
+use crate::quarantine::{self, DivergencePoint};
+use crate::system::syncfs::FileSystems;
+
+/// See the module. `wanted` are the tablespaces of the source, as that has announced them: a copy needs a connection for
+/// replication and no other, which clients cannot take away. `rate`: the most that it may take of the source (kB/s).
+pub(crate) async fn copy(
+    context: Arc<Context>,
+    from: Upstream,
+    its_agent: Option<Client>,
+    wanted: Vec<PathBuf>,
+    divergence: Option<DivergencePoint>,
+    rate: Option<u32>,
+) -> Result<(), JobError> {
+    let data_dir = &context.config.postgres.data_dir;
+    // What the last copy has left is being removed.
+    let _alone = context.copying.lock().await;
+    supervisor::settle(&context.config).await.map_err(|error| JobError::other(error.to_string()))?;
+    if let Some(why) = step(|| context.moved()).await {
+        return Err(JobError::environment(why));
+    }
+    let (new, old) = (context.new_data_dir(), context.old_data_dir());
+    step(|| external::remove(&new, &[data_dir, &old])).await.map_err(JobError::file(&new))?;
+    let places = step(|| tablespaces::prepare(&wanted, &[data_dir, &old])).await.map_err(|error| unfit(&error))?;
+    let wal_dir = context.config.postgres.wal_dir.as_deref();
+    let above = new.parent().map(Path::to_path_buf).into_iter().chain(external::wal::home(wal_dir, &[data_dir, &old]));
+    check_open(wanted.into_iter().chain(above)).await?;
+    preflight::clone(&context, from.name.as_str(), its_agent.as_ref()).await.map_err(JobError::environment)?;
+    let disk = step(|| FileSystems::around(&new)).await.map_err(JobError::file(&new))?;
+    let mut args = vec![
+        format!("--pgdata={}", new.display()),
+        format!("--dbname={}", context.conf.copy_source(&from)),
+        format!("--label={COPY}"),
+        "--wal-method=stream".to_owned(),
+        "--checkpoint=fast".to_owned(),
+        "--no-password".to_owned(),
+        "--no-sync".to_owned(),
+    ];
+    let escaped = |path: &Path| path.display().to_string().replace('=', "\\=");
+    args.extend(places.iter().map(|(from, to)| format!("--tablespace-mapping={}={}", escaped(from), escaped(to))));
+    let wal = external::wal::fresh(wal_dir, &[data_dir, &old]);
+    args.extend(wal.map(|wal| format!("--waldir={}", wal.display())));
+    args.extend(rate.map(|rate| format!("--max-rate={rate}k")));
+    let args: Vec<&str> = args.iter().map(String::as_str).collect();
+    if let Err(error) = run(&context.program("pg_basebackup"), &args).await {
+        return Err(failed(&context, &from, &error));
+    }
+    step(|| own_files::drop_sources(&new, data_dir)).await.map_err(JobError::file(&new))?;
+    // Once more for its parts on other disks, which are known only now.
+    let synced = step(|| disk.sync().and_then(|()| FileSystems::of(&new)?.sync())).await;
+    synced.map_err(JobError::file(&new))?;
+    let bytes = step(|| size(&new)).await;
+    if data_dir.join("pg_wal").exists()
+        && let Err(error) = quarantine::keep(&context, divergence).await
+    {
+        // It may be the reason for the copy; the old data stays until that streams.
+        tracing::warn!(%error, "cannot put WAL into quarantine");
+    }
+    // Each step leaves something that the next start understands: no data, then a whole standby.
+    if data_dir.exists() {
+        super::consumers::record(&context, divergence).await;
+        context.lose_slots(step(|| slots::logical(data_dir)).await);
+        step(|| external::remove(&old, &[data_dir, &new])).await.map_err(JobError::file(&old))?;
+        step(|| own_files::set_aside(data_dir)).await.map_err(JobError::file(data_dir))?;
+        step(|| std::fs::rename(data_dir, &old)).await.map_err(JobError::file(data_dir))?;
+        // Before what is recorded of it is forgotten.
+        step(|| files::sync_parent(data_dir)).await.map_err(JobError::file(data_dir))?;
+    }
+    step(|| context.data_dir_history.record(DataDirHistory::rebased))
+        .await
+        .map_err(JobError::failed("recording the copy"))?;
+    step(|| files::replace(&new.join("standby.signal"), b"")).await.map_err(JobError::file(&new))?;
+    step(|| tablespaces::swap(&new, &old)).await.map_err(|error| unfit(&error))?;
+    step(|| std::fs::rename(&new, data_dir)).await.map_err(JobError::file(data_dir))?;
+    step(|| files::sync_parent(data_dir)).await.map_err(JobError::file(data_dir))?;
+    step(|| own_files::put_back(data_dir)).await.map_err(JobError::file(data_dir))?;
+    tracing::info!(source = %from.name, bytes, "copied");
+    Ok(())
+}
+
+/// Tablespaces are of the host.
+fn unfit(error: &tablespaces::TablespaceError) -> JobError {
+    JobError::environment(error.to_string())
+}
+
+/// Where there is no room for two, people decide what gives way; and what a page of the source had in it nobody else knows.
+fn failed(context: &Context, from: &Upstream, error: &RunError) -> JobError {
+    let data_dir = &context.config.postgres.data_dir;
+    let Failure { class, why } = error.failure(Class::Other);
+    if error.printed().contains("checksum error occurred") {
+        let advice = "make an index anew (REINDEX), restore a table, or let a member lead that has the page whole";
+        let source = format!("{} ({}:{})", from.name, from.host, from.port);
+        return Failure { class, why: format!("the data of {source} is damaged: {why}; {advice}") }.into();
+    }
+    if !error.printed().contains("No space left on device") || !data_dir.exists() {
+        return Failure { class, why }.into();
+    }
+    let useless = context.data_dir_history.read().rewind_unfinished;
+    let old = if useless { "the old data, which an unfinished rewind has left useless" } else { "the old data" };
+    let advice = format!("if it is this disk that has no room for a copy beside {old}: make room, or move that away");
+    Failure { class, why: format!("{why}; {advice} ({})", data_dir.display()) }.into()
+}
+
+/// Bytes in a directory tree.
+fn size(path: &std::path::Path) -> u64 {
+    let Ok(entries) = std::fs::read_dir(path) else { return 0 };
+    entries
+        .filter_map(Result::ok)
+        .map(|entry| match entry.metadata() {
+            Ok(metadata) if metadata.is_dir() => size(&entry.path()),
+            Ok(metadata) => metadata.len(),
+            Err(_) => 0,
+        })
+        .sum()
+}

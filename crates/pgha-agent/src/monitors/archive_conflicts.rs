@@ -1,0 +1,132 @@
+//! Unblocks the archiver if the archive already has a file under the same name with other content.
+//!
+//! Postgres retries such a file forever and archives nothing after it, until the disk is full. The archive's file is never
+//! replaced. Ours is skipped if no recovery reads it; otherwise it is saved in the state directory and reported.
+
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::ensure;
+use futures_util::FutureExt as _;
+use pgha_core::diagnostics::finding::Finding;
+use pgha_core::types::time::{Instant, Millis};
+use pgha_host::files;
+use pgha_host::postmaster::Postmaster;
+use tokio::task::{JoinHandle, spawn_blocking};
+
+use crate::archive::directory;
+use crate::archive::fetch::{Fetched, fetch};
+use crate::context::Context;
+use crate::ha_loop::observed::Seen;
+use crate::postgres::client::heartbeat::Connection;
+
+/// How soon the finding clears after an operator has removed the saved files.
+const INTERVAL: Millis = Millis::from_secs(30);
+
+/// Saved files must not fill the state directory's disk. Further conflicts block archiving until these are removed.
+const MAX_SAVED: usize = 32;
+
+/// The saved files, and the check in progress.
+#[derive(Debug, Default)]
+pub(crate) struct ArchiveConflicts {
+    check: Option<JoinHandle<Vec<String>>>,
+    started: Option<Instant>,
+    /// The archiver's last failure that was examined, in Unix time.
+    examined: u64,
+    saved: Vec<String>,
+}
+
+impl ArchiveConflicts {
+    /// Examines each new failure of the archiver in the background.
+    pub(crate) fn care(&mut self, context: &Arc<Context>, seen: &Seen) -> Option<Finding> {
+        if let Some(saved) = self.check.take_if(|it| it.is_finished()).and_then(|it| it.now_or_never()?.ok()) {
+            self.saved = saved;
+        }
+        let now = seen.observation.now;
+        let archiver = seen.observation.postgres.primary().and(seen.heartbeat.as_ref()).map(|it| it.archiver);
+        let failed = archiver.filter(|it| it.failed >= it.archived && it.failed != self.examined).map(|it| it.failed);
+        let is_due = self.started.is_none_or(|started| !self.saved.is_empty() && now.since(started) >= INTERVAL);
+        if self.check.is_none() && (is_due || failed.is_some()) {
+            (self.started, self.examined) = (Some(now), failed.unwrap_or(self.examined));
+            let context = context.clone();
+            self.check = Some(tokio::spawn(async move {
+                if failed.is_some()
+                    && let Err(error) = examine(&context).await
+                {
+                    tracing::warn!(%error, "cannot check whether a conflicting file blocks WAL archiving");
+                }
+                spawn_blocking(move || saved(&directory(&context))).await.unwrap_or_default()
+            }));
+        }
+        (!self.saved.is_empty()).then(|| Finding::ArchiveConflict {
+            files: self.saved.join(", "),
+            directory: directory(context).display().to_string(),
+        })
+    }
+}
+
+fn directory(context: &Context) -> PathBuf {
+    context.config.state_dir.join("archive-conflicts")
+}
+
+fn saved(directory: &Path) -> Vec<String> {
+    let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
+    let mut names: Vec<String> = entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();
+    names.sort_unstable();
+    names
+}
+
+async fn examine(context: &Arc<Context>) -> anyhow::Result<()> {
+    let mut connection = Connection::new(&context.config, Duration::from_secs(5));
+    let Some(name) = connection.text("SELECT last_failed_wal FROM pg_stat_get_archiver()").await? else {
+        return Ok(());
+    };
+    drop(connection);
+    let scratch = context.config.state_dir.join("archive-conflict.tmp");
+    let fetched = fetch(&context.config, &name, &scratch).await;
+    let context = context.clone();
+    spawn_blocking(move || {
+        let resolved = fetched.and_then(|fetched| resolve(&context, &name, fetched, &scratch));
+        files::remove(&scratch)?;
+        resolved
+    })
+    .await?
+}
+
+/// `scratch` has the archive's version of the file, if that was found.
+fn resolve(context: &Context, name: &str, fetched: Fetched, scratch: &Path) -> anyhow::Result<()> {
+    let data_dir = &context.config.postgres.data_dir;
+    let ours = data_dir.join("pg_wal").join(name);
+    let ready = data_dir.join(format!("pg_wal/archive_status/{name}.ready"));
+    if !ready.exists() || fetched == Fetched::Missing || fetched == Fetched::Found && directory::same(&ours, scratch)? {
+        return Ok(());
+    }
+    // The next timeline's first segment repeats what a partial segment has, and a backup history file is only for people.
+    if ours.extension().is_some_and(|extension| extension == "partial" || extension == "backup") {
+        tracing::info!(file = name, "skipping a file that the archive has with other content; no recovery reads it");
+    } else {
+        let directory = directory(context);
+        let count = saved(&directory).len();
+        ensure!(count < MAX_SAVED, "{} has {count} files already: move them away", directory.display());
+        save(&ours, scratch, &directory.join(name))?;
+        tracing::error!(file = name, saved_in = %directory.display(), "the archive has this file with other content");
+    }
+    std::fs::rename(&ready, ready.with_extension("done"))?;
+    // A reload wakes the archiver, which would otherwise sleep for a minute.
+    Ok(Postmaster::find(data_dir).map_or(Ok(()), Postmaster::reload)?)
+}
+
+/// The copy is durable before Postgres may recycle the original.
+fn save(file: &Path, scratch: &Path, target: &Path) -> io::Result<()> {
+    std::fs::copy(file, scratch)?;
+    File::open(scratch)?.sync_all()?;
+    if let Some(directory) = target.parent() {
+        std::fs::create_dir_all(directory)?;
+        files::sync_parent(directory)?;
+    }
+    std::fs::rename(scratch, target)?;
+    files::sync_parent(target)
+}

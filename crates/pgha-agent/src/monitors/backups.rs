@@ -1,0 +1,120 @@
+//! Looks now and then whether the cluster is backed up, and its WAL archived in time. The primary does that for all: a backup takes its data.
+
+use std::sync::Arc;
+
+use futures_util::FutureExt as _;
+use jiff::{SignedDuration, Timestamp};
+use pgha_core::config::Archive;
+use pgha_core::diagnostics::finding::Finding;
+use pgha_core::observation::Observation;
+use pgha_core::types::time::{Instant, Millis};
+use tokio::task::JoinHandle;
+
+use crate::archive::pgbackrest::{self, Contents};
+use crate::context::Context;
+use crate::postgres::datadir::archive_status;
+
+/// What is known of the backups, and the look that is under way.
+#[derive(Debug, Default)]
+pub(crate) struct BackupWatch {
+    looking: Option<JoinHandle<Look>>,
+    /// When they are looked at next; `None`: this member was not the primary.
+    again: Option<Instant>,
+    found: Vec<Finding>,
+}
+
+/// What is in the archive, and how many files wait for it.
+type Look = (anyhow::Result<Contents>, usize);
+
+/// Between two looks, and before the first: a new primary has other things to do, and a new cluster is about to begin its first backup.
+const PAUSE: Millis = Millis::from_secs(600);
+
+/// The same while there is a finding: `pgha-install status` fails until it has cleared.
+const PAUSE_IN_TROUBLE: Millis = Millis::from_secs(60);
+
+/// A backup is begun each day, and may take more than one.
+const LATE: SignedDuration = SignedDuration::from_hours(72);
+
+/// A gigabyte of WAL, usually. An archive that is well has all but the last few.
+const BEHIND: usize = 64;
+
+impl BackupWatch {
+    /// What is wrong with the backups.
+    pub(crate) fn care(&mut self, context: &Arc<Context>, observation: &Observation) -> Vec<Finding> {
+        // A primary that does not answer for a moment is still one.
+        let (Some(Archive::Pgbackrest { stanza, config }), true) =
+            (&context.config.archive, observation.may_accept_writes())
+        else {
+            *self = Self::default();
+            return Vec::new();
+        };
+        if let Some(looked) = self.looking.take_if(|looking| looking.is_finished()) {
+            // A look that panicked has said so itself.
+            if let Some(Ok((contents, waiting))) = looked.now_or_never() {
+                match contents {
+                    Ok(contents) => self.found = judge(&contents, Timestamp::now()),
+                    // WAL does not get there either, which is told in the words of the archive command.
+                    Err(error) => tracing::debug!(%error, "cannot look at the backups"),
+                }
+                self.found.retain(|finding| *finding != Finding::ArchiveBehind);
+                self.found.extend((waiting >= BEHIND).then_some(Finding::ArchiveBehind));
+                if !self.found.is_empty() {
+                    self.again = Some(observation.now + PAUSE_IN_TROUBLE);
+                }
+            }
+        }
+        let now = observation.now;
+        let again = self.again.get_or_insert(now + PAUSE);
+        if self.looking.is_none() && now >= *again {
+            *again = now + PAUSE;
+            let (stanza, config, data_dir) = (stanza.clone(), config.clone(), context.config.postgres.data_dir.clone());
+            self.looking = Some(tokio::spawn(async move {
+                let waiting = tokio::task::spawn_blocking(move || archive_status::waiting(&data_dir));
+                let waiting = waiting.await.ok().and_then(Result::ok).map_or(0, |waiting| waiting.len());
+                (pgbackrest::look(&stanza, &config).await, waiting)
+            }));
+        }
+        self.found.clone()
+    }
+}
+
+fn judge(contents: &Contents, now: Timestamp) -> Vec<Finding> {
+    let last = contents.backups.iter().map(|backup| backup.ended).max();
+    let is_late = match last {
+        Some(last) => now.duration_since(last) > LATE,
+        None => !contents.is_begun,
+    };
+    let late = is_late.then(|| Finding::BackupLate { last: last.map_or("none".to_owned(), |last| last.to_string()) });
+    // What has changed since a full backup goes with that.
+    let full = contents.backups.iter().rposition(|backup| backup.label.ends_with('F')).unwrap_or_default();
+    let damaged = contents.backups.iter().skip(full).rfind(|backup| backup.is_damaged);
+    let damaged = damaged.map(|backup| Finding::BackupDamaged { label: backup.label.clone() });
+    late.into_iter().chain(damaged).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::archive::pgbackrest::Backup;
+
+    #[test]
+    fn backups_that_do_not_come_to_their_end_are_told_and_so_are_damaged_pages() {
+        let now: Timestamp = "2027-01-31T12:00:00Z".parse().unwrap();
+        let backup = |label: &str, days: i64, is_damaged| Backup {
+            label: label.to_owned(),
+            start: String::new(),
+            ended: now - SignedDuration::from_hours(24 * days),
+            is_damaged,
+        };
+        let codes = |backups: &[Backup], is_begun| {
+            let contents = Contents { backups: backups.to_vec(), is_begun, ..Contents::default() };
+            judge(&contents, now).iter().map(Finding::code).collect::<Vec<_>>()
+        };
+        assert_eq!(codes(&[], true), [""; 0], "it is the first one");
+        assert_eq!(codes(&[], false), ["backup_late"]);
+        assert_eq!(codes(&[backup("1F", 1, false)], false), [""; 0]);
+        assert_eq!(codes(&[backup("1F", 4, false)], true), ["backup_late"]);
+        assert_eq!(codes(&[backup("1F", 4, true), backup("1F_2D", 1, false)], false), ["backup_damaged"]);
+        assert_eq!(codes(&[backup("1F", 4, true), backup("2F", 1, false)], false), [""; 0], "the newest one is whole");
+    }
+}

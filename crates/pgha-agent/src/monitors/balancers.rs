@@ -1,0 +1,135 @@
+//! Balancers that check this member: whether each still sends clients here, and whether any still asks.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use pgha_core::types::time::{Instant, Millis};
+use pgha_host::clock;
+
+/// A balancer that has not asked for so long is gone, or asks so seldom that nobody waits for it.
+const LATELY: Millis = Millis::from_secs(3);
+/// A balancer that has not asked for so long will not come back.
+const FORGOTTEN: Millis = Millis::from_secs(600);
+/// For so long at most a member that is about to stop waits until all know. Its clients are served meanwhile.
+const PATIENCE: Duration = Duration::from_millis(2500);
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(crate) struct Balancers(Mutex<BTreeMap<(IpAddr, Clients), Answer>>);
+
+/// What a balancer looks for a server for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Clients {
+    Writers,
+    Readers,
+}
+
+/// What a balancer was told last.
+#[derive(Debug, Clone, Copy)]
+struct Answer {
+    at: Instant,
+    /// Since the answer before that.
+    pause: Millis,
+    welcome: bool,
+    certified: bool,
+}
+
+impl Balancers {
+    fn answers(&self) -> MutexGuard<'_, BTreeMap<(IpAddr, Clients), Answer>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// A balancer has been told whether new clients are welcome here. `certified`: it has shown a certificate of the cluster's.
+    pub(crate) fn told(&self, balancer: IpAddr, clients: Clients, welcome: bool, certified: bool) {
+        let at = clock::now();
+        let mut answers = self.answers();
+        let pause = answers.get(&(balancer, clients)).map(|last| at.since(last.at));
+        let answer = Answer { at, pause: pause.unwrap_or_default(), welcome, certified };
+        answers.insert((balancer, clients), answer);
+        if pause.is_none() {
+            answers.retain(|_, answer| at.since(answer.at) < FORGOTTEN);
+        }
+    }
+
+    /// Waits until no balancer sends new clients here, if they are told so from now on; `patience` at most.
+    pub(crate) async fn turn_away(&self, patience: Duration) {
+        let all_know = async {
+            while self.send_clients(clock::now()) {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        if tokio::time::timeout(PATIENCE.min(patience), all_know).await.is_err() {
+            tracing::info!(
+                "a balancer may send clients here until it finds Postgres stopped: it has not asked in time"
+            );
+        }
+    }
+
+    /// Balancers that have asked within `short`.
+    pub(crate) fn asking(&self, now: Instant, short: Millis) -> BTreeSet<IpAddr> {
+        let answers = self.answers();
+        answers.iter().filter(|(_, answer)| now.since(answer.at) < short).map(|((balancer, _), _)| *balancer).collect()
+    }
+
+    /// Balancers with a certificate, all of which have been silent for `long`, and for three of their usual pauses; none where one still
+    /// asks.
+    pub(crate) fn lost(&self, now: Instant, long: Millis) -> BTreeSet<IpAddr> {
+        let answers = self.answers();
+        let known = || answers.iter().filter(|(_, it)| it.certified && now.since(it.at) < FORGOTTEN);
+        if known().any(|(_, answer)| now.since(answer.at) < long.max(Millis(3 * answer.pause.0))) {
+            return BTreeSet::new();
+        }
+        known().map(|((balancer, _), _)| *balancer).collect()
+    }
+
+    fn send_clients(&self, now: Instant) -> bool {
+        self.answers().values().any(|answer| answer.welcome && now.since(answer.at) < LATELY)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn two() -> [IpAddr; 2] {
+        [1, 2].map(|last| IpAddr::from([10, 0, 0, last]))
+    }
+
+    #[tokio::test]
+    async fn a_member_that_stops_waits_until_every_balancer_knows() {
+        let (balancers, [one, other]) = (Balancers::default(), two());
+        balancers.turn_away(Duration::MAX).await;
+        balancers.told(one, Clients::Writers, true, true);
+        balancers.told(other, Clients::Writers, true, false);
+        balancers.told(one, Clients::Readers, false, true);
+        balancers.told(one, Clients::Writers, false, true);
+        let now = clock::now();
+        assert!(balancers.send_clients(now) && !balancers.send_clients(now + LATELY), "one that is gone counts");
+        tokio::join!(balancers.turn_away(Duration::MAX), async {
+            balancers.told(other, Clients::Writers, false, false);
+        });
+        assert!(!balancers.send_clients(clock::now()));
+    }
+
+    #[test]
+    fn balancers_are_lost_when_none_asks_any_more() {
+        let (balancers, [one, other]) = (Balancers::default(), two());
+        let long = Millis(3000);
+        balancers.told(one, Clients::Writers, true, false);
+        assert!(balancers.lost(clock::now() + long, long).is_empty(), "anybody may say that he is one");
+        balancers.told(one, Clients::Writers, true, true);
+        balancers.told(other, Clients::Readers, false, true);
+        let now = clock::now();
+        assert_eq!(balancers.asking(now, long), [one, other].into());
+        assert!(balancers.asking(now + long, long).is_empty() && balancers.lost(now, long).is_empty());
+        assert_eq!(balancers.lost(now + long, long), [one, other].into());
+        assert!(balancers.lost(now + FORGOTTEN, long).is_empty(), "they were taken away");
+        if let Some(answer) = balancers.answers().get_mut(&(one, Clients::Writers)) {
+            answer.pause = Millis(2000);
+        }
+        assert!(balancers.lost(now + long, long).is_empty(), "one asks seldom");
+        assert_eq!(balancers.lost(now + long + long, long), [one, other].into());
+    }
+}

@@ -1,0 +1,15 @@
+//! Background checks. Each runs beside the HA loop, never blocks it, and contributes findings or a part of the observation.
+
+pub(crate) mod archive_conflicts;
+pub(crate) mod archive_timeout;
+pub(crate) mod backups;
+pub(crate) mod balancers;
+pub(crate) mod databases;
+pub(crate) mod disk;
+pub(crate) mod logins;
+pub(crate) mod readiness;
+pub(crate) mod replication;
+pub(crate) mod slot_consumers;
+pub(crate) mod staleness;
+pub(crate) mod stray_timelines;
+pub(crate) mod writable_paths;

@@ -1,0 +1,131 @@
+//! Checks that this member can use the archive, which it needs as soon as it is promoted, and on the primary that the newest
+//! backup can be restored.
+//!
+//! `pgbackrest info` shows WAL that is missing at either end of the archive. Gaps and missing backup files are found on the
+//! repository's host by `archive-check`, which leaves a marker file in the repository and starts a new backup.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use nix::unistd::{AccessFlags, access};
+use pgha_core::config::Archive;
+use pgha_core::diagnostics::finding::Finding;
+use tokio::process::Command;
+use tokio::sync::watch;
+
+use super::roles::Duty;
+use crate::archive::pgbackrest::{self, Contents};
+use crate::context::Context;
+use crate::system::command;
+
+/// Between two checks.
+const PAUSE: Duration = Duration::from_secs(40);
+
+/// The same while there is a problem, to confirm it and to see it end.
+const PAUSE_IN_TROUBLE: Duration = Duration::from_secs(10);
+
+/// A problem that ends sooner is a restart of the repository's server.
+const BRIEF: Duration = Duration::from_secs(10);
+
+/// The installer creates the stanza and starts the first backup after the members have started.
+const INSTALLATION: Duration = Duration::from_secs(120);
+
+/// For listing the markers.
+const LISTING: Duration = Duration::from_secs(60);
+
+/// A marker is named `pgha-unrestorable.LABEL.MISSING`.
+const MARKER: &str = "pgha-unrestorable";
+
+/// A finding, and how long it must last before it is reported.
+type Problem = (Finding, Duration);
+
+/// Runs until the findings have no reader.
+pub(super) async fn watch(context: &Context, mut duty: watch::Receiver<Duty>, findings: &watch::Sender<Vec<Finding>>) {
+    let Some(archive) = &context.config.archive else { return };
+    let mut known: Option<(Problem, Instant)> = None;
+    while !findings.is_closed() {
+        let (begun, is_primary) = (Instant::now(), *duty.borrow() != Duty::None);
+        let problem = match archive {
+            Archive::Pgbackrest { stanza, config } => check_repository(stanza, config, is_primary).await,
+            Archive::Directory { path } => check_directory(path).await,
+        };
+        let same = |new: &Problem| known.as_ref().filter(|(old, _)| (old.0.code(), old.1) == (new.0.code(), new.1));
+        let since = problem.as_ref().and_then(same).map_or(begun, |(_, since)| *since);
+        known = problem.map(|problem| (problem, since));
+        let lasting = known.iter().filter(|((_, grace), since)| since.elapsed() >= *grace);
+        findings.send_replace(lasting.map(|((finding, _), _)| finding.clone()).collect());
+        let pause = if known.is_some() { PAUSE_IN_TROUBLE } else { PAUSE };
+        let _ = tokio::time::timeout(pause, duty.wait_for(|duty| (*duty != Duty::None) != is_primary)).await;
+    }
+}
+
+async fn check_directory(path: &Path) -> Option<Problem> {
+    let directory = path.to_owned();
+    let allowed = tokio::task::spawn_blocking(move || access(&directory, AccessFlags::W_OK | AccessFlags::X_OK));
+    let why = format!("cannot write to {}: {}", path.display(), allowed.await.ok()?.err()?.desc());
+    Some((Finding::RepositoryUnusable { why }, BRIEF))
+}
+
+async fn check_repository(stanza: &str, config: &Path, is_primary: bool) -> Option<Problem> {
+    let contents = match pgbackrest::look(stanza, config).await {
+        Ok(contents) => contents,
+        Err(error) => {
+            // Further lines count retries, and a finding's text must not change while it lasts.
+            let why = format!("{error:#}").lines().next().unwrap_or_default().to_owned();
+            return Some((Finding::RepositoryUnusable { why }, BRIEF));
+        }
+    };
+    if contents == Contents::default() {
+        let why = format!("with {}, pgBackRest finds neither WAL nor backups of the stanza {stanza}", config.display());
+        return Some((Finding::RepositoryUnusable { why }, INSTALLATION));
+    }
+    if is_primary { judge(&contents, &markers(stanza, config).await) } else { None }
+}
+
+/// One per line; none if the repository does not answer.
+async fn markers(stanza: &str, config: &Path) -> String {
+    let mut command = Command::new("pgbackrest");
+    command.arg(format!("--config={}", config.display())).arg(format!("--stanza={stanza}")).current_dir("/");
+    command.arg(format!("--filter=^{MARKER}")).arg("repo-ls").arg(format!("backup/{stanza}"));
+    let output = command::output(command, LISTING).await;
+    output.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default()
+}
+
+fn judge(contents: &Contents, markers: &str) -> Option<Problem> {
+    let Some(backup) = contents.backups.last() else {
+        return (!contents.is_begun).then(|| (Finding::BackupLate { last: "none".to_owned() }, PAUSE));
+    };
+    // A marker of an older backup is removed at the next run of `archive-check`.
+    let prefix = format!("{MARKER}.{}.", backup.label);
+    let marked = markers.lines().find_map(|name| name.strip_prefix(&prefix));
+    let archived = contents.oldest.as_ref().zip(contents.newest.as_ref());
+    let has_start = archived.is_some_and(|(oldest, newest)| (oldest..=newest).contains(&&backup.start));
+    let missing = if has_start { marked? } else { &backup.start };
+    Some((Finding::BackupUnrestorable { label: backup.label.clone(), missing: missing.to_owned() }, Duration::ZERO))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::archive::pgbackrest::Backup;
+
+    #[test]
+    fn what_the_newest_backup_lacks_is_named() {
+        let segment = |number: u32| format!("00000001{number:016X}");
+        let backup =
+            Backup { label: "2F".to_owned(), start: segment(5), ended: jiff::Timestamp::MIN, is_damaged: false };
+        let missing = |oldest: u32, newest: u32, markers: &str| {
+            let (oldest, newest) = (Some(segment(oldest)), Some(segment(newest)));
+            match judge(&Contents { backups: vec![backup.clone()], oldest, newest, is_begun: false }, markers) {
+                Some((Finding::BackupUnrestorable { missing, .. }, _)) => Some(missing),
+                _ => None,
+            }
+        };
+        assert_eq!(missing(5, 9, "pgha-unrestorable.1F.x\n"), None);
+        assert_eq!(missing(6, 9, ""), Some(segment(5)));
+        assert_eq!(missing(1, 4, ""), Some(segment(5)));
+        assert_eq!(missing(1, 9, "pgha-unrestorable.2F.00000002.history\n").unwrap(), "00000002.history");
+        assert_eq!(judge(&Contents::default(), "").unwrap().0.code(), "backup_late");
+        assert_eq!(judge(&Contents { is_begun: true, ..Contents::default() }, ""), None);
+    }
+}

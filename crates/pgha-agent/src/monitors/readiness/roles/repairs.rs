@@ -1,0 +1,155 @@
+//! What pgha's roles must be like, and the statements that make them so.
+
+use pgha_core::config::{Postgres, Secrets};
+use pgha_core::diagnostics::finding::Finding;
+use postgres_protocol::escape::{escape_identifier, escape_literal};
+use postgres_protocol::password::scram_sha_256;
+use serde::Deserialize;
+
+/// What `pg_rewind` calls on the source. Everybody may call the last three, unless an operator has revoked that.
+pub(crate) const REWIND_FUNCTIONS: [&str; 7] = [
+    "pg_ls_dir(text, boolean, boolean)",
+    "pg_stat_file(text, boolean)",
+    "pg_read_binary_file(text)",
+    "pg_read_binary_file(text, bigint, bigint, boolean)",
+    "pg_current_wal_insert_lsn()",
+    "pg_tablespace_location(oid)",
+    "set_config(text, text, boolean)",
+];
+
+/// [`Repair::what`] if nothing else was wrong.
+pub(super) const PASSWORD: &str = "password";
+
+/// One of pgha's roles.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Role {
+    Replication,
+    Rewind,
+    Superuser,
+}
+
+impl Role {
+    /// The most urgent first.
+    pub(super) const ALL: [Self; 3] = [Self::Replication, Self::Rewind, Self::Superuser];
+
+    pub(super) fn name(self, names: &Postgres) -> &str {
+        match self {
+            Self::Replication => &names.replication_user,
+            Self::Rewind => &names.rewind_user,
+            Self::Superuser => &names.superuser,
+        }
+    }
+
+    pub(super) fn password(self, secrets: &Secrets) -> &str {
+        match self {
+            Self::Replication => &secrets.replication_password,
+            Self::Rewind => &secrets.rewind_password,
+            Self::Superuser => &secrets.superuser_password,
+        }
+    }
+}
+
+/// What the system catalogs say about the roles.
+#[derive(Deserialize)]
+pub(super) struct Catalog {
+    roles: Vec<Row>,
+    /// The database `postgres` exists and accepts connections from ordinary roles.
+    is_open: bool,
+    /// The query ran in it. Privileges on functions are per database.
+    is_inside: bool,
+}
+
+#[derive(Deserialize)]
+struct Row {
+    name: String,
+    verifier: String,
+    login: bool,
+    replication: bool,
+    expires: bool,
+    limited: bool,
+    connects: bool,
+    executes: bool,
+    /// The databases in which it has settings; `None` stands for all.
+    settings: Vec<Option<String>>,
+}
+
+/// The statements for one role, which run as one transaction.
+pub(super) struct Repair {
+    /// What they restore.
+    pub(super) what: String,
+    pub(super) sql: String,
+}
+
+impl Catalog {
+    /// Returns one JSON value.
+    pub(super) fn query(names: &Postgres) -> String {
+        let roles = Role::ALL.map(|role| escape_literal(role.name(names))).join(", ");
+        let executes = REWIND_FUNCTIONS.map(|it| format!("has_function_privilege(r.oid, '{it}', 'EXECUTE')"));
+        let executes = executes.join(" AND ");
+        format!(
+            "SELECT json_build_object(
+               'is_inside', current_database() = 'postgres',
+               'is_open', EXISTS (SELECT FROM pg_database WHERE datname = 'postgres' AND datallowconn AND datconnlimit NOT IN (0, -2)),
+               'roles', ARRAY(SELECT json_build_object(
+                 'name', rolname, 'verifier', coalesce(rolpassword, ''), 'login', rolcanlogin, 'replication', rolreplication,
+                 'expires', coalesce(rolvaliduntil <> 'infinity', false), 'limited', rolconnlimit <> -1,
+                 'connects', current_database() <> 'postgres' OR has_database_privilege(r.oid, current_database(), 'CONNECT'),
+                 'executes', current_database() <> 'postgres' OR {executes},
+                 'settings', ARRAY(SELECT datname FROM pg_db_role_setting LEFT JOIN pg_database d ON d.oid = setdatabase
+                                    WHERE setrole = r.oid))
+                 FROM pg_authid r WHERE rolname IN ({roles})))"
+        )
+    }
+
+    fn row(&self, name: &str) -> Option<&Row> {
+        self.roles.iter().find(|row| row.name == name)
+    }
+
+    /// Empty if the role does not exist, or has no password.
+    pub(super) fn verifier(&self, name: &str) -> &str {
+        self.row(name).map_or("", |row| &row.verifier)
+    }
+
+    /// The database is the operator's, so it is reported and not repaired.
+    pub(super) fn closed_database(&self, names: &Postgres) -> Option<Finding> {
+        let why = "the database postgres, which pg_rewind connects to, is missing or accepts no connections";
+        (!self.is_open).then(|| Finding::RoleBroken { role: names.rewind_user.clone(), why: why.to_owned() })
+    }
+
+    /// `None` if the role is right. `password` is set if given, as a verifier.
+    pub(super) fn repair(&self, role: Role, name: &str, password: Option<&str>) -> Option<Repair> {
+        let quoted = escape_identifier(name);
+        let alter = |change: &str| format!("ALTER ROLE {quoted} {change};");
+        let set_password = password.map(|it| alter(&format!("PASSWORD '{}'", scram_sha_256(it.as_bytes()))));
+        let connect = format!("GRANT CONNECT ON DATABASE postgres TO {quoted};");
+        let execute = format!("GRANT EXECUTE ON FUNCTION {} TO {quoted};", REWIND_FUNCTIONS.join(", "));
+        let Some(row) = self.row(name) else {
+            let rights = match role {
+                Role::Replication => alter("REPLICATION"),
+                Role::Rewind if self.is_inside => connect + &execute,
+                Role::Rewind => String::new(),
+                Role::Superuser => alter("SUPERUSER"),
+            };
+            let sql = format!("CREATE ROLE {quoted} LOGIN; {} {rights}", set_password.unwrap_or_default());
+            return Some(Repair { what: "definition".to_owned(), sql });
+        };
+        let reset = row.settings.iter().map(|database| match database {
+            Some(database) => alter(&format!("IN DATABASE {} RESET ALL", escape_identifier(database))),
+            None => alter("RESET ALL"),
+        });
+        // Operators use the superuser, too. Its settings are theirs: the agent's sessions override them.
+        let is_exclusive = role != Role::Superuser;
+        let steps = [
+            (PASSWORD, set_password),
+            ("LOGIN", (!row.login).then(|| alter("LOGIN"))),
+            ("REPLICATION", (role == Role::Replication && !row.replication).then(|| alter("REPLICATION"))),
+            ("VALID UNTIL", row.expires.then(|| alter("VALID UNTIL 'infinity'"))),
+            ("CONNECTION LIMIT", (is_exclusive && row.limited).then(|| alter("CONNECTION LIMIT -1"))),
+            ("settings", (is_exclusive && !row.settings.is_empty()).then(|| reset.collect())),
+            ("CONNECT privilege", (role == Role::Rewind && !row.connects).then_some(connect)),
+            ("EXECUTE privileges", (role == Role::Rewind && !row.executes).then_some(execute)),
+        ];
+        let (what, sql): (Vec<_>, String) = steps.into_iter().filter_map(|(what, sql)| Some((what, sql?))).unzip();
+        (!what.is_empty()).then(|| Repair { what: what.join(", "), sql })
+    }
+}

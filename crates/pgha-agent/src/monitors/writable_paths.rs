@@ -1,0 +1,40 @@
+//! Whether a rewind or a copy could write wherever data of this member lies: better known before the failover that needs one.
+
+use std::sync::Arc;
+
+use futures_util::FutureExt as _;
+use pgha_core::diagnostics::finding::Finding;
+use pgha_core::types::time::{Instant, Millis};
+use tokio::task::JoinHandle;
+
+use crate::context::Context;
+use crate::postgres::datadir::external;
+
+/// Looked at in the background: the disks may hang.
+#[derive(Debug, Default)]
+pub(crate) struct Reach {
+    looking: Option<JoinHandle<Vec<Finding>>>,
+    due: Instant,
+    found: Vec<Finding>,
+}
+
+/// Between two looks.
+const PAUSE: Millis = Millis::from_secs(15);
+
+impl Reach {
+    /// What the last look has found. Begins the next one where it is due.
+    pub(crate) fn look(&mut self, context: &Arc<Context>, now: Instant) -> Vec<Finding> {
+        if let Some(looked) = self.looking.take_if(|looking| looking.is_finished()) {
+            self.found = looked.now_or_never().and_then(Result::ok).unwrap_or_default();
+            self.due = now + PAUSE;
+        }
+        if self.looking.is_none() && now >= self.due {
+            let context = context.clone();
+            self.looking = Some(tokio::task::spawn_blocking(move || {
+                let postgres = &context.config.postgres;
+                external::obstacles(&postgres.data_dir, postgres.wal_dir.as_deref())
+            }));
+        }
+        self.found.clone()
+    }
+}

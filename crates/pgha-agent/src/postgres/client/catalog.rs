@@ -1,0 +1,148 @@
+//! What a running Postgres is asked beside the heartbeat: which settings it knows, what it refuses in its files, what roles and
+//! databases have been given, and what its databases need of the host. It may wait for whoever has locked a catalog.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use pgha_core::diagnostics::finding::Finding;
+use pgha_core::diagnostics::overrides::weakness;
+use pgha_core::observation::SynchronousCommit;
+use pgha_core::postgres::parameters::{Catalog, Checked, Row};
+
+use super::heartbeat::{Connection, QueryError};
+use super::locales;
+use crate::context::Context;
+
+/// What it has answered.
+#[derive(Debug)]
+pub(crate) struct Answers {
+    /// Where it was asked for.
+    pub(crate) catalog: Option<Catalog>,
+    /// What `ALTER SYSTEM` has set, in force or not.
+    pub(crate) altered: BTreeSet<Altered>,
+    /// The names of those that may receive WAL, by their numbers.
+    pub(crate) roles: BTreeMap<i64, String>,
+    pub(crate) given: Vec<Given>,
+    /// Lines that it refuses, and locales.
+    pub(crate) found: Vec<Finding>,
+}
+
+/// A setting of `postgresql.auto.conf`, as the file has it.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Altered {
+    pub(crate) name: String,
+    pub(crate) value: String,
+    /// A reload does not bring it in force. `pg_settings` then shows the value before it, and where that came from.
+    pub(crate) waits: bool,
+}
+
+/// A setting that a role or a database has been given: its sessions have that, whatever the files say.
+#[derive(Debug)]
+pub(crate) struct Given {
+    setting: String,
+    value: String,
+    /// Whose sessions these are.
+    whose: String,
+}
+
+impl Given {
+    /// Told where it makes pgha's promises worth less.
+    pub(crate) fn finding(&self, synchronous: bool) -> Option<Finding> {
+        let why = weakness(&self.setting, &self.value, synchronous)?;
+        let (setting, value, whose) = (self.setting.clone(), self.value.clone(), self.whose.clone());
+        Some(Finding::WeakSetting { setting, value, whose, why })
+    }
+
+    /// What its commits wait for, where that is what was given.
+    pub(crate) fn synchronous_commit(&self) -> Option<SynchronousCommit> {
+        SynchronousCommit::parse(&self.value).filter(|_| self.setting == "synchronous_commit")
+    }
+}
+
+/// Longer than any of these takes, but on a host that is overloaded.
+const PATIENCE: Duration = Duration::from_secs(10);
+
+const CATALOG: &str = "
+SELECT name, vartype, unit, context, min_val, max_val, coalesce(enumvals, '{}') AS words FROM pg_settings";
+
+// A setting that waits for a restart counts as one that could not be applied. A line of pg_hba.conf that is refused has no
+// type; of others it is only told that they match nothing, and some are refused without a word (`parse_hba_auth_opt`).
+const REFUSED: &str = "
+SELECT coalesce(f.name || ' in ', '') || f.sourcefile || ', line ' || f.sourceline AS place, f.error AS why
+  FROM pg_file_settings f LEFT JOIN pg_settings s ON lower(s.name) = lower(f.name)
+ WHERE f.error IS NOT NULL AND NOT coalesce(s.pending_restart, false)
+UNION ALL
+SELECT current_setting('hba_file') || ', line ' || line_number, coalesce(error, 'its options are wrong')
+  FROM pg_hba_file_rules WHERE type IS NULL
+UNION ALL
+SELECT current_setting('ident_file') || ', line ' || line_number, error FROM pg_ident_file_mappings
+ WHERE error IS NOT NULL";
+
+const ALTERED: &str = "
+SELECT lower(name) AS name, coalesce(setting, '') AS value, NOT applied AS waits
+  FROM pg_file_settings WHERE sourcefile LIKE '%/postgresql.auto.conf' AND name IS NOT NULL";
+const ROLES: &str =
+    "SELECT oid::bigint AS number, rolname::text AS name FROM pg_authid WHERE rolreplication OR rolsuper";
+
+// What is given to everybody shows in the heartbeat.
+const GIVEN: &str = "
+SELECT option_name AS name, option_value AS value,
+       coalesce(' for the role ' || rolname, '') || coalesce(' in the database ' || datname, '') AS whose
+  FROM pg_db_role_setting CROSS JOIN pg_options_to_table(setconfig)
+  LEFT JOIN pg_authid ON pg_authid.oid = setrole LEFT JOIN pg_database ON pg_database.oid = setdatabase
+ WHERE setrole <> 0 OR setdatabase <> 0";
+
+/// Asks, with the catalog or without it.
+pub(crate) async fn ask(context: &Context, catalog: bool) -> Result<Answers, QueryError> {
+    let mut connection = Connection::to(&context.config, "postgres", PATIENCE);
+    // A connection that is given up keeps its place until it is let in.
+    while let Err(QueryError::Timeout(_)) = connection.ready().await {}
+    let catalog = if catalog {
+        // Its settings are known only where it is loaded.
+        connection.execute("LOAD 'plpgsql'", PATIENCE).await?;
+        let rows = connection.rows(CATALOG).await?;
+        let rows: Vec<Row<'_>> = rows.iter().map(row).collect::<Result<_, _>>()?;
+        Some(Catalog::of(rows))
+    } else {
+        None
+    };
+    let roles = connection.rows(ROLES).await?;
+    let roles = roles.iter().map(|row| Ok((row.try_get("number")?, row.try_get("name")?)));
+    let roles = roles.collect::<Result<_, tokio_postgres::Error>>()?;
+    let known = context.catalog();
+    let given = connection.rows(GIVEN).await?;
+    let given = given.iter().map(|row| given_by(row, &known)).collect::<Result<_, _>>()?;
+    let refused = connection.rows(REFUSED).await?;
+    let refused =
+        refused.iter().map(|row| Ok(Finding::FileRefused { place: row.try_get("place")?, why: row.try_get("why")? }));
+    let mut found = refused.collect::<Result<Vec<_>, tokio_postgres::Error>>()?;
+    found.extend(locales::look(&mut connection).await?);
+    let altered = connection.rows(ALTERED).await?;
+    let altered = altered.iter().map(|row| {
+        Ok(Altered { name: row.try_get("name")?, value: row.try_get("value")?, waits: row.try_get("waits")? })
+    });
+    let altered = altered.collect::<Result<_, tokio_postgres::Error>>()?;
+    Ok(Answers { catalog, altered, roles, given, found })
+}
+
+/// The value as the heartbeat shows values, where the catalog knows the setting.
+fn given_by(row: &tokio_postgres::Row, known: &Catalog) -> Result<Given, tokio_postgres::Error> {
+    let (setting, value): (String, String) = (row.try_get("name")?, row.try_get("value")?);
+    let value = match known.check(&setting, &value) {
+        Ok(Checked::Known(value)) => value,
+        _ => value,
+    };
+    Ok(Given { setting, value, whose: row.try_get("whose")? })
+}
+
+fn row(row: &tokio_postgres::Row) -> Result<Row<'_>, tokio_postgres::Error> {
+    Ok(Row {
+        name: row.try_get("name")?,
+        vartype: row.try_get("vartype")?,
+        unit: row.try_get("unit")?,
+        context: row.try_get("context")?,
+        min: row.try_get("min_val")?,
+        max: row.try_get("max_val")?,
+        words: row.try_get("words")?,
+    })
+}

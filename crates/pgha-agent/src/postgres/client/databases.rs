@@ -1,0 +1,134 @@
+//! What each database needs of the host: the libraries of its functions, and the collations of its indexes in the version that they
+//! were sorted by.
+//!
+//! Members that are not alike show it only after a failover: a function whose library is missing fails when it is called, and an
+//! index that is in another order finds nothing. Only its own catalogs know what a database needs, so each is asked; a few at a time,
+//! one after the other.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use pgha_core::config::Config;
+use pgha_core::diagnostics::finding::Finding;
+
+use super::heartbeat::{Connection, QueryError};
+
+/// So many are looked at in one go.
+const AT_ONCE: usize = 20;
+
+/// None is begun after this.
+const WITHIN: Duration = Duration::from_secs(60);
+
+/// For one question.
+const PATIENCE: Duration = Duration::from_secs(10);
+
+// Of a template no database can be made while somebody is connected to it.
+const NAMES: &str = "
+SELECT datname::text AS name FROM pg_database WHERE datallowconn AND NOT datistemplate ORDER BY datname COLLATE \"C\"";
+
+// As `expand_dynamic_library_name` (dfmgr.c) looks for them: by the name as it is, and with the ending of libraries.
+const LIBRARIES: &str = "
+SELECT DISTINCT probin AS library, coalesce('the extension ' || extname, 'a function') AS needs
+  FROM pg_config AS built, pg_proc AS function
+       LEFT JOIN pg_depend ON classid = 'pg_proc'::regclass AND objid = function.oid AND deptype = 'e'
+       LEFT JOIN pg_extension AS extension ON extension.oid = refobjid
+ WHERE built.name = 'PKGLIBDIR' AND probin LIKE '$libdir/%'
+   AND (pg_stat_file(replace(probin, '$libdir', setting), true)).size IS NULL
+   AND (pg_stat_file(replace(probin, '$libdir', setting) || '.so', true)).size IS NULL";
+
+// Of the hundreds that there are only those count that something is sorted by.
+const COLLATIONS: &str = "
+SELECT oid::regcollation::text AS collation, collversion AS made, pg_collation_actual_version(oid) AS here
+  FROM pg_collation
+ WHERE oid IN (SELECT unnest(indcollation) FROM pg_index)
+   AND collversion <> coalesce(pg_collation_actual_version(oid), '')";
+
+/// What was found in the databases that were looked at.
+#[derive(Debug, Default)]
+pub(crate) struct Survey {
+    found: BTreeMap<String, Vec<Finding>>,
+    /// The one that was looked at last.
+    last: String,
+}
+
+impl Survey {
+    /// Looks at the databases that are due.
+    pub(crate) async fn go_on(mut self, config: &Config) -> Self {
+        let names = match names(config).await {
+            Ok(names) => names,
+            Err(error) => {
+                tracing::debug!(%error, "cannot tell which databases there are");
+                return self;
+            }
+        };
+        self.found.retain(|name, _| names.contains(name));
+        let begun = Instant::now();
+        for name in self.due(&names) {
+            if begun.elapsed() >= WITHIN {
+                break;
+            }
+            match look(config, &name).await {
+                Ok(found) => drop(self.found.insert(name.clone(), found)),
+                Err(error) => tracing::debug!(database = name, %error, "cannot tell what a database needs"),
+            }
+            self.last = name;
+        }
+        self
+    }
+
+    /// Those after the last one, and then from the first on.
+    fn due(&self, names: &[String]) -> Vec<String> {
+        let next = names.iter().position(|name| *name > self.last).unwrap_or(0);
+        names.iter().cycle().skip(next).take(names.len().min(AT_ONCE)).cloned().collect()
+    }
+
+    pub(crate) fn findings(&self) -> impl Iterator<Item = &Finding> {
+        self.found.values().flatten()
+    }
+}
+
+async fn names(config: &Config) -> Result<Vec<String>, QueryError> {
+    let rows = Connection::new(config, PATIENCE).rows(NAMES).await?;
+    Ok(rows.iter().map(|row| row.try_get("name")).collect::<Result<_, _>>()?)
+}
+
+async fn look(config: &Config, database: &str) -> Result<Vec<Finding>, QueryError> {
+    let mut connection = Connection::to(config, database, PATIENCE);
+    let mut found = Vec::new();
+    for row in connection.rows(LIBRARIES).await? {
+        let (library, needs) = (row.try_get("library")?, row.try_get("needs")?);
+        found.push(Finding::LibraryMissing { database: database.to_owned(), library, needs });
+    }
+    for row in connection.rows(COLLATIONS).await? {
+        let here: Option<String> = row.try_get("here")?;
+        found.push(Finding::IndexCollationChanged {
+            database: database.to_owned(),
+            collation: row.try_get("collation")?,
+            made: row.try_get("made")?,
+            here: here.unwrap_or_else(|| "none".to_owned()),
+        });
+    }
+    Ok(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_database_has_its_turn() {
+        let names: Vec<String> = (0..45).map(|number| format!("db{number:02}")).collect();
+        let mut survey = Survey::default();
+        let mut turn = || {
+            let due = survey.due(&names);
+            survey.last.clone_from(due.last().unwrap());
+            (due.len(), due[0].clone(), survey.last.clone())
+        };
+        for (first, last) in [("db00", "db19"), ("db20", "db39"), ("db40", "db14")] {
+            assert_eq!(turn(), (20, first.to_owned(), last.to_owned()));
+        }
+        let few = &names[..3];
+        assert_eq!(Survey { last: "db01".to_owned(), ..Survey::default() }.due(few), ["db02", "db00", "db01"]);
+        assert!(Survey::default().due(&[]).is_empty());
+    }
+}

@@ -1,0 +1,98 @@
+//! Walsenders that serve no member: those of logical consumers, `pg_receivewal`, `pg_basebackup` and foreign standbys.
+//!
+//! A fast shutdown waits until every replication client has confirmed all WAL (`WalSndDone`), and for logical consumers it does so
+//! before the shutdown checkpoint. No client can write meanwhile. A terminated consumer loses nothing: its slot stays at what it has
+//! confirmed.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use pgha_core::types::name::StreamName;
+use pgha_host::postmaster::{Postmaster, Walsender};
+
+use super::heartbeat::Connection;
+
+/// Time for a client that keeps up to receive the last WAL, as it would from a stock server.
+const GRACE: Duration = Duration::from_millis(50);
+
+/// Between two rounds of signals.
+const PAUSE: Duration = Duration::from_millis(10);
+
+/// Rounds of signals after which the processes are listed again: that reads all of `/proc`.
+const ROUNDS: usize = 10;
+
+/// How long the query for the walsenders may delay a stop.
+const QUERY_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// `pid/slot/application_name`, separated by newlines, which an `application_name` cannot contain.
+const SENDERS: &str = "
+SELECT string_agg(concat(pid, '/', slot_name, '/', application_name), E'\\n')
+  FROM pg_stat_get_activity(NULL) AS session LEFT JOIN pg_get_replication_slots() AS slot ON slot.active_pid = session.pid
+ WHERE backend_type = 'walsender'";
+
+/// The walsenders that a shutdown waits for, so that the members get the shutdown checkpoint.
+#[derive(Debug)]
+pub(crate) enum Members {
+    /// By process ID.
+    Known(BTreeSet<i32>),
+    /// Postgres did not answer: any walsender of the members' role may be a member's.
+    WithRole(String),
+}
+
+impl Members {
+    /// To be called just before the shutdown begins, because Postgres accepts no connection afterwards.
+    pub(crate) async fn find(postmaster: Postmaster, connection: &mut Connection, role: &str) -> Self {
+        if !postmaster.walsenders().iter().any(|sender| sender.has_role(role)) {
+            return Self::WithRole(role.to_owned());
+        }
+        let Ok(Ok(senders)) = tokio::time::timeout(QUERY_TIMEOUT, connection.text(SENDERS)).await else {
+            tracing::warn!(role, "cannot query the walsenders; the shutdown waits for all that have this role");
+            return Self::WithRole(role.to_owned());
+        };
+        Self::Known(senders.unwrap_or_default().lines().filter_map(of_member).collect())
+    }
+
+    fn include(&self, sender: &Walsender) -> bool {
+        match self {
+            Self::Known(pids) => pids.contains(&sender.pid()),
+            Self::WithRole(role) => sender.has_role(role),
+        }
+    }
+
+    /// Terminates all other walsenders of a server that is shutting down, for as long as it is polled.
+    pub(crate) async fn terminate_others(&self, postmaster: Postmaster) -> Infallible {
+        tokio::time::sleep(GRACE).await;
+        let mut logged = BTreeSet::new();
+        loop {
+            let mut others = postmaster.walsenders();
+            others.retain(|sender| !self.include(sender));
+            for pid in others.iter().map(Walsender::pid).filter(|pid| logged.insert(*pid)) {
+                tracing::info!(pid, "terminating a walsender that serves no member, because the shutdown waits for it");
+            }
+            for _ in 0..ROUNDS {
+                others.iter().for_each(Walsender::terminate);
+                tokio::time::sleep(PAUSE).await;
+            }
+        }
+    }
+}
+
+/// The process ID, if this line of [`SENDERS`] is a member's standby. It holds no slot before it streams, or between two timelines.
+fn of_member(line: &str) -> Option<i32> {
+    let (pid, rest) = line.split_once('/')?;
+    let (slot, name) = rest.split_once('/')?;
+    let stream = StreamName::parse(name)?;
+    pid.parse().ok().filter(|_| slot.is_empty() || slot == stream.member().slot().as_str())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_member_has_a_stream_name_and_no_other_slot() {
+        let lines = ["7/db_2/db-2~0123456789ab", "8//db-2~0123456789ab", "9/cdc/db-2~0123456789ab", "10/db_2/a/b", ""];
+        assert_eq!(lines.map(of_member), [Some(7), Some(8), None, None, None]);
+    }
+}

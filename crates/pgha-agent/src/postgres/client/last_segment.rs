@@ -1,0 +1,76 @@
+//! Fills the segment of WAL that a primary writes, just before it stops.
+//!
+//! A primary with an archive ends its segment when it stops (`ShutdownXLOG`, xlog.c). It writes the unused rest, up to 16 MB, and sends
+//! that to each standby, after it has ended the sessions of its clients. Here the same bytes go while those still commit.
+
+use std::time::Duration;
+
+use pgha_core::types::lsn::SegmentSize;
+
+use super::heartbeat::{Connection, QueryError};
+
+/// Left for what clients write until the stop.
+const HEADROOM: u64 = 512 << 10;
+
+/// A commit of a client waits behind so much at most.
+const PIECE: u64 = 2 << 20;
+
+/// Bytes of the segment that are used; none on a standby.
+const USED: &str = "SELECT CASE WHEN NOT pg_is_in_recovery() \
+                    THEN (pg_walfile_name_offset(pg_current_wal_insert_lsn())).file_offset::text END";
+
+/// See the module. Ends within `patience`; what is left then goes with the stop.
+pub(crate) async fn fill(connection: &mut Connection, size: SegmentSize, patience: Duration) -> Result<(), QueryError> {
+    let filling = async {
+        let mut before = 0;
+        while let Some(used) = connection.text(USED).await? {
+            let used = used.parse().map_err(|_| QueryError::Strange("offset in the segment"))?;
+            let Some(bytes) = next_piece(size, before, used) else { break };
+            connection.execute(&padding(bytes), patience).await?;
+            before = used;
+        }
+        Ok(())
+    };
+    tokio::time::timeout(patience, filling).await.unwrap_or(Err(QueryError::Timeout(patience)))
+}
+
+/// How much to write where `used` bytes of the segment are, and `before` were at the last piece. Clients that have begun the next
+/// segment write too fast for any headroom.
+fn next_piece(size: SegmentSize, before: u64, used: u64) -> Option<u64> {
+    let left = size.bytes().saturating_sub(used + HEADROOM);
+    (used >= before && left >= HEADROOM).then(|| left.min(PIECE))
+}
+
+/// WAL that changes nothing. It is rolled back, so that no consumer of logical decoding gets it; the commit behind it waits until the
+/// synchronous standbys have it.
+fn padding(bytes: u64) -> String {
+    format!(
+        "BEGIN READ WRITE; SET LOCAL synchronous_commit = on; SAVEPOINT padding; \
+         SELECT pg_logical_emit_message(true, 'pgha', repeat(repeat(' ', 1024), {})); ROLLBACK TO padding; COMMIT",
+        bytes / 1024
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pieces_end_before_the_segment_does() {
+        for size in [1 << 20, 16 << 20, 64 << 20].map(|bytes| SegmentSize::of_bytes(bytes).unwrap()) {
+            for first in (40..size.bytes()).step_by(99_991) {
+                let (mut before, mut used) = (0, first);
+                while let Some(bytes) = next_piece(size, before, used) {
+                    (before, used) = (used, used + bytes);
+                    assert!(bytes <= PIECE && used + HEADROOM <= size.bytes(), "{first}");
+                }
+                assert!(size.bytes() - used < 2 * HEADROOM, "{first}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_next_segment_is_left_alone() {
+        assert_eq!(next_piece(SegmentSize::USUAL, 14 << 20, 1 << 20), None);
+    }
+}

@@ -1,0 +1,78 @@
+//! The name under which this member's standby streams: drawn for each start of Postgres, and known to that Postgres alone.
+//!
+//! The name is in a service file of libpq, which a walreceiver reads when it connects (`service=` in `primary_conninfo`).
+//! The file is in the run directory, and only the environment of the Postgres that the agent starts says where
+//! (`PGSERVICEFILE`). So the name is neither in a copy of the data directory, nor on a clone of the disk, nor known to a server
+//! that somebody starts on either: none of these can be taken for this member's standby.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use pgha_core::types::name::{NodeName, StreamName};
+use pgha_host::files;
+use rand::Rng as _;
+
+/// The section of the service file.
+pub(crate) const SERVICE: &str = "pgha";
+
+/// The variable that says where the service file is; the unit of Postgres sets it to the same path.
+pub(crate) const VARIABLE: &str = "PGSERVICEFILE";
+
+/// What stands before the name in the file.
+const KEY: &str = "application_name=";
+
+/// Where the file is.
+pub(crate) fn file(run_dir: &Path) -> PathBuf {
+    run_dir.join("pg_service.conf")
+}
+
+/// The name for a Postgres that is about to be started.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Name {
+    /// A new one.
+    Drawn,
+    /// That of the last one, where there was one: commits wait for the name that is on record, which cannot be changed now.
+    Kept,
+}
+
+/// Sees to it that the Postgres which is about to be started has a name.
+pub(crate) fn prepare(run_dir: &Path, member: &NodeName, name: Name) -> io::Result<()> {
+    let known = current(run_dir).filter(|known| name == Name::Kept && known.member() == member);
+    known.map_or_else(|| draw(run_dir, member).map(drop), |_| Ok(()))
+}
+
+fn draw(run_dir: &Path, member: &NodeName) -> io::Result<StreamName> {
+    const CHARACTERS: &[u8; 36] = b"abcdefghijklmnopqrstuvwxyz0123456789";
+    let mut rng = rand::rng();
+    let token: String =
+        (0..StreamName::TOKEN).map(|_| char::from(CHARACTERS[rng.random_range(0..CHARACTERS.len())])).collect();
+    let stream = StreamName::new(member.clone(), &token).ok_or_else(|| io::Error::other("not a token"))?;
+    files::replace(&file(run_dir), format!("[{SERVICE}]\n{KEY}{stream}\n").as_bytes())?;
+    Ok(stream)
+}
+
+/// The name of the Postgres that was started last; `None` where none was since the host was.
+pub(crate) fn current(run_dir: &Path) -> Option<StreamName> {
+    let text = std::fs::read_to_string(file(run_dir)).ok()?;
+    text.lines().find_map(|line| line.strip_prefix(KEY)).and_then(StreamName::parse)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_start_has_a_name_of_its_own() {
+        let dir = tempfile::tempdir().unwrap();
+        let member = NodeName::try_from("DB-1.example").unwrap();
+        assert_eq!(current(dir.path()), None);
+        let names = [draw(dir.path(), &member).unwrap(), draw(dir.path(), &member).unwrap()];
+        assert_ne!(names[0], names[1]);
+        assert_eq!(current(dir.path()).as_ref(), Some(&names[1]));
+        assert_eq!(names[0].member(), &member);
+        prepare(dir.path(), &member, Name::Kept).unwrap();
+        assert_eq!(current(dir.path()).as_ref(), Some(&names[1]));
+        prepare(dir.path(), &member, Name::Drawn).unwrap();
+        assert_ne!(current(dir.path()).as_ref(), Some(&names[1]));
+    }
+}

@@ -1,0 +1,57 @@
+//! `pg_hba.conf`: who may connect, from where.
+
+use std::io;
+
+use pgha_core::diagnostics::finding::Finding;
+use pgha_core::postgres::hba;
+
+use super::{Conf, HEADER, write_if_changed};
+
+impl Conf {
+    /// Lines of this member's configuration that Postgres would refuse.
+    pub(crate) fn refused_lines(&self) -> impl Iterator<Item = Finding> + '_ {
+        let settings = &self.live.now().settings;
+        let refused = settings.hba.iter().filter_map(|line| {
+            let why = hba::check(line).err()?;
+            Some(Finding::HbaRefused { line: line.clone(), why: why.to_string() })
+        });
+        refused.collect::<Vec<_>>().into_iter()
+    }
+
+    /// Writes `pg_hba.conf`; says whether it has changed. Postgres takes no line of a file in which it refuses one: the last
+    /// good file stays. Where there is none, the lines end before the first bad one, so that nobody is let in whom it, or one
+    /// after it, would have kept out.
+    pub(super) fn write_hba(&self) -> io::Result<bool> {
+        let path = self.data("pg_hba.conf");
+        let good = |text: &str| text.lines().all(|line| hba::check(line).is_ok());
+        let text = self.hba();
+        if good(&text) {
+            return write_if_changed(&path, &text);
+        }
+        if std::fs::read_to_string(&path).is_ok_and(|old| old.starts_with(HEADER) && good(&old)) {
+            return Ok(false);
+        }
+        let lines = text.lines().take_while(|line| hba::check(line).is_ok());
+        write_if_changed(&path, &lines.flat_map(|line| [line, "\n"]).collect::<String>())
+    }
+
+    pub(super) fn hba(&self) -> String {
+        let (postgres, current) = (&self.config.postgres, self.live.now());
+        let mut text = format!("{HEADER}local all {} peer\n", postgres.superuser);
+        let certified = postgres.tls.as_ref().is_some_and(|tls| tls.required);
+        let (kind, more) = if certified { ("hostssl", " clientcert=verify-ca") } else { ("host", "") };
+        for network in &current.settings.replication_networks {
+            text.push_str(&format!(
+                "{kind} replication {replicator} {network} scram-sha-256{more}\n\
+                 {kind} postgres {rewinder} {network} scram-sha-256{more}\n",
+                replicator = postgres.replication_user,
+                rewinder = postgres.rewind_user,
+            ));
+        }
+        for line in &current.settings.hba {
+            text.push_str(line);
+            text.push('\n');
+        }
+        text
+    }
+}

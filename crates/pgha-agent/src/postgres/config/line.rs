@@ -1,0 +1,27 @@
+//! Lines of the configuration files that Postgres reads.
+
+use pgha_core::postgres::parameters::value::parse_int;
+
+/// A string of `postgresql.conf`.
+pub(in crate::postgres) fn quote(value: &str) -> String {
+    format!("'{}'", value.replace('\\', "\\\\").replace('\'', "''").replace('\n', "\\n"))
+}
+
+/// The setting that a line of a configuration file gives, in lower case.
+pub(in crate::postgres) fn setting_in(line: &str) -> String {
+    let line = line.trim_start();
+    line.split(['=', ' ', '\t']).next().unwrap_or_default().to_ascii_lowercase()
+}
+
+/// The number that a configuration file gives a setting: the last line counts.
+pub(in crate::postgres) fn number_for(setting: &str, text: &str) -> Option<u64> {
+    let line = text.lines().rfind(|line| setting_in(line) == setting)?;
+    let value = line.trim_start().get(setting.len()..)?.trim_start_matches(['=', ' ', '\t']);
+    let end = |char: char| char == '#' || char == '\'' || char.is_whitespace();
+    number(value.trim_start_matches('\'').split(end).next()?)
+}
+
+/// As Postgres reads it.
+pub(in crate::postgres) fn number(text: &str) -> Option<u64> {
+    u64::try_from(parse_int(text, None).ok()?).ok()
+}

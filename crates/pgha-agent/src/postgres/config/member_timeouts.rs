@@ -1,0 +1,46 @@
+//! Short replication timeouts for the connections between members only.
+//!
+//! As server-wide values they would also disconnect logical consumers, subscriptions and backup tools that are merely busy. So
+//! a standby asks for `wal_sender_timeout` in its connection options, and has `wal_receiver_timeout` only while it is a standby,
+//! when no subscription runs. If an operator sets either parameter, that value applies to members too.
+
+use pgha_core::postgres::parameters::defaults::MEMBER_TIMEOUT;
+
+use super::line::{quote, setting_in};
+use super::{BASE, Conf};
+use crate::postgres::config::auto_conf;
+
+const SENDER: &str = "wal_sender_timeout";
+pub(super) const RECEIVER: &str = "wal_receiver_timeout";
+
+fn sender_option() -> String {
+    format!(" options='-c {SENDER}={MEMBER_TIMEOUT}'")
+}
+
+/// The part of a `primary_conninfo` that identifies the upstream.
+pub(crate) fn without_timeout(conninfo: &str) -> &str {
+    conninfo.strip_suffix(&sender_option()).unwrap_or(conninfo)
+}
+
+impl Conf {
+    /// A `primary_conninfo` with the sender's timeout.
+    pub(super) fn with_sender_timeout(&self, conninfo: &str) -> String {
+        let option = if self.is_overridden(SENDER) { String::new() } else { sender_option() };
+        format!("{}{option}", without_timeout(conninfo))
+    }
+
+    /// The line with the receiver's timeout; empty if the operator's value applies.
+    pub(super) fn receiver_timeout(&self) -> String {
+        if self.is_overridden(RECEIVER) { String::new() } else { format!("{RECEIVER} = {}\n", quote(MEMBER_TIMEOUT)) }
+    }
+
+    /// Releases stored [`MEMBER_TIMEOUT`] for the whole server. That does not count, so standbys reconnect one at a time when
+    /// their agents are upgraded, and not all at once when the stored value is removed.
+    fn is_overridden(&self, parameter: &str) -> bool {
+        let value = |file: &str| {
+            let text = std::fs::read_to_string(self.data(file)).ok()?;
+            text.lines().rfind(|line| setting_in(line) == parameter).map(auto_conf::value_in)
+        };
+        [auto_conf::FILE, "postgresql.conf", BASE].into_iter().find_map(value).is_some_and(|it| it != MEMBER_TIMEOUT)
+    }
+}

@@ -1,0 +1,100 @@
+//! What `restore_command` does not ask the archive for.
+//!
+//! A standby whose stream ends turns to the archive at once, and does nothing else until that answers (`WaitForWALToBecomeAvailable`,
+//! xlogrecovery.c). So an archive that is slow, or lost with the primary, would hold up the failover. The command begins with
+//! `restore_gate.sh`, and fails where it need not ask; Postgres looks in `pg_wal` then (`RestoreArchivedFile`, xlogarchive.c). The agent's marks
+//! count for [`FRESH`] only: a standby that has nobody to stream from for longer lives on the archive. The script also remembers, for as long,
+//! what the archive has not given, and fetches only the history files of the cluster's own timelines ([`crate::postgres::datadir::lineage`]).
+
+use std::fs::File;
+use std::io;
+use std::path::PathBuf;
+use std::time::{Duration, SystemTime};
+
+use pgha_core::config::{Archive, Config};
+use pgha_host::files;
+use pgha_host::postmaster::Postmaster;
+
+use crate::postgres::datadir::{lineage, own_timeline, timeline_reservation};
+
+const FRESH: Duration = Duration::from_secs(5);
+
+/// What the agent tells the command.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Mark {
+    /// The standby leaves a leader, or takes its place and has all that was acknowledged: it asks for nothing.
+    Leaving,
+    /// The standby goes from one upstream to the next, or leaves a silent archive for its upstream, which most likely has all that it
+    /// lacks: it asks for nothing.
+    Redirected,
+    /// The standby streams. The history of the next timeline comes from its next upstream.
+    Streaming,
+}
+
+impl Mark {
+    pub(crate) const ALL: [Self; 3] = [Self::Leaving, Self::Redirected, Self::Streaming];
+
+    fn file(self, config: &Config) -> PathBuf {
+        config.run_dir.join(match self {
+            Self::Leaving => "leaving",
+            Self::Redirected => "redirected",
+            Self::Streaming => "streaming",
+        })
+    }
+
+    /// It counts from now on, until the time that its file bears. The run directory is on no disk.
+    pub(crate) fn set(self, config: &Config) -> io::Result<()> {
+        File::options().create(true).append(true).open(self.file(config))?.set_modified(SystemTime::now() + FRESH)
+    }
+
+    /// It counts no more.
+    pub(crate) fn clear(self, config: &Config) -> io::Result<()> {
+        files::remove(&self.file(config))
+    }
+
+    /// Whether it counts.
+    pub(crate) fn is_fresh(self, config: &Config) -> bool {
+        let end = self.file(config).metadata().and_then(|file| file.modified());
+        end.is_ok_and(|end| end.duration_since(SystemTime::now()).is_ok_and(|left| left <= FRESH))
+    }
+}
+
+/// Sets the mark, and ends a question that the archive has not answered yet. May wait for the disk.
+pub(crate) fn close(config: &Config, mark: Mark) -> io::Result<()> {
+    mark.set(config)?;
+    if let (Some(archive), Some(postmaster)) = (&config.archive, Postmaster::find(&config.postgres.data_dir)) {
+        postmaster.end_restore_command(match archive {
+            Archive::Pgbackrest { .. } => "archive-get",
+            Archive::Directory { .. } => "get",
+        });
+    }
+    Ok(())
+}
+
+/// Where the script is. The command itself has to be short: `pg_rewind` reads no more than 1023 bytes of it (`getRestoreCommand`).
+pub(crate) fn file(config: &Config) -> PathBuf {
+    config.run_dir.join("restore-gate.sh")
+}
+
+/// How `restore_command` begins. A copy of the data that somebody starts on another host has no script, and asks for everything.
+pub(crate) fn command(config: &Config) -> String {
+    format!(r#"wanted="%f"; [ ! -e "{0}" ] || . "{0}";"#, file(config).display())
+}
+
+/// The content of [`file`]. `fetch` is a command that fetches the file `$1` to the path `$2`.
+pub(crate) fn script(config: &Config, fetch: &str) -> String {
+    let files = [
+        ("leaving", Mark::Leaving.file(config)),
+        ("redirected", Mark::Redirected.file(config)),
+        ("streaming", Mark::Streaming.file(config)),
+        ("now", config.run_dir.join("now")),
+        ("received", config.run_dir.join("received")),
+        ("lacked", config.run_dir.join("lacked")),
+        ("promotion", timeline_reservation::order_file(&config.run_dir)),
+        ("own_timeline", own_timeline::file(&config.state_dir)),
+        ("lineage", lineage::file(&config.state_dir)),
+    ];
+    let files = files.map(|(name, path)| format!("{name}=\"{}\"\n", path.display())).concat();
+    let (fresh, mark) = (FRESH.as_secs(), timeline_reservation::MARK);
+    format!("{files}fresh={fresh}\nmark='{mark}'\nfetch() {{ {fetch}; }}\n{}", include_str!("restore_gate.sh"))
+}

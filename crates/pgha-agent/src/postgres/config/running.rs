@@ -1,0 +1,70 @@
+//! What a server runs with, beside what was written for it.
+
+use std::path::Path;
+
+use pgha_core::diagnostics::overrides::{Expected, Origin, RunningSetting, weakness};
+use pgha_core::postgres::parameters::OWNED_PARAMETERS;
+
+use super::{Conf, SYNC, UPSTREAM, UPSTREAM_SETTINGS};
+use crate::postgres::client::heartbeat::Setting;
+use crate::postgres::config::auto_conf;
+
+impl Conf {
+    /// Settings of the running server that are worth a look: owned ones that are not as they were written, weak ones, and those
+    /// that `ALTER SYSTEM` has set.
+    ///
+    /// `real_data_dir` is the path of the data directory as the kernel has it: nothing is looked up here.
+    pub(crate) fn notable(&self, running: &[Setting], real_data_dir: &Path) -> Vec<RunningSetting> {
+        let owned = self.owned();
+        let look = |setting: &Setting| {
+            let written = owned.iter().find(|(name, _)| *name == setting.name);
+            let is_owned = OWNED_PARAMETERS.contains(&setting.name.as_str()) && !is_of_the_process(&setting.name);
+            let look = RunningSetting {
+                name: setting.name.clone(),
+                value: setting.value.clone(),
+                expected: match written {
+                    Some((_, value)) => Expected::Value(value.clone()),
+                    None if is_owned => Expected::FromAgent,
+                    None => Expected::Anything,
+                },
+                origin: origin(setting, [&self.config.postgres.data_dir, real_data_dir]),
+                needs_restart: setting.at_start,
+            };
+            let weak = weakness(&look.name, &look.value, true).is_some();
+            let altered = look.expected == Expected::Anything && look.origin == Origin::AlterSystem;
+            (look.is_overridden() || look.awaits_restart() || weak || altered).then_some(look)
+        };
+        running.iter().filter_map(look).collect()
+    }
+}
+
+/// Settings that say where the server's files are: they come from how it is started.
+fn is_of_the_process(name: &str) -> bool {
+    matches!(name, "config_file" | "data_directory" | "external_pid_file" | "hba_file")
+}
+
+/// The file in which the agent writes a setting. The same setting in another one is somebody else's: a line at the end of
+/// `postgresql.conf` overrides what is included before it.
+fn home(setting: &str) -> &'static str {
+    match setting {
+        "synchronous_standby_names" => SYNC,
+        _ if UPSTREAM_SETTINGS.contains(&setting) => UPSTREAM,
+        _ => "postgresql.conf",
+    }
+}
+
+pub(super) fn origin(setting: &Setting, data_dir: [&Path; 2]) -> Origin {
+    let Some(file) = &setting.file else {
+        return match setting.source.as_str() {
+            "default" | "override" => Origin::Default,
+            words => Origin::Other(words.to_owned()),
+        };
+    };
+    let path = Path::new(file);
+    let beside = path.parent().is_some_and(|dir| data_dir.contains(&dir));
+    match path.file_name().and_then(|name| name.to_str()).filter(|_| beside) {
+        Some(name) if name == home(&setting.name) => Origin::Agent,
+        Some(auto_conf::FILE) => Origin::AlterSystem,
+        _ => Origin::File(file.clone()),
+    }
+}

@@ -1,0 +1,161 @@
+//! How a member reaches the one from which it streams, is rewound or copied.
+
+use std::io;
+use std::path::PathBuf;
+
+use pgha_core::config::{Secrets, Tls};
+use pgha_core::types::name::NodeName;
+use pgha_host::files;
+
+use super::line::{quote, setting_in};
+use super::member_timeouts::RECEIVER;
+use super::{Conf, UPSTREAM, UPSTREAM_SETTINGS, write_if_changed};
+use crate::postgres::client::session;
+use crate::postgres::config::{application_name, auto_conf};
+
+/// Where another member's Postgres is.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Upstream {
+    pub(crate) name: NodeName,
+    pub(crate) host: String,
+    pub(crate) port: u16,
+    /// It has a certificate of the cluster's authority.
+    pub(crate) certified: bool,
+}
+
+/// What a copy of a member's data is called: as a connection, and as a backup in the archive. No standby has this name.
+pub(crate) const COPY: &str = "_pgha_copy_";
+
+/// A standby notices a lost upstream within seconds.
+const STREAM_TCP: &str = "keepalives_idle=2 keepalives_interval=1 keepalives_count=3 tcp_user_timeout=5000";
+
+/// An interrupted clone starts over, and an interrupted rewind needs a clone, so both outlast a short network outage.
+const TRANSFER_TCP: &str = "keepalives_idle=10 keepalives_interval=5 keepalives_count=4 tcp_user_timeout=30000";
+
+impl Conf {
+    /// Sets from whom to stream.
+    pub(crate) fn write_upstream(&self, upstream: Option<&Upstream>) -> io::Result<()> {
+        let text = match upstream {
+            None => String::from("primary_conninfo = ''\nprimary_slot_name = ''\n"),
+            Some(upstream) => format!(
+                "primary_conninfo = {}\nprimary_slot_name = {}\n{}",
+                quote(&self.with_sender_timeout(&self.conninfo(upstream))),
+                quote(self.config.name.slot().as_str()),
+                self.receiver_timeout(),
+            ),
+        };
+        // ALTER SYSTEM would have the last word.
+        self.purge_auto_conf()?;
+        files::replace(&self.data(UPSTREAM), text.as_bytes())
+    }
+
+    /// Keeps the upstream, updates the timeouts, and removes what others have added. Returns whether the file has changed.
+    pub(super) fn refresh_upstream(&self) -> io::Result<bool> {
+        let path = self.data(UPSTREAM);
+        let old = match std::fs::read_to_string(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return files::replace(&path, b"").map(|()| false),
+            read => read?,
+        };
+        let is_own = |name: &str| name == RECEIVER || UPSTREAM_SETTINGS.contains(&name);
+        if old.lines().any(|line| !is_own(&setting_in(line))) {
+            tracing::warn!(path = %path.display(), "removing lines that pgha has not written");
+        }
+        let first = |name: &str| old.lines().find(|line| setting_in(line) == name);
+        let [conninfo, slot] = UPSTREAM_SETTINGS.map(first);
+        let upstream = conninfo.map(auto_conf::value_in).filter(|conninfo| !conninfo.is_empty());
+        let with_timeout = upstream.map(|it| format!("primary_conninfo = {}", quote(&self.with_sender_timeout(&it))));
+        let lines = [with_timeout.as_deref().or(conninfo), slot];
+        let mut text: String = lines.into_iter().flatten().flat_map(|line| [line, "\n"]).collect();
+        // A promotion leaves `primary_conninfo` in place.
+        if with_timeout.is_some() && self.data("standby.signal").exists() {
+            text.push_str(&self.receiver_timeout());
+        }
+        write_if_changed(&path, &text)
+    }
+
+    /// The `primary_conninfo` that streams from `upstream`, without the sender's timeout.
+    pub(crate) fn conninfo(&self, upstream: &Upstream) -> String {
+        // See [`application_name`]: the name under which it streams is not in the data directory.
+        self.replication(upstream, &format!("service={}", application_name::SERVICE), STREAM_TCP)
+    }
+
+    /// Connection string for `pg_basebackup`. It streams too, and no commit may wait for it.
+    pub(crate) fn copy_source(&self, upstream: &Upstream) -> String {
+        self.replication(upstream, &format!("application_name={COPY}"), TRANSFER_TCP)
+    }
+
+    fn replication(&self, upstream: &Upstream, named: &str, tcp: &str) -> String {
+        let timeout = self.config.timing().ttl.0.div_ceil(1000);
+        format!(
+            "user={user} passfile={passfile} host={host} port={port} {named} \
+             connect_timeout={timeout} {tcp}{tls}",
+            tls = self.verified(upstream),
+            user = self.config.postgres.replication_user,
+            passfile = self.passfile().display(),
+            host = upstream.host,
+            port = upstream.port,
+        )
+    }
+
+    /// Connection string for `pg_rewind`.
+    pub(crate) fn rewind_source(&self, upstream: &Upstream) -> String {
+        format!(
+            "user={user} passfile={passfile} host={host} port={port} dbname=postgres connect_timeout=5 \
+             target_session_attrs=primary options='{options}' {TRANSFER_TCP}{tls}",
+            tls = self.verified(upstream),
+            user = self.config.postgres.rewind_user,
+            // Between quotation marks a backslash stands before a backslash.
+            options = session::options().replace('\\', "\\\\"),
+            passfile = self.passfile().display(),
+            host = upstream.host,
+            port = upstream.port,
+        )
+    }
+
+    /// How libpq sees that it speaks with that member and nobody else, where both have certificates.
+    fn verified(&self, upstream: &Upstream) -> String {
+        let Some(tls) = self.certificates(upstream) else { return String::new() };
+        format!(
+            " sslmode=verify-full sslrootcert={} sslcert={} sslkey={} channel_binding=require",
+            tls.authority.display(),
+            tls.certificate.display(),
+            tls.key.display(),
+        )
+    }
+
+    /// What to reach `upstream` with, where both have certificates.
+    pub(crate) fn certificates(&self, upstream: &Upstream) -> Option<&Tls> {
+        self.config.postgres.tls.as_ref().filter(|_| upstream.certified)
+    }
+
+    /// The password file that `libpq` in walreceiver, `pg_rewind` and `pg_basebackup` reads.
+    pub(crate) fn passfile(&self) -> PathBuf {
+        self.config.run_dir.join("pgpass")
+    }
+
+    /// Writes the password file.
+    pub(crate) fn write_passfile(&self, secrets: &Secrets) -> io::Result<()> {
+        let escape = |text: &str| text.replace('\\', "\\\\").replace(':', "\\:");
+        let mut text = String::new();
+        for (user, password) in [
+            (&self.config.postgres.replication_user, &secrets.replication_password),
+            (&self.config.postgres.rewind_user, &secrets.rewind_password),
+        ] {
+            text.push_str(&format!("*:*:*:{}:{}\n", escape(user), escape(password)));
+        }
+        files::replace(&self.passfile(), text.as_bytes())
+    }
+
+    /// Makes the next start one as a standby, or as a primary.
+    pub(crate) fn set_standby(&self, standby: bool) -> io::Result<()> {
+        // recovery.signal would make Postgres end recovery by itself and begin a timeline that nobody decided on.
+        files::remove(&self.data("recovery.signal"))?;
+        let signal = self.data("standby.signal");
+        if standby {
+            files::replace(&signal, b"")?;
+        } else {
+            files::remove(&signal)?;
+        }
+        files::sync_parent(&signal)
+    }
+}

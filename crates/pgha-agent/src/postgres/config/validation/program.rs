@@ -1,0 +1,208 @@
+//! The program `postgres`, which reads a file and says what is wrong with it (`postgres -C`). It starts no server.
+
+use std::fs::DirBuilder;
+use std::io::{self, Read as _};
+use std::os::unix::fs::{DirBuilderExt as _, symlink};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use pgha_core::config::Config;
+use pgha_host::files;
+
+use crate::postgres::config::line::quote;
+
+/// The program, and a directory in which it is shown files.
+pub(super) struct Program {
+    postgres: PathBuf,
+    data_dir: PathBuf,
+    scratch: PathBuf,
+    /// What the directory is good for by now.
+    state: State,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum State {
+    /// There is none.
+    Absent,
+    /// Files in it can be read.
+    Empty,
+    /// It looks like this member's data, from which a server could start.
+    Furnished,
+    /// The program could not be asked, and is not asked again.
+    Silent,
+}
+
+/// What the program printed, or what it refuses, in its words.
+pub(super) type Verdict = Result<String, String>;
+
+/// It takes some 20 ms, and 40 with libraries and certificates.
+const PATIENCE: Duration = Duration::from_secs(3);
+
+/// A setting that is known once the file is read.
+const ANY: &str = "server_version";
+
+impl Program {
+    pub(super) fn of(config: &Config) -> Self {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        let scratch = config.run_dir.join(format!("try-out.{}", NEXT.fetch_add(1, Ordering::Relaxed)));
+        let postgres = config.postgres.bin_dir.join("postgres");
+        Self { postgres, data_dir: config.postgres.data_dir.clone(), scratch, state: State::Absent }
+    }
+
+    /// What it thinks of a file with these lines, each for itself; `None` where it cannot be asked.
+    pub(super) fn reads(&mut self, lines: &[(&str, &str)]) -> Option<Verdict> {
+        let text: String = lines.iter().map(|(name, value)| format!("{name} = {}\n", quote(value))).collect();
+        self.ask(State::Empty, &text, ANY)
+    }
+
+    /// Whether a server would start with this whole file, as far as it goes before it takes its memory: settings that fit
+    /// together, libraries, certificates (`PostmasterMain`). Shows a setting that is computed on the way. `None` also where there
+    /// is no data to start from.
+    pub(super) fn starts(&mut self, text: &str, shown: &str) -> Option<Verdict> {
+        let has_data = self.data_dir.join(CONTROL).exists();
+        if has_data { self.ask(State::Furnished, text, shown) } else { None }
+    }
+
+    fn ask(&mut self, needed: State, text: &str, shown: &str) -> Option<Verdict> {
+        if self.state == State::Silent {
+            return None;
+        }
+        match self.furnish(needed).and_then(|()| self.said_of(text, shown)) {
+            Ok(verdict) => Some(verdict),
+            Err(error) => {
+                tracing::warn!(%error, program = %self.postgres.display(), "cannot try out settings with Postgres' program");
+                self.state = State::Silent;
+                None
+            }
+        }
+    }
+
+    fn furnish(&mut self, needed: State) -> io::Result<()> {
+        if self.state == State::Absent {
+            files::remove(&self.scratch)?;
+            // With more rights for others Postgres refuses it (`checkDataDir`).
+            DirBuilder::new().mode(0o700).recursive(true).create(&self.scratch)?;
+            self.state = State::Empty;
+        }
+        if needed == State::Furnished && self.state == State::Empty {
+            furnish(&self.scratch, &self.data_dir)?;
+            self.state = State::Furnished;
+        }
+        Ok(())
+    }
+
+    fn said_of(&self, text: &str, shown: &str) -> io::Result<Verdict> {
+        std::fs::write(self.scratch.join("postgresql.conf"), text)?;
+        let mut command = Command::new(&self.postgres);
+        // `-C` comes first, or the program refuses to be run by root.
+        command.args(["-C", shown, "-D"]).arg(&self.scratch);
+        // The settings that are tried out must not hide what is said of them.
+        for option in [
+            "log_destination=stderr",
+            "log_line_prefix=",
+            "log_min_messages=warning",
+            "log_error_verbosity=default",
+            "lc_messages=C",
+            // Its postmaster.pid need not last (`CreateLockFile`).
+            "fsync=off",
+        ] {
+            command.args(["-c", option]);
+        }
+        command.current_dir("/").env("LC_ALL", "C").env_remove("NOTIFY_SOCKET");
+        let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+        let begun = Instant::now();
+        let status = loop {
+            match child.try_wait()? {
+                Some(status) => break status,
+                None if begun.elapsed() > PATIENCE => {
+                    child.kill()?;
+                    child.wait()?;
+                    return Err(io::Error::new(io::ErrorKind::TimedOut, format!("no answer within {PATIENCE:?}")));
+                }
+                None => std::thread::sleep(Duration::from_millis(2)),
+            }
+        };
+        let (mut printed, mut said) = (String::new(), String::new());
+        child.stdout.take().map_or(Ok(0), |mut stdout| stdout.read_to_string(&mut printed))?;
+        child.stderr.take().map_or(Ok(0), |mut stderr| stderr.read_to_string(&mut said))?;
+        // Libraries may have had something to say before.
+        Ok(if status.success() { Ok(printed.lines().last().unwrap_or_default().to_owned()) } else { Err(gist(&said)) })
+    }
+}
+
+impl Drop for Program {
+    fn drop(&mut self) {
+        if let Err(error) = files::remove(&self.scratch) {
+            tracing::debug!(%error, path = %self.scratch.display(), "cannot remove a directory for trials");
+        }
+    }
+}
+
+const CONTROL: &str = "global/pg_control";
+
+/// Makes a directory look like this data, as far as a server looks before it takes its memory. The control file is a copy; what
+/// settings may name, certificates and files that are included, is where it is.
+fn furnish(scratch: &Path, data_dir: &Path) -> io::Result<()> {
+    DirBuilder::new().mode(0o700).create(scratch.join("global"))?;
+    std::fs::write(scratch.join(CONTROL), whole(&data_dir.join(CONTROL))?)?;
+    std::fs::copy(data_dir.join("PG_VERSION"), scratch.join("PG_VERSION"))?;
+    let of_postgres = |name: &str| {
+        ["pg_", "postmaster.", "PG_VERSION"].iter().any(|begin| name.starts_with(begin))
+            || ["base", "global", "postgresql.conf", "postgresql.auto.conf"].contains(&name)
+    };
+    for entry in std::fs::read_dir(data_dir)? {
+        let entry = entry?;
+        if entry.file_name().to_str().is_some_and(|name| !of_postgres(name)) {
+            symlink(entry.path(), scratch.join(entry.file_name()))?;
+        }
+    }
+    Ok(())
+}
+
+/// A file that a running server may write at this moment.
+fn whole(path: &Path) -> io::Result<Vec<u8>> {
+    let mut read = std::fs::read(path)?;
+    loop {
+        let again = std::fs::read(path)?;
+        if again == read {
+            return Ok(read);
+        }
+        read = again;
+    }
+}
+
+/// What is wrong, in the words of Postgres, without what it says each time.
+fn gist(said: &str) -> String {
+    let told = |line: &str| {
+        let (level, words) = line.trim().split_once(":  ")?;
+        let words = match level {
+            "LOG" | "ERROR" | "FATAL" => words.to_owned(),
+            "DETAIL" | "HINT" => words.trim_end_matches('.').to_owned(),
+            _ => return None,
+        };
+        let is_news = !words.starts_with("skipping missing configuration file") && !words.ends_with("contains errors");
+        is_news.then_some(words)
+    };
+    let words: Vec<String> = said.lines().filter_map(told).collect();
+    if words.is_empty() { said.trim().trim_start_matches("postgres: ").to_owned() } else { words.join("; ") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_gist_is_what_is_wrong() {
+        let said = "LOG:  skipping missing configuration file \"/x/postgresql.auto.conf\"\n\
+                    LOG:  invalid value for parameter \"log_destination\": \"foo\"\nDETAIL:  Unrecognized key word: \"foo\".\n\
+                    FATAL:  configuration file \"/x/postgresql.conf\" contains errors\n";
+        assert_eq!(
+            gist(said),
+            "invalid value for parameter \"log_destination\": \"foo\"; Unrecognized key word: \"foo\""
+        );
+        assert_eq!(gist("FATAL:  could not set the cipher list\n"), "could not set the cipher list");
+        assert_eq!(gist("postgres: odd\n"), "odd");
+    }
+}

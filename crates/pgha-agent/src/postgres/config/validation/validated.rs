@@ -1,0 +1,53 @@
+//! Settings that were looked through.
+
+use std::collections::BTreeMap;
+
+use pgha_core::diagnostics::finding::{Finding, Place};
+use pgha_core::postgres::parameters::Refusal;
+
+/// The settings of cluster and member, less those that Postgres would refuse; and what else would keep it from starting.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(crate) struct Vetted {
+    /// By name in lower case.
+    pub(crate) settings: BTreeMap<String, String>,
+    pub(super) left_out: Vec<LeftOut>,
+    /// What `ALTER SYSTEM` has set, and must not be there at the next start.
+    pub(crate) unfit: Vec<Unfit>,
+    /// Why the next start would fail, whatever is left out.
+    pub(super) others: Option<Refusal>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct LeftOut {
+    pub(super) place: Place,
+    pub(super) name: String,
+    pub(super) why: Refusal,
+}
+
+/// A setting of `postgresql.auto.conf` with which Postgres would not start.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Unfit {
+    pub(crate) name: String,
+    pub(crate) value: String,
+    pub(crate) why: Refusal,
+    /// What does less harm there; `None`: nothing.
+    pub(crate) instead: Option<String>,
+}
+
+impl Vetted {
+    /// What an operator should know.
+    pub(crate) fn findings(&self) -> impl Iterator<Item = Finding> + '_ {
+        let left_out = self.left_out.iter().map(|it| Finding::SettingLeftOut {
+            setting: it.name.clone(),
+            place: it.place,
+            why: it.why.to_string(),
+        });
+        let unfit = self.unfit.iter().map(|it| Finding::AlterSystemRefused {
+            setting: it.name.clone(),
+            value: it.value.clone(),
+            why: it.why.to_string(),
+        });
+        let others = self.others.iter().map(|why| Finding::StartRefused { why: why.to_string() });
+        left_out.chain(unfit).chain(others)
+    }
+}

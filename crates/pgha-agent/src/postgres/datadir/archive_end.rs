@@ -1,0 +1,101 @@
+//! Whether a cluster that comes back from its archive has all that is there.
+//!
+//! Postgres takes an archive that does not answer for one that has no more (`RestoreArchivedFile`), and would be promoted without the rest.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use pgha_core::config::Archive;
+use pgha_host::postmaster::Postmaster;
+use tokio::task::JoinHandle;
+use tokio::time::sleep;
+
+use crate::archive::pgbackrest;
+use crate::context::Context;
+
+/// Between two looks.
+const LOOK: Duration = Duration::from_secs(5);
+
+/// Of one server.
+#[derive(Debug, Default)]
+pub(crate) struct ArchiveEnd {
+    reached: Arc<AtomicBool>,
+    looking: Option<JoinHandle<()>>,
+}
+
+impl ArchiveEnd {
+    /// Looks in the background until it is.
+    pub(crate) fn is_reached(&mut self, context: &Arc<Context>) -> bool {
+        self.looking.get_or_insert_with(|| {
+            let (context, reached) = (context.clone(), self.reached.clone());
+            tokio::spawn(async move {
+                let mut told = None;
+                while let Err(why) = look(&context).await {
+                    if told.as_ref() != Some(&why) {
+                        tracing::warn!("{why}");
+                        told = Some(why);
+                    }
+                    sleep(LOOK).await;
+                }
+                reached.store(true, Ordering::Relaxed);
+            })
+        });
+        self.reached.load(Ordering::Relaxed)
+    }
+}
+
+impl Drop for ArchiveEnd {
+    fn drop(&mut self) {
+        self.looking.take().inspect(JoinHandle::abort);
+    }
+}
+
+/// Whether Postgres has all; else why not.
+async fn look(context: &Context) -> Result<(), String> {
+    let Some(Archive::Pgbackrest { stanza, config }) = &context.config.archive else { return Ok(()) };
+    let Some(awaited) = awaited(&context.config.postgres.data_dir).await else {
+        return Err("Postgres replays WAL from the archive".to_owned());
+    };
+    let contents =
+        pgbackrest::look(stanza, config).await.map_err(|error| format!("{error:#}; it may have more WAL"))?;
+    // One whose disk is not mounted has nothing.
+    let newest = contents.newest.ok_or("the archive has no WAL: is its disk mounted?")?;
+    if is_behind(&awaited, &newest) {
+        Ok(())
+    } else {
+        Err(format!("Postgres waits for {awaited}, which the archive does not give, and it has WAL up to {newest}"))
+    }
+}
+
+/// By position, and where that is the same by timeline.
+fn is_behind(awaited: &str, newest: &str) -> bool {
+    let place = |name: &str| Some((name.get(8..)?.to_owned(), name.get(..8)?.to_owned()));
+    place(awaited) > place(newest)
+}
+
+/// The segment that Postgres waits for. Its directory may be on a disk that hangs.
+async fn awaited(data_dir: &Path) -> Option<String> {
+    let data_dir = data_dir.to_path_buf();
+    tokio::task::spawn_blocking(move || Postmaster::find(&data_dir)?.awaited_segment()).await.ok()?
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_is_replayed_once_postgres_waits_for_more_than_there_is() {
+        let newest = "00000002000000010000001A";
+        for (awaited, expected) in [
+            ("00000002000000010000001B", true),
+            ("000000010000000200000000", true),
+            ("00000002000000010000001A", false),
+            ("000000090000000100000019", false),
+            ("00000003000000010000001A", true),
+        ] {
+            assert_eq!(is_behind(awaited, newest), expected, "{awaited}");
+        }
+    }
+}

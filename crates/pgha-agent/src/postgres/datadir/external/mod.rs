@@ -1,0 +1,76 @@
+//! The parts of a data directory that lie outside of it: tablespaces, and `pg_wal` where it is a link.
+//!
+//! A fresh copy is made beside the data that it replaces, and so are these parts of it. The links in a data directory say where
+//! they are: whatever a copy that was broken off has left is found by them, and no other file is ever removed.
+
+mod link;
+pub(crate) mod tablespaces;
+pub(crate) mod wal;
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use nix::errno::Errno;
+use nix::unistd::{AccessFlags, access};
+use pgha_core::diagnostics::finding::Finding;
+use pgha_host::files;
+
+/// Removes a copy that was given up, or the data that a copy has replaced, with its parts; `kept` are the data directories that
+/// stay. The links are removed last.
+pub(crate) fn remove(dir: &Path, kept: &[&Path]) -> io::Result<()> {
+    if !dir.exists() {
+        return files::remove(dir);
+    }
+    tablespaces::remove(dir, kept)?;
+    wal::remove(dir, kept)?;
+    files::remove(dir)
+}
+
+/// What keeps Postgres from a part of its data: the disk of that is not mounted, most often.
+///
+/// It would make a tablespace's directory anew (`TablespaceCreateDbspace`), and a primary that recovers would pass over the WAL
+/// for what is not there.
+pub(crate) fn missing(data_dir: &Path) -> Option<String> {
+    wal::missing(data_dir).or_else(|| tablespaces::check(data_dir).err().map(|error| error.to_string()))
+}
+
+/// Where the parts of this data are. A rewind writes there.
+pub(crate) fn parts(data_dir: &Path) -> io::Result<Vec<PathBuf>> {
+    Ok(tablespaces::of(data_dir)?.into_iter().chain(wal::place(data_dir)).collect())
+}
+
+/// Says to which of these directories the agent cannot write. Its unit shows it most of the host read-only
+/// (`ProtectSystem=strict`), and that of Postgres does not. One that is not there is another matter.
+pub(crate) fn closed(directories: impl IntoIterator<Item = PathBuf>) -> impl Iterator<Item = Finding> {
+    directories.into_iter().filter_map(|directory| {
+        let why = access(&directory, AccessFlags::W_OK | AccessFlags::X_OK).err().filter(|it| *it != Errno::ENOENT)?;
+        Some(Finding::DirectoryClosed { directory: directory.display().to_string(), why: why.desc().to_owned() })
+    })
+}
+
+/// What would keep this data from being rewound, or a copy from taking its place.
+pub(crate) fn obstacles(data_dir: &Path, wal_dir: Option<&Path>) -> Vec<Finding> {
+    let above = data_dir.parent().map(Path::to_path_buf).into_iter().chain(wal::home(wal_dir, &[data_dir]));
+    closed(parts(data_dir).into_iter().flatten().chain(above)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_keeps_a_member_from_coming_back_is_told_before() {
+        let dir = tempfile::tempdir().unwrap();
+        let (data, disk) = (dir.path().join("data"), dir.path().join("disk"));
+        std::fs::create_dir_all(data.join("pg_tblspc")).unwrap();
+        std::os::unix::fs::symlink(&disk, data.join("pg_tblspc/16384")).unwrap();
+        assert_eq!(obstacles(&data, None), [], "it is not there, which is another matter");
+        // What nobody can enter, root neither.
+        std::fs::write(&disk, "").unwrap();
+        let told = obstacles(&data, None).iter().map(Finding::to_string).collect::<String>();
+        assert!(
+            told.starts_with(&format!("the agent cannot write to {} (Permission denied)", disk.display())),
+            "{told}"
+        );
+    }
+}

@@ -1,0 +1,355 @@
+//! Tablespaces: each a directory that `pg_tblspc` links to, at the same path on every member.
+//!
+//! The contents of a member are in a directory there with the version in its name (`TABLESPACE_VERSION_DIRECTORY`). A fresh
+//! copy is made in `pgha.new` beside that. When the copy takes the place of the data, the contents change places as well: what
+//! was there goes into `pgha.old`, and stays as long as the old data directory does. That directory has no name of its own
+//! meanwhile: a power cut leaves a member without data, which is copied anew.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use pgha_host::files;
+
+use super::link::target;
+
+/// Where a copy is made.
+const NEW: &str = "pgha.new";
+
+/// Where the contents go that a copy has replaced.
+const OLD: &str = "pgha.old";
+
+/// What the name of the directory with the contents begins with; behind it is the catalog's version, one for each of these.
+const VERSION: &str = "PG_15_";
+
+/// The same in full (`CATALOG_VERSION_NO`): what an empty tablespace has.
+const EMPTY: &str = "PG_15_202209061";
+
+/// What keeps a member from having its tablespaces here.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum TablespaceError {
+    #[error("{path}: {source}")]
+    Io { path: PathBuf, source: io::Error },
+    #[error(
+        "the tablespace directory {} is not there: make it, owned by postgres with mode 0700 (`tablespaces` in the inventory \
+         does that on every host), or is its disk not mounted?",
+        .0.display()
+    )]
+    Missing(PathBuf),
+    #[error(
+        "the tablespace directory {} is empty, though there is a tablespace in it: is its disk not mounted? If what was in it \
+         may be lost, make a fresh copy (`pghactl reinit`), or, where no other member has it, the directory {EMPTY} in it",
+        .0.display()
+    )]
+    Empty(PathBuf),
+    #[error("{} holds a tablespace that is not this member's: move it away", .0.display())]
+    Foreign(PathBuf),
+}
+
+/// For `map_err`.
+fn at(path: &Path) -> impl FnOnce(io::Error) -> TablespaceError {
+    let path = path.to_path_buf();
+    move |source| TablespaceError::Io { path, source }
+}
+
+/// The links of a data directory; none where it is not there.
+fn links(data_dir: &Path) -> io::Result<Vec<PathBuf>> {
+    match data_dir.join("pg_tblspc").read_dir() {
+        Ok(entries) => {
+            let links = entries.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
+            Ok(links.into_iter().filter(|link| link.is_symlink()).collect())
+        }
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        Err(error) => Err(error),
+    }
+}
+
+/// The tablespaces of a data directory, by the directories that members know.
+pub(crate) fn of(data_dir: &Path) -> io::Result<BTreeSet<PathBuf>> {
+    Ok(links(data_dir)?.iter().filter_map(|link| target(link)).map(|target| location(&target)).collect())
+}
+
+/// The directory of a tablespace, wherever in it the contents are for now.
+fn location(target: &Path) -> PathBuf {
+    let aside = target.file_name().is_some_and(|name| name == NEW || name == OLD);
+    target.parent().filter(|_| aside).unwrap_or(target).to_path_buf()
+}
+
+/// The directory with the contents.
+fn contents(directory: &Path) -> io::Result<Option<PathBuf>> {
+    let entries = match directory.read_dir() {
+        Ok(entries) => entries.collect::<io::Result<Vec<_>>>()?,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(error) => return Err(error),
+    };
+    let found = entries.into_iter().find(|entry| entry.file_name().to_string_lossy().starts_with(VERSION));
+    Ok(found.map(|entry| entry.path()))
+}
+
+/// Whether each tablespace has its contents.
+pub(super) fn check(data_dir: &Path) -> Result<(), TablespaceError> {
+    for link in links(data_dir).map_err(at(data_dir))? {
+        let Some(target) = target(&link) else { continue };
+        if !target.exists() {
+            return Err(TablespaceError::Missing(target));
+        }
+        if contents(&target).map_err(at(&target))?.is_none() {
+            return Err(TablespaceError::Empty(target));
+        }
+    }
+    Ok(())
+}
+
+/// Before `pg_rewind`, which makes the links that are new but no directory, and fails where it has begun already.
+pub(crate) fn check_new(wanted: &[PathBuf], data_dir: &Path) -> Result<(), TablespaceError> {
+    let own = of(data_dir).map_err(at(data_dir))?;
+    for directory in wanted.iter().filter(|directory| !own.contains(*directory)) {
+        if !directory.is_dir() {
+            return Err(TablespaceError::Missing(directory.clone()));
+        }
+        if let Some(foreign) = contents(directory).map_err(at(directory))? {
+            return Err(TablespaceError::Foreign(foreign));
+        }
+    }
+    Ok(())
+}
+
+/// Before a copy of these tablespaces: where in each the copy is to be made. `own` are the data directories of this member.
+pub(crate) fn prepare(wanted: &[PathBuf], own: &[&Path]) -> Result<Vec<(PathBuf, PathBuf)>, TablespaceError> {
+    let mut known = BTreeSet::new();
+    for data_dir in own {
+        known.extend(of(data_dir).map_err(at(data_dir))?);
+    }
+    let mut places = Vec::new();
+    for directory in wanted {
+        if !directory.is_dir() {
+            return Err(TablespaceError::Missing(directory.clone()));
+        }
+        if let Some(foreign) = contents(directory).map_err(at(directory))?.filter(|_| !known.contains(directory)) {
+            return Err(TablespaceError::Foreign(foreign));
+        }
+        let new = directory.join(NEW);
+        files::remove(&new).map_err(at(&new))?;
+        places.push((directory.clone(), new));
+    }
+    Ok(places)
+}
+
+/// While neither data directory has its name: the old contents go aside, and those of the copy take their places. What a power
+/// cut has left of an earlier try is finished.
+pub(crate) fn swap(new: &Path, old: &Path) -> Result<(), TablespaceError> {
+    for link in links(old).map_err(at(old))? {
+        let Some(target) = target(&link) else { continue };
+        let directory = location(&target);
+        let aside = directory.join(OLD);
+        move_contents(&directory, &aside)?;
+        lead(&link, &aside).map_err(at(&link))?;
+    }
+    for link in links(new).map_err(at(new))? {
+        let Some(target) = target(&link) else { continue };
+        let directory = location(&target);
+        if directory != target {
+            if let (Some(_), Some(other)) =
+                (contents(&target).map_err(at(&target))?, contents(&directory).map_err(at(&directory))?)
+            {
+                return Err(TablespaceError::Foreign(other));
+            }
+            move_contents(&target, &directory)?;
+            lead(&link, &directory).map_err(at(&link))?;
+            files::remove(&target).map_err(at(&target))?;
+        }
+    }
+    Ok(())
+}
+
+/// Moves the contents, unless they are there already.
+fn move_contents(from: &Path, to: &Path) -> Result<(), TablespaceError> {
+    let Some(contents) = contents(from).map_err(at(from))? else { return Ok(()) };
+    std::fs::create_dir_all(to).map_err(at(to))?;
+    let moved = contents.file_name().map(|name| to.join(name)).unwrap_or_default();
+    if moved.exists() {
+        return Ok(());
+    }
+    std::fs::rename(&contents, &moved).map_err(at(&contents))?;
+    files::sync_parent(&moved).and_then(|()| files::sync_parent(&contents)).map_err(at(&moved))
+}
+
+/// Lets a link lead elsewhere; there is one at any time.
+fn lead(link: &Path, target: &Path) -> io::Result<()> {
+    let next = link.with_added_extension("new");
+    files::remove(&next)?;
+    std::os::unix::fs::symlink(target, &next)?;
+    std::fs::rename(&next, link)?;
+    files::sync_parent(link)
+}
+
+/// Removes the contents of a copy that was given up, or of data that was replaced. Contents that have taken their places are
+/// the copy's own where no data directory that stays leads there.
+pub(super) fn remove(dir: &Path, kept: &[&Path]) -> io::Result<()> {
+    let mut stay = BTreeSet::new();
+    for data_dir in kept {
+        stay.extend(links(data_dir)?.iter().filter_map(|link| target(link)));
+    }
+    for target in links(dir)?.iter().filter_map(|link| target(link)) {
+        let directory = location(&target);
+        if !stay.contains(&target) {
+            if directory == target {
+                if let Some(contents) = contents(&directory)? {
+                    files::remove(&contents)?;
+                }
+            } else {
+                files::remove(&target)?;
+            }
+        }
+        // The contents may have been moved, and the link not yet.
+        if !stay.contains(&directory)
+            && target.ends_with(NEW)
+            && let Some(contents) = contents(&directory)?
+        {
+            files::remove(&contents)?;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::symlink;
+
+    use super::*;
+
+    /// A member with one tablespace, and a copy of it made beside.
+    struct Member {
+        _dir: tempfile::TempDir,
+        root: PathBuf,
+    }
+
+    impl Member {
+        fn new() -> Self {
+            let dir = tempfile::tempdir().unwrap();
+            let root = dir.path().to_path_buf();
+            let member = Self { _dir: dir, root };
+            std::fs::create_dir(member.space()).unwrap();
+            member.data("data", &member.space(), "old");
+            member
+        }
+
+        fn dir(&self, name: &str) -> PathBuf {
+            self.root.join(name)
+        }
+
+        fn space(&self) -> PathBuf {
+            self.dir("ts")
+        }
+
+        fn data(&self, name: &str, place: &Path, content: &str) {
+            let links = self.dir(name).join("pg_tblspc");
+            std::fs::create_dir_all(&links).unwrap();
+            std::fs::create_dir_all(place.join("PG_15_202209061")).unwrap();
+            std::fs::write(place.join("PG_15_202209061/file"), content).unwrap();
+            symlink(place, links.join("16384")).unwrap();
+        }
+
+        /// What a data directory finds in its tablespace.
+        fn read(&self, name: &str) -> Option<String> {
+            std::fs::read_to_string(self.dir(name).join("pg_tblspc/16384/PG_15_202209061/file")).ok()
+        }
+
+        fn copied(&self) {
+            let own = [self.dir("data"), self.dir("data.old"), self.dir("data.new")];
+            let own = own.each_ref().map(PathBuf::as_path);
+            let places = prepare(&[self.space()], &own).unwrap();
+            assert_eq!(places, [(self.space(), self.space().join(NEW))]);
+            self.data("data.new", &places[0].1, "new");
+        }
+
+        /// The swap of a copy, as a job does it, up to a power cut after so many renames.
+        fn swapped(&self, steps: usize) {
+            let (data, old, new) = (self.dir("data"), self.dir("data.old"), self.dir("data.new"));
+            let links = |dir: &Path| dir.join("pg_tblspc/16384");
+            let (space, set_aside, copy) = (self.space(), self.space().join(OLD), self.space().join(NEW));
+            let contents = |dir: &Path| dir.join("PG_15_202209061");
+            let moves: [&dyn Fn(); 6] = [
+                &|| std::fs::rename(&data, &old).unwrap(),
+                &|| {
+                    std::fs::create_dir_all(&set_aside).unwrap();
+                    std::fs::rename(contents(&space), contents(&set_aside)).unwrap();
+                },
+                &|| lead(&links(&old), &set_aside).unwrap(),
+                &|| std::fs::rename(contents(&copy), contents(&space)).unwrap(),
+                &|| lead(&links(&new), &space).unwrap(),
+                &|| std::fs::rename(&new, &data).unwrap(),
+            ];
+            moves[..steps].iter().for_each(|step| step());
+        }
+    }
+
+    #[test]
+    fn a_copy_takes_the_place_of_the_old_contents() {
+        let member = Member::new();
+        check(&member.dir("data")).unwrap();
+        member.copied();
+        std::fs::rename(member.dir("data"), member.dir("data.old")).unwrap();
+        swap(&member.dir("data.new"), &member.dir("data.old")).unwrap();
+        assert_eq!(member.read("data.new").as_deref(), Some("new"));
+        assert_eq!(member.read("data.old").as_deref(), Some("old"));
+        assert_eq!(of(&member.dir("data.new")).unwrap(), [member.space()].into());
+        assert!(!member.space().join(NEW).exists());
+        std::fs::rename(member.dir("data.new"), member.dir("data")).unwrap();
+        crate::postgres::datadir::external::remove(&member.dir("data.old"), &[&member.dir("data")]).unwrap();
+        assert_eq!(member.read("data").as_deref(), Some("new"));
+        assert_eq!(std::fs::read_dir(member.space()).unwrap().count(), 1);
+    }
+
+    /// Wherever the power is cut: the next copy comes through, and nothing of any other is left.
+    #[test]
+    fn a_copy_that_was_cut_off_anywhere_is_found_and_removed() {
+        for steps in 0..=6 {
+            let member = Member::new();
+            member.copied();
+            member.swapped(steps);
+            let (data, old, new) = (member.dir("data"), member.dir("data.old"), member.dir("data.new"));
+            if steps == 0 {
+                assert_eq!(member.read("data").as_deref(), Some("old"), "untouched before the first rename");
+            }
+            // The next try, as a job begins it.
+            crate::postgres::datadir::external::remove(&new, &[&data, &old]).unwrap();
+            if (1..6).contains(&steps) {
+                assert!(!data.exists(), "a member without data is copied anew");
+            }
+            member.copied();
+            if data.exists() {
+                crate::postgres::datadir::external::remove(&old, &[&data, &new]).unwrap();
+                std::fs::rename(&data, &old).unwrap();
+            }
+            swap(&new, &old).unwrap();
+            std::fs::rename(&new, &data).unwrap();
+            assert_eq!(member.read("data").as_deref(), Some("new"), "after {steps} steps");
+            assert!(member.read("data.old").is_some(), "after {steps} steps");
+            crate::postgres::datadir::external::remove(&old, &[&data]).unwrap();
+            assert_eq!(member.read("data").as_deref(), Some("new"), "after {steps} steps");
+            assert_eq!(std::fs::read_dir(member.space()).unwrap().count(), 1, "after {steps} steps");
+        }
+    }
+
+    #[test]
+    fn what_is_not_there_and_what_is_not_ours_is_told() {
+        let member = Member::new();
+        let wrong = |error: TablespaceError| error.to_string();
+        let other = member.dir("other");
+        let own = [member.dir("data")];
+        let own = own.each_ref().map(PathBuf::as_path);
+        assert!(wrong(prepare(std::slice::from_ref(&other), &own).unwrap_err()).contains("other is not there"));
+        assert!(wrong(check_new(std::slice::from_ref(&other), own[0]).unwrap_err()).contains("other is not there"));
+        std::fs::create_dir_all(other.join("PG_14_1")).unwrap();
+        check_new(std::slice::from_ref(&other), own[0]).unwrap();
+        std::fs::create_dir_all(other.join("PG_15_1")).unwrap();
+        assert!(wrong(prepare(std::slice::from_ref(&other), &own).unwrap_err()).contains("not this member's"));
+        assert!(wrong(check_new(std::slice::from_ref(&other), own[0]).unwrap_err()).contains("not this member's"));
+        // Its disk is not mounted.
+        std::fs::remove_dir_all(member.space().join("PG_15_202209061")).unwrap();
+        assert!(wrong(check(own[0]).unwrap_err()).contains("is empty"));
+        std::fs::remove_dir_all(member.space()).unwrap();
+        assert!(wrong(check(own[0]).unwrap_err()).contains("is not there"));
+    }
+}

@@ -1,0 +1,113 @@
+//! What the files of the data directory say: read on a thread that may hang with their disk.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use pgha_core::observation::{Control, Postgres};
+use pgha_core::types::lsn::{Lsn, Segment};
+use pgha_host::postmaster::{Postmaster, Startup};
+
+use crate::context::Context;
+use crate::postgres::datadir::control::{self, ControlError};
+use crate::postgres::datadir::external;
+
+/// One look at the files.
+#[derive(Debug, Clone)]
+pub(crate) struct DataDir {
+    /// Its path as the kernel has it; `None` where there is none.
+    pub(crate) real: Option<PathBuf>,
+    /// What is there.
+    pub(crate) content: Content,
+    /// The directories of its tablespaces.
+    pub(crate) tablespaces: BTreeSet<String>,
+    /// What a copy leaves behind is there.
+    pub(crate) leftovers: bool,
+    /// None works in it, and its name leads elsewhere by now.
+    pub(crate) moved: bool,
+}
+
+/// What is in it.
+#[derive(Debug, Clone)]
+pub(crate) enum Content {
+    /// A postmaster works in it.
+    Served(Served),
+    /// None does.
+    AtRest(Postgres),
+}
+
+/// What the files say of a postmaster.
+#[derive(Debug, Clone)]
+pub(crate) struct Served {
+    pub(crate) postmaster: Postmaster,
+    /// It takes no connections yet.
+    pub(crate) starting: bool,
+    /// It was started as a standby, and has not been promoted.
+    pub(crate) standby: bool,
+    /// The end of the segment that recovery waits for.
+    pub(crate) awaits: Option<Lsn>,
+}
+
+/// `pg_controldata` may take so long; a look that takes longer has been given up by then.
+const CONTROL_WITHIN: Duration = Duration::from_secs(60);
+
+/// Looks. Waits for the disk; within a runtime, on a thread of its own.
+pub(crate) fn look(context: &Context) -> DataDir {
+    let data_dir = &context.config.postgres.data_dir;
+    let content = match Postmaster::find(data_dir) {
+        Some(postmaster) => {
+            let starting = Postmaster::startup(data_dir) != Startup::Over;
+            let segment = starting.then(|| postmaster.awaited_segment()).flatten();
+            if context.segment_size().is_none() {
+                // An agent that finds Postgres running has not looked at its data.
+                let _ =
+                    read_control(context).inspect_err(|error| tracing::debug!(%error, "cannot read the control file"));
+            }
+            let segment = segment.and_then(|name| Segment::parse(&name)).zip(context.segment_size());
+            let awaits = segment.map(|(segment, size)| segment.end(size));
+            let standby = data_dir.join("standby.signal").exists();
+            Content::Served(Served { postmaster, starting, standby, awaits })
+        }
+        None => Content::AtRest(at_rest(context)),
+    };
+    let real = std::fs::canonicalize(data_dir).ok();
+    let moved = matches!(content, Content::AtRest(Postgres::NoData | Postgres::Unusable(_))) && context.has_moved();
+    let tablespaces = external::tablespaces::of(data_dir).unwrap_or_default();
+    DataDir {
+        real,
+        content,
+        tablespaces: tablespaces.iter().filter_map(|dir| dir.to_str().map(str::to_owned)).collect(),
+        leftovers: context.leftovers().iter().any(|dir| dir.exists()),
+        moved,
+    }
+}
+
+fn at_rest(context: &Context) -> Postgres {
+    let data_dir = &context.config.postgres.data_dir;
+    match is_empty(data_dir) {
+        Ok(true) => return context.moved().map_or(Postgres::NoData, Postgres::Unusable),
+        Ok(false) => {}
+        Err(error) => return Postgres::Unusable(format!("{}: {error}", data_dir.display())),
+    }
+    match read_control(context) {
+        Ok(control) => Postgres::Stopped(control),
+        Err(error) => Postgres::Unusable(context.moved().unwrap_or_else(|| error.to_string())),
+    }
+}
+
+/// Reads the control file, and learns from it how long segments are.
+fn read_control(context: &Context) -> Result<Control, ControlError> {
+    let postgres = &context.config.postgres;
+    let control = control::read(&postgres.bin_dir, &postgres.data_dir, CONTROL_WITHIN);
+    let (control, size) = tokio::runtime::Handle::current().block_on(control)?;
+    context.conf.learn_segment_size(size);
+    Ok(control)
+}
+
+fn is_empty(dir: &Path) -> std::io::Result<bool> {
+    match std::fs::read_dir(dir) {
+        Ok(mut entries) => Ok(entries.next().is_none()),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(true),
+        Err(error) => Err(error),
+    }
+}

@@ -1,0 +1,5 @@
+//! The postmaster process: its start, its log and its exit.
+
+pub(crate) mod exit;
+pub(crate) mod log;
+pub(crate) mod supervisor;

@@ -1,0 +1,124 @@
+//! The postmaster is started by a systemd unit of its own, or by the agent itself.
+
+use std::io;
+use std::os::unix::process::CommandExt;
+use std::process::Stdio;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use pgha_core::config::{Config, Supervisor};
+use pgha_host::files;
+use pgha_host::postmaster::Postmaster;
+
+use crate::jobs::step;
+use crate::postgres::config::application_name;
+use crate::postgres::process::log;
+use crate::system::systemd;
+
+/// Why Postgres could not be started.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum StartError {
+    #[error("cannot start {unit}: {source}")]
+    Systemd { unit: String, source: systemd::SystemdError },
+    #[error("{unit} may still be about to start: {source}")]
+    Settle { unit: String, source: systemd::SystemdError },
+    #[error("cannot write {file}: {source}")]
+    Environment { file: String, source: io::Error },
+    #[error("cannot run {program}: {source}")]
+    Spawn { program: String, source: io::Error },
+    #[error("the start is not wanted any more, or the lease is too short by now")]
+    TooLate,
+}
+
+/// A start that was ordered.
+#[derive(Debug)]
+pub(crate) enum Ordered {
+    /// Of this unit.
+    Unit(String),
+    /// Of a child; set when it has ended.
+    Child(Arc<AtomicBool>),
+}
+
+impl Ordered {
+    /// Whether nothing will come of it: what was started has ended.
+    pub(crate) async fn is_over(&self) -> bool {
+        match self {
+            // Where systemd does not answer, the start is given up when its time is over.
+            Self::Unit(unit) => systemd::has_failed(unit).await.unwrap_or(false),
+            Self::Child(ended) => ended.load(Ordering::Relaxed),
+        }
+    }
+}
+
+/// Orders the start, if it may be begun in the moment in which nothing else is left to do; whether it succeeds is seen from the
+/// postmaster.
+pub(crate) async fn start(config: &Config, may_start: impl FnOnce() -> bool) -> Result<Ordered, StartError> {
+    let postgres = &config.postgres;
+    match postgres.supervisor {
+        Supervisor::Systemd => {
+            // The unit reads it, and has a default for the directory that the installer knows.
+            let file = config.run_dir.join("postgres.env");
+            let path = postgres.data_dir.display().to_string().replace('\\', "\\\\").replace('"', "\\\"");
+            let line = format!("PGDATA=\"{path}\"\n");
+            files::replace(&file, line.as_bytes())
+                .map_err(|source| StartError::Environment { file: file.display().to_string(), source })?;
+            match systemd::start(&postgres.unit, may_start).await {
+                Ok(true) => Ok(Ordered::Unit(postgres.unit.clone())),
+                Ok(false) => Err(StartError::TooLate),
+                Err(source) => Err(StartError::Systemd { unit: postgres.unit.clone(), source }),
+            }
+        }
+        Supervisor::Direct => {
+            let program = postgres.bin_dir.join("postgres");
+            let failed = |source| StartError::Spawn { program: program.display().to_string(), source };
+            let log = std::fs::OpenOptions::new().create(true).append(true).open(log::file(config)).map_err(failed)?;
+            let mut command = std::process::Command::new(&program);
+            command
+                .arg("-D")
+                .arg(&postgres.data_dir)
+                .stdin(Stdio::null())
+                .stdout(log.try_clone().map_err(failed)?)
+                .stderr(log)
+                // Not our process group: signals to the agent are not for Postgres.
+                .process_group(0)
+                .env_remove("NOTIFY_SOCKET")
+                // What it says before it has read its settings.
+                .env("LC_MESSAGES", "C")
+                .env(application_name::VARIABLE, application_name::file(&config.run_dir));
+            if !may_start() {
+                return Err(StartError::TooLate);
+            }
+            let mut child = command.spawn().map_err(failed)?;
+            // Reaps it when it ends, so that a dead postmaster does not look alive.
+            let ended = Arc::new(AtomicBool::new(false));
+            let mark = Arc::clone(&ended);
+            std::thread::spawn(move || {
+                let _ = child.wait();
+                mark.store(true, Ordering::Relaxed);
+            });
+            Ok(Ordered::Child(ended))
+        }
+    }
+}
+
+/// For a data directory at rest that is about to be changed: a start that was ordered and given up, and that systemd carries
+/// out late, must not meet it half changed; and what a power cut left must not be taken for a postmaster.
+pub(crate) async fn settle(config: &Config) -> Result<(), StartError> {
+    let (unit, data_dir) = (&config.postgres.unit, &config.postgres.data_dir);
+    match config.postgres.supervisor {
+        Supervisor::Systemd => {
+            systemd::settle(unit).await.map_err(|source| StartError::Settle { unit: unit.clone(), source })?;
+        }
+        // A child is there as soon as it is ordered.
+        Supervisor::Direct => {}
+    }
+    match step(|| Postmaster::forget_dead(data_dir)).await {
+        Ok(true) => {
+            tracing::info!(data_dir = %data_dir.display(), "removed the postmaster.pid of a postmaster that is dead");
+        }
+        Ok(false) => {}
+        // Whether that matters shows in what comes next; a fresh copy does without.
+        Err(error) => tracing::warn!(data_dir = %data_dir.display(), %error, "cannot look after postmaster.pid"),
+    }
+    Ok(())
+}

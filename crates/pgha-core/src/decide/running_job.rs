@@ -1,0 +1,51 @@
+//! The rules while a slow action is under way.
+
+use std::ops::ControlFlow::{self, Break, Continue};
+
+use super::leader;
+use super::view::{Verdict, View};
+use crate::decide::action::Action;
+use crate::diagnostics::reason::Reason;
+use crate::observation::{Cluster, JobKind};
+
+/// A slow action is under way: nothing else is begun; a leader goes on renewing.
+pub(super) fn busy<'a>(view: View<'a>, cluster: &Cluster) -> ControlFlow<Verdict, View<'a>> {
+    let Some(job) = view.obs.job else { return Continue(view) };
+    let mine = cluster.leader.as_ref().is_some_and(|leader| leader.is_my_session);
+    if job.writes && !mine {
+        return Break(view.say(Reason::Busy { job: job.kind }, vec![Action::CancelJob, Action::Fence]));
+    }
+    if job.abandoned {
+        return Break(stuck(view, cluster, job.kind, mine));
+    }
+    if may_give_way(&view, cluster, job.kind)
+        && let Some(version) = leader::stale_lock(&view, cluster)
+    {
+        let actions = leader::leaving(&view, version);
+        return Break(view.say(Reason::DroppingStaleLock, actions));
+    }
+    let renewal = leader::renewal(&view);
+    let wake = leader::next_look(&view);
+    if mine && let Some(reason) = leader::overdue(&view, cluster, job) {
+        let actions = renewal.into_iter().chain([Action::CancelJob, Action::Fence]).collect();
+        return Break(view.say(reason, actions));
+    }
+    Break(view.say(Reason::Busy { job: job.kind }, renewal).within(wake))
+}
+
+/// After a blackout synchronous standbys need not wait for the crash recovery of the former primary. Other standbys wait, because they may
+/// lack commits.
+fn may_give_way(view: &View<'_>, cluster: &Cluster, job: JobKind) -> bool {
+    let is_harmless = job == JobKind::Start && view.obs.lease.is_none() && !view.obs.may_accept_writes();
+    is_harmless && cluster.settings().is_synchronous() && !cluster.sync.standbys.is_empty()
+}
+
+/// A slow action that was given up waits for a disk, and nothing can be begun beside it. A leader gives way to who can.
+pub(super) fn stuck(view: View<'_>, cluster: &Cluster, job: JobKind, mine: bool) -> Verdict {
+    let actions = match cluster.epoch.version {
+        Some(_) if mine && view.obs.may_accept_writes() => vec![Action::Fence],
+        Some(version) if mine => leader::leaving(&view, version),
+        _ => Vec::new(),
+    };
+    view.say(Reason::JobStuck { job }, actions)
+}

@@ -1,0 +1,93 @@
+//! ZooKeeper does not answer. Nothing is written, and nobody's role changes; what has died is started again as what it was, or to
+//! be read.
+
+use super::leader;
+use super::memory::{Backoff, Order};
+use super::vacant::late_renewal;
+use super::view::{Verdict, View};
+use crate::decide::action::{Action, StartAs};
+use crate::diagnostics::reason::Reason;
+use crate::lease::Lease;
+use crate::observation::{Control, JobKind, Postgres};
+use crate::types::time::Millis;
+
+/// [`super::fence::lease_over`] ends this when the lease does.
+pub(super) fn decide(view: View<'_>) -> Verdict {
+    let lease = view.lease().copied();
+    if let (Postgres::Stopped(control), None) = (&view.obs.postgres, view.obs.job) {
+        return match lease {
+            Some(lease) => died(view, control, lease),
+            None => at_rest(view, control),
+        };
+    }
+    match lease {
+        Some(lease) if view.obs.may_accept_writes() => serving(view, lease),
+        Some(lease) => waiting(view, lease),
+        None => late_renewal::wait(view),
+    }
+}
+
+/// When the lease is over, the watchdog is to be disarmed at once.
+fn waiting(view: View<'_>, lease: Lease) -> Verdict {
+    let left = lease.fence_at(view.timing()).since(view.now());
+    view.say(Reason::SilentWaiting, vec![]).within(left)
+}
+
+/// A primary with its lease.
+fn serving(view: View<'_>, lease: Lease) -> Verdict {
+    if let Postgres::Unresponsive { failure, works, .. } = &view.obs.postgres
+        && view.memory.leading.busy_until(view.timing(), *works).is_some_and(|end| view.now() >= end)
+    {
+        // It serves nobody, and promises would keep it the primary for as long as ZooKeeper is silent.
+        return view.say(Reason::PostgresUnresponsive { why: failure.why.clone() }, vec![Action::Fence]);
+    }
+    let left = lease.fence_at(view.timing()).since(view.now());
+    let arming = leader::arming(&view).into_iter();
+    let Some(mut members) = view.memory.leading.electorate.everybody() else {
+        return view.say(Reason::SilentLeading, arming.collect()).within(left);
+    };
+    members.remove(view.me());
+    let (now, pause) = (view.now(), view.timing().heartbeat);
+    // Once a heartbeat, and twice as often while not all agree.
+    let due = now >= lease.counted_from + pause
+        && view.memory.leading.asked.is_none_or(|asked| now.since(asked).0 >= pause.0 / 2);
+    if !due {
+        return view.say(Reason::Failsafe, arming.collect()).within(Millis(pause.0 / 2)).within(left);
+    }
+    view.memory.leading.asked = Some(now);
+    let ask = Action::RenewByPromise { epoch: lease.epoch, members };
+    view.say(Reason::Failsafe, [ask].into_iter().chain(arming).collect()).within(left)
+}
+
+/// Postgres has died under a lease that holds: nobody else may lead before that is over, so that nobody is waited for.
+fn died(view: View<'_>, control: &Control, lease: Lease) -> Verdict {
+    let served = view.obs.data_dir_history.last_leader_epoch == Some(lease.epoch) && !control.standby_signal;
+    // A release that was not answered may have reached ZooKeeper, and somebody else leads by now.
+    let released =
+        view.memory.leading.release_ordered.is_some_and(|version| Some(version) >= view.memory.epoch_version);
+    let fit = served && !released && view.obs.guard_alive && view.failing_disk().is_none() && !view.lacks_watchdog();
+    if !fit || view.backing_off(JobKind::Start).is_some() {
+        return waiting(view, lease);
+    }
+    let start = Action::Start(StartAs::Primary { epoch: lease.epoch, not_after: lease.fence_at(view.timing()) });
+    let actions = leader::arming(&view).into_iter().chain([start]).collect();
+    view.say(Reason::SilentRestarting, actions)
+}
+
+/// Postgres is down, and does no harm as a standby: it can be read, and is ready when ZooKeeper comes back.
+fn at_rest(view: View<'_>, control: &Control) -> Verdict {
+    let ordered = view.memory.order == Some(Order::Run);
+    let held = view.memory.held && !ordered || view.memory.is_to_be_copied();
+    // Of other data a cluster may be made, or it is here by mistake.
+    let belongs = view.obs.data_dir_history.cluster == Some(control.system_id);
+    if held || !belongs || view.obs.data_dir_history.rewind_unfinished {
+        return view.say(Reason::SilentWaiting, vec![]);
+    }
+    if let Some(reason) = view.backing_off(JobKind::Start).map(Backoff::reason) {
+        return view.say(reason, vec![]);
+    }
+    // A primary that lives on promises is still one.
+    let primary = view.obs.promise.as_ref().filter(|promise| promise.holds(view.now()));
+    let upstream = primary.map(|promise| promise.to.clone()).filter(|_| !view.memory.candidate.has_left());
+    view.say(Reason::SilentStarting, vec![Action::Start(StartAs::Standby(upstream))])
+}

@@ -1,0 +1,183 @@
+//! What a Postgres that runs has said of its walreceiver and its archive command: why they fail.
+
+use super::{SEVERITIES, entries, of_program, split, told};
+use crate::diagnostics::failure::{Class, Failure, of_words};
+
+/// Why a walreceiver has ended.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Complaint {
+    /// What `log_line_prefix` has put before it, a time and a process as a rule: tells a new complaint from an old one.
+    pub prefix: String,
+    /// Its words.
+    pub failure: Failure,
+}
+
+/// How the errors of a walreceiver begin (walreceiver.c and libpqwalreceiver.c).
+const OF_A_WALRECEIVER: &[&str] = &[
+    "could not connect to the primary server",
+    "could not receive database system identifier and timeline ID from the primary server",
+    "could not receive timeline history file from the primary server",
+    "could not start WAL streaming",
+    "could not receive data from WAL stream",
+    "could not send data to WAL stream",
+    "could not send end-of-streaming message to primary",
+    "invalid response from primary server",
+    "invalid WAL message received from primary",
+    "database system identifier differs between the primary and standby",
+    "highest timeline ",
+    "terminating walreceiver due to timeout",
+];
+
+/// After these an earlier error counts no more: there is a stream, or another server is asked for one.
+const BEGINS_ANEW: [&str; 2] = ["started streaming WAL from primary", "parameter \"primary_conninfo\" changed"];
+
+/// The WAL that this standby needs next is not there, or not in the history of the other server (walsender.c).
+const NO_WAY_ON: [&str; 5] = [
+    "has already been removed",
+    "is not in this server's history",
+    "is ahead of the WAL flush position",
+    "is behind recovery timeline",
+    "identifier differs",
+];
+
+/// Why a standby does not stream, by its log; `None` where that has no error since it last did.
+pub fn of_walreceiver(log: &str) -> Option<Complaint> {
+    let entries = entries(log);
+    let begins = |message: &str, signs: &[&str]| signs.iter().any(|sign| message.starts_with(sign));
+    let since = entries.iter().rposition(|it| begins(&it.message, &BEGINS_ANEW)).map_or(0, |at| at + 1);
+    let is_its =
+        |severity: &str, message: &str| ["FATAL", "ERROR"].contains(&severity) && begins(message, OF_A_WALRECEIVER);
+    let last = entries[since..].iter().rev().find(|it| is_its(it.severity, &it.message))?;
+    let failure = Failure::new(class(&last.message), told(last));
+    Some(Complaint { prefix: last.prefix.to_owned(), failure })
+}
+
+/// The class follows from what the other server, or the network, has said to the walreceiver.
+fn class(message: &str) -> Class {
+    let cause = message.split_once(": ").map_or(message, |(_, cause)| cause);
+    let slot =
+        cause.contains("replication slot") && ["does not exist", "is active"].iter().any(|it| cause.contains(it));
+    if NO_WAY_ON.iter().any(|sign| message.contains(sign)) {
+        Class::Data
+    } else if slot {
+        Class::Refused
+    } else if message.contains("due to timeout") {
+        Class::Unreachable
+    } else {
+        of_words(cause).unwrap_or_default()
+    }
+}
+
+/// Why WAL is not archived: what the archive command has printed before Postgres told of its end (`shell_archive_file`).
+pub fn of_archive_command(log: &str) -> Option<String> {
+    let lines: Vec<&str> = log.lines().collect();
+    let message = |line: &&str| {
+        let (_, message) = ["LOG", "FATAL"].iter().find_map(|severity| split(line, severity))?;
+        message.starts_with("archive command ").then(|| message.to_owned())
+    };
+    let (end, message) = lines.iter().enumerate().rev().find_map(|(at, line)| Some((at, message(line)?)))?;
+    let is_printed = |line: &&&str| SEVERITIES.iter().all(|severity| split(line, severity).is_none());
+    let mut printed: Vec<String> = lines[..end].iter().rev().take_while(is_printed).map(|line| set_in(line)).collect();
+    printed.reverse();
+    // What is left of the entry before it.
+    let printed = printed.into_iter().skip_while(|line| line.starts_with('\t')).collect::<Vec<_>>().join("\n");
+    Some(if printed.trim().is_empty() { message } else { of_program(&printed) })
+}
+
+/// pgBackRest goes on with a message behind blanks, where the programs of Postgres have a tab.
+fn set_in(line: &str) -> String {
+    if line.starts_with("  ") { format!("\t{}", line.trim_start()) } else { line.to_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// What PostgreSQL 15.18 has printed, behind the time and the process.
+    const STREAMS: &[(&str, Class, &str)] = &[
+        (
+            r#"could not start WAL streaming: ERROR:  replication slot "s" does not exist"#,
+            Class::Refused,
+            r#"FATAL: could not start WAL streaming: ERROR:  replication slot "s" does not exist"#,
+        ),
+        (
+            r#"could not connect to the primary server: connection to server at "127.0.0.1", port 47110 failed: FATAL:  password authentication failed for user "r""#,
+            Class::Refused,
+            r#"FATAL: could not connect to the primary server: connection to server at "127.0.0.1", port 47110 failed: FATAL:  password authentication failed for user "r""#,
+        ),
+        (
+            r#"could not connect to the primary server: connection to server at "127.0.0.1", port 47110 failed: FATAL:  no pg_hba.conf entry for replication connection from host "127.0.0.1", user "r", no encryption"#,
+            Class::Refused,
+            r#"FATAL: could not connect to the primary server: connection to server at "127.0.0.1", port 47110 failed: FATAL:  no pg_hba.conf entry for replication connection from host "127.0.0.1", user "r", no encryption"#,
+        ),
+        (
+            r#"could not connect to the primary server: connection to server at "127.0.0.1", port 47110 failed: FATAL:  number of requested standby connections exceeds max_wal_senders (currently 1)"#,
+            Class::Crowded,
+            r#"FATAL: could not connect to the primary server: connection to server at "127.0.0.1", port 47110 failed: FATAL:  number of requested standby connections exceeds max_wal_senders (currently 1)"#,
+        ),
+        (
+            "could not connect to the primary server: connection to server at \"127.0.0.1\", port 47110 failed: Connection refused\n\t\tIs the server running on that host and accepting TCP/IP connections?",
+            Class::Unreachable,
+            r#"FATAL: could not connect to the primary server: connection to server at "127.0.0.1", port 47110 failed: Connection refused Is the server running on that host and accepting TCP/IP connections?"#,
+        ),
+        (
+            "could not receive data from WAL stream: FATAL:  terminating connection due to administrator command",
+            Class::Unreachable,
+            "FATAL: could not receive data from WAL stream: FATAL:  terminating connection due to administrator command",
+        ),
+        (
+            "could not receive data from WAL stream: ERROR:  requested WAL segment 000000010000000000000003 has already been removed",
+            Class::Data,
+            "FATAL: could not receive data from WAL stream: ERROR:  requested WAL segment 000000010000000000000003 has already been removed",
+        ),
+        (
+            "highest timeline 1 of the primary is behind recovery timeline 2",
+            Class::Data,
+            "FATAL: highest timeline 1 of the primary is behind recovery timeline 2",
+        ),
+        ("terminating walreceiver due to timeout", Class::Unreachable, "FATAL: terminating walreceiver due to timeout"),
+    ];
+
+    #[test]
+    fn a_walreceiver_says_why_it_has_ended() {
+        for (message, class, why) in STREAMS {
+            let log = format!(
+                "2026-12-18 15:11:33.083 UTC [23620] LOG:  started streaming WAL from primary at 0/3000000 on timeline 1\n\
+                 2026-12-18 15:11:35.667 UTC [23645] FATAL:  {message}\n\
+                 2026-12-18 15:11:35.668 UTC [23650] a@b FATAL:  role \"a\" does not exist\n\
+                 2026-12-18 15:11:35.669 UTC [23619] LOG:  waiting for WAL to become available at 0/3000018\n"
+            );
+            let said = of_walreceiver(&log).unwrap();
+            assert_eq!(said.failure, Failure::new(*class, *why));
+            assert_eq!(said.prefix, "2026-12-18 15:11:35.667 UTC [23645] ");
+            for (what, over) in [
+                ("it streams again", "started streaming WAL from primary at 0/3000000 on timeline 1"),
+                ("another server is asked", "parameter \"primary_conninfo\" changed to \"host=b\""),
+            ] {
+                assert_eq!(of_walreceiver(&format!("{log}1 [7] LOG:  {over}\n")), None, "{what}");
+            }
+        }
+    }
+
+    #[test]
+    fn an_archive_command_has_printed_why_it_has_failed() {
+        let failed = |printed: &str| {
+            of_archive_command(&format!(
+                "1 [7] WARNING:  archiving write-ahead log file \"1\" failed too many times, will try again later\n\
+                 \tgoes on\n{printed}1 [7] LOG:  archive command failed with exit code 1\n\
+                 1 [7] DETAIL:  The failed archive command was: cp pg_wal/1 /nosuch/1\n1 [9] LOG:  checkpoint starting: time\n"
+            ))
+        };
+        let says = |printed: &str, why: &str| assert_eq!(failed(printed).as_deref(), Some(why));
+        says(
+            "cp: cannot create regular file '/nosuch/1': No such file or directory\n",
+            "cp: cannot create regular file '/nosuch/1': No such file or directory",
+        );
+        says(
+            "P00  ERROR: [103]: unable to find a valid repository:\n             repo1: [HostConnectError] unable to connect to 'a'\n",
+            "pgBackRest: [103]: unable to find a valid repository: repo1: [HostConnectError] unable to connect to 'a'",
+        );
+        says("", "archive command failed with exit code 1");
+        assert_eq!(of_archive_command("1 [7] LOG:  checkpoint starting: time\n"), None);
+    }
+}

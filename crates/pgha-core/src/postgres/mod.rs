@@ -1,0 +1,6 @@
+//! PostgreSQL's own formats and limits: parameters, `pg_hba.conf`, `pg_waldump` output and connection capacity.
+
+pub mod capacity;
+pub mod hba;
+pub mod parameters;
+pub mod waldump;

@@ -1,0 +1,61 @@
+//! Hosts that are named like a CA's file. pgBackRest's certificates are in the same directory as the CAs, by host name.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use super::pair::{Pair, PkiError, make_private};
+use super::subject::{Authority, RELOCATED, Use};
+use crate::credentials::atomic_file;
+
+/// Exists while a CA's key is lost, because an earlier release has stored a host's certificate over the CA.
+pub(super) fn lost(directory: &Path, authority: Authority) -> PathBuf {
+    directory.join(format!("{}.lost", authority.file()))
+}
+
+/// Whether the directory is of format 1, in which only pgBackRest has certificates.
+pub(super) fn is_format_1(directory: &Path) -> bool {
+    !directory.join(Use::Agent.directory()).exists()
+}
+
+/// Moves the host certificates away that an earlier release has stored under the name of a CA.
+pub(super) fn relocate(directory: &Path) -> Result<(), PkiError> {
+    let io = |source| PkiError::Io { path: directory.to_owned(), source };
+    for authority in Authority::ALL {
+        for name in [authority.file().to_owned(), authority.next_file()] {
+            let [certificate, key] = ["crt", "key"].map(|end| directory.join(format!("{name}.{end}")));
+            if !std::fs::read_to_string(&certificate).is_ok_and(|text| is_for_host(&text, &name)) {
+                continue;
+            }
+            if let Some(pair) = Pair::read(directory, &name)? {
+                make_private(&directory.join(RELOCATED)).map_err(io)?;
+                pair.write(directory, &format!("{RELOCATED}{name}")).map_err(io)?;
+            }
+            if name == authority.file() {
+                atomic_file::private(&lost(directory, authority), b"").map_err(io)?;
+            }
+            remove(&key).and_then(|()| remove(&certificate)).map_err(io)?;
+        }
+        if directory.join(format!("{}.key", authority.file())).exists() {
+            remove(&lost(directory, authority)).map_err(io)?;
+        }
+    }
+    Ok(())
+}
+
+/// A host's certificate starts with a comment that lists its names.
+fn is_for_host(certificate: &str, host: &str) -> bool {
+    let label = certificate.lines().next().and_then(|line| line.strip_prefix("# "));
+    label.is_some_and(|label| label.split([' ', ',']).any(|name| name == host)) && !is_ca(certificate)
+}
+
+pub(super) fn is_ca(certificate: &str) -> bool {
+    let parsed = x509_parser::pem::parse_x509_pem(certificate.as_bytes());
+    parsed.is_ok_and(|(_, pem)| pem.parse_x509().is_ok_and(|parsed| parsed.is_ca()))
+}
+
+fn remove(path: &Path) -> io::Result<()> {
+    match path.try_exists() {
+        Ok(true) => std::fs::remove_file(path),
+        other => other.map(drop),
+    }
+}

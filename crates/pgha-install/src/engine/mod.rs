@@ -1,0 +1,23 @@
+//! Plans a change, rolls it out between health gates, and verifies the result.
+
+pub(crate) mod apply;
+pub(crate) mod catch_up;
+pub(crate) mod checks;
+pub(crate) mod databases;
+pub(crate) mod defaults;
+pub(crate) mod gates;
+pub mod interrupt;
+pub(crate) mod leave;
+pub mod legacy;
+pub mod maintenance;
+pub mod outcome;
+pub(crate) mod passwords;
+pub mod plan;
+pub(crate) mod reconfigure;
+pub(crate) mod removal;
+pub(crate) mod rolling;
+pub mod rollout;
+pub mod run;
+pub mod settings;
+pub(crate) mod unlogged;
+pub(crate) mod verify;

@@ -1,0 +1,61 @@
+//! Members get other passwords for each other, before anything that needs a whole cluster.
+
+use futures_util::future::join_all;
+
+use crate::engine::apply::Run;
+use crate::engine::gates::MemberRole;
+use crate::engine::outcome::Outcome;
+use crate::engine::plan::DatabasePlan;
+use crate::host::facts::Facts;
+use crate::host::remote::Remote;
+use crate::inventory::Role;
+use crate::output::event::Failure;
+use crate::roles::paths::SECRETS;
+use crate::roles::units;
+
+impl Run<'_> {
+    /// Members log in with their passwords to each other: those come before anything that needs a whole cluster.
+    pub(crate) async fn change_passwords(&self) -> Result<(), Outcome> {
+        let ends = self.blueprint.cluster.hosts.is_empty();
+        if ends || self.plan.database.passwords.is_empty() || !self.facts.values().any(Facts::is_in_use) {
+            return Ok(());
+        }
+        self.stage("passwords");
+        let members = self.with(Role::Postgres).filter(|member| self.runs_member(&member.name()));
+        let members: Vec<&Remote<'_>> = members.collect();
+        let id = format!("file {SECRETS}");
+        let told = members.iter().map(|member| async {
+            let plan = self.plan.hosts.iter().find(|plan| plan.host == member.name());
+            let item = plan.and_then(|plan| plan.items.iter().find(|item| item.id == id));
+            if let Some(item) = item {
+                self.step(member, &item.change).await?;
+                member.order("reload the agent", &format!("systemctl reload {}", units::AGENT)).await?;
+            }
+            Ok(())
+        });
+        self.judge(&join_all(told).await)?;
+        // A standby that is refused by now is neither primary nor replica.
+        let leaving = self.remotes.iter().filter(|remote| self.blueprint.leaving.has(remote.host));
+        let known: Vec<&Remote<'_>> =
+            members.iter().copied().chain(leaving.filter(|remote| self.runs_member(&remote.name()))).collect();
+        let roles = join_all(known.iter().map(|member| self.member(member, true))).await;
+        let primary = known.iter().zip(roles).find(|(_, role)| matches!(role, Ok(MemberRole::Primary)));
+        let Some((primary, _)) = primary else {
+            let cause = "the cluster currently has no primary".to_owned();
+            let hint = Some("run again when there is a primary; the run continues from this step".to_owned());
+            return Err(self.fail(Failure { host: None, step: "set passwords".to_owned(), cause, hint }));
+        };
+        // The primary's agent sets the passwords back to those of its own secrets file, even if its host is about to leave.
+        let is_leaving = self.blueprint.leaving.has(primary.host);
+        let item = self.plan.hosts.iter().flat_map(|plan| &plan.items).find(|item| item.id == id);
+        if let Some(item) = item.filter(|_| is_leaving) {
+            self.step(primary, &item.change).await.map_err(|failure| self.fail(failure))?;
+            let reload = format!("systemctl reload {}", units::AGENT);
+            primary.order("reload the agent", &reload).await.map_err(|failure| self.fail(failure))?;
+        }
+        let passwords = DatabasePlan { passwords: self.plan.database.passwords.clone(), ..DatabasePlan::default() };
+        let blueprint = self.blueprint;
+        let set = primary.make_databases(&blueprint.cluster, &passwords, &blueprint.secrets, false).await;
+        set.map_err(|failure| self.fail(failure))
+    }
+}

@@ -1,0 +1,88 @@
+//! What is taken from a host that leaves the cluster, by what its manifest says that it has.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::host::facts::Facts;
+use crate::host::manifest::{self, Manifest};
+use crate::host::operation::Operation;
+use crate::inventory::model::Cluster;
+use crate::resource::{Change, ChangeKind, Danger};
+use crate::roles::paths::RUN;
+use crate::roles::{Phase, data, units};
+use crate::ssh::quote;
+
+/// What is done on a host that leaves, in order: when, to which resource, and what.
+pub(crate) fn changes(cluster: &Cluster, facts: &Facts, with_data: bool) -> Vec<(Phase, String, Change)> {
+    let mut changes = Vec::new();
+    let manifests = Manifest::all_of(facts);
+    if manifests.is_empty() {
+        return changes;
+    }
+    let mut add = |phase, id: String, change| changes.push((phase, id, change));
+    let stop = |unit: &str| Change::new(ChangeKind::Remove, Operation::StopUnit { unit: unit.to_owned() });
+    let has = |unit: &str| manifests.iter().any(|it| it.has_unit(unit));
+    let of_member = [units::AGENT, units::POSTGRES, units::GUARD];
+    if has(units::AGENT) {
+        let hands_over = facts.is_primary() && !cluster.hosts.is_empty();
+        let first = if hands_over { "; it is the primary, so a switchover comes first" } else { "" };
+        let danger = Danger::Disturbance(format!("its member leaves the cluster{first}"));
+        for unit in of_member {
+            let danger = (unit == units::AGENT).then(|| danger.clone());
+            add(Phase::Agents, format!("unit {unit}"), stop(unit).endangers(danger));
+        }
+    }
+    // It would keep out who comes in this host's place.
+    if has(units::FIREWALL) {
+        add(Phase::Agents, format!("unit {}", units::FIREWALL), stop(units::FIREWALL));
+    }
+    let resources = |kind: &'static str| -> BTreeSet<(&str, &String)> {
+        let all = manifests.iter().flat_map(|manifest| &manifest.resources);
+        all.filter_map(|(id, sum)| Some((id.strip_prefix(kind)?.trim_start(), sum))).collect()
+    };
+    let others = resources("unit ").into_iter().map(|(unit, _)| unit).collect::<BTreeSet<_>>();
+    for unit in others.into_iter().filter(|unit| !of_member.contains(unit) && *unit != units::FIREWALL) {
+        let danger =
+            (unit == units::HAPROXY).then(|| Danger::Disturbance(format!("{unit} will be stopped and disabled")));
+        add(Phase::Cluster, format!("unit {unit}"), stop(unit).endangers(danger));
+    }
+    for (path, sum) in resources("file ") {
+        let remove = Operation::RemoveFile { path: path.to_owned(), sum: sum.clone() };
+        add(Phase::Cluster, format!("file {path}"), Change::new(ChangeKind::Remove, remove));
+    }
+    let paths = |kind| {
+        let paths: BTreeSet<String> = resources(kind).into_iter().map(|(path, _)| quote(path)).collect();
+        paths.into_iter().collect::<Vec<_>>().join(" ")
+    };
+    let data = data(cluster, facts, has);
+    if with_data && !data.is_empty() {
+        let danger = Danger::Loss(format!("its data will be deleted: {}", data.join(", ")));
+        // The directory itself may be a mount.
+        let quoted: Vec<String> = data.iter().map(|path| quote(path)).collect();
+        let script = format!(
+            "for path in {}; do if [ -d \"$path\" ]; then find -H \"$path\" -xdev -mindepth 1 -delete; rmdir \"$path\" 2>/dev/null || true; fi; done",
+            quoted.join(" ")
+        );
+        let remove = Change::new(ChangeKind::Remove, order("delete the data", script));
+        add(Phase::Cluster, "data".to_owned(), remove.endangers(Some(danger)));
+    }
+    let script = format!(
+        "for unit in {}; do systemctl unmask --quiet \"$unit\"; done; systemctl daemon-reload; \
+         for file in {}; do if [ -e \"$file.before-pgha\" ] && [ ! -e \"$file\" ]; then mv \"$file.before-pgha\" \"$file\"; fi; done; \
+         rm -rf {} {RUN}; printf '%s\\n' {} | LC_ALL=C sort -r | while read -r path; do rmdir \"$path\" 2>/dev/null || true; done",
+        paths("mask "),
+        paths("file "),
+        manifest::DIRECTORY,
+        paths("directory ")
+    );
+    add(
+        Phase::Cluster,
+        "manifest".to_owned(),
+        Change::new(ChangeKind::Remove, order("remove the installer's state", script)),
+    );
+    changes
+}
+
+fn order(summary: &str, script: String) -> Operation {
+    Operation::RunScript { summary: summary.to_owned(), script, unit: None, patience: Duration::from_secs(600) }
+}

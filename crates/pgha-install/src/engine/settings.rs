@@ -1,0 +1,76 @@
+//! Settings of the whole cluster that the inventory names: they are the cluster's own, in ZooKeeper, and not in files of its hosts.
+
+use pgha_core::wire::ClusterConfig;
+use serde::Serialize;
+use serde_json::{Map, Value, json};
+
+use crate::inventory::Synchronous;
+use crate::inventory::model::Cluster;
+
+/// A setting that the cluster has otherwise.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct SettingChange {
+    /// Its name, as `pghactl config` has it.
+    pub name: String,
+    /// What the cluster has; null where that is nothing.
+    pub before: Value,
+    /// What it gets; null removes it.
+    pub after: Value,
+    /// The change comes from a new default of pgha, and not from the inventory.
+    pub former_default: bool,
+}
+
+/// The settings that a cluster has otherwise than its inventory. What the inventory does not name is the cluster's own affair.
+pub fn changes(cluster: &Cluster, config: &ClusterConfig) -> Vec<SettingChange> {
+    let mut wanted: Vec<(&'static str, Value)> = Vec::new();
+    if let Some(synchronous) = cluster.synchronous {
+        wanted.push((
+            "synchronous_mode",
+            match synchronous {
+                Synchronous::Off => json!(false),
+                Synchronous::On | Synchronous::Strict => json!(true),
+                Synchronous::Quorum => json!("quorum"),
+            },
+        ));
+        wanted.push(("synchronous_mode_strict", json!(synchronous == Synchronous::Strict)));
+    }
+    if let Some(failsafe) = cluster.failsafe {
+        wanted.push(("failsafe_mode", json!(failsafe)));
+    }
+    // Patroni takes a value in several spellings: what comes to the same is no difference.
+    let differs = |(name, after): &(&'static str, Value)| {
+        let patch = Map::from_iter([((*name).to_owned(), after.clone())]);
+        config.patched(&patch).settings() != config.settings()
+    };
+    let before = |name: &str| config.raw().get(name).cloned().unwrap_or_default();
+    let differing = wanted.into_iter().filter(differs);
+    differing
+        .map(|(name, after)| SettingChange {
+            name: name.to_owned(),
+            before: before(name),
+            after,
+            former_default: false,
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_the_inventory_names_is_compared() {
+        let config = ClusterConfig::parse(br#"{"synchronous_mode":"on","failsafe_mode":true,"ttl":30}"#).unwrap();
+        let differing = |section: &str| {
+            let hosts = "hosts = [{ name = \"a\", roles = [\"postgres\", \"zookeeper\", \"archive\"] }]";
+            let cluster = crate::inventory::parse("t", &format!("cluster = {{ {section} }}\n{hosts}")).unwrap();
+            let changes = changes(&cluster, &config).into_iter();
+            changes.map(|change| format!("{} {}>{}", change.name, change.before, change.after)).collect::<Vec<_>>()
+        };
+        assert_eq!(differing(""), [""; 0]);
+        assert_eq!(differing("synchronous = \"on\", failsafe = true"), [""; 0]);
+        assert_eq!(differing("failsafe = false"), ["failsafe_mode true>false"]);
+        assert_eq!(differing("synchronous = \"quorum\""), ["synchronous_mode \"on\">\"quorum\""]);
+        assert_eq!(differing("synchronous = \"strict\""), ["synchronous_mode_strict null>true"]);
+    }
+}

@@ -1,9 +1,0 @@
-//! Client access as `pg_hba.conf` expresses it.
-
-mod lines;
-mod rule;
-mod warnings;
-
-pub(crate) use lines::obstacle;
-pub(super) use lines::{admitted, blocked, changes, lines};
-pub(super) use warnings::warnings;

@@ -1,0 +1,83 @@
+//! Which clients a balancer accepts. PostgreSQL cannot decide that: it sees only the balancer's address.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::inventory::Role;
+use crate::inventory::network::Network;
+use crate::resource::File;
+use crate::roles::addresses::Addresses;
+use crate::roles::blueprint::HostContext;
+use crate::roles::postgres::hba;
+use crate::roles::templates::MARK;
+
+/// Networks with `allow` or `deny`; the longest prefix wins. It exists even if it allows everyone, because removing a file that
+/// HAProxy reads would restart it.
+pub(super) const PATH: &str = "/etc/haproxy/pgha-clients.map";
+
+type Map = BTreeMap<Network, bool>;
+
+/// `installed`: the host runs pgha's HAProxy already.
+pub(super) fn file(context: &HostContext<'_>, installed: bool) -> File {
+    let map = wanted(context);
+    let line =
+        |(network, allowed): (&Network, &bool)| format!("{network} {}\n", if *allowed { "allow" } else { "deny" });
+    let lines: String = map.iter().map(line).collect();
+    let file = File::public(PATH, format!("# {MARK}: changes made here are undone by its next run.\n{lines}"));
+    let before = context.facts.files.get(PATH).and_then(|file| file.text.as_deref());
+    let before = before.map_or_else(|| Map::from([(Network::ALL, true)]), parse);
+    file.disturbs(shut_out(&before, &map).filter(|_| installed))
+}
+
+fn wanted(context: &HostContext<'_>) -> Map {
+    let cluster = context.cluster;
+    let addresses = Addresses { cluster, all: context.all };
+    let mut clients = BTreeSet::from([Network::ALL]);
+    if cluster.haproxy.restricts_clients {
+        clients = addresses.networks(&cluster.clients);
+        clients.extend(hba::admitted(cluster));
+        if cluster.clients.iter().any(|network| network == "samenet") {
+            clients.extend(addresses.subnets(context.host));
+        }
+    }
+    let blocked = hba::blocked(cluster, context.all);
+    clients.retain(|network| !blocked.iter().any(|blocked| blocked.contains(*network)));
+    let superuser = addresses.networks(&cluster.superuser);
+    // Otherwise these networks would gain nothing but the use of other roles.
+    if addresses.covers(&superuser, context.host) {
+        clients.extend(superuser);
+    }
+    let mut map: Map = clients.into_iter().map(|network| (network, true)).collect();
+    map.extend(blocked.into_iter().map(|network| (network, false)));
+    // The installer verifies the balancer from the primary.
+    let own = cluster.with(Role::Postgres).chain([context.host]).flat_map(|host| addresses.of(host));
+    for network in own.chain([Network::LOOPBACK]) {
+        if !allows(&map, network) {
+            map.insert(network, true);
+        }
+    }
+    map
+}
+
+fn parse(text: &str) -> Map {
+    let entry = |line: &str| {
+        line.split_once(' ').and_then(|(network, verdict)| Some((Network::parse(network)?, verdict == "allow")))
+    };
+    text.lines().filter_map(entry).collect()
+}
+
+fn allows(map: &Map, network: Network) -> bool {
+    // Of the networks that contain another, the narrowest sorts last.
+    map.iter().rfind(|(entry, _)| entry.contains(network)).is_some_and(|(_, allowed)| *allowed)
+}
+
+/// Whom `after` refuses that `before` accepted.
+fn shut_out(before: &Map, after: &Map) -> Option<String> {
+    let list = |networks: Vec<&Network>| networks.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    let entries: BTreeSet<&Network> = before.keys().chain(after.keys()).collect();
+    let lost: Vec<&Network> = entries.into_iter().filter(|it| allows(before, **it) && !allows(after, **it)).collect();
+    if lost.contains(&&Network::ALL) {
+        let allowed = after.iter().filter_map(|(network, allowed)| allowed.then_some(network)).collect();
+        return Some(format!("HAProxy will refuse clients outside {} (postgres.clients)", list(allowed)));
+    }
+    (!lost.is_empty()).then(|| format!("HAProxy will refuse clients from {}", list(lost)))
+}

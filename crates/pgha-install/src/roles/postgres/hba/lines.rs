@@ -1,0 +1,149 @@
+//! The lines of `pg_hba.conf` that follow the agent's own, which admit the members' roles and cannot be overridden.
+
+use std::collections::BTreeMap;
+
+use pgha_core::config::Config;
+
+use super::rule::Rule;
+use crate::engine::legacy::{self, LegacyAccess};
+use crate::host::facts::Facts;
+use crate::inventory::model::{Cluster, Database};
+use crate::inventory::network::Network;
+use crate::inventory::{Role, Tls};
+use crate::roles::blueprint::HostContext;
+use crate::roles::certificates::postgres_tls;
+use crate::roles::installed::had;
+
+/// Precedes the operator's rules, so that one for `all` users does not admit the superuser.
+const NO_SUPERUSER: &str = "host all postgres all reject";
+
+/// The lines in their order; the first match wins.
+pub(crate) struct Lines {
+    /// The operator's rules that reject only the superuser.
+    pub(crate) superuser_rejections: Vec<String>,
+    pub(crate) superuser: Vec<String>,
+    pub(crate) operator: Vec<String>,
+    /// Every role with a password, from `clients` and from the balancers.
+    clients: Vec<String>,
+    /// The operator's rules that would open the balancers to clients without a password, or close them to all clients.
+    pub(crate) last: Vec<String>,
+}
+
+impl Lines {
+    pub(crate) fn of(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Self {
+        let kind = if postgres_tls(cluster, all) == Tls::Require { "hostssl" } else { "host" };
+        let allow = |user: &str, network: &str| format!("{kind} all {user} {network} scram-sha-256");
+        let is_closed = !legacy::kept(cluster, all).contains(&LegacyAccess::RemoteSuperuser);
+        let superuser = cluster.superuser.iter().map(|network| allow("postgres", network));
+        let balancers = cluster.with(Role::Haproxy).filter_map(|host| Network::parse(&host.cluster_address));
+        let clients = cluster.clients.iter().cloned().chain(balancers.map(|address| address.to_string()));
+        let comes_first = |line: &String| is_closed && Rule::parse(line).is_some_and(|it| it.rejects_only_superuser());
+        let (superuser_rejections, others): (_, Vec<String>) = cluster.hba.iter().cloned().partition(comes_first);
+        let (mut operator, mut last, mut admits_proxied) = (Vec::new(), Vec::new(), false);
+        for line in others {
+            let rule = Rule::parse(&line).filter(|rule| may_cover_balancer(cluster, rule));
+            let comes_last = rule.as_ref().is_some_and(|rule| {
+                let is_final_reject = rule.rejects_everyone(true) && rule.network() == Some(Network::ALL);
+                rule.needs_no_password() || (is_final_reject && !admits_proxied)
+            });
+            admits_proxied |= !comes_last && rule.is_some_and(|rule| !rule.rejects() && !rule.is_for_replication());
+            if comes_last { last.push(line) } else { operator.push(line) }
+        }
+        Self {
+            superuser_rejections,
+            superuser: superuser.chain(is_closed.then(|| NO_SUPERUSER.to_owned())).collect(),
+            operator,
+            clients: clients.map(|network| allow("all", &network)).collect(),
+            last,
+        }
+    }
+}
+
+fn may_cover_balancer(cluster: &Cluster, rule: &Rule) -> bool {
+    let covers = |address: Option<Network>| match (rule.network(), address) {
+        (Some(network), Some(address)) => network.contains(address),
+        (Some(network), None) => !Network::LOOPBACK.contains(network),
+        // A keyword or a host name; pgha does not use IPv6.
+        (None, _) => !rule.is_local() && !rule.address.contains(':') && rule.address != "localhost",
+    };
+    cluster.with(Role::Haproxy).any(|host| covers(Network::parse(&host.cluster_address)))
+}
+
+/// `hba` of `agent.toml`.
+pub(crate) fn lines(context: &HostContext<'_>) -> Vec<String> {
+    let Lines { superuser_rejections, superuser, operator, clients, last } = Lines::of(context.cluster, context.all);
+    [superuser_rejections, superuser, operator, clients, last].concat()
+}
+
+/// The operator's rules, in the order of the inventory.
+fn rules(cluster: &Cluster) -> Vec<Rule> {
+    cluster.hba.iter().filter_map(|line| Rule::parse(line)).collect()
+}
+
+/// Whom the new lines shut out, as clauses that each begin with a semicolon.
+pub(crate) fn changes(context: &HostContext<'_>) -> String {
+    let Some(Config { postgres, .. }) = had(context.facts) else { return String::new() };
+    let (before, after) = (postgres.hba, lines(context));
+    let mut text = String::new();
+    let allowed_plaintext = |line: &String| line.starts_with("host all all ") && !context.cluster.hba.contains(line);
+    if postgres_tls(context.cluster, context.all) == Tls::Require && before.iter().any(allowed_plaintext) {
+        text += "; clients without TLS will be rejected (postgres.tls = \"allow\" accepts them)";
+    }
+    if !context.keeps(LegacyAccess::RemoteSuperuser) && before.iter().all(|line| line != NO_SUPERUSER) {
+        text += "; the role postgres can no longer connect remotely (postgres.superuser lists the networks to allow)";
+    }
+    let catch_all =
+        |lines: &[String]| lines.iter().position(|it| it.contains(" all all ") && !context.cluster.hba.contains(it));
+    let is_in_effect = |lines: &[String], rule: &Rule| {
+        lines.iter().position(|line| *line == rule.line).is_some_and(|own| catch_all(lines).is_none_or(|it| own < it))
+    };
+    for rule in rules(context.cluster).iter().filter(|rule| !rule.is_local() && rule.method != "scram-sha-256") {
+        // Earlier releases put these rules last, where they had no effect on clients that pgha admitted.
+        if is_in_effect(&after, rule) && !is_in_effect(&before, rule) {
+            let effect = if rule.rejects() { "rejects" } else { "replaces SCRAM authentication for" };
+            text += &format!("; `{}` now {effect} the clients that it matches", rule.line);
+        }
+    }
+    text
+}
+
+/// The first of the operator's rules that may keep the owner of `database` from logging in through a balancer with its password.
+pub(crate) fn obstacle(cluster: &Cluster, all: &BTreeMap<String, Facts>, database: &Database) -> Option<String> {
+    let tls = postgres_tls(cluster, all) != Tls::Off;
+    let may_be_balancer = |network: Network| {
+        let mut addresses = cluster.with(Role::Haproxy).map(|host| Network::parse(&host.cluster_address));
+        addresses.any(|address| address.is_none_or(|address| network.contains(address)))
+    };
+    let obstructs = |rule: &Rule| {
+        let takes_password = ["scram-sha-256", "md5", "password", "trust"].contains(&rule.method.as_str());
+        (!takes_password || rule.line.contains("clientcert="))
+            && rule.may_match_login(&database.name, &database.owner, tls)
+            && rule.network().is_none_or(may_be_balancer)
+    };
+    let Lines { operator, .. } = Lines::of(cluster, all);
+    operator.iter().filter_map(|line| Rule::parse(line)).find(obstructs).map(|rule| rule.line)
+}
+
+/// The networks that the operator's rules admit explicitly.
+pub(crate) fn admitted(cluster: &Cluster) -> Vec<Network> {
+    let admits = |rule: &Rule| !rule.rejects() && !rule.is_for_replication();
+    rules(cluster)
+        .into_iter()
+        .filter(admits)
+        .filter_map(|rule| rule.network())
+        .filter(|it| *it != Network::ALL)
+        .collect()
+}
+
+/// The networks from which the operator's rules reject every client. Only a balancer can enforce that for its own clients.
+pub(crate) fn blocked(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Vec<Network> {
+    let tls_required = postgres_tls(cluster, all) == Tls::Require;
+    let rules = rules(cluster);
+    let blocked = rules.iter().enumerate().filter_map(|(index, rule)| {
+        let network =
+            rule.network().filter(|network| rule.rejects_everyone(tls_required) && *network != Network::ALL)?;
+        let mut exceptions = rules[..index].iter().filter(|earlier| !earlier.rejects() && !earlier.is_local());
+        exceptions.all(|earlier| earlier.network().is_some_and(|other| !other.overlaps(network))).then_some(network)
+    });
+    blocked.collect()
+}

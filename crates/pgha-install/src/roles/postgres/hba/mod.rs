@@ -1,0 +1,9 @@
+//! Client access as `pg_hba.conf` expresses it.
+
+mod lines;
+mod rule;
+mod warnings;
+
+pub(crate) use lines::obstacle;
+pub(crate) use lines::{admitted, blocked, changes, lines};
+pub(crate) use warnings::warnings;
