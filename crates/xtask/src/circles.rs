@@ -1,75 +1,73 @@
-//! `cargo xtask circles`: files that need each other in a ring can only be understood all at once.
+//! `cargo xtask circles`: finds source files that import each other in a cycle.
 //!
-//! An arrow leads from a file to the one that defines what it names: through `use`, or by a path. What a file hands on (`pub use`)
-//! is followed to where it is defined. Tests are left out.
+//! A file imports another if it names an item of it, by `use` or by a path. A re-export is an import as well, so a cycle
+//! through a `mod.rs` is found. Tests are ignored.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     fs,
     path::{Path, PathBuf},
 };
 
 use anyhow::{Context, Result, ensure};
-use syn::visit::{self, Visit};
+use syn::{
+    punctuated::Punctuated,
+    visit::{self, Visit},
+};
 
-/// A module by its names from the root of the crate; or a definition, with its own name last.
+/// The path of a module or an item, from the root of the crate.
 type Names = Vec<String>;
 
-/// From a file to another, and what it takes from there.
-type Arrows = BTreeMap<PathBuf, BTreeMap<PathBuf, BTreeSet<String>>>;
+/// For each file, the files that it imports from and the names of the items.
+type Imports = BTreeMap<PathBuf, BTreeMap<PathBuf, BTreeSet<String>>>;
 
-/// Prints every circle; one is an error.
+/// Prints the cycles, and fails if there is one.
 pub(crate) fn run() -> Result<()> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").canonicalize()?;
-    let short = |path: &Path| path.strip_prefix(&root).unwrap_or(path).display().to_string();
-    let mut circles = 0;
-    for entry in fs::read_dir(root.join("crates"))? {
+    let crates = crate::shell::root().join("crates");
+    let short = |path: &Path| path.strip_prefix(&crates).unwrap_or(path).display().to_string();
+    let mut count = 0;
+    for entry in fs::read_dir(&crates)? {
         let source = entry?.path().join("src");
-        for begin in ["lib.rs", "main.rs"].map(|name| source.join(name)).iter().filter(|file| file.exists()) {
-            let arrows = House::read(begin)?.arrows();
-            for circle in rings(&arrows) {
-                circles += 1;
-                println!("\ncircle {circles}: {} files", circle.len());
-                for from in &circle {
-                    for (to, names) in arrows[from].iter().filter(|(to, _)| circle.contains(*to)) {
-                        let names: Vec<_> = names.iter().map(String::as_str).collect();
-                        println!("  {} -> {}: {}", short(from), short(to), names.join(", "));
-                    }
+        for root in ["lib.rs", "main.rs"].map(|name| source.join(name)).iter().filter(|file| file.exists()) {
+            let imports = Crate::read(root)?.imports();
+            for cycle in cycles(&imports) {
+                count += 1;
+                println!("\ncycle {count}:");
+                for (from, to) in cycle.iter().zip(cycle.iter().cycle().skip(1)) {
+                    let names: Vec<_> = imports[from][to].iter().map(String::as_str).collect();
+                    println!("  {} -> {}: {}", short(from), short(to), names.join(", "));
                 }
             }
         }
     }
-    ensure!(circles == 0, "{circles} circles of files: give what they share a file of its own");
+    ensure!(count == 0, "{count} import cycles: give what the files share a file of its own, and import it from there");
     Ok(())
 }
 
 /// The files of one crate.
 #[derive(Default)]
-struct House {
+struct Crate {
     files: BTreeMap<Names, File>,
 }
 
-/// One of them.
+/// One source file.
 #[derive(Default)]
 struct File {
     path: PathBuf,
     module: Names,
     children: BTreeSet<String>,
-    defines: BTreeSet<String>,
     /// By the name that it has here.
     imports: BTreeMap<String, Names>,
-    /// Imports that are handed on. They count where they are used here, too.
-    handed_on: BTreeSet<String>,
+    /// Glob imports, with `*` as the last name.
+    globs: BTreeSet<Names>,
     /// What is named by a path.
     named: BTreeSet<Names>,
-    /// The first words of all paths.
-    used: BTreeSet<String>,
 }
 
-impl House {
-    fn read(begin: &Path) -> Result<Self> {
-        let mut house = Self::default();
-        let mut left = vec![(begin.to_owned(), Names::new())];
+impl Crate {
+    fn read(root_file: &Path) -> Result<Self> {
+        let mut source = Self::default();
+        let mut left = vec![(root_file.to_owned(), Names::new())];
         while let Some((path, module)) = left.pop() {
             let text = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
             let parsed = syn::parse_file(&text).with_context(|| path.display().to_string())?;
@@ -86,35 +84,29 @@ impl House {
                 let module = module.iter().chain([name]).cloned().collect();
                 left.push((place.with_context(|| format!("{}: no file for `mod {name}`", path.display()))?, module));
             }
-            house.files.insert(module, file);
+            source.files.insert(module, file);
         }
-        Ok(house)
+        Ok(source)
     }
 
-    fn arrows(&self) -> Arrows {
-        let mut arrows = Arrows::new();
+    fn imports(&self) -> Imports {
+        let mut imports = Imports::new();
         for file in self.files.values() {
-            let to = arrows.entry(file.path.clone()).or_default();
-            let is_used = |(here, _): &(&String, &Names)| !file.handed_on.contains(*here) || file.used.contains(*here);
-            for names in file.imports.iter().filter(is_used).map(|(_, names)| names).chain(&file.named) {
-                if let Some((target, name)) = self.defined(names, 0).filter(|(target, _)| target.path != file.path) {
+            let to = imports.entry(file.path.clone()).or_default();
+            for names in file.imports.values().chain(&file.globs).chain(&file.named) {
+                if let Some((target, name)) = self.provider(names).filter(|(target, _)| target.path != file.path) {
                     to.entry(target.path.clone()).or_default().insert(name);
                 }
             }
         }
-        arrows
+        imports
     }
 
-    /// The file in which something is defined, and what that is called there.
-    fn defined(&self, names: &[String], depth: usize) -> Option<(&File, String)> {
+    /// The file that a path takes its item from, and the item's name. A path that ends at a module takes nothing yet.
+    fn provider(&self, names: &[String]) -> Option<(&File, String)> {
         let known = (0..=names.len()).rev().find_map(|length| Some((self.files.get(&names[..length])?, length)));
         let (file, length) = known?;
-        let Some(name) = names.get(length) else { return Some((file, "the module".to_owned())) };
-        let import = file.imports.get(name).filter(|_| !file.defines.contains(name) && depth < 8);
-        match import {
-            Some(import) => self.defined(&[import, &names[length + 1..]].concat(), depth + 1),
-            None => Some((file, name.clone())),
-        }
+        Some((file, names.get(length)?.clone()))
     }
 }
 
@@ -147,89 +139,110 @@ impl File {
         Some([&base, rest].concat())
     }
 
-    fn import(&mut self, tree: &syn::UseTree, before: &[String], is_handed_on: bool) {
+    fn import(&mut self, tree: &syn::UseTree, before: &[String]) {
         let with = |name: &syn::Ident| before.iter().cloned().chain([name.to_string()]).collect::<Names>();
         let (names, here) = match tree {
-            syn::UseTree::Path(path) => return self.import(&path.tree, &with(&path.ident), is_handed_on),
+            syn::UseTree::Path(path) => return self.import(&path.tree, &with(&path.ident)),
             syn::UseTree::Group(group) => {
-                return group.items.iter().for_each(|tree| self.import(tree, before, is_handed_on));
+                return group.items.iter().for_each(|tree| self.import(tree, before));
             }
             syn::UseTree::Name(name) if name.ident == "self" => (before.to_vec(), before.last().cloned()),
             syn::UseTree::Name(name) => (with(&name.ident), Some(name.ident.to_string())),
             syn::UseTree::Rename(renamed) => (with(&renamed.ident), Some(renamed.rename.to_string())),
-            syn::UseTree::Glob(_) => return,
+            syn::UseTree::Glob(_) => {
+                let module = self.absolute(before);
+                return self.globs.extend(module.map(|module| [module, vec!["*".to_owned()]].concat()));
+            }
         };
         let of_this_crate = names
             .first()
             .is_some_and(|first| ["crate", "self", "super"].contains(&first.as_str()) || self.children.contains(first));
         if let (Some(here), Some(names)) = (here, self.absolute(&names).filter(|_| of_this_crate)) {
-            self.handed_on.extend(is_handed_on.then(|| here.clone()));
             self.imports.insert(here, names);
         }
     }
 }
 
-impl<'ast> Visit<'ast> for File {
-    fn visit_item(&mut self, item: &'ast syn::Item) {
-        let (name, attributes) = match item {
-            syn::Item::Const(it) => (Some(&it.ident), &it.attrs),
-            syn::Item::Enum(it) => (Some(&it.ident), &it.attrs),
-            syn::Item::Fn(it) => (Some(&it.sig.ident), &it.attrs),
-            syn::Item::Macro(it) => (it.ident.as_ref(), &it.attrs),
-            syn::Item::Static(it) => (Some(&it.ident), &it.attrs),
-            syn::Item::Struct(it) => (Some(&it.ident), &it.attrs),
-            syn::Item::Trait(it) => (Some(&it.ident), &it.attrs),
-            syn::Item::Type(it) => (Some(&it.ident), &it.attrs),
-            syn::Item::Mod(it) if it.content.is_none() => return,
-            syn::Item::Mod(it) => (None, &it.attrs),
-            _ => (None, &Vec::new()),
+impl Visit<'_> for File {
+    fn visit_item(&mut self, item: &syn::Item) {
+        let attributes = match item {
+            syn::Item::Const(it) => &it.attrs,
+            syn::Item::Enum(it) => &it.attrs,
+            syn::Item::Fn(it) => &it.attrs,
+            syn::Item::Impl(it) => &it.attrs,
+            syn::Item::Macro(it) => &it.attrs,
+            syn::Item::Mod(it) => &it.attrs,
+            syn::Item::Static(it) => &it.attrs,
+            syn::Item::Struct(it) => &it.attrs,
+            syn::Item::Trait(it) => &it.attrs,
+            syn::Item::Type(it) => &it.attrs,
+            syn::Item::Use(it) => &it.attrs,
+            _ => &Vec::new(),
         };
         if is_test(attributes) {
             return;
         }
-        self.defines.extend(name.map(ToString::to_string));
         visit::visit_item(self, item);
     }
 
-    fn visit_item_use(&mut self, item: &'ast syn::ItemUse) {
-        self.import(&item.tree, &[], !matches!(item.vis, syn::Visibility::Inherited));
+    fn visit_item_use(&mut self, item: &syn::ItemUse) {
+        self.import(&item.tree, &[]);
     }
 
-    /// `pub(in crate::a)` takes nothing from there.
-    fn visit_visibility(&mut self, _: &'ast syn::Visibility) {}
+    /// Arguments of macros such as `format!` and `vec!` are only tokens to the parser.
+    fn visit_macro(&mut self, invocation: &syn::Macro) {
+        self.visit_path(&invocation.path);
+        let parser = Punctuated::<syn::Expr, syn::Token![,]>::parse_terminated;
+        for argument in invocation.parse_body_with(parser).iter().flatten() {
+            self.visit_expr(argument);
+        }
+    }
 
-    fn visit_path(&mut self, path: &'ast syn::Path) {
+    /// `pub(in crate::a)` imports nothing.
+    fn visit_visibility(&mut self, _: &syn::Visibility) {}
+
+    fn visit_path(&mut self, path: &syn::Path) {
         let names: Names = path.segments.iter().map(|segment| segment.ident.to_string()).collect();
         if names.len() > 1 {
             self.named.extend(self.absolute(&names));
         }
-        self.used.extend(names.into_iter().next());
         visit::visit_path(self, path);
     }
 }
 
-/// Sets of files each of which leads to every other.
-fn rings(arrows: &Arrows) -> Vec<BTreeSet<PathBuf>> {
-    let reached = |from: &PathBuf| {
-        let (mut seen, mut left) = (BTreeSet::new(), vec![from]);
-        while let Some(at) = left.pop() {
-            left.extend(arrows[at].keys().filter(|to| seen.insert((*to).clone())));
+/// Short cycles, such that none would remain without their imports.
+fn cycles(imports: &Imports) -> Vec<Vec<PathBuf>> {
+    let (mut remaining, mut found) = (imports.clone(), Vec::new());
+    while let Some(cycle) = remaining.keys().filter_map(|file| shortest_cycle(&remaining, file)).min_by_key(Vec::len) {
+        for (from, to) in cycle.iter().zip(cycle.iter().cycle().skip(1)) {
+            remaining.entry(from.clone()).or_default().remove(to);
         }
-        seen
-    };
-    let all: BTreeMap<&PathBuf, BTreeSet<PathBuf>> = arrows.keys().map(|file| (file, reached(file))).collect();
-    let ring = |(file, reached): (&&PathBuf, &BTreeSet<PathBuf>)| -> Option<BTreeSet<PathBuf>> {
-        reached.contains(*file).then(|| reached.iter().filter(|other| all[*other].contains(*file)).cloned().collect())
-    };
-    let rings: BTreeSet<_> = all.iter().filter_map(|(file, reached)| ring((file, reached))).collect();
-    rings.into_iter().collect()
+        found.push(cycle);
+    }
+    found
+}
+
+/// A breadth-first search from a file back to itself.
+fn shortest_cycle(imports: &Imports, start: &PathBuf) -> Option<Vec<PathBuf>> {
+    let (mut seen, mut paths) = (BTreeSet::new(), VecDeque::from([vec![start]]));
+    while let Some(path) = paths.pop_front() {
+        for next in imports[*path.last()?].keys() {
+            if next == start {
+                return Some(path.into_iter().cloned().collect());
+            }
+            if seen.insert(next.as_os_str()) {
+                paths.push_back([&path[..], &[next]].concat());
+            }
+        }
+    }
+    None
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// The rings of a crate with these files.
+    /// The cycles of a crate with these files.
     fn found(files: &[(&str, &str)]) -> Vec<BTreeSet<PathBuf>> {
         let dir = tempfile::tempdir().unwrap();
         for (name, text) in files {
@@ -238,19 +251,42 @@ mod tests {
             fs::write(path, text).unwrap();
         }
         let short = |path: PathBuf| path.strip_prefix(dir.path()).unwrap().to_owned();
-        let rings = rings(&House::read(&dir.path().join("lib.rs")).unwrap().arrows());
-        rings.into_iter().map(|ring| ring.into_iter().map(short).collect()).collect()
+        let cycles = cycles(&Crate::read(&dir.path().join("lib.rs")).unwrap().imports());
+        cycles.into_iter().map(|cycle| cycle.into_iter().map(short).collect()).collect()
+    }
+
+    const LIB: (&str, &str) = ("lib.rs", "mod a; mod b;");
+    const A: (&str, &str) = ("a.rs", "pub struct A; fn f(_: crate::b::B) {}");
+
+    fn cycle(files: &[&str]) -> [BTreeSet<PathBuf>; 1] {
+        [files.iter().map(PathBuf::from).collect()]
     }
 
     #[test]
-    fn a_ring_is_found_through_whatever_hands_a_name_on() {
-        let lib = ("lib.rs", "mod a; mod b;");
-        let a = ("a.rs", "pub struct A; fn f(_: crate::b::B) {}");
-        assert_eq!(found(&[lib, a, ("b.rs", "pub struct B;")]), []);
-        let ring = [BTreeSet::from(["a.rs".into(), "b/c.rs".into()])];
+    fn a_cycle_through_a_re_export_is_found() {
+        assert_eq!(found(&[LIB, A, ("b.rs", "pub struct B;")]), []);
         let b = ("b/mod.rs", "mod c; pub use c::B;");
-        assert_eq!(found(&[lib, a, b, ("b/c.rs", "use crate::a::A; pub struct B(A);")]), ring);
-        let tests_alone = "pub struct B; #[cfg(test)] mod tests { use crate::a::A; fn f(_: A) {} }";
-        assert_eq!(found(&[lib, a, b, ("b/c.rs", tests_alone)]), []);
+        let c = ("b/c.rs", "use crate::a::A; pub struct B(A);");
+        assert_eq!(found(&[LIB, A, b, c]), cycle(&["a.rs", "b/c.rs", "b/mod.rs"]));
+    }
+
+    #[test]
+    fn a_cycle_through_another_item_of_the_same_mod_rs_is_found() {
+        let b = ("b/mod.rs", "mod c; mod d; pub use c::B; pub use d::D;");
+        let (c, d) = (("b/c.rs", "pub struct B;"), ("b/d.rs", "pub struct D(crate::a::A);"));
+        assert_eq!(found(&[LIB, A, b, c, d]), cycle(&["a.rs", "b/d.rs", "b/mod.rs"]));
+    }
+
+    #[test]
+    fn globs_and_macro_arguments_are_imports() {
+        for b in ["use crate::a::*; pub struct B;", "pub struct B; fn f() { vec![crate::a::A]; }"] {
+            assert_eq!(found(&[LIB, A, ("b.rs", b)]), cycle(&["a.rs", "b.rs"]), "{b}");
+        }
+    }
+
+    #[test]
+    fn tests_are_ignored() {
+        let b = "pub struct B; #[cfg(test)] mod tests { use crate::a::A; fn f(_: A) {} }";
+        assert_eq!(found(&[LIB, A, ("b.rs", b)]), []);
     }
 }
