@@ -1,4 +1,4 @@
-//! Asks the agents, several at once, and tells apart who answered.
+//! Queries the agents in parallel, and records which of them did not respond.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -15,7 +15,7 @@ use crate::failure::{Failure, Unanswered};
 use crate::screen;
 use crate::settings::{Credentials, Settings};
 
-/// Once somebody has answered, the others get this much longer.
+/// How long the other agents are awaited after the first response.
 const GRACE: Duration = Duration::from_millis(700);
 
 /// The cluster, as the agent that knows it best sees it.
@@ -87,7 +87,7 @@ pub(crate) fn is_other_cluster(settings: &Settings, view: &ClusterView) -> bool 
 pub(crate) fn agent_of(settings: &Settings, member: &MemberView) -> Result<Client, Failure> {
     let address = member.agent().ok_or_else(|| {
         Failure::Refused(format!(
-            "member {} does not say where its agent listens (api_url = {:?})",
+            "member {} has no valid agent address (api_url = {:?})",
             member.name,
             member.api_url.as_deref().unwrap_or_default()
         ))
@@ -136,9 +136,9 @@ where
         calls.spawn(async move { (index, answer.await) });
     }
     let mut answers: Vec<Option<Result<T, ClientError>>> = agents.iter().map(|_| None).collect();
-    let mut patience: Option<Instant> = None;
+    let mut deadline: Option<Instant> = None;
     loop {
-        let next = match patience {
+        let next = match deadline {
             None => calls.join_next().await,
             Some(end) => tokio::select! {
                 next = calls.join_next() => next,
@@ -148,8 +148,8 @@ where
         match next {
             None => break,
             Some(Ok((index, answer))) => {
-                if answer.is_ok() && patience.is_none() {
-                    patience = Some(Instant::now() + GRACE);
+                if answer.is_ok() && deadline.is_none() {
+                    deadline = Some(Instant::now() + GRACE);
                 }
                 if let Some(place) = answers.get_mut(index) {
                     *place = Some(answer);
@@ -163,10 +163,7 @@ where
         let answer = match answer {
             Some(Ok(answer)) => Ok(answer),
             Some(Err(error)) => Err(Unanswered(error.to_string())),
-            None => Err(Unanswered(format!(
-                "{}: still no answer {GRACE:?} after another agent had answered",
-                agent.address()
-            ))),
+            None => Err(Unanswered(format!("{}: no response within {GRACE:?} of another agent's", agent.address()))),
         };
         (agent.address().to_owned(), answer)
     });
@@ -191,7 +188,7 @@ where
     let mut unanswered = Vec::new();
     for agent in first.into_iter().chain(others.cloned()) {
         if tokio::time::timeout(PRESENCE, agent.pgha()).await.is_err() {
-            let why = format!("no answer within {PRESENCE:?}; look at `systemctl status pgha-agent` there");
+            let why = format!("no response within {PRESENCE:?}; check `systemctl status pgha-agent` on that host");
             unanswered.push(Unanswered(format!("{}: {why}", agent.address())));
             continue;
         }

@@ -11,24 +11,24 @@ use crate::table::Format;
 
 const FILES: &str = "\
 Files:
-  /etc/pgha/pghactl.toml   cluster = \"main\"             the cluster that must answer
-                           agents = [\"db1:8008\", …]     agents to ask
-                           secrets_file = \"…\"           where the password is, if not in
-  /etc/pgha/secrets.toml   rest_username, rest_password for commands that change something;
+  /etc/pgha/pghactl.toml   cluster = \"main\"             the cluster's name
+                           agents = [\"db1:8008\", …]     the agents to query
+                           secrets_file = \"…\"           another path for secrets.toml
+  /etc/pgha/secrets.toml   rest_username and rest_password, for commands that make changes;
                            readable by root and postgres
 
 Exit status:
-  0  done
-  1  failed: no agent answered, a member refused, or you said no
-  2  the command line or a configuration file is wrong
+  0  success
+  1  failure: no agent responded, the request was rejected, or you declined the prompt
+  2  invalid command line or configuration file
 
 Examples:
   pghactl list -W                                watch the cluster
-  sudo pghactl switchover --candidate db2        hand over to db2
-  pghactl why                                    why each member is what it is
+  sudo pghactl switchover --candidate db2        make db2 the primary
+  pghactl why                                    explain the cluster's state
   sudo pghactl config set postgresql.parameters.work_mem=64MB synchronous_node_count=2";
 
-/// Look at a pgha cluster and change it
+/// Inspect and manage a pgha cluster
 #[derive(Debug, Parser)]
 #[command(
     name = "pghactl",
@@ -37,17 +37,17 @@ Examples:
     max_term_width = 100,
     subcommand_required = true,
     arg_required_else_help = true,
-    long_about = "Look at a pgha cluster and change it.\n\n\
-        pghactl asks the agents on the database hosts over their REST interface; it runs on any host that reaches \
-        one of them. All agents are asked at once, and the one that has heard from ZooKeeper last is believed. \
-        Agents that do not answer are named on standard error."
+    long_about = "Inspect and manage a pgha cluster.\n\n\
+        pghactl uses the REST API of the agents, and runs on any host that can reach one of them. It queries all agents \
+        in parallel and shows the state from the one that had contact with ZooKeeper most recently. Unreachable agents \
+        are reported on standard error."
 )]
 pub(crate) struct Cli {
     /// Configuration file
     #[arg(short, long, global = true, value_name = "FILE", env = "PGHACTL_CONFIG")]
     pub(crate) config: Option<PathBuf>,
 
-    /// Ask this agent, in place of those in the configuration file; may be repeated
+    /// Query this agent instead of those in the configuration file; can be repeated
     #[arg(short, long, global = true, value_name = "HOST:PORT")]
     pub(crate) agent: Vec<String>,
 
@@ -58,67 +58,66 @@ pub(crate) struct Cli {
 /// What to do.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Show the members: who leads, who follows, and how far behind
+    /// List the members with their role, state and replication lag
     List(List),
-    /// Show the members in the order of replication
+    /// Show the members as a replication tree
     Topology(Watch),
-    /// Say why each member is what it is: its last decision, its lease, its watchdog
+    /// Explain the state of the cluster and of each member, with findings and advice
     Why(Why),
-    /// List what members had written and the cluster had not when they came back, and where it is kept
+    /// List the transactions discarded when a former primary rejoined, and where their WAL is saved
     #[command(
-        long_about = "List what members had written and the cluster had not when they came back, and where it is \
-        kept.\n\n\
-        A primary that is cut off may commit what nobody else has; when it comes back, that is rewound. Its WAL stays \
-        in a directory on its host. With synchronous mode no client was told of these transactions."
+        long_about = "List the transactions discarded when a former primary rejoined, and where their WAL is saved.\n\n\
+        A partitioned primary can commit transactions that no standby receives. They are discarded when it rejoins, and \
+        their WAL is saved in a directory on its host. In synchronous mode they were not acknowledged to clients."
     )]
     Discarded(Discarded),
-    /// Hand over from a healthy leader to a standby; nothing is lost
-    #[command(long_about = "Hand over from a healthy leader to a standby.\n\n\
-        The leader stops accepting writes, waits until the standby has everything, and steps down: nothing that was \
-        acknowledged is lost. Without --candidate the cluster chooses among the standbys that may take over. \
-        The cluster is shown before and after.")]
+    /// Make a standby the primary of a healthy cluster, without data loss
+    #[command(long_about = "Make a standby the primary of a healthy cluster, without data loss.\n\n\
+        The primary stops accepting writes, waits until the standby has received all WAL, and steps down. Without \
+        --candidate, the cluster chooses an eligible standby. The members are listed before and after.")]
     Switchover(Switchover),
-    /// Make a standby the leader though there is no healthy leader; may lose commits
-    #[command(long_about = "Make a standby the leader though there is no healthy leader.\n\n\
-        For the case that the cluster does not do so by itself. If the candidate is not a synchronous standby, commits \
-        that were acknowledged and that it has not received are lost. While the leader is healthy use `switchover`.")]
+    /// Promote a standby if there is no healthy primary; can lose commits
+    #[command(long_about = "Promote a standby if there is no healthy primary.\n\n\
+        Use this if the cluster does not fail over automatically. If the candidate is not a synchronous standby, \
+        acknowledged commits that it has not received are lost. If the primary is healthy, use `switchover`.")]
     Failover(Failover),
-    /// Suspend failover, for maintenance, until `resume`
-    #[command(long_about = "Suspend failover, for maintenance, until `resume`.\n\n\
-        Nobody takes over, and no standby is started, redirected or made anew. A primary is still stopped when its lease \
-        ends, and one whose Postgres dies is started again. A switchover needs --candidate meanwhile.")]
+    /// Suspend automatic failover for maintenance
+    #[command(long_about = "Suspend automatic failover for maintenance, until `resume`.\n\n\
+        No standby is promoted, started, rewound or cloned automatically. Running standbys still follow the primary. \
+        The primary is still fenced if its lease expires, and restarted if PostgreSQL crashes. A switchover needs \
+        --candidate during a pause.")]
     Pause,
-    /// Act on the cluster again
+    /// Resume automatic failover
     Resume,
-    /// Copy a standby's data anew, and remove the old
-    #[command(long_about = "Copy a standby's data anew, and remove the old.\n\n\
-        The copy is made beside the old data: the disk must have room for both. The old data is removed when the copy \
-        streams; what only this member had is lost then, except for WAL that `pghactl discarded` lists.")]
+    /// Reinitialize a standby from a new base backup
+    #[command(long_about = "Reinitialize a standby from a new base backup.\n\n\
+        The base backup is created beside the old data directory, so the disk needs space for both. The old directory \
+        is removed once the standby streams. Data that only this member had is then lost, except for the WAL that \
+        `pghactl discarded` lists.")]
     Reinit(Reinit),
-    /// Restart the Postgres of a member, or of all of them one at a time
-    #[command(long_about = "Restart the Postgres of a member, or of all of them one at a time.\n\n\
-        With --cluster the standbys are restarted first, the synchronous ones last. Then one of these takes over, and the \
-        old primary comes back restarted as its standby. Where the settings lower max_connections or another setting of \
-        which a standby needs as much as its primary, the primary is restarted in place, before its standbys. The next \
-        step is taken when every member runs and streams, and as many standbys are synchronous as before. If that is not \
-        so within --timeout, the command stops, says what is wrong and what is left, and ends with 1.")]
+    /// Restart PostgreSQL on one member, or on all members in turn
+    #[command(long_about = "Restart PostgreSQL on one member, or on all members in turn.\n\n\
+        --cluster restarts the asynchronous standbys, then the synchronous ones, and then switches over, which restarts \
+        the former primary as a standby. If max_connections is lowered, or another parameter that must be at least as \
+        high on a standby, the primary is instead restarted first, in place. Each step waits until all members run and \
+        stream, with as many synchronous standbys as before. If that takes longer than --timeout, the command reports \
+        the cause and the remaining members, and exits with status 1.")]
     Restart(Restart),
-    /// Wait until the cluster is whole: every member runs and streams, and commits wait for a standby
+    /// Wait until the cluster is healthy: all members run and stream, with a synchronous standby if configured
     Wait(Wait),
-    /// Show or change the settings of the cluster
+    /// Show or change the cluster settings
     #[command(subcommand)]
     Config(Config),
-    /// Show every change of timeline: where, why, when, and who led from then on
+    /// Show the timeline history: position, reason, time and new primary of each promotion
     History(History),
-    /// Show the versions of pghactl, of every agent and of every Postgres
+    /// Show the versions of pghactl, the agents and PostgreSQL
     Version,
 }
 
 /// Arguments of `history`.
 #[derive(Debug, Args)]
 pub(crate) struct History {
-    /// Show where the time went when each member last became the primary: each decision on the way, in milliseconds after the last renewal
-    /// of the lease before
+    /// Show the steps of each member's last promotion, in milliseconds since the previous primary last renewed its lease
     #[arg(long)]
     pub(crate) timing: bool,
     #[command(flatten)]
@@ -128,7 +127,7 @@ pub(crate) struct History {
 /// How rows are printed.
 #[derive(Debug, Args)]
 pub(crate) struct Output {
-    /// How to print
+    /// Output format
     #[arg(short, long, value_enum, default_value = "pretty")]
     pub(crate) format: Format,
 }
@@ -136,11 +135,11 @@ pub(crate) struct Output {
 /// Whether to print again and again.
 #[derive(Debug, Args)]
 pub(crate) struct Watch {
-    /// Print again every 2 seconds
+    /// Refresh every 2 seconds
     #[arg(short = 'W')]
     pub(crate) every_two_seconds: bool,
 
-    /// Print again every so many seconds
+    /// Refresh at this interval
     #[arg(short, long, value_name = "SECONDS", conflicts_with = "every_two_seconds", value_parser = clap::value_parser!(u64).range(1..=3600))]
     pub(crate) watch: Option<u64>,
 }
@@ -178,7 +177,7 @@ pub(crate) struct Why {
     #[arg(short, long)]
     pub(crate) verbose: bool,
 
-    /// How to print
+    /// Output format
     #[arg(short, long, value_enum, default_value = "pretty")]
     pub(crate) format: Prose,
 }
@@ -186,9 +185,9 @@ pub(crate) struct Why {
 /// How sentences are printed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Prose {
-    /// Some lines a member.
+    /// Text for people
     Pretty,
-    /// One JSON array.
+    /// A JSON array with one object per member
     Json,
 }
 
@@ -199,7 +198,7 @@ pub(crate) struct Discarded {
     #[arg(value_parser = node_name)]
     pub(crate) member: Option<NodeName>,
 
-    /// One by one: when each transaction was committed, and what it changed
+    /// List each transaction with its commit time and the tables that it changed
     #[arg(short, long)]
     pub(crate) transactions: bool,
 }
@@ -207,15 +206,15 @@ pub(crate) struct Discarded {
 /// `pghactl switchover`.
 #[derive(Debug, Args)]
 pub(crate) struct Switchover {
-    /// The member that shall lead
+    /// The standby to promote
     #[arg(long, value_name = "MEMBER", value_parser = node_name)]
     pub(crate) candidate: Option<NodeName>,
 
-    /// Not now but then, as in 2026-01-01T03:00:00+00:00
+    /// Schedule the switchover, for example for 2026-01-01T03:00:00+00:00
     #[arg(long, value_name = "TIME")]
     pub(crate) at: Option<String>,
 
-    /// Drop the switchover that is scheduled
+    /// Cancel the scheduled switchover
     #[arg(long, conflicts_with_all = ["candidate", "at"])]
     pub(crate) cancel: bool,
 
@@ -227,7 +226,7 @@ pub(crate) struct Switchover {
 /// `pghactl failover`.
 #[derive(Debug, Args)]
 pub(crate) struct Failover {
-    /// The member that shall lead
+    /// The standby to promote
     #[arg(long, value_name = "MEMBER", value_parser = node_name)]
     pub(crate) candidate: NodeName,
 
@@ -255,11 +254,11 @@ pub(crate) struct Restart {
     #[arg(value_parser = node_name, required_unless_present = "cluster")]
     pub(crate) member: Option<NodeName>,
 
-    /// All members, one at a time, in the order that the change needs
+    /// Rolling restart of all members
     #[arg(long, conflicts_with_all = ["member", "role", "older_than", "at", "cancel"])]
     pub(crate) cluster: bool,
 
-    /// Only if a changed setting waits for a restart
+    /// Only if a parameter change is pending a restart
     #[arg(long)]
     pub(crate) pending: bool,
 
@@ -267,27 +266,27 @@ pub(crate) struct Restart {
     #[arg(long, value_name = "ROLE", value_parser = ["primary", "replica"])]
     pub(crate) role: Option<String>,
 
-    /// Only if its Postgres is older than this, as in 15.8
+    /// Only if the running PostgreSQL is older than this version, such as 15.8
     #[arg(long, value_name = "VERSION")]
     pub(crate) older_than: Option<String>,
 
-    /// How long Postgres may take, as in 90s or 5min; with --cluster each step. Without it, the command waits while there is progress
-    #[arg(long, value_name = "LENGTH")]
+    /// Timeout, such as 90s or 5min; with --cluster, per step. By default, the command waits as long as there is progress
+    #[arg(long, value_name = "DURATION")]
     pub(crate) timeout: Option<Millis>,
 
-    /// With --cluster: for how long the cluster must be whole before the next step
-    #[arg(long, value_name = "LENGTH", default_value = "5s", conflicts_with = "member")]
+    /// With --cluster: how long the cluster must be healthy before the next step
+    #[arg(long, value_name = "DURATION", default_value = "5s", conflicts_with = "member")]
     pub(crate) settle: Millis,
 
-    /// With --cluster: how long the cluster may take to be whole before the first step; as long as --settle unless said otherwise
-    #[arg(long, value_name = "LENGTH", conflicts_with = "member")]
+    /// With --cluster: how long to wait for a healthy cluster before the first step [default: --settle]
+    #[arg(long, value_name = "DURATION", conflicts_with = "member")]
     pub(crate) wait: Option<Millis>,
 
-    /// Not now but then, as in 2026-01-01T03:00:00+00:00; conditions are looked at when the time has come
+    /// Schedule the restart, for example for 2026-01-01T03:00:00+00:00; conditions are checked at that time
     #[arg(long, value_name = "TIME")]
     pub(crate) at: Option<String>,
 
-    /// Drop the restart that is scheduled
+    /// Cancel the scheduled restart
     #[arg(long, conflicts_with_all = ["pending", "role", "older_than", "timeout", "at"])]
     pub(crate) cancel: bool,
 
@@ -299,12 +298,12 @@ pub(crate) struct Restart {
 /// `pghactl wait`.
 #[derive(Debug, Args)]
 pub(crate) struct Wait {
-    /// How long that may take. Without it: 2min, which start over while a standby is catching up
-    #[arg(long, value_name = "LENGTH")]
+    /// Timeout [default: 2min, extended while a standby is catching up]
+    #[arg(long, value_name = "DURATION")]
     pub(crate) timeout: Option<Millis>,
 
-    /// For how long the cluster must be whole
-    #[arg(long, value_name = "LENGTH", default_value = "5s")]
+    /// How long the cluster must stay healthy
+    #[arg(long, value_name = "DURATION", default_value = "5s")]
     pub(crate) settle: Millis,
 }
 
@@ -313,15 +312,15 @@ pub(crate) struct Wait {
 pub(crate) enum Config {
     /// Print the settings as JSON
     Show,
-    /// Change settings; all of them at once or none
-    #[command(long_about = "Change settings; all of them at once or none.\n\n\
-        KEY is the name of a setting, with dots for the levels: pause, maximum_lag_on_failover, \
-        postgresql.parameters.work_mem. VALUE is JSON where it can be read as JSON, else text; null removes the \
-        setting. A number may have a unit: maximum_lag_on_failover=16MB, member_slots_ttl=30min. What Postgres or the agents \
-        would refuse is refused with what they expect, one setting a line, and nothing is changed: names, types, ranges, \
-        units, and settings with which Postgres would not start. What is taken and worth a word is told as a warning.")]
+    /// Change settings atomically
+    #[command(long_about = "Change settings atomically.\n\n\
+        KEY is the dotted path of a setting, such as maximum_lag_on_failover or postgresql.parameters.work_mem. VALUE is \
+        parsed as JSON if possible, and is a string otherwise; null removes the setting. Numbers can have a unit: \
+        maximum_lag_on_failover=16MB, member_slots_ttl=30min.\n\n\
+        Names, types, ranges and units are validated, as is whether PostgreSQL would start. If any setting is invalid, \
+        nothing is changed, and each error is listed with the expected value. Risky values are accepted with a warning.")]
     Set {
-        /// What to change
+        /// The settings to change
         #[arg(required = true, value_name = "KEY=VALUE")]
         assignments: Vec<Assignment>,
     },

@@ -25,8 +25,8 @@ pub(crate) enum Failure {
         /// What is wrong, and what to do.
         problem: String,
     },
-    /// Nobody answered.
-    #[error("no agent gave a usable answer:{}", list(.0))]
+    /// No agent responded.
+    #[error("no agent responded:{}", list(.0))]
     NoAnswer(Vec<Unanswered>),
     /// An agent refused, or did not answer.
     #[error(transparent)]

@@ -1,4 +1,4 @@
-//! What the person sees and is asked.
+//! Terminal output and confirmation prompts.
 
 use std::io::{self, BufRead, IsTerminal, Write};
 
@@ -32,9 +32,7 @@ pub(crate) fn confirm(question: &str, yes: bool) -> Result<(), Failure> {
     }
     let stdin = io::stdin();
     if !stdin.is_terminal() {
-        return Err(Failure::Usage(
-            "there is no terminal to ask for confirmation; say --yes to go ahead without".to_owned(),
-        ));
+        return Err(Failure::Usage("cannot prompt for confirmation without a terminal; use --yes".to_owned()));
     }
     let mut out = io::stdout().lock();
     write!(out, "{question} [y/N]: ")?;

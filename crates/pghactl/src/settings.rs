@@ -73,7 +73,7 @@ impl Settings {
         if addresses.is_empty() {
             return Err(Failure::File {
                 path: path.to_owned(),
-                problem: "`agents` is empty: name at least one, as in agents = [\"db1:8008\"]".to_owned(),
+                problem: "`agents` is empty: list at least one, such as agents = [\"db1:8008\"]".to_owned(),
             });
         }
         let authority = file.authority.as_deref().map(|authority| {
@@ -103,11 +103,11 @@ impl Settings {
         let wrong = |problem: String| Failure::File { path: path.clone(), problem };
         let text = fs::read_to_string(path).map_err(|error| {
             wrong(match error.kind() {
-                io::ErrorKind::PermissionDenied => "permission denied. It holds the password for commands that change \
-                     something; run them as root or postgres, as in `sudo pghactl …`"
+                io::ErrorKind::PermissionDenied => "permission denied. This command needs the password in that file; \
+                     run it as root or postgres: `sudo pghactl …`"
                     .to_owned(),
-                io::ErrorKind::NotFound => "no such file. It holds the password for commands that change something; \
-                     run them on a database host, or name a copy with `secrets_file` in pghactl.toml"
+                io::ErrorKind::NotFound => "no such file. This command needs the password in that file; \
+                     run it on a database host, or set `secrets_file` in pghactl.toml"
                     .to_owned(),
                 _ => error.to_string(),
             })
@@ -120,7 +120,7 @@ impl Settings {
 fn read(path: &Path) -> Result<Document, Failure> {
     let wrong = |problem: String| Failure::File { path: path.to_owned(), problem };
     let text = fs::read_to_string(path).map_err(|error| {
-        wrong(format!("{error}. It names the cluster's agents; without it say which, as in --agent db1:8008"))
+        wrong(format!("{error}. This file lists the cluster's agents; without it, use --agent HOST:8008"))
     })?;
     toml::from_str(&text).map_err(|error: toml::de::Error| {
         // Not the line itself: whoever may run this as root might not be allowed to read the file.

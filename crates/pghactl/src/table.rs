@@ -6,13 +6,13 @@ use serde_json::{Map, Value};
 /// How rows are printed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {
-    /// A table with borders.
+    /// A table with borders
     Pretty,
-    /// Tab-separated values.
+    /// Tab-separated values
     Tsv,
-    /// One JSON array.
+    /// A JSON array
     Json,
-    /// One YAML sequence.
+    /// A YAML sequence
     #[value(alias = "yml")]
     Yaml,
 }

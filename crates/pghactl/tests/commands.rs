@@ -357,11 +357,11 @@ fn what_makes_no_sense_is_not_asked_for() {
     let (up, seen) = agent(calm);
     let home = Home::new("sense", &[up]);
     for (arguments, code, words) in [
-        (&["switchover", "--candidate", "db1", "--yes"][..], 1, "is the leader already"),
+        (&["switchover", "--candidate", "db1", "--yes"][..], 1, "is already the primary"),
         (&["switchover", "--candidate", "db9", "--yes"], 1, "its members are: db1, db2"),
         (&["switchover"], 2, "--yes"),
-        (&["reinit", "db1", "--yes"], 1, "Hand over first"),
-        (&["restart", "db2"], 1, "does not say where its agent listens"),
+        (&["reinit", "db1", "--yes"], 1, "`pghactl switchover` first"),
+        (&["restart", "db2"], 1, "has no valid agent address"),
         (&["config", "set", "synchronous_node_count=0"], 1, "expected a whole number of 1 or more"),
         (&["config", "set", "sycnhronous_mode=on"], 1, "did you mean `synchronous_mode`?"),
     ] {
@@ -383,7 +383,7 @@ fn every_refusal_has_a_line() {
     let outcome = home.run(&["config", "set", "postgresql.parameters.a=1", "postgresql.parameters.b=x"]);
     assert_eq!(outcome.code, 1, "{outcome:?}");
     assert!(
-        outcome.err.contains("would not be used:\n  a: unknown parameter\n  b: `x` is not a boolean\n"),
+        outcome.err.contains("nothing was changed:\n  a: unknown parameter\n  b: `x` is not a boolean\n"),
         "{outcome:?}"
     );
 }
@@ -471,7 +471,7 @@ fn why_tells_of_silent_members_and_speaks_json() {
 
     let one = home.run(&["why", "db2", "--format", "json"]);
     assert_eq!(one.code, 1, "{one:?}");
-    assert!(one.out.starts_with('[') && one.err.contains("no agent gave a usable answer"), "{one:?}");
+    assert!(one.out.starts_with('[') && one.err.contains("no agent responded"), "{one:?}");
 }
 
 #[test]
@@ -507,7 +507,7 @@ struct Trio {
     primary: usize,
     starts: [u32; 3],
     pending: [bool; 3],
-    /// It comes back from a restart and does not stream.
+    /// It comes back from a restart and is not streaming.
     lame: Option<usize>,
     /// What was asked for, in order.
     asked: Vec<String>,
@@ -597,17 +597,18 @@ fn a_cluster_is_restarted_one_by_one_and_the_lead_moves() {
     let outcome = home.run(&restart);
     assert_eq!(outcome.code, 0, "{outcome:?}");
     assert_eq!(trio.lock().unwrap().asked, ["restart db3", "restart db2", "switchover at db1"]);
-    for line in ["s  db3: restarting (standby)", "s  db3: follows", "s  db1: handing over to db2", "\ndb2: restarted, "]
+    for line in
+        ["s  db3: restarting (standby)", "s  db3: streaming", "s  db1: switching over to db2", "\ndb2: restarted, "]
     {
         assert!(outcome.out.contains(line), "{line} is missing: {}", outcome.out);
     }
     let last = outcome.out.lines().last().unwrap();
-    assert!(last.starts_with("db1: handed over to db2 and restarted, follows after "), "{last}");
+    assert!(last.starts_with("db1: switched over to db2 and restarted, streaming after "), "{last}");
 
     let again = home.run(&restart);
     assert_eq!(
         (again.code, again.out.as_str()),
-        (0, "No member waits for a restart; nothing was done.\n"),
+        (0, "No member has a pending restart; nothing was done.\n"),
         "{again:?}"
     );
     let all = home.run(&["restart", "--cluster", "--settle", "100ms"]);
@@ -626,9 +627,9 @@ fn a_rolling_restart_stops_at_the_first_bad_sign() {
     assert_eq!(outcome.code, 1, "{outcome:?}");
     assert_eq!(trio.lock().unwrap().asked, ["restart db3"]);
     for words in [
-        "stopped: db3 does not stream (running); its agent says: I am played",
-        "not seen to be complete: db3 (restarted)",
-        "left to do: db1, db2\n",
+        "stopped: db3 is not streaming (running): I am played",
+        "not confirmed: db3 (restarted)",
+        "remaining: db1, db2\n",
     ] {
         assert!(outcome.err.contains(words), "{words} is missing: {}", outcome.err);
     }
@@ -636,7 +637,7 @@ fn a_rolling_restart_stops_at_the_first_bad_sign() {
     let refused = home.run(&restart);
     assert_eq!(refused.code, 1, "{refused:?}");
     assert!(
-        refused.err.contains("nothing was restarted") && refused.err.contains("db3 does not stream"),
+        refused.err.contains("nothing was restarted") && refused.err.contains("db3 is not streaming"),
         "{refused:?}"
     );
     assert_eq!(trio.lock().unwrap().asked.len(), 1);
@@ -649,7 +650,7 @@ fn a_rolling_restart_is_refused_where_a_member_is_away() {
     let restart = ["restart", "--cluster", "--pending", "--settle", "100ms", "--yes"];
     let refused = home.run(&restart);
     assert_eq!(refused.code, 1, "{refused:?}");
-    assert!(refused.err.contains("a member is away: 127.0.0.1:"), "{refused:?}");
+    assert!(refused.err.contains("a member is missing: 127.0.0.1:"), "{refused:?}");
     assert!(trio.lock().unwrap().asked.is_empty());
     // A person who names those that are there knows about the others.
     let named = agents.iter().flat_map(|agent| ["--agent", agent.as_str()]);
@@ -671,14 +672,14 @@ fn a_rolling_restart_that_is_interrupted_says_what_is_done() {
         .spawn()
         .unwrap();
     let mut lines = std::io::BufReader::new(child.stdout.take().unwrap()).lines().map(Result::unwrap);
-    assert!(lines.by_ref().any(|line| line.ends_with("db3: follows")));
+    assert!(lines.by_ref().any(|line| line.ends_with("db3: streaming")));
     let sent = Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap();
     assert!(sent.success());
     let last = lines.last().unwrap();
     let Output { status, stderr, .. } = child.wait_with_output().unwrap();
     let err = String::from_utf8(stderr).unwrap();
     assert_eq!(status.code(), Some(1), "{last}{err}");
-    assert!(last.starts_with("db3: restarted, follows after "), "{last}");
-    assert!(err.contains("stopped: interrupted\n  left to do: db1, db2\n"), "{err}");
+    assert!(last.starts_with("db3: restarted, streaming after "), "{last}");
+    assert!(err.contains("stopped: interrupted\n  remaining: db1, db2\n"), "{err}");
     assert_eq!(trio.lock().unwrap().asked, ["restart db3"]);
 }

@@ -44,7 +44,7 @@ async fn set(settings: &Settings, assignments: &[Assignment]) -> Result<(), Fail
         return Err(refused(&new.join("\n")));
     }
     if planned == before {
-        return Ok(screen::say("The settings are so already; nothing was changed.")?);
+        return Ok(screen::say("The settings already have these values; nothing was changed.")?);
     }
     let Patched { config: after, remarks } = write(settings, &credentials, &patch).await?;
     for remark in remarks {
@@ -98,7 +98,7 @@ pub(super) async fn write(
 /// Each line of `text` is a setting and what is wrong with it.
 fn refused(text: &str) -> Failure {
     let lines = text.lines().collect::<Vec<_>>().join("\n  ");
-    Failure::Refused(format!("nothing was changed, because it would not be used:\n  {lines}"))
+    Failure::Refused(format!("invalid settings; nothing was changed:\n  {lines}"))
 }
 
 /// The agents, the leader's first: it is certain to be connected to `ZooKeeper`.

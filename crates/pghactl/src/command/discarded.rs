@@ -1,4 +1,4 @@
-//! `discarded`: what members had written and the cluster had not when they came back.
+//! `discarded`: the transactions that former primaries lost when they rejoined.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -26,7 +26,7 @@ pub(super) async fn discarded(settings: &Settings, arguments: &cli::Discarded) -
                 let name = names.get(agent.as_str()).copied().unwrap_or(&agent);
                 for it in list.0.iter().filter(|it| it.committed + it.unfinished > 0) {
                     told = true;
-                    screen::say(&tell(name, it, arguments.transactions))?;
+                    screen::say(&describe(name, it, arguments.transactions))?;
                 }
             }
             Err(error) => unanswered.push(error),
@@ -44,9 +44,9 @@ pub(super) async fn discarded(settings: &Settings, arguments: &cli::Discarded) -
     Ok(())
 }
 
-fn tell(name: &str, discarded: &Discarded, one_by_one: bool) -> String {
+fn describe(name: &str, discarded: &Discarded, one_by_one: bool) -> String {
     let Discarded { quarantine, kept, timeline, from, committed, unfinished, tables, transactions, .. } = discarded;
-    let kept = if *kept { format!("kept in {quarantine}") } else { "its WAL was deleted to make room".to_owned() };
+    let kept = if *kept { format!("WAL saved in {quarantine}") } else { "WAL deleted to free space".to_owned() };
     let mut text = format!(
         "{name}: {committed} committed and {unfinished} unfinished transactions, timeline {timeline} from {from}\n    \
          {kept}"
@@ -86,12 +86,12 @@ mod tests {
         )
         .unwrap();
         let short = "db1: 3 committed and 1 unfinished transactions, timeline 3 from 0/18FFA7E0\n    \
-                     kept in /q/000000030000000000000019\n    app.public.t: 4 rows";
-        assert_eq!(tell("db1", &discarded, false), short);
+                     WAL saved in /q/000000030000000000000019\n    app.public.t: 4 rows";
+        assert_eq!(describe("db1", &discarded, false), short);
         let gone = Discarded { kept: false, ..discarded.clone() };
-        assert!(tell("db1", &gone, false).contains("\n    its WAL was deleted to make room\n"));
+        assert!(describe("db1", &gone, false).contains("\n    WAL deleted to free space\n"));
         assert_eq!(
-            tell("db1", &discarded, true),
+            describe("db1", &discarded, true),
             format!(
                 "{short}\n    2026-11-25 18:57:49.6 UTC  transaction 727: app.public.t 1 row\n    \
                  2026-11-25 18:57:49.7 UTC  transaction 728: app.public.t 3 rows\n    \

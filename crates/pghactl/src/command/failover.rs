@@ -1,4 +1,4 @@
-//! `failover`: somebody else leads, whoever did.
+//! `failover`: promotes a standby, whatever the state of the primary.
 
 use pgha_core::diagnostics::reason::Reason;
 use pgha_core::types::name::NodeName;
@@ -25,17 +25,17 @@ pub(super) async fn failover(settings: &Settings, arguments: &Failover) -> Resul
     let warning = match candidate.role {
         ViewRole::SyncStandby => "",
         ViewRole::QuorumStandby => {
-            "It may lack commits that others have, and is made leader all the same: they are lost. "
+            "It is one of a quorum: commits that only other standbys have received will be lost. "
         }
-        _ => "It is not a synchronous standby: commits that it has not received are lost. ",
+        _ => "It is not a synchronous standby: commits that it has not received will be lost. ",
     };
     let unheard = if before.unanswered.is_empty() || before.view.leader().is_some() {
         ""
     } else {
-        "Where an agent does not answer, a primary may serve without ZooKeeper: make sure that those hosts are off. "
+        "An unreachable member could be a primary in failsafe mode: make sure that those hosts are powered off. "
     };
     let question = format!(
-        "Make {} the leader of cluster {}? {warning}{unheard}Go ahead?",
+        "Promote {} to primary of cluster {}? {warning}{unheard}Continue?",
         arguments.candidate, before.view.scope
     );
     screen::confirm(&question, arguments.yes)?;
@@ -68,8 +68,8 @@ async fn refuse_beside_a_primary(settings: &Settings, before: &Snapshot, candida
     match primary.filter(|primary| *primary != candidate) {
         None => Ok(()),
         Some(primary) => Err(Failure::Refused(format!(
-            "{primary} holds the lease of the primary without ZooKeeper, and leads again once it reaches it. If another is to lead before \
-             that, stop it first (`systemctl stop pgha-agent` on {primary}), and try again after some seconds"
+            "{primary} still holds the primary's lease without ZooKeeper, and takes the leader lock again when it reconnects. To \
+             promote another member, run `systemctl stop pgha-agent` on {primary}, wait a few seconds and try again"
         ))),
     }
 }

@@ -11,7 +11,7 @@ use crate::settings::Settings;
 pub(super) async fn pause(settings: &Settings, on: bool) -> Result<(), Failure> {
     let credentials = settings.credentials()?;
     if read(settings).await?.settings().pause == on {
-        let state = if on { "paused already" } else { "not paused" };
+        let state = if on { "already paused" } else { "not paused" };
         return Ok(screen::say(&format!("The cluster is {state}; nothing was changed."))?);
     }
     // Patroni's tools remove the key rather than set it to false.
@@ -20,13 +20,13 @@ pub(super) async fn pause(settings: &Settings, on: bool) -> Result<(), Failure> 
     let after = write(settings, &credentials, &patch).await?.config;
     if after.settings().pause != on {
         return Err(Failure::Refused(
-            "the agent stored the change, but somebody else changed `pause` at the same time".to_owned(),
+            "another client changed `pause` at the same time; check `pghactl list`".to_owned(),
         ));
     }
     screen::say(if on {
-        "The cluster is paused: nobody takes over until `pghactl resume`."
+        "The cluster is paused: automatic failover is off until `pghactl resume`."
     } else {
-        "The cluster is no longer paused."
+        "The cluster is no longer paused: automatic failover is on."
     })?;
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! `reinit`: the data of a member are fetched anew.
+//! `reinit`: reinitializes a standby from a new base backup.
 
 use super::members::show_members;
 use super::strict::warn_of_blocked_commits;
@@ -16,14 +16,14 @@ pub(super) async fn reinit(settings: &Settings, arguments: &Reinit) -> Result<()
     let member = snapshot.member(arguments.member.as_str())?;
     if member.role.is_leader() {
         return Err(Failure::Refused(format!(
-            "{} is the leader: its data are the cluster's. Hand over first, with `pghactl switchover`",
+            "{} is the primary and cannot be reinitialized; run `pghactl switchover` first",
             member.name
         )));
     }
     let agent = credentials.give_to(agent_of(settings, member)?);
     show_members(&snapshot)?;
     warn_of_blocked_commits(&snapshot, member, &agent).await?;
-    let question = format!("Remove the data of {} and fetch them anew?", member.name);
+    let question = format!("Replace the data directory of {} with a new base backup?", member.name);
     screen::confirm(&question, arguments.yes)?;
     let answer = agent.reinitialize().await?;
     screen::say(&format!("{}: {}", member.name, answer.text))?;

@@ -25,9 +25,10 @@ pub(super) async fn restart(settings: &Settings, member: &NodeName, arguments: &
     }
     show_members(&snapshot)?;
     warn_of_blocked_commits(&snapshot, member, &agent).await?;
-    let warning = if member.role.is_leader() { " It is the leader: writes stop meanwhile." } else { "" };
+    let warning =
+        if member.role.is_leader() { " It is the primary: writes are unavailable during the restart." } else { "" };
     let when = arguments.at.as_ref().map(|at| format!(" at {at}")).unwrap_or_default();
-    let question = format!("Restart the Postgres of {}{when}?{warning}", member.name);
+    let question = format!("Restart PostgreSQL on {}{when}?{warning}", member.name);
     screen::confirm(&question, arguments.yes)?;
     let body = RestartBody {
         role: arguments.role.clone(),

@@ -1,10 +1,10 @@
-//! `restart --cluster`: every member's Postgres, one at a time, and the next only where the cluster is whole again.
+//! `restart --cluster`: restarts one member at a time, and continues only when the cluster is healthy again.
 
 mod catch_up;
 mod look;
 mod plan;
 mod trouble;
-mod whole;
+mod wait;
 
 use std::time::Duration;
 
@@ -14,11 +14,11 @@ use pgha_core::types::time::Millis;
 use pgha_core::wire::rest::{RestartBody, SwitchoverBody};
 use tokio::time::{Instant, sleep};
 
-use self::catch_up::Deadline;
+use self::catch_up::{Deadline, PAUSE};
 use self::look::look;
 use self::plan::{Difference, Plan, Role, Step, View};
-use self::trouble::Trouble;
-pub(super) use self::whole::wait;
+use self::trouble::{Trouble, list};
+pub(super) use self::wait::wait;
 use super::members::show_members;
 use super::switchover::hand_over;
 use super::unlogged::warn_of_unlogged;
@@ -28,8 +28,6 @@ use crate::failure::Failure;
 use crate::screen;
 use crate::settings::{Credentials, Settings};
 
-/// Between two looks.
-const PAUSE: Duration = Duration::from_millis(500);
 /// After a switchover has been answered, all agents know of it within this.
 const NEWS: Duration = Duration::from_secs(10);
 
@@ -52,17 +50,17 @@ pub(super) async fn restart_cluster(settings: &Settings, arguments: &Restart) ->
     snapshot.warn_of_unanswered()?;
     if let Step::Finish { differences } = step {
         warn_of(&differences)?;
-        return Ok(screen::say("No member waits for a restart; nothing was done.")?);
+        return Ok(screen::say("No member has a pending restart; nothing was done.")?);
     }
     show_members(&snapshot)?;
     if view.members.len() > 1 && run.plan.left(&view).any(|member| member.role == Role::Primary) {
         warn_of_unlogged(settings, &snapshot).await?;
     }
-    let which = if arguments.pending { "each member that waits for it" } else { "each member" };
+    let which = if arguments.pending { "the members with a pending restart" } else { "all members" };
     let scope = &snapshot.view.scope;
     let question = format!(
-        "Restart the Postgres of {which} of cluster {scope}, one at a time? A standby takes over before the primary is \
-         restarted, where one can."
+        "Restart PostgreSQL on {which} in cluster {scope}, one at a time? If possible, a switchover precedes the \
+         restart of the primary."
     );
     screen::confirm(&question, arguments.yes)?;
     run.plan.begin(&view);
@@ -82,12 +80,12 @@ struct Run<'a> {
     timeout: Option<Millis>,
     /// How long looks must agree before a step is taken.
     settle: Duration,
-    /// How long the cluster may take to be whole before the first step.
+    /// How long the cluster may take to be healthy before the first step.
     first: Duration,
     plan: Plan,
     /// Since when the run has been going on.
     clock: Instant,
-    /// The step that has been taken, until the cluster is whole again.
+    /// The step that has been taken, until the cluster is healthy again.
     under_way: Option<UnderWay>,
     /// One line for each step that is complete.
     done: Vec<String>,
@@ -105,7 +103,7 @@ struct Settled {
 /// A step that has been taken.
 struct UnderWay {
     member: String,
-    /// What is done to the member: `restarted`, `handed over to db2 and restarted`.
+    /// What is done to the member: `restarted`, `switched over to db2 and restarted`.
     what: String,
     /// What shows that it is complete.
     sign: &'static str,
@@ -117,7 +115,7 @@ impl Run<'_> {
     async fn first_step(&mut self) -> Result<Settled, Failure> {
         let deadline = Deadline::fixed(Instant::now() + self.first);
         self.settled_step(deadline).await.map_err(|troubles| {
-            Failure::Refused(format!("nothing was restarted, because the cluster is not whole:{}", list(&troubles)))
+            Failure::Refused(format!("nothing was restarted, because the cluster is not healthy:{}", list(&troubles)))
         })
     }
 
@@ -186,7 +184,7 @@ impl Run<'_> {
         }
     }
 
-    /// The cluster is whole: the step that was under way is complete.
+    /// The cluster is healthy: the step that was under way is complete.
     fn complete(&mut self) {
         let Some(UnderWay { member, what, sign, since }) = self.under_way.take() else { return };
         self.progress(&format!("{member}: {sign}"));
@@ -201,9 +199,9 @@ impl Run<'_> {
     async fn restart(&mut self, member: &str, role: Role, snapshot: &Snapshot, view: &View) -> Result<(), Failure> {
         let agent = self.credentials.give_to(agent_of(self.settings, snapshot.member(member)?)?);
         let (kind, sign, condition) = match role {
-            Role::Primary => ("primary", "takes writes", "primary"),
-            Role::Synchronous => ("synchronous standby", "follows", "replica"),
-            Role::Asynchronous => ("standby", "follows", "replica"),
+            Role::Primary => ("primary", "accepting writes", "primary"),
+            Role::Synchronous => ("synchronous standby", "streaming", "replica"),
+            Role::Asynchronous => ("standby", "streaming", "replica"),
         };
         self.progress(&format!("{member}: restarting ({kind})"));
         self.plan.restarting(member, role, view);
@@ -220,7 +218,7 @@ impl Run<'_> {
             }
             Err(error) => {
                 let state = self.state_of(member).await;
-                Err(Failure::Stopped(format!("{member} is not restarted: {error}{state}")))
+                Err(Failure::Stopped(format!("{member} could not be restarted: {error}{state}")))
             }
         }
     }
@@ -230,7 +228,7 @@ impl Run<'_> {
         let said = look(self.settings).await.ok().and_then(|(_, view)| {
             let member = view.member(member)?;
             let reason = &member.report.as_ref().ok()?.reason;
-            Some(format!("\n  it is {}; its agent says: {reason}", member.state))
+            Some(format!("\n  state: {}; reason: {reason}", member.state))
         });
         said.unwrap_or_default()
     }
@@ -238,11 +236,11 @@ impl Run<'_> {
     async fn switch_over(&mut self, from: &str, to: &str, snapshot: &Snapshot, view: &View) -> Result<(), Failure> {
         let name = |text: &str| NodeName::try_from(text).map_err(|error| Failure::Stopped(error.to_string()));
         let body = SwitchoverBody { leader: Some(name(from)?), candidate: Some(name(to)?), scheduled_at: None };
-        self.progress(&format!("{from}: handing over to {to}"));
-        self.begin_step(from, format!("handed over to {to} and restarted"), "follows");
+        self.progress(&format!("{from}: switching over to {to}"));
+        self.begin_step(from, format!("switched over to {to} and restarted"), "streaming");
         let answer = hand_over(self.settings, self.credentials, snapshot.member(from)?, body).await;
-        let answer =
-            answer.map_err(|failure| Failure::Stopped(format!("{from} has not handed over to {to}: {failure}")))?;
+        let answer = answer
+            .map_err(|failure| Failure::Stopped(format!("the switchover from {from} to {to} failed: {failure}")))?;
         self.progress(&format!("{from}: {}", answer.text));
         let to = self.leader_after(from).await?;
         self.plan.switched_over(from, &to, view);
@@ -260,7 +258,7 @@ impl Run<'_> {
             }
             sleep(PAUSE).await;
         }
-        Err(Failure::Stopped(format!("{former} has handed over, and no agent says to whom")))
+        Err(Failure::Stopped(format!("{former} stepped down, but no agent reports a new primary")))
     }
 
     fn begin_step(&mut self, member: &str, what: String, sign: &'static str) {
@@ -279,12 +277,12 @@ impl Run<'_> {
         };
         let mut text = why;
         if let Some(step) = &self.under_way {
-            text.push_str(&format!("\n  not seen to be complete: {} ({})", step.member, step.what));
+            text.push_str(&format!("\n  not confirmed: {} ({})", step.member, step.what));
         }
         let left: Vec<&str> =
             self.seen.iter().flat_map(|view| self.plan.left(view)).map(|member| member.name.as_str()).collect();
         if !left.is_empty() {
-            text.push_str(&format!("\n  left to do: {}", left.join(", ")));
+            text.push_str(&format!("\n  remaining: {}", left.join(", ")));
         }
         Err(Failure::Stopped(text))
     }
@@ -293,8 +291,8 @@ impl Run<'_> {
 fn warn_of(differences: &[Difference]) -> Result<(), Failure> {
     for Difference { member, setting, runs_with, wanted } in differences {
         screen::warn(&format!(
-            "{member} runs with {setting} = {runs_with}, and {wanted} is asked for: a setting of that member alone, or one \
-             that another member holds up (`pghactl why`)"
+            "{member} runs with {setting} = {runs_with} instead of {wanted}: it has a local value, or another member needs \
+             the higher one (see `pghactl why`)"
         ))?;
     }
     Ok(())
@@ -302,8 +300,4 @@ fn warn_of(differences: &[Difference]) -> Result<(), Failure> {
 
 fn troubles_in_words(troubles: &[Trouble]) -> String {
     troubles.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n  ")
-}
-
-fn list(troubles: &[Trouble]) -> String {
-    troubles.iter().map(|trouble| format!("\n  {trouble}")).collect()
 }

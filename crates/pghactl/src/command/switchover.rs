@@ -1,4 +1,4 @@
-//! `switchover`: the leader hands over.
+//! `switchover`: a planned change of primary.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -36,8 +36,8 @@ pub(super) async fn switchover(settings: &Settings, arguments: &Switchover) -> R
     }
     let leader = before.view.leader().ok_or_else(|| {
         Failure::Refused(format!(
-            "cluster {scope} has no leader that could hand over; `pghactl why` says why, and `pghactl failover \
-             --candidate MEMBER` makes one if the cluster does not"
+            "cluster {scope} has no primary; see `pghactl why`. If it does not fail over automatically, use `pghactl \
+             failover --candidate MEMBER`"
         ))
     })?;
     let from = NodeName::try_from(leader.name.as_str()).map_err(|error| Failure::Refused(error.to_string()))?;
@@ -51,7 +51,7 @@ pub(super) async fn switchover(settings: &Settings, arguments: &Switchover) -> R
         None => "a standby that the cluster chooses".to_owned(),
     };
     let when = arguments.at.as_ref().map(|at| format!(" at {at}")).unwrap_or_default();
-    let question = format!("Hand over the lead of cluster {scope} from {from} to {to}{when}?");
+    let question = format!("Switch cluster {scope} over from {from} to {to}{when}?");
     screen::confirm(&question, arguments.yes)?;
 
     let body = SwitchoverBody {
@@ -99,7 +99,7 @@ async fn show_catch_up(settings: &Settings, leader: &MemberView) -> Infallible {
 pub(super) fn follower<'a>(snapshot: &'a Snapshot, name: &NodeName) -> Result<&'a MemberView, Failure> {
     let member = snapshot.member(name.as_str())?;
     if member.role.is_leader() {
-        return Err(Failure::Refused(format!("{name} is the leader already")));
+        return Err(Failure::Refused(format!("{name} is already the primary")));
     }
     Ok(member)
 }
@@ -115,12 +115,12 @@ pub(super) async fn answer_or_outcome(
         answer = Box::pin(answer) => return answer,
         leader = Box::pin(overtaken(settings, former)) => leader,
     };
-    let lost = "the agent that was asked does not answer any more";
+    let lost = "the agent that received the request no longer responds";
     match candidate {
         Some(candidate) if candidate.as_str() != leader => {
-            Err(Failure::Refused(format!("{leader} has taken over, and not {candidate}; {lost}")))
+            Err(Failure::Refused(format!("{leader} was promoted instead of {candidate}; {lost}")))
         }
-        _ => Ok(Answer { status: 200, text: format!("{leader} has taken over; {lost}") }),
+        _ => Ok(Answer { status: 200, text: format!("{leader} was promoted; {lost}") }),
     }
 }
 

@@ -1,16 +1,19 @@
 //! The end of a wait. A default timeout starts over while a standby is catching up; one from the command line never does.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use pgha_core::types::time::Millis;
 use tokio::time::Instant;
 
 use super::plan::View;
 
+/// The polling interval of a wait.
+pub(super) const PAUSE: Duration = Duration::from_millis(500);
 /// A smaller change of the lag (bytes) can be noise: one WAL segment.
 const STEP: u64 = 16 << 20;
 /// How long a wait may go without progress, unless the command line limits it.
-const PATIENCE: Millis = Millis::from_secs(120);
+const DEFAULT_TIMEOUT: Millis = Millis::from_secs(120);
 
 /// When a wait ends.
 pub(super) struct Deadline {
@@ -24,11 +27,11 @@ impl Deadline {
         Self { at, catch_up: None }
     }
 
-    /// `limit` after `since`; without a limit, [`PATIENCE`] after the last progress.
+    /// `limit` after `since`; without a limit, [`DEFAULT_TIMEOUT`] after the last progress.
     pub(super) fn new(limit: Option<Millis>, since: Instant) -> Self {
         match limit {
             Some(limit) => Self::fixed(since + limit.duration()),
-            None => Self { at: Instant::now() + PATIENCE.duration(), catch_up: Some(CatchUp::default()) },
+            None => Self { at: Instant::now() + DEFAULT_TIMEOUT.duration(), catch_up: Some(CatchUp::default()) },
         }
     }
 
@@ -39,7 +42,7 @@ impl Deadline {
     fn observe_lags<'a>(&mut self, lags: impl IntoIterator<Item = (&'a str, u64)>) {
         for (member, lag) in lags {
             if self.catch_up.as_mut().is_some_and(|catch_up| catch_up.is_nearer(member, lag)) {
-                self.at = Instant::now() + PATIENCE.duration();
+                self.at = Instant::now() + DEFAULT_TIMEOUT.duration();
             }
         }
     }

@@ -1,4 +1,4 @@
-//! What keeps a rolling restart from its next step, in words for the person who has to mend it.
+//! The problems that block the next step of a rolling restart, and their messages.
 
 use std::fmt;
 
@@ -38,7 +38,7 @@ pub(super) enum Trouble {
 }
 
 impl Trouble {
-    /// Time does not mend it.
+    /// Waiting does not resolve it.
     pub(super) fn is_final(&self) -> bool {
         matches!(self, Self::OtherPrimary { .. } | Self::RestartedByAnother { .. })
     }
@@ -47,51 +47,56 @@ impl Trouble {
 impl fmt::Display for Trouble {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Blind { why } => write!(f, "the cluster cannot be looked at: {why}"),
-            Self::Paused => f.write_str("the cluster is paused: `pghactl resume` ends that"),
-            Self::NoPrimary => f.write_str("the cluster has no primary: `pghactl why` says why"),
+            Self::Blind { why } => write!(f, "the cluster's state is unknown: {why}"),
+            Self::Paused => f.write_str("the cluster is paused: run `pghactl resume`"),
+            Self::NoPrimary => f.write_str("the cluster has no primary: see `pghactl why`"),
             Self::OtherPrimary { name, expected } => {
-                write!(f, "{name} has taken over from {expected} by itself: `pghactl history` says when and why")
+                write!(f, "the cluster has failed over from {expected} to {name}: see `pghactl history`")
             }
             Self::Away { why } => write!(
                 f,
-                "a member is away: {why}. Where its host is gone for good, take it out of `agents` in pghactl.toml, or name \
+                "a member is missing: {why}. If its host is permanently gone, remove it from `agents` in pghactl.toml, or name \
                  the other agents with --agent"
             ),
-            Self::Unanswered { member, why } => write!(f, "the agent of {member} does not answer: {why}"),
+            Self::Unanswered { member, why } => write!(f, "the agent of {member} is unreachable: {why}"),
             Self::NotRunning { member, state, reason } => {
-                write!(f, "the Postgres of {member} does not answer ({state}); its agent says: {reason}")
+                write!(f, "PostgreSQL on {member} is not available ({state}): {reason}")
             }
             Self::RestartedByAnother { member } => write!(
                 f,
-                "the Postgres of {member} has been restarted meanwhile, and not by this command: if another \
-                 `pghactl restart` is under way, wait for its end and look at `pghactl list`"
+                "PostgreSQL on {member} was restarted, but not by this command: if another `pghactl restart` is running, wait \
+                 until it finishes and check `pghactl list`"
             ),
             Self::NotRestarted { member, since: Some(since) } => {
-                write!(f, "{member} is not restarted: its Postgres has run since {since}")
+                write!(f, "{member} was not restarted: PostgreSQL has been running since {since}")
             }
-            Self::NotRestarted { member, since: None } => write!(f, "{member} is not restarted"),
+            Self::NotRestarted { member, since: None } => write!(f, "{member} was not restarted"),
             Self::NotStreaming { member, state, reason } => {
-                write!(f, "{member} does not stream ({state}); its agent says: {reason}")
+                write!(f, "{member} is not streaming ({state}): {reason}")
             }
             Self::ReplayPaused { member } => write!(
                 f,
-                "{member} receives WAL and does not replay it: `pghactl why {member}` says why. Where a person has paused \
-                 it, SELECT pg_wal_replay_resume() there ends that; else its agent is about to restart it"
+                "WAL replay is paused on {member}: see `pghactl why {member}`. If an operator paused it, run \
+                 SELECT pg_wal_replay_resume() there; otherwise its agent is about to restart it"
             ),
             Self::FarBehind { member, bytes: Some(bytes) } => {
                 write!(f, "{member} is {} MiB behind the primary", bytes >> 20)
             }
-            Self::FarBehind { member, bytes: None } => write!(f, "{member} does not say how far it has replayed"),
+            Self::FarBehind { member, bytes: None } => write!(f, "{member} does not report its replay position"),
             Self::TooFewSynchronous { there, needed } => {
-                write!(f, "the cluster has {there} synchronous standbys in place of {needed}")
+                write!(f, "the cluster has {there} synchronous standbys instead of {needed}")
             }
             Self::PendingAgain { member } => write!(
                 f,
-                "{member} has been restarted, and a setting still waits for a restart: \
-                 SELECT name FROM pg_settings WHERE pending_restart says which"
+                "{member} still has a pending restart after it was restarted: \
+                 see SELECT name FROM pg_settings WHERE pending_restart"
             ),
-            Self::Restless => f.write_str("the cluster does not come to rest: `pghactl list -W` shows what changes"),
+            Self::Restless => f.write_str("the cluster's state keeps changing: watch `pghactl list -W`"),
         }
     }
+}
+
+/// One indented line for each, to follow a colon.
+pub(super) fn list(troubles: &[Trouble]) -> String {
+    troubles.iter().map(|trouble| format!("\n  {trouble}")).collect()
 }

@@ -1,12 +1,11 @@
-//! `wait`: until the cluster is as a rolling restart wants it before each step.
+//! `wait`: waits until the cluster is healthy, by the criteria of a rolling restart.
 
 use tokio::time::{Instant, sleep};
 
-use super::catch_up::Deadline;
+use super::catch_up::{Deadline, PAUSE};
 use super::look::look;
 use super::plan::{Plan, Step};
-use super::trouble::Trouble;
-use super::{PAUSE, list};
+use super::trouble::{Trouble, list};
 use crate::cli::Wait;
 use crate::failure::Failure;
 use crate::screen;
@@ -16,7 +15,7 @@ use crate::settings::Settings;
 pub(in crate::command) async fn wait(settings: &Settings, arguments: &Wait) -> Result<(), Failure> {
     let plan = Plan::new(true);
     let mut deadline = Deadline::new(arguments.timeout, Instant::now());
-    let mut whole_since = None;
+    let mut healthy_since = None;
     loop {
         let troubles = match look(settings).await.inspect(|(_, view)| deadline.observe(view)) {
             Ok((_, view)) => match plan.next_step(&view) {
@@ -27,13 +26,13 @@ pub(in crate::command) async fn wait(settings: &Settings, arguments: &Wait) -> R
         };
         let now = Instant::now();
         if troubles.is_empty() {
-            if now - *whole_since.get_or_insert(now) >= arguments.settle.duration() {
-                return Ok(screen::say("The cluster is whole.")?);
+            if now - *healthy_since.get_or_insert(now) >= arguments.settle.duration() {
+                return Ok(screen::say("The cluster is healthy.")?);
             }
         } else if now >= deadline.at {
-            return Err(Failure::Refused(format!("the cluster is not whole:{}", list(&troubles))));
+            return Err(Failure::Refused(format!("the cluster is not healthy:{}", list(&troubles))));
         } else {
-            whole_since = None;
+            healthy_since = None;
         }
         sleep(PAUSE).await;
     }
