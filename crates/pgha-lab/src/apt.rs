@@ -2,7 +2,11 @@
 
 use std::process::Command;
 
-use crate::{Error, Result, command, requirements::SUITE};
+use crate::{
+    command,
+    error::{Error, Result},
+    requirements::SUITE,
+};
 
 /// What a new root file system needs to fetch packages as this machine does.
 #[derive(Debug, PartialEq, Eq)]

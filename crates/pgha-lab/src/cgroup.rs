@@ -9,7 +9,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::{Error, Node, Result, command};
+use crate::{
+    command,
+    error::{Error, Result},
+    topology::Node,
+};
 
 /// A group whose processes have ended is empty within this time.
 const EMPTY: Duration = Duration::from_secs(5);

@@ -13,7 +13,10 @@ use std::{
 use serde::Deserialize;
 
 use crate::{
-    Error, Host, Lab, Result, http,
+    error::{Error, Result},
+    host::Host,
+    http,
+    lab::Lab,
     metrics::Metrics,
     sql::{Rows, Server},
     wait::until,

@@ -7,7 +7,7 @@ use std::{
     process::{Command, ExitStatus, Stdio},
 };
 
-use crate::{Error, Result};
+use crate::error::{Error, Result};
 
 /// In the environment of every command of the lab, so that one whose owner was killed is found and ended.
 pub(crate) const MARK: &str = "PGHA_LAB_COMMAND";

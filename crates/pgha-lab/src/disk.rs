@@ -8,7 +8,14 @@ use std::{
     time::Duration,
 };
 
-use crate::{Error, Image, Node, Result, command, machine, mount, wait::until};
+use crate::{
+    command,
+    error::{Error, Result},
+    image::Image,
+    machine, mount,
+    topology::Node,
+    wait::until,
+};
 
 /// Of which the empty part takes no room.
 const SIZE: &str = "8G";

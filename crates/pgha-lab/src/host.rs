@@ -13,11 +13,18 @@ use std::{
 use nix::sys::signal::Signal;
 
 use crate::{
-    Direction, Disk, Error, Image, Kind, Node, Output, Result, command, disk, guest, init, keys,
+    command::{self, Output},
+    disk::{self, Disk},
+    error::{Error, Result},
+    guest,
+    image::Image,
+    init, keys,
     lock::Lock,
-    machine, mount, net, netns, nspawn, power,
+    machine, mount,
+    net::{self, Direction},
+    netns, nspawn, power,
     process::{self, Process},
-    topology::{NAMESPACE, hosts_file},
+    topology::{Kind, NAMESPACE, Node, hosts_file},
 };
 
 /// From power on to a complete boot; a host with a database to recover takes longer than a bare one.

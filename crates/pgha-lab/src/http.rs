@@ -6,7 +6,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::{Error, Result, netns, tls};
+use crate::{
+    error::{Error, Result},
+    netns, tls,
+};
 
 /// Nothing an agent answers is longer.
 const LONGEST: u64 = 1 << 20;

@@ -14,7 +14,14 @@ use nix::sys::stat::{Mode, umask};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use crate::{Error, Result, apt, cgroup, command, lock::Lock, mount, process, requirements::SUITE, topology::CACHE};
+use crate::{
+    apt, cgroup, command,
+    error::{Error, Result},
+    lock::Lock,
+    mount, process,
+    requirements::SUITE,
+    topology::CACHE,
+};
 
 /// What a bare host has beside Debian's packages of priority `important`.
 const INCLUDED: [&str; 12] = [

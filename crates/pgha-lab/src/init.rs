@@ -1,8 +1,11 @@
 //! A host's first process.
 
 use crate::{
-    Kind, Node, Result, cgroup, machine,
+    cgroup,
+    error::Result,
+    machine,
     process::{self, Process},
+    topology::{Kind, Node},
 };
 
 /// The process whose end is the host's: a container's own process 1, a virtual machine's QEMU. `None` while it is off.

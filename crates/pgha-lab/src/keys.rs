@@ -7,7 +7,11 @@ use std::{
     process::Command,
 };
 
-use crate::{Error, Node, Result, command, topology::STATE};
+use crate::{
+    command,
+    error::{Error, Result},
+    topology::{Node, STATE},
+};
 
 /// The operator's private key.
 pub(crate) fn identity() -> PathBuf {

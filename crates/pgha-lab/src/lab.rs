@@ -17,13 +17,15 @@ use serde::{Deserialize, Serialize};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::{
-    Error, Host, HostSpec, Image, Kind, Node, Result, cgroup, command,
-    host::unknown,
-    image, init, keys, layout_hosts,
+    cgroup, command,
+    error::{Error, Result},
+    host::{Host, unknown},
+    image::{self, Image},
+    init, keys,
     lock::Lock,
     mount, net, process, requirements,
     sql::runtime,
-    topology::{NAMESPACE, STATE},
+    topology::{HostSpec, Kind, NAMESPACE, Node, STATE, layout_hosts},
 };
 
 /// Outside of the state directory, which comes and goes while it is held.

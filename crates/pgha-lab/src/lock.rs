@@ -16,7 +16,7 @@ use rustix::{
     io::Errno,
 };
 
-use crate::{Error, Result};
+use crate::error::{Error, Result};
 
 /// What this process holds: to the kernel a second lock of the same process is the first one, and the closing of either
 /// file ends both.

@@ -8,7 +8,14 @@ use std::{
     process::Command,
 };
 
-use crate::{Error, Node, Result, cgroup, command, mount, process::Process, qmp, topology::NAMESPACE};
+use crate::{
+    cgroup, command,
+    error::{Error, Result},
+    mount,
+    process::Process,
+    qmp,
+    topology::{NAMESPACE, Node},
+};
 
 const QEMU: &str = "qemu-system-x86_64";
 /// Not in everybody's PATH.

@@ -9,7 +9,7 @@ use std::{
 
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 
-use crate::{Error, Result};
+use crate::error::{Error, Result};
 
 /// Mounts a host's disk: `base` below, the host's own changes in `dir/upper`.
 pub(crate) fn overlay(base: &Path, dir: &Path) -> Result<()> {

@@ -3,8 +3,9 @@
 use std::{fs, path::Path, process::Command};
 
 use crate::{
-    Error, Kind, Node, Result, command,
-    topology::{BRIDGE, CONTROLLER, NAMESPACE, hosts_file, mac},
+    command,
+    error::{Error, Result},
+    topology::{BRIDGE, CONTROLLER, Kind, NAMESPACE, Node, hosts_file, mac},
 };
 
 /// The host's end of its cable.

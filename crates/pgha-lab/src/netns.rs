@@ -4,7 +4,10 @@ use std::{fs::File, path::Path, thread};
 
 use nix::sched::{CloneFlags, setns};
 
-use crate::{Error, Result, topology::NAMESPACE};
+use crate::{
+    error::{Error, Result},
+    topology::NAMESPACE,
+};
 
 /// Runs `work` on a thread of its own inside the lab's network, where hosts are reached by address.
 ///

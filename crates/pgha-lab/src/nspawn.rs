@@ -3,8 +3,12 @@
 use std::process::Command;
 
 use crate::{
-    Image, Kind, Node, Result, cgroup, disk, init, mount, net,
+    cgroup, disk,
+    error::Result,
+    image::Image,
+    init, mount, net,
     process::{self, Process},
+    topology::{Kind, Node},
 };
 
 /// What a real host has beyond nspawn's own set: locked memory, a packet filter, real-time priority, limits raised at will.

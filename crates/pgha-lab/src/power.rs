@@ -6,7 +6,13 @@ use std::{
     time::Duration,
 };
 
-use crate::{Error, Image, Kind, Node, Result, cgroup, command, machine, mount, net, nspawn, process};
+use crate::{
+    cgroup, command,
+    error::{Error, Result},
+    image::Image,
+    machine, mount, net, nspawn, process,
+    topology::{Kind, Node},
+};
 
 /// A killed host is gone at once, unless its disk makes a process wait.
 const END: Duration = Duration::from_secs(30);

@@ -13,7 +13,7 @@ use nix::{
     unistd::Pid,
 };
 
-use crate::{Error, Result};
+use crate::error::{Error, Result};
 
 /// One process of this machine, inside or outside of hosts.
 #[derive(Debug, Clone)]

@@ -9,7 +9,7 @@ use std::{
 
 use serde_json::{Value, json};
 
-use crate::{Error, Result};
+use crate::error::{Error, Result};
 
 /// QEMU answers at once, unless its machine is being emulated on a very busy one.
 const LIMIT: Duration = Duration::from_secs(10);

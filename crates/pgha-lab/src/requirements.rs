@@ -2,7 +2,10 @@
 
 use std::{env, fs, path::Path};
 
-use crate::{Error, Kind, Node, Result};
+use crate::{
+    error::{Error, Result},
+    topology::{Kind, Node},
+};
 
 /// Commands the lab calls and the Debian packages that bring them.
 const TOOLS: [(&str, &str); 11] = [

@@ -5,7 +5,10 @@ use std::{fmt, future::Future, net::SocketAddr, time::Duration};
 use tokio::{task::JoinHandle, time::timeout};
 use tokio_postgres::{Client, Config, SimpleQueryMessage};
 
-use crate::{Error, Result, netns, tls};
+use crate::{
+    error::{Error, Result},
+    netns, tls,
+};
 
 /// The rows of an answer, as text; `None` is NULL.
 pub type Rows = Vec<Vec<Option<String>>>;

@@ -7,7 +7,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Error, Result};
+use crate::error::{Error, Result};
 
 /// State of the running lab; removed by `down`.
 pub(crate) const STATE: &str = "/var/lib/pgha-lab";

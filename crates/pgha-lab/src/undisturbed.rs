@@ -6,8 +6,8 @@ use std::{
 };
 
 use crate::{
-    Result,
     cluster::{Cluster, Complete, DATABASES},
+    error::Result,
     faults::CONVERGED,
     workload::{
         self, Settings, Workload,

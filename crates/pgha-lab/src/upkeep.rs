@@ -1,6 +1,6 @@
 //! Newer versions of packages for lab hosts, which have no mirror to get them from.
 
-use crate::{Host, Result};
+use crate::{error::Result, host::Host};
 
 /// Puts a newer version of a package into a repository of the host's own.
 const NEWER: &str = "set -eu

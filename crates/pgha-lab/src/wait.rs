@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::{Error, Result};
+use crate::error::{Error, Result};
 
 /// Between two looks at what is awaited.
 const PAUSE: Duration = Duration::from_millis(50);

@@ -2,7 +2,11 @@
 
 use std::fmt::Write as _;
 
-use super::{Figures, Rest, SUBJECTS, Subject, Usage};
+use super::{
+    figures::Figures,
+    subject::{SUBJECTS, Subject},
+    usage::{Rest, Usage},
+};
 
 /// One subject on one side.
 #[derive(Debug, Clone, serde::Serialize)]

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{COMPLETE, QUIET};
+use super::limits::{COMPLETE, QUIET};
 use crate::{Error, Host, Result, cluster::Cluster, faults::Software};
 
 /// For how long processor time is counted.

@@ -1,6 +1,9 @@
 //! The clock of the primary's host is set: for a virtual machine, because containers share the clock of this machine.
 
-use super::{Fault, Patience, scene::Scene};
+use super::{
+    fault::{Fault, Patience},
+    scene::Scene,
+};
 use crate::{Host, Result};
 
 const AHEAD: &str = "+1 hour";

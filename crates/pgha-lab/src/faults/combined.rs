@@ -3,7 +3,8 @@
 use std::{process::Stdio, thread, time::Duration};
 
 use super::{
-    CONVERGED, Fault, Patience, SOON,
+    fault::{Fault, Patience},
+    limits::{CONVERGED, SOON},
     scene::Scene,
     software::{DATA, PGHA},
 };

@@ -1,7 +1,8 @@
 //! The primary's disk is full, or takes no writes any more.
 
 use super::{
-    CONVERGED, Fault, Patience, SOON,
+    fault::{Fault, Patience},
+    limits::{CONVERGED, SOON},
     scene::{Scene, lead},
     software::DATA,
 };

@@ -6,8 +6,10 @@ use std::{
 };
 
 use super::{
-    CONVERGED, Fault, Patience, SOON, Software,
+    fault::{Fault, Patience},
+    limits::{CONVERGED, SOON},
     scene::{self, Scene},
+    software::Software,
 };
 use crate::{
     Error, Host, Result, Target,

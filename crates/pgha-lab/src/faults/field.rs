@@ -3,7 +3,8 @@
 use std::{thread, time::Duration};
 
 use super::{
-    CONVERGED, Fault, Patience, SOON,
+    fault::{Fault, Patience},
+    limits::{CONVERGED, SOON},
     scene::Scene,
     software::{DATA, lose_power},
 };

@@ -5,7 +5,11 @@
 
 use std::{thread, time::Duration};
 
-use super::{Fault, Patience, ensemble, scene::Scene};
+use super::{
+    ensemble,
+    fault::{Fault, Patience},
+    scene::Scene,
+};
 use crate::{Direction, Error, Result, cluster::DATABASES};
 
 /// Longer than a session with `ZooKeeper` lasts, and than Postgres keeps a connection that is silent.

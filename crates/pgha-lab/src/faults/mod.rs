@@ -12,6 +12,7 @@ mod limits;
 mod link;
 mod network;
 mod operator;
+mod outcome;
 mod power;
 mod process;
 mod rejoin;
@@ -22,12 +23,12 @@ mod watchdog;
 
 use std::time::{Duration, Instant};
 
-use self::fault::Patience;
 use self::limits::{MORE_ROWS, SOON};
 pub(crate) use self::{ensemble::EnsembleLeader, power::power_cycle_databases, scene::Scene, software::lose_power};
 pub use self::{
     fault::Fault,
     limits::CONVERGED,
+    outcome::Outcome,
     report::{Entry, Report},
     software::{PGHA, Software},
 };
@@ -36,8 +37,8 @@ use crate::{
     cluster::{Cluster, DATABASES},
     wait::until,
     workload::{
-        self, Settings, Workload,
-        append::{self, Appends},
+        Settings, Workload,
+        append::Appends,
         probe::{self, Act, Probe},
     },
 };
@@ -45,31 +46,6 @@ use crate::{
 const APPENDERS: u32 = 2;
 /// Appends that show that this goes on, too.
 const A_FEW: usize = 10;
-
-/// What a fault came to.
-#[derive(Debug, Clone, serde::Serialize)]
-pub struct Outcome {
-    /// What happened, in a few words.
-    pub told: String,
-    /// What the clients saw that write rows.
-    pub workload: workload::Report,
-    /// What the clients saw that append to lists.
-    pub appends: append::Report,
-    /// Which databases took writes.
-    pub probe: probe::Report,
-    /// From the end of the fault, when clients wrote again, to a complete cluster, in seconds.
-    pub complete_after: f64,
-}
-
-impl std::fmt::Display for Outcome {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(
-            f,
-            "gap {:>5.2} s, {} of {} rows lost, {}, complete {:.1} s later",
-            self.workload.longest_gap, self.workload.lost, self.workload.acknowledged, self.told, self.complete_after
-        )
-    }
-}
 
 /// Faults by what they have in common; the essential ones first in each group.
 pub const GROUPS: [(&str, &[Fault]); 12] = [

@@ -6,9 +6,8 @@ use std::{
 };
 
 use super::{
-    Fault, Patience,
     ensemble::apart,
-    fault::LEASE,
+    fault::{Fault, LEASE, Patience},
     scene::{Scene, writable},
 };
 use crate::{Direction, Error, Host, Result, cluster::BALANCER, wait::until};

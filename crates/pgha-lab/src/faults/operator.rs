@@ -1,6 +1,10 @@
 //! What operators do: switch over, stop, restart, upgrade.
 
-use super::{Fault, Patience, scene::Scene, software::PGHA};
+use super::{
+    fault::{Fault, Patience},
+    scene::Scene,
+    software::PGHA,
+};
 use crate::{Error, Result, cluster::Complete};
 
 /// In the order in which the installer puts them there.

@@ -7,9 +7,9 @@ use std::{
 };
 
 use super::{
-    Fault, Patience, SOON,
     ensemble::apart,
-    fault::LEASE,
+    fault::{Fault, LEASE, Patience},
+    limits::{CONVERGED, SOON},
     scene::{Scene, writable},
 };
 use crate::{Host, Result, Target, cluster::DATABASES, wait::until};
@@ -121,7 +121,7 @@ fn in_turn(scene: &Scene<'_>) -> Result<String> {
     let successor = scene.successor_of_lost(&first)?;
     scene.writes()?;
     first.power_on()?;
-    let between = scene.cluster.await_complete(super::CONVERGED)?;
+    let between = scene.cluster.await_complete(CONVERGED)?;
     let second = Scene { before: between, ..*scene };
     let host = second.primary()?;
     let next = second.successor_of_lost(&host)?;

@@ -1,7 +1,7 @@
 //! Processes are killed or stand still.
 
 use super::{
-    Fault, Patience,
+    fault::{Fault, Patience},
     scene::{Scene, writable},
     software::PGHA,
 };

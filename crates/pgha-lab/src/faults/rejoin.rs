@@ -5,7 +5,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{CONVERGED, Fault, Patience, SOON, scene::Scene};
+use super::{
+    fault::{Fault, Patience},
+    limits::{CONVERGED, SOON},
+    scene::Scene,
+};
 use crate::{
     Error, Host, Result,
     cluster::{Cluster, DATABASES},

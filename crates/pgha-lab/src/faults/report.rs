@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, fmt::Write as _};
 
-use super::{Fault, Outcome};
+use super::{fault::Fault, outcome::Outcome};
 use crate::workload::probe::Act;
 
 /// One fault of a run.

@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::{
-    CONVERGED, MORE_ROWS, SOON,
+    limits::{CONVERGED, MORE_ROWS, SOON},
     software::{DATA, lose_power},
 };
 use crate::{

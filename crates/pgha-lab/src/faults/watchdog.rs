@@ -8,7 +8,8 @@ use std::{
 };
 
 use super::{
-    Fault, Patience,
+    fault::{Fault, Patience},
+    limits::SOON,
     scene::{SESSION, Scene, lead},
     software::DATA,
 };
@@ -157,7 +158,7 @@ fn is_active(host: &Host) -> Result<std::result::Result<(), String>> {
 /// By the agent; with the first renewal at the latest.
 fn armed(host: &Host) -> Result<()> {
     says(host, "armed")?;
-    until("an armed watchdog", super::SOON, || is_active(host))
+    until("an armed watchdog", SOON, || is_active(host))
 }
 
 /// Makes the machine the primary. Before clients write: it is too slow to keep up with them.

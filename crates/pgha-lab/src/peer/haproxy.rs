@@ -1,6 +1,9 @@
 //! The peer's balancer.
 
-use super::{Profile, fill, packages, put};
+use super::{
+    profile::Profile,
+    provision::{fill, packages, put},
+};
 use crate::{
     Result,
     cluster::{BALANCER, Cluster, DATABASES},

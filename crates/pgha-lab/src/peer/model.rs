@@ -1,6 +1,6 @@
 //! What the peer takes over from the cluster that it is compared with: the ensemble as it is, and Postgres' settings.
 
-use super::{packages, put};
+use super::provision::{packages, put};
 use crate::{
     Error, Host, Result,
     cluster::{Cluster, DATABASES},

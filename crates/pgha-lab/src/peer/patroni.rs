@@ -6,12 +6,11 @@ use std::{
 };
 
 use super::{
-    fill, haproxy,
+    haproxy,
     model::{Model, PORT},
-    packages,
     profile::Profile,
     programs::{PLACE, Programs},
-    put,
+    provision::{fill, packages, put},
 };
 use crate::{
     Error, Host, Lab, Result, Target,

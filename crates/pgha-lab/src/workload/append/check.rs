@@ -9,8 +9,8 @@ use std::{
 use serde::Serialize;
 
 use super::{
-    Element, Fate, Key, Lists, Operation,
-    history::{Count, History},
+    history::{Count, Fate, History, Operation},
+    lists::{Element, Key, Lists},
 };
 
 /// Something that cannot have happened.

@@ -7,9 +7,9 @@ use tokio::{sync::watch, time::timeout};
 use tokio_postgres::{Row, Statement};
 
 use super::{
-    Element, Key,
     history::{Append, Fate, Operation, Recorder},
     keys::{Keys, LANES},
+    lists::{Element, Key},
 };
 use crate::{
     Result,

@@ -12,7 +12,7 @@ use std::{
 
 use serde::{Serialize, Serializer};
 
-use super::{Element, Key};
+use super::lists::{Element, Key};
 
 /// What a client knows of its append.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]

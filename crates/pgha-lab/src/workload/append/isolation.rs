@@ -26,7 +26,10 @@ use adya::{
 };
 use serde::Serialize;
 
-use super::{Element, Fate, Key, Lists, Operation, history::History};
+use super::{
+    history::{Fate, History, Operation},
+    lists::{Element, Key, Lists},
+};
 
 /// So many operations at once, where they are not all on one list: the checker holds every list as each of them saw it, some
 /// ten megabytes for a piece.

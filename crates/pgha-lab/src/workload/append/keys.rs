@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicI64, Ordering};
 
-use super::{Element, Key};
+use super::lists::{Element, Key};
 
 /// Lists in use at one time: fewer than clients, so that they meet.
 pub(super) const LANES: usize = 3;

@@ -7,7 +7,10 @@ use std::{
 
 use proptest::{collection::vec, prelude::*};
 
-use super::{Append, Element, Fate, Key, Lists, Operation, history::History};
+use super::{
+    history::{Append, Fate, History, Operation},
+    lists::{Element, Key, Lists},
+};
 
 /// A history of list 0, where time is counted in seconds.
 #[derive(Default)]
