@@ -9,6 +9,7 @@
 
 #![forbid(unsafe_code)]
 
+mod atomic_file;
 pub mod commands;
 pub mod credentials;
 pub mod engine;

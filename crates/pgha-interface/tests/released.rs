@@ -22,7 +22,7 @@ fn released_finding_codes() {
 
 #[test]
 fn released_inventory_keys() {
-    check("inventory", Schema::input(&[INSTALLER, CORE]).keys("pgha-install/src/inventory/sections.rs", "Inventory"));
+    check("inventory", Schema::input(&[INSTALLER, CORE]).keys("pgha-install/src/inventory/schema.rs", "Inventory"));
 }
 
 #[test]
@@ -42,7 +42,12 @@ fn released_pghactl_toml_keys() {
 
 #[test]
 fn released_installer_events() {
-    check("pgha-install-events", Schema::output(&[INSTALLER, CORE]).keys("pgha-install/src/show/json.rs", "Line"));
+    let schema = Schema::output(&[INSTALLER, CORE]);
+    let mut entries = schema.keys("pgha-install/src/output/json.rs", "Line");
+    // The event carries the plan as a JSON value.
+    let plan = schema.keys("pgha-install/src/engine/plan.rs", "Plan");
+    entries.extend(plan.iter().map(|key| format!("{{event=planned}}.plan.{key}")));
+    check("pgha-install-events", entries);
 }
 
 /// The keys of each request's body, prefixed with the request.

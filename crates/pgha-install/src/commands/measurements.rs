@@ -4,30 +4,13 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use pgha_core::lease::timing::{Profile, Timing};
-use serde::{Deserialize, Serialize};
 
 use crate::inventory::Role;
 use crate::inventory::model::Cluster;
+pub use crate::output::measurements::{Figures, Survey};
 
 /// What a write to the ensemble may take of the time that each renewal of a lease has: the rest is for bad moments.
 const SHARE: f64 = 5.0;
-
-/// What was measured on one host.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub struct Figures {
-    /// Round trip to each other host, in milliseconds, by its address.
-    pub round_trips: BTreeMap<String, f64>,
-    /// Longest packet towards each other host, in bytes, by its address.
-    pub mtu: BTreeMap<String, u32>,
-    /// The 99th percentile of the time that a write of 8 KiB takes until it is on the disk, in milliseconds, by directory.
-    pub syncs: BTreeMap<String, f64>,
-    /// Ports of others that cannot be reached, each with `refused` or `silent`.
-    pub closed: Vec<(String, u16, String)>,
-    /// Whether a time service keeps the clock.
-    pub clock: bool,
-    /// Programs that manage a Postgres there.
-    pub managers: Vec<String>,
-}
 
 impl Figures {
     /// Reads what the script printed; `None` when its last line is missing.
@@ -54,15 +37,6 @@ impl Figures {
         }
         None
     }
-}
-
-/// The figures of all hosts, as they are kept beside the inventory.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Survey {
-    /// When they were measured.
-    pub at: jiff::Timestamp,
-    /// By host.
-    pub hosts: BTreeMap<String, Figures>,
 }
 
 impl Survey {

@@ -1,37 +1,13 @@
 //! `pgha-install status`: how the hosts are, beside what the inventory says.
 
 use pgha_core::diagnostics::finding::ENDANGER_RECOVERY;
-use pgha_core::wire::rest::FindingView;
-use serde::Serialize;
 
 use crate::engine::plan::HostPlan;
 use crate::host::facts::Facts;
 use crate::inventory::Role;
 use crate::inventory::model::Host;
+pub use crate::output::status::HostStatus;
 use crate::roles::units;
-
-/// How a host is.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
-pub struct HostStatus {
-    /// Its name.
-    pub host: String,
-    /// Whether it answers; nothing else is known of one that does not.
-    pub answers: bool,
-    /// What its member is, where it has one.
-    pub member: Option<&'static str>,
-    /// What its ZooKeeper server is, where it has one.
-    pub zookeeper: Option<&'static str>,
-    /// Services that should run, and do not.
-    pub stopped: Vec<&'static str>,
-    /// How many things differ from what the inventory says.
-    pub differences: usize,
-    /// The version of PostgreSQL's package, where it has a member.
-    pub postgres: Option<String>,
-    /// The day on which its first certificate ends.
-    pub certified_until: Option<String>,
-    /// Its agent's findings that endanger a recovery.
-    pub findings: Vec<FindingView>,
-}
 
 impl HostStatus {
     /// Puts together what is known of a host.
@@ -86,54 +62,13 @@ impl HostStatus {
     }
 }
 
-/// The hosts as a table, followed by their findings.
-pub fn table(hosts: &[HostStatus]) -> String {
-    let mut rows =
-        vec![["HOST", "MEMBER", "ZOOKEEPER", "SERVICES", "INVENTORY", "CERTIFICATES", "POSTGRES"].map(str::to_owned)];
-    for host in hosts {
-        let or_none = |state: Option<&str>| state.unwrap_or("-").to_owned();
-        rows.push(if host.answers {
-            let services = if host.stopped.is_empty() {
-                "running".to_owned()
-            } else {
-                format!("stopped: {}", host.stopped.join(", "))
-            };
-            let differences = match host.differences {
-                0 => "up to date".to_owned(),
-                1 => "1 difference".to_owned(),
-                more => format!("{more} differences"),
-            };
-            let until = host.certified_until.as_ref().map(|day| format!("until {day}"));
-            let (certificates, postgres) = (or_none(until.as_deref()), or_none(host.postgres.as_deref()));
-            [
-                host.host.clone(),
-                or_none(host.member),
-                or_none(host.zookeeper),
-                services,
-                differences,
-                certificates,
-                postgres,
-            ]
-        } else {
-            [host.host.as_str(), "?", "?", "unreachable", "?", "?", "?"].map(str::to_owned)
-        });
-    }
-    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
-    let widths = [0, 1, 2, 3, 4, 5, 6].map(width);
-    let line = |row: &[String; 7]| {
-        let cells: Vec<String> = row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}")).collect();
-        cells.join("  ").trim_end().to_owned()
-    };
-    let findings = hosts.iter().flat_map(|HostStatus { host, findings, .. }| {
-        findings.iter().map(move |it| format!("\n{host}: {}: {}\n  {}", it.code, it.text, it.advice))
-    });
-    rows.iter().map(line).chain(findings).collect::<Vec<_>>().join("\n")
-}
-
 #[cfg(test)]
 mod tests {
+    use pgha_core::wire::rest::FindingView;
+
     use super::*;
     use crate::host::facts::UnitFact;
+    use crate::output::status::table;
 
     #[test]
     fn only_findings_that_endanger_a_recovery_need_attention() {

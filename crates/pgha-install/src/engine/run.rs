@@ -291,7 +291,7 @@ async fn pass(
         }
     };
     unlogged::warn(&mut plan, blueprint, remotes, facts).await;
-    reporter.say(&Event::Planned { changes: plan.changes(), text: plan.to_string(), plan: plan.clone() });
+    reporter.say(&Event::planned(plan.changes(), &plan));
     if options.aim == Aim::Plan {
         return Err(if complete { Outcome::Planned(plan.changes()) } else { Outcome::SomeFailed });
     }

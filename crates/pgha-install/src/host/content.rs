@@ -1,4 +1,4 @@
-//! Bytes that go to hosts, with their checksum.
+//! The content of a file to upload, with its checksum.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ pub struct Content {
 }
 
 impl Content {
-    /// Takes the checksum of `bytes`.
+    /// Computes the checksum of `bytes`.
     pub fn new(bytes: impl Into<Arc<[u8]>>) -> Self {
         let bytes = bytes.into();
         let mut sum = String::with_capacity(64);
@@ -35,7 +35,7 @@ impl Content {
     }
 }
 
-/// The checksum alone: the bytes may be secret.
+/// Serializes only the checksum, because the content may be secret.
 impl Serialize for Content {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(&self.sum)

@@ -3,29 +3,14 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
-use serde::Serialize;
 
 use crate::host::facts::Facts;
 use crate::host::manifest::DIRECTORY;
+pub use crate::output::status::Past;
 use crate::ssh::quote;
 
 /// How many runs a host remembers.
 const KEPT: usize = 200;
-
-/// A run that has changed something.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Past {
-    /// When it began to.
-    pub at: String,
-    /// The user, and where from.
-    pub by: String,
-    /// What it was told to do.
-    pub verb: String,
-    /// How many changes it had planned.
-    pub changes: usize,
-    /// On how many hosts.
-    pub hosts: usize,
-}
 
 /// Where it is kept.
 pub(crate) fn path() -> String {

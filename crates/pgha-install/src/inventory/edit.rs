@@ -1,25 +1,25 @@
-//! Changes of an inventory's text: hosts go, or others take their places. Comments and order stay.
+//! Edits an inventory's text to remove or replace hosts, preserving comments and order.
 
 use toml_edit::{Array, DocumentMut, Item, Table, TableLike, TomlError, Value};
 
-/// What a host has that it keeps until its successor has it, too: clients use it.
-const SHARED: [&str; 2] = ["postgres", "haproxy"];
+/// The roles that serve clients. A host keeps them until its successor has them, too.
+const CLIENT_ROLES: [&str; 2] = ["postgres", "haproxy"];
 
-/// A host that takes the place of another.
+/// The host that replaces another.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Successor {
-    /// Its name.
+    /// The new host's name.
     pub name: String,
-    /// Its address; the name where there is none.
+    /// The SSH address. Defaults to the name.
     pub address: Option<String>,
-    /// Its address for the other hosts, where that is another one.
+    /// The address for the other hosts, if it differs.
     pub cluster_address: Option<String>,
 }
 
-/// Takes hosts out.
+/// Removes hosts.
 pub fn without(text: &str, names: &[String]) -> Result<String, TomlError> {
     let mut document: DocumentMut = text.parse()?;
-    let stays = |host: &dyn TableLike| !names.iter().any(|name| is_called(host, name));
+    let stays = |host: &dyn TableLike| !names.iter().any(|name| is_named(host, name));
     match document.get_mut("hosts") {
         Some(Item::ArrayOfTables(hosts)) => hosts.retain(|host| stays(host)),
         Some(Item::Value(Value::Array(hosts))) => {
@@ -35,16 +35,16 @@ pub fn without(text: &str, names: &[String]) -> Result<String, TomlError> {
     Ok(document.to_string())
 }
 
-/// Puts another host in the place of `old`.
+/// Replaces the host `old`.
 pub fn replaced(text: &str, old: &str, new: &Successor) -> Result<String, TomlError> {
     let mut document: DocumentMut = text.parse()?;
     match document.get_mut("hosts") {
         Some(Item::ArrayOfTables(hosts)) => {
-            hosts.iter_mut().filter(|host| is_called(*host, old)).for_each(|host| name(host, new));
+            hosts.iter_mut().filter(|host| is_named(*host, old)).for_each(|host| set_identity(host, new));
         }
         Some(Item::Value(Value::Array(hosts))) => {
             let tables = hosts.iter_mut().filter_map(Value::as_inline_table_mut);
-            tables.filter(|host| is_called(*host, old)).for_each(|host| name(host, new));
+            tables.filter(|host| is_named(*host, old)).for_each(|host| set_identity(host, new));
         }
         _ => {}
     }
@@ -54,30 +54,30 @@ pub fn replaced(text: &str, old: &str, new: &Successor) -> Result<String, TomlEr
     Ok(document.to_string())
 }
 
-/// Adds another host that has all that `old` has. Of that `old` keeps what clients use.
+/// Adds a successor with all the settings of `old`, which keeps only the roles that serve clients.
 pub fn joined(text: &str, old: &str, new: &Successor) -> Result<String, TomlError> {
     let mut document: DocumentMut = text.parse()?;
     match document.get_mut("hosts") {
         Some(Item::ArrayOfTables(hosts)) => {
-            let others: Vec<Table> = hosts.iter().filter(|host| is_called(*host, old)).cloned().collect();
-            hosts.iter_mut().filter(|host| is_called(*host, old)).for_each(|host| retire(host));
+            let others: Vec<Table> = hosts.iter().filter(|host| is_named(*host, old)).cloned().collect();
+            hosts.iter_mut().filter(|host| is_named(*host, old)).for_each(|host| retire(host));
             for mut other in others {
-                // What is said of the one host is not true of the other.
+                // The old host's comments do not apply to the new one.
                 other.decor_mut().set_prefix("\n");
-                unplace(&mut other);
-                silence(&mut other);
-                name(&mut other, new);
+                clear_position(&mut other);
+                strip_comments(&mut other);
+                set_identity(&mut other, new);
                 hosts.push(other);
             }
         }
         Some(Item::Value(Value::Array(hosts))) => {
-            let index = hosts.iter().position(|host| host.as_inline_table().is_some_and(|host| is_called(host, old)));
+            let index = hosts.iter().position(|host| host.as_inline_table().is_some_and(|host| is_named(host, old)));
             if let Some(index) = index
                 && let Some(Value::InlineTable(host)) = hosts.get_mut(index)
             {
                 let mut other = host.clone();
                 retire(host);
-                name(&mut other, new);
+                set_identity(&mut other, new);
                 hosts.insert_formatted(index + 1, Value::InlineTable(other));
             }
         }
@@ -86,22 +86,22 @@ pub fn joined(text: &str, old: &str, new: &Successor) -> Result<String, TomlErro
     Ok(document.to_string())
 }
 
-fn is_called(host: &dyn TableLike, name: &str) -> bool {
+fn is_named(host: &dyn TableLike, name: &str) -> bool {
     host.get("name").and_then(Item::as_str) == Some(name)
 }
 
-fn name(host: &mut dyn TableLike, new: &Successor) {
+fn set_identity(host: &mut dyn TableLike, new: &Successor) {
     set(host, "name", new.name.as_str().into());
     for (key, address) in [("address", &new.address), ("cluster_address", &new.cluster_address)] {
         match address {
             Some(address) => set(host, key, address.as_str().into()),
-            // It was the other host's own.
+            // Do not inherit the old host's address.
             None => drop(host.remove(key)),
         }
     }
 }
 
-/// Members that stream from `old` stream from `new`, or from whom they like.
+/// Points each `replicatefrom` tag that names `old` at `new`, or removes the tag.
 fn redirect(hosts: &mut Item, old: &str, new: Option<&str>) {
     let redirect = |host: &mut dyn TableLike| {
         let Some(tags) = host.get_mut("tags").and_then(Item::as_table_like_mut) else { return };
@@ -122,18 +122,18 @@ fn redirect(hosts: &mut Item, old: &str, new: Option<&str>) {
     }
 }
 
-/// Lets a copied table stand where its array has it.
-fn unplace(table: &mut Table) {
+/// Makes a copied table follow the order of its array instead of the position of the original.
+fn clear_position(table: &mut Table) {
     table.set_position(None);
     for (_, item) in table.iter_mut() {
         if let Item::Table(inner) = item {
-            unplace(inner);
+            clear_position(inner);
         }
     }
 }
 
-/// Takes away comments behind values.
-fn silence(host: &mut dyn TableLike) {
+/// Removes trailing comments.
+fn strip_comments(host: &mut dyn TableLike) {
     for (_, item) in host.iter_mut() {
         if let Item::Value(value) = item {
             value.decor_mut().set_suffix("");
@@ -148,12 +148,12 @@ fn retire(host: &mut dyn TableLike) {
         .into_iter()
         .flat_map(Array::iter)
         .filter_map(Value::as_str)
-        .filter(|role| SHARED.contains(role))
+        .filter(|role| CLIENT_ROLES.contains(role))
         .collect();
     set(host, "roles", Value::Array(kept));
 }
 
-/// Changes a value, and leaves what stands around it.
+/// Sets a value, preserving the whitespace and comments around it.
 fn set(host: &mut dyn TableLike, key: &str, mut value: Value) {
     if let Some(Item::Value(old)) = host.get_mut(key) {
         *value.decor_mut() = old.decor().clone();
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_goes_and_everything_else_stays() {
+    fn removing_a_host_preserves_the_rest() {
         let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
         assert_eq!(
             without(TABLES, &names(&["b"])).unwrap(),
@@ -187,14 +187,14 @@ mod tests {
     }
 
     #[test]
-    fn another_host_takes_a_place() {
+    fn a_host_is_replaced_in_place() {
         let text = replaced(TABLES, "a", &new(Some("10.0.0.3"))).unwrap();
         assert_eq!(text, TABLES.replace("\"a\"", "\"c\"").replace("10.0.0.1", "10.0.0.3"));
         assert_eq!(replaced(INLINE, "b", &new(None)).unwrap(), INLINE.replace("\"b\"", "\"c\""));
     }
 
     #[test]
-    fn another_host_comes_before_the_old_one_goes() {
+    fn the_successor_joins_before_the_old_host_leaves() {
         let text = joined(TABLES, "a", &new(None)).unwrap();
         let cluster: toml::Table = toml::from_str(&text).unwrap();
         let hosts: Vec<String> = cluster["hosts"]
@@ -209,8 +209,9 @@ mod tests {
         let text = joined(INLINE, "a", &new(Some("10.0.0.3"))).unwrap();
         assert!(text.contains("{ name = \"a\", roles = [\"postgres\"] }") && text.contains("\"10.0.0.3\""), "{text}");
     }
+
     #[test]
-    fn tables_of_a_host_come_with_it() {
+    fn the_successor_inherits_subtables() {
         let text = "[[hosts]]\nname = \"a\"\nroles = [\"postgres\"]\n[hosts.ssh]\nuser = \"x\"\n\n\
                     [[hosts]]\nname = \"b\"\nroles = [\"postgres\"]\n[hosts.tags]\nreplicatefrom = \"a\"\n";
         let hosts = |text: &str| toml::from_str::<toml::Table>(text).unwrap()["hosts"].as_array().unwrap().clone();

@@ -1,4 +1,4 @@
-//! The cluster that an inventory asks for: checked, defaults filled in, nothing left to guess.
+//! The cluster that an inventory describes, validated and with all defaults filled in.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -8,14 +8,16 @@ use pgha_core::config::{Clear, Tags, VerifyClient, WatchdogMode};
 use pgha_core::lease::timing::{Profile, Timing};
 use pgha_core::types::name::{ClusterName, NodeName};
 
-use crate::engine::legacy::LegacyAccess;
-use crate::inventory::{ReadBalance, Role, Synchronous, Tls};
+use super::legacy_access::LegacyAccess;
+use super::role::Role;
+use super::schema::{ReadBalance, Synchronous, Tls};
+use crate::ssh::{Login, Target};
 
 /// Port of the agent's REST API.
 pub const REST_PORT: u16 = 8008;
 /// ZooKeeper's port for clients with certificates.
 pub const ZOOKEEPER_TLS_PORT: u16 = 2281;
-/// ZooKeeper's port for clients in clear, which closes when all agents have certificates.
+/// ZooKeeper's plaintext client port, which closes once all agents have certificates.
 pub const ZOOKEEPER_PORT: u16 = 2181;
 /// ZooKeeper's ports between servers: followers to leader, and elections.
 pub const ZOOKEEPER_PEER_PORTS: (u16, u16) = (2888, 3888);
@@ -23,33 +25,33 @@ pub const ZOOKEEPER_PEER_PORTS: (u16, u16) = (2888, 3888);
 pub const PGBACKREST_PORT: u16 = 8432;
 /// The agent's configuration file.
 pub(crate) const AGENT_CONFIG: &str = "/etc/pgha/agent.toml";
-/// The kernel's first watchdog, under its old name.
+/// The default watchdog device, an alias of `/dev/watchdog0`.
 pub const WATCHDOG: &str = "/dev/watchdog";
 
 /// A cluster to install.
 #[derive(Debug, Clone)]
 pub struct Cluster {
-    /// Its name.
+    /// The cluster name.
     pub name: ClusterName,
-    /// Profile of the timings of leadership.
+    /// The timing profile.
     pub profile: Profile,
     /// Whether commits wait for a standby.
     pub synchronous: Option<Synchronous>,
-    /// Whether a primary without ZooKeeper goes on while all members promise not to lead.
+    /// Failsafe mode: whether a primary keeps running without ZooKeeper while all members promise not to take over.
     pub failsafe: Option<bool>,
-    /// Major version of Postgres.
+    /// Major version of PostgreSQL.
     pub version: u16,
-    /// TCP port of Postgres.
+    /// TCP port of PostgreSQL.
     pub port: u16,
     /// Whether a primary needs the kernel watchdog.
     pub watchdog: WatchdogMode,
-    /// The kernel watchdog, on each host with a member.
+    /// The watchdog device of the database hosts.
     pub watchdog_device: String,
     /// The WAL archive.
     pub archive: Archive,
-    /// Ports of the balancer.
+    /// HAProxy's ports and settings.
     pub haproxy: Haproxy,
-    /// Who may ask the agents.
+    /// Access to the agents' REST API.
     pub rest: Rest,
     /// `postgresql.conf` settings that the user chose.
     pub parameters: BTreeMap<String, String>,
@@ -59,17 +61,17 @@ pub struct Cluster {
     pub clients: Vec<String>,
     /// Networks from which the role `postgres` may connect.
     pub superuser: Vec<String>,
-    /// Whether they come by TLS.
+    /// Whether PostgreSQL clients must use TLS.
     pub tls: Tls,
     /// The legacy access for which the inventory sets no key: an upgraded cluster keeps it, whatever the fields above say.
     pub undecided: BTreeSet<LegacyAccess>,
-    /// Packages with extensions, on every host with a member.
+    /// Extension packages for the database hosts.
     pub packages: Vec<String>,
-    /// Whether a packet filter lets in only whom the roles need.
+    /// Whether a firewall admits only the connections that the roles need.
     pub firewall: bool,
-    /// Users of the hosts, or groups with a `%` before them, that may look after the cluster with `sudo`.
+    /// OS users, or groups prefixed with `%`, that may manage the cluster with `sudo`. The rule grants nothing else.
     pub operators: Vec<String>,
-    /// Directories for tablespaces, on every host with a member.
+    /// Tablespace directories on the database hosts.
     pub tablespaces: Vec<String>,
     /// Directory for `pg_wal`, on a disk of its own.
     pub wal_dir: Option<String>,
@@ -77,24 +79,24 @@ pub struct Cluster {
     pub locales: Vec<String>,
     /// Whether members may have different versions of the C library.
     pub mixed_glibc: bool,
-    /// Databases to make, each with its owner.
+    /// The databases to create, each with its owner.
     pub databases: Vec<Database>,
     /// The hosts, in the order of the inventory.
     pub hosts: Vec<Host>,
-    /// File of known host keys.
+    /// The `known_hosts` file.
     pub known_hosts: Option<PathBuf>,
-    /// What is allowed but worth saying.
+    /// Warnings about choices that are valid but risky or ineffective.
     pub remarks: Vec<String>,
 }
 
-/// Where finished WAL goes.
+/// Where WAL is archived.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Archive {
     /// A pgBackRest repository on this host.
     Pgbackrest {
         /// Name of the host with role `archive`.
         host: String,
-        /// Full backups kept.
+        /// Number of full backups to retain.
         keep_full: u32,
         /// Whether WAL and backups are encrypted.
         encrypt: bool,
@@ -106,37 +108,37 @@ pub enum Archive {
     },
 }
 
-/// Ports of the balancer.
+/// HAProxy's ports and settings.
 #[derive(Debug, Clone)]
 pub struct Haproxy {
-    /// Always the primary.
+    /// The read-write port, which leads to the primary.
     pub port: u16,
-    /// The standbys.
+    /// The read-only port, which leads to the standbys.
     pub read_port: u16,
-    /// The statistics page.
+    /// The port of the statistics page.
     pub stats_port: u16,
-    /// The networks from which the statistics page can be seen.
+    /// Networks that may open the statistics page.
     pub stats_networks: Vec<String>,
     /// Whether the statistics page is served over HTTPS.
     pub stats_tls: bool,
     /// Whether the inventory sets `postgres.clients`; otherwise the balancer accepts every network.
     pub restricts_clients: bool,
-    /// Seconds that a session may be without traffic.
+    /// Timeout for idle sessions, in seconds.
     pub idle_timeout: Option<u32>,
-    /// Seconds that a standby may be behind and still get new readers.
+    /// The replication lag in seconds above which a standby gets no new sessions.
     pub max_read_lag: Option<u32>,
     /// How readers are distributed over the standbys.
     pub read_balance: ReadBalance,
 }
 
-/// Who may ask the agents.
+/// Access to the agents' REST API.
 #[derive(Debug, Clone)]
 pub struct Rest {
-    /// What other hosts may ask for in clear.
+    /// Which requests other hosts may send without TLS.
     pub clear: Clear,
     /// Whether clients need a certificate.
     pub verify_client: VerifyClient,
-    /// Networks from which something may be changed; none: all.
+    /// Networks that may send modifying requests; all if empty.
     pub allowlist: Vec<String>,
 }
 
@@ -162,59 +164,21 @@ pub struct Host {
     pub roles: BTreeSet<Role>,
     /// How to log in.
     pub ssh: Login,
-    /// What its member may become.
+    /// The member's tags, such as `nofailover`.
     pub tags: Tags,
-}
-
-/// How to log in to a host.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Login {
-    /// Login name.
-    pub user: String,
-    /// TCP port.
-    pub port: u16,
-    /// Private key file; the ssh-agent and `usual_keys` when absent.
-    pub key: Option<PathBuf>,
-    /// Key files that are tried where none is named.
-    pub usual_keys: Vec<PathBuf>,
-    /// Whether commands go through `sudo`.
-    pub sudo: bool,
-    /// How the host is reached.
-    pub way: Way,
-}
-
-/// How a host is reached.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub enum Way {
-    /// By a connection of its own.
-    #[default]
-    Straight,
-    /// Through other hosts, one after the other.
-    Through(Vec<Hop>),
-    /// Over the streams of a command.
-    Command(String),
-}
-
-/// A host on the way to another.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Hop {
-    /// Its address.
-    pub address: String,
-    /// How to log in to it.
-    pub login: Login,
 }
 
 /// Hosts that leave the cluster.
 #[derive(Debug, Clone, Default)]
 pub struct Leaving {
-    /// The hosts, without roles: nothing counts on them any more.
+    /// The hosts, with their roles cleared so that no configuration refers to them.
     pub hosts: Vec<Host>,
     /// Whether databases, backups and the like are removed as well.
     pub with_data: bool,
 }
 
 impl Leaving {
-    /// These hosts of a cluster.
+    /// Selects hosts of `cluster` by name.
     pub fn of(cluster: &Cluster, names: &[String], with_data: bool) -> Self {
         let named = cluster.hosts.iter().filter(|host| names.iter().any(|name| name == host.name.as_str()));
         Self { hosts: named.map(|host| Host { roles: BTreeSet::new(), ..host.clone() }).collect(), with_data }
@@ -238,6 +202,12 @@ impl Host {
     }
 }
 
+impl From<&Host> for Target {
+    fn from(host: &Host) -> Self {
+        Self { name: host.name.clone(), address: host.address.clone(), login: host.ssh.clone() }
+    }
+}
+
 /// `address:port`; an IPv6 address gets its brackets.
 pub fn endpoint(address: &str, port: u16) -> String {
     if address.contains(':') { format!("[{address}]:{port}") } else { format!("{address}:{port}") }
@@ -249,7 +219,7 @@ impl Cluster {
         self.hosts.iter().filter(move |host| host.has(role))
     }
 
-    /// The timings of leadership.
+    /// The timeouts of the timing profile.
     pub fn timing(&self) -> Timing {
         Timing::of(self.profile)
     }
@@ -259,7 +229,7 @@ impl Cluster {
         format!("/var/lib/postgresql/{}/pgha", self.version)
     }
 
-    /// The networks from which members replicate: exactly their addresses where those are numbers.
+    /// The networks from which members replicate: their exact addresses, or `samenet` if any has a host name.
     pub fn replication_networks(&self) -> Vec<String> {
         let exact: Option<Vec<String>> = self
             .with(Role::Postgres)

@@ -1,8 +1,9 @@
-//! Directories that the inventory cannot hand over to PostgreSQL.
+//! Checks whether a directory is suitable for a tablespace or for `pg_wal`.
 
 use std::path::{Component, Path};
 
-/// The installer gives a directory to `postgres` with mode 0700, which would break the host for these and their parents.
+/// The installer assigns a directory to `postgres` with mode 0700, which would break the host for these and their
+/// parents.
 const SHARED: [&str; 8] = [
     "/usr/local",
     "/var/log",
@@ -17,16 +18,17 @@ const SHARED: [&str; 8] = [
 const HIDDEN: [&str; 10] =
     ["/home", "/root", "/run/user", "/tmp", "/var/tmp", "/boot", "/dev", "/etc", "/proc", "/sys"];
 
-/// Data directories, and what a copy makes beside one.
+/// The data directory, and its siblings during a clone.
 const DATA_DIRS: [&str; 3] =
     ["/var/lib/postgresql/15/pgha", "/var/lib/postgresql/15/pgha.new", "/var/lib/postgresql/15/pgha.old"];
 
-pub(super) fn crosses_data(path: &Path) -> Option<(&'static str, &'static str)> {
-    let crosses = DATA_DIRS.iter().any(|data| path.starts_with(data) || Path::new(data).starts_with(path));
-    crosses.then_some(("overlaps the data directory", "cloning replaces the data directory: use a path outside it"))
+pub(super) fn overlaps_data_dir(path: &Path) -> Option<(&'static str, &'static str)> {
+    let overlaps = DATA_DIRS.iter().any(|data| path.starts_with(data) || Path::new(data).starts_with(path));
+    overlaps.then_some(("overlaps the data directory", "cloning replaces the data directory: use a path outside it"))
 }
 
-/// What is wrong with an absolute path, and what to do. Releases accepted these paths, so it is the preflight that judges them.
+/// Why an absolute path is unsuitable, and what to do. Earlier releases accepted these paths, so the preflight checks
+/// them instead of the validation.
 pub(crate) fn unfit(path: &Path) -> Option<(&'static str, &'static str)> {
     if path.components().any(|part| part == Component::ParentDir) {
         Some(("contains `..`", "systemd ignores such paths: write it without `..`"))
@@ -35,6 +37,6 @@ pub(crate) fn unfit(path: &Path) -> Option<(&'static str, &'static str)> {
     } else if HIDDEN.iter().any(|hidden| path.starts_with(hidden)) {
         Some(("is not available to the agent's systemd unit", "use a directory below /srv, /mnt or /var/lib"))
     } else {
-        crosses_data(path)
+        overlaps_data_dir(path)
     }
 }

@@ -1,15 +1,17 @@
-//! One line per host on a terminal: what it is doing, and for how long.
+//! Progress bars for a terminal: one line per host, with its current step and the elapsed time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 
-use super::reader::{self, Show, closing};
-use crate::output::event::Event;
+use super::event::Event;
+use super::sink::Sink;
+use super::{measurements, status, summary};
 
-/// Between two pictures.
+/// The interval between redraws.
 const TICK: Duration = Duration::from_millis(100);
+const TEMPLATE: &str = "{spinner} {prefix} [{elapsed:>4}] {wide_msg}";
 
 pub(super) struct Bars {
     all: MultiProgress,
@@ -20,8 +22,8 @@ impl Bars {
     pub(super) fn new(hosts: &[String]) -> Self {
         let all = MultiProgress::new();
         let width = hosts.iter().map(String::len).max().unwrap_or(0);
-        // The template is a constant that its own test reads; the default is as good a line.
-        let style = ProgressStyle::with_template("{spinner} {prefix} [{elapsed:>4}] {wide_msg}")
+        // A test checks the template.
+        let style = ProgressStyle::with_template(TEMPLATE)
             .unwrap_or_else(|_wrong| ProgressStyle::default_spinner())
             .tick_strings(&["⠋", "⠙", "⠹", "⠸", "⠼", "⠴", "⠦", "⠧", "✓"]);
         let hosts = hosts
@@ -44,22 +46,22 @@ impl Bars {
     }
 
     fn print(&self, text: &str) {
-        // Nobody reads any more: the run goes on all the same.
+        // A closed output must not stop the run.
         let _closed = self.all.println(text);
     }
 }
 
-impl Show for Bars {
-    fn hush(&mut self, quiet: bool) {
+impl Sink for Bars {
+    fn suspend(&mut self, suspended: bool) {
         for bar in self.hosts.values() {
-            if quiet {
+            if suspended {
                 bar.disable_steady_tick();
             } else {
                 bar.enable_steady_tick(TICK);
             }
         }
-        if quiet {
-            // Nobody reads any more: then nobody answers either.
+        if suspended {
+            // If the terminal is closed, the prompt fails by itself.
             let _closed = self.all.clear();
         }
     }
@@ -69,12 +71,14 @@ impl Show for Bars {
             Event::Remark { text } => self.print(&format!("note: {text}")),
             Event::Connecting { host, address } => self.set(host, format!("connecting to {address}")),
             Event::Gathered { host } => self.set(host, "inspected".to_owned()),
-            Event::Measured { host, figures } => self.print(&reader::figures(host, figures)),
-            Event::Status { .. } => {
+            Event::Measured { host, figures } => {
+                self.print(&format!("measured: {}", measurements::render(host, figures)));
+            }
+            Event::Status { hosts, measured, last_backup, runs } => {
                 for bar in self.hosts.values() {
                     bar.finish_and_clear();
                 }
-                self.print(&reader::status(event));
+                self.print(&status::render(hosts, measured.as_ref(), last_backup.as_deref(), runs));
             }
             Event::Planned { text, .. } => self.print(text.trim_end()),
             Event::Started { .. } | Event::StageStarted { .. } | Event::PhaseStarted { .. } => {}
@@ -107,7 +111,7 @@ impl Show for Bars {
                 for bar in self.hosts.values() {
                     bar.finish_and_clear();
                 }
-                self.print(&closing(*changes, *milliseconds, next));
+                self.print(&summary::render(*changes, *milliseconds, next));
             }
         }
     }
@@ -118,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_line_is_well_formed() {
-        assert!(ProgressStyle::with_template("{spinner} {prefix} [{elapsed:>4}] {wide_msg}").is_ok());
+    fn the_template_is_valid() {
+        assert!(ProgressStyle::with_template(TEMPLATE).is_ok());
     }
 }

@@ -1,74 +1,72 @@
-//! What happens during a run, as one stream; [`crate::output`] turns it into lines, bars or JSON.
+//! The events of a run, as plain data. Their variant and field names are the released format of `--json`.
 
 use std::path::Path;
 
 use serde::Serialize;
 
-use crate::commands::measurements::{Figures, Survey};
-use crate::commands::status::HostStatus;
-use crate::engine::plan::Plan;
-use crate::host::run_log::Past;
+use super::measurements::{Figures, Survey};
+use super::status::{HostStatus, Past};
 
-/// Something that happened.
+/// One event of a run.
 #[derive(Debug, Clone, Serialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub enum Event {
-    /// A run begins. The first event of all.
+    /// A run starts. Always the first event.
     Started {
-        /// Version of the form of events: a greater one may lack fields that this one has.
+        /// Version of the event format. A later version may lack fields of this one.
         schema: u32,
         /// Version of `pgha-install`.
         version: &'static str,
-        /// The inventory.
+        /// Path of the inventory.
         inventory: String,
     },
-    /// Worth saying; about one host or about all.
+    /// A note or warning for the operator.
     Remark {
-        /// What.
+        /// The message.
         text: String,
     },
-    /// The installer begins to talk to a host.
+    /// The installer connects to a host.
     Connecting {
         /// The host.
         host: String,
         /// Its address.
         address: String,
     },
-    /// All facts of a host are known.
+    /// The facts of a host have been gathered.
     Gathered {
         /// The host.
         host: String,
     },
-    /// What a host has measured.
+    /// A host has finished the measurements of `check`.
     Measured {
         /// The host.
         host: String,
-        /// What came of it.
+        /// The results.
         figures: Figures,
     },
-    /// How the hosts are.
+    /// The report of `status`.
     Status {
-        /// Each of them.
+        /// The state of each host.
         hosts: Vec<HostStatus>,
-        /// What was measured last.
+        /// The results of the latest `check`.
         measured: Option<Survey>,
-        /// When the newest backup was begun, by the clock of the archive's host.
+        /// When the latest backup started, by the clock of the archive host.
         last_backup: Option<String>,
-        /// The last runs that have changed something, the newest first.
+        /// The latest runs that made changes, newest first.
         runs: Vec<Past>,
     },
-    /// What is to be done.
+    /// The plan is ready.
     Planned {
-        /// How many changes.
+        /// The number of changes.
         changes: usize,
-        /// The plan as people read it.
+        /// The plan as text.
         text: String,
-        /// The same for programs.
-        plan: Plan,
+        /// The plan as JSON.
+        plan: serde_json::Value,
     },
-    /// A part of the run begins.
+    /// A stage of the run starts.
     StageStarted {
-        /// What it is about.
+        /// The title of the stage.
         stage: String,
     },
     /// The previous name of [`Self::StageStarted`]. The JSON output repeats the five installation phases under it, for scripts
@@ -84,16 +82,16 @@ pub enum Event {
         /// The step.
         step: String,
     },
-    /// A step cannot go on yet.
+    /// A step is waiting.
     StepWaits {
         /// The host.
         host: String,
         /// The step.
         step: String,
-        /// What for, or what is seen meanwhile.
+        /// What it is waiting for, or the current state.
         why: String,
     },
-    /// A host has done a step.
+    /// A host has finished a step.
     StepDone {
         /// The host.
         host: String,
@@ -104,7 +102,7 @@ pub enum Event {
     },
     /// All hosts wait for something.
     Waiting {
-        /// For what.
+        /// What they are waiting for.
         what: String,
     },
     /// Something failed.
@@ -114,18 +112,18 @@ pub enum Event {
         /// The host.
         host: String,
     },
-    /// Something that was checked at the end.
+    /// A post-install check has passed.
     Verified {
-        /// What holds.
+        /// What was checked.
         what: String,
     },
-    /// The run is over and all is well.
+    /// The run has succeeded.
     Finished {
         /// Changes made.
         changes: usize,
         /// How long the run took.
         milliseconds: u64,
-        /// How to go on.
+        /// The next steps for the operator.
         next: Vec<String>,
     },
 }
@@ -135,14 +133,20 @@ impl Event {
     pub fn started(inventory: &Path) -> Self {
         Self::Started { schema: 1, version: env!("CARGO_PKG_VERSION"), inventory: inventory.display().to_string() }
     }
+
+    /// The event for a plan, which it carries both as text and as JSON.
+    pub fn planned(changes: usize, plan: &(impl std::fmt::Display + Serialize)) -> Self {
+        // Conversion fails only for maps with compound keys, which a plan does not have.
+        Self::Planned { changes, text: plan.to_string(), plan: serde_json::to_value(plan).unwrap_or_default() }
+    }
 }
 
 /// A failure: where, doing what, why, and what to try.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Failure {
-    /// The host, where it is about one.
+    /// The host, if the failure concerns one.
     pub host: Option<String>,
-    /// What was being done.
+    /// The step that failed.
     pub step: String,
     /// Why it failed.
     pub cause: String,

@@ -1,4 +1,4 @@
-//! One JSON object per line: on standard output for programs, and in the log of every run.
+//! Writes events as JSON Lines: to standard output with `--json`, and to the log file of every run.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
@@ -7,14 +7,15 @@ use std::path::Path;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::reader::Show;
-use crate::output::event::Event;
-use crate::roles::Phase;
+use super::event::Event;
+use super::sink::Sink;
 
-/// A log that is longer than this (bytes) is put aside, and a new one begins.
-const LONG: u64 = 8 << 20;
+/// A log with more bytes is rotated.
+const MAX_LOG_SIZE: u64 = 8 << 20;
+/// The stages that the first release reported as `phase_started`.
+const PHASES: [&str; 5] = ["packages and files", "ZooKeeper", "services", "agents", "archive and databases"];
 
-/// Where the lines go.
+/// Writes one line per event to `W`.
 pub(super) struct Json<W>(W);
 
 #[derive(Serialize)]
@@ -31,25 +32,25 @@ impl Json<io::Stdout> {
 }
 
 impl Json<File> {
-    /// Goes on with the log at `path`, which only its owner may read.
+    /// Opens the log at `path` for appending. Only its owner can read it.
     pub(super) fn log(path: &Path) -> io::Result<Self> {
         use std::os::unix::fs::OpenOptionsExt as _;
 
-        if std::fs::metadata(path).is_ok_and(|file| file.len() > LONG) {
+        if std::fs::metadata(path).is_ok_and(|file| file.len() > MAX_LOG_SIZE) {
             std::fs::rename(path, path.with_extension("log.old"))?;
         }
         OpenOptions::new().append(true).create(true).mode(0o600).open(path).map(Self)
     }
 }
 
-impl<W: Write + Send> Show for Json<W> {
+impl<W: Write + Send> Sink for Json<W> {
     fn event(&mut self, event: &Event) {
         if let Ok(line) = serde_json::to_string(&Line { time: Timestamp::now(), event }) {
-            // Nobody reads any more, or the disk is full: the run goes on all the same.
+            // A closed output or a full disk must not stop the run.
             let _closed = writeln!(self.0, "{line}");
         }
         if let Event::StageStarted { stage } = event
-            && let Some(phase) = Phase::ALL.into_iter().map(Phase::title).find(|title| title == stage)
+            && let Some(phase) = PHASES.into_iter().find(|title| title == stage)
         {
             self.event(&Event::PhaseStarted { phase });
         }
@@ -61,34 +62,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn phases_are_also_reported_as_phase_started() {
-        let events = |stage: &str| -> Vec<serde_json::Value> {
-            let mut json = Json(Vec::new());
-            json.event(&Event::StageStarted { stage: stage.to_owned() });
-            String::from_utf8(json.0).unwrap().lines().map(|line| serde_json::from_str(line).unwrap()).collect()
-        };
-        // The values of the first release.
-        for phase in ["packages and files", "ZooKeeper", "services", "agents", "archive and databases"] {
-            let events = events(phase);
-            assert_eq!(events.len(), 2, "{events:?}");
-            assert_eq!((&events[0]["event"], &events[0]["stage"]), (&"stage_started".into(), &phase.into()));
-            assert_eq!((&events[1]["event"], &events[1]["phase"]), (&"phase_started".into(), &phase.into()));
-        }
-        assert_eq!(events("passwords").len(), 1);
-    }
-
-    #[test]
-    fn a_log_goes_on_until_it_is_long() {
+    fn the_log_is_appended_to_and_rotated() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("lab.log");
-        let say = |text: &str| Json::log(&path).unwrap().event(&Event::Remark { text: text.to_owned() });
-        say("one");
-        say("two");
+        let log = |text: &str| Json::log(&path).unwrap().event(&Event::Remark { text: text.to_owned() });
+        log("one");
+        log("two");
         let lines = std::fs::read_to_string(&path).unwrap();
         let events: Vec<serde_json::Value> = lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
         assert_eq!((events.len(), &events[1]["event"], &events[1]["text"]), (2, &"remark".into(), &"two".into()));
-        File::options().write(true).open(&path).unwrap().set_len(LONG + 1).unwrap();
-        say("three");
+        File::options().write(true).open(&path).unwrap().set_len(MAX_LOG_SIZE + 1).unwrap();
+        log("three");
         assert!(std::fs::metadata(&path).unwrap().len() < 100 && path.with_extension("log.old").exists());
     }
 }

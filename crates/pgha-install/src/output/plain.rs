@@ -1,10 +1,11 @@
-//! Plain lines, for logs and pipes.
+//! Prints events as plain lines, for logs and pipes.
 
 use std::io::Write as _;
 use std::time::Instant;
 
-use super::reader::{self, Show, closing};
-use crate::output::event::Event;
+use super::event::Event;
+use super::sink::Sink;
+use super::{measurements, status, summary};
 
 pub(super) struct Plain {
     started: Instant,
@@ -16,13 +17,15 @@ impl Default for Plain {
     }
 }
 
-impl Show for Plain {
+impl Sink for Plain {
     fn event(&mut self, event: &Event) {
         let seconds = self.started.elapsed().as_secs_f32();
         let line = match event {
             Event::Remark { text } => format!("note: {text}"),
-            Event::Measured { host, figures } => reader::figures(host, figures),
-            Event::Status { .. } => reader::status(event),
+            Event::Measured { host, figures } => format!("measured: {}", measurements::render(host, figures)),
+            Event::Status { hosts, measured, last_backup, runs } => {
+                status::render(hosts, measured.as_ref(), last_backup.as_deref(), runs)
+            }
             Event::Planned { text, .. } => text.trim_end().to_owned(),
             Event::StageStarted { stage } => format!("[{seconds:6.1}s] == {stage}"),
             Event::StepDone { host, step, milliseconds } => {
@@ -35,7 +38,7 @@ impl Show for Plain {
                 return;
             }
             Event::Verified { what } => format!("[{seconds:6.1}s] verified: {what}"),
-            Event::Finished { changes, milliseconds, next } => closing(*changes, *milliseconds, next),
+            Event::Finished { changes, milliseconds, next } => summary::render(*changes, *milliseconds, next),
             Event::Started { .. }
             | Event::Connecting { .. }
             | Event::Gathered { .. }
@@ -43,7 +46,7 @@ impl Show for Plain {
             | Event::StepStarted { .. }
             | Event::HostDone { .. } => return,
         };
-        // Nobody reads any more: the run goes on all the same.
+        // A closed output must not stop the run.
         let _closed = writeln!(std::io::stdout(), "{line}");
     }
 }

@@ -1,9 +1,10 @@
-//! Things that only a script brings about, guarded by a fact that says whether it is needed.
+//! A shell command as a resource, with a condition on the facts that decides whether it runs.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Before, Change, ChangeKind, Resource};
+use super::change::{Change, ChangeKind};
+use super::interface::{Before, Resource};
 use crate::host::facts::{Facts, Probes};
 use crate::host::operation::Operation;
 
@@ -28,7 +29,7 @@ impl std::fmt::Debug for Command {
 }
 
 impl Command {
-    /// A script that runs when `needed` says so, from facts and from what changed before.
+    /// A script that runs if `needed` returns true for the facts and the preceding changes.
     pub fn new(
         id: &'static str,
         summary: impl Into<String>,
@@ -46,21 +47,21 @@ impl Command {
         }
     }
 
-    /// Files that the guard looks at.
+    /// Files whose facts the condition reads.
     #[must_use]
     pub fn looks_at(mut self, files: impl IntoIterator<Item = impl Into<String>>) -> Self {
         self.files.extend(files.into_iter().map(Into::into));
         self
     }
 
-    /// A unit that the guard looks at, and whose journal explains a failure.
+    /// A unit whose facts the condition reads, and whose journal explains a failure.
     #[must_use]
     pub fn unit(mut self, unit: &str) -> Self {
         self.units.push(unit.to_owned());
         self
     }
 
-    /// How long it may be silent.
+    /// How long the script may be unresponsive.
     #[must_use]
     pub fn patience(mut self, patience: Duration) -> Self {
         self.patience = patience;

@@ -1,10 +1,14 @@
 //! Files and directories: content, mode and owner. Files are replaced as a whole, never edited in place.
 
-use super::{Before, Change, ChangeKind, Danger, Resource};
+use super::change::{Change, ChangeKind, Danger};
+use super::diff;
+use super::interface::{Before, Resource};
 use crate::host::content::Content;
 use crate::host::facts::{Facts, FileFact, Probes};
 use crate::host::operation::{Access, Operation, WriteFile};
-use crate::resource::diff;
+
+/// Every file that pgha writes contains these words. A file without them belongs to the operator.
+pub const MARK: &str = "Managed by pgha-install";
 
 /// A file.
 #[derive(Debug, Clone)]
@@ -20,7 +24,7 @@ pub struct File {
 }
 
 impl File {
-    /// A text that everybody may read, owned by root.
+    /// A world-readable text file, owned by root.
     pub fn public(path: impl Into<String>, text: impl Into<String>) -> Self {
         let text: String = text.into();
         Self {
@@ -35,7 +39,7 @@ impl File {
         }
     }
 
-    /// A program.
+    /// An executable, owned by root.
     pub fn program(path: impl Into<String>, content: Content) -> Self {
         Self { content, access: Access::new(0o755, "root", "root"), shown: false, ..Self::public(path, "") }
     }
@@ -47,57 +51,58 @@ impl File {
         self
     }
 
-    /// Keeps the text out of plans: it is secret, or nothing that people read.
+    /// Keeps the content out of plans, because it is secret or not readable text.
     #[must_use]
     pub fn unshown(mut self) -> Self {
         self.shown = false;
         self
     }
 
-    /// Keeps the end of lines that begin so out of plans.
+    /// In plans, hides the rest of each line that starts with `prefix`.
     #[must_use]
-    pub fn hides(mut self, beginning: &'static str) -> Self {
-        self.hidden = Some(beginning);
+    pub fn hides(mut self, prefix: &'static str) -> Self {
+        self.hidden = Some(prefix);
         self
     }
 
-    /// A text as a plan may have it.
-    fn showable(&self, text: &str) -> String {
-        let Some(beginning) = self.hidden else { return text.to_owned() };
-        let line = |line: &str| if line.starts_with(beginning) { format!("{beginning}…") } else { line.to_owned() };
+    /// The text with those lines redacted.
+    fn redacted(&self, text: &str) -> String {
+        let Some(prefix) = self.hidden else { return text.to_owned() };
+        let line = |line: &str| if line.starts_with(prefix) { format!("{prefix}…") } else { line.to_owned() };
         text.lines().map(|text| line(text) + "\n").collect()
     }
 
-    /// Runs a command on the new file (`"$new"`) before it takes the place of the old one.
+    /// Validates the new file (`"$new"`) with a command before it replaces the old one.
     #[must_use]
     pub fn checked_by(mut self, command: &str) -> Self {
         self.check = Some(command.to_owned());
         self
     }
 
-    /// The file comes with this package: another text than the package's own is somebody's work and is kept aside.
+    /// Declares the file a conffile of `package`. If an operator has modified it, it is backed up before it is
+    /// replaced.
     #[must_use]
     pub fn replaces_conffile_of(mut self, package: &str) -> Self {
         self.package = Some(package.to_owned());
         self
     }
 
-    /// What the new text does to the cluster's users, if they should be asked first.
+    /// How the new content affects clients, if the operator must confirm that.
     #[must_use]
     pub fn disturbs(mut self, how: Option<String>) -> Self {
         self.disturbance = how;
         self
     }
 
-    fn foreign(&self, facts: &Facts) -> bool {
-        let Some(there) = facts.files.get(&self.path) else {
+    fn is_foreign(&self, facts: &Facts) -> bool {
+        let Some(actual) = facts.files.get(&self.path) else {
             return false;
         };
-        let ours = there.text.as_ref().is_some_and(|text| text.contains(crate::roles::templates::MARK));
+        let ours = actual.text.as_ref().is_some_and(|text| text.contains(MARK));
         self.package.is_some() && !ours && !facts.pristine.contains(&self.path)
     }
 
-    fn written(&self, keep_old: bool) -> Operation {
+    fn write_operation(&self, keep_old: bool) -> Operation {
         Operation::WriteFile(WriteFile {
             path: self.path.clone(),
             content: self.content.clone(),
@@ -108,15 +113,15 @@ impl File {
     }
 }
 
-/// Lines that tell how the rights differ.
-fn rights(there: &FileFact, wanted: &Access) -> Vec<String> {
+/// The diff of mode and owner.
+fn access_diff(actual: &FileFact, wanted: &Access) -> Vec<String> {
     let Access { mode, owner, group } = wanted;
     let mut lines = Vec::new();
-    if there.mode != *mode {
-        lines.extend([format!("-mode {:04o}", there.mode), format!("+mode {mode:04o}")]);
+    if actual.mode != *mode {
+        lines.extend([format!("-mode {:04o}", actual.mode), format!("+mode {mode:04o}")]);
     }
-    if (&there.owner, &there.group) != (owner, group) {
-        lines.extend([format!("-owner {}:{}", there.owner, there.group), format!("+owner {owner}:{group}")]);
+    if (&actual.owner, &actual.group) != (owner, group) {
+        lines.extend([format!("-owner {}:{}", actual.owner, actual.group), format!("+owner {owner}:{group}")]);
     }
     lines
 }
@@ -136,7 +141,7 @@ impl Resource for File {
             probes.shown.insert(self.path.clone());
         }
         if let Some(package) = &self.package {
-            // The owner of the text must be known even where the text may not be shown.
+            // The content is needed to look for `MARK`, even if plans do not show it.
             probes.shown.insert(self.path.clone());
             probes.conffiles.insert(format!("{package}:{}", self.path));
         }
@@ -144,27 +149,31 @@ impl Resource for File {
 
     fn diff(&self, facts: &Facts, _before: &Before) -> Option<Change> {
         let disturbance = self.disturbance.clone().map(Danger::Disturbance);
-        let Some(there) = facts.files.get(&self.path) else {
-            return Some(Change::new(ChangeKind::Create, self.written(false)).endangers(disturbance));
+        let Some(actual) = facts.files.get(&self.path) else {
+            return Some(Change::new(ChangeKind::Create, self.write_operation(false)).endangers(disturbance));
         };
-        let same_text = there.sum == self.content.sum() && there.target.is_none();
-        let mut detail = rights(there, &self.access);
+        let same_text = actual.sum == self.content.sum() && actual.target.is_none();
+        let mut detail = access_diff(actual, &self.access);
         if same_text && detail.is_empty() {
             return None;
         }
         if !same_text && self.shown {
             let text = String::from_utf8_lossy(self.content.bytes());
-            let before = self.showable(there.text.as_deref().unwrap_or(""));
-            detail.extend(diff::lines(&before, &self.showable(&text)));
+            let before = self.redacted(actual.text.as_deref().unwrap_or(""));
+            detail.extend(diff::lines(&before, &self.redacted(&text)));
         }
-        let foreign = self.foreign(facts);
+        let foreign = self.is_foreign(facts);
         let danger = foreign.then(|| {
             Danger::Loss(format!(
                 "{} was not written by pgha; it will be replaced and saved as {0}.before-pgha",
                 self.path
             ))
         });
-        Some(Change::new(ChangeKind::Update, self.written(foreign)).detailed(detail).endangers(danger.or(disturbance)))
+        Some(
+            Change::new(ChangeKind::Update, self.write_operation(foreign))
+                .detailed(detail)
+                .endangers(danger.or(disturbance)),
+        )
     }
 }
 
@@ -193,10 +202,10 @@ impl Resource for Directory {
 
     fn diff(&self, facts: &Facts, _before: &Before) -> Option<Change> {
         let made = || Operation::MakeDirectory { path: self.path.clone(), access: self.access.clone() };
-        let Some(there) = facts.files.get(&self.path) else {
+        let Some(actual) = facts.files.get(&self.path) else {
             return Some(Change::new(ChangeKind::Create, made()));
         };
-        let detail = rights(there, &self.access);
+        let detail = access_diff(actual, &self.access);
         (!detail.is_empty()).then(|| Change::new(ChangeKind::Update, made()).detailed(detail))
     }
 }
@@ -211,7 +220,7 @@ mod tests {
         facts
     }
 
-    fn there(text: &str) -> FileFact {
+    fn actual(text: &str) -> FileFact {
         FileFact {
             kind: "regular file".to_owned(),
             mode: 0o644,
@@ -224,15 +233,15 @@ mod tests {
     }
 
     #[test]
-    fn a_file_as_wanted_is_no_difference() {
+    fn a_matching_file_needs_no_change() {
         let file = File::public("/etc/a", "x\n");
-        assert!(file.diff(&facts_with("/etc/a", there("x\n")), &Before::default()).is_none());
+        assert!(file.diff(&facts_with("/etc/a", actual("x\n")), &Before::default()).is_none());
     }
 
     #[test]
     fn text_mode_and_owner_count() {
         let file = File::public("/etc/a", "x\ny\n");
-        let mut fact = there("x\nz\n");
+        let mut fact = actual("x\nz\n");
         fact.mode = 0o600;
         let change = file.diff(&facts_with("/etc/a", fact), &Before::default()).unwrap();
         assert_eq!(change.detail, ["-mode 0600", "+mode 0644", " x", "-z", "+y"]);
@@ -242,15 +251,15 @@ mod tests {
     #[test]
     fn secrets_are_not_shown() {
         let file = File::public("/etc/a", "hunter2\n").unshown();
-        let change = file.diff(&facts_with("/etc/a", there("old")), &Before::default()).unwrap();
+        let change = file.diff(&facts_with("/etc/a", actual("old")), &Before::default()).unwrap();
         assert!(change.detail.is_empty());
         assert!(!serde_json::to_string(&change).unwrap().contains("hunter2"));
     }
 
     #[test]
-    fn somebodys_work_is_kept_aside() {
+    fn an_operators_file_is_backed_up() {
         let file = File::public("/etc/haproxy/haproxy.cfg", "new").replaces_conffile_of("haproxy");
-        let mut facts = facts_with("/etc/haproxy/haproxy.cfg", there("by hand"));
+        let mut facts = facts_with("/etc/haproxy/haproxy.cfg", actual("by hand"));
         let change = file.diff(&facts, &Before::default()).unwrap();
         assert!(
             change.danger.is_some()

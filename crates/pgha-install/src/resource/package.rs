@@ -1,8 +1,9 @@
-//! Packages of the distribution.
+//! Distribution packages, installed with apt.
 
 use std::collections::BTreeSet;
 
-use super::{Before, Change, ChangeKind, Resource};
+use super::change::{Change, ChangeKind};
+use super::interface::{Before, Resource};
 use crate::host::facts::{Facts, Probes};
 use crate::host::operation::Operation;
 

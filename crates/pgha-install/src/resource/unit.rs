@@ -1,8 +1,9 @@
-//! systemd units: out of the way, enabled, running, and running with their newest inputs.
+//! systemd units: masked, or enabled and running with the current version of their input files.
 
 use std::collections::BTreeMap;
 
-use super::{Before, Change, ChangeKind, Danger, Resource};
+use super::change::{Change, ChangeKind, Danger};
+use super::interface::{Before, Resource};
 use crate::host::facts::{Facts, Probes};
 use crate::host::operation::{Operation, Verb};
 use crate::host::script;
@@ -26,14 +27,14 @@ impl Resource for Mask {
         if there.is_some_and(|there| there.target.as_deref() == Some("/dev/null")) {
             return None;
         }
-        // A unit that only starts others is active when it has done so.
+        // A unit that only starts others remains active after it has exited.
         let works = facts.runs(self.0) && facts.units.get(self.0).is_some_and(|unit| unit.sub != "exited");
         let danger = works.then(|| Danger::Loss(format!("{} is running and will be stopped and disabled", self.0)));
         Some(Change::new(ChangeKind::Create, Operation::MaskUnit { unit: self.0.to_owned() }).endangers(danger))
     }
 }
 
-/// systemd reads its files again after one of them changed.
+/// Runs `systemctl daemon-reload` after a unit file has changed.
 #[derive(Debug, Clone, Default)]
 pub struct DaemonReload;
 
@@ -75,42 +76,42 @@ impl Unit {
         }
     }
 
-    /// Restarts it when one of these files is another than at its start.
+    /// Restarts the unit if one of these files has changed since it started.
     #[must_use]
     pub fn restart_on(mut self, paths: impl IntoIterator<Item = impl Into<String>>) -> Self {
         self.restart_on.extend(paths.into_iter().map(Into::into));
         self
     }
 
-    /// Restarts it when a part of a file is another than at its start: what the part is called, and a digest of it.
+    /// Restarts the unit if a part of a file, given by a name and a digest, has changed since it started.
     #[must_use]
     pub fn restart_on_part(mut self, name: impl Into<String>, digest: impl Into<String>) -> Self {
         self.restart_on_parts.insert(name.into(), digest.into());
         self
     }
 
-    /// Restarts it for a reason that no file tells.
+    /// Restarts the unit for a reason other than a changed file.
     #[must_use]
     pub fn restart_because(mut self, why: Option<&str>) -> Self {
         self.restart_because = why.map(str::to_owned);
         self
     }
 
-    /// Reloads it when one of these files is another than when it last read them.
+    /// Reloads the unit if one of these files has changed since it last read them.
     #[must_use]
     pub fn reload_on(mut self, paths: impl IntoIterator<Item = impl Into<String>>) -> Self {
         self.reload_on.extend(paths.into_iter().map(Into::into));
         self
     }
 
-    /// What a restart does to people who use the cluster.
+    /// How a restart affects clients.
     #[must_use]
     pub fn restart_hurts(mut self, how: impl Into<String>) -> Self {
         self.danger = Some(how.into());
         self
     }
 
-    /// The files that it reads and that the installer writes, each with its checksum.
+    /// The unit's input files that the installer manages, each with its checksum.
     fn inputs(&self, before: &Before) -> BTreeMap<String, String> {
         let files = self.restart_on.iter().chain(&self.reload_on);
         let files = files.filter_map(|path| Some((path.clone(), before.digests.get(&format!("file {path}"))?.clone())));
@@ -169,7 +170,8 @@ mod tests {
     use super::*;
     use crate::host::facts::{FileFact, UnitFact};
 
-    /// What is planned for a unit that runs, was started with `known`, and is to have `a` as its input, which may change in this run.
+    /// The change for a running unit that was started with checksum `known` of `/etc/a`. `changes`: this run writes
+    /// that file.
     fn diff(unit: &Unit, known: Option<&str>, changes: bool) -> Option<String> {
         let mut facts = Facts::default();
         let running = UnitFact { active: "active".to_owned(), file: "enabled".to_owned(), ..UnitFact::default() };
@@ -186,20 +188,24 @@ mod tests {
     }
 
     #[test]
-    fn a_unit_restarts_only_for_other_inputs_than_at_its_start() {
+    fn a_unit_restarts_only_if_its_inputs_changed_since_it_started() {
         let unit = Unit::new("a.service").restart_on(["/etc/a"]);
         let restart = Some("restart a.service".to_owned());
         assert_eq!(diff(&unit, Some("new"), false), None);
-        assert_eq!(diff(&unit, Some("old"), false), restart, "a run was broken off before the restart");
-        assert_eq!(diff(&unit, Some("new"), true), restart, "somebody has changed the file, and perhaps restarted it");
+        assert_eq!(diff(&unit, Some("old"), false), restart, "a run was interrupted before the restart");
+        assert_eq!(
+            diff(&unit, Some("new"), true),
+            restart,
+            "an operator edited the file and may have restarted the unit"
+        );
         assert_eq!(diff(&unit, None, false), restart);
-        assert_eq!(diff(&Unit::new("a.service"), Some("old"), false), restart, "it reads that file no more");
+        assert_eq!(diff(&Unit::new("a.service"), Some("old"), false), restart, "the unit no longer reads that file");
         let stopped = unit.diff(&Facts::default(), &Before::default()).unwrap();
         assert_eq!(stopped.summary, "start a.service");
     }
 
     #[test]
-    fn a_part_of_a_file_restarts_what_others_reload() {
+    fn one_part_of_a_file_can_require_a_restart() {
         let unit = |part: &str| Unit::new("a.service").reload_on(["/etc/a"]).restart_on_part("/etc/a, its head", part);
         let mut facts = Facts::default();
         let running = UnitFact { active: "active".to_owned(), file: "enabled".to_owned(), ..UnitFact::default() };
@@ -216,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reload_is_enough_where_it_is_said_to_be() {
+    fn a_file_in_reload_on_causes_only_a_reload() {
         let unit = Unit::new("a.service").reload_on(["/etc/a"]);
         assert_eq!(diff(&unit, Some("old"), false), Some("reload a.service".to_owned()));
         assert_eq!(diff(&unit, Some("new"), false), None);

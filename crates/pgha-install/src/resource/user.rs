@@ -1,6 +1,7 @@
-//! System users that no package makes for us.
+//! System users that no package creates.
 
-use super::{Before, Change, ChangeKind, Resource};
+use super::change::{Change, ChangeKind};
+use super::interface::{Before, Resource};
 use crate::host::facts::{Facts, Probes};
 use crate::host::operation::Operation;
 
@@ -9,7 +10,7 @@ use crate::host::operation::Operation;
 pub struct SystemUser {
     /// Name of user and group.
     pub name: &'static str,
-    /// Home directory; not made.
+    /// The home directory, which is not created.
     pub home: &'static str,
 }
 

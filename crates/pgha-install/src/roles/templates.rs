@@ -3,8 +3,7 @@
 use serde::Serialize;
 use tera::{Context, Kwargs, State, Tera};
 
-/// Every file of ours holds these words; a file without them is somebody's own.
-pub const MARK: &str = "Managed by pgha-install";
+pub use crate::resource::MARK;
 
 const TEMPLATES: &[(&str, &str)] = &[
     ("agent.toml", include_str!("../../templates/agent.toml.tera")),

@@ -1,4 +1,4 @@
-//! Proves who we are: the key file of the inventory, or the ssh-agent and the usual key files.
+//! Public key authentication: with the inventory's key file, or else with the ssh-agent and the default key files.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -8,13 +8,14 @@ use russh::keys::agent::AgentIdentity;
 use russh::keys::agent::client::AgentClient;
 use russh::keys::{HashAlg, PrivateKeyWithHashAlg, load_secret_key};
 
+use super::error::SshError;
 use super::keyring::Keyring;
-use crate::inventory::model::Login;
+use super::target::Login;
 
-/// Logs in; on refusal tells what was tried.
+/// Logs in. The error lists the keys that were tried.
 pub(super) async fn log_in<H>(handle: &mut Handle<H>, login: &Login, keyring: &Keyring) -> Result<(), String>
 where
-    H: Handler<Error = super::SshError> + 'static,
+    H: Handler<Error = SshError> + 'static,
 {
     let hash = handle.best_supported_rsa_hash().await.map_err(|error| error.to_string())?.flatten();
     let mut tried = Vec::new();
@@ -27,7 +28,7 @@ where
         if try_agent(handle, login, hash, &mut tried).await {
             return Ok(());
         }
-        for path in &login.usual_keys {
+        for path in &login.default_keys {
             match try_file(handle, login, path, hash, keyring).await {
                 Ok(true) => return Ok(()),
                 Ok(false) => tried.push(path.display().to_string()),
@@ -50,7 +51,7 @@ async fn try_file<H>(
     keyring: &Keyring,
 ) -> Result<bool, String>
 where
-    H: Handler<Error = super::SshError> + 'static,
+    H: Handler<Error = SshError> + 'static,
 {
     let unusable = |error: russh::keys::Error| format!("cannot use the key {}: {error}", path.display());
     let key = match load_secret_key(path, None) {
@@ -72,7 +73,7 @@ where
 
 async fn try_agent<H>(handle: &mut Handle<H>, login: &Login, hash: Option<HashAlg>, tried: &mut Vec<String>) -> bool
 where
-    H: Handler<Error = super::SshError> + 'static,
+    H: Handler<Error = SshError> + 'static,
 {
     let Ok(mut agent) = AgentClient::connect_env().await else {
         return false;

@@ -1,4 +1,4 @@
-//! SSH over a stream: with the right host, and logged in.
+//! The SSH handshake: verifies the host key and logs in.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -14,22 +14,21 @@ use super::auth;
 use super::error::SshError;
 use super::keyring::Keyring;
 use super::known_hosts::{self, KnownHosts, Verdict};
-use crate::inventory::model::Login;
+use super::target::Login;
 
-/// How long a host may take to begin with SSH.
-const SPEAK: Duration = Duration::from_secs(15);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Which host keys are good.
+/// The policy for host keys.
 #[derive(Debug, Clone)]
 pub struct Trust {
-    /// The file that recorded keys come from and accepted ones go to.
+    /// The `known_hosts` file.
     pub file: PathBuf,
-    /// Whether a key that the file does not know is accepted and recorded.
+    /// Whether the key of an unknown host is accepted and added to the file.
     pub accept_unknown: bool,
 }
 
 /// Checks the host's key.
-pub(super) struct Keys {
+pub(super) struct HostKeyVerifier {
     trust: Trust,
     known: KnownHosts,
     address: String,
@@ -37,14 +36,14 @@ pub(super) struct Keys {
     port: u16,
 }
 
-impl Keys {
-    fn check(&self, shown: &PublicKeyOrCertificate) -> Result<(), SshError> {
+impl HostKeyVerifier {
+    fn check(&self, presented: &PublicKeyOrCertificate) -> Result<(), SshError> {
         let names = [&*self.address, &*self.name];
-        let (key, verdict) = match shown {
-            PublicKeyOrCertificate::PublicKey { key, .. } => (key.clone(), self.known.judge(&names, self.port, key)),
+        let (key, verdict) = match presented {
+            PublicKeyOrCertificate::PublicKey { key, .. } => (key.clone(), self.known.verify(&names, self.port, key)),
             PublicKeyOrCertificate::Certificate(certificate) => {
                 let now = u64::try_from(jiff::Timestamp::now().as_second()).unwrap_or_default();
-                let verdict = self.known.judge_certificate(&names, self.port, certificate, now);
+                let verdict = self.known.verify_certificate(&names, self.port, certificate, now);
                 (PublicKey::from(certificate.public_key().clone()), verdict)
             }
         };
@@ -64,28 +63,29 @@ impl Keys {
     }
 }
 
-impl client::Handler for Keys {
+impl client::Handler for HostKeyVerifier {
     type Error = SshError;
 
-    async fn check_server_key(&mut self, shown: &PublicKeyOrCertificate) -> Result<bool, SshError> {
-        self.check(shown).map(|()| true)
+    async fn check_server_key(&mut self, presented: &PublicKeyOrCertificate) -> Result<bool, SshError> {
+        self.check(presented).map(|()| true)
     }
 }
 
-/// What SSH is spoken over.
-pub(super) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+/// The byte stream that carries SSH.
+pub(super) trait Transport: AsyncRead + AsyncWrite + Unpin + Send {}
 
-impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
+impl<T: AsyncRead + AsyncWrite + Unpin + Send> Transport for T {}
 
-/// Begins SSH over a stream, sees that the right host is at its other end, and logs in. A host may be recorded by a second name.
-pub(super) async fn speak(
-    stream: Box<dyn Stream>,
+/// Performs the handshake over `stream` and logs in. `name` is a second name under which `known_hosts` may list the
+/// host.
+pub(super) async fn establish(
+    stream: Box<dyn Transport>,
     address: &str,
     name: Option<&str>,
     login: &Login,
     trust: &Trust,
     keyring: &Keyring,
-) -> Result<Handle<Keys>, SshError> {
+) -> Result<Handle<HostKeyVerifier>, SshError> {
     let known =
         KnownHosts::load(&trust.file).map_err(|source| SshError::KnownHosts { path: trust.file.clone(), source })?;
     let names = [address, name.unwrap_or(address)];
@@ -106,14 +106,16 @@ pub(super) async fn speak(
         ..client::Config::default()
     };
     let [address, name] = names.map(str::to_owned);
-    let keys = Keys { trust: trust.clone(), known, address: address.clone(), name, port: login.port };
-    let silent = |_elapsed| SshError::Unreachable {
+    let verifier = HostKeyVerifier { trust: trust.clone(), known, address: address.clone(), name, port: login.port };
+    let timed_out = |_elapsed| SshError::Unreachable {
         address: address.clone(),
         port: login.port,
-        why: format!("no SSH handshake within {} s", SPEAK.as_secs()),
+        why: format!("no SSH handshake within {} s", HANDSHAKE_TIMEOUT.as_secs()),
     };
-    let mut handle = timeout(SPEAK, client::connect_stream(Arc::new(config), stream, keys)).await.map_err(silent)??;
-    // Somebody may have to be asked for a passphrase.
+    let mut handle = timeout(HANDSHAKE_TIMEOUT, client::connect_stream(Arc::new(config), stream, verifier))
+        .await
+        .map_err(timed_out)??;
+    // No timeout here: the operator may be prompted for a passphrase.
     auth::log_in(&mut handle, login, keyring).await.map_err(|why| SshError::Login {
         user: login.user.clone(),
         address: address.clone(),

@@ -1,18 +1,18 @@
-//! Why a host cannot be reached, or a command on it has no result.
+//! Errors of SSH connections and remote commands, with advice.
 
 use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// See the module.
+/// A connection failed, or a command has no result.
 #[derive(Debug, thiserror::Error)]
 pub enum SshError {
-    /// The file of known keys cannot be used.
+    /// The `known_hosts` file cannot be read or written.
     #[error("cannot use the known_hosts file {}: {source}", path.display())]
     KnownHosts {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The I/O error.
         source: io::Error,
     },
     /// No TCP connection.
@@ -22,7 +22,7 @@ pub enum SshError {
         address: String,
         /// SSH port.
         port: u16,
-        /// Why.
+        /// The cause.
         why: String,
     },
     /// The host's key is not recorded.
@@ -36,12 +36,12 @@ pub enum SshError {
         address: String,
         /// Kind of key.
         algorithm: String,
-        /// Fingerprint of the key shown.
+        /// Fingerprint of the presented key.
         fingerprint: String,
-        /// The file of known keys.
+        /// The `known_hosts` file.
         file: PathBuf,
     },
-    /// The host shows another key than the recorded one.
+    /// The host presents a key that differs from the recorded one.
     #[error(
         "the host key of {address} has changed: it is now {fingerprint}, but {}:{line} records another key; this \
          may be a man-in-the-middle attack, or the host was reinstalled; if you trust the new key, remove that line \
@@ -50,24 +50,24 @@ pub enum SshError {
     ChangedKey {
         /// Address of the host.
         address: String,
-        /// Fingerprint of the key shown.
+        /// Fingerprint of the presented key.
         fingerprint: String,
-        /// The file of known keys.
+        /// The `known_hosts` file.
         file: PathBuf,
         /// Line of the recorded key.
         line: usize,
     },
-    /// The host shows a revoked key.
+    /// The host presents a revoked key.
     #[error("the host key of {address} is revoked ({}:{line})", file.display())]
     RevokedKey {
         /// Address of the host.
         address: String,
-        /// The file of known keys.
+        /// The `known_hosts` file.
         file: PathBuf,
-        /// Line of the mark.
+        /// Line of the `@revoked` entry.
         line: usize,
     },
-    /// The host shows a certificate that an authority of the file of known keys has signed, and that is not good for it.
+    /// The host presents a certificate that a trusted CA has signed, but that is not valid for it.
     #[error("the host certificate of {address} cannot be trusted: {why}")]
     Certificate {
         /// Address of the host.
@@ -75,7 +75,7 @@ pub enum SshError {
         /// What is wrong with it.
         why: String,
     },
-    /// The host does not let us in.
+    /// Authentication failed.
     #[error("{user}@{address}: login failed: {why}")]
     Login {
         /// Login name.
@@ -85,26 +85,26 @@ pub enum SshError {
         /// What was tried.
         why: String,
     },
-    /// Root is out of reach.
+    /// `sudo` refused to run the command.
     #[error("user {user} may not run commands as root: {why}")]
     NoSudo {
         /// Login name.
         user: String,
-        /// What sudo said.
+        /// The error message of `sudo`.
         why: String,
     },
-    /// The host lets us in, and runs nothing.
+    /// The login succeeds, but the account cannot run commands.
     #[error("user {user} can log in but cannot run commands: {why}")]
     NoCommands {
         /// Login name.
         user: String,
-        /// What was said in place of the command.
+        /// The output that came instead of the command's.
         why: String,
     },
     /// The connection broke.
     #[error("connection lost: {0}")]
     Broken(String),
-    /// The command showed no sign of life.
+    /// The command was unresponsive for this long.
     #[error("no response for {} s", .0.as_secs())]
     Silent(Duration),
 }
@@ -116,7 +116,7 @@ impl From<russh::Error> for SshError {
 }
 
 impl SshError {
-    /// What the user may do about it, where the message does not say it already.
+    /// Advice for the operator, unless the message already contains it.
     pub fn hint(&self) -> Option<&'static str> {
         match self {
             Self::Unreachable { .. } => {
@@ -142,7 +142,7 @@ impl SshError {
     }
 }
 
-/// The part of a key file's name that tells its kind.
+/// The key type as it appears in the names of host key files.
 fn key_kind(algorithm: &str) -> &'static str {
     match algorithm {
         "ssh-ed25519" => "ed25519",

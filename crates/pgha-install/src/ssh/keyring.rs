@@ -1,25 +1,25 @@
-//! What a person is asked for, once a run: passphrases of keys, passwords of `sudo`.
+//! Prompts for key passphrases and `sudo` passwords, and caches them for the run.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tokio::sync::Mutex;
 
-/// Asks a question; `None` where nobody can be asked.
-type Ask = Arc<dyn Fn(&str) -> Option<String> + Send + Sync>;
+/// Prompts the operator; returns `None` if that is not possible.
+type Prompt = Arc<dyn Fn(&str) -> Option<String> + Send + Sync>;
 
-/// Answers that were given; cheap to copy.
+/// The cached answers. Clones share them.
 #[derive(Clone)]
 pub struct Keyring {
-    ask: Ask,
+    prompt: Prompt,
     sudo: Option<String>,
     answers: Arc<Mutex<BTreeMap<String, Option<String>>>>,
 }
 
 impl Keyring {
-    /// One without answers, but for the password that `sudo` asks for, where that is known.
-    pub fn new(sudo: Option<String>, ask: impl Fn(&str) -> Option<String> + Send + Sync + 'static) -> Self {
-        Self { ask: Arc::new(ask), sudo, answers: Arc::default() }
+    /// Creates an empty keyring. `sudo` is the password for all users, if it is already known.
+    pub fn new(sudo: Option<String>, prompt: impl Fn(&str) -> Option<String> + Send + Sync + 'static) -> Self {
+        Self { prompt: Arc::new(prompt), sudo, answers: Arc::default() }
     }
 
     /// The password of a user for `sudo`.
@@ -30,14 +30,14 @@ impl Keyring {
         }
     }
 
-    /// The answer to a question that may have been asked before. Others wait meanwhile, and do not ask again.
+    /// Returns the cached answer, or prompts for it. Concurrent callers wait instead of prompting again.
     pub(super) async fn answer(&self, question: String) -> Option<String> {
         let mut answers = self.answers.lock().await;
         if let Some(answer) = answers.get(&question) {
             return answer.clone();
         }
-        let (ask, asked) = (Arc::clone(&self.ask), question.clone());
-        let answer = tokio::task::spawn_blocking(move || ask(&asked)).await.ok().flatten();
+        let (prompt, asked) = (Arc::clone(&self.prompt), question.clone());
+        let answer = tokio::task::spawn_blocking(move || prompt(&asked)).await.ok().flatten();
         answers.insert(question, answer.clone());
         answer
     }
@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_question_is_asked_once() {
+    async fn each_prompt_appears_once() {
         let asked = Arc::new(AtomicU32::new(0));
         let count = Arc::clone(&asked);
         let keyring = Keyring::new(None, move |question| {

@@ -1,4 +1,4 @@
-//! SSH: connect to a host, prove who both sides are, run commands as root.
+//! The SSH client: connects to a host, verifies its key, logs in, and runs commands as root.
 
 mod auth;
 mod connection;
@@ -10,9 +10,11 @@ pub mod openssh;
 mod output;
 mod route;
 mod session;
+mod target;
 
 pub use connection::Trust;
 pub use error::SshError;
 pub use keyring::Keyring;
 pub use output::Output;
 pub use session::{HostLock, Session, quote};
+pub use target::{JumpHost, Login, Route, Target};

@@ -1,9 +1,9 @@
-//! What the user's own OpenSSH says of a host: `ssh -G` prints what `~/.ssh/config` and `/etc/ssh` come to for it.
+//! Reads the operator's OpenSSH configuration for a host with `ssh -G`.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// Settings of OpenSSH for one host (`ssh_config(5)`); nothing where there is no `ssh`.
+/// The OpenSSH settings for one host (`ssh_config(5)`); empty if `ssh` is not installed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Settings {
     /// `HostName`.
@@ -12,7 +12,7 @@ pub struct Settings {
     pub user: Option<String>,
     /// `Port`.
     pub port: Option<u16>,
-    /// Each `IdentityFile` that is there.
+    /// Each `IdentityFile` that exists.
     pub keys: Vec<PathBuf>,
     /// The first `UserKnownHostsFile`.
     pub known_hosts: Option<PathBuf>,
@@ -22,13 +22,13 @@ pub struct Settings {
     pub command: Option<String>,
 }
 
-/// Whoever knows the settings of a host, by the name that the user has for it.
-pub(crate) type Known<'a> = &'a dyn Fn(&str) -> Settings;
+/// Returns the settings for a host name or alias.
+pub(crate) type Lookup<'a> = &'a dyn Fn(&str) -> Settings;
 
-/// Asks for the settings of a host, by the name that the user has for it.
+/// Runs `ssh -G` for a host name or alias.
 pub fn settings(host: &str) -> Settings {
     let mut ssh = Command::new("ssh");
-    // What is wrong with the file, `ssh` says itself when it is used.
+    // Errors in the configuration are ignored; `ssh` reports them when the operator uses it.
     let output = ssh.args(["-G", "--", host]).stdin(Stdio::null()).stderr(Stdio::null()).output();
     let text = output.ok().filter(|output| output.status.success()).map(|output| output.stdout).unwrap_or_default();
     read(&String::from_utf8_lossy(&text))
@@ -54,7 +54,7 @@ fn read(text: &str) -> Settings {
     settings
 }
 
-/// `~/…` as a shell would read it.
+/// Expands a leading `~`.
 pub(crate) fn expand_home(path: &Path) -> PathBuf {
     match (path.strip_prefix("~"), std::env::var_os("HOME")) {
         (Ok(rest), Some(home)) => PathBuf::from(home).join(rest),
@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_openssh_prints_is_read() {
+    fn the_output_of_ssh_g_is_parsed() {
         let text = "user ops\nhostname 10.0.0.5\nport 2222\nidentityfile /nowhere/id\nidentityfile /etc/passwd\n\
                     userknownhostsfile /a/known /a/known2\nproxyjump me@bastion:22,inner\nproxycommand none\n";
         let settings = read(text);

@@ -1,4 +1,4 @@
-//! Connections to hosts: straight, through others, or through a command.
+//! Opens the transport to a host: directly, through jump hosts, or through a proxy command.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -7,49 +7,48 @@ use russh::client::Handle;
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
-use super::connection::{Keys, Stream, Trust, speak};
+use super::connection::{HostKeyVerifier, Transport, Trust, establish};
 use super::error::SshError;
 use super::keyring::Keyring;
-use crate::inventory::model::{Host, Login, Way};
+use super::target::{Login, Route, Target};
 
-/// How long a host may take to answer.
-const CONNECT: Duration = Duration::from_secs(15);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// A connection, and what it stands on.
+/// An authenticated connection, with the proxies that carry it.
 pub(super) struct Connection {
-    pub(super) handle: Handle<Keys>,
-    _support: Support,
+    pub(super) handle: Handle<HostKeyVerifier>,
+    _proxies: Proxies,
 }
 
 /// Connects to a host and logs in.
-pub(super) async fn connect(host: &Host, trust: &Trust, keyring: &Keyring) -> Result<Connection, SshError> {
-    let (stream, support) = open(host, trust, keyring).await?;
-    let handle = speak(stream, &host.address, Some(host.name.as_str()), &host.ssh, trust, keyring).await?;
-    Ok(Connection { handle, _support: support })
+pub(super) async fn connect(target: &Target, trust: &Trust, keyring: &Keyring) -> Result<Connection, SshError> {
+    let (stream, proxies) = open(target, trust, keyring).await?;
+    let handle = establish(stream, &target.address, Some(target.name.as_str()), &target.login, trust, keyring).await?;
+    Ok(Connection { handle, _proxies: proxies })
 }
 
-/// What has to stay for as long as a connection does.
+/// The jump host connections or the proxy process, which must live as long as the connection.
 #[derive(Default)]
-struct Support {
-    _hops: Vec<Handle<Keys>>,
+struct Proxies {
+    _jump_hosts: Vec<Handle<HostKeyVerifier>>,
     _command: Option<Child>,
 }
 
-async fn open(host: &Host, trust: &Trust, keyring: &Keyring) -> Result<(Box<dyn Stream>, Support), SshError> {
-    match &host.ssh.way {
-        Way::Straight => Ok((straight(&host.address, host.ssh.port).await?, Support::default())),
-        Way::Through(hops) => {
-            let mut open: Vec<Handle<Keys>> = Vec::new();
+async fn open(target: &Target, trust: &Trust, keyring: &Keyring) -> Result<(Box<dyn Transport>, Proxies), SshError> {
+    match &target.login.route {
+        Route::Direct => Ok((direct(&target.address, target.login.port).await?, Proxies::default())),
+        Route::ProxyJump(hops) => {
+            let mut open: Vec<Handle<HostKeyVerifier>> = Vec::new();
             for hop in hops {
-                let stream = next(open.last(), &hop.address, hop.login.port).await?;
-                open.push(speak(stream, &hop.address, None, &hop.login, trust, keyring).await?);
+                let stream = next_hop(open.last(), &hop.address, hop.login.port).await?;
+                open.push(establish(stream, &hop.address, None, &hop.login, trust, keyring).await?);
             }
-            let stream = next(open.last(), &host.address, host.ssh.port).await?;
-            Ok((stream, Support { _hops: open, _command: None }))
+            let stream = next_hop(open.last(), &target.address, target.login.port).await?;
+            Ok((stream, Proxies { _jump_hosts: open, _command: None }))
         }
-        Way::Command(command) => {
-            let (stream, child) = run(command, &host.address, &host.ssh)?;
-            Ok((stream, Support { _hops: Vec::new(), _command: Some(child) }))
+        Route::ProxyCommand(command) => {
+            let (stream, child) = proxy_command(command, &target.address, &target.login)?;
+            Ok((stream, Proxies { _jump_hosts: Vec::new(), _command: Some(child) }))
         }
     }
 }
@@ -58,19 +57,23 @@ fn unreachable(address: &str, port: u16, why: impl Into<String>) -> SshError {
     SshError::Unreachable { address: address.to_owned(), port, why: why.into() }
 }
 
-async fn straight(address: &str, port: u16) -> Result<Box<dyn Stream>, SshError> {
-    let stream = timeout(CONNECT, tokio::net::TcpStream::connect((address, port)))
+async fn direct(address: &str, port: u16) -> Result<Box<dyn Transport>, SshError> {
+    let stream = timeout(CONNECT_TIMEOUT, tokio::net::TcpStream::connect((address, port)))
         .await
-        .map_err(|_elapsed| unreachable(address, port, format!("timed out after {} s", CONNECT.as_secs())))?
+        .map_err(|_elapsed| unreachable(address, port, format!("timed out after {} s", CONNECT_TIMEOUT.as_secs())))?
         .map_err(|error| unreachable(address, port, error.to_string()))?;
     Ok(Box::new(stream))
 }
 
-/// From the last host to the next one.
-async fn next(from: Option<&Handle<Keys>>, address: &str, port: u16) -> Result<Box<dyn Stream>, SshError> {
-    let Some(from) = from else { return straight(address, port).await };
+/// Connects from the previous jump host, or directly if there is none.
+async fn next_hop(
+    from: Option<&Handle<HostKeyVerifier>>,
+    address: &str,
+    port: u16,
+) -> Result<Box<dyn Transport>, SshError> {
+    let Some(from) = from else { return direct(address, port).await };
     let opened = from.channel_open_direct_tcpip(address, port.into(), "127.0.0.1", 0);
-    let channel = timeout(CONNECT, opened)
+    let channel = timeout(CONNECT_TIMEOUT, opened)
         .await
         .map_err(|_elapsed| unreachable(address, port, "the connection from the jump host timed out"))?
         .map_err(|error| unreachable(address, port, format!("the jump host reports: {error}")))?;
@@ -78,27 +81,27 @@ async fn next(from: Option<&Handle<Keys>>, address: &str, port: u16) -> Result<B
 }
 
 /// `ProxyCommand`: SSH over the standard input and output of a command.
-fn run(command: &str, address: &str, login: &Login) -> Result<(Box<dyn Stream>, Child), SshError> {
+fn proxy_command(command: &str, address: &str, login: &Login) -> Result<(Box<dyn Transport>, Child), SshError> {
     let port = login.port.to_string();
-    let mut words = String::new();
-    let mut letters = command.chars();
-    while let Some(letter) = letters.next() {
-        match (letter, letter == '%') {
-            (_, true) => match letters.next() {
-                Some('h' | 'n') => words.push_str(address),
-                Some('p') => words.push_str(&port),
-                Some('r') => words.push_str(&login.user),
-                Some(other) => words.push(other),
+    let mut expanded = String::new();
+    let mut characters = command.chars();
+    while let Some(character) = characters.next() {
+        match (character, character == '%') {
+            (_, true) => match characters.next() {
+                Some('h' | 'n') => expanded.push_str(address),
+                Some('p') => expanded.push_str(&port),
+                Some('r') => expanded.push_str(&login.user),
+                Some(other) => expanded.push(other),
                 None => {}
             },
-            (letter, false) => words.push(letter),
+            (character, false) => expanded.push(character),
         }
     }
-    let failed = |why: String| unreachable(address, login.port, format!("`{words}`: {why}"));
-    // A terminal sends Ctrl-C to this as well, and the steps at hand are to end over it.
+    let failed = |why: String| unreachable(address, login.port, format!("`{expanded}`: {why}"));
+    // The terminal sends Ctrl-C to this process, too, but the running steps need it in order to finish.
     let mut shell = Command::new("/bin/sh");
     shell
-        .args(["-c", &format!("trap '' INT; exec {words}")])
+        .args(["-c", &format!("trap '' INT; exec {expanded}")])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::null());

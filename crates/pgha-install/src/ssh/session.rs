@@ -14,11 +14,11 @@ use super::error::SshError;
 use super::keyring::Keyring;
 use super::output::{BEGIN, Output, Stream};
 use super::route::{Connection, connect};
-use crate::inventory::model::Host;
+use super::target::Target;
 
 /// Connections to one host.
 pub struct Session {
-    host: Host,
+    target: Target,
     trust: Trust,
     keyring: Keyring,
     /// One, and as many more as the host wants for commands that run at the same time.
@@ -57,10 +57,11 @@ impl Received {
 
 impl Session {
     /// Connects to a host and logs in.
-    pub async fn connect(host: &Host, trust: &Trust, keyring: &Keyring) -> Result<Self, SshError> {
-        let first = connect(host, trust, keyring).await?;
+    pub async fn connect(target: impl Into<Target>, trust: &Trust, keyring: &Keyring) -> Result<Self, SshError> {
+        let target = target.into();
+        let first = connect(&target, trust, keyring).await?;
         Ok(Self {
-            host: host.clone(),
+            target,
             trust: trust.clone(),
             keyring: keyring.clone(),
             connections: Mutex::new(vec![first]),
@@ -70,7 +71,7 @@ impl Session {
 
     /// Connects again, after a host was away.
     pub async fn renew(&self) -> Result<(), SshError> {
-        let first = connect(&self.host, &self.trust, &self.keyring).await?;
+        let first = connect(&self.target, &self.trust, &self.keyring).await?;
         *self.connections.lock().await = vec![first];
         Ok(())
     }
@@ -150,7 +151,7 @@ impl Session {
             if !received.stdout.has_begun() && received.stderr.text().contains("try again") {
                 // It waits for another password.
                 return Err(SshError::NoSudo {
-                    user: self.host.ssh.user.clone(),
+                    user: self.target.login.user.clone(),
                     why: "incorrect password".to_owned(),
                 });
             }
@@ -174,7 +175,7 @@ impl Session {
         if !wanted || self.password.get().is_some() {
             return false;
         }
-        let password = self.keyring.sudo(&self.host.ssh.user).await;
+        let password = self.keyring.sudo(&self.target.login.user).await;
         password.is_some_and(|password| self.password.set(password).is_ok())
     }
 
@@ -182,7 +183,7 @@ impl Session {
         let channel = self.channel().await?;
         let password = self.password.get();
         let sudo = match password {
-            _ if !self.host.ssh.sudo => "",
+            _ if !self.target.login.sudo => "",
             // Its words are read here, whatever language the account has.
             None => "env LC_ALL=C sudo -n -- ",
             // With `-k` it reads one for certain: a password that it does not read would become the script's input.
@@ -206,7 +207,7 @@ impl Session {
                 opened => return Ok(opened?),
             }
         }
-        let another = connect(&self.host, &self.trust, &self.keyring).await?;
+        let another = connect(&self.target, &self.trust, &self.keyring).await?;
         let channel = another.handle.channel_open_session().await?;
         connections.push(another);
         Ok(channel)
@@ -222,13 +223,13 @@ impl Session {
 
     /// Why a command never began: `sudo` or the login itself is in the way.
     fn refused(&self, output: &Output) -> SshError {
-        let user = self.host.ssh.user.clone();
+        let user = self.target.login.user.clone();
         // A warning of sudo's, which goes on after it.
         let matters = |line: &&str| !line.trim().is_empty() && !line.contains("unable to resolve host");
         let by_sudo = |line: &&str| line.contains("sudo");
         let lines = || output.stderr.lines().chain(output.stdout.lines()).filter(matters);
         let why = lines().find(by_sudo).or_else(|| lines().next_back()).unwrap_or("no output").trim().to_owned();
-        if self.host.ssh.sudo && lines().any(|line| by_sudo(&line)) {
+        if self.target.login.sudo && lines().any(|line| by_sudo(&line)) {
             SshError::NoSudo { user, why }
         } else {
             SshError::NoCommands { user, why }

@@ -3,9 +3,10 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::pair::{Pair, PkiError, make_private};
+use super::error::PkiError;
+use super::pair::{Pair, make_private};
 use super::subject::{Authority, RELOCATED, Use};
-use crate::credentials::atomic_file;
+use crate::atomic_file;
 
 /// Exists while a CA's key is lost, because an earlier release has stored a host's certificate over the CA.
 pub(super) fn lost(directory: &Path, authority: Authority) -> PathBuf {

@@ -19,7 +19,7 @@ pub(super) fn of_host(ca: &Pair, now: Timestamp) -> Timestamp {
 pub(super) fn suffices(host: &Pair, ca: &Pair, now: Timestamp) -> bool {
     // Expiry dates are rounded down to midnight.
     let wanted = ca.expiry().unwrap_or(now) - SignedDuration::from_hours(24);
-    !host.ends_before(wanted.max(now + RENEW))
+    !host.expires_before(wanted.max(now + RENEW))
 }
 
 /// A long-lived certificate for a CA that an earlier release created, which expires in 2050; `None` for any other CA.

@@ -1,71 +1,13 @@
-//! A certificate with its key, in files.
+//! A certificate and its private key, stored as `NAME.crt` and `NAME.key`.
 
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use jiff::Timestamp;
 use x509_parser::pem::parse_x509_pem;
 
-use crate::credentials::atomic_file;
-
-/// Certificates that cannot be made, read or kept.
-#[derive(Debug, thiserror::Error)]
-pub enum PkiError {
-    /// A file cannot be read or written.
-    #[error("the certificates in {}: {source}", path.display())]
-    Io {
-        /// The file or directory.
-        path: PathBuf,
-        /// Why.
-        source: io::Error,
-    },
-    /// The cryptography failed; most likely a file there is not what it was.
-    #[error("the certificates in {}: {source}; restore the directory from a backup", path.display())]
-    Crypto {
-        /// The directory.
-        path: PathBuf,
-        /// Why.
-        source: rcgen::Error,
-    },
-    /// The authority's key is elsewhere, and it has not signed everything yet.
-    #[error(
-        "the CA key is not in {}, so the CA must sign these requests: {}; save each certificate next to its request \
-         with the extension .crt, and run again",
-        path.display(),
-        missing.join(", ")
-    )]
-    Unsigned {
-        /// The directory.
-        path: PathBuf,
-        /// The requests.
-        missing: Vec<String>,
-    },
-    /// An earlier release has stored a host's certificate over a CA.
-    #[error(
-        "an earlier release has overwritten {} with the certificate of the host with that name, and no database host that could be \
-         reached has the CA's certificate in {on_hosts}: copy it to that path from a host or a backup, and run again. If no copy is \
-         left, delete {} to create a new CA; members cannot verify each other until all have it",
-        path.display(),
-        path.with_extension("lost").display()
-    )]
-    Overwritten {
-        /// Where the CA's certificate belongs.
-        path: PathBuf,
-        /// Where members have it.
-        on_hosts: String,
-    },
-    /// Only who has an authority's key can put another one in its place.
-    #[error(
-        "the CA key is not in {}. To rotate an external CA, append the new CA certificate to ca.crt there and run \
-         pgha-install; move it to the top, run again and have the new requests signed; finally remove the old \
-         certificate and run once more",
-        path.display()
-    )]
-    KeyElsewhere {
-        /// The directory.
-        path: PathBuf,
-    },
-}
+use super::error::PkiError;
+use crate::atomic_file;
 
 /// A certificate and its key, in PEM.
 #[derive(Clone)]
@@ -94,8 +36,8 @@ impl Pair {
         atomic_file::private(&directory.join(format!("{name}.crt")), self.certificate.as_bytes())
     }
 
-    /// Whether it will be good no more; what cannot be read never was.
-    pub(super) fn ends_before(&self, moment: Timestamp) -> bool {
+    /// Whether the certificate expires before `moment`. An unreadable one counts as expired.
+    pub(super) fn expires_before(&self, moment: Timestamp) -> bool {
         self.expiry().is_none_or(|end| end < moment)
     }
 
@@ -107,13 +49,13 @@ impl Pair {
         Some(Timestamp::from_second(end).unwrap_or(Timestamp::MAX))
     }
 
-    /// Both in one file.
+    /// The certificate followed by the key, for a single PEM file.
     pub fn joined(&self) -> String {
         format!("{}{}", self.certificate, self.key)
     }
 }
 
-/// Makes a directory that its owner alone may enter.
+/// Creates a directory that only its owner can enter.
 pub(super) fn make_private(directory: &Path) -> io::Result<()> {
     use std::os::unix::fs::DirBuilderExt as _;
 

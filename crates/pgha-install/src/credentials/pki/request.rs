@@ -1,4 +1,4 @@
-//! An authority whose key is elsewhere: what it has to sign is written out, and what it has signed is taken in.
+//! Certificates from an external CA: writes signing requests, and checks the certificates that come back.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -10,33 +10,35 @@ use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
 use x509_parser::pem::{Pem, parse_x509_pem};
 
-use super::pair::{Pair, PkiError, make_private};
+use super::error::PkiError;
+use super::pair::{Pair, make_private};
 use super::subject::{RENEW, Subject};
-use crate::credentials::atomic_file;
+use crate::atomic_file;
 
-/// What there is for a subject.
+/// Whether a subject has a certificate from the external CA.
 pub(super) enum Signed {
-    /// A certificate that can be used.
+    /// It has a valid one.
     Yes(Pair),
-    /// The same, which ends soon: a request for another one is written.
+    /// It has one that expires soon. A new request was written.
     Soon(Pair),
-    /// A request is written.
+    /// It has none. A request was written.
     No,
 }
 
 impl Signed {
-    /// Looks for the subject's certificate, which the first one of `authority` has signed, itself or by others between them. Writes a
-    /// request beside the key where there is no certificate, or not for long.
+    /// Looks for a certificate that the first CA in `authority` has signed, directly or through intermediates. Writes a
+    /// request next to the key if there is none or it expires soon.
     pub(super) fn of(subject: &Subject, authority: &str, directory: &Path, now: Timestamp) -> Result<Self, PkiError> {
         let kept = Pair::read(directory, &subject.file)?;
-        let kept = kept.filter(|pair| is_for(subject, pair) && is_of(authority, pair) && !pair.ends_before(now));
-        if let Some(pair) = kept.as_ref().filter(|pair| !pair.ends_before(now + RENEW)) {
+        let kept =
+            kept.filter(|pair| is_for(subject, pair) && is_issued_by(authority, pair) && !pair.expires_before(now));
+        if let Some(pair) = kept.as_ref().filter(|pair| !pair.expires_before(now + RENEW)) {
             return Ok(Self::Yes(pair.clone()));
         }
         let path = |end: &str| directory.join(format!("{}.{end}", subject.file));
         let io = |source| PkiError::Io { path: directory.to_owned(), source };
         let crypto = |source| PkiError::Crypto { path: directory.to_owned(), source };
-        // A certificate that comes back has to fit the key that is there.
+        // Keep an existing key: the CA may already be signing a request for it.
         let key = match std::fs::read_to_string(path("key")) {
             Ok(key) => KeyPair::from_pem(&key).map_err(crypto)?,
             Err(_) => KeyPair::generate().map_err(crypto)?,
@@ -68,7 +70,7 @@ fn is_for(subject: &Subject, pair: &Pair) -> bool {
 }
 
 /// Whether the chain of a certificate ends at the first certificate of `authority`.
-fn is_of(authority: &str, pair: &Pair) -> bool {
+fn is_issued_by(authority: &str, pair: &Pair) -> bool {
     let last = Pem::iter_from_buffer(pair.certificate.as_bytes()).filter_map(Result::ok).last();
     let issuer = last.and_then(|pem| Some(pem.parse_x509().ok()?.issuer().to_string()));
     let first = parse_x509_pem(authority.as_bytes()).ok();

@@ -12,7 +12,8 @@
 use std::io;
 use std::path::Path;
 
-use super::pair::{Pair, PkiError};
+use super::error::PkiError;
+use super::pair::Pair;
 use super::subject::Authority;
 
 /// How far a rotation is.

@@ -1,13 +1,19 @@
 //! Verifies the issued certificates with OpenSSL, decades ahead.
 
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 
-use jiff::SignedDuration;
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyUsagePurpose, date_time_ymd};
+use jiff::{SignedDuration, Timestamp};
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose, date_time_ymd};
 
-use super::*;
+use super::error::PkiError;
+use super::pair::{Pair, make_private};
+use super::rotation::Rotation;
+use super::store::Pki;
+use super::subject::{self, Authority, Use, fingerprint, subjects};
 use crate::inventory;
+use crate::inventory::model::Cluster;
 
 fn cluster(name: &str) -> Cluster {
     let text = format!(
@@ -65,7 +71,7 @@ fn released(inventory: &Path, cluster: &Cluster) -> Pki {
     let cas = Authority::ALL.map(|of| (of, ca(&format!("pgha main, {of:?}"), date_time_ymd(2050, 1, 1))));
     for (authority, ca) in &cas {
         ca.write(&directory, authority.file()).unwrap();
-        pki.believed.insert(*authority, ca.certificate.clone());
+        pki.trusted.insert(*authority, ca.certificate.clone());
     }
     for subject in subjects(cluster) {
         let (_, ca) = cas.iter().find(|(of, _)| *of == subject.serves.authority()).unwrap();
@@ -86,7 +92,7 @@ fn a_new_cluster_needs_no_renewal_for_decades() {
     assert!(accepts(&pki, &pki, &cluster, in_years(0)) && accepts(&pki, &pki, &cluster, in_years(99)));
     assert!(!accepts(&pki, &pki, &cluster, in_years(101)));
     let later = Pki::load_at(&inventory, &cluster, in_years(99)).unwrap();
-    assert!(!later.incomplete_on_disk && later.warnings().is_empty());
+    assert!(!later.unsaved && later.warnings().is_empty());
 }
 
 #[test]
@@ -100,7 +106,7 @@ fn a_released_cluster_gets_long_lived_certificates_that_its_old_ca_file_verifies
     assert!(accepts(&old, &new, &cluster, in_years(0)), "during the rolling change");
     assert!(accepts(&old, &new, &cluster, "2049-12-31T00:00:00Z".parse().unwrap()), "a client with the old file");
     assert!(accepts(&new, &new, &cluster, in_years(99)));
-    assert!(!Pki::load(&inventory, &cluster).unwrap().incomplete_on_disk);
+    assert!(!Pki::load(&inventory, &cluster).unwrap().unsaved);
 }
 
 #[test]
@@ -113,7 +119,7 @@ fn an_operators_ca_stays_and_its_expiry_is_announced() {
     let pki = load(&inventory, &cluster);
     assert_eq!(pki.authority(Authority::Cluster), own.certificate);
     assert!(accepts(&pki, &pki, &cluster, in_years(4)) && pki.warnings().is_empty());
-    assert!(!Pki::load(&inventory, &cluster).unwrap().incomplete_on_disk);
+    assert!(!Pki::load(&inventory, &cluster).unwrap().unsaved);
     let late = Pki::load_at(&inventory, &cluster, in_years(5) - SignedDuration::from_hours(80 * 24)).unwrap();
     assert!(late.warnings()[0].contains("ca.crt expires on"), "{:?}", late.warnings());
 }
@@ -125,7 +131,7 @@ fn a_host_can_be_named_like_a_ca() {
         let (inventory, cluster) = (directory.path().join("lab.toml"), cluster(name));
         let first = load(&inventory, &cluster);
         let second = Pki::load(&inventory, &cluster).unwrap();
-        assert!(!second.incomplete_on_disk && second.rotation() == Rotation::Settled, "{name}");
+        assert!(!second.unsaved && second.rotation() == Rotation::Settled, "{name}");
         assert!(accepts(&first, &second, &cluster, in_years(0)), "{name}");
     }
 }

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::access::LegacyAccess;
 use super::format1::is_format_1;
 use crate::host::facts::Facts;
 use crate::host::manifest::Manifest;
+use crate::inventory::LegacyAccess;
 use crate::inventory::model::Cluster;
 
 /// What every installed host has kept so far, and the inventory does not decide. Access that was closed once stays closed: if the

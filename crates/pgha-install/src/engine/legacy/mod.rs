@@ -2,14 +2,13 @@
 //!
 //! The move of ZooKeeper and the agents to TLS is in `role/encryption.rs`.
 
-mod access;
 mod format1;
 mod kept;
 mod order;
 #[cfg(test)]
 mod tests;
 
-pub use access::LegacyAccess;
+pub use crate::inventory::LegacyAccess;
 pub(crate) use format1::is_format_1;
 pub(crate) use kept::{kept, recorded};
 pub(crate) use order::Order;

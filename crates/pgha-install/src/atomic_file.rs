@@ -1,21 +1,21 @@
-//! A file takes the place of another as a whole: a crash leaves the old one or the new one.
+//! Replaces a local file atomically: a crash leaves either the old or the new content.
 
 use std::fs::{File, Permissions};
 use std::io::{self, Write as _};
 use std::path::Path;
 
-/// One that only its owner may read.
+/// Writes a file that only its owner can read.
 pub(crate) fn private(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    // Temporary files are made with mode 0600.
-    put(path, bytes, None)
+    // Temporary files are created with mode 0600.
+    replace(path, bytes, None)
 }
 
-/// One with these permissions.
-pub(crate) fn like(path: &Path, bytes: &[u8], permissions: Permissions) -> io::Result<()> {
-    put(path, bytes, Some(permissions))
+/// Writes a file with the given permissions.
+pub(crate) fn with_permissions(path: &Path, bytes: &[u8], permissions: Permissions) -> io::Result<()> {
+    replace(path, bytes, Some(permissions))
 }
 
-fn put(path: &Path, bytes: &[u8], permissions: Option<Permissions>) -> io::Result<()> {
+fn replace(path: &Path, bytes: &[u8], permissions: Option<Permissions>) -> io::Result<()> {
     let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let mut file = tempfile::NamedTempFile::new_in(parent)?;
     file.write_all(bytes)?;

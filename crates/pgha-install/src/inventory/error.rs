@@ -1,4 +1,4 @@
-//! Draws what is wrong with an inventory: file, line, column, the text itself with a caret, and what was expected.
+//! Renders inventory errors like a compiler: file, line, column, the text with a caret, and what was expected.
 
 use std::io;
 use std::ops::Range;
@@ -6,6 +6,8 @@ use std::path::PathBuf;
 
 use annotate_snippets::{AnnotationKind, Group, Level, Renderer, Snippet};
 use pgha_core::diagnostics::suggestion::nearest;
+
+use super::problem::Problem;
 
 /// An inventory that cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -15,32 +17,19 @@ pub enum InventoryError {
     Unreadable {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The I/O error.
         source: io::Error,
     },
-    /// The file says something that cannot be; the text is the drawn report.
+    /// The file is invalid. Contains the rendered report.
     #[error("{0}")]
-    Wrong(String),
-}
-
-/// One thing that is wrong, and where.
-#[derive(Debug, Clone)]
-pub(super) struct Problem {
-    /// What is wrong.
-    pub(super) title: String,
-    /// Where, if it is at a place, with the words under the caret.
-    pub(super) place: Option<(Range<usize>, String)>,
-    /// A second place that matters.
-    pub(super) other: Option<(Range<usize>, String)>,
-    /// What to write instead.
-    pub(super) help: String,
+    Invalid(String),
 }
 
 impl InventoryError {
-    /// An error of the TOML reader.
+    /// An error of the TOML parser.
     pub(super) fn syntax(name: &str, text: &str, error: &toml::de::Error) -> Self {
         let mut lines = error.message().trim().lines();
-        let title = plainly(lines.next().unwrap_or("invalid TOML"));
+        let title = reword(lines.next().unwrap_or("invalid TOML"));
         let help = lines.collect::<Vec<_>>().join("; ");
         let span = clamp(text, &error.span().unwrap_or(0..0));
         let help = match advice(&title, &text[..span.start], &text[span.clone()]) {
@@ -48,25 +37,25 @@ impl InventoryError {
             None if help.is_empty() => "docs/reference/inventory.md lists every section and key".to_owned(),
             None => help,
         };
-        let problem = Problem { place: Some((span, String::new())), other: None, title, help };
+        let problem = Problem { location: Some((span, String::new())), other: None, title, help };
         Self::semantic(name, text, &[problem])
     }
 
-    /// Errors found after reading.
+    /// The problems that validation found.
     pub(super) fn semantic(name: &str, text: &str, problems: &[Problem]) -> Self {
         let mut report = String::new();
         for problem in problems {
             if !report.is_empty() {
                 report.push('\n');
             }
-            draw(&mut report, name, text, problem);
+            render(&mut report, name, text, problem);
         }
-        Self::Wrong(report.trim_end().to_owned())
+        Self::Invalid(report.trim_end().to_owned())
     }
 }
 
-/// What the reader says, in the words of somebody who writes an inventory, not a program.
-fn plainly(title: &str) -> String {
+/// Replaces the Rust and serde terms in a parser message with those of TOML.
+fn reword(title: &str) -> String {
     [
         ("invalid type: integer", "invalid number"),
         ("invalid value: integer", "invalid number"),
@@ -101,13 +90,13 @@ fn advice(title: &str, before: &str, text: &str) -> Option<String> {
         .map(|known| format!("did you mean `{known}`? docs/reference/inventory.md lists every section and key"))
 }
 
-fn draw(report: &mut String, name: &str, text: &str, problem: &Problem) {
-    let title = match &problem.place {
+fn render(report: &mut String, name: &str, text: &str, problem: &Problem) {
+    let title = match &problem.location {
         Some(_) => problem.title.clone(),
         None => format!("{name}: {}", problem.title),
     };
     let mut group = Group::with_title(Level::ERROR.primary_title(title));
-    if let Some((span, label)) = &problem.place {
+    if let Some((span, label)) = &problem.location {
         let mut snippet = Snippet::source(text)
             .path(name)
             .annotation(AnnotationKind::Primary.span(clamp(text, span)).label(label.as_str()));
@@ -121,7 +110,7 @@ fn draw(report: &mut String, name: &str, text: &str, problem: &Problem) {
     report.push('\n');
 }
 
-/// A span inside `text`, at least one byte long where there is one.
+/// Limits a span to `text`.
 fn clamp(text: &str, span: &Range<usize>) -> Range<usize> {
     let start = span.start.min(text.len());
     start..span.end.clamp(start, text.len())

@@ -1,4 +1,4 @@
-//! The sections of an inventory, as the user writes them.
+//! The sections and keys of an inventory, exactly as the operator writes them.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -8,7 +8,8 @@ use pgha_core::lease::timing::Profile;
 use serde::Deserialize;
 use toml::Spanned;
 
-use super::duration::TimeLimit;
+use super::role::Role;
+use super::time_limit::TimeLimit;
 
 /// The whole file.
 #[derive(Debug, Clone, Deserialize)]
@@ -47,25 +48,25 @@ pub struct Inventory {
 pub struct ClusterSection {
     /// Name of the cluster; part of every znode path and the name of the archive's stanza.
     pub name: Option<Spanned<String>>,
-    /// How fast leadership moves.
+    /// The timing profile, which determines how fast a failover is.
     #[serde(default)]
     pub timing: Profile,
     /// Whether commits wait for a standby.
     pub synchronous: Option<Synchronous>,
-    /// Whether a primary without ZooKeeper goes on while all members promise not to lead.
+    /// Failsafe mode: whether a primary keeps running without ZooKeeper while all members promise not to take over.
     pub failsafe: Option<bool>,
-    /// Major version of Postgres.
+    /// Major version of PostgreSQL.
     pub postgres: Option<Spanned<u16>>,
-    /// TCP port of Postgres.
+    /// TCP port of PostgreSQL.
     pub port: Option<Spanned<u16>>,
     /// Whether a primary needs the kernel watchdog.
     #[serde(default)]
     pub watchdog: WatchdogMode,
-    /// The kernel watchdog, on each host with a member.
+    /// The watchdog device of the database hosts.
     pub watchdog_device: Option<Spanned<String>>,
-    /// Whether a packet filter lets in only whom the roles need.
+    /// Whether a firewall admits only the connections that the roles need.
     pub firewall: Option<Spanned<bool>>,
-    /// Users of the hosts, or groups with a `%` before them, that may look after the cluster with `sudo`, and do nothing else with it.
+    /// OS users, or groups prefixed with `%`, that may manage the cluster with `sudo`. The rule grants nothing else.
     #[serde(default)]
     pub operators: Vec<Spanned<String>>,
 }
@@ -74,14 +75,14 @@ pub struct ClusterSection {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Synchronous {
-    /// They never wait.
+    /// Commits never wait.
     Off,
-    /// They wait while a standby is there.
+    /// Commits wait while a standby is available.
     #[default]
     On,
-    /// They wait even when no standby is there.
+    /// Commits wait even if no standby is available.
     Strict,
-    /// They wait for any one of all standbys.
+    /// Commits wait for any one of the standbys.
     Quorum,
 }
 
@@ -95,11 +96,11 @@ pub struct SshSection {
     pub port: Option<Spanned<u16>>,
     /// Private key file.
     pub key: Option<PathBuf>,
-    /// File of known host keys.
+    /// The `known_hosts` file.
     pub known_hosts: Option<PathBuf>,
     /// Whether commands go through `sudo`.
     pub sudo: Option<bool>,
-    /// Hosts on the way, as `ssh -J` takes them: `[USER@]HOST[:PORT]`, with commas between them.
+    /// Jump hosts in the syntax of `ssh -J`: a comma-separated list of `[USER@]HOST[:PORT]`.
     pub jump: Option<Spanned<String>>,
 }
 
@@ -109,8 +110,8 @@ pub struct SshSection {
 pub enum ArchiveSection {
     /// A pgBackRest repository on the host with role `archive`.
     Pgbackrest {
-        /// Full backups kept.
-        #[serde(default = "two")]
+        /// Number of full backups to retain.
+        #[serde(default = "default_keep_full")]
         keep_full: u32,
         /// Whether WAL and backups are encrypted.
         #[serde(default)]
@@ -123,7 +124,7 @@ pub enum ArchiveSection {
     },
 }
 
-fn two() -> u32 {
+pub(super) fn default_keep_full() -> u32 {
     2
 }
 
@@ -137,13 +138,13 @@ pub struct HaproxySection {
     pub read_port: Option<Spanned<u16>>,
     /// Port of the statistics page.
     pub stats_port: Option<Spanned<u16>>,
-    /// Networks that may see the statistics page (it asks for a password besides).
+    /// Networks that may open the statistics page, which also requires a password.
     pub stats_networks: Option<Spanned<Vec<String>>>,
     /// Whether the statistics page is served over HTTPS.
     pub stats_tls: Option<bool>,
-    /// How long a session may be without traffic.
+    /// Timeout for idle sessions.
     pub idle_timeout: Option<TimeLimit>,
-    /// How far a standby may be behind and still get new readers.
+    /// The replication lag above which a standby gets no new sessions.
     pub max_read_lag: Option<TimeLimit>,
     /// How readers are distributed over the standbys.
     #[serde(default)]
@@ -177,15 +178,15 @@ pub enum ZookeeperTls {
     Require,
 }
 
-/// Section `[rest]`: who may ask the agents.
+/// Section `[rest]`: access to the agents' REST API.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct RestSection {
-    /// What other hosts may ask for in clear.
+    /// Which requests other hosts may send without TLS.
     pub clear: Option<Clear>,
     /// Whether clients need a certificate.
     pub verify_client: VerifyClient,
-    /// Networks from which something may be changed, besides the database hosts.
+    /// Networks that may send modifying requests, in addition to the database hosts.
     pub allowlist: Option<Spanned<Vec<String>>>,
 }
 
@@ -209,17 +210,17 @@ pub struct PostgresSection {
     pub clients: Option<Spanned<Vec<String>>>,
     /// Networks from which the role `postgres` may connect.
     pub superuser: Option<Spanned<Vec<String>>>,
-    /// Whether they come by TLS.
+    /// Whether PostgreSQL clients must use TLS.
     pub tls: Option<Spanned<Tls>>,
-    /// Packages with extensions, on every host with a member.
+    /// Extension packages for the database hosts.
     #[serde(default)]
     pub packages: Vec<Spanned<String>>,
-    /// Directories for tablespaces, on every host with a member.
+    /// Tablespace directories on the database hosts.
     #[serde(default)]
     pub tablespaces: Vec<Spanned<PathBuf>>,
     /// Directory for `pg_wal`, on a disk of its own.
     pub wal_dir: Option<Spanned<PathBuf>>,
-    /// Locales that databases use, beside `en_US.UTF-8`.
+    /// Locales that databases use, in addition to `en_US.UTF-8`.
     #[serde(default)]
     pub locales: Vec<Spanned<String>>,
     /// Whether members may have different versions of the C library.
@@ -227,16 +228,16 @@ pub struct PostgresSection {
     pub mixed_glibc: bool,
 }
 
-/// Whether Postgres is reached by TLS.
+/// Whether connections to PostgreSQL use TLS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Tls {
-    /// Clients and members alike, and in no other way.
+    /// Clients and members must use TLS.
     #[default]
     Require,
-    /// Members; clients as they like.
+    /// Members use TLS; clients may.
     Allow,
-    /// As the settings of Postgres say: pgha has no part in it.
+    /// pgha does not manage TLS; PostgreSQL's settings decide.
     Off,
 }
 
@@ -246,7 +247,7 @@ pub enum Tls {
 pub struct DatabaseSection {
     /// Name of the database.
     pub name: Spanned<String>,
-    /// Role that owns it; the database's own name when absent.
+    /// The role that owns it. Defaults to the database's name.
     pub owner: Option<Spanned<String>>,
 }
 
@@ -256,7 +257,7 @@ pub struct DatabaseSection {
 pub struct HostSection {
     /// Name of the host, and of the member that runs on it.
     pub name: Spanned<String>,
-    /// Address for SSH, and for the cluster unless `cluster_address` says otherwise; the name when absent.
+    /// Address for SSH, and the default of `cluster_address`. Defaults to the name.
     pub address: Option<Spanned<String>>,
     /// Address under which the hosts reach each other.
     pub cluster_address: Option<Spanned<String>>,
@@ -265,33 +266,13 @@ pub struct HostSection {
     /// SSH settings of this host alone.
     #[serde(default)]
     pub ssh: SshSection,
-    /// What its member may become.
+    /// The member's tags, such as `nofailover`.
     #[serde(default)]
     pub tags: Tags,
 }
 
-/// What may run on a host.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Role {
-    /// Postgres and its agent.
-    Postgres,
-    /// A server of the ZooKeeper ensemble.
-    Zookeeper,
-    /// The balancer.
-    Haproxy,
-    /// The repository of the WAL archive and of backups.
-    Archive,
-}
-
-impl Role {
-    /// As written in the inventory.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Postgres => "postgres",
-            Self::Zookeeper => "zookeeper",
-            Self::Haproxy => "haproxy",
-            Self::Archive => "archive",
-        }
+impl HostSection {
+    pub(super) fn has(&self, role: Role) -> bool {
+        self.roles.get_ref().iter().any(|own| *own.get_ref() == role)
     }
 }

@@ -1,4 +1,4 @@
-//! Access that format 1 allowed, and that a new cluster does not.
+//! Access that clusters of the first release (format 1) allowed, and that a new cluster does not.
 
 use serde::{Deserialize, Serialize};
 

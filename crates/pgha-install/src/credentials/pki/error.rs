@@ -1,0 +1,63 @@
+//! Errors of loading, issuing and rotating certificates.
+
+use std::io;
+use std::path::PathBuf;
+
+/// Certificates cannot be issued, read or saved.
+#[derive(Debug, thiserror::Error)]
+pub enum PkiError {
+    /// A file cannot be read or written.
+    #[error("the certificates in {}: {source}", path.display())]
+    Io {
+        /// The file or directory.
+        path: PathBuf,
+        /// The cause.
+        source: io::Error,
+    },
+    /// A key or certificate cannot be used, most likely because its file is damaged.
+    #[error("the certificates in {}: {source}; restore the directory from a backup", path.display())]
+    Crypto {
+        /// The directory.
+        path: PathBuf,
+        /// The cause.
+        source: rcgen::Error,
+    },
+    /// An external CA has yet to sign some requests.
+    #[error(
+        "the CA key is not in {}, so the CA must sign these requests: {}; save each certificate next to its request \
+         with the extension .crt, and run again",
+        path.display(),
+        missing.join(", ")
+    )]
+    Unsigned {
+        /// The directory.
+        path: PathBuf,
+        /// The requests.
+        missing: Vec<String>,
+    },
+    /// An earlier release has stored a host's certificate over a CA.
+    #[error(
+        "an earlier release has overwritten {} with the certificate of the host with that name, and no database host that could be \
+         reached has the CA's certificate in {on_hosts}: copy it to that path from a host or a backup, and run again. If no copy is \
+         left, delete {} to create a new CA; members cannot verify each other until all have it",
+        path.display(),
+        path.with_extension("lost").display()
+    )]
+    Overwritten {
+        /// Where the CA's certificate belongs.
+        path: PathBuf,
+        /// Where members have it.
+        on_hosts: String,
+    },
+    /// pgha cannot rotate an external CA.
+    #[error(
+        "the CA key is not in {}. To rotate an external CA, append the new CA certificate to ca.crt there and run \
+         pgha-install; move it to the top, run again and have the new requests signed; finally remove the old \
+         certificate and run once more",
+        path.display()
+    )]
+    KeyElsewhere {
+        /// The directory.
+        path: PathBuf,
+    },
+}

@@ -1,0 +1,166 @@
+//! Loads the PKI directory, and issues the CAs and certificates that are missing, outdated or about to expire.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use jiff::Timestamp;
+use rcgen::{Issuer, KeyPair};
+
+use super::error::PkiError;
+use super::pair::Pair;
+use super::request::Signed;
+use super::rotation::Rotation;
+use super::store::Pki;
+use super::subject::{Authority, RENEW, fingerprint, subjects};
+use super::{collision, lifetime};
+use crate::inventory::Role;
+use crate::inventory::model::{Cluster, Host};
+
+impl Pki {
+    /// Reads the directory next to `inventory` and issues what is missing or expires soon. New certificates are written
+    /// by [`Pki::save`].
+    pub fn load(inventory: &Path, cluster: &Cluster) -> Result<Self, PkiError> {
+        Self::load_at(inventory, cluster, Timestamp::now())
+    }
+
+    /// Like [`Pki::load`], but gets an overwritten CA certificate back from the members; `fetch` reads a file on a host.
+    pub fn load_or_fetch(
+        inventory: &Path,
+        cluster: &Cluster,
+        fetch: impl Fn(&Host, &str) -> Option<String>,
+    ) -> Result<Self, PkiError> {
+        for _ in Authority::ALL {
+            let (path, on_hosts) = match Self::load(inventory, cluster) {
+                Err(PkiError::Overwritten { path, on_hosts }) => (path, on_hosts),
+                loaded => return loaded,
+            };
+            // A later run of that release may have installed the host's certificate as the CA.
+            let mut fetched = cluster.with(Role::Postgres).filter_map(|host| fetch(host, &on_hosts));
+            let Some(certificate) = fetched.find(|text| collision::is_ca(text)) else { break };
+            std::fs::write(&path, certificate).map_err(|source| PkiError::Io { path, source })?;
+        }
+        Self::load(inventory, cluster)
+    }
+
+    pub(super) fn load_at(inventory: &Path, cluster: &Cluster, now: Timestamp) -> Result<Self, PkiError> {
+        let directory = inventory.with_extension("pki");
+        let crypto = |source| PkiError::Crypto { path: directory.clone(), source };
+        let io = |source| PkiError::Io { path: directory.clone(), source };
+        collision::relocate(&directory)?;
+        let rotation = Rotation::of(&directory).map_err(io)?;
+        let mut pki = Self {
+            directory: directory.clone(),
+            pairs: BTreeMap::new(),
+            trusted: BTreeMap::new(),
+            rotation,
+            unsaved: false,
+            created: Vec::new(),
+            requests: Vec::new(),
+            warnings: Vec::new(),
+        };
+        for authority in Authority::ALL {
+            let ca = pki.ca(authority, cluster, now)?;
+            let (ca, other) = rotation.pairs(&directory, authority, ca)?;
+            let other = other.map(|other| other.certificate).unwrap_or_default();
+            pki.trusted.insert(authority, ca.certificate.clone() + &other);
+            if let Some(end) = ca.expiry().filter(|end| *end < now + RENEW) {
+                let (file, day) = (pki.file(authority), end.strftime("%Y-%m-%d"));
+                pki.warnings.push(format!(
+                    "the CA {} expires on {day}, and the cluster then stops: renew or rotate it",
+                    file.display()
+                ));
+            }
+            if ca.key.is_empty() {
+                pki.import_signed(authority, &ca.certificate, cluster, now)?;
+                continue;
+            }
+            let signed_by = fingerprint(&ca.certificate);
+            let issuer = KeyPair::from_pem(&ca.key)
+                .and_then(|key| Issuer::from_ca_cert_pem(&ca.certificate, key))
+                .map_err(crypto)?;
+            let until = lifetime::of_host(&ca, now);
+            for subject in subjects(cluster).filter(|subject| subject.serves.authority() == authority) {
+                let label = format!("# {}, signed by {signed_by}\n", subject.names.join(" "));
+                let good = |pair: &Pair| pair.certificate.starts_with(&label) && lifetime::suffices(pair, &ca, now);
+                let pair = match Pair::read(&directory, &subject.file)?.filter(good) {
+                    Some(pair) => pair,
+                    None => pki.issued(subject.certify(&label, &issuer, now, until).map_err(crypto)?),
+                };
+                pki.pairs.insert(subject.file, pair);
+            }
+        }
+        Ok(pki)
+    }
+
+    /// Reads or creates a CA. The key is empty if it is elsewhere, or lost.
+    fn ca(&mut self, authority: Authority, cluster: &Cluster, now: Timestamp) -> Result<Pair, PkiError> {
+        let (directory, path) = (self.directory.clone(), self.file(authority));
+        let crypto = |source| PkiError::Crypto { path: directory.clone(), source };
+        let is_lost = collision::lost(&directory, authority).exists();
+        let ca = match Pair::read(&directory, authority.file())? {
+            Some(ca) => lifetime::extended(&ca, now).map_err(crypto)?.map_or(ca, |extended| self.issued(extended)),
+            None if path.exists() => {
+                self.warnings.extend(is_lost.then(|| {
+                    format!(
+                        "the key of {} is lost, because an earlier release overwrote it with the key of the host \
+                         with that name: run `pgha-install rotate` before you add a host or the certificates expire",
+                        path.display()
+                    )
+                }));
+                let certificate = std::fs::read_to_string(&path).map_err(|source| PkiError::Io { path, source })?;
+                return Ok(Pair { certificate, key: String::new() });
+            }
+            // The upgrade needs the key, and only pgBackRest trusts the old CA.
+            None if is_lost && collision::is_format_1(&directory) => {
+                self.warnings.extend((authority == Authority::Cluster).then(|| {
+                    format!(
+                        "an earlier release has overwritten {} for the host with that name, so a new CA is created: WAL \
+                         archiving pauses until all hosts have it",
+                        path.display()
+                    )
+                }));
+                self.issued(authority.certify(cluster.name.as_str()).map_err(crypto)?)
+            }
+            None if is_lost => {
+                return Err(PkiError::Overwritten {
+                    path,
+                    on_hosts: format!("/etc/pgha/tls/{}.crt", authority.file()),
+                });
+            }
+            None => {
+                self.created.push(authority);
+                self.issued(authority.certify(cluster.name.as_str()).map_err(crypto)?)
+            }
+        };
+        self.pairs.insert(authority.file().to_owned(), ca.clone());
+        Ok(ca)
+    }
+
+    /// Imports the certificates that an external CA has signed, and writes signing requests for the missing ones.
+    fn import_signed(
+        &mut self,
+        authority: Authority,
+        trusted: &str,
+        cluster: &Cluster,
+        now: Timestamp,
+    ) -> Result<(), PkiError> {
+        let mut missing = Vec::new();
+        for subject in subjects(cluster).filter(|subject| subject.serves.authority() == authority) {
+            let request = format!("{}.csr", subject.file);
+            match Signed::of(&subject, trusted, &self.directory, now)? {
+                Signed::Yes(pair) => drop(self.pairs.insert(subject.file, pair)),
+                Signed::Soon(pair) => {
+                    self.requests.push(request);
+                    self.pairs.insert(subject.file, pair);
+                }
+                Signed::No => missing.push(request),
+            }
+        }
+        if missing.is_empty() { Ok(()) } else { Err(PkiError::Unsigned { path: self.directory.clone(), missing }) }
+    }
+
+    fn issued(&mut self, pair: Pair) -> Pair {
+        self.unsaved = true;
+        pair
+    }
+}

@@ -1,0 +1,99 @@
+//! The certificates of a cluster in memory: looks them up, and saves them in the PKI directory.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use super::collision;
+use super::error::PkiError;
+use super::pair::{Pair, make_private};
+use super::rotation::Rotation;
+use super::subject::{Authority, Use};
+use crate::inventory::model::{Cluster, Host};
+
+/// The hosts' certificates, and the CAs that signed them.
+#[derive(Clone)]
+pub struct Pki {
+    pub(super) directory: PathBuf,
+    /// By file name, without the extension.
+    pub(super) pairs: BTreeMap<String, Pair>,
+    /// The CA certificates that hosts trust.
+    pub(super) trusted: BTreeMap<Authority, String>,
+    pub(super) rotation: Rotation,
+    pub(super) unsaved: bool,
+    pub(super) created: Vec<Authority>,
+    /// Signing requests for an external CA, for certificates that expire soon.
+    pub(super) requests: Vec<String>,
+    /// CAs that an operator has to replace.
+    pub(super) warnings: Vec<String>,
+}
+
+impl std::fmt::Debug for Pki {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Pki({})", self.directory.display())
+    }
+}
+
+impl Pki {
+    /// Writes the certificates and keys if any were issued.
+    pub fn save(&self) -> Result<(), PkiError> {
+        if !self.unsaved {
+            return Ok(());
+        }
+        let io = |source| PkiError::Io { path: self.directory.clone(), source };
+        for file in self.pairs.keys().map(|name| self.directory.join(name)) {
+            make_private(file.parent().unwrap_or(&self.directory)).map_err(io)?;
+        }
+        self.pairs.iter().try_for_each(|(name, pair)| pair.write(&self.directory, name)).map_err(io)
+    }
+
+    /// The state of the CA rotation.
+    pub fn rotation(&self) -> Rotation {
+        self.rotation
+    }
+
+    /// Advances the CA rotation by one step on disk. All hosts must have the files of the previous step.
+    pub fn rotate(&self, cluster: &Cluster) -> Result<(), PkiError> {
+        let is_own =
+            |ca: Authority| self.pairs.contains_key(ca.file()) || collision::lost(&self.directory, ca).exists();
+        if !Authority::ALL.into_iter().all(is_own) {
+            return Err(PkiError::KeyElsewhere { path: self.directory.clone() });
+        }
+        let made = |authority: Authority| authority.certify(cluster.name.as_str()).map_err(io::Error::other);
+        self.rotation
+            .go_on(&self.directory, made)
+            .map_err(|source| PkiError::Io { path: self.directory.clone(), source })
+    }
+
+    /// What an operator has to do before certificates expire.
+    pub fn warnings(&self) -> Vec<String> {
+        let (path, requests) = (self.directory.display(), self.requests.join(", "));
+        let sign = format!("certificates expire soon: have the CA sign these requests in {path}: {requests}");
+        self.warnings.iter().cloned().chain((!requests.is_empty()).then_some(sign)).collect()
+    }
+
+    /// Whether the CA was created just now because the directory had none.
+    pub fn has_made_up(&self, authority: Authority) -> bool {
+        self.created.contains(&authority)
+    }
+
+    /// The path of a CA certificate.
+    pub fn file(&self, authority: Authority) -> PathBuf {
+        self.directory.join(format!("{}.crt", authority.file()))
+    }
+
+    /// The PKI directory.
+    pub fn path(&self) -> &Path {
+        &self.directory
+    }
+
+    /// The trusted CA certificate; two during a rotation.
+    pub fn authority(&self, authority: Authority) -> &str {
+        self.trusted.get(&authority).map_or("", String::as_str)
+    }
+
+    /// Certificate and key of a host.
+    pub fn of(&self, serves: Use, host: &Host) -> Option<&Pair> {
+        self.pairs.get(&serves.file(host))
+    }
+}

@@ -1,0 +1,103 @@
+//! Tests of issuing, rotation, and signing by an external CA.
+
+use rcgen::{Issuer, KeyPair};
+
+use super::error::PkiError;
+use super::rotation::Rotation;
+use super::store::Pki;
+use super::subject::{Authority, Use, fingerprint};
+use crate::inventory;
+use crate::inventory::model::Cluster;
+
+fn cluster(address: &str) -> Cluster {
+    let text = format!(
+        "hosts = [{{ name = \"a\", address = \"{address}\", roles = [\"postgres\", \"zookeeper\", \"archive\", \"haproxy\"] }}]\n\
+         haproxy = {{ port = 5000, read_port = 5001 }}"
+    );
+    inventory::parse("t", &text).unwrap()
+}
+
+#[test]
+fn certificates_are_reissued_only_for_a_new_address() {
+    let directory = tempfile::tempdir().unwrap();
+    let inventory = directory.path().join("lab.toml");
+    let first = Pki::load(&inventory, &cluster("10.0.0.1")).unwrap();
+    first.save().unwrap();
+    let second = Pki::load(&inventory, &cluster("10.0.0.1")).unwrap();
+    assert!(!second.unsaved);
+    let third = Pki::load(&inventory, &cluster("10.0.0.2")).unwrap();
+    for authority in Authority::ALL {
+        assert_eq!(first.authority(authority), third.authority(authority));
+    }
+    let host = &cluster("10.0.0.1").hosts[0];
+    for serves in Use::ALL {
+        let [first, second, third] = [&first, &second, &third].map(|pki| &pki.of(serves, host).unwrap().certificate);
+        assert_eq!(first, second);
+        assert_ne!(first, third);
+    }
+}
+
+#[test]
+fn hosts_trust_each_other_at_every_step_of_a_rotation() {
+    let directory = tempfile::tempdir().unwrap();
+    let (inventory, cluster) = (directory.path().join("lab.toml"), cluster("10.0.0.1"));
+    let load = || {
+        let pki = Pki::load(&inventory, &cluster).unwrap();
+        pki.save().unwrap();
+        pki
+    };
+    let mut before = load();
+    let first = before.clone();
+    for rotation in [Rotation::Announced, Rotation::Signing, Rotation::Ending, Rotation::Settled] {
+        before.rotate(&cluster).unwrap();
+        let now = load();
+        assert_eq!(now.rotation(), rotation);
+        for serves in Use::ALL {
+            let authority = serves.authority();
+            // A host that has the previous step's files, and one that has the current ones.
+            for (one, other) in [(&before, &now), (&now, &before)] {
+                let shown = &one.of(serves, &cluster.hosts[0]).unwrap().certificate;
+                let trusts = |ca: &str| shown.contains(&fingerprint(&ca.replace("\r\n", "\n")));
+                let end = "-----END CERTIFICATE-----\n";
+                let trusted = other.authority(authority).split_inclusive(end).any(trusts);
+                assert!(trusted, "{rotation:?}, {serves:?}");
+            }
+        }
+        before = now;
+    }
+    for serves in Use::ALL {
+        let [old, new] = [&first, &before].map(|pki| &pki.of(serves, &cluster.hosts[0]).unwrap().certificate);
+        assert_ne!(old, new);
+    }
+}
+
+/// A site with its own CA does not hand over the CA key.
+#[test]
+fn an_external_ca_gets_signing_requests() {
+    let directory = tempfile::tempdir().unwrap();
+    let (inventory, cluster) = (directory.path().join("lab.toml"), cluster("10.0.0.1"));
+    let pki = inventory.with_extension("pki");
+    let site = Authority::Cluster.certify("site").unwrap();
+    std::fs::create_dir(&pki).unwrap();
+    std::fs::write(pki.join("ca.crt"), &site.certificate).unwrap();
+    let Err(PkiError::Unsigned { missing, .. }) = Pki::load(&inventory, &cluster) else {
+        panic!("no signing requests")
+    };
+    assert_eq!(missing, ["a.csr", "postgres/a.csr", "agent/a.csr", "haproxy/a.csr"]);
+    let key = KeyPair::from_pem(&site.key).unwrap();
+    let issuer = Issuer::from_ca_cert_pem(&site.certificate, key).unwrap();
+    for request in missing {
+        let text = std::fs::read_to_string(pki.join(&request)).unwrap();
+        let signed = rcgen::CertificateSigningRequestParams::from_pem(&text).unwrap().signed_by(&issuer).unwrap();
+        std::fs::write(pki.join(request).with_extension("crt"), signed.pem()).unwrap();
+    }
+    let loaded = Pki::load(&inventory, &cluster).unwrap();
+    loaded.save().unwrap();
+    assert_eq!(loaded.authority(Authority::Cluster), site.certificate);
+    assert!(loaded.of(Use::Postgres, &cluster.hosts[0]).is_some() && loaded.warnings().is_empty());
+    assert!(matches!(loaded.rotate(&cluster), Err(PkiError::KeyElsewhere { .. })));
+    let Err(PkiError::Unsigned { missing, .. }) = Pki::load(&inventory, &self::cluster("10.0.0.2")) else {
+        panic!("another address needs other certificates")
+    };
+    assert_eq!(missing.len(), 4);
+}

@@ -1,0 +1,41 @@
+//! The keys of the secrets file, and which values they accept.
+
+use pgha_core::config::{REPLICATION_USER, REWIND_USER, SUPERUSER};
+
+use crate::inventory::model::{Archive, Cluster};
+
+/// The services that have a password, in addition to the database owners.
+pub(super) const SERVICES: [&str; 6] = ["superuser", "replication", "rewind", "rest", "haproxy_stats", "zookeeper"];
+/// The password of ZooKeeper's superuser.
+pub(super) const ENSEMBLE: &str = "zookeeper_password";
+/// The installation ID. It is not secret: hosts record it to identify the inventory that manages them.
+pub(super) const INSTALLATION: &str = "installation";
+/// Lists the keys of the passwords that still have to be set in the database.
+pub(super) const TO_SET: &str = "to_set";
+/// The archive's passphrase. It never changes, because pgBackRest cannot re-encrypt a repository.
+pub(super) const REPOSITORY: &str = "repository_passphrase";
+/// pgha's own database roles, and the keys of their passwords.
+pub(crate) const ROLES: [(&str, &str); 3] =
+    [(SUPERUSER, "superuser_password"), (REPLICATION_USER, "replication_password"), (REWIND_USER, "rewind_password")];
+
+/// The key of a database owner's password.
+pub(crate) fn owner_key(owner: &str) -> String {
+    if SERVICES.contains(&owner) { format!("role_{owner}_password") } else { format!("{owner}_password") }
+}
+
+pub(super) fn keys(cluster: &Cluster) -> Vec<String> {
+    let mut keys: Vec<String> = SERVICES.iter().map(|name| format!("{name}_password")).collect();
+    keys.extend(cluster.owners().into_iter().map(owner_key));
+    keys.extend(matches!(cluster.archive, Archive::Pgbackrest { encrypt: true, .. }).then(|| REPOSITORY.to_owned()));
+    keys
+}
+
+/// Why a password cannot be used: password and configuration files store it on one line.
+pub(super) fn unusable(key: &str, password: &str) -> Option<&'static str> {
+    match key {
+        // These are never written into a line-based format.
+        ENSEMBLE | "rest_password" => None,
+        _ if password.is_empty() || (key == REPOSITORY && password.trim().is_empty()) => Some("is empty"),
+        _ => password.contains(['\n', '\r', '\0']).then_some("contains a line break or a NUL character"),
+    }
+}

@@ -1,0 +1,14 @@
+//! The cluster's passwords, generated once and stored in a file next to the inventory.
+
+mod error;
+mod file;
+mod keys;
+mod renewal;
+mod store;
+#[cfg(test)]
+mod tests;
+
+pub use error::SecretsError;
+pub(crate) use keys::{ROLES, owner_key};
+pub use renewal::Renewal;
+pub use store::Secrets;

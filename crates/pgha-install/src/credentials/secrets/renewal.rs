@@ -1,0 +1,89 @@
+//! Password rotation: generates new passwords, and tracks those that the database does not have yet.
+
+use std::collections::BTreeSet;
+use std::io;
+
+use super::error::SecretsError;
+use super::file;
+use super::keys::{ENSEMBLE, ROLES, SERVICES, TO_SET, owner_key};
+use super::store::{Secrets, generate};
+use crate::inventory::model::Cluster;
+
+/// The passwords to replace.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Renewal {
+    /// Those of members, HAProxy and operators. Nothing is restarted.
+    Members,
+    /// That of ZooKeeper's superuser. The servers are restarted one at a time.
+    Ensemble,
+    /// Those of roles that own databases.
+    Owners(Vec<String>),
+}
+
+impl Secrets {
+    /// A copy with new passwords, which a run then applies to the hosts and the database.
+    #[must_use]
+    pub fn renewed(&self, change: &Renewal) -> Self {
+        let keys: Vec<String> = match change {
+            Renewal::Members => {
+                SERVICES.iter().map(|name| format!("{name}_password")).filter(|key| key != ENSEMBLE).collect()
+            }
+            Renewal::Ensemble => vec![ENSEMBLE.to_owned()],
+            Renewal::Owners(owners) => owners.iter().map(|owner| owner_key(owner)).collect(),
+        };
+        let mut values = self.values.clone();
+        let mut to_set: BTreeSet<&str> = self.to_set().collect();
+        let in_database = |key: &&String| ROLES.iter().any(|(_, of)| of == key) || matches!(change, Renewal::Owners(_));
+        to_set.extend(keys.iter().filter(in_database).map(String::as_str));
+        if !to_set.is_empty() {
+            values.insert(TO_SET.to_owned(), to_set.into_iter().collect::<Vec<_>>().join(" "));
+        }
+        values.extend(keys.into_iter().map(|key| (key, generate())));
+        Self { values, unsaved: true, replaces: true, ..self.clone() }
+    }
+
+    fn to_set(&self) -> impl Iterator<Item = &str> {
+        self.get(TO_SET).split_whitespace()
+    }
+
+    /// The roles whose passwords still have to be set in the database.
+    pub fn changed_roles(&self, cluster: &Cluster) -> Vec<String> {
+        let owners = cluster.owners().into_iter().map(|owner| (owner, owner_key(owner)));
+        let roles = ROLES.into_iter().map(|(role, key)| (role, key.to_owned())).chain(owners);
+        let changed: BTreeSet<&str> = self.to_set().collect();
+        roles.filter(|(_, key)| changed.contains(key.as_str())).map(|(role, _)| role.to_owned()).collect()
+    }
+
+    /// Records that these roles' passwords must be set in the database, so that the next run does it after an
+    /// interruption.
+    pub(crate) fn owe(&self, roles: &[String]) -> Result<(), SecretsError> {
+        let key = |role: &String| {
+            let own = ROLES.iter().find(|(own, _)| own == role);
+            own.map_or_else(|| owner_key(role), |(_, key)| (*key).to_owned())
+        };
+        let pending: BTreeSet<String> = self.to_set().map(str::to_owned).chain(roles.iter().map(key)).collect();
+        if pending.len() == self.to_set().count() {
+            return Ok(());
+        }
+        let mut values = self.values.clone();
+        values.insert(TO_SET.to_owned(), pending.into_iter().collect::<Vec<_>>().join(" "));
+        file::write(&self.path, &values)
+    }
+
+    /// Records that the database has all passwords.
+    pub fn are_set(&self) -> Result<(), SecretsError> {
+        let mut values = self.values.clone();
+        values.remove(TO_SET);
+        file::write(&self.path, &values)
+    }
+
+    /// Removes the copy of the previous passwords, once all hosts have the new ones.
+    pub(crate) fn are_known(&self) -> Result<(), SecretsError> {
+        match std::fs::remove_file(self.previous_file()) {
+            Err(source) if source.kind() != io::ErrorKind::NotFound => {
+                Err(SecretsError::Io { path: self.previous_file(), source })
+            }
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! The passwords of a cluster in memory: generates the missing ones, looks them up, and saves them.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use rand::Rng as _;
+use rand::distr::Alphanumeric;
+
+use super::error::SecretsError;
+use super::file;
+use super::keys::{INSTALLATION, REPOSITORY, ROLES, keys, owner_key, unusable};
+use crate::inventory::model::Cluster;
+
+/// The length of a generated password: 24 letters and digits are 142 bits.
+pub(super) const LENGTH: usize = 24;
+
+/// The passwords of one cluster.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Secrets {
+    pub(super) path: PathBuf,
+    pub(super) values: BTreeMap<String, String>,
+    pub(super) unsaved: bool,
+    /// Whether the file has previous passwords, which stay in use until the hosts have these.
+    pub(super) replaces: bool,
+    pub(super) is_new: bool,
+}
+
+impl std::fmt::Debug for Secrets {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Secrets({})", self.path.display())
+    }
+}
+
+impl Secrets {
+    /// Reads the file next to `inventory` and generates what is missing. Nothing is written before [`Secrets::save`].
+    pub fn load(inventory: &Path, cluster: &Cluster) -> Result<Self, SecretsError> {
+        let path = inventory.with_extension("secrets.toml");
+        let mut values = file::read(&path)?;
+        let before = values.len();
+        let is_new = values.is_empty();
+        for key in keys(cluster) {
+            values.entry(key).or_insert_with(generate);
+        }
+        values.entry(INSTALLATION.to_owned()).or_insert_with(generate);
+        values.entry("rest_username".to_owned()).or_insert_with(|| "pgha".to_owned());
+        Ok(Self { unsaved: values.len() != before, replaces: false, is_new, path, values })
+    }
+
+    /// One sentence for each password that not every program can use.
+    pub(crate) fn unusable(&self, cluster: &Cluster) -> Vec<String> {
+        let sentence =
+            |key: &String| Some(format!("{key} in {} {}", self.path.display(), unusable(key, self.get(key))?));
+        keys(cluster).iter().filter_map(sentence).collect()
+    }
+
+    /// Writes the file if anything was generated.
+    pub fn save(&self) -> Result<(), SecretsError> {
+        if !self.unsaved {
+            return Ok(());
+        }
+        let old = self.previous_file();
+        // The passwords that an interrupted run saved there may still be in use.
+        if self.replaces && !old.exists() {
+            std::fs::copy(&self.path, &old).map_err(|source| SecretsError::Io { path: old, source })?;
+        }
+        file::write(&self.path, &self.values)
+    }
+
+    /// The copy of the previous passwords during a rotation.
+    pub(super) fn previous_file(&self) -> PathBuf {
+        self.path.with_extension("toml.old")
+    }
+
+    /// Whether all passwords were generated just now because there was no file.
+    pub fn is_new(&self) -> bool {
+        self.is_new
+    }
+
+    /// The path of the secrets file.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// The installation ID, generated with the first passwords.
+    pub fn installation(&self) -> &str {
+        self.get(INSTALLATION)
+    }
+
+    /// The value of a key; empty if the file lacks it and the cluster does not need it.
+    pub fn get(&self, key: &str) -> &str {
+        self.values.get(key).map_or("", String::as_str)
+    }
+
+    /// The passphrase of an encrypted archive.
+    pub fn of_archive(&self) -> &str {
+        self.get(REPOSITORY)
+    }
+
+    /// The password of a database role.
+    pub fn of_role(&self, role: &str) -> &str {
+        match ROLES.iter().find(|(own, _)| *own == role) {
+            Some((_, key)) => self.get(key),
+            None => self.get(&owner_key(role)),
+        }
+    }
+}
+
+pub(super) fn generate() -> String {
+    rand::rng().sample_iter(Alphanumeric).take(LENGTH).map(char::from).collect()
+}

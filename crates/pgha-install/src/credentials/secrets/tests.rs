@@ -1,0 +1,77 @@
+//! Tests of generating, storing and renewing passwords.
+
+use super::error::SecretsError;
+use super::file::mode;
+use super::keys::{ENSEMBLE, owner_key};
+use super::renewal::Renewal;
+use super::store::{LENGTH, Secrets};
+use crate::atomic_file;
+use crate::inventory;
+use crate::inventory::model::Cluster;
+
+fn cluster() -> Cluster {
+    inventory::parse("t", "hosts = [{ name = \"a\", roles = [\"postgres\", \"zookeeper\", \"archive\"] }]").unwrap()
+}
+
+#[test]
+fn passwords_are_generated_once() {
+    let directory = tempfile::tempdir().unwrap();
+    let inventory = directory.path().join("lab.toml");
+    let first = Secrets::load(&inventory, &cluster()).unwrap();
+    assert_eq!(first.get("rest_username"), "pgha");
+    assert_eq!(first.of_role("app").len(), LENGTH);
+    assert_ne!(first.get("superuser_password"), first.get("rewind_password"));
+    assert_ne!(owner_key("rest"), "rest_password", "a role may be named `rest`");
+    assert!(!first.path().exists(), "a plan writes nothing");
+    first.save().unwrap();
+    assert_eq!(mode(first.path()).unwrap(), 0o600);
+    let second = Secrets::load(&inventory, &cluster()).unwrap();
+    assert_eq!(first.values, second.values);
+    assert!(!second.unsaved);
+}
+
+#[test]
+fn renewed_passwords_are_pending_until_the_database_has_them() {
+    let directory = tempfile::tempdir().unwrap();
+    let (inventory, cluster) = (directory.path().join("lab.toml"), cluster());
+    let load = || Secrets::load(&inventory, &cluster).unwrap();
+    let first = load();
+    first.save().unwrap();
+    assert!(first.changed_roles(&cluster).is_empty());
+    first.renewed(&Renewal::Members).save().unwrap();
+    load().renewed(&Renewal::Owners(vec!["app".to_owned()])).save().unwrap();
+    assert!(first.previous_file().exists());
+    let second = load();
+    assert_eq!(second.changed_roles(&cluster), ["postgres", "replicator", "pgha_rewind", "app"]);
+    for role in second.changed_roles(&cluster) {
+        assert_ne!(first.of_role(&role), second.of_role(&role));
+    }
+    assert_ne!(first.get("rest_password"), second.get("rest_password"));
+    assert_eq!(first.get(ENSEMBLE), second.get(ENSEMBLE));
+    assert_eq!(first.installation(), second.installation());
+    second.are_set().unwrap();
+    second.are_known().unwrap();
+    assert!(!first.previous_file().exists());
+    assert!(load().changed_roles(&cluster).is_empty());
+    assert_eq!(load().of_role("app"), second.of_role("app"));
+}
+
+#[test]
+fn a_file_that_others_may_read_is_refused() {
+    use std::os::unix::fs::PermissionsExt as _;
+    let directory = tempfile::tempdir().unwrap();
+    let inventory = directory.path().join("lab.toml");
+    let secrets = Secrets::load(&inventory, &cluster()).unwrap();
+    secrets.save().unwrap();
+    std::fs::set_permissions(secrets.path(), std::fs::Permissions::from_mode(0o644)).unwrap();
+    assert!(matches!(Secrets::load(&inventory, &cluster()), Err(SecretsError::Exposed { mode: 0o644, .. })));
+}
+
+#[test]
+fn garbage_is_not_quoted() {
+    let directory = tempfile::tempdir().unwrap();
+    let inventory = directory.path().join("lab.toml");
+    atomic_file::private(&inventory.with_extension("secrets.toml"), b"a = [\"hunter2\"]\n").unwrap();
+    let error = Secrets::load(&inventory, &cluster()).unwrap_err().to_string();
+    assert!(!error.contains("hunter2"), "{error}");
+}

@@ -1,0 +1,62 @@
+//! Loads an inventory file into a [`Cluster`], and writes an edited one back.
+
+use std::path::{Path, PathBuf};
+
+use super::error::InventoryError;
+use super::model::Cluster;
+use super::schema::Inventory;
+use super::validate::validate;
+use crate::atomic_file;
+use crate::ssh::Route;
+use crate::ssh::openssh::{self, Lookup};
+
+/// Reads and validates an inventory file. SSH settings that it omits come from the operator's OpenSSH configuration.
+pub fn load(path: &Path) -> Result<Cluster, InventoryError> {
+    load_text(path, &read(path)?)
+}
+
+/// The text of an inventory file.
+pub fn read(path: &Path) -> Result<String, InventoryError> {
+    std::fs::read_to_string(path).map_err(|source| InventoryError::Unreadable { path: path.to_owned(), source })
+}
+
+/// Replaces the text of an inventory file. Returns the path of a copy of the previous text.
+pub fn put(path: &Path, before: &str, after: &str) -> std::io::Result<PathBuf> {
+    let old = path.with_extension("toml.old");
+    // Keep a symbolic link intact.
+    let target = std::fs::canonicalize(path)?;
+    let permissions = std::fs::metadata(&target)?.permissions();
+    atomic_file::with_permissions(&old, before.as_bytes(), permissions.clone())?;
+    atomic_file::with_permissions(&target, after.as_bytes(), permissions)?;
+    Ok(old)
+}
+
+/// Like [`load`], but with `text` instead of the file's content.
+pub fn load_text(path: &Path, text: &str) -> Result<Cluster, InventoryError> {
+    let mut cluster = parse_with(&path.display().to_string(), text, &openssh::settings)?;
+    // Relative paths start at the inventory's directory, not at the working directory.
+    let directory = path.parent().unwrap_or(Path::new(""));
+    let keys = cluster.hosts.iter_mut().filter_map(|host| host.ssh.key.as_mut());
+    for file in keys.chain(cluster.known_hosts.as_mut()) {
+        *file = directory.join(&file);
+    }
+    // The key for the hosts usually works on their jump hosts, too.
+    for login in cluster.hosts.iter_mut().map(|host| &mut host.ssh) {
+        if let (Some(key), Route::ProxyJump(jump_hosts)) = (&login.key, &mut login.route) {
+            for jump_host in jump_hosts {
+                jump_host.login.default_keys.insert(0, key.clone());
+            }
+        }
+    }
+    Ok(cluster)
+}
+
+/// Parses and validates an inventory without consulting OpenSSH. `name` is the file name for error messages.
+pub fn parse(name: &str, text: &str) -> Result<Cluster, InventoryError> {
+    parse_with(name, text, &|_host| openssh::Settings::default())
+}
+
+fn parse_with(name: &str, text: &str, ssh_config: Lookup<'_>) -> Result<Cluster, InventoryError> {
+    let inventory: Inventory = toml::from_str(text).map_err(|error| InventoryError::syntax(name, text, &error))?;
+    validate(&inventory, ssh_config).map_err(|problems| InventoryError::semantic(name, text, &problems))
+}

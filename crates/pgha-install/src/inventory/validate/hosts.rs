@@ -1,0 +1,193 @@
+//! Entries `[[hosts]]`: names, addresses, roles and tags.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
+use std::ops::Range;
+
+use pgha_core::types::name::NodeName;
+use toml::Spanned;
+
+use super::ssh;
+use crate::inventory::model::Host;
+use crate::inventory::problem::Problems;
+use crate::inventory::role::Role;
+use crate::inventory::schema::{HostSection, Inventory};
+use crate::ssh::openssh::Lookup;
+
+pub(super) fn hosts(inventory: &Inventory, ssh_config: Lookup<'_>, problems: &mut Problems) -> Vec<Host> {
+    if inventory.hosts.is_empty() {
+        problems.global("the inventory has no hosts", "add [[hosts]] entries, each with `name`, `address` and `roles`");
+    }
+    let mut names: BTreeMap<String, &Spanned<String>> = BTreeMap::new();
+    let mut addresses: BTreeMap<(String, u16), Range<usize>> = BTreeMap::new();
+    let mut cluster_addresses: BTreeMap<String, Range<usize>> = BTreeMap::new();
+    let mut hosts = Vec::new();
+    for section in &inventory.hosts {
+        let name = section.name.get_ref();
+        if let Some(first) = names.insert(name.to_ascii_lowercase(), &section.name) {
+            problems.between(
+                section.name.span(),
+                "used again here",
+                (first.span(), "first used here".to_owned()),
+                format!("two hosts are named `{name}`"),
+                "give each host a unique name",
+            );
+        }
+        let at = section.address.as_ref().unwrap_or(&section.name);
+        let settings = ssh_config(at.get_ref());
+        let login = ssh::login(&inventory.ssh, &section.ssh, &settings, ssh_config, problems);
+        let address = settings.address.unwrap_or_else(|| at.get_ref().clone());
+        if let Some(first) = addresses.insert((address.clone(), login.port), at.span()) {
+            problems.between(
+                at.span(),
+                "used again here",
+                (first, "first used here".to_owned()),
+                format!("two hosts have the address `{address}`"),
+                "give each host a unique address",
+            );
+        }
+        let cluster_address = section.cluster_address.as_ref().unwrap_or(at);
+        if let Some(first) = cluster_addresses.insert(cluster_address.get_ref().clone(), cluster_address.span())
+            && section.cluster_address.is_some()
+        {
+            problems.between(
+                cluster_address.span(),
+                "used again here",
+                (first, "first used here".to_owned()),
+                format!("two hosts have the cluster address `{}`", cluster_address.get_ref()),
+                "give each host a unique cluster_address",
+            );
+        }
+        for address in [Some(at), section.cluster_address.as_ref()].into_iter().flatten() {
+            if address.get_ref().parse::<std::net::Ipv6Addr>().is_ok() {
+                problems.at(
+                    address.span(),
+                    format!("`{}` cannot be used: the agent and PostgreSQL do not listen on IPv6", address.get_ref()),
+                    "this address",
+                    "expected an IPv4 address or a host name that resolves to one",
+                );
+            } else if !is_plain_address(address.get_ref()) {
+                problems.at(
+                    address.span(),
+                    format!("`{}` is not an address", address.get_ref()),
+                    "this address",
+                    "expected an IP address or a host name, without port or user",
+                );
+            }
+        }
+        if inventory.hosts.len() > 1
+            && cluster_address
+                .get_ref()
+                .parse::<Ipv4Addr>()
+                .is_ok_and(|address| address.is_loopback() || address.is_unspecified())
+        {
+            problems.at(
+                cluster_address.span(),
+                format!("the other hosts cannot reach this host at `{}`", cluster_address.get_ref()),
+                "this address",
+                "expected its address on the cluster network; set `cluster_address` if that differs from the SSH address",
+            );
+        }
+        let roles = roles(section, problems);
+        match NodeName::try_from(name.as_str()) {
+            Ok(node) => hosts.push(Host {
+                name: node,
+                // A `HostName` in `~/.ssh/config` applies to the operator's connection, not to those between hosts.
+                cluster_address: cluster_address.get_ref().clone(),
+                address,
+                roles,
+                ssh: login,
+                tags: section.tags.clone(),
+            }),
+            Err(error) => {
+                problems.at(section.name.span(), "invalid host name", "this name", error.to_string());
+            }
+        }
+    }
+    ssh::sections(inventory, problems);
+    slots(inventory, problems);
+    replication_sources(inventory, problems);
+    tags(inventory, problems);
+    hosts
+}
+
+/// `replicatefrom` must name another member.
+fn replication_sources(inventory: &Inventory, problems: &mut Problems) {
+    let members: BTreeSet<&str> = inventory
+        .hosts
+        .iter()
+        .filter(|host| host.has(Role::Postgres))
+        .map(|host| host.name.get_ref().as_str())
+        .collect();
+    for section in &inventory.hosts {
+        let Some(source) = &section.tags.replicatefrom else { continue };
+        let own = section.name.get_ref() == source.as_str();
+        if own || !members.contains(source.as_str()) {
+            problems.at(
+                section.name.span(),
+                format!("host `{}` cannot replicate from `{source}`", section.name.get_ref()),
+                "tags.replicatefrom of this host",
+                if own { "expected another member" } else { "expected the name of a host with the role postgres" },
+            );
+        }
+    }
+}
+
+fn tags(inventory: &Inventory, problems: &mut Problems) {
+    for section in &inventory.hosts {
+        if let Some((tag, why)) = section.tags.mistake() {
+            let title = format!("host `{}` cannot have the tag `{tag}`", section.name.get_ref());
+            problems.at(section.name.span(), title, "tags of this host", why);
+        }
+    }
+}
+
+/// Members whose names differ only in case or punctuation would share one replication slot.
+fn slots(inventory: &Inventory, problems: &mut Problems) {
+    let mut seen: BTreeMap<_, &Spanned<String>> = BTreeMap::new();
+    for section in inventory.hosts.iter().filter(|host| host.has(Role::Postgres)) {
+        let Ok(node) = NodeName::try_from(section.name.get_ref().as_str()) else {
+            continue;
+        };
+        if let Some(first) = seen.insert(node.slot(), &section.name)
+            && !first.get_ref().eq_ignore_ascii_case(section.name.get_ref())
+        {
+            problems.between(
+                section.name.span(),
+                "and this one",
+                (first.span(), "this name".to_owned()),
+                format!("two members would share the replication slot `{}`", node.slot()),
+                "choose names that differ in letters or digits, not only in `-`, `_` or `.`",
+            );
+        }
+    }
+}
+
+fn roles(section: &HostSection, problems: &mut Problems) -> BTreeSet<Role> {
+    let mut roles: BTreeMap<Role, Range<usize>> = BTreeMap::new();
+    for role in section.roles.get_ref() {
+        if let Some(first) = roles.insert(*role.get_ref(), role.span()) {
+            problems.between(
+                role.span(),
+                "again here",
+                (first, "first listed here".to_owned()),
+                format!("host `{}` has the role `{}` twice", section.name.get_ref(), role.get_ref().as_str()),
+                "list each role once",
+            );
+        }
+    }
+    if roles.is_empty() {
+        problems.at(
+            section.roles.span(),
+            format!("host `{}` has no role", section.name.get_ref()),
+            "nothing to install",
+            "expected one or more of postgres, zookeeper, haproxy, archive",
+        );
+    }
+    roles.into_keys().collect()
+}
+
+fn is_plain_address(address: &str) -> bool {
+    let plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-' | b'_');
+    !address.is_empty() && address.bytes().all(plain) && !address.starts_with('-')
+}

@@ -1,0 +1,83 @@
+//! Validates a parsed inventory and fills in the defaults, with one file per section.
+
+mod archive;
+mod cluster;
+mod databases;
+mod haproxy;
+mod hosts;
+mod legacy;
+mod parameters;
+mod ports;
+mod postgres;
+mod rest;
+mod ssh;
+mod topology;
+mod values;
+
+use super::model::Cluster;
+use super::problem::{Problem, Problems};
+use super::schema::Inventory;
+use crate::ssh::openssh::Lookup;
+
+/// Turns an inventory into a cluster, or returns all of its problems in the order of the checks.
+pub(super) fn validate(inventory: &Inventory, ssh_config: Lookup<'_>) -> Result<Cluster, Vec<Problem>> {
+    let mut problems = Problems::default();
+    let name = cluster::name(inventory, &mut problems);
+    let version = cluster::version(&inventory.cluster, &mut problems);
+    cluster::timing(&inventory.cluster, &mut problems);
+    let hosts = hosts::hosts(inventory, ssh_config, &mut problems);
+    let known_hosts = ssh::known_hosts(inventory, ssh_config);
+    let port = cluster::port(&inventory.cluster, &mut problems);
+    let haproxy = haproxy::haproxy(&inventory.haproxy, inventory.postgres.clients.is_some(), &mut problems);
+    topology::ensemble(inventory, &mut problems);
+    topology::members(inventory, &mut problems);
+    let mut remarks = topology::remarks(&hosts);
+    let archive = archive::archive(inventory, &mut problems);
+    ports::conflicts(inventory, port, &haproxy, archive.as_ref(), &mut problems);
+    let watchdog_device = cluster::watchdog_device(&inventory.cluster, &mut problems);
+    let parameters = parameters::parameters(&inventory.postgres, &mut remarks, &mut problems);
+    let hba = postgres::hba(&inventory.postgres, &mut problems);
+    let clients = postgres::clients(&inventory.postgres, &mut problems);
+    let tls = postgres::tls(&inventory.postgres, &mut remarks, &mut problems);
+    let (tablespaces, wal_dir) = postgres::directories(&inventory.postgres, &mut problems);
+    let locales = postgres::locales(&inventory.postgres, &mut problems);
+    let databases = databases::databases(inventory, &mut problems);
+    let rest = rest::rest(&inventory.rest, &mut problems);
+    let firewall = cluster::firewall(&inventory.cluster, &hosts, &mut problems);
+    let superuser = postgres::superuser(&inventory.postgres, &mut problems);
+    let packages = postgres::packages(&inventory.postgres, &mut remarks, &mut problems);
+    let operators = cluster::operators(&inventory.cluster, &mut remarks, &mut problems);
+    match (name, archive) {
+        (Some(name), Some(archive)) if problems.0.is_empty() => Ok(Cluster {
+            name,
+            profile: inventory.cluster.timing,
+            synchronous: inventory.cluster.synchronous,
+            failsafe: inventory.cluster.failsafe,
+            version,
+            port,
+            watchdog: inventory.cluster.watchdog,
+            watchdog_device,
+            archive,
+            haproxy,
+            parameters,
+            hba,
+            tablespaces,
+            wal_dir,
+            locales,
+            mixed_glibc: inventory.postgres.mixed_glibc,
+            clients,
+            tls,
+            rest,
+            superuser,
+            undecided: legacy::undecided(inventory, tls),
+            packages,
+            operators,
+            firewall,
+            databases,
+            remarks,
+            hosts,
+            known_hosts,
+        }),
+        _ => Err(problems.0),
+    }
+}

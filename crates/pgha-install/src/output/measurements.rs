@@ -1,0 +1,44 @@
+//! The disk and network measurements of `pgha-install check`, as data and as text.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+/// The measurements of one host.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Figures {
+    /// Round trip to each other host, in milliseconds, by its address.
+    pub round_trips: BTreeMap<String, f64>,
+    /// Path MTU to each other host, in bytes, by its address.
+    pub mtu: BTreeMap<String, u32>,
+    /// The 99th percentile of the latency of a synchronous 8 KiB write, in milliseconds, by directory.
+    pub syncs: BTreeMap<String, f64>,
+    /// Unreachable ports of other hosts, each with `refused` or `silent`.
+    pub closed: Vec<(String, u16, String)>,
+    /// Whether NTP synchronizes the clock.
+    pub clock: bool,
+    /// Other running services that manage PostgreSQL.
+    pub managers: Vec<String>,
+}
+
+/// The measurements of all hosts, as they are stored next to the inventory.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Survey {
+    /// When they were measured.
+    pub at: jiff::Timestamp,
+    /// By host.
+    pub hosts: BTreeMap<String, Figures>,
+}
+
+/// One host's measurements in one line.
+pub(super) fn render(host: &str, figures: &Figures) -> String {
+    let syncs =
+        figures.syncs.iter().map(|(disk, millis)| format!("a synchronous write to {disk} takes up to {millis:.1} ms"));
+    let mut parts: Vec<String> = syncs.collect();
+    let trips = || figures.round_trips.values().copied();
+    if let Some(longest) = trips().max_by(f64::total_cmp) {
+        let shortest = trips().fold(longest, f64::min);
+        parts.push(format!("round trips take {shortest:.2} to {longest:.2} ms"));
+    }
+    format!("{host}: {}", parts.join("; "))
+}
