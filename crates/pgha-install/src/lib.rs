@@ -1,16 +1,26 @@
-//! From bare hosts to a highly available PostgreSQL cluster, over SSH.
+//! Installs and maintains a highly available PostgreSQL cluster on plain hosts, over SSH.
+//!
+//! Each module imports only those below it:
 //!
 //! ```text
-//!  inventory.toml ──► inventory ──► cluster ─┐
-//!  secrets, pki, programs ───────────────────┼──► role ──► resource ──► plan ──► rollout ──► apply ──► gate, verify
-//!  hosts ──► ssh ──► facts ──► preflight ────┘               │                                  │
-//!                                                        operation ──────────────────────────► script ──► remote ──► ssh ──► hosts
+//!  cli          arguments, prompts, Ctrl-C, exit codes
+//!  commands     one file per verb
+//!  engine       the stages of a run, plans, rollouts, health gates, workflows
+//!  preflight    checks that can refuse a run
+//!  roles        what each role needs on a host
+//!  resource     files, packages and units: desired state, difference, operation
+//!  host         facts, manifest, run log, remote execution
+//!  credentials  passwords and certificates
+//!  inventory    the inventory file
+//!  ssh          connections
+//!  output       events, as text, progress bars or JSON
 //! ```
 
 #![forbid(unsafe_code)]
 
 mod atomic_file;
-pub mod commands;
+pub mod cli;
+mod commands;
 pub mod credentials;
 pub mod engine;
 pub mod host;

@@ -78,3 +78,24 @@ fn check_needs_plan() {
     let output = run(directory.path(), INVENTORY, &["--check"]);
     assert_eq!(output.status.code(), Some(2));
 }
+
+#[test]
+fn the_plan_of_a_workflow_lists_its_steps_and_writes_nothing() {
+    let (directory, programs) = (tempfile::tempdir().unwrap(), programs());
+    std::fs::write(directory.path().join("cluster.toml"), INVENTORY).unwrap();
+    let plan = |flags: &[&str]| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_pgha-install"));
+        command.args(["rotate", "cluster.toml", "--plan", "--programs"]).arg(programs.path()).args(flags);
+        let output = command.current_dir(directory.path()).output().unwrap();
+        assert_eq!(output.status.code(), Some(1), "the host is unreachable");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    let text = plan(&["--announce"]);
+    let steps = "Steps of `rotate --announce`:\n  1. bring the hosts up to date\n  2. distribute the new CA\n";
+    assert!(text.starts_with(steps), "{text}");
+    let event = |line| serde_json::from_str::<serde_json::Value>(line).unwrap()["event"].as_str().unwrap().to_owned();
+    let text = plan(&["--passwords", "--json"]);
+    let events: Vec<String> = text.lines().map(event).filter(|event| event != "remark").collect();
+    assert_eq!(events, ["started", "workflow_planned", "connecting", "failed"]);
+    assert_eq!(left_behind(directory.path()), ["cluster.toml"]);
+}

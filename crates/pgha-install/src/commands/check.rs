@@ -1,81 +1,79 @@
-//! `pgha-install check`: what hosts and the network between them can do, measured before anybody relies on it.
+//! `pgha-install check`: runs the preflight checks, and measures the disks and the network.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::collections::BTreeMap;
+use std::path::Path;
 
-use futures_util::future::join_all;
+use pgha_core::lease::timing::{Profile, Timing};
 
-use crate::commands::measurements::Figures;
+use super::support::context::Context;
+use super::support::error::CommandError;
+use crate::engine::measurements::{self, Verdict};
+use crate::engine::outcome::Outcome;
+use crate::engine::stages::{self, Hosts};
 use crate::host::facts::Facts;
-use crate::host::remote::Remote;
-use crate::inventory::Role;
-use crate::inventory::model::{
-    Archive, Cluster, Host, PGBACKREST_PORT, REST_PORT, ZOOKEEPER_PEER_PORTS, ZOOKEEPER_TLS_PORT,
-};
-use crate::output::event::Failure;
-use crate::ssh::{HostLock, quote};
+use crate::output::event::{Event, Failure};
+use crate::output::measurements::Survey;
 
-const SCRIPT: &str = include_str!("../host/scripts/survey.sh");
-/// Disks that take a tenth of a second for each write are measured, too.
-const PATIENCE: Duration = Duration::from_secs(120);
-/// Answers on ports that nobody has yet, for as long as its standard input is open. Perl is a part of every Debian (`perl-base`).
-const LISTENERS: &str = "exec perl -MIO::Socket::INET -e '$| = 1; my @open = map { IO::Socket::INET->new(LocalAddr => \"0.0.0.0\", \
-                         LocalPort => $_, Listen => 64, ReuseAddr => 1) } @ARGV; print \"held\\n\"; 1 while sysread STDIN, $b, 1'";
-
-/// Ports on which a host answers others, with the role that these need.
-fn ports(cluster: &Cluster, host: &Host) -> Vec<(u16, Role)> {
-    let mut ports = Vec::new();
-    if host.has(Role::Postgres) {
-        ports.extend([Role::Postgres, Role::Haproxy].into_iter().flat_map(|of| [(cluster.port, of), (REST_PORT, of)]));
-    }
-    if host.has(Role::Zookeeper) {
-        ports.push((ZOOKEEPER_TLS_PORT, Role::Postgres));
-        ports.extend([ZOOKEEPER_PEER_PORTS.0, ZOOKEEPER_PEER_PORTS.1].map(|port| (port, Role::Zookeeper)));
-    }
-    if matches!(cluster.archive, Archive::Pgbackrest { .. }) {
-        let (asked, asks) = (host.has(Role::Archive), host.has(Role::Postgres));
-        ports.extend(asked.then_some((PGBACKREST_PORT, Role::Postgres)));
-        ports.extend(asks.then_some((PGBACKREST_PORT, Role::Archive)));
-    }
-    ports
+pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
+    let blueprint = context.blueprint()?;
+    let run = context.with_hosts(&blueprint, async |hosts| {
+        let facts = stages::gather_reachable(hosts).await?;
+        // The hosts are measured even if a check has failed, so that one run shows all problems.
+        let failures = stages::preflight_failures(hosts, &facts);
+        let survey = measure(hosts, &facts, &measurements::path(&context.options.inventory)).await;
+        let ports_are_open = report_verdict(hosts, measurements::evaluate(&blueprint.cluster, &survey.hosts));
+        hosts.require_none(failures)?;
+        let all_measured = hosts.all_reachable() && survey.hosts.len() == hosts.remotes.len();
+        Ok(if all_measured && ports_are_open { Outcome::Done(0) } else { Outcome::Failed })
+    });
+    Box::pin(run).await
 }
 
-/// Measures on all hosts at once.
-pub(crate) async fn measure(
-    cluster: &Cluster,
-    remotes: &[Remote<'_>],
-    facts: &BTreeMap<String, Facts>,
-) -> Vec<Result<(String, Figures), Failure>> {
-    let _listeners: Vec<Option<HostLock>> = join_all(remotes.iter().map(|remote| async {
-        let taken = |port: &u16| {
-            let facts = facts.get(remote.host.name.as_str());
-            facts.is_some_and(|facts| facts.listeners.iter().any(|listener| listener.port == *port))
-        };
-        let free: BTreeSet<u16> = ports(cluster, remote.host).into_iter().map(|(port, _)| port).collect();
-        let free: Vec<String> = free.iter().filter(|port| !taken(port)).map(u16::to_string).collect();
-        let script = format!("{LISTENERS} {}", free.join(" "));
-        // A host on which nothing can listen shows closed ports to the others.
-        remote.session.hold(&script, Duration::from_secs(20)).await.ok()?.ok()
-    }))
-    .await;
-    join_all(remotes.iter().map(|remote| async {
-        let peers = cluster.hosts.iter().filter(|peer| peer.name != remote.host.name).map(|peer| {
-            let wanted = ports(cluster, peer).into_iter().filter(|(_, role)| remote.host.has(*role));
-            let wanted: BTreeSet<u16> = wanted.map(|(port, _)| port).collect();
-            let ports: Vec<String> = wanted.iter().map(u16::to_string).collect();
-            format!("{}:{}", peer.cluster_address, ports.join("/"))
-        });
-        let peers: Vec<String> = peers.collect();
-        let zookeeper = remote.host.has(Role::Zookeeper).then_some("/var/lib/pgha-zookeeper");
-        let postgres = remote.host.has(Role::Postgres).then_some("/var/lib/postgresql");
-        let disks: Vec<&str> = zookeeper.into_iter().chain(postgres).collect();
-        let script = format!("disks={}\npeers={}\n{SCRIPT}", quote(&disks.join(" ")), quote(&peers.join(" ")));
-        let step = "measure";
-        let output = remote.run(step, "exec bash -s", script.as_bytes(), PATIENCE).await?;
-        match Figures::read(&output.stdout) {
-            Some(figures) => Ok((remote.name(), figures)),
-            None => Err(remote.failure(step, output.complaint())),
+/// Reports each host's measurements and saves them in `file`.
+async fn measure(hosts: &Hosts<'_>, facts: &BTreeMap<String, Facts>, file: &Path) -> Survey {
+    hosts.reporter.say(&Event::Waiting { what: "disk and network measurements".to_owned() });
+    let mut measured = BTreeMap::new();
+    for result in measurements::measure(&hosts.blueprint.cluster, &hosts.remotes, facts).await {
+        match result {
+            Ok((host, figures)) => {
+                hosts.reporter.say(&Event::Measured { host: host.clone(), figures: figures.clone() });
+                measured.insert(host, figures);
+            }
+            Err(failure) => hosts.report([failure]),
         }
-    }))
-    .await
+    }
+    let survey = Survey { at: jiff::Timestamp::now(), hosts: measured };
+    if let Err(error) = measurements::save(file, &survey) {
+        hosts.remark(format!("cannot write {}: {error}", file.display()));
+    }
+    survey
+}
+
+/// Returns whether all ports that the cluster needs are open.
+fn report_verdict(hosts: &Hosts<'_>, Verdict { closed, remarks, timing }: Verdict) -> bool {
+    for remark in remarks {
+        hosts.remark(remark);
+    }
+    let ports_are_open = closed.is_empty();
+    hosts.report(closed.into_iter().map(|cause| Failure {
+        host: None,
+        step: "check the network".to_owned(),
+        cause,
+        hint: Some("docs/guides/security.md lists the ports between the hosts".to_owned()),
+    }));
+    let name = |profile: Profile| format!("\"{profile:?}\"").to_lowercase();
+    let configured = hosts.blueprint.cluster.profile;
+    match timing {
+        Some(fastest) if Timing::of(fastest).ttl <= Timing::of(configured).ttl => {
+            let what =
+                format!("disks and network allow timing = {}; the inventory has {}", name(fastest), name(configured));
+            hosts.reporter.say(&Event::Verified { what });
+        }
+        fastest => hosts.remark(format!(
+            "timing = {} is too fast for these disks and this network: they allow {}",
+            name(configured),
+            fastest.map_or_else(|| "no timing preset".to_owned(), |fastest| format!("{} at most", name(fastest)))
+        )),
+    }
+    ports_are_open
 }

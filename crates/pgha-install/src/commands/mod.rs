@@ -1,5 +1,17 @@
-//! One file per verb of `pgha-install`.
+//! One file per verb of `pgha-install`. Each composes the stages of `engine::stages`, or runs a workflow.
 
 pub(crate) mod check;
-pub mod measurements;
-pub mod status;
+pub(crate) mod destroy;
+pub(crate) mod install;
+pub(crate) mod reboot;
+pub(crate) mod remove;
+pub(crate) mod replace;
+pub(crate) mod restart;
+pub(crate) mod rotate;
+pub(crate) mod status;
+mod support;
+pub(crate) mod upgrade;
+
+pub(crate) use support::context::{Context, Options};
+pub(crate) use support::error::CommandError;
+pub(crate) use support::prompts::{Answer, Prompts};

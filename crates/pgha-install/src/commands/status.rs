@@ -1,17 +1,54 @@
-//! `pgha-install status`: how the hosts are, beside what the inventory says.
+//! `pgha-install status`: shows the state of each host, and its differences from the inventory.
 
 use pgha_core::diagnostics::finding::ENDANGER_RECOVERY;
 
-use crate::engine::plan::HostPlan;
+use super::support::context::Context;
+use super::support::error::CommandError;
+use crate::engine::outcome::Outcome;
+use crate::engine::plan::{HostPlan, Plan};
+use crate::engine::{measurements, stages};
 use crate::host::facts::Facts;
+use crate::host::run_log;
 use crate::inventory::Role;
 use crate::inventory::model::Host;
-pub use crate::output::status::HostStatus;
-use crate::roles::units;
+use crate::output::event::Event;
+use crate::output::status::HostStatus;
+use crate::preflight;
+use crate::roles::{last_backup, units};
+
+/// How many entries of the run log are shown.
+const RECENT_RUNS: usize = 5;
+
+pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
+    let blueprint = context.blueprint()?;
+    let run = context.with_hosts(&blueprint, async |hosts| {
+        let facts = stages::gather_reachable(hosts).await?;
+        // Without a plan there are no differences to show; an installation reports why it failed.
+        let plans = Plan::make(&blueprint, &facts).map(|plan| plan.hosts).unwrap_or_default();
+        let status = |host: &Host| {
+            let name = host.name.as_str();
+            HostStatus::of(host, facts.get(name), plans.iter().find(|plan| plan.host == name))
+        };
+        let statuses: Vec<HostStatus> = blueprint.cluster.hosts.iter().map(status).collect();
+        let warnings = preflight::warnings(&blueprint, &facts);
+        let is_healthy = statuses.iter().all(HostStatus::is_healthy) && warnings.is_empty();
+        hosts.reporter.say(&Event::Status {
+            hosts: statuses,
+            measured: measurements::load(&measurements::path(&context.options.inventory)),
+            last_backup: facts.values().find_map(|facts| last_backup(&blueprint.cluster, facts)),
+            runs: run_log::recent(facts.values(), RECENT_RUNS),
+        });
+        for warning in warnings {
+            hosts.remark(warning);
+        }
+        Ok(if is_healthy { Outcome::Done(0) } else { Outcome::SomeFailed })
+    });
+    Box::pin(run).await
+}
 
 impl HostStatus {
-    /// Puts together what is known of a host.
-    pub fn of(host: &Host, facts: Option<&Facts>, plan: Option<&HostPlan>) -> Self {
+    /// `facts` is `None` for an unreachable host.
+    fn of(host: &Host, facts: Option<&Facts>, plan: Option<&HostPlan>) -> Self {
         let name = host.name.to_string();
         let Some(facts) = facts else { return Self { host: name, ..Self::default() } };
         let services = [
@@ -21,7 +58,7 @@ impl HostStatus {
             (Role::Haproxy, units::HAPROXY),
             (Role::Archive, units::PGBACKREST),
         ];
-        let stands =
+        let is_stopped =
             |(role, unit): &(Role, &str)| host.has(*role) && facts.units.contains_key(*unit) && !facts.runs(unit);
         let answers = |path: &str| facts.agent.get(path) == Some(&200);
         let member = match () {
@@ -41,7 +78,7 @@ impl HostStatus {
             answers: true,
             member: host.has(Role::Postgres).then_some(member),
             zookeeper: host.has(Role::Zookeeper).then_some(server),
-            stopped: services.into_iter().filter(stands).map(|(_, unit)| unit).collect(),
+            stopped: services.into_iter().filter(is_stopped).map(|(_, unit)| unit).collect(),
             differences: plan.map_or(0, |plan| plan.items.len()),
             postgres: host.has(Role::Postgres).then(|| facts.packages.get("postgresql-15").cloned()).flatten(),
             certified_until: facts.certified_until.as_ref().and_then(|end| Some(end.get(..10)?.to_owned())),
@@ -54,8 +91,8 @@ impl HostStatus {
         }
     }
 
-    /// Whether nothing is to be done about it.
-    pub fn is_well(&self) -> bool {
+    /// Whether the host needs no attention.
+    fn is_healthy(&self) -> bool {
         let bad =
             |state: Option<&str>| state.is_some_and(|state| ["not ready", "no quorum", "no vote"].contains(&state));
         self.answers && !bad(self.member) && !bad(self.zookeeper) && self.stopped.is_empty() && self.findings.is_empty()
@@ -81,14 +118,16 @@ mod tests {
                 Facts { findings: vec![FindingView::new(&finding, jiff::Timestamp::UNIX_EPOCH)], ..Facts::default() };
             HostStatus { member: None, zookeeper: None, ..HostStatus::of(&cluster.hosts[0], Some(&facts), None) }
         };
-        assert!(status(Finding::RoleRepaired { role: "replicator".to_owned(), what: "password".to_owned() }).is_well());
+        assert!(
+            status(Finding::RoleRepaired { role: "replicator".to_owned(), what: "password".to_owned() }).is_healthy()
+        );
         let unready = status(Finding::NoSpaceForClone { directory: "/data".to_owned() });
-        assert!(!unready.is_well());
+        assert!(!unready.is_healthy());
         assert!(table(&[unready]).contains("\ndb1: no_space_for_clone: the disk of /data"));
     }
 
     #[test]
-    fn a_host_is_told_in_a_line() {
+    fn each_host_is_one_row_of_the_table() {
         let hosts = "{ name = \"db1\", address = \"10.0.0.1\", roles = [\"postgres\", \"zookeeper\", \"archive\"] }, \
                      { name = \"db2\", address = \"10.0.0.2\", roles = [\"postgres\"] }";
         let cluster = crate::inventory::parse("t", &format!("hosts = [{hosts}]")).unwrap();
@@ -99,10 +138,10 @@ mod tests {
         facts.agent.insert("primary".to_owned(), 200);
         facts.units.insert(units::PGBACKREST.to_owned(), UnitFact::default());
         let known = HostStatus::of(&cluster.hosts[0], Some(&facts), None);
-        assert!(!known.is_well());
-        let away = HostStatus::of(&cluster.hosts[1], None, None);
-        let told = table(&[known, away]);
-        let lines: Vec<Vec<&str>> = told
+        assert!(!known.is_healthy());
+        let unreachable = HostStatus::of(&cluster.hosts[1], None, None);
+        let text = table(&[known, unreachable]);
+        let lines: Vec<Vec<&str>> = text
             .lines()
             .map(|line| line.split("  ").map(str::trim).filter(|cell| !cell.is_empty()).collect())
             .collect();

@@ -291,7 +291,7 @@ impl<'a> Run<'a> {
 
     /// Nobody takes over from here on. Every member gets the mark first: whichever answers the next run tells of it.
     async fn pause(&self) -> Result<(), Failure> {
-        if self.interrupt.is_asked() {
+        if self.interrupt.is_requested() {
             return Err(Failure { host: None, step: "pause".to_owned(), cause: INTERRUPTED.to_owned(), hint: None });
         }
         self.stage("pause");
@@ -342,7 +342,7 @@ impl<'a> Run<'a> {
 
     /// An error where somebody wants the run to end before a step.
     pub(crate) fn uninterrupted(&self, remote: &Remote<'_>, step: &str) -> Result<(), Failure> {
-        if !self.interrupt.is_asked() {
+        if !self.interrupt.is_requested() {
             return Ok(());
         }
         let hint = Some("run again to continue".to_owned());

@@ -1,4 +1,4 @@
-//! Hosts leave the cluster: their members first, and everything else when the others do without them.
+//! Removes hosts from the cluster: stops their members first, and cleans up once the other hosts no longer use them.
 
 use futures_util::future::join_all;
 
@@ -11,44 +11,44 @@ use crate::inventory::model::REST_PORT;
 use crate::output::event::Failure;
 use crate::roles::Phase;
 
-/// A host that cannot be cleaned leaves all the same, once nobody hears of it.
-fn sick(failure: Failure) -> Failure {
+/// Adds the way out for a broken host: an unreachable one is removed without cleanup.
+fn with_power_off_hint(failure: Failure) -> Failure {
     let hint = "run again; if the host is broken, power it off first, and it is removed without cleanup".to_owned();
     Failure { hint: failure.hint.or(Some(hint)), ..failure }
 }
 
 impl Run<'_> {
-    /// Members leave, those that follow first. A primary hands over to one that stays.
+    /// Stops the members on the leaving hosts: standbys first, and the primary after a switchover.
     pub(crate) async fn stop_leaving(&self) -> Result<(), Outcome> {
-        let leads = |host: &str| self.facts.get(host).is_some_and(Facts::is_primary);
+        let is_primary = |host: &str| self.facts.get(host).is_some_and(Facts::is_primary);
         let members: Vec<&Remote<'_>> =
             self.with(Role::Postgres).filter(|member| self.runs_member(&member.name())).collect();
         let agents: Vec<String> = members.iter().map(|member| member.host.endpoint(REST_PORT)).collect();
         let paused = self.facts.values().any(|facts| facts.paused);
         let mut leaving = self.work(&self.plan.leaving.iter().collect::<Vec<_>>());
-        leaving.sort_by_key(|(_, plan)| leads(&plan.host));
+        leaving.sort_by_key(|(_, plan)| is_primary(&plan.host));
         for (remote, plan) in leaving.into_iter().filter(|(_, plan)| plan.in_phase(Phase::Agents).next().is_some()) {
             self.stage(format!("remove {}", plan.host));
-            // One that is in use may be the last that the others can do with.
+            // The cluster may depend on a member that is in use, unless the remaining ones are healthy.
             let in_use = !paused && self.facts.get(&plan.host).is_some_and(Facts::is_in_use);
             if let Some(member) = members.first().filter(|_| in_use) {
-                let whole = member.await_whole(&agents, FIRST, SETTLE).await;
-                whole.map_err(|failure| self.fail(failure))?;
+                let healthy = member.await_whole(&agents, FIRST, SETTLE).await;
+                healthy.map_err(|failure| self.fail(failure))?;
             }
-            if let Some(member) = members.first().filter(|_| leads(&plan.host)) {
+            if let Some(member) = members.first().filter(|_| is_primary(&plan.host)) {
                 self.hand_over(member, remote).await.map_err(|failure| self.fail(failure))?;
             }
-            self.judge(&[self.host(Phase::Agents, remote, plan).await.map_err(sick)])?;
+            self.judge(&[self.host(Phase::Agents, remote, plan).await.map_err(with_power_off_hint)])?;
         }
         Ok(())
     }
 
-    /// A standby takes over from `primary`; `member` is asked for it.
+    /// Switches over from `primary` to a standby. The request goes through `member`.
     pub(crate) async fn hand_over(&self, member: &Remote<'_>, primary: &Remote<'_>) -> Result<(), Failure> {
         self.told(primary, "switch over", member.switch_over()).await
     }
 
-    /// Takes away what is left on hosts that have left.
+    /// Uninstalls the remaining services and files from the leaving hosts.
     pub(crate) async fn clean_leaving(&self) -> Result<(), Outcome> {
         let leaving = self.work(&self.plan.leaving.iter().collect::<Vec<_>>());
         if leaving.iter().all(|(_, plan)| plan.items.is_empty()) {
@@ -56,7 +56,7 @@ impl Run<'_> {
         }
         self.stage("clean up removed hosts");
         let cleared = leaving.into_iter().map(|(remote, plan)| self.host(Phase::Cluster, remote, plan));
-        let cleared = join_all(cleared).await.into_iter().map(|cleared| cleared.map_err(sick));
+        let cleared = join_all(cleared).await.into_iter().map(|cleared| cleared.map_err(with_power_off_hint));
         self.judge(&cleared.collect::<Vec<_>>())
     }
 }

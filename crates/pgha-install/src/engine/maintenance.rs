@@ -1,9 +1,10 @@
-//! Maintenance: what is done to hosts that are as the inventory says. They are restarted, rebooted, or get newer packages.
+//! Plans the maintenance of installed hosts: service restarts, reboots and minor package upgrades.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::engine::plan::{HostPlan, Item, Plan};
+use crate::engine::workflow::{Evidence, Step};
 use crate::host::facts::Facts;
 use crate::host::operation::Operation;
 use crate::inventory::Role;
@@ -12,140 +13,161 @@ use crate::resource::{Change, ChangeKind, Danger};
 use crate::roles::paths::PGHACTL;
 use crate::roles::{Phase, units};
 
-/// The ids of what interrupts Postgres.
+/// The IDs of the plan items that stop PostgreSQL.
 pub(crate) const POSTGRES: &str = "postgres";
 pub(crate) const REBOOT: &str = "reboot";
-/// That of newer packages.
+/// The ID of the package upgrade.
 pub(crate) const PACKAGES: &str = "packages";
-/// For what soon has something to say.
-const PATIENCE: Duration = Duration::from_secs(300);
+/// How long a restart may take without any progress.
+const RESTART_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// What is to be done.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Kind {
-    /// Services start anew.
+/// The kinds of maintenance, one per verb.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
     Restart,
-    /// Hosts do; with `true` those alone that have a kernel or libraries that wait for it.
-    Reboot(bool),
-    /// Packages become newer, and services start anew that use them.
+    /// `only_needed` skips the hosts that have no pending kernel or library update.
+    Reboot {
+        only_needed: bool,
+    },
+    /// Upgrades packages and restarts the services that use them.
     Upgrade,
 }
 
-/// What is to be done, and for whom.
+/// A maintenance operation, and the hosts and roles that it is limited to.
 #[derive(Debug, Clone)]
-pub struct Maintenance {
-    /// What is to be done.
-    pub kind: Kind,
-    /// On which hosts; none: on all.
-    pub hosts: Vec<String>,
-    /// For which of their roles; none: for all.
-    pub roles: BTreeSet<Role>,
+pub(crate) struct Maintenance {
+    pub(crate) kind: Kind,
+    /// Empty for all hosts.
+    pub(crate) hosts: Vec<String>,
+    /// Empty for all roles.
+    pub(crate) roles: BTreeSet<Role>,
 }
 
-/// A package for which there is a newer version.
+/// A package that has a newer version.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Newer {
+struct PackageUpgrade {
     name: String,
-    has: String,
-    gets: String,
+    installed: String,
+    candidate: String,
 }
 
-/// What a host has that is old.
+/// The updates that are available on a host, or installed but not in effect yet.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Needs {
-    newer: Vec<Newer>,
+pub(crate) struct UpdateStatus {
+    upgrades: Vec<PackageUpgrade>,
     /// Units whose files were replaced since they were started.
     stale: BTreeSet<String>,
-    reboot: bool,
+    reboot_required: bool,
+    boot_id: Option<String>,
 }
 
-/// Prints what [`Needs::read`] reads. `$packages` and `$units` are put in front, and `$update` where the host is to learn of new packages.
+/// Prints the input of [`UpdateStatus::parse`]. It expects `$packages` and `$units`, and `$update` to refresh the package lists.
 pub(crate) const SCRIPT: &str = include_str!("../host/scripts/maintenance.sh");
 
-impl Needs {
-    /// Reads what the script prints.
-    pub(crate) fn read(text: &str) -> Self {
-        let mut needs = Self::default();
+impl UpdateStatus {
+    /// Parses the output of [`SCRIPT`].
+    pub(crate) fn parse(text: &str) -> Self {
+        let mut updates = Self::default();
         for line in text.lines() {
             let words: Vec<&str> = line.split_whitespace().collect();
             match words.as_slice() {
-                ["stale", unit] => _ = needs.stale.insert((*unit).to_owned()),
-                ["reboot"] => needs.reboot = true,
+                ["stale", unit] => _ = updates.stale.insert((*unit).to_owned()),
+                ["reboot"] => updates.reboot_required = true,
+                ["boot_id", id] => updates.boot_id = Some((*id).to_owned()),
                 // `Inst haproxy [2.6.12-1] (2.6.12-2 Debian:12/stable [amd64])`
-                ["Inst", name, has, gets, ..] if has.starts_with('[') => needs.newer.push(Newer {
-                    name: (*name).to_owned(),
-                    has: has.trim_matches(['[', ']']).to_owned(),
-                    gets: gets.trim_start_matches('(').to_owned(),
-                }),
+                ["Inst", name, installed, candidate, ..] if installed.starts_with('[') => {
+                    updates.upgrades.push(PackageUpgrade {
+                        name: (*name).to_owned(),
+                        installed: installed.trim_matches(['[', ']']).to_owned(),
+                        candidate: candidate.trim_start_matches('(').to_owned(),
+                    });
+                }
                 _ => {}
             }
         }
-        needs
+        updates
     }
 
     /// Whether a unit runs with files that were replaced.
-    pub(crate) fn runs_old(&self, unit: &str) -> bool {
+    pub(crate) fn is_stale(&self, unit: &str) -> bool {
         self.stale.contains(unit)
     }
 }
 
 impl Maintenance {
-    /// Whether it concerns a host.
-    pub(crate) fn concerns(&self, host: &Host) -> bool {
+    /// Whether the command line selects this host.
+    pub(crate) fn selects(&self, host: &Host) -> bool {
         self.hosts.is_empty() || self.hosts.iter().any(|name| name == host.name.as_str())
     }
 
-    /// What is to be done, on each host in the order of the inventory.
+    /// The changes on each selected host that is reachable, in inventory order.
     pub(crate) fn plan(
         &self,
         cluster: &Cluster,
         all: &BTreeMap<String, Facts>,
-        needs: &BTreeMap<String, Needs>,
+        updates: &BTreeMap<String, UpdateStatus>,
     ) -> Plan {
-        let nothing = Needs::default();
-        let known = cluster.hosts.iter().filter(|host| self.concerns(host));
+        let nothing = UpdateStatus::default();
+        let known = cluster.hosts.iter().filter(|host| self.selects(host));
         let hosts = known.filter_map(|host| {
             let facts = all.get(host.name.as_str())?;
-            let needs = needs.get(host.name.as_str()).unwrap_or(&nothing);
+            let updates = updates.get(host.name.as_str()).unwrap_or(&nothing);
             Some(HostPlan {
                 host: host.name.to_string(),
-                items: self.items(cluster, host, facts, needs),
+                items: self.items(cluster, host, facts, updates),
                 manifest: None,
             })
         });
         Plan::of_hosts(hosts.collect())
     }
 
-    fn items(&self, cluster: &Cluster, host: &Host, facts: &Facts, needs: &Needs) -> Vec<Item> {
+    /// The workflow step that applies the plan of one host. A host is not skipped if it needs the restart again because of
+    /// an update since the interrupted run.
+    pub(crate) fn step(&self, plan: &HostPlan, updates: Option<&UpdateStatus>) -> Step<String> {
+        let (verb, is_due, marker) = if matches!(self.kind, Kind::Reboot { .. }) {
+            let boot_id = updates.and_then(|updates| updates.boot_id.clone());
+            ("reboot", updates.is_some_and(|updates| updates.reboot_required), boot_id)
+        } else {
+            let mut units = plan.items.iter().filter_map(|item| item.change.operation.journal());
+            ("restart", units.any(|unit| updates.is_some_and(|updates| updates.is_stale(unit))), None)
+        };
+        let evidence = if is_due { Evidence::Incomplete } else { Evidence::Unknown };
+        Step { marker, ..Step::new(format!("{verb} {}", plan.host), plan.host.clone(), evidence) }
+    }
+
+    fn items(&self, cluster: &Cluster, host: &Host, facts: &Facts, updates: &UpdateStatus) -> Vec<Item> {
         let mut items = Vec::new();
         let mut add = |phase, id: &str, change| items.push(Item { phase, id: id.to_owned(), change });
-        let balances = host.has(Role::Haproxy);
-        let ends = |what: &str| Danger::Disturbance(format!("{what} closes all connections through this HAProxy"));
-        if let Kind::Reboot(needed) = self.kind {
-            if needs.reboot || !needed {
+        let is_balancer = host.has(Role::Haproxy);
+        let disconnects =
+            |what: &str| Danger::Disturbance(format!("{what} closes all connections through this HAProxy"));
+        if let Kind::Reboot { only_needed } = self.kind {
+            if updates.reboot_required || !only_needed {
                 let reboot = Change::new(ChangeKind::Restart, Operation::Reboot);
                 let alone = host.has(Role::Zookeeper) && cluster.with(Role::Zookeeper).count() == 1;
                 let stops =
                     || "it runs the only ZooKeeper server: the database is unavailable until it is back".to_owned();
-                let danger =
-                    alone.then(|| Danger::Disturbance(stops())).or_else(|| balances.then(|| ends("the reboot")));
-                add(Phase::Ensemble, REBOOT, reboot.endangers(danger.or_else(|| hands_over(host, facts))));
+                let danger = alone
+                    .then(|| Danger::Disturbance(stops()))
+                    .or_else(|| is_balancer.then(|| disconnects("the reboot")));
+                add(Phase::Ensemble, REBOOT, reboot.endangers(danger.or_else(|| switchover_danger(host, facts))));
             }
             return items;
         }
         let upgrades = self.kind == Kind::Upgrade;
-        if upgrades && !needs.newer.is_empty() {
-            let detail = needs
-                .newer
+        if upgrades && !updates.upgrades.is_empty() {
+            let detail = updates
+                .upgrades
                 .iter()
-                .flat_map(|it| [format!("-{} {}", it.name, it.has), format!("+{} {}", it.name, it.gets)]);
-            let names = needs.newer.iter().map(|it| it.name.clone()).collect();
-            let danger = balances && needs.newer.iter().any(|it| it.name == "haproxy");
+                .flat_map(|it| [format!("-{} {}", it.name, it.installed), format!("+{} {}", it.name, it.candidate)]);
+            let names = updates.upgrades.iter().map(|it| it.name.clone()).collect();
+            let danger = is_balancer && updates.upgrades.iter().any(|it| it.name == "haproxy");
             let upgrade = Change::new(ChangeKind::Restart, Operation::UpgradePackages { names });
-            let upgrade = upgrade.detailed(detail.collect()).endangers(danger.then(|| ends("upgrading haproxy")));
+            let upgrade =
+                upgrade.detailed(detail.collect()).endangers(danger.then(|| disconnects("upgrading haproxy")));
             add(Phase::Prepare, PACKAGES, upgrade);
         }
-        // Packages whose newer version a unit runs with after its next start alone.
+        // The last column lists the packages whose upgrade takes effect only when the unit restarts.
         let services: [(&[Role], &str, Phase, &[&str]); 5] = [
             (&[Role::Zookeeper], units::ZOOKEEPER, Phase::Ensemble, &["zookeeper", "libzookeeper-java"]),
             (&[Role::Haproxy], units::HAPROXY, Phase::Services, &[]),
@@ -156,35 +178,37 @@ impl Maintenance {
         ];
         let wanted = |role: Role| host.has(role) && (self.roles.is_empty() || self.roles.contains(&role));
         let is_old = |unit: &str, packages: &[&str]| {
-            !upgrades || needs.runs_old(unit) || needs.newer.iter().any(|it| packages.contains(&it.name.as_str()))
+            !upgrades
+                || updates.is_stale(unit)
+                || updates.upgrades.iter().any(|it| packages.contains(&it.name.as_str()))
         };
         for (roles, unit, phase, packages) in services {
             if roles.iter().any(|role| wanted(*role)) && facts.runs(unit) && is_old(unit, packages) {
-                let restart = order(&format!("restart {unit}"), format!("systemctl restart {unit}"), unit);
+                let restart = restart_change(&format!("restart {unit}"), format!("systemctl restart {unit}"), unit);
                 add(
                     phase,
                     &format!("unit {unit}"),
-                    restart.endangers((unit == units::HAPROXY).then(|| ends("a restart"))),
+                    restart.endangers((unit == units::HAPROXY).then(|| disconnects("a restart"))),
                 );
             }
         }
         if wanted(Role::Postgres) && facts.runs(units::POSTGRES) && is_old(units::POSTGRES, &["postgresql-15"]) {
             let restart =
-                order("restart PostgreSQL", format!("{PGHACTL} restart {} --yes", host.name), units::POSTGRES);
-            add(Phase::Agents, POSTGRES, restart.endangers(hands_over(host, facts)));
+                restart_change("restart PostgreSQL", format!("{PGHACTL} restart {} --yes", host.name), units::POSTGRES);
+            add(Phase::Agents, POSTGRES, restart.endangers(switchover_danger(host, facts)));
         }
         items
     }
 }
 
-fn hands_over(host: &Host, facts: &Facts) -> Option<Danger> {
-    let leads = host.has(Role::Postgres) && facts.is_primary();
-    leads.then(|| Danger::Disturbance("it is the primary: a switchover comes first".to_owned()))
+fn switchover_danger(host: &Host, facts: &Facts) -> Option<Danger> {
+    let is_primary = host.has(Role::Postgres) && facts.is_primary();
+    is_primary.then(|| Danger::Disturbance("it is the primary: a switchover comes first".to_owned()))
 }
 
-fn order(summary: &str, script: String, unit: &str) -> Change {
+fn restart_change(summary: &str, script: String, unit: &str) -> Change {
     let (summary, unit) = (summary.to_owned(), Some(unit.to_owned()));
-    Change::new(ChangeKind::Restart, Operation::RunScript { summary, script, unit, patience: PATIENCE })
+    Change::new(ChangeKind::Restart, Operation::RunScript { summary, script, unit, patience: RESTART_TIMEOUT })
 }
 
 #[cfg(test)]
@@ -192,14 +216,14 @@ mod tests {
     use super::*;
     use crate::host::facts::UnitFact;
 
-    fn summaries(maintenance: &Maintenance, cluster: &Cluster, needs: Needs) -> Vec<String> {
+    fn summaries(maintenance: &Maintenance, cluster: &Cluster, updates: UpdateStatus) -> Vec<String> {
         let mut facts = Facts::default();
         for unit in [units::AGENT, units::GUARD, units::POSTGRES, units::ZOOKEEPER, units::PGBACKREST] {
             facts.units.insert(unit.to_owned(), UnitFact { active: "active".to_owned(), ..UnitFact::default() });
         }
         let all = cluster.hosts.iter().map(|host| (host.name.to_string(), facts.clone())).collect();
-        let needs = [("a".to_owned(), needs)].into();
-        let plan = maintenance.plan(cluster, &all, &needs);
+        let updates = [("a".to_owned(), updates)].into();
+        let plan = maintenance.plan(cluster, &all, &updates);
         let items = plan
             .hosts
             .iter()
@@ -208,23 +232,43 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_old_is_upgraded_and_restarted() {
+    fn a_host_is_not_skipped_if_an_update_needs_the_restart_again() {
+        let change = restart_change("restart", String::new(), units::HAPROXY);
+        let items = vec![Item { phase: Phase::Services, id: String::new(), change }];
+        let plan = HostPlan { host: "a".to_owned(), items, manifest: None };
+        let step = |kind, output: &str| {
+            let maintenance = Maintenance { kind, hosts: Vec::new(), roles: BTreeSet::new() };
+            let step = maintenance.step(&plan, Some(&UpdateStatus::parse(output)));
+            (step.evidence, step.marker)
+        };
+        let (reboot, boot_id) = (Kind::Reboot { only_needed: false }, Some("7".to_owned()));
+        assert_eq!(step(Kind::Restart, "stale other.service\nreboot\nboot_id 7"), (Evidence::Unknown, None));
+        assert_eq!(step(Kind::Restart, "stale haproxy.service"), (Evidence::Incomplete, None));
+        assert_eq!(step(reboot, "boot_id 7"), (Evidence::Unknown, boot_id.clone()));
+        assert_eq!(step(reboot, "reboot\nboot_id 7"), (Evidence::Incomplete, boot_id));
+    }
+
+    #[test]
+    fn only_outdated_packages_and_services_are_planned() {
         let hosts = "{ name = \"a\", roles = [\"postgres\", \"zookeeper\", \"archive\"] }, { name = \"b\", roles = [\"postgres\"] }";
         let cluster = crate::inventory::parse("t", &format!("hosts = [{hosts}]")).unwrap();
         let maintenance = |kind| Maintenance { kind, hosts: Vec::new(), roles: BTreeSet::new() };
-        let said = "Inst postgresql-15 [15.13-0+deb12u1] (15.14-0+deb12u1 Debian:12.12/stable [amd64])\nInst new (1 x)\nstale pgha-pgbackrest.service\nreboot\n";
-        let needs = Needs::read(said);
-        assert_eq!(needs.newer.len(), 1, "a new dependency is no newer version");
+        let output = "Inst postgresql-15 [15.13-0+deb12u1] (15.14-0+deb12u1 Debian:12.12/stable [amd64])\nInst new (1 x)\nstale pgha-pgbackrest.service\nreboot\n";
+        let updates = UpdateStatus::parse(output);
+        assert_eq!(updates.upgrades.len(), 1, "a new dependency is not an upgrade");
         assert_eq!(
-            summaries(&maintenance(Kind::Upgrade), &cluster, needs.clone()),
+            summaries(&maintenance(Kind::Upgrade), &cluster, updates.clone()),
             ["a upgrade postgresql-15", "a restart pgha-pgbackrest.service", "a restart PostgreSQL"]
         );
-        assert_eq!(summaries(&maintenance(Kind::Upgrade), &cluster, Needs::default()), Vec::<String>::new());
-        assert_eq!(summaries(&maintenance(Kind::Reboot(true)), &cluster, needs), ["a reboot"]);
-        assert_eq!(summaries(&maintenance(Kind::Reboot(false)), &cluster, Needs::default()), ["a reboot", "b reboot"]);
+        assert_eq!(summaries(&maintenance(Kind::Upgrade), &cluster, UpdateStatus::default()), Vec::<String>::new());
+        assert_eq!(summaries(&maintenance(Kind::Reboot { only_needed: true }), &cluster, updates), ["a reboot"]);
+        assert_eq!(
+            summaries(&maintenance(Kind::Reboot { only_needed: false }), &cluster, UpdateStatus::default()),
+            ["a reboot", "b reboot"]
+        );
         let one = Maintenance { hosts: vec!["b".to_owned()], roles: [Role::Postgres].into(), kind: Kind::Restart };
         assert_eq!(
-            summaries(&one, &cluster, Needs::default()),
+            summaries(&one, &cluster, UpdateStatus::default()),
             [
                 "b restart pgha-pgbackrest.service",
                 "b restart pgha-guard.service",

@@ -1,18 +1,17 @@
-//! How a run ends.
+//! The result of a run, from which the exit code is derived.
 
-/// How a run ended; failures have been reported.
+/// The result of a run. Its failures have already been reported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Outcome {
-    /// All is as wanted, after this many changes.
+pub(crate) enum Outcome {
+    /// The run succeeded on all hosts, with this many changes.
     Done(usize),
-    /// All is as wanted on the hosts that answer; others do not.
+    /// The run succeeded on the reachable hosts, but others were unreachable.
     Partly,
-    /// Only planned; this many changes are to be made.
+    /// `--plan` found this many changes.
     Planned(usize),
-    /// Somebody was asked and said no, or could not be asked.
+    /// The operator declined, or there was no terminal to prompt on.
     Declined,
-    /// It failed.
     Failed,
-    /// Some hosts failed and others went on.
+    /// The run failed after it had updated some hosts.
     SomeFailed,
 }

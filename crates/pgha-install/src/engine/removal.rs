@@ -1,4 +1,4 @@
-//! What is taken from a host that leaves the cluster, by what its manifest says that it has.
+//! Plans the uninstallation of a host that leaves the cluster, from the resources in its manifest.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::roles::paths::RUN;
 use crate::roles::{Phase, data, units};
 use crate::ssh::quote;
 
-/// What is done on a host that leaves, in order: when, to which resource, and what.
+/// The changes on a leaving host, in order, each with its phase and resource ID.
 pub(crate) fn changes(cluster: &Cluster, facts: &Facts, with_data: bool) -> Vec<(Phase, String, Change)> {
     let mut changes = Vec::new();
     let manifests = Manifest::all_of(facts);
@@ -22,17 +22,17 @@ pub(crate) fn changes(cluster: &Cluster, facts: &Facts, with_data: bool) -> Vec<
     let mut add = |phase, id: String, change| changes.push((phase, id, change));
     let stop = |unit: &str| Change::new(ChangeKind::Remove, Operation::StopUnit { unit: unit.to_owned() });
     let has = |unit: &str| manifests.iter().any(|it| it.has_unit(unit));
-    let of_member = [units::AGENT, units::POSTGRES, units::GUARD];
+    let member_units = [units::AGENT, units::POSTGRES, units::GUARD];
     if has(units::AGENT) {
-        let hands_over = facts.is_primary() && !cluster.hosts.is_empty();
-        let first = if hands_over { "; it is the primary, so a switchover comes first" } else { "" };
+        let switches_over = facts.is_primary() && !cluster.hosts.is_empty();
+        let first = if switches_over { "; it is the primary, so a switchover comes first" } else { "" };
         let danger = Danger::Disturbance(format!("its member leaves the cluster{first}"));
-        for unit in of_member {
+        for unit in member_units {
             let danger = (unit == units::AGENT).then(|| danger.clone());
             add(Phase::Agents, format!("unit {unit}"), stop(unit).endangers(danger));
         }
     }
-    // It would keep out who comes in this host's place.
+    // The firewall would block the host that replaces this one.
     if has(units::FIREWALL) {
         add(Phase::Agents, format!("unit {}", units::FIREWALL), stop(units::FIREWALL));
     }
@@ -41,7 +41,7 @@ pub(crate) fn changes(cluster: &Cluster, facts: &Facts, with_data: bool) -> Vec<
         all.filter_map(|(id, sum)| Some((id.strip_prefix(kind)?.trim_start(), sum))).collect()
     };
     let others = resources("unit ").into_iter().map(|(unit, _)| unit).collect::<BTreeSet<_>>();
-    for unit in others.into_iter().filter(|unit| !of_member.contains(unit) && *unit != units::FIREWALL) {
+    for unit in others.into_iter().filter(|unit| !member_units.contains(unit) && *unit != units::FIREWALL) {
         let danger =
             (unit == units::HAPROXY).then(|| Danger::Disturbance(format!("{unit} will be stopped and disabled")));
         add(Phase::Cluster, format!("unit {unit}"), stop(unit).endangers(danger));
@@ -57,13 +57,13 @@ pub(crate) fn changes(cluster: &Cluster, facts: &Facts, with_data: bool) -> Vec<
     let data = data(cluster, facts, has);
     if with_data && !data.is_empty() {
         let danger = Danger::Loss(format!("its data will be deleted: {}", data.join(", ")));
-        // The directory itself may be a mount.
+        // The directory itself may be a mount point.
         let quoted: Vec<String> = data.iter().map(|path| quote(path)).collect();
         let script = format!(
             "for path in {}; do if [ -d \"$path\" ]; then find -H \"$path\" -xdev -mindepth 1 -delete; rmdir \"$path\" 2>/dev/null || true; fi; done",
             quoted.join(" ")
         );
-        let remove = Change::new(ChangeKind::Remove, order("delete the data", script));
+        let remove = Change::new(ChangeKind::Remove, run_script("delete the data", script));
         add(Phase::Cluster, "data".to_owned(), remove.endangers(Some(danger)));
     }
     let script = format!(
@@ -78,11 +78,11 @@ pub(crate) fn changes(cluster: &Cluster, facts: &Facts, with_data: bool) -> Vec<
     add(
         Phase::Cluster,
         "manifest".to_owned(),
-        Change::new(ChangeKind::Remove, order("remove the installer's state", script)),
+        Change::new(ChangeKind::Remove, run_script("remove the installer's state", script)),
     );
     changes
 }
 
-fn order(summary: &str, script: String) -> Operation {
+fn run_script(summary: &str, script: String) -> Operation {
     Operation::RunScript { summary: summary.to_owned(), script, unit: None, patience: Duration::from_secs(600) }
 }

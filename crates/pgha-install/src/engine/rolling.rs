@@ -1,4 +1,4 @@
-//! Maintenance is done: one host after the other, between gates, the primary last.
+//! Rolling maintenance: restarts, reboots or upgrades one host at a time between health gates, the primary last.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::slice;
@@ -6,35 +6,38 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 
-use crate::engine::apply::{FIRST, GATE, Run, SETTLE, Work};
+use crate::engine::apply::{FIRST, GATE, Run, SETTLE};
 use crate::engine::gates::MemberRole;
-use crate::engine::maintenance::{Kind, Maintenance, Needs, PACKAGES, POSTGRES, REBOOT, SCRIPT};
+use crate::engine::maintenance::{Kind, Maintenance, PACKAGES, POSTGRES, REBOOT, SCRIPT, UpdateStatus};
 use crate::engine::outcome::Outcome;
-use crate::engine::plan::Item;
+use crate::engine::plan::{HostPlan, Item, Plan};
 use crate::engine::rollout::Rollout;
+use crate::engine::workflow::{self, Schedule, Step, Store, Workflow};
+use crate::host::facts::Facts;
 use crate::host::operation::Operation;
 use crate::host::remote::Remote;
 use crate::host::script::WAIT;
 use crate::inventory::Role;
+use crate::inventory::model::Cluster;
 use crate::output::event::Failure;
 use crate::resource::{Change, ChangeKind};
 use crate::roles::{Blueprint, Phase, units};
 use crate::ssh::{HostLock, quote};
 
-/// A host may take this long to boot: some servers count all of their memory first.
+/// How long a reboot may take: some servers test all their memory first.
 const BOOT: Duration = Duration::from_secs(900);
-/// How long the first member with newer packages is watched before the others get them.
+/// How long the first upgraded member is watched before the others are upgraded.
 const WATCH: Duration = Duration::from_secs(30);
 const UNITS: [&str; 6] =
     [units::ZOOKEEPER, units::HAPROXY, units::PGBACKREST, units::GUARD, units::AGENT, units::POSTGRES];
 
-/// Asks hosts what is old on them.
-pub(crate) async fn needs(
+/// Checks the selected hosts for available upgrades, and for restarts and reboots that earlier updates require.
+pub(crate) async fn update_status(
     maintenance: &Maintenance,
     blueprint: &Blueprint,
     remotes: &[Remote<'_>],
-) -> Result<BTreeMap<String, Needs>, Failure> {
-    let asked = remotes.iter().filter(|remote| maintenance.concerns(remote.host)).map(|remote| async move {
+) -> Result<BTreeMap<String, UpdateStatus>, Failure> {
+    let checks = remotes.iter().filter(|remote| maintenance.selects(remote.host)).map(|remote| async move {
         let step = "check for pending updates and restarts";
         let probes = blueprint.probes(remote.host).map_err(|error| remote.failure(step, error.to_string()))?;
         let packages = probes.packages.into_iter().collect::<Vec<_>>().join(" ");
@@ -44,86 +47,171 @@ pub(crate) async fn needs(
         let script = format!("{wait}\npackages={packages} units={units} update={update}\n{SCRIPT}");
         let output = remote.run_aloud(step, &script, Duration::from_secs(330), |_| {}).await?;
         if output.ok() {
-            Ok((remote.name(), Needs::read(&output.stdout)))
+            Ok((remote.name(), UpdateStatus::parse(&output.stdout)))
         } else {
             Err(remote.failure(step, output.complaint()))
         }
     });
-    try_join_all(asked).await.map(|needs| needs.into_iter().collect())
+    try_join_all(checks).await.map(|updates| updates.into_iter().collect())
 }
 
-/// A host whose turn it is.
+/// The workflow steps of `restart` or `reboot`: one for each host that has changes, in rollout order.
+pub(crate) fn steps(
+    maintenance: &Maintenance,
+    cluster: &Cluster,
+    facts: &BTreeMap<String, Facts>,
+    plan: &Plan,
+    updates: &BTreeMap<String, UpdateStatus>,
+) -> Vec<Step<String>> {
+    let hosts = in_order(&Rollout::of(plan, cluster, facts));
+    hosts.into_iter().map(|host| maintenance.step(host, updates.get(&host.host))).collect()
+}
+
+fn in_order<'a>(rollout: &Rollout<'a>) -> Vec<&'a HostPlan> {
+    rollout.calm.iter().chain(&rollout.turns).chain(&rollout.new).copied().collect()
+}
+
+/// The host under maintenance, and the hosts through which the cluster is watched in the meantime.
 #[derive(Clone, Copy)]
-struct Visit<'a, 'v> {
+struct Target<'a, 'v> {
     remote: &'a Remote<'a>,
-    /// Another one with a member, which takes over if need be.
+    /// Another database host, through which a switchover is requested.
     member: Option<&'a Remote<'a>>,
-    /// The one that is asked whether the cluster is whole.
-    gatekeeper: &'a Remote<'a>,
     agents: &'v [String],
-    /// How long the cluster has to stay whole.
+    /// How long the cluster must stay healthy afterwards.
     settle: Duration,
 }
 
+impl<'a> Target<'a, '_> {
+    /// The host that checks the cluster's health.
+    fn observer(&self) -> &'a Remote<'a> {
+        self.member.unwrap_or(self.remote)
+    }
+}
+
+/// The workflow of `restart` and `reboot`. A task is the name of a host.
+struct RollingRestart<'a, 'r> {
+    run: &'r Run<'a>,
+    agents: &'r [String],
+    /// A reboot releases a host's lock, so it is taken again and held here.
+    locks: Vec<HostLock>,
+    has_finished_a_host: bool,
+}
+
+impl<'a, 'r> RollingRestart<'a, 'r> {
+    fn target(&self, host: &str) -> Result<Target<'a, 'r>, Failure> {
+        let remote = self.run.remotes.iter().find(|remote| remote.host.name.as_str() == host);
+        let remote = remote.ok_or_else(|| Failure {
+            host: Some(host.to_owned()),
+            step: "connect".to_owned(),
+            cause: "the host is unreachable".to_owned(),
+            hint: Some("run again when it is back".to_owned()),
+        })?;
+        Ok(self.run.target(remote, self.agents, SETTLE))
+    }
+
+    fn items(&self, host: &str) -> Vec<&'a Item> {
+        self.run.plan.hosts.iter().filter(|plan| plan.host == host).flat_map(|plan| &plan.items).collect()
+    }
+}
+
+impl Workflow for RollingRestart<'_, '_> {
+    type Task = String;
+    type Error = Failure;
+
+    async fn precondition(&mut self, host: &String) -> Result<(), Failure> {
+        self.run.gate_before(&self.target(host)?, &self.items(host)).await
+    }
+
+    async fn action(&mut self, host: &String) -> Result<(), Failure> {
+        let lock = self.run.restart_items(&self.target(host)?, &self.items(host)).await?;
+        self.locks.extend(lock);
+        Ok(())
+    }
+
+    async fn postcondition(&mut self, host: &String) -> Result<(), Failure> {
+        self.run.gate_after(&self.target(host)?).await?;
+        self.has_finished_a_host = true;
+        Ok(())
+    }
+}
+
 impl<'a> Run<'a> {
-    /// Goes from host to host, and looks whether the cluster does what it is for.
-    pub(crate) async fn maintain(&self, maintenance: &Maintenance) -> Result<(), Outcome> {
+    /// Restarts or reboots the hosts that are left in `schedule`, and verifies the cluster.
+    pub(crate) async fn restart_hosts(&self, mut schedule: Schedule<String>, store: &Store<'_>) -> Result<(), Outcome> {
+        let agents = Rollout::of(self.plan, &self.blueprint.cluster, self.facts).agents;
+        let mut restart = RollingRestart { run: self, agents: &agents, locks: Vec::new(), has_finished_a_host: false };
+        workflow::checkpoint(&mut schedule, store, self.reporter).await;
+        let result = workflow::execute(schedule, &mut restart, store, self.reporter).await;
+        result.map_err(|failure| self.stop_rolling(failure, restart.has_finished_a_host))?;
+        let primary = self.await_members().await?;
+        self.verify(primary).await
+    }
+
+    /// Upgrades one host after the other, and verifies the cluster.
+    pub(crate) async fn upgrade_hosts(&self) -> Result<(), Outcome> {
         let rollout = Rollout::of(self.plan, &self.blueprint.cluster, self.facts);
-        let all = [rollout.calm, rollout.turns, rollout.new].concat();
-        // A host that was rebooted has forgotten who works on it.
-        let mut locks = Vec::new();
-        let mut watched = maintenance.kind != Kind::Upgrade;
-        for (index, work) in self.work(&all).into_iter().enumerate() {
-            let is_member = work.0.host.has(Role::Postgres);
-            let settle = if is_member && !watched { WATCH } else { SETTLE };
-            let visited = self.visit(work, &rollout.agents, settle).await.map_err(|failure| self.fail(failure));
-            locks.extend(visited.map_err(|end| if index > 0 { Outcome::SomeFailed } else { end })?);
-            watched |= is_member;
+        let mut has_watched = false;
+        for (index, (remote, plan)) in self.work(&in_order(&rollout)).into_iter().enumerate() {
+            let is_member = remote.host.has(Role::Postgres);
+            let settle = if is_member && !has_watched { WATCH } else { SETTLE };
+            let upgraded = self.upgrade_host(&self.target(remote, &rollout.agents, settle), plan).await;
+            upgraded.map_err(|failure| self.stop_rolling(failure, index > 0))?;
+            has_watched |= is_member;
         }
         let primary = self.await_members().await?;
         self.verify(primary).await
     }
 
-    async fn visit(
-        &self,
-        (remote, plan): Work<'a>,
-        agents: &[String],
-        settle: Duration,
-    ) -> Result<Option<HostLock>, Failure> {
-        self.stage(format!("rolling change on {}", plan.host));
-        let interrupts = |phase| plan.in_phase(phase).next().is_some();
-        if remote.host.has(Role::Zookeeper) && interrupts(Phase::Ensemble) {
-            self.spares_server(remote).await?;
-        }
+    fn stop_rolling(&self, failure: Failure, has_finished_a_host: bool) -> Outcome {
+        let outcome = self.fail(failure);
+        if has_finished_a_host { Outcome::SomeFailed } else { outcome }
+    }
+
+    fn target<'v>(&self, remote: &'a Remote<'a>, agents: &'v [String], settle: Duration) -> Target<'a, 'v> {
         let member = self.with(Role::Postgres).find(|member| member.name() != remote.name());
-        let gatekeeper = member.unwrap_or(remote);
-        gatekeeper.await_whole(agents, FIRST, SETTLE).await?;
-        let (packages, rest): (Vec<&Item>, Vec<&Item>) = plan.items.iter().partition(|item| item.id == PACKAGES);
-        let mut newer = Vec::new();
+        Target { remote, member, agents, settle }
+    }
+
+    /// Rolls the packages back if the host or the cluster is unhealthy afterwards.
+    async fn upgrade_host(&self, target: &Target<'a, '_>, plan: &HostPlan) -> Result<(), Failure> {
+        let items: Vec<&Item> = plan.items.iter().collect();
+        self.gate_before(target, &items).await?;
+        let (packages, restarts): (Vec<&Item>, Vec<&Item>) = items.into_iter().partition(|item| item.id == PACKAGES);
+        let mut upgraded = Vec::new();
         for item in packages {
-            self.step(remote, &item.change).await?;
+            self.step(target.remote, &item.change).await?;
             if let Operation::UpgradePackages { names } = &item.change.operation {
-                newer.extend(names.iter().map(String::as_str));
+                upgraded.extend(names.iter().map(String::as_str));
             }
         }
-        let visit = Visit { remote, member, gatekeeper, agents, settle };
-        match self.renew(&visit, &rest).await {
-            Err(failure) if !newer.is_empty() && !self.interrupt.is_asked() => {
-                Err(self.go_back(&visit, &newer, &rest, failure).await)
+        match self.restart_and_wait(target, &restarts).await {
+            Err(failure) if !upgraded.is_empty() && !self.interrupt.is_requested() => {
+                Err(self.roll_back(target, &upgraded, &restarts, failure).await)
             }
-            renewed => renewed,
+            result => result,
         }
     }
 
-    /// Restarts what is to be restarted on a host, and waits until the cluster is whole.
-    async fn renew(&self, visit: &Visit<'a, '_>, items: &[&Item]) -> Result<Option<HostLock>, Failure> {
-        let Visit { remote, member, gatekeeper, agents, settle } = *visit;
+    /// Waits until the cluster can do without the host.
+    async fn gate_before(&self, target: &Target<'a, '_>, items: &[&Item]) -> Result<(), Failure> {
+        let remote = target.remote;
+        self.stage(format!("rolling change on {}", remote.name()));
+        if remote.host.has(Role::Zookeeper) && items.iter().any(|item| item.phase == Phase::Ensemble) {
+            self.spares_server(remote).await?;
+        }
+        target.observer().await_whole(target.agents, FIRST, SETTLE).await
+    }
+
+    /// Restarts services or reboots, after a switchover if that stops the primary. Returns the new lock after a reboot.
+    async fn restart_items(&self, target: &Target<'a, '_>, items: &[&Item]) -> Result<Option<HostLock>, Failure> {
+        let Target { remote, member, .. } = *target;
         let mut lock = None;
         for item in items {
-            let leads = [POSTGRES, REBOOT].contains(&item.id.as_str())
+            let stops_primary = [POSTGRES, REBOOT].contains(&item.id.as_str())
                 && remote.host.has(Role::Postgres)
                 && self.member(remote, true).await? == MemberRole::Primary;
-            if leads && let Some(member) = member {
+            if stops_primary && let Some(member) = member {
                 self.hand_over(member, remote).await?;
                 self.member(remote, false).await?;
             }
@@ -134,34 +222,50 @@ impl<'a> Run<'a> {
                 self.step(remote, &item.change).await?;
             }
         }
+        Ok(lock)
+    }
+
+    /// Waits until the host's services are back and the cluster is healthy.
+    async fn gate_after(&self, target: &Target<'a, '_>) -> Result<(), Failure> {
+        let Target { remote, agents, settle, .. } = *target;
         if remote.host.has(Role::Zookeeper) {
             remote.await_zookeeper().await?;
         }
         if remote.host.has(Role::Postgres) {
             self.member(remote, false).await?;
         }
-        gatekeeper.await_whole(agents, GATE + settle, settle).await?;
-        Ok(lock)
+        target.observer().await_whole(agents, GATE + settle, settle).await
     }
 
-    /// Gives a host the versions of before again, where it fails with the `newer` packages; tells what came of it beside that failure.
-    async fn go_back(&self, visit: &Visit<'a, '_>, newer: &[&str], items: &[&Item], failure: Failure) -> Failure {
-        let host = visit.remote.name();
+    async fn restart_and_wait(&self, target: &Target<'a, '_>, items: &[&Item]) -> Result<(), Failure> {
+        self.restart_items(target, items).await?;
+        self.gate_after(target).await
+    }
+
+    /// Reinstalls the previous versions of the `upgraded` packages, and adds the result to `failure` as its hint.
+    async fn roll_back(
+        &self,
+        target: &Target<'a, '_>,
+        upgraded: &[&str],
+        items: &[&Item],
+        failure: Failure,
+    ) -> Failure {
+        let host = target.remote.name();
         self.stage(format!("roll back the packages on {host}"));
-        let back = async {
-            self.step(visit.remote, &Change::new(ChangeKind::Restart, Operation::RestorePackages)).await?;
-            // A Postgres that the newer version could not start is started by its agent.
-            let looks = Maintenance { kind: Kind::Restart, hosts: Vec::new(), roles: BTreeSet::new() };
-            let needs = needs(&looks, self.blueprint, slice::from_ref(visit.remote)).await?;
-            let runs_newer = needs.values().any(|needs| needs.runs_old(units::POSTGRES));
-            let is_due = |item: &&&Item| item.id != POSTGRES || runs_newer;
-            self.renew(visit, &items.iter().filter(is_due).copied().collect::<Vec<_>>()).await
+        let rollback = async {
+            self.step(target.remote, &Change::new(ChangeKind::Restart, Operation::RestorePackages)).await?;
+            // If the new version of PostgreSQL could not start, the agent starts the previous one without a restart.
+            let restart = Maintenance { kind: Kind::Restart, hosts: Vec::new(), roles: BTreeSet::new() };
+            let updates = update_status(&restart, self.blueprint, slice::from_ref(target.remote)).await?;
+            let runs_new_version = updates.values().any(|updates| updates.is_stale(units::POSTGRES));
+            let is_due = |item: &&&Item| item.id != POSTGRES || runs_new_version;
+            self.restart_and_wait(target, &items.iter().filter(is_due).copied().collect::<Vec<_>>()).await
         };
-        let hint = match back.await {
-            Ok(_) => format!(
+        let hint = match rollback.await {
+            Ok(()) => format!(
                 "{host} was rolled back to the previous versions, and the cluster is healthy; the remaining hosts \
                  are unchanged. Hold the packages until the new versions are fixed: apt-mark hold {}",
-                newer.join(" ")
+                upgraded.join(" ")
             ),
             Err(error) => format!(
                 "{host} could not be rolled back to the previous versions ({}: {}); the remaining hosts are unchanged",

@@ -70,7 +70,7 @@ mod tests {
         let running = UnitFact { active: "active".to_owned(), ..UnitFact::default() };
         let units = [units::POSTGRES, units::AGENT].map(|unit| (unit.to_owned(), running.clone())).into();
         let all = [("a".to_owned(), Facts { units, ..Facts::default() })].into();
-        for kind in [Kind::Restart, Kind::Reboot(false)] {
+        for kind in [Kind::Restart, Kind::Reboot { only_needed: false }] {
             let maintenance = Maintenance { kind, hosts: Vec::new(), roles: BTreeSet::new() };
             let mut plan = maintenance.plan(&cluster, &all, &BTreeMap::new());
             for item in plan.hosts[0].items.iter_mut().filter(|item| switches_over(item, false)) {

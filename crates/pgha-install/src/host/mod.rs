@@ -8,5 +8,5 @@ pub mod manifest;
 pub mod operation;
 pub(crate) mod progress;
 pub(crate) mod remote;
-pub mod run_log;
+pub(crate) mod run_log;
 pub mod script;

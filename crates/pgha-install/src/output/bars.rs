@@ -7,7 +7,7 @@ use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 
 use super::event::Event;
 use super::sink::Sink;
-use super::{measurements, status, summary};
+use super::{measurements, status, summary, workflow};
 
 /// The interval between redraws.
 const TICK: Duration = Duration::from_millis(100);
@@ -80,8 +80,13 @@ impl Sink for Bars {
                 }
                 self.print(&status::render(hosts, measured.as_ref(), last_backup.as_deref(), runs));
             }
+            Event::WorkflowPlanned { workflow, steps } => self.print(&workflow::render(workflow, steps)),
+            Event::WorkflowStepStarted { step } => self.print(&format!("step: {step}")),
             Event::Planned { text, .. } => self.print(text.trim_end()),
-            Event::Started { .. } | Event::StageStarted { .. } | Event::PhaseStarted { .. } => {}
+            Event::Started { .. }
+            | Event::StageStarted { .. }
+            | Event::PhaseStarted { .. }
+            | Event::WorkflowStepDone { .. } => {}
             Event::StepStarted { host, step } => {
                 if let Some(bar) = self.hosts.get(host) {
                     bar.reset_elapsed();

@@ -5,7 +5,8 @@ use std::path::Path;
 use serde::Serialize;
 
 use super::measurements::{Figures, Survey};
-use super::status::{HostStatus, Past};
+use super::status::{HostStatus, RunRecord};
+use super::workflow::WorkflowStep;
 
 /// One event of a run.
 #[derive(Debug, Clone, Serialize)]
@@ -53,7 +54,24 @@ pub enum Event {
         /// When the latest backup started, by the clock of the archive host.
         last_backup: Option<String>,
         /// The latest runs that made changes, newest first.
-        runs: Vec<Past>,
+        runs: Vec<RunRecord>,
+    },
+    /// The steps of a workflow are known.
+    WorkflowPlanned {
+        /// The verb and its arguments.
+        workflow: String,
+        /// The steps, in order.
+        steps: Vec<WorkflowStep>,
+    },
+    /// A step of the workflow starts.
+    WorkflowStepStarted {
+        /// The name of the step.
+        step: String,
+    },
+    /// A step of the workflow is complete, and the progress has been saved.
+    WorkflowStepDone {
+        /// The name of the step.
+        step: String,
     },
     /// The plan is ready.
     Planned {

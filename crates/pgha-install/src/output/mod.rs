@@ -9,5 +9,6 @@ mod reporter;
 mod sink;
 pub mod status;
 mod summary;
+pub mod workflow;
 
 pub use reporter::Reporter;

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use super::event::Event;
 use super::sink::Sink;
-use super::{measurements, status, summary};
+use super::{measurements, status, summary, workflow};
 
 pub(super) struct Plain {
     started: Instant,
@@ -26,6 +26,8 @@ impl Sink for Plain {
             Event::Status { hosts, measured, last_backup, runs } => {
                 status::render(hosts, measured.as_ref(), last_backup.as_deref(), runs)
             }
+            Event::WorkflowPlanned { workflow, steps } => workflow::render(workflow, steps),
+            Event::WorkflowStepStarted { step } => format!("step: {step}"),
             Event::Planned { text, .. } => text.trim_end().to_owned(),
             Event::StageStarted { stage } => format!("[{seconds:6.1}s] == {stage}"),
             Event::StepDone { host, step, milliseconds } => {
@@ -44,6 +46,7 @@ impl Sink for Plain {
             | Event::Gathered { .. }
             | Event::PhaseStarted { .. }
             | Event::StepStarted { .. }
+            | Event::WorkflowStepDone { .. }
             | Event::HostDone { .. } => return,
         };
         // A closed output must not stop the run.

@@ -30,7 +30,7 @@ pub struct HostStatus {
 
 /// An earlier run that made changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Past {
+pub struct RunRecord {
     /// When it started to apply changes.
     pub at: String,
     /// The operator, as `USER@HOST`.
@@ -48,7 +48,7 @@ pub(super) fn render(
     hosts: &[HostStatus],
     measured: Option<&Survey>,
     last_backup: Option<&str>,
-    runs: &[Past],
+    runs: &[RunRecord],
 ) -> String {
     let mut text = table(hosts);
     if let Some(began) = last_backup {
@@ -57,7 +57,7 @@ pub(super) fn render(
     if !runs.is_empty() {
         text.push_str("\n\nRecent runs that made changes:");
     }
-    for Past { at, by, verb, changes, hosts } in runs {
+    for RunRecord { at, by, verb, changes, hosts } in runs {
         text.push_str(&format!("\n  {at}  {by}  {verb}: {changes} changes on {hosts} hosts"));
     }
     match measured {

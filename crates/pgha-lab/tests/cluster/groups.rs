@@ -52,6 +52,7 @@ pub(crate) fn install() -> Group {
 pub(crate) fn lifecycle() -> Group {
     let mut sections = installed([
         Section::new("restart", life::restart),
+        Section::new("interrupted-restart", life::interrupted_restart),
         Section::new("reboot", life::reboot),
         Section::new("broken-minor-upgrade", life::broken_minor_upgrade),
         Section::new("minor-upgrade", life::minor_upgrade),
@@ -167,5 +168,5 @@ fn each_section_can_be_selected() {
     let group = lifecycle();
     let selected: Vec<_> = group.select(Some("unlisted-member")).unwrap().iter().map(|section| section.name).collect();
     assert_eq!(selected, ["prepare-hosts", INSTALL, "replace-primary", "unlisted-member"]);
-    assert!(group.select(Some("rebot")).is_err_and(|error| error.to_string().contains("restart, reboot")));
+    assert!(group.select(Some("rebot")).is_err_and(|error| error.to_string().contains("interrupted-restart, reboot")));
 }

@@ -35,6 +35,32 @@ pub(crate) fn restart(site: &Site<'_>) -> Result<String> {
     Ok(format!("gap {:.2} s, {} rows lost", report.longest_gap, report.lost))
 }
 
+/// `restart` is killed after its first host. The next run skips that host, and the one after it starts over.
+pub(crate) fn interrupted_restart(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
+    let started = |name: &str| cluster.ask(name, "SELECT pg_postmaster_start_time()::text");
+    let before = DATABASES.into_iter().map(started).collect::<Result<Vec<_>, _>>()?;
+    let event = site.kill_at("restart", &DATABASES, "workflow_step_done")?;
+    let first =
+        event["step"].as_str().and_then(|step| step.strip_prefix("restart ")).context("no host in the event")?;
+    let (first_start, skipped) = (started(first)?, format!("restart {first} (done)"));
+
+    let plan = || site.order("restart", &[&DATABASES[..], &["--plan"]].concat());
+    let said = plan()?;
+    ensure!(said.text.contains(&skipped) && said.text.matches("(done)").count() == 1, "{}", said.text);
+
+    let report = in_use(site, || done(site, "restart", &DATABASES))?;
+    ensure!(report.holds() && report.longest_gap < HANDOVER, "{report}");
+    ensure!(started(first)? == first_start, "{first} was restarted twice");
+    for (name, before) in DATABASES.into_iter().zip(before) {
+        ensure!(started(name)? != before, "{name} was not restarted");
+    }
+
+    let said = plan()?;
+    ensure!(said.code == Some(0) && !said.text.contains("(done)"), "a finished restart is resumed:\n{}", said.text);
+    Ok(format!("{first} skipped; gap {:.2} s, {} rows lost", report.longest_gap, report.lost))
+}
+
 pub(crate) fn reboot(site: &Site<'_>) -> Result<String> {
     let boots = || -> Result<Vec<String>, pgha_lab::Error> {
         site.lab.hosts().iter().map(|host| host.run("cat /proc/sys/kernel/random/boot_id")).collect()

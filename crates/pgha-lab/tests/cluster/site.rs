@@ -2,7 +2,7 @@
 
 use std::{
     env, fs,
-    io::Write as _,
+    io::{BufRead as _, BufReader, Write as _},
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
 };
@@ -106,6 +106,22 @@ impl<'a> Site<'a> {
     pub(crate) fn start(&self, inventory: &Path, options: &[&str]) -> Result<Child> {
         let mut command = self.installer(inventory, options)?;
         Ok(command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?)
+    }
+
+    /// Runs a verb with `--json` and kills the installer at the first `event` of that name, which is returned.
+    pub(crate) fn kill_at(&self, verb: &str, options: &[&str], event: &str) -> Result<serde_json::Value> {
+        let mut command = self.installer(Path::new(verb), &["--yes", "--json"])?;
+        let mut child =
+            command.arg(self.inventory()).args(options).stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;
+        let mut seen = String::new();
+        let lines = BufReader::new(child.stdout.take().context("no standard output")?).lines();
+        let found = lines.map_while(Result::ok).find_map(|line| {
+            seen.push_str(&format!("{line}\n"));
+            serde_json::from_str::<serde_json::Value>(&line).ok().filter(|line| line["event"] == event)
+        });
+        child.kill()?;
+        child.wait()?;
+        found.with_context(|| format!("the installer exited without the event {event}:\n{seen}"))
     }
 
     fn installer(&self, inventory: &Path, options: &[&str]) -> Result<Command> {

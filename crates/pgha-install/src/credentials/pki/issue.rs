@@ -47,7 +47,7 @@ impl Pki {
         let crypto = |source| PkiError::Crypto { path: directory.clone(), source };
         let io = |source| PkiError::Io { path: directory.clone(), source };
         collision::relocate(&directory)?;
-        let rotation = Rotation::of(&directory).map_err(io)?;
+        let rotation = Rotation::load(&directory).map_err(io)?;
         let mut pki = Self {
             directory: directory.clone(),
             pairs: BTreeMap::new(),

@@ -1,11 +1,11 @@
-//! Another authority takes the place of the one that there is, in three steps between which everybody is believed by everybody.
+//! The stages of a CA rotation in the PKI directory. Hosts at two adjacent stages always trust each other.
 //!
 //! ```text
-//!             signs    believed       files beside the authority's own
+//!             signs    trusted        additional files
 //!  Settled    ca       ca
 //!  Announced  ca       ca, next       next-ca.crt, next-ca.key
 //!  Signing    next     ca, next       the same, and next-ca.signs
-//!  Ending     ca       ca             next-ca.ends: hosts may believe the old one still
+//!  Ending     ca       ca             next-ca.ends: hosts may still trust the old CA
 //!  Settled    ca       ca
 //! ```
 
@@ -16,32 +16,33 @@ use super::error::PkiError;
 use super::pair::Pair;
 use super::subject::Authority;
 
-/// How far a rotation is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// The stage of a CA rotation, in order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rotation {
-    /// There is one authority of each kind.
+    /// No rotation is in progress.
     Settled,
-    /// Another one is believed already.
+    /// The new CA is trusted, and the old one still signs.
     Announced,
-    /// It signs.
+    /// The new CA signs, and the old one is still trusted.
     Signing,
-    /// It is the only one, and hosts are to forget the other.
+    /// The new CA has replaced the old one, which remains to be removed from the hosts.
     Ending,
 }
 
 impl Rotation {
-    /// Where a directory of certificates is. Finishes a last step that was broken off.
-    pub(super) fn of(directory: &Path) -> io::Result<Self> {
+    /// Reads the stage from the directory, and completes an interrupted replacement of the CA's files.
+    pub(super) fn load(directory: &Path) -> io::Result<Self> {
         for authority in Authority::ALL {
             let next = authority.next_file();
-            let path = |name: &str, end: &str| directory.join(format!("{name}.{end}"));
-            // The key goes first.
+            let path = |name: &str, extension: &str| directory.join(format!("{name}.{extension}"));
+            // The key is renamed before the certificate.
             if path(&next, "crt").exists() && !path(&next, "key").exists() {
                 std::fs::rename(path(&next, "crt"), path(authority.file(), "crt"))?;
             }
         }
-        let exists =
-            |end: &str| Authority::ALL.iter().any(|of| directory.join(format!("{}.{end}", of.next_file())).exists());
+        let exists = |extension: &str| {
+            Authority::ALL.iter().any(|of| directory.join(format!("{}.{extension}", of.next_file())).exists())
+        };
         Ok(match () {
             () if exists("signs") => Self::Signing,
             () if exists("ends") => Self::Ending,
@@ -50,36 +51,36 @@ impl Rotation {
         })
     }
 
-    /// The authority that signs, and the other one that is believed.
+    /// The CA that signs, and the second one that is trusted during a rotation.
     pub(super) fn pairs(
         self,
         directory: &Path,
         authority: Authority,
         ca: Pair,
     ) -> Result<(Pair, Option<Pair>), PkiError> {
-        let another = matches!(self, Self::Announced | Self::Signing);
-        let next = if another { Pair::read(directory, &authority.next_file())? } else { None };
+        let has_two = matches!(self, Self::Announced | Self::Signing);
+        let next = if has_two { Pair::read(directory, &authority.next_file())? } else { None };
         Ok(match next {
             Some(next) if self == Self::Signing => (next, Some(ca)),
             next => (ca, next),
         })
     }
 
-    /// Goes one step on. `made` are the authorities to come.
-    pub(super) fn go_on(self, directory: &Path, made: impl Fn(Authority) -> io::Result<Pair>) -> io::Result<()> {
-        let path = |name: &str, end: &str| directory.join(format!("{name}.{end}"));
-        let [signs, ends] = ["signs", "ends"].map(|end| path(&Authority::Cluster.next_file(), end));
+    /// Moves the directory to the next stage. `generate` creates a new CA.
+    pub(super) fn advance(self, directory: &Path, generate: impl Fn(Authority) -> io::Result<Pair>) -> io::Result<()> {
+        let path = |name: &str, extension: &str| directory.join(format!("{name}.{extension}"));
+        let [signs, ends] = ["signs", "ends"].map(|extension| path(&Authority::Cluster.next_file(), extension));
         match self {
             Self::Settled => {
                 for authority in Authority::ALL {
-                    made(authority)?.write(directory, &authority.next_file())?;
+                    generate(authority)?.write(directory, &authority.next_file())?;
                 }
             }
             Self::Announced => std::fs::write(signs, "")?,
             Self::Signing => {
                 for authority in Authority::ALL {
-                    for end in ["key", "crt"] {
-                        let (from, to) = (path(&authority.next_file(), end), path(authority.file(), end));
+                    for extension in ["key", "crt"] {
+                        let (from, to) = (path(&authority.next_file(), extension), path(authority.file(), extension));
                         if from.exists() {
                             std::fs::rename(from, to)?;
                         }

@@ -61,7 +61,7 @@ impl Pki {
         }
         let made = |authority: Authority| authority.certify(cluster.name.as_str()).map_err(io::Error::other);
         self.rotation
-            .go_on(&self.directory, made)
+            .advance(&self.directory, made)
             .map_err(|source| PkiError::Io { path: self.directory.clone(), source })
     }
 

@@ -28,4 +28,5 @@ newest=$(ls -v /boot/vmlinuz-* 2>/dev/null | tail -n 1)
 if [ -e /run/reboot-required ] || { [ -n "$newest" ] && ! systemd-detect-virt -cq && [ "$newest" != "/boot/vmlinuz-$(uname -r)" ]; }; then
     echo reboot
 fi
+echo "boot_id $(cat /proc/sys/kernel/random/boot_id)"
 exit 0

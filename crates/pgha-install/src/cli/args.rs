@@ -1,13 +1,10 @@
-//! The command line.
+//! The arguments of `pgha-install`, and its help text.
 
 use std::path::{Path, PathBuf};
 
 use clap::{Parser, Subcommand};
-use pgha_install::engine::maintenance::{Kind, Maintenance};
-use pgha_install::engine::run::Aim;
-use pgha_install::inventory::Role;
 
-const AFTER: &str = "\
+const AFTER_HELP: &str = "\
 WHAT IT DOES
   Connects to every host of the inventory over SSH, compares its state with
   the inventory, prints a plan, applies it and verifies the cluster through
@@ -52,7 +49,7 @@ docs/reference/inventory.md describes every section and key of the inventory.";
     name = "pgha-install",
     version,
     about,
-    after_help = AFTER,
+    after_help = AFTER_HELP,
     max_term_width = 100,
     args_conflicts_with_subcommands = true,
     subcommand_negates_reqs = true,
@@ -66,7 +63,7 @@ pub(crate) struct Cli {
     #[command(subcommand)]
     pub(crate) verb: Option<Verb>,
 
-    /// Print the differences and change nothing
+    /// Print the steps and differences, and change nothing
     #[arg(long, global = true)]
     pub(crate) plan: bool,
 
@@ -95,7 +92,7 @@ pub(crate) struct Cli {
     pub(crate) json: bool,
 }
 
-/// What to do in place of an installation.
+/// The commands other than an installation.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
     /// Run the preflight checks, and measure disk and network latency
@@ -221,7 +218,7 @@ pub(crate) enum Verb {
 }
 
 impl Cli {
-    /// The inventory, wherever it stands on the command line.
+    /// The path of the inventory, which is an argument of the verb if there is one.
     pub(crate) fn inventory(&self) -> &Path {
         match (&self.verb, &self.inventory) {
             (
@@ -239,35 +236,12 @@ impl Cli {
                 _,
             )
             | (None, Some(inventory)) => inventory,
-            // clap has refused that.
+            // clap rejects a command line without an inventory.
             (None, None) => Path::new(""),
         }
     }
 
-    /// How far to go.
-    pub(crate) fn aim(&self) -> Aim {
-        match &self.verb {
-            Some(Verb::Check { .. }) => Aim::Check,
-            Some(Verb::Status { .. }) => Aim::Status,
-            _ if self.plan => Aim::Plan,
-            _ => Aim::Apply,
-        }
-    }
-
-    /// What is to be done to hosts that are as the inventory says.
-    pub(crate) fn maintenance(&self) -> Option<Maintenance> {
-        let (kind, hosts, roles) = match self.verb.as_ref()? {
-            Verb::Restart { hosts, role, .. } => (Kind::Restart, hosts, role.as_slice()),
-            Verb::Reboot { hosts, needed, .. } => (Kind::Reboot(*needed), hosts, &[][..]),
-            Verb::Upgrade { hosts, .. } => (Kind::Upgrade, hosts, &[][..]),
-            _ => return None,
-        };
-        let named = |role: &Role| roles.iter().any(|name| name == role.as_str());
-        let all = [Role::Postgres, Role::Zookeeper, Role::Haproxy, Role::Archive];
-        Some(Maintenance { kind, hosts: hosts.clone(), roles: all.into_iter().filter(named).collect() })
-    }
-
-    /// What hosts remember a run by.
+    /// The verb's name in the hosts' run log.
     pub(crate) fn verb_name(&self) -> &'static str {
         match &self.verb {
             None => "apply",
@@ -280,14 +254,6 @@ impl Cli {
             Some(Verb::Replace { .. }) => "replace",
             Some(Verb::Destroy { .. }) => "destroy",
             Some(Verb::Rotate { .. }) => "rotate",
-        }
-    }
-
-    /// The cluster that is to end, as somebody has named it.
-    pub(crate) fn named(&self) -> Option<&str> {
-        match &self.verb {
-            Some(Verb::Destroy { name, .. }) => name.as_deref(),
-            _ => None,
         }
     }
 }

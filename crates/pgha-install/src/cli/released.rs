@@ -1,18 +1,19 @@
 //! Checks the command line, exit codes, ports and the secrets file against the released interface.
 
 use clap::{CommandFactory as _, Parser as _};
-use pgha_install::credentials::secrets::Secrets;
-use pgha_install::engine::outcome::Outcome;
-use pgha_install::inventory::model::{self, Cluster};
-use pgha_install::{engine::interrupt, inventory};
 use pgha_interface::{check, command_line};
 
-use crate::cli::Cli;
-use crate::session;
+use super::args::Cli;
+use super::exit::ExitStatus;
+use crate::commands::CommandError;
+use crate::credentials::secrets::Secrets;
+use crate::engine::outcome::Outcome;
+use crate::inventory;
+use crate::inventory::model::{self, Cluster};
 
 /// An inventory that sets no port, with an encrypted archive and one database.
 fn example() -> Cluster {
-    let text = concat!(include_str!("../../../inventory/lab.toml"), "\n[[databases]]\nname = \"app\"\n");
+    let text = concat!(include_str!("../../../../inventory/lab.toml"), "\n[[databases]]\nname = \"app\"\n");
     inventory::parse("lab.toml", text).unwrap()
 }
 
@@ -24,7 +25,8 @@ fn released_command_line() {
 #[test]
 fn released_exit_codes() {
     let cli = |flags: &[&str]| Cli::try_parse_from([&["pgha-install", "/dev/null"][..], flags].concat());
-    let code = |flags: &[&str], outcome| i32::from(session::code(&cli(flags).unwrap(), outcome));
+    let code = |flags: &[&str], outcome| ExitStatus::of(outcome, cli(flags).unwrap().check) as i32;
+    let invalid = CommandError::from(inventory::parse("t", "[").unwrap_err());
     let cases = [
         ("success", code(&[], Outcome::Done(1))),
         ("--plan: changes pending", code(&["--plan"], Outcome::Planned(1))),
@@ -35,8 +37,8 @@ fn released_exit_codes() {
         ("some hosts failed", code(&[], Outcome::SomeFailed)),
         ("some hosts unreachable", code(&[], Outcome::Partly)),
         ("invalid command line", cli(&["--no-such-flag"]).unwrap_err().exit_code()),
-        ("invalid inventory", session::load(&cli(&[]).unwrap(), "[").unwrap_err().code.into()),
-        ("second interrupt", interrupt::BROKEN_OFF),
+        ("invalid inventory", ExitStatus::of_error(&invalid, false) as i32),
+        ("second interrupt", ExitStatus::Aborted as i32),
     ];
     check("pgha-install-exit-codes", cases.map(|(case, code)| format!("{code} {case}")));
 }

@@ -1,0 +1,11 @@
+//! The command line: arguments, prompts, Ctrl-C and exit codes.
+
+mod args;
+mod dispatch;
+mod exit;
+mod interrupt;
+mod prompt;
+#[cfg(test)]
+mod released;
+
+pub use dispatch::main;

@@ -1,0 +1,27 @@
+//! `pgha-install destroy`: stops the cluster and uninstalls pgha from all hosts.
+
+use super::support::context::Context;
+use super::support::converge::converge_with;
+use super::support::error::CommandError;
+use super::support::prompts::Answer;
+use crate::engine::outcome::Outcome;
+use crate::inventory::model::Leaving;
+
+/// `confirmed_name` is the value of `--name`.
+pub(crate) async fn run(
+    context: &Context,
+    confirmed_name: Option<&str>,
+    with_data: bool,
+) -> Result<Outcome, CommandError> {
+    let mut cluster = context.cluster()?;
+    let hosts: Vec<String> = cluster.hosts.iter().map(|host| host.name.to_string()).collect();
+    let leaving = Leaving::of(&cluster, &hosts, with_data);
+    cluster.hosts.clear();
+    let blueprint = context.blueprint_of(cluster, leaving)?;
+    // `--yes` is not enough: the operator must name the cluster.
+    let name = blueprint.cluster.name.as_str();
+    let confirm = |dangers: &[String]| {
+        confirmed_name == Some(name) || (context.prompts.confirm)(dangers, Answer::ClusterName(name))
+    };
+    converge_with(context, &blueprint, &confirm).await
+}

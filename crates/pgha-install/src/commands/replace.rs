@@ -1,0 +1,256 @@
+//! `pgha-install replace`: gives the roles of a host to a new one.
+//!
+//! A host whose member is in use leaves only after the new host has joined. Any other is replaced in a single run.
+
+use std::time::Duration;
+
+use super::remove::{Removal, RemoveFrom, require_reachable_hosts_updated};
+use super::support::context::Context;
+use super::support::converge::converge;
+use super::support::error::CommandError;
+use super::support::inputs::find_host;
+use super::support::workflow_run::WorkflowRun;
+use crate::engine::outcome::Outcome;
+use crate::engine::workflow::{Evidence, Identity, Step, Workflow};
+use crate::inventory::Role;
+use crate::inventory::edit::{self, Successor};
+use crate::inventory::model::{Cluster, Host, Leaving, REST_PORT};
+use crate::ssh::SshError;
+
+const PROBE_TIMEOUT: Duration = Duration::from_secs(20);
+
+pub(crate) async fn run(context: &Context, old: &str, new: &Successor) -> Result<Outcome, CommandError> {
+    let text = context.inventory_text()?;
+    let before = context.parse(&text)?;
+    let old = find_host(&before, old)?;
+    let (names, keeps_name) = ([old.name.to_string()], old.name.as_str() == new.name);
+    let replacement = Replacement { context, original: &text, old, new };
+
+    if let Some(listed) = before.hosts.iter().find(|host| host.name.as_str() == new.name && !keeps_name) {
+        // An interrupted run has added the new host, and left the old one only the roles that clients use.
+        let is_retired = old.roles.iter().all(|role| [Role::Postgres, Role::Haproxy].contains(role));
+        if !is_retired || !old.roles.is_subset(&listed.roles) {
+            return Err(CommandError::Usage(format!(
+                "{} is already in the inventory: assign it the roles of {} there, and run `pgha-install`",
+                new.name, old.name
+            )));
+        }
+        return Handover::run(replacement, &text, &names, true).await;
+    }
+    if old.cluster_address != old.address && new.cluster_address.is_none() {
+        return Err(CommandError::Usage(format!(
+            "{} has a `cluster_address`: pass --cluster-address with the address at which the other hosts reach {}",
+            old.name, new.name
+        )));
+    }
+    match probe(context, &before, old).await? {
+        HostState::Idle | HostState::InUse if keeps_name => Err(CommandError::Usage(format!(
+            "{} is still reachable at {}: power it off, or give the new host another name",
+            old.name, old.address
+        ))),
+        HostState::InUse => {
+            Handover::run(replacement, &edit::joined(&text, old.name.as_str(), new)?, &names, false).await
+        }
+        HostState::Idle | HostState::Unreachable => {
+            Swap::run(replacement, Leaving::of(&before, if keeps_name { &[] } else { &names }, false)).await
+        }
+    }
+}
+
+/// The arguments of the command, and what both of its workflows do with them.
+struct Replacement<'a> {
+    context: &'a Context,
+    /// The inventory before the command.
+    original: &'a str,
+    old: &'a Host,
+    new: &'a Successor,
+}
+
+impl Replacement<'_> {
+    fn identity(&self) -> Identity {
+        let Successor { name, address, cluster_address } = self.new;
+        let mut arguments = vec![self.old.name.to_string(), name.clone()];
+        arguments.extend(address.iter().map(|address| format!("--address {address}")));
+        arguments.extend(cluster_address.iter().map(|address| format!("--cluster-address {address}")));
+        Identity::new(self.context.options.verb, arguments)
+    }
+
+    /// A run would skip an unreachable host, and the old one would be removed without a replacement.
+    async fn require_new_host(&self, cluster: &Cluster) -> Result<(), CommandError> {
+        let new = find_host(cluster, &self.new.name)?;
+        if probe(self.context, cluster, new).await? == HostState::Unreachable {
+            let message = format!("{} is unreachable at {}: nothing was changed", new.name, new.address);
+            return Err(CommandError::Usage(message));
+        }
+        Ok(())
+    }
+
+    /// Converges the hosts to `cluster`, which contains the new host.
+    async fn install_new_host(&self, cluster: &Cluster, leaving: Leaving) -> Result<Outcome, CommandError> {
+        if self.old.has(Role::Archive) {
+            self.context.remark(format!(
+                "{} starts with a full backup; earlier backups stay in /var/lib/pgbackrest on {}",
+                self.new.name, self.old.name
+            ));
+        }
+        converge(self.context, &self.context.blueprint_of(cluster.clone(), leaving)?).await
+    }
+}
+
+/// The workflow for an old host that is in use.
+struct Handover<'a> {
+    replacement: Replacement<'a>,
+    /// The cluster with both hosts.
+    both: Cluster,
+    /// The result of the run that added the new host.
+    added: Outcome,
+    removal: Removal<'a>,
+}
+
+enum HandoverTask {
+    AddToCluster,
+    AddToInventory,
+    Remove(RemoveFrom),
+}
+
+impl<'a> Handover<'a> {
+    /// `both` is the inventory with both hosts, and `is_listed` whether the file already has that content.
+    async fn run(
+        replacement: Replacement<'a>,
+        both: &str,
+        old: &'a [String],
+        is_listed: bool,
+    ) -> Result<Outcome, CommandError> {
+        let Replacement { context, original, new, .. } = replacement;
+        let (cluster, removal) = (context.parse(both)?, Removal::new(context, original, both, old, false)?);
+        let (in_cluster, in_inventory) = if is_listed {
+            (Evidence::Complete, Evidence::Complete)
+        } else {
+            (Evidence::Unknown, Evidence::Incomplete)
+        };
+        let mut steps = vec![
+            Step::new(format!("add {} to the cluster", new.name), HandoverTask::AddToCluster, in_cluster),
+            Step::new(format!("add {} to the inventory", new.name), HandoverTask::AddToInventory, in_inventory),
+        ];
+        steps.extend(removal.steps().into_iter().map(|step| step.map(HandoverTask::Remove)));
+        let (identity, remaining) = (replacement.identity(), removal.remaining.clone());
+        let mut handover = Self { replacement, both: cluster, added: Outcome::Done(0), removal };
+        WorkflowRun::open(context, &remaining, identity, steps).await?.execute(&mut handover).await?;
+        Ok(handover.removal.outcome)
+    }
+}
+
+impl Workflow for Handover<'_> {
+    type Task = HandoverTask;
+    type Error = CommandError;
+
+    async fn precondition(&mut self, task: &HandoverTask) -> Result<(), CommandError> {
+        match task {
+            HandoverTask::AddToCluster => self.replacement.require_new_host(&self.both).await,
+            HandoverTask::AddToInventory => Ok(()),
+            HandoverTask::Remove(task) => self.removal.precondition(task).await,
+        }
+    }
+
+    async fn action(&mut self, task: &HandoverTask) -> Result<(), CommandError> {
+        let Replacement { context, original, old, new } = self.replacement;
+        match task {
+            HandoverTask::AddToCluster => {
+                self.added = self.replacement.install_new_host(&self.both, Leaving::default()).await?;
+                Ok(())
+            }
+            HandoverTask::AddToInventory => {
+                context.update_inventory(original, |text| edit::joined(text, old.name.as_str(), new))
+            }
+            HandoverTask::Remove(task) => self.removal.action(task).await,
+        }
+    }
+
+    async fn postcondition(&mut self, task: &HandoverTask) -> Result<(), CommandError> {
+        match task {
+            HandoverTask::AddToCluster => require_reachable_hosts_updated(self.added),
+            HandoverTask::AddToInventory => Ok(()),
+            HandoverTask::Remove(task) => self.removal.postcondition(task).await,
+        }
+    }
+}
+
+/// The workflow for an old host that is down or has no member in use.
+struct Swap<'a> {
+    replacement: Replacement<'a>,
+    after: &'a Cluster,
+    leaving: Leaving,
+    outcome: Outcome,
+}
+
+/// What a step replaces the host in.
+enum ReplaceIn {
+    Cluster,
+    Inventory,
+}
+
+impl Swap<'_> {
+    async fn run(replacement: Replacement<'_>, leaving: Leaving) -> Result<Outcome, CommandError> {
+        let Replacement { context, original, old, new } = replacement;
+        let after = context.parse(&edit::replaced(original, old.name.as_str(), new)?)?;
+        let step = |place, task| {
+            Step::new(format!("replace {} with {} in the {place}", old.name, new.name), task, Evidence::Incomplete)
+        };
+        let steps = vec![step("cluster", ReplaceIn::Cluster), step("inventory", ReplaceIn::Inventory)];
+        let identity = replacement.identity();
+        let mut swap = Swap { replacement, after: &after, leaving, outcome: Outcome::Done(0) };
+        WorkflowRun::open(context, &after, identity, steps).await?.execute(&mut swap).await?;
+        Ok(swap.outcome)
+    }
+}
+
+impl Workflow for Swap<'_> {
+    type Task = ReplaceIn;
+    type Error = CommandError;
+
+    async fn precondition(&mut self, task: &ReplaceIn) -> Result<(), CommandError> {
+        match task {
+            ReplaceIn::Cluster => self.replacement.require_new_host(self.after).await,
+            ReplaceIn::Inventory => Ok(()),
+        }
+    }
+
+    async fn action(&mut self, task: &ReplaceIn) -> Result<(), CommandError> {
+        let Replacement { context, original, old, new } = self.replacement;
+        match task {
+            ReplaceIn::Cluster => {
+                self.outcome = self.replacement.install_new_host(self.after, self.leaving.clone()).await?;
+                Ok(())
+            }
+            ReplaceIn::Inventory => {
+                context.update_inventory(original, |text| edit::replaced(text, old.name.as_str(), new))
+            }
+        }
+    }
+
+    async fn postcondition(&mut self, _task: &ReplaceIn) -> Result<(), CommandError> {
+        require_reachable_hosts_updated(self.outcome)
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum HostState {
+    Unreachable,
+    /// Reachable, and without a member that is in use.
+    Idle,
+    /// Its member is the primary or a standby that follows it.
+    InUse,
+}
+
+/// A host that refuses the login is an error: it is not dead, and its state is unknown.
+async fn probe(context: &Context, cluster: &Cluster, host: &Host) -> Result<HostState, CommandError> {
+    let failed = |error: SshError| CommandError::Failed(format!("{}: {error}", host.name));
+    let session = match context.log_in(cluster, host).await? {
+        Ok(session) => session,
+        Err(SshError::Unreachable { .. }) => return Ok(HostState::Unreachable),
+        Err(error) => return Err(failed(error)),
+    };
+    let script = format!("curl -sf -m 3 -o /dev/null http://127.0.0.1:{REST_PORT}/readiness");
+    let output = session.run(&script, &[], PROBE_TIMEOUT).await.map_err(failed)?;
+    Ok(if output.ok() { HostState::InUse } else { HostState::Idle })
+}

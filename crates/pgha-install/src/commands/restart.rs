@@ -1,0 +1,18 @@
+//! `pgha-install restart`: restarts services one host at a time, the primary last.
+
+use std::collections::BTreeSet;
+
+use super::support::context::Context;
+use super::support::error::CommandError;
+use super::support::rolling::roll;
+use crate::engine::maintenance::{Kind, Maintenance};
+use crate::engine::outcome::Outcome;
+use crate::inventory::Role;
+
+/// Empty `hosts` or `roles` select all.
+pub(crate) async fn run(context: &Context, hosts: &[String], roles: &[String]) -> Result<Outcome, CommandError> {
+    let all = [Role::Postgres, Role::Zookeeper, Role::Haproxy, Role::Archive];
+    let roles: BTreeSet<Role> = all.into_iter().filter(|role| roles.iter().any(|name| name == role.as_str())).collect();
+    let flags = roles.iter().map(|role| format!("--role {}", role.as_str())).collect();
+    roll(context, &Maintenance { kind: Kind::Restart, hosts: hosts.to_vec(), roles }, flags).await
+}

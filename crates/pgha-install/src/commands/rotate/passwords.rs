@@ -1,0 +1,83 @@
+//! `pgha-install rotate --passwords` and `--role`: generates new passwords, with one run for each group of them.
+
+use crate::commands::support::context::Context;
+use crate::commands::support::converge::converge;
+use crate::commands::support::error::CommandError;
+use crate::commands::support::workflow_run::WorkflowRun;
+use crate::credentials::secrets::{ROLES, Renewal, Secrets};
+use crate::engine::outcome::Outcome;
+use crate::engine::workflow::{Evidence, Identity, Step, Workflow};
+use crate::inventory::model::Cluster;
+
+/// `internal` selects pgha's own passwords, and `owners` those of database owners.
+pub(crate) async fn run(context: &Context, internal: bool, owners: &[String]) -> Result<Outcome, CommandError> {
+    let cluster = context.cluster()?;
+    require_owners(&cluster, owners)?;
+    // The first step always runs: it distributes the passwords that an interrupted run has generated.
+    let mut steps = vec![Step::new("bring the hosts up to date", None, Evidence::Incomplete)];
+    let mut arguments = Vec::new();
+    if internal {
+        arguments.push("--passwords".to_owned());
+        steps.push(Step::new("rotate the internal passwords", Some(Renewal::Members), Evidence::Unknown));
+        steps.push(Step::new("rotate the ZooKeeper password", Some(Renewal::Ensemble), Evidence::Unknown));
+    }
+    if !owners.is_empty() {
+        arguments.extend(owners.iter().map(|owner| format!("--role {owner}")));
+        let name = format!("rotate the password of {}", owners.join(", "));
+        steps.push(Step::new(name, Some(Renewal::Owners(owners.to_vec())), Evidence::Unknown));
+    }
+    let inputs = role_passwords(&context.secrets(&cluster)?);
+    let identity = Identity::new(context.options.verb, arguments).with_inputs(&inputs);
+    let mut rotation = PasswordRotation { context, inputs, outcome: Outcome::Done(0) };
+    WorkflowRun::open(context, &cluster, identity, steps).await?.execute(&mut rotation).await?;
+    Ok(rotation.outcome)
+}
+
+fn require_owners(cluster: &Cluster, names: &[String]) -> Result<(), CommandError> {
+    let owners = cluster.owners();
+    let Some(unknown) = names.iter().find(|name| !owners.contains(name.as_str())) else { return Ok(()) };
+    let known = owners.into_iter().collect::<Vec<_>>().join(", ");
+    Err(CommandError::Usage(format!("{unknown} does not own a database in the inventory; the owners are: {known}")))
+}
+
+/// Progress is valid only for the secrets file that it was made with. An outdated copy would restore the old passwords in
+/// the first step and then skip their rotation.
+fn role_passwords(secrets: &Secrets) -> String {
+    ROLES.map(|(role, _)| secrets.of_role(role)).join("\n")
+}
+
+struct PasswordRotation<'a> {
+    context: &'a Context,
+    inputs: String,
+    /// The result of the latest run.
+    outcome: Outcome,
+}
+
+impl Workflow for PasswordRotation<'_> {
+    /// The passwords to replace, if any.
+    type Task = Option<Renewal>;
+    type Error = CommandError;
+
+    async fn action(&mut self, renewal: &Option<Renewal>) -> Result<(), CommandError> {
+        // The previous step has changed the secrets file.
+        let mut blueprint = self.context.blueprint()?;
+        if let Some(renewal) = renewal {
+            blueprint.secrets = blueprint.secrets.renewed(renewal);
+        }
+        self.inputs = role_passwords(&blueprint.secrets);
+        self.outcome = converge(self.context, &blueprint).await?;
+        Ok(())
+    }
+
+    /// Every host has the passwords of the secrets file.
+    async fn postcondition(&mut self, _renewal: &Option<Renewal>) -> Result<(), CommandError> {
+        match self.outcome {
+            Outcome::Done(_) | Outcome::Planned(_) => Ok(()),
+            outcome => Err(CommandError::Stopped(outcome)),
+        }
+    }
+
+    fn changed_inputs(&self) -> Option<&str> {
+        Some(&self.inputs)
+    }
+}

@@ -1,0 +1,200 @@
+//! What a command gets from the command line, and how it starts a run on the hosts.
+
+use std::cell::{Cell, OnceCell};
+use std::io::Write as _;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use super::error::CommandError;
+use super::prompts::{Answer, Prompts};
+use crate::engine::interrupt::Interrupt;
+use crate::engine::outcome::Outcome;
+use crate::engine::stages::{self, Hosts, RunOptions};
+use crate::inventory::model::{Cluster, Host};
+use crate::output::Reporter;
+use crate::output::event::{Event, Failure};
+use crate::roles::Blueprint;
+use crate::ssh::{Keyring, Session, SshError, Trust, known_hosts};
+
+/// The options that all verbs have.
+pub(crate) struct Options {
+    pub(crate) inventory: PathBuf,
+    /// The verb's name in the hosts' run log.
+    pub(crate) verb: &'static str,
+    /// `--plan`, or a verb that only inspects: the hosts are neither locked nor changed, and no log is written.
+    pub(crate) read_only: bool,
+    pub(crate) assume_yes: bool,
+    pub(crate) json: bool,
+    pub(crate) accept_host_key: bool,
+    pub(crate) sudo_password_file: Option<PathBuf>,
+    pub(crate) programs: Option<PathBuf>,
+}
+
+/// One invocation of the installer, which can consist of several runs on the hosts.
+pub(crate) struct Context {
+    pub(crate) options: Options,
+    pub(crate) prompts: Prompts,
+    /// `user@machine`, for the hosts' lock, run log and workflow progress.
+    pub(crate) operator: String,
+    interrupt: Interrupt,
+    /// Shared by all runs: each password is prompted for once, and the password file may be a pipe.
+    keyring: OnceCell<Keyring>,
+    /// The reporter of the current run, whose progress bars would overwrite a password prompt.
+    current: Arc<Mutex<Option<Reporter>>>,
+    /// A workflow has already reported `started` for its first run.
+    is_announced: Cell<bool>,
+}
+
+impl Context {
+    pub(crate) fn new(options: Options, prompts: Prompts, interrupt: Interrupt) -> Self {
+        Self {
+            options,
+            prompts,
+            operator: operator(),
+            interrupt,
+            keyring: OnceCell::new(),
+            current: Arc::default(),
+            is_announced: Cell::new(false),
+        }
+    }
+
+    /// Connects to the hosts of `blueprint`, runs `body` and disconnects. An `Err` of `body` is an early end of the run.
+    pub(crate) async fn with_hosts(
+        &self,
+        blueprint: &Blueprint,
+        body: impl AsyncFnOnce(&Hosts<'_>) -> Result<Outcome, Outcome>,
+    ) -> Result<Outcome, CommandError> {
+        self.check_interrupt()?;
+        let trust = self.trust(&blueprint.cluster)?;
+        let hosts = blueprint.cluster.hosts.iter().chain(&blueprint.leaving.hosts);
+        let reporter = self.reporter(&hosts.map(|host| host.name.to_string()).collect::<Vec<_>>())?;
+        self.report_start(&reporter);
+        let keyring = self.keyring()?;
+        let options = RunOptions {
+            verb: self.options.verb,
+            operator: &self.operator,
+            read_only: self.options.read_only,
+            interrupt: &self.interrupt,
+        };
+        self.set_current(Some(reporter.clone()));
+        let outcome = match stages::connect(blueprint, options, &reporter, &trust, keyring).await {
+            Ok(hosts) => {
+                let (Ok(outcome) | Err(outcome)) = Box::pin(body(&hosts)).await;
+                stages::disconnect(&hosts.remotes).await;
+                outcome
+            }
+            Err(outcome) => outcome,
+        };
+        self.set_current(None);
+        Ok(outcome)
+    }
+
+    /// Connects to one host outside of a run. The outer error concerns the local configuration.
+    pub(crate) async fn log_in(
+        &self,
+        cluster: &Cluster,
+        host: &Host,
+    ) -> Result<Result<Session, SshError>, CommandError> {
+        let (trust, keyring) = (self.trust(cluster)?, self.keyring()?);
+        Ok(Box::pin(Session::connect(host, &trust, keyring)).await)
+    }
+
+    /// Whether the operator accepts disruptive changes, with `--yes` or at the prompt.
+    pub(crate) fn confirm(&self, dangers: &[String]) -> bool {
+        self.options.assume_yes || (self.prompts.confirm)(dangers, Answer::Yes)
+    }
+
+    pub(crate) fn check_interrupt(&self) -> Result<(), CommandError> {
+        if self.interrupt.is_requested() {
+            return Err(CommandError::failed("interrupted; run again to continue"));
+        }
+        Ok(())
+    }
+
+    /// Reports `started` ahead of the first run, so that it precedes the events of a workflow.
+    pub(crate) fn announce(&self) -> Result<Reporter, CommandError> {
+        let reporter = self.reporter(&[])?;
+        self.report_start(&reporter);
+        self.is_announced.set(true);
+        Ok(reporter)
+    }
+
+    /// Prints a note outside of a run.
+    pub(crate) fn remark(&self, text: String) {
+        Reporter::new(self.options.json, &[]).say(&Event::Remark { text });
+    }
+
+    /// Prints the error that ended the command; with `--json`, also as events.
+    pub(crate) fn report(&self, error: &CommandError) {
+        if matches!(error, CommandError::Stopped(_)) {
+            return;
+        }
+        let message = error.to_string();
+        if self.options.json {
+            let reporter = Reporter::new(true, &[]);
+            self.report_start(&reporter);
+            let cause = message.trim_start_matches("error: ").to_owned();
+            reporter.say(&Event::Failed(Failure { host: None, step: "begin".to_owned(), cause, hint: None }));
+        }
+        let _closed = writeln!(std::io::stderr(), "{message}");
+    }
+
+    pub(crate) fn trust(&self, cluster: &Cluster) -> Result<Trust, CommandError> {
+        let file = cluster.known_hosts.clone().or_else(known_hosts::default_path);
+        let file = file.ok_or_else(|| CommandError::failed("HOME is not set: set ssh.known_hosts in the inventory"))?;
+        Ok(Trust { file, accept_unknown: self.options.accept_host_key })
+    }
+
+    fn reporter(&self, hosts: &[String]) -> Result<Reporter, CommandError> {
+        let reporter = Reporter::new(self.options.json, hosts);
+        if !self.options.read_only {
+            let log = self.options.inventory.with_extension("log");
+            let failed = |error| CommandError::Failed(format!("cannot open the log {}: {error}", log.display()));
+            reporter.log_to(&log).map_err(failed)?;
+        }
+        Ok(reporter)
+    }
+
+    fn report_start(&self, reporter: &Reporter) {
+        if !self.is_announced.replace(false) {
+            reporter.say(&Event::started(&self.options.inventory));
+        }
+    }
+
+    fn set_current(&self, reporter: Option<Reporter>) {
+        *self.current.lock().unwrap_or_else(PoisonError::into_inner) = reporter;
+    }
+
+    fn keyring(&self) -> Result<&Keyring, CommandError> {
+        if let Some(keyring) = self.keyring.get() {
+            return Ok(keyring);
+        }
+        let (current, prompt) = (Arc::clone(&self.current), self.prompts.secret);
+        let keyring = Keyring::new(self.sudo_password()?, move |question| {
+            let reporter = current.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            match reporter {
+                Some(reporter) => reporter.hush(|| prompt(question)),
+                None => prompt(question),
+            }
+        });
+        Ok(self.keyring.get_or_init(|| keyring))
+    }
+
+    fn sudo_password(&self) -> Result<Option<String>, CommandError> {
+        let Some(path) = &self.options.sudo_password_file else { return Ok(None) };
+        let text = std::fs::read_to_string(path)
+            .map_err(|error| CommandError::Usage(format!("cannot read {}: {error}", path.display())))?;
+        Ok(Some(text.lines().next().unwrap_or_default().to_owned()))
+    }
+}
+
+/// The local user and machine, reduced to characters that need no quoting.
+fn operator() -> String {
+    let plain = |text: String| -> String {
+        text.chars().filter(|char| char.is_ascii_alphanumeric() || "-._".contains(*char)).collect()
+    };
+    let user =
+        ["USER", "LOGNAME"].iter().find_map(|name| std::env::var(name).ok()).unwrap_or_else(|| "unknown".to_owned());
+    let machine = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    format!("{}@{}", plain(user), plain(machine))
+}

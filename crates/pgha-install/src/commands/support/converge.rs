@@ -1,0 +1,39 @@
+//! Brings the hosts to a desired state: all of an installation, and a step of `remove`, `replace` and `rotate`.
+
+use super::context::Context;
+use super::error::CommandError;
+use crate::engine::outcome::Outcome;
+use crate::engine::stages::{self, Confirmation, MAX_PASSES};
+use crate::roles::Blueprint;
+
+/// Converges the hosts, with the usual confirmation of disruptive changes.
+pub(crate) async fn converge(context: &Context, blueprint: &Blueprint) -> Result<Outcome, CommandError> {
+    converge_with(context, blueprint, &|dangers| context.confirm(dangers)).await
+}
+
+/// Converges the hosts, in several passes if a change cannot be made in one.
+pub(crate) async fn converge_with(
+    context: &Context,
+    blueprint: &Blueprint,
+    confirm: &dyn Fn(&[String]) -> bool,
+) -> Result<Outcome, CommandError> {
+    let run = context.with_hosts(blueprint, async |hosts| {
+        let _locks = stages::lock(hosts).await?;
+        let mut facts = stages::inspect(hosts).await?;
+        let (mut confirmation, mut changes) = (Confirmation::new(confirm), 0);
+        for pass in 1..=MAX_PASSES {
+            stages::preflight(hosts, &facts)?;
+            let mut plan = stages::plan(hosts, &facts)?;
+            stages::show_plan(hosts, &facts, &mut plan).await?;
+            confirmation.require(hosts, &facts, &plan)?;
+            stages::begin_apply(hosts, &facts, &plan).await?.apply_and_verify().await?;
+            changes += plan.changes();
+            if plan.changes() == 0 || blueprint.left_for_later(&facts).is_none() || pass == MAX_PASSES {
+                break;
+            }
+            facts = stages::gather(hosts).await?;
+        }
+        Ok(stages::finish(hosts, &facts, changes))
+    });
+    Box::pin(run).await
+}

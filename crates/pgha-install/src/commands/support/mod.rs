@@ -1,0 +1,9 @@
+//! What several verbs share.
+
+pub(super) mod context;
+pub(super) mod converge;
+pub(super) mod error;
+pub(super) mod inputs;
+pub(super) mod prompts;
+pub(super) mod rolling;
+pub(super) mod workflow_run;

@@ -1,0 +1,57 @@
+//! Runs a workflow whose steps are separate runs on the hosts. Its progress is stored over connections of its own.
+
+use futures_util::future::join_all;
+
+use super::context::Context;
+use super::error::CommandError;
+use crate::engine::stages;
+use crate::engine::workflow::{self, Identity, Progress, Schedule, Step, Store, Workflow};
+use crate::host::remote::Remote;
+use crate::inventory::model::Cluster;
+use crate::output::Reporter;
+
+/// A workflow whose steps have been printed.
+pub(crate) struct WorkflowRun<'a, T> {
+    schedule: Schedule<T>,
+    remotes: Vec<Remote<'a>>,
+    reporter: Reporter,
+    read_only: bool,
+}
+
+impl<'a, T> WorkflowRun<'a, T> {
+    /// Reads the progress from the hosts of `cluster`, which are those that remain afterwards, and prints the steps.
+    pub(crate) async fn open(
+        context: &Context,
+        cluster: &'a Cluster,
+        identity: Identity,
+        steps: Vec<Step<T>>,
+    ) -> Result<Self, CommandError> {
+        context.check_interrupt()?;
+        let reporter = context.announce()?;
+        let sessions = join_all(cluster.hosts.iter().map(|host| context.log_in(cluster, host))).await;
+        let mut remotes = Vec::new();
+        for (host, session) in cluster.hosts.iter().zip(sessions) {
+            // The run of the first step reports the hosts that are unreachable.
+            remotes.extend(session?.ok().map(|session| Remote { host, session }));
+        }
+        let read_only = context.options.read_only;
+        let store = Store::new(&remotes, read_only);
+        let schedule = workflow::schedule(&store, &reporter, identity, &context.operator, steps).await;
+        Ok(Self { schedule, remotes, reporter, read_only })
+    }
+
+    /// The progress of the interrupted run that this one resumes.
+    pub(crate) fn resumed(&self) -> Option<&Progress> {
+        self.schedule.resumed()
+    }
+
+    pub(crate) async fn execute(
+        self,
+        workflow: &mut impl Workflow<Task = T, Error = CommandError>,
+    ) -> Result<(), CommandError> {
+        let store = Store::new(&self.remotes, self.read_only);
+        let result = Box::pin(workflow::execute(self.schedule, workflow, &store, &self.reporter)).await;
+        stages::disconnect(&self.remotes).await;
+        result
+    }
+}

@@ -1,0 +1,106 @@
+//! Measures disk latency, round trips and open ports on all hosts.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+
+use crate::host::facts::Facts;
+use crate::host::remote::Remote;
+use crate::inventory::Role;
+use crate::inventory::model::{
+    Archive, Cluster, Host, PGBACKREST_PORT, REST_PORT, ZOOKEEPER_PEER_PORTS, ZOOKEEPER_TLS_PORT,
+};
+use crate::output::event::Failure;
+use crate::output::measurements::Figures;
+use crate::ssh::{HostLock, quote};
+
+const SCRIPT: &str = include_str!("../../host/scripts/survey.sh");
+/// Long enough for a disk that takes 100 ms per write.
+const TIMEOUT: Duration = Duration::from_secs(120);
+/// Listens on the given ports until its standard input closes. Every Debian system has Perl (`perl-base`).
+const LISTENERS: &str = "exec perl -MIO::Socket::INET -e '$| = 1; my @open = map { IO::Socket::INET->new(LocalAddr => \"0.0.0.0\", \
+                         LocalPort => $_, Listen => 64, ReuseAddr => 1) } @ARGV; print \"held\\n\"; 1 while sysread STDIN, $b, 1'";
+
+/// The ports on which a host accepts connections, each with the role of its clients.
+fn ports(cluster: &Cluster, host: &Host) -> Vec<(u16, Role)> {
+    let mut ports = Vec::new();
+    if host.has(Role::Postgres) {
+        ports.extend([Role::Postgres, Role::Haproxy].into_iter().flat_map(|of| [(cluster.port, of), (REST_PORT, of)]));
+    }
+    if host.has(Role::Zookeeper) {
+        ports.push((ZOOKEEPER_TLS_PORT, Role::Postgres));
+        ports.extend([ZOOKEEPER_PEER_PORTS.0, ZOOKEEPER_PEER_PORTS.1].map(|port| (port, Role::Zookeeper)));
+    }
+    if matches!(cluster.archive, Archive::Pgbackrest { .. }) {
+        let (is_archive, is_member) = (host.has(Role::Archive), host.has(Role::Postgres));
+        ports.extend(is_archive.then_some((PGBACKREST_PORT, Role::Postgres)));
+        ports.extend(is_member.then_some((PGBACKREST_PORT, Role::Archive)));
+    }
+    ports
+}
+
+/// Measures all hosts in parallel. Temporary listeners stand in for the services that are not running yet.
+pub(crate) async fn measure(
+    cluster: &Cluster,
+    remotes: &[Remote<'_>],
+    facts: &BTreeMap<String, Facts>,
+) -> Vec<Result<(String, Figures), Failure>> {
+    let _listeners: Vec<Option<HostLock>> = join_all(remotes.iter().map(|remote| async {
+        let taken = |port: &u16| {
+            let facts = facts.get(remote.host.name.as_str());
+            facts.is_some_and(|facts| facts.listeners.iter().any(|listener| listener.port == *port))
+        };
+        let free: BTreeSet<u16> = ports(cluster, remote.host).into_iter().map(|(port, _)| port).collect();
+        let free: Vec<String> = free.iter().filter(|port| !taken(port)).map(u16::to_string).collect();
+        let script = format!("{LISTENERS} {}", free.join(" "));
+        // If the listeners cannot start, the other hosts report the ports as closed.
+        remote.session.hold(&script, Duration::from_secs(20)).await.ok()?.ok()
+    }))
+    .await;
+    join_all(remotes.iter().map(|remote| async {
+        let peers = cluster.hosts.iter().filter(|peer| peer.name != remote.host.name).map(|peer| {
+            let wanted = ports(cluster, peer).into_iter().filter(|(_, role)| remote.host.has(*role));
+            let wanted: BTreeSet<u16> = wanted.map(|(port, _)| port).collect();
+            let ports: Vec<String> = wanted.iter().map(u16::to_string).collect();
+            format!("{}:{}", peer.cluster_address, ports.join("/"))
+        });
+        let peers: Vec<String> = peers.collect();
+        let zookeeper = remote.host.has(Role::Zookeeper).then_some("/var/lib/pgha-zookeeper");
+        let postgres = remote.host.has(Role::Postgres).then_some("/var/lib/postgresql");
+        let disks: Vec<&str> = zookeeper.into_iter().chain(postgres).collect();
+        let script = format!("disks={}\npeers={}\n{SCRIPT}", quote(&disks.join(" ")), quote(&peers.join(" ")));
+        let step = "measure";
+        let output = remote.run(step, "exec bash -s", script.as_bytes(), TIMEOUT).await?;
+        match parse(&output.stdout) {
+            Some(figures) => Ok((remote.name(), figures)),
+            None => Err(remote.failure(step, output.complaint())),
+        }
+    }))
+    .await
+}
+
+/// Parses the output of [`SCRIPT`]. Returns `None` if it is truncated.
+pub(super) fn parse(text: &str) -> Option<Figures> {
+    let mut figures = Figures::default();
+    for line in text.lines() {
+        match line.split('\t').collect::<Vec<_>>().as_slice() {
+            ["trip", address, micros] => {
+                let millis = micros.parse::<f64>().ok()? / 1000.0;
+                figures.round_trips.insert((*address).to_owned(), millis);
+            }
+            ["mtu", address, bytes] => _ = figures.mtu.insert((*address).to_owned(), bytes.parse().ok()?),
+            ["sync", disk, seconds] => {
+                figures.syncs.insert((*disk).to_owned(), seconds.parse::<f64>().ok()? * 1000.0);
+            }
+            ["port", address, port, how] => {
+                figures.closed.push(((*address).to_owned(), port.parse().ok()?, (*how).to_owned()));
+            }
+            ["clock", kept] => figures.clock = *kept == "yes",
+            ["manager", unit] => figures.managers.push((*unit).to_owned()),
+            ["done"] => return Some(figures),
+            _ => {}
+        }
+    }
+    None
+}

@@ -1,0 +1,9 @@
+//! The disk and network measurements of `pgha-install check`.
+
+mod collect;
+mod file;
+mod verdict;
+
+pub(crate) use collect::measure;
+pub(crate) use file::{load, path, save};
+pub(crate) use verdict::{Verdict, evaluate};

@@ -1,0 +1,62 @@
+//! Saves what a later run needs if this one is interrupted, before the first change is applied.
+
+use std::collections::BTreeMap;
+
+use futures_util::future::join_all;
+
+use super::hosts::Hosts;
+use crate::engine::apply::Run;
+use crate::engine::gates::Copying;
+use crate::engine::outcome::Outcome;
+use crate::engine::plan::{HostPlan, Plan};
+use crate::host::facts::Facts;
+use crate::host::remote::Remote;
+use crate::host::run_log;
+use crate::output::event::Failure;
+use crate::output::status::RunRecord;
+use crate::roles::Blueprint;
+
+/// Saves the credentials locally and records the run on the hosts. The result applies the plan and verifies the cluster.
+pub(crate) async fn begin_apply<'a>(
+    hosts: &'a Hosts<'a>,
+    facts: &'a BTreeMap<String, Facts>,
+    plan: &'a Plan,
+) -> Result<Run<'a>, Outcome> {
+    let Hosts { blueprint, options, reporter, ref remotes, .. } = *hosts;
+    save_credentials(blueprint, plan).map_err(|cause| {
+        hosts.fail(Failure { host: None, step: "save the secrets file".to_owned(), cause, hint: None })
+    })?;
+    let entry = run_log::entry(options.operator, options.verb);
+    hosts.require_all(join_all(remotes.iter().map(|remote| record_start(remote, blueprint, plan, &entry))).await)?;
+    let (interrupt, owner) = (options.interrupt, options.operator);
+    Ok(Run { blueprint, reporter, remotes, facts, plan, interrupt, owner, copying: Copying::default() })
+}
+
+fn save_credentials(blueprint: &Blueprint, plan: &Plan) -> Result<(), String> {
+    let saved = blueprint.secrets.save().and_then(|()| blueprint.secrets.owe(&plan.database.passwords));
+    saved.map_err(|error| error.to_string())?;
+    blueprint.pki.save().map_err(|error| error.to_string())
+}
+
+/// Adds the run to the log of a host that it changes, and stores the manifest that it is about to apply.
+async fn record_start(
+    remote: &Remote<'_>,
+    blueprint: &Blueprint,
+    plan: &Plan,
+    entry: &RunRecord,
+) -> Result<(), Failure> {
+    let changes = plan.changes_on(&remote.name());
+    if changes == 0 {
+        return Ok(());
+    }
+    let logged = remote.order("record the start of the run", &run_log::append_command(entry, changes)).await;
+    // A host may be leaving because its disk has failed.
+    if blueprint.leaving.has(remote.host) {
+        return Ok(());
+    }
+    logged?;
+    match plan.hosts.iter().find(|plan| plan.host == remote.name()).and_then(HostPlan::begun) {
+        Some(begun) => remote.apply(&begun, |_| {}).await,
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,47 @@
+//! Gathers the facts of all reachable hosts in parallel.
+
+use std::collections::BTreeMap;
+
+use futures_util::future::join_all;
+
+use super::hosts::Hosts;
+use crate::engine::legacy;
+use crate::engine::outcome::Outcome;
+use crate::host::facts::{self, Facts, FactsError};
+use crate::host::manifest::Manifest;
+use crate::output::event::Event;
+use crate::ssh::SshError;
+
+/// The first facts of a run that changes the hosts. The first installation needs all hosts; later runs do without an
+/// unreachable one.
+pub(crate) async fn inspect(hosts: &Hosts<'_>) -> Result<BTreeMap<String, Facts>, Outcome> {
+    let facts = gather_reachable(hosts).await?;
+    let is_installed = facts.values().any(|facts| Manifest::of(facts).is_some());
+    if hosts.all_reachable() || is_installed { Ok(facts) } else { Err(Outcome::Failed) }
+}
+
+/// The first facts of any run. Also reports legacy access and the unreachable hosts.
+pub(crate) async fn gather_reachable(hosts: &Hosts<'_>) -> Result<BTreeMap<String, Facts>, Outcome> {
+    let facts = gather(hosts).await?;
+    for access in legacy::kept(&hosts.blueprint.cluster, &facts) {
+        hosts.remark(access.notice());
+    }
+    hosts.report(hosts.unreachable.clone());
+    Ok(facts)
+}
+
+/// The current facts, by host name.
+pub(crate) async fn gather(hosts: &Hosts<'_>) -> Result<BTreeMap<String, Facts>, Outcome> {
+    let results = hosts.remotes.iter().map(|remote| async move {
+        let step = "inspect the host";
+        let probes = hosts.blueprint.probes(remote.host).map_err(|error| remote.failure(step, error.to_string()))?;
+        let facts = facts::gather(&remote.session, &probes).await.map_err(|error| match error {
+            FactsError::Ssh(error @ SshError::NoSudo { .. }) => remote.broken("become root", &error),
+            FactsError::Ssh(error) => remote.broken(step, &error),
+            error @ FactsError::Cut { .. } => remote.failure(step, error.to_string()),
+        })?;
+        hosts.reporter.say(&Event::Gathered { host: remote.name() });
+        Ok((remote.name(), facts))
+    });
+    Ok(hosts.require_all(join_all(results).await)?.into_iter().collect())
+}

@@ -1,0 +1,67 @@
+//! The connected hosts of a run, which every stage works on.
+
+use std::time::Instant;
+
+use crate::engine::interrupt::Interrupt;
+use crate::engine::outcome::Outcome;
+use crate::host::remote::Remote;
+use crate::output::Reporter;
+use crate::output::event::{Event, Failure};
+use crate::roles::Blueprint;
+
+#[derive(Clone, Copy)]
+pub(crate) struct RunOptions<'a> {
+    /// The verb's name in the run log.
+    pub(crate) verb: &'static str,
+    /// `user@machine`, for the lock and the run log.
+    pub(crate) operator: &'a str,
+    /// The run takes no locks and ends once it has printed the plan.
+    pub(crate) read_only: bool,
+    pub(crate) interrupt: &'a Interrupt,
+}
+
+pub(crate) struct Hosts<'a> {
+    pub(crate) blueprint: &'a Blueprint,
+    pub(crate) options: RunOptions<'a>,
+    pub(crate) reporter: &'a Reporter,
+    /// The reachable hosts, including those that leave the cluster.
+    pub(crate) remotes: Vec<Remote<'a>>,
+    /// Why the other hosts could not be connected to.
+    pub(super) unreachable: Vec<Failure>,
+    pub(super) started: Instant,
+}
+
+impl Hosts<'_> {
+    pub(crate) fn all_reachable(&self) -> bool {
+        self.unreachable.is_empty()
+    }
+
+    pub(crate) fn remark(&self, text: impl Into<String>) {
+        self.reporter.say(&Event::Remark { text: text.into() });
+    }
+
+    pub(crate) fn report(&self, failures: impl IntoIterator<Item = Failure>) {
+        for failure in failures {
+            self.reporter.say(&Event::Failed(failure));
+        }
+    }
+
+    /// Reports `failures`, and ends the run if there are any.
+    pub(crate) fn require_none(&self, failures: Vec<Failure>) -> Result<(), Outcome> {
+        let result = if failures.is_empty() { Ok(()) } else { Err(Outcome::Failed) };
+        self.report(failures);
+        result
+    }
+
+    /// Reports a failure that ends the run.
+    pub(super) fn fail(&self, failure: Failure) -> Outcome {
+        self.report([failure]);
+        Outcome::Failed
+    }
+
+    /// Returns all values, or ends the run after reporting every failure.
+    pub(super) fn require_all<T>(&self, results: Vec<Result<T, Failure>>) -> Result<Vec<T>, Outcome> {
+        self.require_none(results.iter().filter_map(|result| result.as_ref().err().cloned()).collect())?;
+        Ok(results.into_iter().flatten().collect())
+    }
+}

@@ -1,0 +1,27 @@
+//! The stages that commands compose into a run.
+//!
+//! ```text
+//!  connect ─► lock ─► gather ─► preflight ─► plan ─► confirm ─► apply and verify ─► finish
+//!                       ▲                     └► --plan ends here        │
+//!                       └────── another pass, if a change needs one ─────┘
+//! ```
+//!
+//! A stage reports its own failures. Its `Err` is the outcome with which the run ends.
+
+mod apply;
+mod confirm;
+mod connect;
+mod finish;
+mod gather;
+mod hosts;
+mod plan;
+mod preflight;
+
+pub(crate) use apply::begin_apply;
+pub(crate) use confirm::Confirmation;
+pub(crate) use connect::{connect, disconnect, lock};
+pub(crate) use finish::finish;
+pub(crate) use gather::{gather, gather_reachable, inspect};
+pub(crate) use hosts::{Hosts, RunOptions};
+pub(crate) use plan::{MAX_PASSES, plan, plan_maintenance, show_plan};
+pub(crate) use preflight::{preflight, preflight_failures};

@@ -1,0 +1,51 @@
+//! Computes the plan of a pass and prints it.
+
+use std::collections::BTreeMap;
+
+use super::hosts::Hosts;
+use crate::engine::maintenance::{Maintenance, UpdateStatus};
+use crate::engine::outcome::Outcome;
+use crate::engine::plan::Plan;
+use crate::engine::{rolling, unlogged};
+use crate::host::facts::Facts;
+use crate::output::event::{Event, Failure};
+
+/// The most passes that a change needs: moving a running cluster from plaintext connections to mutual TLS.
+pub(crate) const MAX_PASSES: usize = 5;
+
+/// The differences between the hosts and the blueprint.
+pub(crate) fn plan(hosts: &Hosts<'_>, facts: &BTreeMap<String, Facts>) -> Result<Plan, Outcome> {
+    Plan::make(hosts.blueprint, facts).map_err(|error| {
+        hosts.fail(Failure {
+            host: Some(error.host().to_owned()),
+            step: "plan".to_owned(),
+            cause: error.to_string(),
+            hint: error.hint().map(str::to_owned),
+        })
+    })
+}
+
+/// The restarts, reboots or package upgrades of `maintenance`, and the hosts' status that they are based on.
+pub(crate) async fn plan_maintenance(
+    hosts: &Hosts<'_>,
+    facts: &BTreeMap<String, Facts>,
+    maintenance: &Maintenance,
+) -> Result<(Plan, BTreeMap<String, UpdateStatus>), Outcome> {
+    let updates = rolling::update_status(maintenance, hosts.blueprint, &hosts.remotes).await;
+    let updates = updates.map_err(|failure| hosts.fail(failure))?;
+    Ok((maintenance.plan(&hosts.blueprint.cluster, facts, &updates), updates))
+}
+
+/// Adds the warning about unlogged tables and prints the plan. A read-only run ends here.
+pub(crate) async fn show_plan(
+    hosts: &Hosts<'_>,
+    facts: &BTreeMap<String, Facts>,
+    plan: &mut Plan,
+) -> Result<(), Outcome> {
+    unlogged::warn(plan, hosts.blueprint, &hosts.remotes, facts).await;
+    hosts.reporter.say(&Event::planned(plan.changes(), plan));
+    if !hosts.options.read_only {
+        return Ok(());
+    }
+    Err(if hosts.all_reachable() { Outcome::Planned(plan.changes()) } else { Outcome::SomeFailed })
+}

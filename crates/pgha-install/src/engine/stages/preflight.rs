@@ -1,0 +1,28 @@
+//! Runs the preflight checks and reports their results.
+
+use std::collections::BTreeMap;
+
+use super::hosts::Hosts;
+use crate::engine::outcome::Outcome;
+use crate::host::facts::Facts;
+use crate::output::event::Failure;
+
+/// Ends the run if a check fails.
+pub(crate) fn preflight(hosts: &Hosts<'_>, facts: &BTreeMap<String, Facts>) -> Result<(), Outcome> {
+    hosts.require_none(preflight_failures(hosts, facts))
+}
+
+/// Reports the warnings, and returns the failed checks for the caller to report.
+pub(crate) fn preflight_failures(hosts: &Hosts<'_>, facts: &BTreeMap<String, Facts>) -> Vec<Failure> {
+    let findings = crate::preflight::judge(hosts.blueprint, facts);
+    for remark in findings.remarks {
+        hosts.remark(remark);
+    }
+    let failures = findings.refusals.into_iter().map(|refusal| Failure {
+        host: refusal.host,
+        step: "check".to_owned(),
+        cause: refusal.what,
+        hint: Some(refusal.help),
+    });
+    failures.collect()
+}

@@ -1,0 +1,54 @@
+//! Reads and writes workflow progress on the hosts. Every host has a copy, so any control node can resume.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+
+use super::progress::{Progress, Stored};
+use crate::host::content::Content;
+use crate::host::operation::{Access, Operation, WriteFile};
+use crate::host::remote::Remote;
+use crate::host::run_log;
+use crate::output::event::Failure;
+use crate::resource::{Change, ChangeKind};
+
+/// One line of JSON. `remove` and `destroy` delete it with its directory.
+pub(crate) const PROGRESS_FILE: &str = "/var/lib/pgha-install/workflow.json";
+const READ_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The progress files of the reachable hosts.
+pub(crate) struct Store<'a> {
+    remotes: &'a [Remote<'a>],
+    pub(super) read_only: bool,
+}
+
+impl<'a> Store<'a> {
+    pub(crate) fn new(remotes: &'a [Remote<'a>], read_only: bool) -> Self {
+        Self { remotes, read_only }
+    }
+
+    /// A host that cannot be read counts as one without progress.
+    pub(super) async fn load(&self) -> Stored {
+        let command = format!("cat {PROGRESS_FILE} {}", run_log::path());
+        let reads = self.remotes.iter().map(|remote| remote.session.run(&command, &[], READ_TIMEOUT));
+        let texts: Vec<String> = join_all(reads).await.into_iter().flatten().map(|output| output.stdout).collect();
+        Stored::parse(texts.iter().flat_map(|text| text.lines()))
+    }
+
+    /// Fails only if no host has stored it: a host that is not installed yet lacks the directory.
+    pub(super) async fn save(&self, progress: &Progress) -> Result<(), Failure> {
+        if self.read_only {
+            return Ok(());
+        }
+        let file = WriteFile {
+            path: PROGRESS_FILE.to_owned(),
+            content: Content::new((serde_json::to_string(progress).unwrap_or_default() + "\n").into_bytes()),
+            access: Access::new(0o600, "root", "root"),
+            check: None,
+            keep_old: false,
+        };
+        let change = Change::new(ChangeKind::Update, Operation::WriteFile(file));
+        let writes = join_all(self.remotes.iter().map(|remote| remote.apply(&change, |_| {}))).await;
+        writes.into_iter().reduce(Result::or).unwrap_or(Ok(()))
+    }
+}
