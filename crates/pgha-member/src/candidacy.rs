@@ -26,10 +26,10 @@ pub enum Refusal {
     #[error("Running as a leader")]
     Leading,
     /// Somebody has led since.
-    #[error("there has been a newer leadership (epoch {0})")]
+    #[error("there has been a newer leader (epoch {0})")]
     Newer(Epoch),
     /// The process before this one may have taken the leadership, or voted for another member.
-    #[error("this agent has not reached ZooKeeper since it started, and does not know who leads")]
+    #[error("this agent has not reached ZooKeeper since it started, and does not know the leader")]
     Uninformed,
 }
 

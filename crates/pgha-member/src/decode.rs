@@ -109,7 +109,7 @@ impl Decoder {
     /// What a snapshot says.
     pub fn decode(&mut self, snapshot: &Snapshot, me: &NodeName) -> (Cluster, Documents) {
         let mut garbage: Vec<String> =
-            snapshot.strangers.iter().map(|name| format!("members/{name}: not a member's name")).collect();
+            snapshot.strangers.iter().map(|name| format!("members/{name}: not a valid member name")).collect();
         let stored = |znode: Znode| snapshot.get(&znode);
         let mut epoch = self.epoch.document(&mut garbage, stored(Znode::Epoch), EpochRecord::parse);
         if let Some(version) = epoch.version.filter(|_| epoch.unreadable) {

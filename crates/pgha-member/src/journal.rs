@@ -281,7 +281,11 @@ pub fn lines(file: &[u8]) -> impl Iterator<Item = Result<(usize, Line), JournalE
         }
         let line = match current_format {
             None => {
-                return Err(JournalError { line: number, column: 1, why: "a journal begins with a head".to_owned() });
+                return Err(JournalError {
+                    line: number,
+                    column: 1,
+                    why: "a journal must begin with a `head` line".to_owned(),
+                });
             }
             Some(format1::FORMAT) => Line::Format1(parse(number, text)?),
             Some(_) => parse(number, text)?,

@@ -50,7 +50,7 @@ impl Schedule {
             return Some(Due::Superseded);
         }
         let Scheduled { at, body, .. } = self.restart.take_if(|restart| restart.at.at <= now)?;
-        let unmet = Conditions::of(&body).map_or(Some("conditions that are not understood"), |it| it.unmet(member));
+        let unmet = Conditions::of(&body).map_or(Some("invalid conditions"), |it| it.unmet(member));
         Some(unmet.map_or(Due::Now(at), |why| Due::Unmet(at, why)))
     }
 }

@@ -89,7 +89,7 @@ fn what_was_decided_in_a_history_is_decided_again() {
         let (summary, story) = told(&paths);
         assert!(summary.agrees(), "seed {seed}: {summary}");
         assert!(summary.turns > 500, "seed {seed}: {summary}");
-        assert!(story.contains("leading: I am the primary and my lease holds  > renew {\"version\":"));
+        assert!(story.contains("leading: running as the primary with a valid lease  > renew {\"version\":"));
     }
 }
 
@@ -283,7 +283,7 @@ fn garbage_and_unsupported_formats_are_reported_with_file_and_line() {
     }
 
     let path = write(dir.path(), "headless", text.split_once('\n').expect("a head").1.as_bytes());
-    let stderr = format!("pgha-sim: {}:1:1: a journal begins with a head\n", path.display());
+    let stderr = format!("pgha-sim: {}:1:1: a journal must begin with a `head` line\n", path.display());
     assert_eq!(run_replay(&[], &[path]), (Some(2), String::new(), stderr));
 }
 

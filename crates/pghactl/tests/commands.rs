@@ -362,7 +362,7 @@ fn what_makes_no_sense_is_not_asked_for() {
         (&["switchover"], 2, "--yes"),
         (&["reinit", "db1", "--yes"], 1, "`pghactl switchover` first"),
         (&["restart", "db2"], 1, "has no valid agent address"),
-        (&["config", "set", "synchronous_node_count=0"], 1, "expected a whole number of 1 or more"),
+        (&["config", "set", "synchronous_node_count=0"], 1, "expected an integer of at least 1"),
         (&["config", "set", "sycnhronous_mode=on"], 1, "did you mean `synchronous_mode`?"),
     ] {
         let outcome = home.run(arguments);

@@ -66,7 +66,7 @@ async fn what_fails_is_told_in_its_own_words() {
     world.member(&standby).kill_agent();
     world.member(&standby).start();
     let told = await_finding(&mut world, &standby, "library_missing").await;
-    assert!(told.contains("$libdir/nosuch, which a function in the database postgres needs"), "{told}");
+    assert!(told.contains("in database postgres needs the library $libdir/nosuch"), "{told}");
 
     // A primary that dies, and is replaced.
     world.await_heir(&primary, &standby, SOON).await;
@@ -88,6 +88,6 @@ async fn what_fails_is_told_in_its_own_words() {
     // One that agent or guard have to kill.
     world.stop_zookeeper();
     let told = await_finding(&mut world, &standby, "postgres_died").await;
-    let by = ["it was killed: the lease is over", "pgha-guard has killed it: its lease was over"];
+    let by = ["the lease has expired", "pgha-guard has killed it: its lease was over"];
     assert!(by.iter().any(|words| told.contains(words)), "{told}");
 }

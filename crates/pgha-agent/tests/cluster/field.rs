@@ -92,7 +92,7 @@ async fn a_namesake_does_not_count(settings: serde_json::Value) {
     let receivers: Vec<Receiver> =
         [sync.as_str(), "pgha?first", &copied].map(|name| Receiver::begin(&mut world, "one", name)).into();
     let told = await_finding(&mut world, "one", "namesake").await;
-    assert!(told.contains(&format!("under the name of {sync}")), "{told}");
+    assert!(told.contains(&format!("application_name of {sync}")), "{told}");
     let begun = Instant::now();
     while !world.member("one").log().contains("has copied the name of a member's standby") {
         assert!(begun.elapsed() < SOON, "a copied name counts\n{}", world.logs());
@@ -267,7 +267,7 @@ async fn a_raise_waits_on_the_primary_until_standbys_have_it() {
     await_pending(&mut world, "three", true).await;
     assert_eq!(
         await_finding(&mut world, "one", "held_back").await,
-        "max_worker_processes = 12 is held back here until three, two run with as much"
+        "max_worker_processes = 12 is deferred on the primary until three, two run with that value"
     );
     // The wrong order does no harm.
     restart(&mut world, "one").await;

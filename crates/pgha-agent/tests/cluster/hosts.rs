@@ -283,7 +283,7 @@ async fn a_rewind_does_not_begin_where_it_cannot_write() {
     let why = world.member("one").why().await.unwrap().reason;
     assert!(why.contains("pg_wal.1 (Read-only file system)"), "{why}");
     let told = await_finding(&mut world, "one", "directory_closed").await;
-    assert!(told.contains("where data of this member is"), "{told}");
+    assert!(told.contains("cannot write to"), "{told}");
     disk.remount("rw");
     await_log(&mut world, "one", "rewound source=two", 1).await;
     world.await_standbys(&["one"], SOON).await;

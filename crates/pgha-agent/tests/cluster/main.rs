@@ -316,7 +316,7 @@ async fn a_switchover_loses_nothing_and_needs_no_rewind() {
     assert!(said.contains("404") && runs, "a balancer was told too late: {said}");
     assert_eq!(world.await_primary(&[&primary], SOON).await, standby);
     world.await_standbys(&[&primary], SOON).await;
-    assert!(!world.logs().contains("history has parted"), "a clean switchover was rewound\n{}", world.logs());
+    assert!(!world.logs().contains("running pg_rewind"), "a clean switchover was rewound\n{}", world.logs());
     nothing_lost(&mut world, writer, "switchover").await;
 }
 

@@ -113,7 +113,7 @@ async fn a_refusal_reaches_whom_asked() {
     std::fs::write(&settings, format!("{right}\nno setting at all\n")).unwrap();
     let failed = agent.restart(&RestartBody::default()).await.unwrap_err();
     assert_eq!(failed.status(), Some(503), "{failed}");
-    assert!(failed.to_string().contains("restart failed: starting Postgres: "), "{failed}");
+    assert!(failed.to_string().contains("restart failed: starting PostgreSQL: "), "{failed}");
     std::fs::write(&settings, right).unwrap();
     world.await_standbys(&[other], SOON).await;
 }

@@ -49,30 +49,30 @@ async fn a_typing_error_is_refused_by_name_and_a_unit_is_taken() {
         (json!({"max_conections": 500}), "max_conections: unknown parameter; did you mean `max_connections`?"),
         (json!({"plpgsql.check_assert": "on"}), "did you mean `plpgsql.check_asserts`?"),
         (json!({"work_mem": "1kB"}), "`1kB` is out of range: expected 64kB to 2147483647kB"),
-        (json!({"Port": 1}), "pgha sets it itself"),
+        (json!({"Port": 1}), "managed by pgha"),
         // What no catalog tells: the program says it.
-        (json!({"timezone": "Mars/Olympus"}), "Postgres says: invalid value for parameter \"TimeZone\""),
+        (json!({"timezone": "Mars/Olympus"}), "PostgreSQL reports: invalid value for parameter \"TimeZone\""),
         (json!({"log_destination": "nowhere"}), "Unrecognized key word: \"nowhere\""),
         // What only a start would find.
         (json!({"superuser_reserved_connections": 500}), "must be less than max_connections"),
-        (json!({"shared_preload_libraries": "auto_explain,nope"}), "no library `nope` is installed"),
-        (json!({"shared_preload_libraries": "bitcode"}), "no library `bitcode` is installed"),
+        (json!({"shared_preload_libraries": "auto_explain,nope"}), "library `nope` is not installed"),
+        (json!({"shared_preload_libraries": "bitcode"}), "library `bitcode` is not installed"),
         (
             json!({"shared_preload_libraries": "pg_stat_statements", "pg_stat_statements.max": "abc"}),
-            "`abc` is not a whole",
+            "`abc` is not an integer",
         ),
-        (json!({"ssl": "on"}), "there is no file `server.crt`, `server.key`"),
+        (json!({"ssl": "on"}), "required file `server.crt`, `server.key`"),
         (
             json!({"ssl": "on", "ssl_cert_file": "PG_VERSION", "ssl_key_file": "PG_VERSION"}),
-            "Postgres says: could not load",
+            "PostgreSQL reports: could not load",
         ),
         (json!({"wal_level": "minimal"}), "expected replica or logical"),
         (
             json!({"logging_collector": "on", "log_directory": "/nowhere/log"}),
-            "log_directory: Postgres can neither write",
+            "log_directory: PostgreSQL cannot create or write",
         ),
-        (json!({"unix_socket_group": "nogroupx"}), "no group `nogroupx`"),
-        (json!({"unix_socket_permissions": "0000"}), "lets nobody connect"),
+        (json!({"unix_socket_group": "nogroupx"}), "group `nogroupx` does not exist"),
+        (json!({"unix_socket_permissions": "0000"}), "expected at least 0700"),
         // What no host has.
         (json!({"max_locks_per_transaction": 200_000_000}), "max_locks_per_transaction: Postgres would take"),
         (json!({"min_dynamic_shared_memory": "900GB"}), "min_dynamic_shared_memory: Postgres would take"),
@@ -197,7 +197,7 @@ async fn what_alter_system_has_set_keeps_no_member_down() {
     let (mut world, primary, standby) = two_members().await;
     let altered = [
         (&primary, "shared_buffers", "7TB", "Postgres would take"),
-        (&primary, "shared_preload_libraries", "nope", "no library `nope`"),
+        (&primary, "shared_preload_libraries", "nope", "library `nope` is not installed"),
         (&standby, "max_connections", "20", "`20` is less than the 40"),
         (&standby, "wal_level", "minimal", "expected replica or logical"),
     ];
@@ -226,7 +226,7 @@ async fn what_alter_system_has_set_keeps_no_member_down() {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
         let told = await_finding(&mut world, name, "alter_system_undone").await;
-        assert!(told.contains("taken back before a start"), "{told}");
+        assert!(told.contains("was reverted"), "{told}");
     }
     await_shown(&mut world, &standby, "max_connections", "40").await;
 }

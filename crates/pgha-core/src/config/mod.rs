@@ -555,7 +555,11 @@ impl Config {
             && !self.namespace.contains("//")
             && self.namespace.bytes().all(|byte| byte.is_ascii_graphic());
         if !well_formed {
-            return wrong("namespace", &self.namespace, "must begin with `/`, not end with it, and hold no blanks");
+            return wrong(
+                "namespace",
+                &self.namespace,
+                "must start with `/`, must not end with `/`, and must not contain `//` or spaces",
+            );
         }
         for (key, path) in
             [
@@ -588,15 +592,15 @@ impl Config {
             for name in parameters.keys() {
                 let plain = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_' || byte == b'.';
                 if name.is_empty() || !name.bytes().all(plain) {
-                    return wrong(key, name, "is not the name of a Postgres setting");
+                    return wrong(key, name, "is not a valid PostgreSQL parameter name");
                 }
                 if let Some(why) = owned(name) {
-                    return wrong(key, name, &format!("is set by pgha itself: {why}"));
+                    return wrong(key, name, &format!("is managed by pgha: {why}"));
                 }
             }
         }
         if let Some(line) = self.postgres.hba.iter().find(|line| line.contains(['\n', '\0'])) {
-            return wrong("postgres.hba", line, "must be one line");
+            return wrong("postgres.hba", line, "must be a single line");
         }
         // They stand in lines of pg_hba.conf that every member needs.
         for network in &self.postgres.replication_networks {
@@ -605,7 +609,11 @@ impl Config {
             }
         }
         if self.tags.replicatefrom.as_ref() == Some(&self.name) {
-            return wrong("tags.replicatefrom", self.name.as_str(), "is this member: it cannot stream from itself");
+            return wrong(
+                "tags.replicatefrom",
+                self.name.as_str(),
+                "names this member, which cannot stream from itself",
+            );
         }
         if let Some((name, why)) = self.tags.mistake() {
             return wrong("tags", name, &why);
@@ -614,14 +622,14 @@ impl Config {
             return wrong(
                 "bootstrap.synchronous_node_count",
                 "0",
-                "must be 1 or more; see synchronous_mode to turn it off",
+                "must be at least 1; use synchronous_mode to disable synchronous replication",
             );
         }
         if self.journal.max_file_bytes < LEAST_JOURNAL_FILE {
-            return wrong("journal.max_file_bytes", &self.journal.max_file_bytes.to_string(), "must be 65536 or more");
+            return wrong("journal.max_file_bytes", &self.journal.max_file_bytes.to_string(), "must be at least 65536");
         }
         if self.journal.files == 0 {
-            return wrong("journal.files", "0", "must be 1 or more; see journal.enabled to turn it off");
+            return wrong("journal.files", "0", "must be at least 1; use journal.enabled to disable the journal");
         }
         if let Some(Archive::Directory { path }) = &self.archive
             && !path.is_absolute()
@@ -844,16 +852,16 @@ mod tests {
     fn each_refusal_names_its_key() {
         for (extra, expected) in [
             ("[postgres2]\n", "unknown field `postgres2`"),
-            ("[timing]\nttl = \"6 days\"\n", "not a length of time"),
+            ("[timing]\nttl = \"6 days\"\n", "not a duration"),
             ("[timing]\nttl = \"2s\"\n", "timing.ttl = 2s leaves"),
             ("[postgres.parameters]\nprimary_conninfo = \"x\"\n", "postgres.parameters"),
-            ("[postgres.parameters]\n\"a b\" = \"x\"\n", "not the name of a Postgres setting"),
+            ("[postgres.parameters]\n\"a b\" = \"x\"\n", "not a valid PostgreSQL parameter name"),
             ("[postgres.parameters]\nPort = \"1\"\n", "the other members need to know it"),
             ("[postgres.defaults]\narchive_mode = \"off\"\n", "postgres.defaults"),
             ("[tags]\nreplicatefrom = \"db1\"\n", "cannot stream from itself"),
             ("[tags]\nnofailovr = true\n", "did you mean `nofailover`?"),
             ("[tags]\nnofailover = \"yes\"\n", "invalid type: string \"yes\", expected a boolean"),
-            ("[tags]\nregions = [\"eu\"]\n", "tags = \"regions\": a tag of your own is text"),
+            ("[tags]\nregions = [\"eu\"]\n", "tags = \"regions\": a custom tag must be a string"),
             ("[bootstrap]\nsynchronous_node_count = 0\n", "bootstrap.synchronous_node_count"),
             ("wal_dir = \"rel\"\n", "postgres.wal_dir"),
             ("tablespaces = [\"/srv/ts\", \"rel\"]\n", "postgres.tablespaces"),

@@ -58,10 +58,10 @@ impl Tags {
             let why = match nearest(name, Self::KNOWN) {
                 Some(known) => format!("unknown tag; did you mean `{known}`?"),
                 None if name.is_empty() || !plain(name) => {
-                    "the name of a tag has letters, digits, `_` and `-`".to_owned()
+                    "a tag name may contain only letters, digits, `_` and `-`".to_owned()
                 }
                 None if value.is_string() || value.is_number() || value.is_boolean() => return None,
-                None => "a tag of your own is text, a number, true or false".to_owned(),
+                None => "a custom tag must be a string, a number or a boolean".to_owned(),
             };
             Some((name.as_str(), why))
         })

@@ -60,8 +60,8 @@ pub enum Origin {
 impl fmt::Display for Origin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Default => f.write_str("nobody (it is built in)"),
-            Self::Agent => f.write_str("an edit of a file that the agent writes"),
+            Self::Default => f.write_str("the built-in default"),
+            Self::Agent => f.write_str("an edit of a file that pgha manages"),
             Self::AlterSystem => f.write_str("ALTER SYSTEM"),
             Self::File(path) => f.write_str(path),
             Self::Other(words) => f.write_str(words),
@@ -176,21 +176,19 @@ impl Episodes {
 pub fn weakness(name: &str, value: &str, synchronous: bool) -> Option<&'static str> {
     let zero = value == "0";
     Some(match (name, value) {
-        ("fsync", "off") => "a power cut can destroy the data directory",
-        ("full_page_writes", "off") => "a power cut can leave torn pages that recovery does not mend",
+        ("fsync", "off") => "a power failure can corrupt the data directory",
+        ("full_page_writes", "off") => "a power failure can leave torn pages that recovery cannot repair",
         ("zero_damaged_pages" | "ignore_checksum_failure" | "ignore_invalid_pages", "on") => {
-            "damaged data is passed over in silence"
+            "data corruption is ignored"
         }
-        ("data_sync_retry", "on") => "a write that the disk has lost is taken for done",
+        ("data_sync_retry", "on") => "a write that the disk has lost can be reported as successful",
         ("synchronous_commit", _) if synchronous && SynchronousCommit::parse(value).is_some_and(|it| !it.waits()) => {
-            "commits do not wait for a standby, although synchronous_mode is on: a failover loses them"
+            "commits do not wait for a standby, although synchronous_mode is on: a failover can lose them"
         }
         ("wal_receiver_status_interval", _) if zero => {
-            "standbys confirm nothing of their own accord: commits wait for them"
+            "standbys send no status updates, so synchronous commits are blocked"
         }
-        ("wal_sender_timeout" | "wal_receiver_timeout", _) if zero => {
-            "a connection between members that is dead is not noticed"
-        }
+        ("wal_sender_timeout" | "wal_receiver_timeout", _) if zero => "dead replication connections are not detected",
         _ => return None,
     })
 }
@@ -201,13 +199,13 @@ pub fn silence(name: &str, value: &str) -> Option<&'static str> {
     let is_english = || ["c", "posix", "en"].iter().any(|begin| value.split(['_', '.', '-']).next() == Some(begin));
     match name {
         "lc_messages" if !value.is_empty() && !is_english() => {
-            Some("pgha reads why Postgres has ended in English alone: set it for the roles that want it")
+            Some("pgha can diagnose a crash only from an English log; set it for individual roles instead")
         }
         "log_destination" if !value.contains("stderr") => {
-            Some("pgha reads why Postgres has ended in `stderr` alone: name it as well")
+            Some("pgha can diagnose a crash only from `stderr`; add that destination")
         }
         "log_min_messages" if ["fatal", "panic"].contains(&value.as_str()) => {
-            Some("the log does not say any more why Postgres has ended")
+            Some("the log no longer shows why PostgreSQL exited")
         }
         _ => None,
     }

@@ -1,6 +1,6 @@
-//! Why a member does what it does: the single source of log lines, REST fields and metric labels.
+//! The reasons for a member's decisions: one table of codes and messages for the log, the REST API and the metrics.
 
-#![expect(clippy::doc_markdown, reason = "the documentation of a reason is its sentence, for operators")]
+#![expect(clippy::doc_markdown, reason = "the documentation of a reason is its message for operators")]
 #![expect(missing_docs, reason = "the fields of a reason are named in its text")]
 
 use std::fmt;
@@ -9,14 +9,14 @@ use crate::observation::{Disk, JobKind, Refusal, Shortage};
 use crate::types::lsn::Lsn;
 use crate::types::name::{NodeName, SystemId};
 
-/// How much a reason matters to the operator.
+/// How much attention a reason needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Severity {
-    /// The cluster is as it should be.
+    /// Normal operation.
     Info,
-    /// Something changes.
+    /// An operation is in progress.
     Notice,
-    /// Somebody should look.
+    /// An operator should investigate.
     Warning,
 }
 
@@ -30,14 +30,14 @@ macro_rules! reasons {
         }
 
         impl Reason {
-            /// A stable word for metrics and scripts.
+            /// The stable identifier for metrics and scripts.
             pub fn code(&self) -> &'static str {
                 match self {
                     $(Self::$variant { .. } => $code,)*
                 }
             }
 
-            /// How much it matters.
+            /// How much attention the reason needs.
             pub fn severity(&self) -> Severity {
                 match self {
                     $(Self::$variant { .. } => Severity::$severity,)*
@@ -83,7 +83,7 @@ reasons! {
     /// Leader.
     RemovingSyncStandby { names: String } = "removing_sync_standby", Notice, "removing {names} from the synchronous standbys";
     /// Leader.
-    ChangingQuorum { quorum: usize } = "changing_quorum", Notice, "recording the quorum: a standby can be promoted if it is not behind {quorum} others";
+    ChangingQuorum { quorum: usize } = "changing_quorum", Notice, "recording a quorum of {quorum}: a promotion needs that many other standbys to confirm that they are not ahead";
     /// Leader.
     ChangingSyncNames { awaited: String } = "changing_sync_names", Notice, "setting synchronous_standby_names: commits wait for {awaited}";
     /// Leader.
@@ -97,11 +97,11 @@ reasons! {
     /// Leader.
     CatchingUpSync = "catching_up_sync", Info, "running as the primary; waiting for the new synchronous standby to receive all earlier commits";
     /// Leader.
-    AwaitingReplay { standby: NodeName, megabytes: u64 } = "awaiting_replay", Notice, "I am the primary; the handover waits until {standby} has caught up: {megabytes} MB of WAL left to replay";
+    AwaitingReplay { standby: NodeName, megabytes: u64 } = "awaiting_replay", Notice, "running as the primary; the switchover is waiting for {standby} to replay {megabytes} MB of WAL";
     /// Leader.
-    FailingOverForLogins { why: String } = "failing_over_for_logins", Warning, "new clients cannot log in: stopping Postgres so that a healthy standby takes over; the error: {why}";
-    /// Anywhere.
-    RestartingForLogins { why: String } = "restarting_for_logins", Warning, "new clients cannot log in: restarting Postgres; the error: {why}";
+    FailingOverForLogins { why: String } = "failing_over_for_logins", Warning, "new clients cannot log in: stopping PostgreSQL to fail over to a healthy standby; error: {why}";
+    /// Any role.
+    RestartingForLogins { why: String } = "restarting_for_logins", Warning, "new clients cannot log in: restarting PostgreSQL; error: {why}";
     /// Leader.
     HandingOver { to: String } = "handing_over", Notice, "shutting PostgreSQL down for a switchover to {to}";
     /// Leader.
@@ -117,7 +117,7 @@ reasons! {
     /// Leader.
     StartOverdue = "start_overdue", Warning, "PostgreSQL did not start within primary_start_timeout: releasing the leader lock";
     /// Leader.
-    StopOverdue = "stop_overdue", Warning, "PostgreSQL did not stop within primary_stop_timeout: killing it; the standbys have all acknowledged commits";
+    StopOverdue = "stop_overdue", Warning, "PostgreSQL did not stop within primary_stop_timeout: killing it; the standbys have every acknowledged commit";
     /// Leader.
     StartingToLead = "starting_to_lead", Notice, "holding the leader lock: starting PostgreSQL as a standby before the promotion";
     /// Leader.
@@ -136,7 +136,7 @@ reasons! {
     Restarting = "restarting", Notice, "restarting PostgreSQL as requested";
     /// Leader.
     PostgresUnresponsive { why: String } = "postgres_mute", Warning, "PostgreSQL is not responding to queries: {why}";
-    /// Anywhere.
+    /// Any role.
     PostgresRefuses { refusal: Refusal } = "postgres_refuses", Warning, "PostgreSQL serves its existing sessions but refuses the agent's connection: {refusal}; taking no action";
     /// Leader.
     Reowning = "reowning", Notice, "the agent restarted within its lease: moving the leader lock to its new ZooKeeper session";
@@ -153,15 +153,15 @@ reasons! {
     Deposed { by: NodeName } = "deposed", Warning, "{by} is now the leader: fencing PostgreSQL";
     /// Fencing.
     StandingDown = "standing_down", Notice, "PostgreSQL no longer accepts writes: disarming the watchdog and the guard";
-    /// Silence.
+    /// ZooKeeper outage.
     SilentLeading = "silent_leading", Warning, "ZooKeeper is unreachable: running as the primary until the lease expires";
-    /// Silence.
+    /// ZooKeeper outage.
     Failsafe = "failsafe", Warning, "ZooKeeper is unreachable: running as the primary while all members confirm it (failsafe mode)";
-    /// Silence.
+    /// ZooKeeper outage.
     SilentWaiting = "silent_waiting", Warning, "ZooKeeper is unreachable: taking no action";
-    /// Silence.
+    /// ZooKeeper outage.
     SilentRestarting = "silent_restarting", Warning, "ZooKeeper is unreachable, and PostgreSQL crashed while the lease is valid: restarting it";
-    /// Silence.
+    /// ZooKeeper outage.
     SilentStarting = "silent_starting", Warning, "ZooKeeper is unreachable: starting PostgreSQL read-only";
 
     /// Standby.
@@ -226,9 +226,9 @@ reasons! {
     /// No leader.
     PeerAhead { peer: NodeName } = "peer_ahead", Info, "no leader; {peer} has more WAL";
     /// No leader.
-    PeerPreferred { peer: NodeName } = "peer_preferred", Info, "there is no leader; {peer} has as much as I have, and a greater failover_priority or less to replay";
+    PeerPreferred { peer: NodeName } = "peer_preferred", Info, "no leader; {peer} has as much WAL, and a higher failover_priority or less WAL to replay";
     /// No leader.
-    Promised { to: NodeName } = "promised", Warning, "no leader in ZooKeeper; {to} is still the primary in failsafe mode";
+    Promised { to: NodeName } = "promised", Warning, "no leader in ZooKeeper; this member has promised {to} not to take over (failsafe mode)";
     /// No leader.
     JustBooted = "just_booted", Info, "no leader; this host has just booted, and waits for any failsafe promise from before the boot to expire";
     /// No leader.
@@ -236,7 +236,7 @@ reasons! {
     /// No leader.
     AwaitingLapse { leader: String } = "awaiting_lapse", Warning, "no leader, but {leader} did not release the lock: waiting for its lease to expire";
     /// No leader.
-    NoQuorum { votes: usize, needed: usize } = "no_quorum", Warning, "no leader; only {votes} of the required {needed} members have confirmed that they are not ahead";
+    NoQuorum { votes: usize, needed: usize } = "no_quorum", Warning, "no leader; only {votes} of the required {needed} other members have confirmed that they are not ahead";
     /// No leader.
     NotSynchronous = "not_synchronous", Info, "no leader; this member was not a synchronous standby and may lack commits";
     /// No leader.
@@ -250,7 +250,7 @@ reasons! {
     /// No leader.
     ReplayPaused { shortage: Shortage } = "replay_paused", Warning, "no leader; WAL replay is paused because {shortage}: PostgreSQL needs a restart before it can be promoted";
     /// No leader.
-    LoginsFail { why: String } = "logins_fail", Warning, "there is no leader; I am not a candidate because new clients cannot log in here: {why}";
+    LoginsFail { why: String } = "logins_fail", Warning, "no leader; this member is not a candidate, because new clients cannot log in to it: {why}";
     /// No leader.
     OtherCandidate { candidate: NodeName } = "other_candidate", Info, "no leader; {candidate} is the requested candidate";
     /// No leader.
@@ -260,41 +260,26 @@ reasons! {
     /// No leader.
     WaitingForCluster = "waiting_for_cluster", Info, "waiting for another member to bootstrap the cluster";
 
-    /// Anywhere.
+    /// Any role.
     Busy { job: JobKind } = "busy", Info, "in progress: {job}";
-    /// Anywhere.
+    /// Any role.
     JobStuck { job: JobKind } = "job_stuck", Warning, "blocked: {job} was canceled, but is still waiting for the disk";
-    /// Anywhere.
+    /// Any role.
     BackingOff { job: JobKind, why: String } = "backing_off", Warning, "waiting to retry: {job} failed: {why}";
-    /// Anywhere.
+    /// Any role.
     SystemIdMismatch { mine: SystemId, cluster: SystemId } = "system_id_mismatch", Warning, "the data directory belongs to another cluster (system identifier {mine}, expected {cluster}): taking no action; move it away to clone this member";
-    /// Anywhere.
+    /// Any role.
     DiskFailing { disk: Disk } = "disk_failing", Warning, "cannot be the primary: the disk of the data directory {disk}";
-    /// Anywhere.
+    /// Any role.
     DuplicateName { at: String } = "duplicate_name", Warning, "another agent uses the same member name ({at}): taking no action; rename one of them";
-    /// Anywhere.
+    /// Any role.
     DataUnusable { why: String } = "data_unusable", Warning, "the data directory is unusable: {why}";
-    /// Anywhere.
+    /// Any role.
     Paused = "paused", Info, "automatic failover is paused: taking no action";
-    /// Anywhere.
+    /// Any role.
     ShuttingDown = "shutting_down", Notice, "stopping PostgreSQL before the agent exits";
-    /// Anywhere.
+    /// Any role.
     ShutDown = "shut_down", Notice, "PostgreSQL is stopped: the agent is exiting";
-}
-
-impl fmt::Display for JobKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Bootstrap => "making a new cluster",
-            Self::Prepare => "creating the members' roles",
-            Self::Start => "starting Postgres",
-            Self::Stop => "stopping Postgres",
-            Self::Promote => "promoting",
-            Self::Rewind => "pg_rewind",
-            Self::Clone => "making a fresh copy",
-            Self::CopySlots => "copying logical slots",
-        })
-    }
 }
 
 #[cfg(test)]
@@ -309,7 +294,7 @@ mod tests {
         assert_eq!(codes.len(), Reason::TABLE.len());
     }
 
-    /// `docs/reference/reasons.md` is made from the table above; PGHA_BLESS=1 writes it anew.
+    /// `docs/reference/reasons.md` is generated from the table above; `PGHA_BLESS=1` regenerates it.
     #[test]
     fn the_documentation_is_up_to_date() {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/reasons.md");
@@ -337,7 +322,7 @@ mod tests {
     #[test]
     fn texts_name_their_fields() {
         let reason = Reason::Deposed { by: NodeName::try_from("db2").unwrap() };
-        assert_eq!(reason.to_string(), "db2 is the leader now: stopping Postgres at once");
+        assert_eq!(reason.to_string(), "db2 is now the leader: fencing PostgreSQL");
         assert_eq!(reason.code(), "deposed");
     }
 }

@@ -37,7 +37,7 @@ pub struct Timing {
 pub enum TimingError {
     /// ZooKeeper would not grant the session.
     #[error(
-        "timing.ttl = {ttl} needs sessions of {session}; with timing.tick = {tick} ZooKeeper grants {least} to {most}"
+        "timing.ttl = {ttl} needs a session timeout of {session}, but with timing.tick = {tick} ZooKeeper allows {least} to {most}"
     )]
     Session {
         /// The leadership's length.
@@ -54,7 +54,7 @@ pub enum TimingError {
     /// A single late heartbeat would fence a healthy primary.
     #[error(
         "timing.ttl = {ttl} leaves {left} before a primary must fence itself, but two heartbeats need {need}: \
-         lengthen timing.ttl or shorten timing.heartbeat, timing.guard or timing.stop_budget"
+         increase timing.ttl, or decrease timing.heartbeat, timing.guard or timing.stop_budget"
     )]
     NoSlack {
         /// The session timeout.
@@ -65,7 +65,7 @@ pub enum TimingError {
         need: Millis,
     },
     /// A length that must not be zero.
-    #[error("timing.{0} must be longer than zero")]
+    #[error("timing.{0} must be greater than zero")]
     Zero(&'static str),
 }
 

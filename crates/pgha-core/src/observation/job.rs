@@ -1,5 +1,7 @@
 //! Slow actions.
 
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
 
 use crate::diagnostics::failure::Failure;
@@ -25,6 +27,21 @@ pub enum JobKind {
     Clone,
     /// Logical slots are copied from the leader, while Postgres is stopped.
     CopySlots,
+}
+
+impl fmt::Display for JobKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Bootstrap => "bootstrapping the cluster",
+            Self::Prepare => "creating pgha's roles",
+            Self::Start => "starting PostgreSQL",
+            Self::Stop => "stopping PostgreSQL",
+            Self::Promote => "promoting",
+            Self::Rewind => "pg_rewind",
+            Self::Clone => "cloning",
+            Self::CopySlots => "copying logical slots",
+        })
+    }
 }
 
 /// A slow action under way.

@@ -151,10 +151,10 @@ pub enum Disk {
 impl std::fmt::Display for Disk {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            Self::Sound => "is sound",
+            Self::Sound => "is healthy",
             Self::Full => "is full",
-            Self::ReadOnly => "takes no writes",
-            Self::Hung => "does not answer",
+            Self::ReadOnly => "rejects writes",
+            Self::Hung => "is not responding",
         })
     }
 }

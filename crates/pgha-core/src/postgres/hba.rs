@@ -13,19 +13,19 @@ use crate::postgres::parameters::did_you_mean;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum HbaError {
     /// The line ends in a backslash, and the next line would be part of it.
-    #[error("it ends in `\\`, which would make the next line part of it")]
+    #[error("the line ends in `\\`, which would join it with the next line")]
     Continued,
     /// A word is longer than Postgres reads.
-    #[error("`{0}…` is longer than the 255 bytes that Postgres reads")]
+    #[error("`{0}…` exceeds PostgreSQL's limit of 255 bytes")]
     TooLong(String),
     /// The line ends too early.
-    #[error("it ends before the {0}")]
+    #[error("the line ends before the {0}")]
     Missing(&'static str),
     /// A list where one word must stand.
     #[error("more than one {0}: expected exactly one")]
     Several(&'static str),
     /// An unknown first word.
-    #[error("`{word}` is not a type of connection: expected {}{}", TYPES.join(", "), did_you_mean(nearest(word, TYPES)))]
+    #[error("`{word}` is not a connection type: expected {}{}", TYPES.join(", "), did_you_mean(nearest(word, TYPES)))]
     Type {
         /// The word.
         word: String,
@@ -40,11 +40,11 @@ pub enum HbaError {
     #[error("`{0}` is not a mask: expected one like 255.255.255.0, or a network like 10.0.0.0/8 before it")]
     NoMask(String),
     /// One is IPv4, the other IPv6.
-    #[error("address and mask are of different kinds: one is IPv4, the other IPv6")]
+    #[error("the address and the netmask do not match: one is IPv4, the other IPv6")]
     Kinds,
     /// An unknown method.
     #[error(
-        "`{word}` is not a method of authentication: expected one of {}{}",
+        "`{word}` is not an authentication method: expected one of {}{}",
         METHODS.join(", "),
         did_you_mean(nearest(word, METHODS))
     )]
@@ -53,9 +53,9 @@ pub enum HbaError {
         word: String,
     },
     /// A method that only some operating systems have.
-    #[error("the method `{0}` does not exist on Linux")]
+    #[error("the method `{0}` is not supported on Linux")]
     Unsupported(String),
-    /// A method that this type of connection does not have.
+    /// A method that this connection type does not have.
     #[error("the method `{method}` works only on lines of type {types}")]
     MethodOfType {
         /// The method.
@@ -67,13 +67,13 @@ pub enum HbaError {
     #[error("`{0}` is not an option: expected name=value")]
     NotAnOption(String),
     /// An unknown option.
-    #[error("`{name}` is not the name of an option{}", did_you_mean(nearest(name, OPTIONS.map(|(name, _)| name))))]
+    #[error("`{name}` is not an authentication option{}", did_you_mean(nearest(name, OPTIONS.map(|(name, _)| name))))]
     Option {
         /// The name.
         name: String,
     },
     /// An option that does not go with the method.
-    #[error("the option `{option}` goes only with the methods {methods}")]
+    #[error("the option `{option}` is valid only for the methods {methods}")]
     OptionOfMethod {
         /// The option.
         option: String,
@@ -81,7 +81,7 @@ pub enum HbaError {
         methods: String,
     },
     /// An option that does not go with the type.
-    #[error("the option `{0}` goes only with lines of type hostssl")]
+    #[error("the option `{0}` is valid only on hostssl lines")]
     OptionOfType(String),
     /// A value that an option cannot have.
     #[error("{option}={value}: expected {expected}")]
@@ -155,7 +155,7 @@ pub fn check(line: &str) -> Result<(), HbaError> {
     let fields = fields(line)?;
     let mut fields = fields.iter();
     let Some(first) = fields.next() else { return Ok(()) };
-    let kind = one(first, "type of connection")?.text.as_str();
+    let kind = one(first, "connection type")?.text.as_str();
     if !TYPES.contains(&kind) {
         return Err(HbaError::Type { word: kind.to_owned() });
     }
@@ -164,14 +164,14 @@ pub fn check(line: &str) -> Result<(), HbaError> {
     if kind != "local" {
         let address = one(fields.next().ok_or(HbaError::Missing("address"))?, "address")?;
         if needs_mask(address)? {
-            let mask = one(fields.next().ok_or(HbaError::Missing("mask of the address"))?, "mask")?;
+            let mask = one(fields.next().ok_or(HbaError::Missing("netmask"))?, "mask")?;
             let family = numeric(&mask.text).ok_or_else(|| HbaError::NoMask(mask.text.clone()))?;
             if Some(family) != numeric(&address.text) {
                 return Err(HbaError::Kinds);
             }
         }
     }
-    let method = one(fields.next().ok_or(HbaError::Missing("method of authentication"))?, "method of authentication")?;
+    let method = one(fields.next().ok_or(HbaError::Missing("authentication method"))?, "authentication method")?;
     let method = check_method(kind, &method.text)?;
     let options: Vec<(&str, &str)> = fields
         .flatten()
@@ -358,12 +358,12 @@ fn check_together(method: &str, options: &[(&str, &str)]) -> Result<(), HbaError
             let search = base || has("ldapbinddn") || has("ldapbindpasswd") || attribute || filter;
             match (direct, base) {
                 (true, _) if search => Err(HbaError::Options(
-                    "ldapprefix and ldapsuffix exclude ldapbasedn, ldapbinddn, ldapbindpasswd, ldapsearchattribute, \
-                     ldapsearchfilter and a path in ldapurl",
+                    "ldapprefix and ldapsuffix cannot be combined with ldapbasedn, ldapbinddn, ldapbindpasswd, ldapsearchattribute, \
+                     ldapsearchfilter or a path in ldapurl",
                 )),
                 (false, false) => Err(HbaError::Options("the method ldap needs ldapbasedn, ldapprefix or ldapsuffix")),
                 _ if attribute && filter => {
-                    Err(HbaError::Options("ldapsearchattribute and ldapsearchfilter exclude each other"))
+                    Err(HbaError::Options("ldapsearchattribute and ldapsearchfilter cannot be combined"))
                 }
                 _ => Ok(()),
             }
@@ -418,12 +418,12 @@ mod tests {
     #[test]
     fn the_error_says_what_was_expected() {
         for (line, expected) in [
-            ("hots all all all trust", "`hots` is not a type of connection: expected local, host"),
+            ("hots all all all trust", "`hots` is not a connection type: expected local, host"),
             ("host all all 10.0.0.0/8 scram-sha256", "did you mean `scram-sha-256`?"),
             ("host all all 10.0.0.0 scram-sha-256", "`scram-sha-256` is not a mask"),
-            ("host all all 10.0.0.0", "it ends before the mask of the address"),
-            ("local all all md5 \\", "it ends in `\\`"),
-            ("host all all all md5 map=x", "the option `map` goes only with the methods ident, peer, gss, cert"),
+            ("host all all 10.0.0.0", "the line ends before the netmask"),
+            ("local all all md5 \\", "the line ends in `\\`"),
+            ("host all all all md5 map=x", "the option `map` is valid only for the methods ident, peer, gss, cert"),
         ] {
             let error = check(line).unwrap_err().to_string();
             assert!(error.contains(expected), "{line}: {error}");

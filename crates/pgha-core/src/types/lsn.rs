@@ -86,7 +86,7 @@ impl SegmentSize {
 
 /// A number of bytes that is no size of a segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("{0} bytes are no size of a WAL segment (a power of two from 1 MiB to 1 GiB)")]
+#[error("{0} bytes is not a valid WAL segment size (expected a power of two from 1 MiB to 1 GiB)")]
 pub struct NoSegmentSize(pub u64);
 
 impl TryFrom<u64> for SegmentSize {

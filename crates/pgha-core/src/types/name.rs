@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 /// A name that may not be used; says which and why.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "`{name}` cannot be a {what}: use 1 to {LONGEST} letters, digits, `-`, `_` or `.`, beginning with a letter or digit"
+    "`{name}` is not a valid {what}: use 1 to {LONGEST} letters, digits, `-`, `_` or `.`, beginning with a letter or digit"
 )]
 pub struct NameError {
     /// What the name was for.
@@ -201,7 +201,7 @@ impl Serialize for SlotName {
 impl<'de> Deserialize<'de> for SlotName {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let name = String::deserialize(deserializer)?;
-        Self::parse(&name).ok_or_else(|| serde::de::Error::custom(format!("`{name}` cannot be a slot name")))
+        Self::parse(&name).ok_or_else(|| serde::de::Error::custom(format!("`{name}` is not a valid slot name")))
     }
 }
 

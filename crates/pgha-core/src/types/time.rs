@@ -46,7 +46,7 @@ impl Add for Millis {
 
 /// Text that is not a length of time.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is not a length of time (expected a whole number with ms, s, min or h, as in \"6s\")")]
+#[error("`{0}` is not a duration (expected an integer with ms, s, min or h, as in \"6s\")")]
 pub struct ParseMillisError(pub String);
 
 impl std::str::FromStr for Millis {

@@ -24,7 +24,7 @@ impl EpochRecord {
         let record: Self = codec::read(document, expected, bytes)?;
         match record.leader {
             Some(_) => Ok(record),
-            None => Err(WireError { document, expected, problem: "there is no `leader`".to_owned() }),
+            None => Err(WireError { document, expected, problem: "`leader` is missing".to_owned() }),
         }
     }
 

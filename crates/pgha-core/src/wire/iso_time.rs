@@ -28,10 +28,10 @@ impl IsoTime {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ParseIsoTimeError {
     /// Not a date with a time.
-    #[error("`{0}` is not a time (expected a form like 2026-01-01T10:00:00+00:00)")]
+    #[error("`{0}` is not a timestamp (expected a format like 2026-01-01T10:00:00+00:00)")]
     Malformed(String),
     /// Which moment it means depends on the reader.
-    #[error("`{0}` does not say its offset from UTC (expected a form like 2026-01-01T10:00:00+00:00)")]
+    #[error("`{0}` has no UTC offset (expected a format like 2026-01-01T10:00:00+00:00)")]
     NoOffset(String),
 }
 

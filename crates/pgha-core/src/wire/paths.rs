@@ -76,7 +76,7 @@ impl From<Znode> for String {
 
 /// A path at which no cluster has a znode.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("no cluster has a znode `{0}`")]
+#[error("`{0}` is not one of pgha's znodes")]
 pub struct NoZnode(String);
 
 impl TryFrom<String> for Znode {

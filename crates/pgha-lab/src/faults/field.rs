@@ -148,7 +148,7 @@ fn namesake(scene: &Scene<'_>) -> Result<String> {
 
 /// The synchronous standby stands still while its namesake confirms everything; then the primary is lost.
 fn counted(scene: &Scene<'_>, primary: &Host, sync: &Host) -> Result<String> {
-    let said = told(primary, primary.name(), "streams under the name")?;
+    let said = told(primary, primary.name(), "(namesake")?;
     let receiver = psql(sync, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'walreceiver'")?;
     sync.run(&format!("kill -STOP {receiver}"))?;
     thread::sleep(GIVEN_UP);
@@ -247,7 +247,7 @@ fn connections_taken(scene: &Scene<'_>) -> Result<String> {
          psql --no-psqlrc --quiet --host=/var/run/postgresql --command=\"SELECT pg_sleep(20)\" > /dev/null 2>&1; \
          sleep 0.5; done) & done; wait'",
     )?;
-    let said = told(&host, host.name(), "connections are taken");
+    let said = told(&host, host.name(), "(connections_taken");
     let led = scene.keeps_its_primary(TAKEN);
     host.run("systemctl stop crowd; systemctl reset-failed crowd || true")?;
     let said = said?;
@@ -313,7 +313,7 @@ fn paused(scene: &Scene<'_>) -> Result<String> {
         for name in scene.others() {
             let said = scene
                 .host(name)?
-                .exec("journalctl -u pgha-agent -o cat -n 300 | grep -m 1 'replay is paused, because'")?;
+                .exec("journalctl -u pgha-agent -o cat -n 300 | grep -m 1 'replay is paused because'")?;
             if let Some(line) = said.stdout.lines().next() {
                 return Ok(Ok(format!("{name}: \"{}\"", line.trim())));
             }

@@ -57,7 +57,7 @@ pub(crate) fn bad_setting(site: &Site<'_>) -> Result<String> {
     let before = cluster.await_complete(CONVERGED)?;
     with(site, "shared_buffers = \"900GB\"")?;
     let said = site.install(&site.inventory(), &["--yes"])?;
-    let why = "shared_buffers in agent.toml is left out";
+    let why = "shared_buffers in agent.toml";
     ensure!(said.code == Some(1) && said.text.contains(why), "exit status {:?}:\n{}", said.code, said.text);
     let mut touched = Vec::new();
     for name in DATABASES {

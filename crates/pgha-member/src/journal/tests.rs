@@ -380,7 +380,7 @@ fn a_torn_end_is_left_out_and_any_other_fault_has_its_place() {
     }
 
     let wrong = |file: &[u8]| read(file).unwrap_err().to_string();
-    assert_eq!(wrong(&turn), "1:1: a journal begins with a head");
+    assert_eq!(wrong(&turn), "1:1: a journal must begin with a `head` line");
     assert_eq!(wrong(&[&head[..], b"\n", &turn].concat()), "2:1: EOF while parsing a value");
     assert_eq!(wrong(&[&head[..], b"{\"turn\":{\"numb\n"].concat()), "2:14: EOF while parsing a string");
     let other = String::from_utf8(head).unwrap().replace("\"format\":4", "\"format\":5");

@@ -59,11 +59,11 @@ fn a_slot_is_not_asked_for_without_a_place() {
         .map(ToString::to_string)
         .collect();
     let shows = |words: &str| found.iter().any(|text| text.contains(words));
-    assert!(shows("all 3 replication slots are taken: fourth, third cannot stream"), "{found:?}");
-    assert!(shows("nobody uses: backup"), "{found:?}");
-    assert!(shows("(backup) leave 2 places"), "{found:?}");
-    assert!(shows("all 1 walsenders are taken: fourth, third"), "{found:?}");
-    assert!(shows("max_wal_senders = 1 on the running server, and the members need 8"), "{found:?}");
+    assert!(shows("all 3 replication slots are in use: fourth, third cannot stream"), "{found:?}");
+    assert!(shows("inactive slots: backup"), "{found:?}");
+    assert!(shows("(backup) leave 2 of max_replication_slots"), "{found:?}");
+    assert!(shows("all 1 WAL senders are in use: fourth, third"), "{found:?}");
+    assert!(shows("max_wal_senders = 1, but the members need 8"), "{found:?}");
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn logical_slots_are_copied_once_and_not_again_at_once() {
     assert!(found(&copied.memory, &observe(with_permanent_slots(), standby())).is_empty());
     obs.ended = Some(EndedJob { kind: JobKind::CopySlots, outcome: failure(Class::Other) });
     let failed = decide(&settings(), &copied.memory, &obs).memory;
-    assert_eq!(found(&failed, &obs), ["permanent logical slots (cdc) have no copy on this standby: x"]);
+    assert_eq!(found(&failed, &obs), ["this standby has no copy of permanent logical slots (cdc): x"]);
 }
 
 /// The copy of the second would have waited for as long as that of the first is not to be made again.

@@ -171,7 +171,7 @@ fn a_standby_that_answers_with_damage_alone_is_given_up() {
         works: false,
     };
     let mut obs = observe(cluster(Some("peer")), mute(Class::Data));
-    assert_eq!(decided(&obs).reason.to_string(), "Postgres does not answer queries: invalid page");
+    assert_eq!(decided(&obs).reason.to_string(), "PostgreSQL is not responding to queries: invalid page");
     obs.now = NOW + settings().stall_timeout;
     assert_eq!(said(&obs), ["postgres_mute", "AskPeers"]);
     let positions = [(name("peer"), peer_at(1000))].into();
@@ -337,7 +337,7 @@ fn an_error_of_the_environment_is_told_and_tried_again_and_nothing_else() {
     let why = "FATAL: directory \"/srv/ts\" does not exist (HINT: Create this directory)";
     let missing = Failure::new(Class::Environment, why);
     let mut obs = observe(cluster(Some("peer")), stopped(ControlState::InArchiveRecovery));
-    let waiting = format!("waiting before the next try: starting Postgres failed: {why}");
+    let waiting = format!("waiting to retry: starting PostgreSQL failed: {why}");
     for turn in 0..100 {
         obs.now = obs.now + Millis::from_secs(60);
         (obs.ended, obs.death) = (None, None);

@@ -14,7 +14,7 @@ fn a_value_of_pghas_own_that_waits_for_a_restart_is_told_with_its_cost() {
     }];
     let found = crate::diagnostics::finding::findings(&settings(), &Memory::default(), &obs);
     let found: Vec<String> = found.iter().map(ToString::to_string).collect();
-    assert!(matches!(&found[..], [text] if text.contains("no WAL is archived")), "{found:?}");
+    assert!(matches!(&found[..], [text] if text.contains("WAL is not archived")), "{found:?}");
 }
 
 #[test]
@@ -25,12 +25,12 @@ fn what_keeps_a_standby_from_streaming_is_told_and_only_its_data_is_given_up_for
     let positions = || [(name("peer"), peer_at(1000))].into();
     obs.peers = Some(PeerAnswers { asked: obs.now, positions: positions(), ..PeerAnswers::default() });
     for (class, code, text) in [
-        (Class::Refused, "not_streaming", "peer does not stream to this member: the words"),
-        (Class::Unreachable, "not_streaming", "peer does not stream to this member: the words"),
-        (Class::Environment, "not_streaming", "peer does not stream to this member: the words"),
-        (Class::Crowded, "not_streaming", "peer has no walsender, slot or connection left for this member"),
-        (Class::Data, "giving_up_streaming", "the WAL of peer does not go on from here: the words"),
-        (Class::Other, "giving_up_streaming", "the WAL of peer does not go on from here: the words"),
+        (Class::Refused, "not_streaming", "cannot stream from peer: the words"),
+        (Class::Unreachable, "not_streaming", "cannot stream from peer: the words"),
+        (Class::Environment, "not_streaming", "cannot stream from peer: the words"),
+        (Class::Crowded, "not_streaming", "not streaming: peer has no free WAL sender"),
+        (Class::Data, "giving_up_streaming", "cannot continue with the WAL of peer: the words"),
+        (Class::Other, "giving_up_streaming", "cannot continue with the WAL of peer: the words"),
     ] {
         obs.failing = Some(Failing::Streaming(Failure::new(class, "the words")));
         let decision = decide(&settings(), &memory, &obs);
@@ -59,17 +59,17 @@ fn a_failure_in_the_background_says_why_until_the_next_try() {
         obs.ended = Some(EndedJob { kind, outcome: failure(Class::Environment) });
         decided(&obs).reason.to_string()
     };
-    let waiting = "waiting before the next try: ";
+    let waiting = "waiting to retry: ";
     assert_eq!(
         failed(observe(new.clone(), Postgres::NoData), JobKind::Bootstrap),
-        format!("{waiting}making a new cluster failed: x")
+        format!("{waiting}bootstrapping the cluster failed: x")
     );
     let data = observe(new.clone(), stopped(ControlState::ShutDown));
-    assert_eq!(failed(data, JobKind::Start), format!("{waiting}starting Postgres failed: x"));
+    assert_eq!(failed(data, JobKind::Start), format!("{waiting}starting PostgreSQL failed: x"));
     new.leader = Some(Leader { name: name("me"), is_my_session: true });
     new.epoch.leader = Some(name("me"));
     let text = failed(observe(new, primary()), JobKind::Prepare);
-    assert_eq!(text, format!("{waiting}creating the members' roles failed: x"));
+    assert_eq!(text, format!("{waiting}creating pgha's roles failed: x"));
 }
 
 #[test]
@@ -83,9 +83,9 @@ fn a_primary_tells_of_its_disk_its_archive_and_its_last_death() {
     assert_eq!(decided(&obs).reason.code(), "leading");
     let found = found(&Memory::default(), &obs);
     for text in [
-        "the disk of the data directory, or of pg_wal, is full: writes fail",
+        "the data directory or of pg_wal is full: writes fail",
         "until the disk is full: cp: no room; last success: 1970-01-01T00:00:00+00:00",
-        "Postgres has died at 1970-01-01T00:00:00+00:00: terminated by signal 11",
+        "PostgreSQL crashed at 1970-01-01T00:00:00+00:00: terminated by signal 11",
     ] {
         assert!(found.iter().any(|it| it.contains(text)), "{text}: {found:?}");
     }

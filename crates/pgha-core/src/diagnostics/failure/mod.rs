@@ -34,7 +34,7 @@ impl Failure {
 }
 
 /// The reason of an end of which the log has nothing.
-pub const SILENT: &str = "it has ended without a word";
+pub const SILENT: &str = "it exited without logging an error";
 
 /// How a Postgres has ended, by its log of this start (`None` where nobody can read that); `None` where somebody has told it
 /// to. `recovers`: it was seen in recovery, and by then has its settings, its memory and its port: what it ends of is in its

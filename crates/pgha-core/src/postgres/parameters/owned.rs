@@ -41,26 +41,26 @@ pub fn owned(name: &str) -> Option<&'static str> {
         return None;
     }
     Some(match name.as_str() {
-        "synchronous_standby_names" => "it follows the record of synchronous standbys; see synchronous_mode",
+        "synchronous_standby_names" => "it lists the current synchronous standbys; see synchronous_mode",
         "archive_command" | "archive_library" | "archive_mode" | "restore_command" => {
-            "it follows from the archive that the inventory names"
+            "it is derived from the archive in the inventory"
         }
         "archive_cleanup_command" => "it is empty, because backups and other members need the WAL that it would remove",
         "recovery_end_command" => "it is empty, because a promotion would wait for it",
-        "primary_conninfo" | "primary_slot_name" => "it follows the leader",
+        "primary_conninfo" | "primary_slot_name" => "it points to the current upstream",
         "listen_addresses" | "port" | "unix_socket_directories" => {
-            "it follows from [postgres] in agent.toml, because the other members need to know it"
+            "it is derived from [postgres] in agent.toml, because the other members need to know it"
         }
         "cluster_name" => "it is the cluster's name",
         "data_directory" | "config_file" | "hba_file" | "external_pid_file" => {
-            "it follows from [postgres] in agent.toml, because the agent needs to know it"
+            "it is derived from [postgres] in agent.toml, because the agent needs to know it"
         }
         "hot_standby" | "wal_log_hints" => "it is on, because standbys answer queries and pg_rewind needs it",
-        "update_process_title" => "it is on, because the agent sees by titles what Postgres waits for",
-        "restart_after_crash" => {
-            "it is off, because a ready standby takes over sooner than a crashed Postgres recovers"
+        "update_process_title" => {
+            "it is on, because the agent reads from process titles what PostgreSQL is waiting for"
         }
-        _ => "it decides who leads and which history is followed",
+        "restart_after_crash" => "it is off, because a ready standby takes over faster than crash recovery completes",
+        _ => "it controls promotion and which timeline is followed",
     })
 }
 

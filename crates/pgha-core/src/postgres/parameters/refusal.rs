@@ -12,19 +12,19 @@ pub enum Refusal {
         nearest: Option<String>,
     },
     /// No setting can have this name in a file.
-    #[error("not the name of a parameter: expected letters, digits and `_`, with one dot at most")]
+    #[error("invalid parameter name: expected letters, digits and `_`, with at most one dot")]
     Name,
     /// It is not a parameter at all.
     #[error("a directive of postgresql.conf, not a parameter")]
     Directive,
     /// pgha sets it.
-    #[error("pgha sets it itself: {0}")]
+    #[error("managed by pgha: {0}")]
     Owned(&'static str),
     /// Nobody can set it.
-    #[error("Postgres only shows it: no file can set it")]
+    #[error("this parameter is read-only")]
     Internal,
     /// A text of C cannot hold this character.
-    #[error("a value cannot hold the character NUL")]
+    #[error("a value cannot contain a NUL character")]
     Nul,
     /// Not a boolean.
     #[error("`{text}` is not a boolean: expected on or off (or true, false, yes, no, 1, 0)")]
@@ -33,7 +33,7 @@ pub enum Refusal {
         text: String,
     },
     /// Not a number.
-    #[error("`{text}` is not a {}number{}", if *whole { "whole " } else { "" }, expected_unit(*unit))]
+    #[error("`{text}` is not {}{}", if *whole { "an integer" } else { "a number" }, expected_unit(*unit))]
     Number {
         /// The value.
         text: String,
@@ -43,7 +43,7 @@ pub enum Refusal {
         unit: Option<Unit>,
     },
     /// A number with something behind it that is no unit.
-    #[error("`{text}` has no unit that Postgres knows here: expected {}", unit.map_or("none", Unit::names))]
+    #[error("`{text}` has an invalid unit: expected {}", unit.map_or("none", Unit::names))]
     Unit {
         /// The value.
         text: String,
@@ -51,7 +51,7 @@ pub enum Refusal {
         unit: Option<Unit>,
     },
     /// A number that is beyond any range.
-    #[error("`{text}` is too large for a whole number of 32 bits")]
+    #[error("`{text}` is too large for a 32-bit integer")]
     TooLarge {
         /// The value.
         text: String,
@@ -67,7 +67,7 @@ pub enum Refusal {
         max: String,
     },
     /// A word that is not one of an enum's.
-    #[error("`{text}` is not one of its values: expected {}", list(words))]
+    #[error("`{text}` is not a valid value: expected {}", list(words))]
     Word {
         /// The value.
         text: String,
@@ -78,7 +78,7 @@ pub enum Refusal {
     #[error("{0}")]
     Start(String),
     /// What Postgres itself says of it.
-    #[error("Postgres says: {0}")]
+    #[error("PostgreSQL reports: {0}")]
     Postgres(String),
 }
 
@@ -109,12 +109,12 @@ pub(crate) fn did_you_mean(nearest: Option<&str>) -> String {
 
 fn expected_unit(unit: Option<Unit>) -> String {
     match unit {
-        Some(unit) => format!(" with a unit of {}, or without one", unit.names()),
-        None => ", and it has no unit".to_owned(),
+        Some(unit) => format!(" with an optional unit ({})", unit.names()),
+        None => " (this parameter has no unit)".to_owned(),
     }
 }
 
 fn list(words: &[String]) -> String {
-    let words: Vec<&str> = words.iter().map(|word| if word.is_empty() { "(nothing)" } else { word }).collect();
+    let words: Vec<&str> = words.iter().map(|word| if word.is_empty() { "(empty)" } else { word }).collect();
     words.join(", ")
 }

@@ -103,19 +103,19 @@ pub fn misfits(catalog: &Catalog, settings: &BTreeMap<String, String>, host: &im
     let sum: i64 = backends.iter().map(|name| number(name)).sum::<i64>() + 1;
     let greatest = backends.iter().filter(is_set).max_by_key(|name| number(name));
     if let Some(name) = greatest.filter(|_| sum > MAX_BACKENDS) {
-        let why = format!("{} together are {sum}, and Postgres has places for {MAX_BACKENDS}", backends.join(", "));
+        let why = format!("{} need {sum} processes, but the limit is {MAX_BACKENDS}", backends.join(", "));
         misfit(name, None, why);
     }
     if text("wal_level").eq_ignore_ascii_case("minimal") {
         misfit(
             "wal_level",
             None,
-            "`minimal` has no WAL for standbys and the archive: expected replica or logical".to_owned(),
+            "`minimal` does not support replication or archiving: expected replica or logical".to_owned(),
         );
     }
     for name in ["max_wal_senders", "max_replication_slots"] {
         if number(name) == 0 {
-            misfit(name, None, "members could not stream from each other with 0".to_owned());
+            misfit(name, None, "0 would prevent replication between the members".to_owned());
         }
     }
     for name in ["min_wal_size", "max_wal_size"] {
@@ -134,7 +134,7 @@ pub fn misfits(catalog: &Catalog, settings: &BTreeMap<String, String>, host: &im
         let (there, missing): (Vec<&str>, Vec<&str>) =
             libraries.iter().map(String::as_str).partition(|name| host.has_library(name));
         if !missing.is_empty() {
-            let why = format!("no library `{}` is installed on this host", missing.join("`, `"));
+            let why = format!("library `{}` is not installed on this host", missing.join("`, `"));
             misfit(LIBRARIES, Some(there.join(",")), why);
         }
     }
@@ -142,23 +142,23 @@ pub fn misfits(catalog: &Catalog, settings: &BTreeMap<String, String>, host: &im
     if is_on("ssl") {
         let missing: Vec<&str> = certificates(settings).filter(|file| !host.has_file(file)).collect();
         if !missing.is_empty() {
-            let why = format!("there is no file `{}` for it on this host", missing.join("`, `"));
+            let why = format!("the required file `{}` does not exist on this host", missing.join("`, `"));
             misfit("ssl", Some("off".to_owned()), why);
         }
     }
     let directory = text("log_directory");
     if is_on("logging_collector") && !directory.is_empty() && !host.can_log_to(directory) {
-        misfit("log_directory", None, format!("Postgres can neither write to `{directory}` nor make it on this host"));
+        misfit("log_directory", None, format!("PostgreSQL cannot create or write to `{directory}` on this host"));
     }
     let group = text("unix_socket_group");
     if !group.is_empty() && !host.can_share_with(group) {
-        let why = format!("this host has no group `{group}`, or Postgres' user is not in it");
+        let why = format!("group `{group}` does not exist on this host, or the PostgreSQL user is not in it");
         misfit("unix_socket_group", None, why);
     }
     let socket = "unix_socket_permissions";
     let permissions = settings.get(socket).and_then(|text| catalog.integer(socket, text));
     if permissions.is_some_and(|bits| bits & OWNER_WRITES == 0) {
-        let why = format!("`{}` lets nobody connect to the socket, not even pgha: expected 0700 or more", text(socket));
+        let why = format!("`{}` would block pgha's connections to the socket: expected at least 0700", text(socket));
         misfit(socket, None, why);
     }
     misfits
@@ -257,17 +257,17 @@ mod tests {
             (&[("max_connections", "262130")], "max_connections: max_connections, autovacuum"),
             (&[("max_worker_processes", "262142")], "max_worker_processes: max_connections, autovacuum"),
             (&[("wal_level", "Minimal")], "wal_level: `minimal`"),
-            (&[("max_wal_senders", "0")], "max_wal_senders: members could not"),
+            (&[("max_wal_senders", "0")], "max_wal_senders: 0 would prevent"),
             (&[("min_wal_size", "31MB")], "min_wal_size: `31MB` is less than two WAL segments of 16 MB"),
-            (&[("shared_preload_libraries", "a, nope")], "shared_preload_libraries: no library `nope`"),
+            (&[("shared_preload_libraries", "a, nope")], "shared_preload_libraries: library `nope` is not"),
             (
                 &[("ssl_min_protocol_version", "TLSv1.3"), ("ssl_max_protocol_version", "TLSv1.2")],
                 "ssl_min_protocol_version: `TLSv1.3` is above",
             ),
-            (&[("ssl", "yes"), ("ssl_ca_file", "nope")], "ssl: there is no file `nope`"),
-            (&[("logging_collector", "on"), ("log_directory", "nope")], "log_directory: Postgres can neither write"),
-            (&[("unix_socket_group", "nope")], "unix_socket_group: this host has no group `nope`"),
-            (&[("unix_socket_permissions", "0077")], "unix_socket_permissions: `0077` lets nobody connect"),
+            (&[("ssl", "yes"), ("ssl_ca_file", "nope")], "ssl: the required file `nope`"),
+            (&[("logging_collector", "on"), ("log_directory", "nope")], "log_directory: PostgreSQL cannot create"),
+            (&[("unix_socket_group", "nope")], "unix_socket_group: group `nope` does not exist"),
+            (&[("unix_socket_permissions", "0077")], "unix_socket_permissions: `0077` would block"),
         ] {
             let names = names(settings);
             assert!(names.len() == 1 && names[0].starts_with(expected), "{settings:?}: {names:?}");

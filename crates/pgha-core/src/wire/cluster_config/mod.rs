@@ -83,14 +83,14 @@ impl ClusterConfig {
                 Some(format!("{PARAMETERS}{name} = {text}: {why}"))
             }
             Checked::Placeholder => Some(format!(
-                "{PARAMETERS}{name}: no library that Postgres has loaded knows it; it has no effect until one does (mistyped?)"
+                "{PARAMETERS}{name}: no loaded library defines this parameter, so it has no effect yet; check the spelling"
             )),
         });
         let timings = reader::FOR_PATRONICTL.iter().filter_map(|key| {
             let value = self.raw.get(*key).filter(|value| !value.is_null())?;
             Some(format!("{key} = {value}: only patronictl reads it; pgha's own timings are in agent.toml ([timing])"))
         });
-        let unused = self.unused.iter().map(|key| format!("{key}: pgha has no use for it, only Patroni has"));
+        let unused = self.unused.iter().map(|key| format!("{key}: pgha ignores this Patroni setting"));
         parameters.chain(timings).chain(unused).collect()
     }
 
@@ -103,8 +103,8 @@ impl ClusterConfig {
             let names: Vec<&str> = own.map(|(name, _)| name.as_str()).collect();
             (!names.is_empty()).then(|| {
                 format!(
-                    "{PARAMETERS}{name} = {text} has no effect on {}, which have a value of their own: from `parameters` of \
-                     [postgres] in the inventory (agent.toml), or from ALTER SYSTEM",
+                    "{PARAMETERS}{name} = {text} has no effect on {}, which override it with `parameters` in \
+                     [postgres] in the inventory (agent.toml), or with ALTER SYSTEM",
                     names.join(", ")
                 )
             })
@@ -197,11 +197,11 @@ impl Refused {
     /// What holds in its place, for as long as it is stored.
     pub fn meanwhile(&self) -> &'static str {
         if self.key == reader::SYNCHRONOUS_MODE {
-            "commits wait for standbys until that is mended"
+            "commits wait for standbys until it is corrected"
         } else if self.key.starts_with("slots.") {
-            "there is no such slot"
+            "the slot is ignored"
         } else {
-            "it counts as its default"
+            "the default applies"
         }
     }
 }
@@ -305,7 +305,7 @@ mod tests {
         assert!(parameters.iter().map(|(k, v)| (k.as_str(), v.as_str())).eq(expected));
         assert_eq!(
             said(&config),
-            ["postgresql.parameters.odd: [1] is no value of a setting: expected text, a number or a boolean"]
+            ["postgresql.parameters.odd: [1] is not a valid parameter value: expected a string, a number or a boolean"]
         );
     }
 
@@ -347,10 +347,10 @@ mod tests {
         assert_eq!(
             said(&config),
             [
-                "slots.BAD: the name of a slot has 1 to 63 of a-z, 0-9 and `_`",
+                "slots.BAD: a slot name must have 1 to 63 characters from a-z, 0-9 and `_`",
                 "slots.half: a logical slot needs `database` and `plugin`",
                 "slots.odd: expected an object, as in {\"type\": \"physical\"}",
-                "slots.worse: the type of a slot is \"physical\" or \"logical\"",
+                "slots.worse: the slot type must be \"physical\" or \"logical\"",
             ]
         );
     }

@@ -97,7 +97,7 @@ impl<'a> Reader<'a> {
             synchronous_mode: self.synchronous_mode(default.synchronous_mode),
             synchronous_mode_strict: self.flag("synchronous_mode_strict", default.synchronous_mode_strict),
             synchronous_node_count: self
-                .get("synchronous_node_count", "a whole number of 1 or more", count)
+                .get("synchronous_node_count", "an integer of at least 1", count)
                 .unwrap_or(default.synchronous_node_count),
             pause: self.flag("pause", default.pause),
             primary_start_timeout: self
@@ -120,7 +120,7 @@ impl<'a> Reader<'a> {
             self.get(name, SECONDS, seconds);
         }
         // Its leader takes no writes, which nobody should believe of one that does.
-        self.get("standby_cluster", "none: pgha makes no standby clusters", |_| None::<()>);
+        self.get("standby_cluster", "null, because pgha does not support standby clusters", |_| None::<()>);
         self.permanent_slots(&mut settings);
         if let Some(postgresql) = self.get("postgresql", "an object", Value::as_object) {
             self.within("postgresql.", postgresql, |inner| inner.postgresql(&mut settings));
@@ -157,19 +157,22 @@ impl<'a> Reader<'a> {
                     Some(text) => drop(settings.parameters.insert(name.clone(), text)),
                     None => self.notes.refused.push(Refused {
                         key: format!("{PARAMETERS}{name}"),
-                        why: format!("{} is no value of a setting: expected text, a number or a boolean", shown(value)),
+                        why: format!(
+                            "{} is not a valid parameter value: expected a string, a number or a boolean",
+                            shown(value)
+                        ),
                     }),
                 }
             }
         }
-        let rate = "options of pg_basebackup, as in {\"max-rate\": \"100M\"}, 32k to 1024M a second";
+        let rate = "options of pg_basebackup, as in {\"max-rate\": \"100M\"}, with a rate from 32k to 1024M per second";
         settings.copy_rate = self.get("basebackup", rate, copy_rate).flatten();
         self.others(&UNUSED_OF_POSTGRESQL, |name, known| {
             let of_a_role = ["parameters_", "pg_hba_", "pg_ident_"].iter().any(|begin| name.starts_with(begin));
             match name {
-                "pg_hba" => Other::Refused("lines of pg_hba.conf stand in `hba` of [postgres] in the inventory"),
-                "pg_ident" => Other::Refused("pgha writes no pg_ident.conf"),
-                _ if of_a_role => Other::Refused("pgha has no settings that depend on the role"),
+                "pg_hba" => Other::Refused("set pg_hba.conf lines with `hba` in [postgres] of the inventory"),
+                "pg_ident" => Other::Refused("pgha does not manage pg_ident.conf"),
+                _ if of_a_role => Other::Refused("pgha does not support role-specific settings"),
                 // Patroni's users describe ways to make a member under names of their own.
                 _ if known.is_none() => Other::Own,
                 _ => Other::Unknown,
@@ -210,7 +213,7 @@ impl<'a> Reader<'a> {
         let value = object.get(key).filter(|value| !value.is_null())?;
         let converted = convert(value);
         if converted.is_none() {
-            self.refuse(key, format!("{} cannot be used: expected {expected}", shown(value)));
+            self.refuse(key, format!("{} is invalid: expected {expected}", shown(value)));
         }
         converted
     }
@@ -236,7 +239,7 @@ fn shown(value: &Value) -> String {
 /// Patroni's forms (`is_physical_slot`, `is_logical_slot`): nothing at all is a physical slot, a database and a plugin make a
 /// logical one. `None` is a slot that only a standby cluster has.
 fn permanent_slot(name: &str, value: &Value) -> Result<Option<(SlotName, PermanentSlot)>, &'static str> {
-    let name = SlotName::parse(name).ok_or("the name of a slot has 1 to 63 of a-z, 0-9 and `_`")?;
+    let name = SlotName::parse(name).ok_or("a slot name must have 1 to 63 characters from a-z, 0-9 and `_`")?;
     if !truthy(value) {
         return Ok(Some((name, PermanentSlot::Physical)));
     }
@@ -249,7 +252,7 @@ fn permanent_slot(name: &str, value: &Value) -> Result<Option<(SlotName, Permane
         (None | Some(Some("logical")), Some(database), Some(plugin)) => PermanentSlot::Logical { database, plugin },
         (Some(Some("logical")), ..) => return Err("a logical slot needs `database` and `plugin`"),
         (None | Some(Some("physical")), ..) => PermanentSlot::Physical,
-        _ => return Err("the type of a slot is \"physical\" or \"logical\""),
+        _ => return Err("the slot type must be \"physical\" or \"logical\""),
     };
     Ok(Some((name, kind)))
 }

@@ -27,7 +27,7 @@ pub struct SwitchoverBody {
     pub scheduled_at: Option<String>,
 }
 
-document!(SwitchoverBody, "the body of the request", "a JSON object with `leader`, `candidate` and `scheduled_at`");
+document!(SwitchoverBody, "the request body", "a JSON object with `leader`, `candidate` and `scheduled_at`");
 
 /// `POST /restart`.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -57,11 +57,11 @@ pub struct RestartBody {
 impl RestartBody {
     /// Reads the body. A condition that is not known is an error: a restart without it would not be what was asked for.
     pub fn parse(bytes: &[u8]) -> Result<Self, WireError> {
-        let (document, expected) = ("the body of the request", "a JSON object of conditions");
+        let (document, expected) = ("the request body", "a JSON object of conditions");
         let object: Map<String, Value> = codec::read(document, expected, bytes)?;
         if let Some(name) = object.keys().find(|name| !CONDITIONS.contains(&name.as_str())) {
             let meant = did_you_mean(nearest(name, CONDITIONS));
-            let problem = format!("`{name}` is not the name of a condition{meant}");
+            let problem = format!("`{name}` is not a known condition{meant}");
             return Err(WireError { document, expected, problem });
         }
         serde_json::from_value(object.into()).map_err(|error| WireError {
@@ -87,7 +87,7 @@ pub struct WitnessBody {
     pub member: NodeName,
 }
 
-document!(WitnessBody, "the body of the request", "a JSON object with `member`");
+document!(WitnessBody, "the request body", "a JSON object with `member`");
 
 /// `POST /failsafe`: a primary that has lost `ZooKeeper` asks whether it may go on.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -106,7 +106,7 @@ pub struct FailsafeBody {
     pub slots: Option<BTreeMap<String, Lsn>>,
 }
 
-document!(FailsafeBody, "the body of the request", "a JSON object with `name`, `conn_url` and `api_url`");
+document!(FailsafeBody, "the request body", "a JSON object with `name`, `conn_url` and `api_url`");
 
 #[expect(clippy::ref_option, reason = "the signature that serde calls")]
 fn write_seconds<S: Serializer>(length: &Option<Millis>, serializer: S) -> Result<S::Ok, S::Error> {
@@ -122,7 +122,7 @@ fn read_seconds<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Mil
     let length = codec::seconds(&value).filter(|length| length.0 > 0);
     length.map(Some).ok_or_else(|| {
         let expected = "expected more than 0 seconds, as in 30 or \"2min\"";
-        serde::de::Error::custom(format_args!("`timeout` = {value} cannot be used: {expected}"))
+        serde::de::Error::custom(format_args!("`timeout` = {value} is invalid: {expected}"))
     })
 }
 
@@ -138,7 +138,7 @@ fn some_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String
         return Ok(None);
     }
     let text = codec::scalar_text(&value).filter(|_| !value.is_boolean());
-    text.map(Some).ok_or_else(|| serde::de::Error::custom(format_args!("expected text, not {value}")))
+    text.map(Some).ok_or_else(|| serde::de::Error::custom(format_args!("expected a string, not {value}")))
 }
 
 /// A name; empty text is none, as patronictl sends it.

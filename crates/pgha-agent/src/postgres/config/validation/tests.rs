@@ -93,11 +93,11 @@ fn what_a_start_would_fail_with_is_refused_by_name() {
         (json!({"huge_pages": "on", "huge_page_size": "1GB"}), "huge_pages: Postgres would take 1 huge pages"),
         (
             json!({"ssl": "on", "ssl_cert_file": "odd.pem", "ssl_key_file": "odd.pem"}),
-            "ssl: Postgres says: could not load",
+            "ssl: PostgreSQL reports: could not load",
         ),
         (
             json!({"shared_preload_libraries": format!("auto_explain,{odd}")}),
-            "shared_preload_libraries: Postgres says: could",
+            "shared_preload_libraries: PostgreSQL reports: could",
         ),
         (json!({"shared_preload_libraries": "bitcode"}), "shared_preload_libraries: no library `bitcode`"),
     ] {
@@ -118,8 +118,11 @@ fn a_member_is_told_what_is_left_out_of_its_own_settings() {
     let Some(context) = stopped(dir.path()) else { return };
     let own = settings(&[("work_mem", "8mb"), ("jit", "off"), ("TimeZone", "Mars"), ("max_wal_senders", "0")]);
     let said = left_out(&context, &settings(&[("fsync", "maybe")]), &own);
-    assert!(said.len() == 3 && said[0].starts_with("timezone: Postgres says: invalid value"), "{said:?}");
-    assert!(said[1].starts_with("work_mem: `8mb` has no unit") && said[2].starts_with("max_wal_senders: "), "{said:?}");
+    assert!(said.len() == 3 && said[0].starts_with("timezone: PostgreSQL reports: invalid value"), "{said:?}");
+    assert!(
+        said[1].starts_with("work_mem: `8mb` has an invalid unit") && said[2].starts_with("max_wal_senders: "),
+        "{said:?}"
+    );
 }
 
 /// The cluster's setting has no say; where the certificate cannot be used, Postgres starts without.

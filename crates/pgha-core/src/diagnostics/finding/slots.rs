@@ -1,0 +1,42 @@
+//! Findings about logical replication slots that a failover would lose, or has lost.
+
+use super::join::join_names;
+use super::table::Finding;
+use crate::decide::{Memory, Settings};
+use crate::observation::{Cluster, JobKind, Primary};
+use crate::types::name::SlotName;
+use crate::types::time::Instant;
+
+/// Logical slots that a failover would lose.
+pub(super) fn undeclared(cluster: &Cluster, primary: &Primary) -> Option<Finding> {
+    let permanent = cluster.permanent_slots();
+    let declared = |slot: &&SlotName| permanent.contains_key(*slot);
+    let slots: Vec<&SlotName> = primary.slots.logical.keys().filter(|slot| !declared(slot)).collect();
+    (!slots.is_empty()).then(|| Finding::LogicalSlotsUndeclared { slots: join_names(slots) })
+}
+
+/// Permanent logical slots that have existed, and that this primary cannot serve.
+pub(super) fn lost(cluster: &Cluster, primary: &Primary) -> Vec<Finding> {
+    let lost = |slot: &SlotName| {
+        let how = match primary.slots.logical.get(slot) {
+            Some(it) if it.invalidated => "is invalidated (it exceeded max_slot_wal_keep_size)",
+            None if cluster.status.logical_slots.contains_key(slot) => {
+                "is missing (it was dropped, or this member had no copy when it was promoted)"
+            }
+            Some(_) | None => return None,
+        };
+        Some(Finding::LogicalSlotLost { slot: slot.clone(), how })
+    };
+    cluster.settings().logical_slots().filter_map(lost).collect()
+}
+
+/// Permanent logical slots that a standby failed to copy, or has waited too long for.
+pub(super) fn not_copied(of: &Settings, memory: &Memory, now: Instant) -> Option<Finding> {
+    let failed = memory.backoff.as_ref().filter(|backoff| backoff.kind == JobKind::CopySlots);
+    let missing = memory.slot_copies.iter().filter(|(_, copying)| {
+        copying.missing.is_some_and(|since| failed.is_some() || now.since(since) >= of.stall_timeout)
+    });
+    let slots: Vec<&SlotName> = missing.map(|(slot, _)| slot).collect();
+    let why = failed.map_or("no usable copy has arrived yet", |backoff| &backoff.failure.why).to_owned();
+    (!slots.is_empty()).then(|| Finding::LogicalSlotsMissing { slots: join_names(slots), why })
+}
