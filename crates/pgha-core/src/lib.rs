@@ -1,24 +1,17 @@
-//! The rules of pgha: types, documents and decisions. No I/O, no clock, no async.
+//! pgha's failover rules and data formats. This crate uses no I/O, clock or async code, so decisions can be simulated
+//! and replayed.
 //!
-//! | module | what it is |
+//! | Module | Purpose |
 //! |---|---|
-//! | [`decide`] | the HA policy: [`observation::Observation`] in, [`decide::Decision`] out |
-//! | [`observation`], [`action`], [`reason`] | the words it is written in |
-//! | [`failure`] | why a slow action failed, and of which kind that is |
-//! | [`finding`] | what an operator should know beside the reason of a decision |
-//! | [`consumers`] | logical consumers that a failover left ahead of the cluster |
-//! | [`lease`], [`timing`], [`time`] | how long a primary may serve |
-//! | [`supervision`] | when an agent that stands still is replaced |
-//! | [`sync`] | synchronous standbys, one safe step at a time |
-//! | [`overrides`] | settings that run otherwise than pgha wrote them, and what that cost |
-//! | [`rejoin_method`] | start, rewind or copy |
-//! | [`wire`] | documents in ZooKeeper and bodies of REST calls, as Patroni writes them |
-//! | [`waldump`] | what was committed in a stretch of WAL |
-//! | [`config`] | `agent.toml`, shared by the installer that writes it and the agent that reads it |
-//! | [`parameters`] | what Postgres takes in `postgresql.conf`, and what it refuses |
-//! | [`hba`] | lines of `pg_hba.conf` that Postgres would refuse |
-//! | [`suggestion`] | the name that somebody most likely meant |
-//! | [`name`], [`lsn`] | names, WAL positions, timelines |
+//! | [`observation`] | the input of a decision: the state of ZooKeeper, PostgreSQL and the host |
+//! | [`decide`] | the HA policy: from an [`observation::Observation`] to a [`decide::Decision`] |
+//! | [`sync`] | the choice of synchronous standbys, changed one safe step at a time |
+//! | [`lease`] | how long a primary may accept writes, and the timing profiles |
+//! | [`diagnostics`] | what operators are told: reasons, findings and the causes of failures |
+//! | [`config`] | `agent.toml`, which the installer writes and the agent reads |
+//! | [`wire`] | the formats of znodes and REST bodies, compatible with Patroni's |
+//! | [`postgres`] | PostgreSQL's own formats and limits: parameters, `pg_hba.conf`, `pg_waldump` |
+//! | [`types`] | validated names, WAL positions and monotonic time |
 
 #![forbid(unsafe_code)]
 

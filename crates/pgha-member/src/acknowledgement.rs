@@ -1,4 +1,4 @@
-//! What an acknowledged write does to the lease.
+//! How an acknowledged ZooKeeper write starts or extends the lease.
 
 use pgha_core::lease::Lease;
 use pgha_core::lease::timing::Timing;

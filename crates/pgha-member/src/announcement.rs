@@ -1,4 +1,4 @@
-//! What a member says of itself.
+//! The state that a member publishes in its own znode.
 
 use std::sync::Arc;
 

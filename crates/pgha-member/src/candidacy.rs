@@ -1,8 +1,8 @@
-//! Whether a member may promise not to lead (failsafe mode): not while it leads, or may be about to.
+//! Tracks whether a member may give a failsafe promise: not while it is, or may become, the leader.
 //!
-//! A bid for the leadership whose answer was lost stays open, whatever becomes of later ones: a refusal says nothing of an
-//! earlier bid, which may be the very reason for it. Only a look that shows its leadership or a later one ends it. A server of
-//! ZooKeeper that lags may go on showing an older one after the bid was taken.
+//! An attempt to acquire the leader lock whose response was lost stays open, regardless of later attempts: a rejection
+//! says nothing about an earlier attempt, whose success may have caused it. Only an observation of that epoch or a
+//! later one closes it, because a lagging ZooKeeper server can still show an older epoch.
 
 use pgha_core::types::name::Epoch;
 

@@ -1,8 +1,8 @@
-//! How long a turn may take: it ends in time for the next renewal, whatever does not answer.
+//! The timeouts within a loop iteration, which ensure that it ends before the next lease renewal.
 //!
-//! A turn looks for a heartbeat at most, and then acts for a heartbeat. A step that is begun while there is time gets what is
-//! left of it, but not less than a quarter of a heartbeat; no step is begun after that. Only a fence takes the time that it
-//! needs.
+//! An iteration observes for at most one heartbeat, and then acts for one heartbeat. A step that starts in time gets
+//! the remainder, but at least a quarter of a heartbeat; no step starts after the deadline. Only fencing takes as long
+//! as it needs.
 
 use pgha_core::decide::action::Action;
 use pgha_core::lease::timing::Timing;

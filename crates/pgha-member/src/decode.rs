@@ -1,4 +1,5 @@
-//! From the bytes of znodes to what decisions look at. Garbage in a znode is reported, and read as if it were not there.
+//! Parses raw znodes into the cluster state that decisions use. An invalid znode is reported and replaced by a safe
+//! fallback.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

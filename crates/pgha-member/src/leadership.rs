@@ -1,5 +1,7 @@
-//! How a leadership is taken, renewed and given back. Every change of `leader` raises `pgha/epoch` in the same transaction, and
-//! every write of a leader checks the version of that: a leader that has lost the leadership changes nothing any more.
+//! The ZooKeeper transactions that acquire, renew and release the leader lock.
+//!
+//! Every change of `leader` increments `pgha/epoch` in the same transaction, and every write of a leader checks that
+//! znode's version. A leader that has lost the lock therefore cannot change anything.
 
 use std::collections::BTreeSet;
 

@@ -1,22 +1,20 @@
-//! A member of a cluster, without I/O and without a clock: the order of its turns, what it reads from znodes, and what it writes
-//! there. Two drivers run it: the agent with a real world, the simulator with a played one.
+//! The state machine of a cluster member: the order of its steps, and its reads and writes in ZooKeeper.
 //!
-//! | module | what it is |
+//! It uses no I/O or clock. Two drivers run it: the agent and the simulator.
+//!
+//! | Module | Purpose |
 //! |---|---|
-//! | [`member`] | a member from turn to turn |
-//! | [`deadlines`] | how long a turn may take |
-//! | [`snapshot`] | the znodes of one look, as bytes |
-//! | [`decode`] | what they say, and what garbage in them counts for |
-//! | [`transaction`] | a write as data: steps that all happen, or none |
-//! | [`leadership`] | how a leadership is taken, renewed and given back |
-//! | [`records`] | what a leader writes down for the cluster |
-//! | [`announcement`] | what a member says of itself |
-//! | [`acknowledgement`] | what an acknowledged write does to the lease |
-//! | [`service`] | whether clients may be sent here to write |
-//! | [`schedule`] | a restart at a set time |
-//! | [`promise`], [`candidacy`] | the word not to lead, and when it may be given |
-//! | `write` | which of these the writes of a decision ask for |
-//! | [`journal`] | turns written down, to be taken again |
+//! | [`member`] | the state machine, and its protocol with a driver |
+//! | [`deadlines`] | the timeouts within an iteration |
+//! | [`snapshot`], [`decode`] | the raw znodes, and their parsing |
+//! | [`transaction`] | a ZooKeeper write as a value |
+//! | `write`, [`leadership`], [`records`] | the transactions for the leader lock and the cluster state |
+//! | [`announcement`] | the member's own znode |
+//! | [`acknowledgement`] | how an acknowledged write extends the lease |
+//! | [`service`] | whether clients may be routed here for writes |
+//! | [`schedule`] | scheduled restarts |
+//! | [`promise`], [`candidacy`] | failsafe promises, and when they may be given |
+//! | [`journal`] | the record of iterations, for replay |
 
 #![forbid(unsafe_code)]
 

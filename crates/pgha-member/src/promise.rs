@@ -1,4 +1,4 @@
-//! Failsafe mode, the side that is asked: a member's word not to lead, and what it is bound to by that.
+//! Failsafe mode on a standby: its promise to the primary not to take over.
 
 use pgha_core::observation::Promise;
 use pgha_core::types::name::{Epoch, NodeName};

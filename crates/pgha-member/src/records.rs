@@ -1,4 +1,4 @@
-//! What a leader writes down for the cluster. Each write checks the epoch, and the version of the document that it replaces.
+//! The leader's writes of the cluster state. Each checks the epoch and the version of the znode that it replaces.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! A restart at a set time: when it is due, and what may come in between.
+//! A scheduled restart: when it is due, and what cancels it.
 
 use jiff::Timestamp;
 use pgha_core::decide::scheduled_restart::{Conditions, Member, Scheduled};

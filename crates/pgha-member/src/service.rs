@@ -1,4 +1,4 @@
-//! Whether clients may be sent to this member to write: the rule behind `GET /primary`.
+//! Whether clients may be routed to this member for writes: the rule behind `GET /primary`.
 
 use pgha_core::decide::Electorate;
 use pgha_core::diagnostics::reason::Reason;

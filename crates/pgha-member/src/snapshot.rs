@@ -1,4 +1,4 @@
-//! The znodes of one look, as bytes.
+//! The raw znodes of one observation.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

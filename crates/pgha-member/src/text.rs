@@ -1,4 +1,5 @@
-//! The data of znodes as text, for the journal. What is no text is garbage to every reader, and stays garbage.
+//! Serializes znode data as text for the journal. Data that is not UTF-8 is invalid for every parser, and stays
+//! invalid.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! A write to ZooKeeper as data: steps that all happen, or none.
+//! A ZooKeeper transaction as a value, which the agent and the simulator both apply.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What the writes of a decision are in ZooKeeper.
+//! Translates the writes of a decision into ZooKeeper transactions.
 
 use pgha_core::decide::action::Write;
 use pgha_core::observation::{Cluster, Postgres};

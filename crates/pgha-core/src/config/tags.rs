@@ -1,45 +1,46 @@
-//! Section `[tags]`: what a member may become.
+//! Section `[tags]` of `agent.toml`: which roles a member may take, and with what priority.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::diagnostics::suggestion::nearest;
 use crate::types::name::NodeName;
+use crate::wire::MemberTags;
 
-/// Section `[tags]`: Patroni's names and meanings, and tags of one's own.
+/// Section `[tags]`: Patroni's tags, with the same meanings, and custom tags.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Tags {
     /// Never promoted.
     #[serde(default, skip_serializing_if = "is_false")]
     pub nofailover: bool,
-    /// Not offered to readers by the balancer.
+    /// The load balancer sends it no read-only sessions.
     #[serde(default, skip_serializing_if = "is_false")]
     pub noloadbalance: bool,
     /// Preferred as the source of new members.
     #[serde(default, skip_serializing_if = "is_false")]
     pub clonefrom: bool,
-    /// Does not stream: lives on the archive alone.
+    /// Does not stream; replays WAL from the archive only.
     #[serde(default, skip_serializing_if = "is_false")]
     pub nostream: bool,
-    /// The member to stream from in place of the leader, while it runs.
+    /// The member to stream from instead of the leader, while that member runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replicatefrom: Option<NodeName>,
     /// Never a synchronous standby.
     #[serde(default, skip_serializing_if = "is_false")]
     pub nosync: bool,
-    /// Among equally advanced candidates the greater one is promoted; 0 is `nofailover`.
+    /// Among equally advanced candidates the highest priority is promoted; 0 means `nofailover`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failover_priority: Option<u32>,
-    /// Of several standbys the greater one is synchronous; 0 is `nosync`.
+    /// The standby with the highest priority becomes synchronous; 0 means `nosync`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sync_priority: Option<u32>,
-    /// Tags that mean nothing to pgha: health checks may ask for them (`?tag_region=eu`).
+    /// Custom tags. pgha ignores them, but health checks can filter by them (`?tag_region=eu`).
     #[serde(flatten)]
     pub own: Map<String, Value>,
 }
 
 impl Tags {
-    /// The tags that mean something.
+    /// The tags that pgha interprets.
     const KNOWN: [&str; 8] = [
         "clonefrom",
         "failover_priority",
@@ -51,7 +52,7 @@ impl Tags {
         "sync_priority",
     ];
 
-    /// The first tag of one's own that cannot be one, and why.
+    /// The first invalid custom tag, and why it is invalid.
     pub fn mistake(&self) -> Option<(&str, String)> {
         let plain = |name: &str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
         self.own.iter().find_map(|(name, value)| {
@@ -65,6 +66,24 @@ impl Tags {
             };
             Some((name.as_str(), why))
         })
+    }
+}
+
+impl From<&Tags> for MemberTags {
+    fn from(tags: &Tags) -> Self {
+        let set = [
+            ("nofailover", tags.nofailover),
+            ("noloadbalance", tags.noloadbalance),
+            ("clonefrom", tags.clonefrom),
+            ("nosync", tags.nosync),
+            ("nostream", tags.nostream),
+        ];
+        let set = set.into_iter().filter(|(_, on)| *on).map(|(name, on)| (name.to_owned(), Value::Bool(on)));
+        let priorities = [("failover_priority", tags.failover_priority), ("sync_priority", tags.sync_priority)];
+        let priorities = priorities.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?.into())));
+        let relay = tags.replicatefrom.iter().map(|name| ("replicatefrom".to_owned(), name.as_str().into()));
+        let own = tags.own.iter().map(|(name, value)| (name.clone(), value.clone()));
+        Self(set.chain(priorities).chain(relay).chain(own).collect())
     }
 }
 

@@ -1,15 +1,16 @@
-//! How long a primary may go on serving, counted only from what it did itself.
+//! The lease: how long a primary may accept writes, computed only from its own acknowledged renewals.
 //!
-//! A leadership ends when another takes it over: a standby that has seen no renewal for [`Timing::eviction`], a heartbeat
-//! less than `ttl`, does so in a transaction that fails if there has been one. A member that has seen a renewal saw it after it was
-//! sent. So a lease is counted from a heartbeat before its newest acknowledged renewal was sent, and lasts for less than
-//! `ttl`: it is over then. Nothing in this depends on when ZooKeeper ends sessions.
+//! A standby may take over the leader lock once it has seen no renewal for [`Timing::eviction`], which is `ttl` minus
+//! one heartbeat. Its transaction fails if there has been another renewal. A standby can see a renewal only after it
+//! was sent. So the lease is counted from one heartbeat before the latest acknowledged renewal was sent and lasts less
+//! than `ttl`, and it has expired by the time of a takeover. None of this depends on when ZooKeeper expires sessions.
 //!
-//! It ends them, too, and then nobody looks at renewals. But sessions are counted by ZooKeeper's leader, and a write that
-//! arrives there through a follower does not touch its session; the follower reports touched sessions in its answer to the
-//! leader's next ping, if it gets that far (`LearnerHandler`, `SessionTrackerImpl.touchSession`, ZooKeeper 3.8). A follower
-//! and a leader do without each other for `syncLimit` ticks, a connection that is made anew is reported at once: the leader
-//! knows of a session's life not much later than that, and [`Timing::session`] is longer than `ttl` by far more.
+//! An expired session also frees the lock, regardless of renewals. ZooKeeper's leader tracks sessions, and a write that
+//! reaches it through a follower does not refresh the session; the follower reports activity in its response to the
+//! leader's next ping, if it survives that long (`LearnerHandler`, `SessionTrackerImpl.touchSession`, ZooKeeper 3.8). A
+//! follower and its leader stay connected without contact for at most `syncLimit` ticks, and a reconnect is reported
+//! immediately. The leader's knowledge of a session therefore lags by little more than that, and [`Timing::session`]
+//! exceeds `ttl` by far more.
 
 pub mod renewal;
 pub mod supervision;
@@ -24,31 +25,31 @@ use crate::types::time::{Instant, Millis};
 /// The right to accept writes, until a point of this host's `CLOCK_BOOTTIME`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lease {
-    /// The leadership it belongs to.
+    /// The epoch that it belongs to.
     pub epoch: Epoch,
     /// When the newest acknowledged renewal was sent.
     pub sent: Instant,
-    /// What the lease is counted from: a heartbeat before that, or when the members that might lead were asked and all gave
-    /// their word.
+    /// The start of the lease: one heartbeat before `sent`, or the time of a failsafe request that all eligible members
+    /// granted.
     pub counted_from: Instant,
 }
 
 impl Lease {
-    /// The lease of a leadership just taken by a write sent at `sent`.
+    /// The lease after a write, sent at `sent`, has acquired the leader lock.
     pub fn taken(epoch: Epoch, sent: Instant, timing: &Timing) -> Self {
         Self { epoch, sent, counted_from: sent - timing.heartbeat }
     }
 
-    /// The lease after the renewal sent at `sent` was acknowledged, be it later than one that was sent after it. What
-    /// promises have added stays.
+    /// The lease after the renewal sent at `sent` was acknowledged, possibly out of order. An extension by failsafe
+    /// promises is kept.
     #[must_use]
     pub fn renewed(self, sent: Instant, timing: &Timing) -> Self {
         let counted_from = self.counted_from.max(sent - timing.heartbeat);
         Self { epoch: self.epoch, sent: self.sent.max(sent), counted_from }
     }
 
-    /// The lease after every member that might lead has given its word, asked at `asked`, not to do so for a session
-    /// timeout: counted by each from when it was asked, which was not before.
+    /// The lease after all eligible members have promised not to take over. Each counts its promise from when it
+    /// received the request, which is not before `asked`.
     #[must_use]
     pub fn promised(self, asked: Instant) -> Self {
         Self { counted_from: self.counted_from.max(asked), ..self }
@@ -59,20 +60,23 @@ impl Lease {
         self.counted_from + timing.ttl.saturating_sub(timing.guard)
     }
 
-    /// Fencing must begin here for Postgres to be dead at [`Self::end`].
+    /// Fencing must begin at this time for PostgreSQL to be stopped by [`Self::end`].
     pub fn fence_at(&self, timing: &Timing) -> Instant {
         self.end(timing) - timing.stop_budget
     }
 
-    /// The kernel watchdog's timeout, in whole seconds from `now`, that resets the host before another can take over; `None` when that is too soon for one. It uses the guard interval up: a watchdog does not wait for a scheduler, and
-    /// needs the time to let a fence come first. Counted anew at each renewal: a fixed timeout would have to be short enough for the
-    /// latest renewal, and reset hosts whose renewals are a little late and whose lease is long.
+    /// The watchdog timeout, in whole seconds from `now`, that resets the host before another member can take over;
+    /// `None` if less than a second remains.
+    ///
+    /// It includes the guard interval: a watchdog does not depend on the scheduler, and fencing needs that time to come
+    /// first. It is recomputed at each renewal, because a fixed timeout would have to suit the latest possible renewal,
+    /// and would reset hosts whose renewals are slightly late although their lease is still valid.
     pub fn watchdog_seconds(&self, now: Instant, timing: &Timing) -> Option<u32> {
         let seconds = (self.counted_from + timing.ttl).since(now).0 / 1000;
         u32::try_from(seconds).ok().filter(|seconds| *seconds > 0)
     }
 
-    /// What [`Self::watchdog_seconds`] comes to for a renewal that is acknowledged at once.
+    /// [`Self::watchdog_seconds`] for a renewal that is acknowledged immediately.
     pub fn watchdog_usually(timing: &Timing) -> u32 {
         let left = timing.ttl.saturating_sub(timing.heartbeat).saturating_sub(Millis(1));
         u32::try_from(left.0 / 1000).unwrap_or(u32::MAX).max(1)
@@ -113,8 +117,8 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever the rhythm of renewals, Postgres is dead before another can take over: whoever has seen the newest
-        /// renewal saw it after it was sent.
+        /// For any sequence of renewals, PostgreSQL is stopped before another member can take over, because a standby
+        /// sees a renewal only after it was sent.
         #[test]
         fn dead_before_another_can_take_over(gaps in proptest::collection::vec(1_u64..5000, 1..20)) {
             for profile in [Profile::Fast, Profile::Balanced, Profile::Wide] {

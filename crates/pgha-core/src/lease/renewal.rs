@@ -1,4 +1,4 @@
-//! When a leader last showed that it lives, as far as a member has heard.
+//! Tracks when a member last saw the leader renew its lease.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,8 +1,9 @@
-//! When systemd takes an agent for hung, kills it and starts the next one.
+//! Computes the timeout after which systemd kills and restarts a hung agent.
 //!
-//! The next agent goes on with the lease, and clients notice nothing, if it renews that before the guard kills Postgres. So the
-//! agent of a leader has less time than others. When its renewal is overdue it has to show that its thread runs. An agent that
-//! does so waits for ZooKeeper or Postgres, as the next one would, and has the usual time again.
+//! Clients notice nothing if the restarted agent renews the lease before the guard kills PostgreSQL, so a leader's
+//! agent has a shorter timeout. When its renewal is overdue, it must send a keepalive to show that its thread is
+//! running. If it does, it is only waiting for ZooKeeper or PostgreSQL, as a new agent would, and the normal timeout
+//! applies again.
 //!
 //! ```text
 //!   renewal sent      next one due   overdue          replaced           fence
@@ -13,26 +14,26 @@ use crate::lease::Lease;
 use crate::lease::timing::Timing;
 use crate::types::time::{Instant, Millis};
 
-/// A busy machine may keep a thread from running for so long, whatever the timings are.
-const LEAST_STALL: Millis = Millis(750);
+/// An overloaded machine can stall a thread this long, regardless of the timing profile.
+const TOLERATED_STALL: Millis = Millis(750);
 
-/// How long an agent that gives a sign of life `now` may be silent (`WatchdogSec=`).
+/// The time until the next keepalive (`WatchdogSec=`) for an agent that sends one at `now`.
 pub fn patience(now: Instant, lease: Option<Lease>, timing: &Timing) -> Millis {
     let usual = timing.hung_after();
     let in_time = lease.filter(|lease| now < overdue_at(lease, timing));
     in_time.map_or(usual, |lease| replaced_at(&lease, timing).since(now).min(usual))
 }
 
-/// When an agent that has not renewed this lease has to give a sign of life, whatever it waits for.
+/// When an agent that has not renewed this lease must send a keepalive, even while it is waiting.
 pub fn overdue_at(lease: &Lease, timing: &Timing) -> Instant {
     lease.fence_at(timing) - timing.renewal_margin() + Millis(timing.heartbeat.0 / 4)
 }
 
-/// Three fifths of the time that a renewal may take are left to the next agent. systemd uses up to 250 ms of that: its timer for the
-/// kill may be so late (`sd_event_add_time(3)`).
+/// Leaves three fifths of the renewal margin to the next agent. systemd's timer can use up to 250 ms of that
+/// (`sd_event_add_time(3)`).
 fn replaced_at(lease: &Lease, timing: &Timing) -> Instant {
     let in_time = lease.fence_at(timing) - Millis(timing.renewal_margin().0 * 3 / 5);
-    in_time.max(overdue_at(lease, timing) + LEAST_STALL)
+    in_time.max(overdue_at(lease, timing) + TOLERATED_STALL)
 }
 
 #[cfg(test)]
@@ -54,7 +55,7 @@ mod tests {
             for frozen in (0..=timing.heartbeat.0).map(|after| SENT + Millis(after)) {
                 let killed = frozen + patience(frozen, Some(lease), &timing);
                 assert!(lease.fence_at(&timing).since(killed) >= Millis(900), "{timing:?}, {frozen:?}");
-                assert!(killed >= overdue_at(&lease, &timing) + LEAST_STALL, "{timing:?}, {frozen:?}");
+                assert!(killed >= overdue_at(&lease, &timing) + TOLERATED_STALL, "{timing:?}, {frozen:?}");
             }
         }
     }

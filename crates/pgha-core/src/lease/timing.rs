@@ -1,4 +1,4 @@
-//! The timings of leadership and the arithmetic that ties them together.
+//! The timing profiles (`ttl`, heartbeat, safety margins), the timeouts derived from them, and their validation.
 
 use serde::{Deserialize, Serialize};
 
@@ -20,19 +20,19 @@ pub enum Profile {
 /// Timings of one cluster; equal on all its members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Timing {
-    /// How long a leadership outlasts its last sign of life, at most.
+    /// The longest time for which a leader keeps the lock after its last renewal.
     pub ttl: Millis,
-    /// How often the primary renews its lease, and every member looks at the cluster.
+    /// How often the primary renews its lease, and every member observes the cluster.
     pub heartbeat: Millis,
-    /// Kept unused at the lease's end, for clock drift and a slow process scheduler.
+    /// A safety margin at the end of the lease, for clock drift and scheduling delays.
     pub guard: Millis,
-    /// The time in which Postgres is dead for certain once fencing has begun.
+    /// The time within which fencing is certain to have stopped PostgreSQL.
     pub stop_budget: Millis,
     /// ZooKeeper's `tickTime`: sessions expire in steps of it.
     pub tick: Millis,
 }
 
-/// Timings that cannot keep two primaries apart, or cannot work at all.
+/// Timings that would allow two primaries, or cannot work at all.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TimingError {
     /// ZooKeeper would not grant the session.
@@ -40,7 +40,7 @@ pub enum TimingError {
         "timing.ttl = {ttl} needs a session timeout of {session}, but with timing.tick = {tick} ZooKeeper allows {least} to {most}"
     )]
     Session {
-        /// The leadership's length.
+        /// The configured `ttl`.
         ttl: Millis,
         /// The session timeout that goes with it.
         session: Millis,
@@ -57,14 +57,14 @@ pub enum TimingError {
          increase timing.ttl, or decrease timing.heartbeat, timing.guard or timing.stop_budget"
     )]
     NoSlack {
-        /// The session timeout.
+        /// The configured `ttl`.
         ttl: Millis,
         /// What is left of it.
         left: Millis,
         /// Two heartbeats.
         need: Millis,
     },
-    /// A length that must not be zero.
+    /// A duration that must not be zero.
     #[error("timing.{0} must be greater than zero")]
     Zero(&'static str),
 }
@@ -99,35 +99,35 @@ impl Timing {
         self.ttl + self.ttl
     }
 
-    /// How long after its newest renewal was sent a primary goes on serving without another one: until it may be evicted,
-    /// less the guard and the time that fencing takes.
+    /// How long a primary keeps serving after it sent its last acknowledged renewal: until it can be evicted, minus the
+    /// guard interval and the time for fencing.
     pub fn silence_tolerated(&self) -> Millis {
         self.ttl.saturating_sub(self.heartbeat + self.guard + self.stop_budget)
     }
 
-    /// When an answer of ZooKeeper is late: long before the lease suffers, and later than a disk that is busy usually makes it.
-    /// Then another server is looked for.
+    /// The response time after which the client looks for another ZooKeeper server: long before the lease is at risk,
+    /// but longer than a busy disk usually takes.
     pub fn late(&self) -> Millis {
         Millis(self.heartbeat.0 / 2)
     }
 
-    /// How long a renewal may take, each time, before a lease ends that is renewed once a heartbeat.
+    /// How long each renewal may take, at one renewal per heartbeat, without the lease expiring.
     pub fn renewal_margin(&self) -> Millis {
         self.silence_tolerated().saturating_sub(self.heartbeat)
     }
 
-    /// How long after a standby has seen the newest renewal it may take the leadership over, if there is no newer one.
+    /// How long after it saw the last renewal a standby may take over the leader lock.
     pub fn eviction(&self) -> Millis {
         self.ttl.saturating_sub(self.heartbeat)
     }
 
-    /// How long an agent may be silent towards systemd (`WatchdogSec=`) before it is taken for hung: longer than the longest
-    /// that it waits without a sign of life, which is a step of its loop that takes little more than a heartbeat, or a fence.
+    /// The time without a keepalive (`WatchdogSec=`) after which systemd considers an agent hung. It exceeds the
+    /// longest wait without one: a loop step of little more than a heartbeat, or fencing.
     pub fn hung_after(&self) -> Millis {
         Millis((self.heartbeat.0 * 2).max(self.stop_budget.0).max(2000) + 1000)
     }
 
-    /// Checks that the timings can hold together.
+    /// Checks that the timings are consistent.
     pub fn check(&self) -> Result<(), TimingError> {
         for (name, length) in [
             ("ttl", self.ttl),

@@ -1,8 +1,8 @@
-//! Places of a running server: connections, walsenders and slots.
+//! The limits and usage of a running server's connections, WAL senders and replication slots.
 
 use serde::{Deserialize, Serialize};
 
-/// The places of a running server.
+/// The limits and usage of a running server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Places {
     /// `superuser_reserved_connections`.
@@ -11,7 +11,7 @@ pub struct Places {
     pub senders: u32,
     /// `max_replication_slots`.
     pub slots: u32,
-    /// Slots that there are, temporary ones too.
+    /// The number of existing slots, including temporary ones.
     pub slots_taken: u32,
     /// `max_connections`.
     #[serde(default)]
@@ -22,7 +22,7 @@ pub struct Places {
 }
 
 impl Places {
-    /// How many more slots can be made.
+    /// How many more slots can be created.
     pub fn free_slots(&self) -> usize {
         usize::try_from(self.slots.saturating_sub(self.slots_taken)).unwrap_or(usize::MAX)
     }

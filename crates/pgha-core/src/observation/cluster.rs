@@ -1,4 +1,4 @@
-//! What ZooKeeper says.
+//! The cluster's state in ZooKeeper: leader, members, settings and replication state.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,13 +8,13 @@ use serde::{Deserialize, Serialize};
 
 use super::history::History;
 use super::primary::{Primary, Sender};
-use super::slots::{PermanentSlot, Slots};
+use super::slots::Slots;
 use crate::types::lsn::{Lsn, Timeline};
 use crate::types::name::{Epoch, NodeName, SlotName, StreamName};
 use crate::types::time::Instant;
 use crate::wire::{
-    ClusterConfig, ClusterSettings, Document, EpochRecord, FailoverRequest, FailsafeRecord, Initialize, Status,
-    SyncRecord,
+    ClusterConfig, ClusterSettings, Document, EpochRecord, FailoverRequest, FailsafeRecord, Initialize, PermanentSlot,
+    Status, SyncRecord,
 };
 
 /// ZooKeeper, as far as it answers.

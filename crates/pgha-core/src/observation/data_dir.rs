@@ -1,8 +1,8 @@
-//! What a data directory has been through.
+//! The persistent history of a data directory: promotions, rewinds and clones.
 
 use serde::{Deserialize, Serialize};
 
-use super::{Role, Running};
+use super::postgres::{Role, Running};
 use crate::lease::Lease;
 use crate::types::lsn::Timeline;
 use crate::types::name::{Epoch, SystemId};

@@ -1,4 +1,4 @@
-//! The timelines of the cluster, and who began each.
+//! The cluster's timeline history, and which member started each timeline.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Slow actions.
+//! Jobs: slow actions, such as a start, rewind or clone, that run in the background.
 
 use std::fmt;
 
@@ -7,13 +7,13 @@ use serde::{Deserialize, Serialize};
 use crate::diagnostics::failure::Failure;
 use crate::types::time::Instant;
 
-/// A slow action.
+/// The kinds of background job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum JobKind {
     /// `initdb`, or the newest backup.
     Bootstrap,
-    /// The roles that members need, in a cluster that is not recorded yet.
+    /// Creation of pgha's roles in a cluster that is not recorded yet.
     Prepare,
     /// Start of the postmaster.
     Start,
@@ -23,9 +23,9 @@ pub enum JobKind {
     Promote,
     /// `pg_rewind`.
     Rewind,
-    /// A fresh copy.
+    /// A clone.
     Clone,
-    /// Logical slots are copied from the leader, while Postgres is stopped.
+    /// Copying of logical slots from the leader, while PostgreSQL is stopped.
     CopySlots,
 }
 
@@ -44,43 +44,43 @@ impl fmt::Display for JobKind {
     }
 }
 
-/// A slow action under way.
+/// A running job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunningJob {
-    /// What.
+    /// The kind of job.
     pub kind: JobKind,
-    /// Since when.
+    /// When it started.
     pub since: Instant,
-    /// It may end with a Postgres that accepts writes.
+    /// It may result in a server that accepts writes.
     pub writes: bool,
-    /// It was given up and has not ended: it waits for a disk. It begins nothing any more; with `writes` it had given the
-    /// order before.
+    /// It was canceled, but is blocked on disk I/O. It starts nothing more; with `writes`, it had already issued its
+    /// command.
     #[serde(default)]
     pub abandoned: bool,
 }
 
 impl RunningJob {
-    /// Nothing can come of it any more.
+    /// Whether it can no longer have any effect.
     pub fn is_spent(&self) -> bool {
         self.abandoned && !self.writes
     }
 }
 
-/// A slow action that ended.
+/// A finished job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EndedJob {
-    /// What.
+    /// The kind of job.
     pub kind: JobKind,
-    /// How.
+    /// Its result.
     pub outcome: Outcome,
 }
 
-/// How a slow action ended.
+/// The result of a job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
-    /// As intended.
+    /// It succeeded.
     Done,
-    /// Otherwise.
+    /// It failed.
     Failed(Failure),
 }

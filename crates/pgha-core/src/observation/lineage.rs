@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::Cluster;
+use super::cluster::Cluster;
 use crate::types::lsn::{Switch, Timeline};
 use crate::wire::Initialize;
 

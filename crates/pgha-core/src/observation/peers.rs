@@ -1,4 +1,4 @@
-//! What members say to each other while ZooKeeper is silent, or when a primary is missing.
+//! What members learn from each other directly: WAL positions and failsafe promises.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,10 +1,10 @@
-//! What a primary says of itself and of its walsenders.
+//! The state of a running primary and its WAL senders.
 
 use serde::{Deserialize, Serialize};
 
 use super::slots::Slots;
-use super::synchronous_commit::SynchronousCommit;
-use crate::sync::Form;
+use crate::postgres::synchronous_commit::SynchronousCommit;
+use crate::sync::form::Form;
 use crate::types::lsn::Lsn;
 
 /// A running primary.

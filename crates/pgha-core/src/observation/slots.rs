@@ -1,4 +1,4 @@
-//! Replication slots.
+//! The replication slots of the local server.
 
 use std::collections::BTreeMap;
 
@@ -11,9 +11,9 @@ use crate::types::name::SlotName;
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Slots {
-    /// Physical ones.
+    /// Physical slots.
     pub physical: BTreeMap<SlotName, Slot>,
-    /// Logical ones. A standby of Postgres 15 has none but those that its member has copied from a primary.
+    /// Logical slots. A PostgreSQL 15 standby has only those that its agent has copied from a primary.
     pub logical: BTreeMap<SlotName, Slot>,
 }
 
@@ -21,11 +21,11 @@ pub struct Slots {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Slot {
-    /// Somebody streams through it.
+    /// A client is streaming from it.
     pub active: bool,
-    /// It is of no use any more (its WAL is gone), or it holds up vacuum of a primary that knows nothing of its consumer.
+    /// Its WAL has been removed, or it holds back vacuum on a primary that does not know its consumer.
     pub invalidated: bool,
-    /// `confirmed_flush_lsn` of a logical one, `restart_lsn` of a physical one: what lies before is not needed any more.
+    /// `confirmed_flush_lsn` of a logical slot, `restart_lsn` of a physical one. Earlier WAL is no longer needed.
     pub position: Lsn,
     /// A hash of a logical slot's database and plugin.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -33,28 +33,13 @@ pub struct Slot {
 }
 
 impl Slots {
-    /// Whether there is one of that name, of whatever kind.
+    /// Whether a slot of either kind has this name.
     pub fn has(&self, name: &SlotName) -> bool {
         self.physical.contains_key(name) || self.logical.contains_key(name)
     }
 
-    /// Physical ones that nobody streams through.
+    /// Inactive physical slots.
     pub fn idle(&self) -> impl Iterator<Item = &SlotName> {
         self.physical.iter().filter(|(_, slot)| !slot.active).map(|(name, _)| name)
     }
-}
-
-/// A slot that is there whoever leads.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum PermanentSlot {
-    /// For a receiver of WAL.
-    Physical,
-    /// For a consumer of changes.
-    Logical {
-        /// The database whose changes they are.
-        database: String,
-        /// The output plugin.
-        plugin: String,
-    },
 }

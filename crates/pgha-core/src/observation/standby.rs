@@ -1,4 +1,4 @@
-//! What a standby says of itself.
+//! The state of a running standby: its upstream, received WAL and replay.
 
 use serde::{Deserialize, Serialize};
 
@@ -36,6 +36,16 @@ pub struct Standby {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub delayed: bool,
 }
+
+/// Parameters that must be at least as high on a standby as on its primary; otherwise its replay pauses
+/// (`CheckRequiredParameterValues`).
+pub const CAPACITIES: [&str; 5] = [
+    "max_connections",
+    "max_locks_per_transaction",
+    "max_prepared_transactions",
+    "max_wal_senders",
+    "max_worker_processes",
+];
 
 /// A setting of which a standby has less than the primary that wrote its WAL.
 ///

@@ -1,5 +1,4 @@
-//! Places that members need on a server: connections, walsenders and slots. How many there are, how many are needed, and which
-//! member has none.
+//! How many connections, WAL senders and replication slots the members need, and which members lack one.
 
 use std::collections::BTreeSet;
 
@@ -7,44 +6,44 @@ use crate::decide::streaming_from;
 use crate::observation::{Cluster, Member, Places, Primary, Slot, Slots};
 use crate::types::name::{NodeName, SlotName};
 
-/// Places for walsenders and slots, however small a cluster is: more members can come without a restart.
+/// The minimum of `max_wal_senders` and `max_replication_slots`, so that a small cluster can grow without a restart.
 pub const LEAST: u32 = 10;
 
-/// Of these only a superuser takes the last: the agent's session, and those of two jobs.
+/// The connections reserved for superusers: the agent's session, and those of two jobs.
 pub const RESERVED: u32 = 3;
 
-/// `pg_basebackup` streams its WAL beside the data.
-const OF_A_COPY: u32 = 2;
+/// `pg_basebackup` streams WAL in addition to the data.
+const SENDERS_PER_CLONE: u32 = 2;
 
-/// The agent's session is a walsender where clients have taken all other places.
-const OF_THE_AGENT: u32 = 1;
+/// The agent connects as a WAL sender if clients have used all other connections.
+const SENDERS_FOR_AGENT: u32 = 1;
 
 fn count(of: usize) -> u32 {
     u32::try_from(of).unwrap_or(u32::MAX)
 }
 
-/// Slots of members, here or away, and those that are there whoever leads.
+/// The slots of present and absent members, and the permanent slots.
 fn known_slots(cluster: &Cluster) -> BTreeSet<SlotName> {
     let members = cluster.members.keys().map(NodeName::slot).chain(cluster.status.retain_slots.iter().cloned());
     members.chain(cluster.permanent_slots().into_keys().cloned()).collect()
 }
 
-/// Slots for the members and one more, and those that are there whoever leads.
+/// The number of slots for the members, one additional member, and the permanent slots.
 pub fn slots_of_members(cluster: &Cluster) -> u32 {
     count(known_slots(cluster).len()).saturating_add(1)
 }
 
-/// How many walsenders and slots the members need, with one member more, and a copy of it.
+/// How many WAL senders and slots the members need, including one additional member and its clone.
 pub fn needed(cluster: &Cluster) -> u32 {
-    slots_of_members(cluster).saturating_add(OF_A_COPY + OF_THE_AGENT)
+    slots_of_members(cluster).saturating_add(SENDERS_PER_CLONE + SENDERS_FOR_AGENT)
 }
 
-/// Members that stream from the primary `me` and have no place there.
+/// The members that should stream from a primary, but for which it has no slot or WAL sender.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct WithoutPlace {
-    /// They have no slot, and all are taken.
+    /// They have no slot, and none is free.
     pub slot: BTreeSet<NodeName>,
-    /// They run and no walsender serves them, and all are taken.
+    /// They are running without a WAL sender, and none is free.
     pub sender: BTreeSet<NodeName>,
 }
 
@@ -54,7 +53,7 @@ impl WithoutPlace {
         self.slot.contains(name) || self.sender.contains(name)
     }
 
-    /// Those of the primary `me`.
+    /// Determines them for the primary `me`.
     pub fn of(me: &NodeName, cluster: &Cluster, primary: &Primary, places: &Places) -> Self {
         let members = || streaming_from(cluster, me, me);
         let served = |member: &Member| {
@@ -75,13 +74,13 @@ impl WithoutPlace {
     }
 }
 
-/// Slots of a server that are no member's and not permanent.
-pub fn strangers<'a>(cluster: &Cluster, slots: &'a Slots) -> impl Iterator<Item = &'a SlotName> {
+/// The slots that neither belong to a member nor are permanent.
+pub fn undeclared<'a>(cluster: &Cluster, slots: &'a Slots) -> impl Iterator<Item = &'a SlotName> {
     let known = known_slots(cluster);
     slots.physical.keys().chain(slots.logical.keys()).filter(move |slot| !known.contains(*slot))
 }
 
-/// Slots that no session uses, and that no member waits for: what an operator may drop.
+/// Inactive slots that no present member needs, which an operator may drop.
 pub fn unused<'a>(cluster: &'a Cluster, slots: &'a Slots) -> impl Iterator<Item = &'a SlotName> {
     let members: BTreeSet<SlotName> = cluster.members.keys().map(NodeName::slot).collect();
     let idle = |(name, slot): (&'a SlotName, &Slot)| (!slot.active).then_some(name);

@@ -3,4 +3,5 @@
 pub mod capacity;
 pub mod hba;
 pub mod parameters;
+pub mod synchronous_commit;
 pub mod waldump;

@@ -1,7 +1,6 @@
-//! What `pg_waldump` (Postgres 15) tells of a stretch of WAL: the transactions that were committed in it, and what they
-//! changed.
+//! Parses the output of `pg_waldump` (PostgreSQL 15) into committed transactions and the relations that they changed.
 //!
-//! Lines of the resource managers Heap, Heap2 and Transaction are read; whatever else a line says is passed over.
+//! Only records of the resource managers Heap, Heap2 and Transaction are read.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,7 +8,7 @@ use std::fmt;
 use crate::types::lsn::Lsn;
 
 /// Transactions that are told one by one; of more only the sum is told.
-pub const TOLD: usize = 1000;
+pub const MAX_LISTED: usize = 1000;
 
 /// A file of a relation, as WAL names it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -56,7 +55,7 @@ pub struct Committed {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Tally {
     open: BTreeMap<u32, Changes>,
-    /// The first [`TOLD`] committed transactions, in the order of their commits.
+    /// The first [`MAX_LISTED`] committed transactions, in the order of their commits.
     pub committed: Vec<Committed>,
     /// How many were committed in all.
     pub count: u64,
@@ -107,7 +106,7 @@ impl Tally {
                     *self.changes.entry(relation).or_default() += rows;
                 }
                 self.count += 1;
-                if self.committed.len() < TOLD {
+                if self.committed.len() < MAX_LISTED {
                     let at = parts().next().unwrap_or_default().trim().to_owned();
                     self.committed.push(Committed { xid, at, changes });
                 }
@@ -147,7 +146,7 @@ mod tests {
     use super::*;
 
     /// Told by `pg_waldump` 15.13.
-    const TOLD_BY_POSTGRES: &str = "\
+    const MAX_LISTED_BY_POSTGRES: &str = "\
 rmgr: Heap        len (rec/tot):     54/   294, tx:        727, lsn: 0/01526188, prev 0/01526110, desc: INSERT off 6 flags 0x00, blkref #0: rel 1663/5/16384 blk 0 FPW
 rmgr: Transaction len (rec/tot):     34/    34, tx:        727, lsn: 0/01526388, prev 0/015262B0, desc: COMMIT 2026-11-25 18:57:49.627523 UTC
 rmgr: Heap        len (rec/tot):     69/    69, tx:        728, lsn: 0/015263B0, prev 0/01526388, desc: HOT_UPDATE off 1 xmax 728 flags 0x20 ; new off 7 xmax 0, blkref #0: rel 1663/5/16384 blk 0
@@ -171,7 +170,7 @@ rmgr: Heap        len (rec/tot):     61/    61, tx:        736, lsn: 0/0152A700,
     #[test]
     fn committed_transactions_are_told_with_what_they_changed() {
         let mut tally = Tally::default();
-        TOLD_BY_POSTGRES.lines().for_each(|line| tally.line(line));
+        MAX_LISTED_BY_POSTGRES.lines().for_each(|line| tally.line(line));
         let (t, u) = (Relation::parse("1663/5/16384").unwrap(), Relation::parse("1663/5/16391").unwrap());
         let told: Vec<_> = tally.committed.iter().map(|it| (it.xid, it.at.as_str(), it.changes.clone())).collect();
         assert_eq!(
@@ -197,7 +196,7 @@ rmgr: Heap        len (rec/tot):     61/    61, tx:        736, lsn: 0/0152A700,
                 "rmgr: Transaction len (rec/tot): 34/34, tx: {xid}, lsn: 0/1, prev 0/0, desc: COMMIT x"
             ));
         }
-        assert_eq!((tally.committed.len(), tally.count), (TOLD, 1500));
+        assert_eq!((tally.committed.len(), tally.count), (MAX_LISTED, 1500));
     }
 
     proptest! {

@@ -17,7 +17,7 @@
 //! more than the last one did is written only once Postgres waits, everywhere, and what was committed before has
 //! arrived. (The bound is that of Patroni's `quorum.py`, without counting the leader on both sides.)
 
-mod form;
+pub(crate) mod form;
 mod names;
 #[cfg(test)]
 mod tests;

@@ -1,4 +1,4 @@
-//! Names that reach znode paths, slot names and file names, checked once at the door.
+//! Validated identifiers: names of clusters, members, slots and replication connections, system identifiers and epochs.
 
 use std::fmt;
 use std::sync::Arc;

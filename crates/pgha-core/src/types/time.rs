@@ -1,7 +1,7 @@
-//! Monotonic time, as the core sees it: milliseconds of `CLOCK_BOOTTIME`.
+//! Monotonic time and durations, in milliseconds of `CLOCK_BOOTTIME`.
 //!
-//! `CLOCK_BOOTTIME` goes on while the machine is suspended; `CLOCK_MONOTONIC` does not (`clock_gettime(2)`), and
-//! a lease that stands still in a suspended guest would let two primaries meet.
+//! Unlike `CLOCK_MONOTONIC`, `CLOCK_BOOTTIME` advances while the machine is suspended (`clock_gettime(2)`). A lease
+//! that did not expire in a suspended guest would allow two primaries.
 
 use std::fmt;
 use std::ops::{Add, Sub};

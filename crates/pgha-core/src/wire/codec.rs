@@ -1,10 +1,10 @@
-//! The way all documents are read from and written to bytes, and scalars that peers spell in several ways.
+//! JSON helpers for all documents, including lenient parsing of the scalar formats that Patroni accepts.
 
 use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
-use super::WireError;
+use super::error::WireError;
 use crate::postgres::parameters::value::{Unit, parse_long};
 use crate::types::lsn::Lsn;
 use crate::types::time::Millis;

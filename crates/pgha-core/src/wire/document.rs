@@ -1,4 +1,4 @@
-//! What is known of a document beside what it says.
+//! A parsed znode with its version, and whether it was readable.
 
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;

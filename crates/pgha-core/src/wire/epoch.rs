@@ -1,8 +1,9 @@
-//! Znode `pgha/epoch`: which leadership this is.
+//! Znode `pgha/epoch`: a counter that increases with every new leader.
 
 use serde::{Deserialize, Serialize};
 
-use super::{WireError, codec};
+use super::codec;
+use super::error::WireError;
 use crate::types::name::{Epoch, NodeName};
 
 /// The newest leadership. Persistent; changed only together with `leader`.

@@ -1,4 +1,4 @@
-//! What is said about a document that cannot be read.
+//! The error for a znode or REST body that cannot be parsed.
 
 /// A document that cannot be read: which one, what it should have been, what is wrong with it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -1,9 +1,10 @@
-//! Znode `failover`: a change of leader that somebody asked for.
+//! Znode `failover`: a requested switchover or failover.
 
 use serde::{Deserialize, Serialize};
 
 use super::codec;
-use super::{IsoTime, ParseIsoTimeError, WireError};
+use super::error::WireError;
+use super::iso_time::{IsoTime, ParseIsoTimeError};
 use crate::types::name::NodeName;
 
 /// A change of leader that somebody asked for.

@@ -1,4 +1,4 @@
-//! Znode `failsafe`: the members that must answer a primary that has lost `ZooKeeper`.
+//! Znode `failsafe`: the members that a primary must reach while ZooKeeper is unreachable.
 
 use std::collections::BTreeMap;
 

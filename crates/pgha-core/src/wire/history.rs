@@ -1,4 +1,4 @@
-//! Znode `history`: every change of timeline, for people.
+//! Znode `history`: the list of timeline switches.
 
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};

@@ -1,4 +1,4 @@
-//! Times of the wall clock with their offset, as Python's `isoformat` prints them.
+//! Timestamps with a UTC offset, in the format of Python's `isoformat` that Patroni uses.
 
 use std::fmt;
 use std::str::FromStr;

@@ -1,4 +1,4 @@
-//! Znode `members/<name>`: what a member says of itself.
+//! Znode `members/<name>`: a member's addresses, state and tags.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +6,8 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Map, Value};
 
 use super::codec::{self, document};
-use super::{MemberRole, MemberState, MemberTags};
+use super::state::{MemberRole, MemberState};
+use super::tags::MemberTags;
 use crate::types::lsn::{Lsn, Timeline};
 use crate::types::name::{Epoch, StreamName};
 

@@ -1,4 +1,5 @@
-//! What `PATCH /config` does: Patroni's `patch_config`, which is RFC 7396 (JSON Merge Patch) but for one thing.
+//! The merge behind `PATCH /config`: Patroni's `patch_config`, which differs from RFC 7396 (JSON Merge Patch) in one
+//! case.
 
 use serde_json::{Map, Value};
 

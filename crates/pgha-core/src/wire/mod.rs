@@ -1,16 +1,16 @@
-//! Documents in ZooKeeper and bodies of REST calls, as Patroni writes them.
+//! The formats of znodes and REST bodies, which are compatible with Patroni's.
 //!
-//! | module | what it holds |
+//! | Module | Content |
 //! |---|---|
-//! | [`paths`] | where each znode lies |
-//! | [`plain`] | `leader` and `initialize`, which are text |
+//! | [`paths`] | the path of each znode |
+//! | [`plain`] | the text znodes `leader` and `initialize` |
 //! | [`member`], [`status`], [`sync`], [`failover`], [`history`], [`cluster_config`], [`failsafe`] | Patroni's JSON znodes |
-//! | [`epoch`] | pgha's own znode |
+//! | [`epoch`], [`timelines`] | pgha's additional znodes |
 //! | [`state`], [`tags`], [`iso_time`] | values that several documents share |
-//! | [`merge`] | what `PATCH /config` does |
-//! | [`rest`] | bodies of the REST interface |
+//! | [`merge`] | the merge behind `PATCH /config` |
+//! | [`rest`] | bodies of the REST API |
 //!
-//! Every `parse` is total: whatever stands in a znode, it gives the document or a [`WireError`].
+//! No `parse` panics: for any input it returns the document or a [`WireError`].
 
 mod codec;
 mod document;
@@ -33,7 +33,7 @@ pub mod sync;
 pub mod tags;
 pub mod timelines;
 
-pub use cluster_config::{ClusterConfig, ClusterSettings, Refused, SynchronousMode};
+pub use cluster_config::{ClusterConfig, ClusterSettings, PermanentSlot, Refused, SynchronousMode};
 pub use document::Document;
 pub use epoch::EpochRecord;
 pub use error::WireError;

@@ -1,4 +1,4 @@
-//! Where each znode of a cluster lies.
+//! The paths of a cluster's znodes.
 
 use std::fmt;
 

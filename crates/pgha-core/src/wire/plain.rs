@@ -1,8 +1,8 @@
-//! `leader` and `initialize`: znodes that hold text, not JSON.
+//! Znodes `leader` and `initialize`, which hold plain text instead of JSON.
 
 use serde::{Deserialize, Serialize};
 
-use super::WireError;
+use super::error::WireError;
 use crate::types::name::{NodeName, SystemId};
 
 /// Znode `leader`: the name of the member that leads.

@@ -1,4 +1,4 @@
-//! What a member says it is doing and what it says it is.
+//! A member's `state` and `role`, with Patroni's values.
 
 use std::fmt;
 

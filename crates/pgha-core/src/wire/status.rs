@@ -1,12 +1,12 @@
-//! Znode `status`: how far the leader has written.
+//! Znode `status`: the WAL and slot positions that the leader publishes with each lease renewal.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
-use super::WireError;
 use super::codec;
+use super::error::WireError;
 use crate::types::lsn::{Lsn, Timeline};
 use crate::types::name::{NodeName, SlotName};
 

@@ -1,11 +1,11 @@
-//! Znode `sync`: who may take over in synchronous mode.
+//! Znode `sync`: the synchronous standbys, which may be promoted in synchronous mode.
 
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::WireError;
 use super::codec;
+use super::error::WireError;
 use crate::types::name::NodeName;
 
 /// The members that may take over in synchronous mode.

@@ -1,10 +1,9 @@
-//! What a member may become, in Patroni's words.
+//! A member's tags as published in its znode, interpreted as Patroni does.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::codec;
-use crate::config::Tags;
 
 /// A member's tags; those that pgha does not know are kept.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -70,29 +69,12 @@ impl MemberTags {
     }
 }
 
-impl From<&Tags> for MemberTags {
-    fn from(tags: &Tags) -> Self {
-        let set = [
-            ("nofailover", tags.nofailover),
-            ("noloadbalance", tags.noloadbalance),
-            ("clonefrom", tags.clonefrom),
-            ("nosync", tags.nosync),
-            ("nostream", tags.nostream),
-        ];
-        let set = set.into_iter().filter(|(_, on)| *on).map(|(name, on)| (name.to_owned(), Value::Bool(on)));
-        let priorities = [("failover_priority", tags.failover_priority), ("sync_priority", tags.sync_priority)];
-        let priorities = priorities.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?.into())));
-        let relay = tags.replicatefrom.iter().map(|name| ("replicatefrom".to_owned(), name.as_str().into()));
-        let own = tags.own.iter().map(|(name, value)| (name.clone(), value.clone()));
-        Self(set.chain(priorities).chain(relay).chain(own).collect())
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::config::Tags;
 
     fn tags(value: Value) -> MemberTags {
         serde_json::from_value(value).unwrap()

@@ -1,4 +1,4 @@
-//! Patroni's own samples, byte for byte, and garbage for every parser.
+//! Tests of every parser against Patroni's own documents and against invalid input.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

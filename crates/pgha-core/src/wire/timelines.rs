@@ -1,7 +1,7 @@
-//! Znode `pgha/timelines`: what the znode `history` cannot say.
+//! Znode `pgha/timelines`: the current and reserved timeline IDs, which `history` cannot hold.
 //!
-//! `history` lists where the ancestors of the current timeline ended, not the timeline's own number. Postgres skips the
-//! number of a timeline that it finds in the archive (`findNewestTimeLine`), so the two need not follow on each other.
+//! `history` lists where the ancestors of the current timeline ended, but not the current ID. PostgreSQL skips IDs that
+//! it finds in the archive (`findNewestTimeLine`), so the IDs need not be consecutive.
 
 use std::collections::BTreeMap;
 

@@ -1,12 +1,12 @@
-//! Notes what a member is told in a turn, and what it asks for.
+//! Records the effects of an iteration, with their results, for the journal.
 
 use pgha_core::types::time::Instant;
 
-use super::Step;
+use super::format::Step;
 use crate::member::{Came, Effect, Member};
 use crate::promise::Promises;
 
-/// Stands between a member and its driver.
+/// Sits between a member and its driver, and records each step.
 #[derive(Debug, Default)]
 pub struct Recorder {
     steps: Vec<Step>,
@@ -16,7 +16,7 @@ impl Recorder {
     /// See [`Member::step`].
     pub fn step(&mut self, member: &mut Member, now: Instant, came: Came, promises: &mut Promises) -> Effect {
         if matches!(came, Came::Looked(_)) {
-            // What was seen stands in the line of the turn.
+            // The observation is in the iteration's own line.
             self.steps.clear();
             return member.step(now, came, promises);
         }
@@ -26,7 +26,7 @@ impl Recorder {
         effect
     }
 
-    /// The steps of the turn that is over.
+    /// Takes the steps of the completed iteration.
     pub fn take(&mut self) -> Vec<Step> {
         std::mem::take(&mut self.steps)
     }

@@ -1,12 +1,19 @@
-//! The format: nothing is lost, and what is torn or tampered with is told apart.
+//! Tests that the journal preserves every field, and detects incomplete or corrupt lines.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use jiff::Timestamp;
+use pgha_core::decide::action::{Action, Write};
+use pgha_core::decide::{Memory, Settings};
+use pgha_core::observation::{Dcs, Observation, Postgres, Role};
+use pgha_core::types::lsn::Lsn;
+use pgha_core::types::time::{Instant, Millis};
+
 use super::*;
-use crate::member::{Look, Member as Stepped};
+use crate::member::{Came, Effect, Look, Member as Stepped};
 use crate::promise::Promises;
-use crate::snapshot::Stored;
+use crate::snapshot::{Snapshot, Stored};
 use crate::transaction::{Step as Change, Transaction};
 use pgha_core::decide::rejoin_method::RejoinStep;
 use pgha_core::decide::{

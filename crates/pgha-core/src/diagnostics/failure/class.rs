@@ -1,30 +1,32 @@
-//! The kind of a failure, by what the programs of Postgres 15 say.
+//! Classifies the error messages of PostgreSQL 15 and its programs.
 //!
-//! They say it in English: the agent runs them in the locale C, and Postgres itself with `lc_messages = C` unless somebody
-//! has set another. `pg_rewind` and `pg_basebackup` print no SQLSTATE, and many errors of a start have none but XX000.
+//! The messages are in English: the agent runs the programs in the C locale, and the server with `lc_messages = C`
+//! unless an operator has changed it. SQLSTATEs do not help: `pg_rewind` and `pg_basebackup` print none, and many
+//! startup errors have only XX000.
 
 use serde::{Deserialize, Serialize};
 
-/// What kind of failure it is.
+/// The class of a failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Class {
-    /// The source does not answer, or takes no connections for now because it starts or stops.
+    /// The source does not respond, or refuses connections while it starts or stops.
     Unreachable,
-    /// The source lives and has no place for another connection.
+    /// The source has no free connection.
     Crowded,
-    /// The source lives and declines: login, `pg_hba.conf`, TLS, rights. Or the archive does not give the WAL that a rewind needs.
+    /// The source rejects the login, because of `pg_hba.conf`, TLS or privileges; or the archive does not return the
+    /// WAL that a rewind needs.
     Refused,
-    /// The local data is damaged, or its history has parted from the source's.
+    /// The local data is damaged, or has diverged from the source.
     Data,
-    /// Something on this host, or in its settings, is missing or used up. No rewind and no copy mends it.
+    /// Something on this host or in its configuration is missing or exhausted. A rewind or clone would not help.
     Environment,
-    /// None of these, or not known: the action was given up, or its time was over.
+    /// Any other or unknown cause, including a canceled job and a timeout.
     #[default]
     Other,
 }
 
-/// Of a server that starts or stops, and of one that has gone.
+/// Errors about a server that is starting, stopping or unreachable.
 const AWAY: &[&str] = &[
     "the database system is starting up",
     "the database system is shutting down",
@@ -158,11 +160,11 @@ const DATA: &[&str] = &[
     "startup process was terminated by signal",
 ];
 
-/// The kind that these words tell of; `None` where they do not.
+/// The class that this error message indicates, if any.
 pub fn of_words(words: &str) -> Option<Class> {
     let says = |signs: &[&str]| signs.iter().any(|sign| words.contains(sign));
     if says(UNARCHIVED) && !says(ENVIRONMENT) {
-        // Whatever else is said is said of the archive, or follows from that.
+        // Any other error is about the archive, or a consequence of that.
         Some(Class::Refused)
     } else if says(CROWDED) {
         Some(Class::Crowded)
@@ -173,7 +175,7 @@ pub fn of_words(words: &str) -> Option<Class> {
     } else if is_connection(words) {
         Some(Class::Unreachable)
     } else if says(ENVIRONMENT) {
-        // Also where it shows in a file of the data directory.
+        // Even if the message names a file in the data directory.
         Some(Class::Environment)
     } else if says(DATA) {
         Some(Class::Data)
@@ -182,7 +184,7 @@ pub fn of_words(words: &str) -> Option<Class> {
     }
 }
 
-/// `libpq` could not connect: what follows is the network's word, or the server's.
+/// Whether libpq failed to connect. The rest of the message comes from the network or the server.
 fn is_connection(words: &str) -> bool {
     words.contains("connection to server")
 }

@@ -1,4 +1,4 @@
-//! The log as Postgres' collector writes it for programs, brought into the form that it has for people.
+//! Converts `csvlog` and `jsonlog` files to the plain log format.
 
 use serde::Deserialize;
 

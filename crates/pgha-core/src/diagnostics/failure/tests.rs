@@ -1,6 +1,6 @@
-//! The classes and the words, by what the programs of PostgreSQL 15.18 really printed.
+//! Tests of error extraction and classification, on real output of PostgreSQL 15.18.
 
-use super::message::of_server;
+use super::message::server_error;
 use super::*;
 
 /// What a start left in the log; the class; and what a person is told.
@@ -414,7 +414,7 @@ fn a_prefix_of_any_form_is_understood() {
              {postmaster}LOG:  startup process (PID 7) exited with exit code 1\n\
              {postmaster}LOG:  terminating any other active server processes\n"
         );
-        let why = of_server(&log).unwrap_or_default();
+        let why = server_error(&log).unwrap_or_default();
         assert!(why.starts_with("FATAL: directory \"/x\" does not exist (HINT"), "{startup}: {why}");
     }
 }

@@ -19,11 +19,11 @@ pub(super) fn exhausted(me: &NodeName, cluster: &Cluster, primary: &Primary, has
     if !without.sender.is_empty() {
         found.push(Finding::WalsendersTaken { places: has.senders, members: join_names(&without.sender) });
     }
-    let strangers: BTreeSet<&SlotName> = capacity::strangers(cluster, &primary.slots).collect();
-    let left = has.slots.saturating_sub(u32::try_from(strangers.len()).unwrap_or(u32::MAX));
+    let undeclared: BTreeSet<&SlotName> = capacity::undeclared(cluster, &primary.slots).collect();
+    let left = has.slots.saturating_sub(u32::try_from(undeclared.len()).unwrap_or(u32::MAX));
     let needed = capacity::slots_of_members(cluster);
-    if left < needed && !strangers.is_empty() {
-        found.push(Finding::SlotsCrowded { slots: join_names(strangers), left, needed });
+    if left < needed && !undeclared.is_empty() {
+        found.push(Finding::SlotsCrowded { slots: join_names(undeclared), left, needed });
     }
     found
 }

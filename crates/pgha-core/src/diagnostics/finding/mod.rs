@@ -13,6 +13,7 @@ mod parameters;
 mod replication;
 mod slots;
 mod table;
+mod view;
 mod zookeeper;
 
 pub use detect::findings;

@@ -2,8 +2,9 @@
 
 use super::table::Finding;
 use crate::decide::Memory;
-use crate::diagnostics::overrides::{Episode, Origin, weakness};
-use crate::observation::{Dcs, Observation};
+use crate::diagnostics::overrides::Override;
+use crate::observation::{Dcs, Observation, Origin};
+use crate::postgres::parameters::risks::weakness;
 
 pub(super) fn check(memory: &Memory, observation: &Observation) -> impl Iterator<Item = Finding> {
     let synchronous = match &observation.dcs {
@@ -49,7 +50,7 @@ fn cost_until_restart(setting: &str, value: &str) -> &'static str {
 }
 
 /// The consequence of an override that has ended.
-fn cost(setting: &str, episode: &Episode) -> String {
+fn cost(setting: &str, episode: &Override) -> String {
     let (Some(from), Some(to)) = (episode.from, episode.to) else { return String::new() };
     match setting {
         "synchronous_standby_names" => format!(": commits between {from} and {to} may not have waited for a standby"),

@@ -5,8 +5,7 @@
 
 use std::fmt;
 
-use crate::diagnostics::overrides::Origin;
-use crate::observation::Disk;
+use crate::observation::{Disk, Origin};
 use crate::types::lsn::{Lsn, Timeline};
 use crate::types::name::{NodeName, SlotName};
 use crate::types::time::Millis;

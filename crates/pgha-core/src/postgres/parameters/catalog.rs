@@ -1,4 +1,4 @@
-//! Every setting that a Postgres knows, and the check of one against it.
+//! The catalog of a server's parameters, which validates a name and value against `pg_settings`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

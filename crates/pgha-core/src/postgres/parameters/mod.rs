@@ -1,17 +1,19 @@
-//! What Postgres takes in `postgresql.conf`: names, types, ranges, units; and what it refuses, said before it is stored.
+//! Validates parameters of `postgresql.conf` before they are stored, and defines pgha's defaults.
 //!
-//! | module | what it is |
+//! | Item | Purpose |
 //! |---|---|
-//! | [`Catalog`] | every setting that a server knows, from its `pg_settings`, or as PostgreSQL 15 has them |
-//! | [`value`] | the text of a value, read as Postgres reads it |
+//! | [`Catalog`] | every parameter, from a server's `pg_settings` or built in for PostgreSQL 15 |
+//! | [`value`] | parses a value as PostgreSQL does |
 //! | [`defaults`] | where pgha's defaults differ from PostgreSQL's, and why |
-//! | [`owned`] | settings that pgha makes itself, each with the reason |
-//! | [`start`] | what only a start of Postgres would find: settings that do not fit together, missing libraries |
+//! | [`owned`] | the parameters that pgha manages |
+//! | [`risks`] | valid values that deserve a warning |
+//! | [`start`] | problems that only a start would reveal, such as conflicting values or missing libraries |
 
 mod catalog;
 pub mod defaults;
 mod owned;
 mod refusal;
+pub mod risks;
 pub mod start;
 pub mod value;
 

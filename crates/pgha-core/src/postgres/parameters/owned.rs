@@ -1,6 +1,6 @@
-//! Settings that follow from the cluster's state: pgha makes them, and nobody else may.
+//! The parameters that pgha manages and users may not set.
 
-/// Postgres settings that follow from the cluster's state and that nobody else may set.
+/// The parameters that pgha derives from the cluster's state, and users may not set.
 pub const OWNED_PARAMETERS: &[&str] = &[
     "archive_cleanup_command",
     "archive_command",
@@ -34,7 +34,7 @@ pub const OWNED_PARAMETERS: &[&str] = &[
     "wal_log_hints",
 ];
 
-/// Why nobody else may set this one; `None`: everybody may. The name is compared without regard to case.
+/// Why users may not set this parameter; `None` if they may. The name is case-insensitive.
 pub fn owned(name: &str) -> Option<&'static str> {
     let name = name.to_ascii_lowercase();
     if !OWNED_PARAMETERS.contains(&name.as_str()) {

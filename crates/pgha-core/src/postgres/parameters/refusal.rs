@@ -1,29 +1,29 @@
-//! Why a setting is refused, in words for the person who asked for it.
+//! The errors for an invalid parameter name or value.
 
-use super::value::{NoNumber, Unit};
+use super::value::{NumberError, Unit};
 
-/// Why a setting is refused. Its words follow the setting's name.
+/// Why a parameter is rejected. The message follows the parameter's name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// Postgres has no such setting.
+    /// PostgreSQL has no such parameter.
     #[error("unknown parameter{}", did_you_mean(nearest.as_deref()))]
     Unknown {
         /// The one that was probably meant.
         nearest: Option<String>,
     },
-    /// No setting can have this name in a file.
+    /// The name is not valid in a configuration file.
     #[error("invalid parameter name: expected letters, digits and `_`, with at most one dot")]
     Name,
     /// It is not a parameter at all.
     #[error("a directive of postgresql.conf, not a parameter")]
     Directive,
-    /// pgha sets it.
+    /// pgha manages it.
     #[error("managed by pgha: {0}")]
     Owned(&'static str),
-    /// Nobody can set it.
+    /// It is read-only.
     #[error("this parameter is read-only")]
     Internal,
-    /// A text of C cannot hold this character.
+    /// The value contains NUL, which a C string cannot hold.
     #[error("a value cannot contain a NUL character")]
     Nul,
     /// Not a boolean.
@@ -37,20 +37,20 @@ pub enum Refusal {
     Number {
         /// The value.
         text: String,
-        /// Whether it has no fraction.
+        /// Whether an integer is expected.
         whole: bool,
-        /// In what it is counted.
+        /// The parameter's unit.
         unit: Option<Unit>,
     },
-    /// A number with something behind it that is no unit.
+    /// A number with an invalid unit.
     #[error("`{text}` has an invalid unit: expected {}", unit.map_or("none", Unit::names))]
     Unit {
         /// The value.
         text: String,
-        /// In what it is counted.
+        /// The parameter's unit.
         unit: Option<Unit>,
     },
-    /// A number that is beyond any range.
+    /// A number that overflows.
     #[error("`{text}` is too large for a 32-bit integer")]
     TooLarge {
         /// The value.
@@ -61,48 +61,48 @@ pub enum Refusal {
     Range {
         /// The value.
         text: String,
-        /// The least.
+        /// The minimum.
         min: String,
-        /// The greatest.
+        /// The maximum.
         max: String,
     },
-    /// A word that is not one of an enum's.
+    /// An invalid value of an enum.
     #[error("`{text}` is not a valid value: expected {}", list(words))]
     Word {
         /// The value.
         text: String,
-        /// The words.
+        /// The valid values.
         words: Vec<String>,
     },
-    /// It does not fit what else is set, or this host.
+    /// It conflicts with other parameters or with this host.
     #[error("{0}")]
     Start(String),
-    /// What Postgres itself says of it.
+    /// An error from PostgreSQL itself.
     #[error("PostgreSQL reports: {0}")]
     Postgres(String),
 }
 
 impl Refusal {
-    /// Whether it is the name that is wrong, not the value.
+    /// Whether the name is wrong, rather than the value.
     pub fn is_of_name(&self) -> bool {
         matches!(self, Self::Unknown { .. } | Self::Name | Self::Directive | Self::Owned(_) | Self::Internal)
     }
 
-    /// Whether it holds for every version of Postgres.
+    /// Whether it applies to every PostgreSQL version.
     pub fn is_certain(&self) -> bool {
         matches!(self, Self::Name | Self::Directive | Self::Owned(_) | Self::Nul)
     }
 
-    pub(super) fn number(error: NoNumber, text: String, whole: bool, unit: Option<Unit>) -> Self {
+    pub(super) fn number(error: NumberError, text: String, whole: bool, unit: Option<Unit>) -> Self {
         match error {
-            NoNumber::Malformed => Self::Number { text, whole, unit },
-            NoNumber::Unit => Self::Unit { text, unit },
-            NoNumber::TooLarge => Self::TooLarge { text },
+            NumberError::Malformed => Self::Number { text, whole, unit },
+            NumberError::Unit => Self::Unit { text, unit },
+            NumberError::TooLarge => Self::TooLarge { text },
         }
     }
 }
 
-/// The end of a sentence about a name that is not known.
+/// The suggestion that ends a message about an unknown name.
 pub(crate) fn did_you_mean(nearest: Option<&str>) -> String {
     nearest.map_or_else(String::new, |name| format!("; did you mean `{name}`?"))
 }

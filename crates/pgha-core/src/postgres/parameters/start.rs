@@ -1,37 +1,37 @@
-//! What only a start of Postgres would find: settings that do not fit together, or not this host.
+//! Detects parameter values that would prevent PostgreSQL from starting, together or on this host.
 //!
-//! The rules are those of `PostmasterMain`, `ReadControlFile` and `load_libraries` in PostgreSQL 15. A reload does not check
-//! them, so that a wrong setting lies in wait until the next restart.
+//! The rules follow `PostmasterMain`, `ReadControlFile` and `load_libraries` in PostgreSQL 15. A reload does not check
+//! them, so a wrong value would go unnoticed until the next restart.
 
 use std::collections::BTreeMap;
 
 use super::value::parse_bool;
 use super::{Catalog, Refusal};
 
-/// A setting with which Postgres would not start.
+/// A parameter with which PostgreSQL would not start.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Misfit {
-    /// The setting that is to blame.
+    /// The responsible parameter.
     pub name: String,
-    /// Why.
+    /// Why the start would fail.
     pub refusal: Refusal,
-    /// The value that does less harm; `None`: that which Postgres has by itself.
+    /// The value to use instead; `None` for PostgreSQL's default.
     pub instead: Option<String>,
 }
 
-/// What a start needs of the host that it happens on.
+/// What a start requires of the host.
 pub trait Host {
-    /// Whether Postgres finds this library.
+    /// Whether PostgreSQL can find this library.
     fn has_library(&self, name: &str) -> bool;
-    /// Whether there is this file; a relative one is in the data directory.
+    /// Whether this file exists. A relative path is in the data directory.
     fn has_file(&self, path: &str) -> bool;
-    /// Whether Postgres can write to this directory, or make it.
+    /// Whether PostgreSQL can create or write to this directory.
     fn can_log_to(&self, directory: &str) -> bool;
-    /// Whether Postgres can give its socket to this group.
+    /// Whether PostgreSQL can assign its socket to this group.
     fn can_share_with(&self, group: &str) -> bool;
 }
 
-/// A host of which nothing is known counts as one that has everything.
+/// A host that cannot be inspected, and is assumed to meet every requirement.
 #[derive(Debug, Clone, Copy)]
 pub struct UnknownHost;
 
@@ -53,7 +53,7 @@ impl Host for UnknownHost {
     }
 }
 
-/// The values that Postgres 15 has where no file says otherwise.
+/// The built-in defaults of PostgreSQL 15.
 const BOOT: [(&str, i32); 7] = [
     ("max_connections", 100),
     ("superuser_reserved_connections", 3),
@@ -64,17 +64,17 @@ const BOOT: [(&str, i32); 7] = [
     ("min_wal_size", 80),
 ];
 
-/// Postgres has places for no more processes (`MAX_BACKENDS`).
+/// PostgreSQL's limit on the number of processes (`MAX_BACKENDS`).
 const MAX_BACKENDS: i64 = 0x3_FFFF;
 
-/// Megabytes of a WAL segment: `initdb` makes no other ones unless it is told to.
+/// The default size of a WAL segment, in megabytes.
 const WAL_SEGMENT: i64 = 16;
 
-/// The owner's right to write to the socket, which is all that counts there.
+/// The owner's write permission, the only one that the agent needs on the socket.
 const OWNER_WRITES: i32 = 0o200;
 
-/// Everything with which a member would not start, or could not be one. `settings` are all that its files would hold, under
-/// names in lower case; what [`Catalog::check`] refuses is not looked at.
+/// Every parameter that would prevent a start or replication. `settings` is the complete configuration, with lower-case
+/// names. Values that [`Catalog::check`] rejects are ignored.
 pub fn misfits(catalog: &Catalog, settings: &BTreeMap<String, String>, host: &impl Host) -> Vec<Misfit> {
     let number = |name: &str| {
         let given = settings.get(name).and_then(|text| catalog.integer(name, text));
@@ -86,7 +86,7 @@ pub fn misfits(catalog: &Catalog, settings: &BTreeMap<String, String>, host: &im
     let mut misfit = |name: &str, instead, why: String| {
         misfits.push(Misfit { name: name.to_owned(), refusal: Refusal::Start(why), instead });
     };
-    // Of several settings the one is to blame that somebody has set.
+    // Of several conflicting parameters, one that is set explicitly is reported.
     let is_set = |name: &&&str| settings.contains_key(**name);
     let connections = number("max_connections");
     let reserved = number("superuser_reserved_connections");
@@ -129,7 +129,7 @@ pub fn misfits(catalog: &Catalog, settings: &BTreeMap<String, String>, host: &im
         misfit("ssl_min_protocol_version", None, why);
     }
     let libraries = libraries(text(LIBRARIES));
-    // Where else Postgres looks is not known here.
+    // With a custom search path, a library may be somewhere that is not checked.
     if !settings.contains_key("dynamic_library_path") {
         let (there, missing): (Vec<&str>, Vec<&str>) =
             libraries.iter().map(String::as_str).partition(|name| host.has_library(name));
@@ -171,7 +171,7 @@ fn tls(version: &str) -> Option<u8> {
         .and_then(|place| u8::try_from(place).ok())
 }
 
-/// The files that encrypted connections need. One that no setting names is in the data directory.
+/// The files that TLS needs. The default ones are in the data directory.
 fn certificates(settings: &BTreeMap<String, String>) -> impl Iterator<Item = &str> {
     let needed = [
         ("ssl_cert_file", Some("server.crt")),
@@ -183,7 +183,7 @@ fn certificates(settings: &BTreeMap<String, String>) -> impl Iterator<Item = &st
     needed.into_iter().filter_map(file).filter(|file| !file.is_empty())
 }
 
-/// The setting that is a list of libraries.
+/// The parameter that lists the preloaded libraries.
 pub const LIBRARIES: &str = "shared_preload_libraries";
 
 /// The names in a list of libraries (`SplitDirectoriesString`): separated by commas, quoted where need be.

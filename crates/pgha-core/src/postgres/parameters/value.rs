@@ -1,4 +1,4 @@
-//! Reads the text of a setting as Postgres reads it: booleans, whole numbers, fractions, units.
+//! Parses a parameter value as PostgreSQL does: booleans, integers, floating-point numbers and units.
 //!
 //! The rules are those of `guc.c` (`parse_int`, `parse_real`, `convert_to_base_unit`) and `bool.c` (`parse_bool_with_len`)
 //! of Postgres 15. Patroni's `parse_int` follows the same ones for its own settings.
@@ -81,7 +81,7 @@ impl Unit {
 
 /// Why a text is no number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum NoNumber {
+pub enum NumberError {
     /// It is not written like one.
     Malformed,
     /// Its unit is not one of those that fit.
@@ -104,28 +104,28 @@ pub fn parse_bool(text: &str) -> Option<bool> {
 }
 
 /// A whole number, counted in `unit`: decimal, `0x…` or octal `0…`; a fraction is rounded.
-pub fn parse_int(text: &str, unit: Option<Unit>) -> Result<i32, NoNumber> {
+pub fn parse_int(text: &str, unit: Option<Unit>) -> Result<i32, NumberError> {
     let number = number_with_unit(text, unit, Begin::Whole)?.round_ties_even();
     if number < f64::from(i32::MIN) || number > f64::from(i32::MAX) {
-        return Err(NoNumber::TooLarge);
+        return Err(NumberError::TooLarge);
     }
     #[expect(clippy::cast_possible_truncation, reason = "it is whole and in range")]
     Ok(number as i32)
 }
 
 /// A number with a fraction, counted in `unit`.
-pub fn parse_real(text: &str, unit: Option<Unit>) -> Result<f64, NoNumber> {
+pub fn parse_real(text: &str, unit: Option<Unit>) -> Result<f64, NumberError> {
     number_with_unit(text, unit, Begin::Real)
 }
 
 /// A whole number of any size, counted in `unit`: Patroni's own settings have no limit of 32 bits.
-pub fn parse_long(text: &str, unit: Option<Unit>) -> Result<i64, NoNumber> {
+pub fn parse_long(text: &str, unit: Option<Unit>) -> Result<i64, NumberError> {
     // Patroni cuts blanks off first; Postgres allows them only where `strtol` skips them.
     let number = number_with_unit(text.trim(), unit, Begin::Whole)?.round_ties_even();
     #[expect(clippy::cast_precision_loss, reason = "only the bounds are compared")]
     let in_range = number >= i64::MIN as f64 && number < i64::MAX as f64;
     #[expect(clippy::cast_possible_truncation, reason = "it is whole and in range")]
-    in_range.then_some(number as i64).ok_or(NoNumber::TooLarge)
+    in_range.then_some(number as i64).ok_or(NumberError::TooLarge)
 }
 
 /// How a number is read at first.
@@ -137,7 +137,7 @@ enum Begin {
     Real,
 }
 
-fn number_with_unit(text: &str, unit: Option<Unit>, begin: Begin) -> Result<f64, NoNumber> {
+fn number_with_unit(text: &str, unit: Option<Unit>, begin: Begin) -> Result<f64, NumberError> {
     let whole = match begin {
         Begin::Whole => strtol(text),
         Begin::Real => None,
@@ -146,15 +146,15 @@ fn number_with_unit(text: &str, unit: Option<Unit>, begin: Begin) -> Result<f64,
     let again = begin == Begin::Real || stopped_at.starts_with(['.', 'e', 'E']) || matches!(whole, Some((None, _)));
     let (number, rest) = match whole {
         Some((Some(number), rest)) if !again => (number, rest),
-        _ if again => strtod(text).ok_or(NoNumber::Malformed)?,
-        _ => return Err(NoNumber::Malformed),
+        _ if again => strtod(text).ok_or(NumberError::Malformed)?,
+        _ => return Err(NumberError::Malformed),
     };
     let rest = rest.trim_start_matches(is_space);
     if rest.is_empty() {
         return Ok(number);
     }
-    let unit = unit.ok_or(NoNumber::Malformed)?;
-    unit.convert(number, rest.trim_end_matches(is_space)).ok_or(NoNumber::Unit)
+    let unit = unit.ok_or(NumberError::Malformed)?;
+    unit.convert(number, rest.trim_end_matches(is_space)).ok_or(NumberError::Unit)
 }
 
 /// C's `isspace`.
@@ -300,17 +300,17 @@ mod tests {
             ("-1", None, Ok(-1)),
             ("8 MB ", Some(KB), Ok(8192)),
             ("0.1GB", Some(KB), Ok(102 << 10)),
-            ("99999999999", None, Err(NoNumber::TooLarge)),
-            ("99999999999999999999", None, Err(NoNumber::TooLarge)),
-            ("inf", None, Err(NoNumber::Malformed)),
-            ("1e999", None, Err(NoNumber::Malformed)),
-            ("", None, Err(NoNumber::Malformed)),
-            (" .5", None, Err(NoNumber::Malformed)),
-            ("08", None, Err(NoNumber::Malformed)),
-            ("5MB", None, Err(NoNumber::Malformed)),
-            ("8mb", Some(KB), Err(NoNumber::Unit)),
-            ("8s", Some(KB), Err(NoNumber::Unit)),
-            ("8 MB x", Some(KB), Err(NoNumber::Unit)),
+            ("99999999999", None, Err(NumberError::TooLarge)),
+            ("99999999999999999999", None, Err(NumberError::TooLarge)),
+            ("inf", None, Err(NumberError::Malformed)),
+            ("1e999", None, Err(NumberError::Malformed)),
+            ("", None, Err(NumberError::Malformed)),
+            (" .5", None, Err(NumberError::Malformed)),
+            ("08", None, Err(NumberError::Malformed)),
+            ("5MB", None, Err(NumberError::Malformed)),
+            ("8mb", Some(KB), Err(NumberError::Unit)),
+            ("8s", Some(KB), Err(NumberError::Unit)),
+            ("8 MB x", Some(KB), Err(NumberError::Unit)),
         ] {
             assert_eq!(parse_int(text, unit), expected, "{text:?}");
         }
@@ -325,9 +325,9 @@ mod tests {
             ("1.1", Ok(1.1)),
             ("0x1p2", Ok(4.0)),
             ("0x.8", Ok(0.5)),
-            ("1e", Err(NoNumber::Malformed)),
-            ("nan", Err(NoNumber::Malformed)),
-            ("1e-400", Err(NoNumber::Malformed)),
+            ("1e", Err(NumberError::Malformed)),
+            ("nan", Err(NumberError::Malformed)),
+            ("1e-400", Err(NumberError::Malformed)),
             ("Infinity", Ok(f64::INFINITY)),
         ] {
             assert_eq!(parse_real(text, None), expected, "{text:?}");

@@ -1,19 +1,17 @@
-//! Reads the cluster's settings key by key, as Patroni reads them, and notes what cannot be used.
+//! Parses the cluster settings key by key, as Patroni does, and collects the invalid ones.
 
 use std::collections::BTreeSet;
 
 use serde_json::{Map, Value};
 
+use super::permanent_slot::PermanentSlot;
 use super::refused::Refused;
-use super::settings::{ClusterSettings, PARAMETERS, SynchronousMode, synchronous_mode};
+use super::settings::{ClusterSettings, PARAMETERS, SYNCHRONOUS_MODE, SynchronousMode, synchronous_mode};
 use crate::diagnostics::suggestion::nearest;
-use crate::observation::PermanentSlot;
 use crate::postgres::parameters::did_you_mean;
 use crate::postgres::parameters::value::Unit;
 use crate::types::name::SlotName;
 use crate::wire::codec::{long, milliseconds, scalar_text, seconds, truth, truthy};
-
-pub(super) const SYNCHRONOUS_MODE: &str = "synchronous_mode";
 
 /// They tell `patronictl` what to expect; pgha's own timings are in `agent.toml`.
 pub(super) const FOR_PATRONICTL: [&str; 3] = ["ttl", "loop_wait", "retry_timeout"];

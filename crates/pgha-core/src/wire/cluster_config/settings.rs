@@ -1,17 +1,19 @@
-//! Cluster-wide settings, understood.
+//! The cluster settings as typed values, with their defaults.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 
-use crate::observation::PermanentSlot;
+use super::permanent_slot::PermanentSlot;
 use crate::types::name::SlotName;
 use crate::types::time::Millis;
 use crate::wire::codec::truth;
 
 /// Under this, each key is a setting of `postgresql.conf`.
 pub(super) const PARAMETERS: &str = "postgresql.parameters.";
+
+pub(super) const SYNCHRONOUS_MODE: &str = "synchronous_mode";
 
 /// Whether commits wait for standbys, and which.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

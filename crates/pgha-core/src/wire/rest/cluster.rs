@@ -1,4 +1,4 @@
-//! `GET /cluster`: the whole cluster as one member sees it.
+//! `GET /cluster`: all members with their roles and lag.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,12 +10,14 @@ use serde_json::{Map, Value};
 
 use crate::types::lsn::{Lsn, Timeline};
 use crate::types::name::{ClusterName, NodeName};
+use crate::wire::cluster_config::{ClusterSettings, SynchronousMode};
 use crate::wire::codec::{self, document};
+use crate::wire::failover::{FailoverRequest, Refusal};
 use crate::wire::member::host_and_port;
-use crate::wire::{
-    ClusterSettings, FailoverRequest, Member, MemberTags, Refusal, ScheduledRestart, Status, SyncRecord,
-    SynchronousMode, ValueChange,
-};
+use crate::wire::member::{Member, ScheduledRestart, ValueChange};
+use crate::wire::status::Status;
+use crate::wire::sync::SyncRecord;
+use crate::wire::tags::MemberTags;
 
 /// The whole cluster as one member sees it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,4 +1,4 @@
-//! `GET /pgha/discarded`: what a member had written and the cluster had not, when it came back.
+//! `GET /pgha/discarded`: the transactions that were discarded when a former primary rejoined.
 
 use std::collections::BTreeMap;
 

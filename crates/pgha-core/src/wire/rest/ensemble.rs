@@ -1,4 +1,4 @@
-//! ZooKeeper's servers in `GET /pgha`, as one member sees them.
+//! The state of the ZooKeeper servers in `GET /pgha`.
 
 use serde::{Deserialize, Serialize};
 

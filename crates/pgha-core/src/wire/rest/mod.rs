@@ -1,4 +1,4 @@
-//! Bodies of the REST interface.
+//! The request and response bodies of the REST API.
 //!
 //! `GET /patroni` is [`PatroniStatus`], `GET /cluster` is [`ClusterView`], `GET /pgha` is [`PghaStatus`],
 //! `GET /pgha/discarded` is [`DiscardedList`], `GET /history` is [`History`](super::History), `GET /config` is

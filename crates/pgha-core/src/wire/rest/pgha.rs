@@ -1,18 +1,16 @@
-//! `GET /pgha`: why a member is what it is.
+//! `GET /pgha`: a member's current reason, lease and findings.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::diagnostics::finding::Finding;
+use super::ensemble::EnsembleView;
 use crate::lease::renewal::RenewalId;
 use crate::types::lsn::{Lsn, Timeline};
 use crate::types::name::{Epoch, NodeName};
-use crate::wire::IsoTime;
 use crate::wire::codec::document;
-use crate::wire::rest::EnsembleView;
+use crate::wire::iso_time::IsoTime;
 
 /// Why a member is what it is: what its last decision was, and on what ground it leads if it does.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -114,18 +112,6 @@ pub struct FindingView {
     pub advice: String,
     /// Since when it has been so.
     pub since: IsoTime,
-}
-
-impl FindingView {
-    /// For a finding that began then.
-    pub fn new(finding: &Finding, since: Timestamp) -> Self {
-        Self {
-            code: finding.code().to_owned(),
-            text: finding.to_string(),
-            advice: finding.advice().to_owned(),
-            since: IsoTime::utc(since),
-        }
-    }
 }
 
 document!(PghaStatus, "the body of /pgha", "a JSON object with `name` and `reason`");

@@ -1,4 +1,4 @@
-//! What is asked for: bodies of the calls that change something.
+//! The request bodies for switchover, restart, witness and failsafe calls.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +10,8 @@ use crate::postgres::parameters::did_you_mean;
 use crate::types::lsn::Lsn;
 use crate::types::name::{Epoch, NodeName};
 use crate::types::time::Millis;
-use crate::wire::WireError;
 use crate::wire::codec::{self, document};
+use crate::wire::error::WireError;
 
 /// `POST /switchover` and `POST /failover`.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

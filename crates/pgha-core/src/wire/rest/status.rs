@@ -1,4 +1,4 @@
-//! `GET /patroni`: what a member says of itself.
+//! `GET /patroni`: a member's state, role and WAL position.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,9 @@ use serde_json::{Map, Value};
 use crate::types::lsn::{Lsn, Timeline};
 use crate::types::name::SystemId;
 use crate::wire::codec::{self, document};
-use crate::wire::{MemberRole, MemberState, MemberTags, ScheduledRestart, ValueChange};
+use crate::wire::member::{ScheduledRestart, ValueChange};
+use crate::wire::state::{MemberRole, MemberState};
+use crate::wire::tags::MemberTags;
 
 /// What a member says of itself, to its peers too. Keys that are false or unknown are left out.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,19 +1,21 @@
-//! What a Postgres that runs has said of its walreceiver and its archive command: why they fail.
+//! Finds the errors of the WAL receiver and the archive command in the server log.
 
-use super::{SEVERITIES, entries, of_program, split, told};
-use crate::diagnostics::failure::{Class, Failure, of_words};
+use super::log_entry::{SEVERITIES, describe, entries, split};
+use super::program::program_error;
+use crate::diagnostics::failure::cause::Failure;
+use crate::diagnostics::failure::class::{Class, of_words};
 
-/// Why a walreceiver has ended.
+/// Why a WAL receiver exited.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Complaint {
-    /// What `log_line_prefix` has put before it, a time and a process as a rule: tells a new complaint from an old one.
+pub struct WalReceiverError {
+    /// The `log_line_prefix`, usually a time and a PID, which distinguishes a new error from an old one.
     pub prefix: String,
-    /// Its words.
+    /// The error.
     pub failure: Failure,
 }
 
 /// How the errors of a walreceiver begin (walreceiver.c and libpqwalreceiver.c).
-const OF_A_WALRECEIVER: &[&str] = &[
+const WALRECEIVER_ERRORS: &[&str] = &[
     "could not connect to the primary server",
     "could not receive database system identifier and timeline ID from the primary server",
     "could not receive timeline history file from the primary server",
@@ -28,11 +30,11 @@ const OF_A_WALRECEIVER: &[&str] = &[
     "terminating walreceiver due to timeout",
 ];
 
-/// After these an earlier error counts no more: there is a stream, or another server is asked for one.
-const BEGINS_ANEW: [&str; 2] = ["started streaming WAL from primary", "parameter \"primary_conninfo\" changed"];
+/// These make earlier errors obsolete: streaming has started, or the upstream has changed.
+const NEW_ATTEMPT: [&str; 2] = ["started streaming WAL from primary", "parameter \"primary_conninfo\" changed"];
 
-/// The WAL that this standby needs next is not there, or not in the history of the other server (walsender.c).
-const NO_WAY_ON: [&str; 5] = [
+/// The WAL that the standby needs next is missing on the upstream, or not in its history (walsender.c).
+const WAL_UNAVAILABLE: [&str; 5] = [
     "has already been removed",
     "is not in this server's history",
     "is ahead of the WAL flush position",
@@ -40,24 +42,24 @@ const NO_WAY_ON: [&str; 5] = [
     "identifier differs",
 ];
 
-/// Why a standby does not stream, by its log; `None` where that has no error since it last did.
-pub fn of_walreceiver(log: &str) -> Option<Complaint> {
+/// Why a standby is not streaming; `None` if its log has no error since it last streamed.
+pub fn of_walreceiver(log: &str) -> Option<WalReceiverError> {
     let entries = entries(log);
     let begins = |message: &str, signs: &[&str]| signs.iter().any(|sign| message.starts_with(sign));
-    let since = entries.iter().rposition(|it| begins(&it.message, &BEGINS_ANEW)).map_or(0, |at| at + 1);
+    let since = entries.iter().rposition(|it| begins(&it.message, &NEW_ATTEMPT)).map_or(0, |at| at + 1);
     let is_its =
-        |severity: &str, message: &str| ["FATAL", "ERROR"].contains(&severity) && begins(message, OF_A_WALRECEIVER);
+        |severity: &str, message: &str| ["FATAL", "ERROR"].contains(&severity) && begins(message, WALRECEIVER_ERRORS);
     let last = entries[since..].iter().rev().find(|it| is_its(it.severity, &it.message))?;
-    let failure = Failure::new(class(&last.message), told(last));
-    Some(Complaint { prefix: last.prefix.to_owned(), failure })
+    let failure = Failure::new(class(&last.message), describe(last));
+    Some(WalReceiverError { prefix: last.prefix.to_owned(), failure })
 }
 
-/// The class follows from what the other server, or the network, has said to the walreceiver.
+/// The class depends on the error that the upstream or the network returned.
 fn class(message: &str) -> Class {
     let cause = message.split_once(": ").map_or(message, |(_, cause)| cause);
     let slot =
         cause.contains("replication slot") && ["does not exist", "is active"].iter().any(|it| cause.contains(it));
-    if NO_WAY_ON.iter().any(|sign| message.contains(sign)) {
+    if WAL_UNAVAILABLE.iter().any(|sign| message.contains(sign)) {
         Class::Data
     } else if slot {
         Class::Refused
@@ -68,7 +70,7 @@ fn class(message: &str) -> Class {
     }
 }
 
-/// Why WAL is not archived: what the archive command has printed before Postgres told of its end (`shell_archive_file`).
+/// Why archiving fails: the output of the archive command before the server logged its failure (`shell_archive_file`).
 pub fn of_archive_command(log: &str) -> Option<String> {
     let lines: Vec<&str> = log.lines().collect();
     let message = |line: &&str| {
@@ -77,15 +79,16 @@ pub fn of_archive_command(log: &str) -> Option<String> {
     };
     let (end, message) = lines.iter().enumerate().rev().find_map(|(at, line)| Some((at, message(line)?)))?;
     let is_printed = |line: &&&str| SEVERITIES.iter().all(|severity| split(line, severity).is_none());
-    let mut printed: Vec<String> = lines[..end].iter().rev().take_while(is_printed).map(|line| set_in(line)).collect();
+    let mut printed: Vec<String> =
+        lines[..end].iter().rev().take_while(is_printed).map(|line| with_tab_indent(line)).collect();
     printed.reverse();
-    // What is left of the entry before it.
+    // Skips continuation lines of the previous entry.
     let printed = printed.into_iter().skip_while(|line| line.starts_with('\t')).collect::<Vec<_>>().join("\n");
-    Some(if printed.trim().is_empty() { message } else { of_program(&printed) })
+    Some(if printed.trim().is_empty() { message } else { program_error(&printed) })
 }
 
-/// pgBackRest goes on with a message behind blanks, where the programs of Postgres have a tab.
-fn set_in(line: &str) -> String {
+/// pgBackRest indents continuation lines with spaces, and PostgreSQL's programs with a tab.
+fn with_tab_indent(line: &str) -> String {
     if line.starts_with("  ") { format!("\t{}", line.trim_start()) } else { line.to_owned() }
 }
 

@@ -1,4 +1,4 @@
-//! What a commit waits for.
+//! The levels of the parameter `synchronous_commit`.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,0 +1,57 @@
+//! Section `[bootstrap]` of `agent.toml`: the initial settings of a new cluster.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::wire::SynchronousMode;
+
+/// Section `[bootstrap]`: the initial cluster settings.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Bootstrap {
+    /// Commits wait for standbys: `true`, `false` or `"quorum"`.
+    #[serde(default = "default_synchronous_mode")]
+    pub synchronous_mode: SynchronousMode,
+    /// Commits wait even if no standby is available.
+    #[serde(default)]
+    pub synchronous_mode_strict: bool,
+    /// Standbys that a commit waits for.
+    #[serde(default = "default_node_count")]
+    pub synchronous_node_count: u32,
+    /// The lag in bytes above which a standby is not promoted; applies only without synchronous mode.
+    #[serde(default = "default_maximum_lag")]
+    pub maximum_lag_on_failover: u64,
+    /// A primary that cannot reach ZooKeeper keeps running while all members promise not to take over.
+    #[serde(default)]
+    pub failsafe_mode: bool,
+    /// PostgreSQL parameters for all members.
+    #[serde(default)]
+    pub parameters: BTreeMap<String, String>,
+}
+
+impl Default for Bootstrap {
+    fn default() -> Self {
+        Self {
+            synchronous_mode: default_synchronous_mode(),
+            synchronous_mode_strict: false,
+            synchronous_node_count: 1,
+            maximum_lag_on_failover: default_maximum_lag(),
+            failsafe_mode: false,
+            parameters: BTreeMap::new(),
+        }
+    }
+}
+
+fn default_synchronous_mode() -> SynchronousMode {
+    SynchronousMode::On
+}
+
+fn default_node_count() -> u32 {
+    1
+}
+
+/// 1 MiB, as in Patroni.
+fn default_maximum_lag() -> u64 {
+    1 << 20
+}

@@ -1,0 +1,136 @@
+//! Section `[postgres]` of `agent.toml`: paths, addresses, roles and parameters of the local server.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+
+use super::tls::Tls;
+
+/// The default name of the superuser.
+pub const SUPERUSER: &str = "postgres";
+
+/// The default name of the role that standbys connect as.
+pub const REPLICATION_USER: &str = "replicator";
+
+/// The default name of the role that `pg_rewind` connects as.
+pub const REWIND_USER: &str = "pgha_rewind";
+
+/// Section `[postgres]`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Postgres {
+    /// Directory of `postgres`, `initdb`, `pg_rewind`, …
+    #[serde(default = "default_bin_dir")]
+    pub bin_dir: PathBuf,
+    /// `PGDATA`.
+    #[serde(default = "default_data_dir")]
+    pub data_dir: PathBuf,
+    /// A directory for `pg_wal` on a separate disk; by default it is in `data_dir`. Applies at the next clone or
+    /// `initdb`.
+    #[serde(default)]
+    pub wal_dir: Option<PathBuf>,
+    /// Tablespace directories, which every member must have.
+    #[serde(default)]
+    pub tablespaces: Vec<PathBuf>,
+    /// Directory of the Unix socket.
+    #[serde(default = "default_socket_dir")]
+    pub socket_dir: PathBuf,
+    /// `listen_addresses`.
+    #[serde(default = "default_listen")]
+    pub listen: String,
+    /// TCP port.
+    #[serde(default = "default_port")]
+    pub port: u16,
+    /// The `host:port` at which the other members and HAProxy reach PostgreSQL.
+    pub advertise: String,
+    /// What starts PostgreSQL.
+    #[serde(default)]
+    pub supervisor: Supervisor,
+    /// The systemd unit that runs PostgreSQL, with `supervisor = "systemd"`.
+    #[serde(default = "default_unit")]
+    pub unit: String,
+    /// Locale of a new cluster.
+    #[serde(default = "default_locale")]
+    pub locale: String,
+    /// Name of the superuser that `initdb` creates.
+    #[serde(default = "default_superuser")]
+    pub superuser: String,
+    /// Name of the role that standbys connect as.
+    #[serde(default = "default_replicator")]
+    pub replication_user: String,
+    /// Name of the role that `pg_rewind` connects as.
+    #[serde(default = "default_rewinder")]
+    pub rewind_user: String,
+    /// Parameters derived from this host, for example from its memory. Those in the `config` znode override them.
+    #[serde(default)]
+    pub defaults: BTreeMap<String, String>,
+    /// Parameters of this member. They override those in the `config` znode.
+    #[serde(default)]
+    pub parameters: BTreeMap<String, String>,
+    /// Lines of `pg_hba.conf` after the ones that pgha itself needs.
+    #[serde(default)]
+    pub hba: Vec<String>,
+    /// Networks from which members replicate, in CIDR notation.
+    #[serde(default = "default_replication_networks")]
+    pub replication_networks: Vec<String>,
+    /// TLS for PostgreSQL; members then authenticate each other with certificates. If absent, the `ssl` parameters
+    /// decide.
+    #[serde(default)]
+    pub tls: Option<Tls>,
+}
+
+/// What starts PostgreSQL.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Supervisor {
+    /// A separate systemd unit, started over D-Bus.
+    #[default]
+    Systemd,
+    /// The agent, in a separate process session; for tests and for hosts without D-Bus.
+    Direct,
+}
+
+fn default_bin_dir() -> PathBuf {
+    "/usr/lib/postgresql/15/bin".into()
+}
+
+fn default_data_dir() -> PathBuf {
+    "/var/lib/postgresql/15/pgha".into()
+}
+
+fn default_socket_dir() -> PathBuf {
+    "/var/run/postgresql".into()
+}
+
+fn default_listen() -> String {
+    "0.0.0.0".into()
+}
+
+fn default_port() -> u16 {
+    5432
+}
+
+fn default_unit() -> String {
+    "pgha-postgres.service".into()
+}
+
+fn default_locale() -> String {
+    "en_US.UTF-8".into()
+}
+
+fn default_superuser() -> String {
+    SUPERUSER.into()
+}
+
+fn default_replicator() -> String {
+    REPLICATION_USER.into()
+}
+
+fn default_rewinder() -> String {
+    REWIND_USER.into()
+}
+
+fn default_replication_networks() -> Vec<String> {
+    vec!["samenet".into()]
+}

@@ -1,0 +1,72 @@
+//! Splits a line of `pg_hba.conf` into fields and tokens, as PostgreSQL does.
+
+use super::error::HbaError;
+
+/// A token of a line. Quoting turns a keyword into a name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Token {
+    /// The token without its quotes.
+    pub text: String,
+    quoted: bool,
+}
+
+impl Token {
+    /// Whether it is this keyword, unquoted.
+    pub fn is_keyword(&self, word: &str) -> bool {
+        !self.quoted && self.text == word
+    }
+}
+
+/// The fields of a line, each a list of tokens.
+pub fn fields(line: &str) -> Result<Vec<Vec<Token>>, HbaError> {
+    let mut rest = line.chars().peekable();
+    let mut fields = Vec::new();
+    while rest.peek().is_some() {
+        let mut field = Vec::new();
+        while let Some((token, more)) = next_token(&mut rest)? {
+            field.push(token);
+            if !more {
+                break;
+            }
+        }
+        if !field.is_empty() {
+            fields.push(field);
+        }
+    }
+    Ok(fields)
+}
+
+/// The next token, and whether a comma follows, which continues the field.
+fn next_token(rest: &mut std::iter::Peekable<std::str::Chars<'_>>) -> Result<Option<(Token, bool)>, HbaError> {
+    let blank = |char: char| matches!(char, ' ' | '\t' | '\r');
+    while rest.next_if(|char| blank(*char) || *char == ',').is_some() {}
+    let mut token = Token { text: String::new(), quoted: false };
+    let (mut in_quote, mut was_quote, mut saw_quote, mut comma) = (false, false, false, false);
+    while let Some(char) = rest.next_if(|char| in_quote || !blank(*char)) {
+        match char {
+            '#' if !in_quote => {
+                rest.by_ref().for_each(drop);
+                break;
+            }
+            ',' if !in_quote => {
+                comma = true;
+                break;
+            }
+            _ => {}
+        }
+        if char != '"' || was_quote {
+            token.text.push(char);
+        }
+        // A doubled quote inside quotes is a literal quote.
+        was_quote = in_quote && char == '"' && !was_quote;
+        if char == '"' {
+            in_quote = !in_quote;
+            saw_quote = true;
+            token.quoted |= token.text.is_empty();
+        }
+        if token.text.len() > 255 {
+            return Err(HbaError::TooLong(token.text.chars().take(20).collect()));
+        }
+    }
+    Ok((saw_quote || !token.text.is_empty()).then_some((token, comma)))
+}
