@@ -1,6 +1,7 @@
-//! The calls an agent understands.
+//! One method for each route of the agent's REST API.
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -16,24 +17,28 @@ use pgha_core::wire::rest::{
 };
 use pgha_core::wire::{ClusterConfig, ClusterView, History, PatroniStatus, PghaStatus, WireError};
 use serde_json::{Map, Value};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::Mutex;
+use tokio::time::{Instant, timeout_at};
 
-use crate::ClientError;
-use crate::exchange::{Address, Reply, exchange};
+use crate::connection::{Connection, Label, Response};
+use crate::error::ClientError;
 use crate::tls::Encryption;
+use crate::transport::{Address, connect};
 
 /// Longer than any shutdown checkpoint or recovery.
 const LONGEST: Duration = Duration::from_secs(24 * 3600);
 
-/// How long each kind of call may take.
+/// Timeouts, by kind of request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Deadlines {
-    /// Until the connection stands. Part of the others.
+    /// For establishing the connection. Counts towards the other timeouts.
     pub connect: Duration,
-    /// Calls that only read.
+    /// For read-only requests.
     pub read: Duration,
-    /// Calls that change a document or start something.
+    /// For requests that change a document or start an operation.
     pub change: Duration,
-    /// Calls that answer when the change is complete: switchover, failover, restart. Extended while the agent is alive.
+    /// For requests that return on completion: switchover, failover, restart. Extended while the agent is alive.
     pub complete: Duration,
 }
 
@@ -48,12 +53,12 @@ impl Default for Deadlines {
     }
 }
 
-/// What the agent said to a request that it accepted.
+/// The response to a request that the agent accepted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Answer {
     /// 200: done; 202: scheduled.
     pub status: u16,
-    /// The agent's words.
+    /// The agent's message.
     pub text: String,
 }
 
@@ -62,17 +67,19 @@ pub struct Answer {
 pub struct Patched {
     /// The settings.
     pub config: ClusterConfig,
-    /// What the one who asked should know although it was done.
+    /// Warnings about the change, which was applied nevertheless.
     pub remarks: Vec<String>,
 }
 
-/// An agent. Each call opens a connection of its own.
+/// A client for one agent. By default, each request opens its own connection.
 #[derive(Clone)]
 pub struct Client {
     address: Address,
     authorization: Option<HeaderValue>,
     deadlines: Deadlines,
     encryption: Option<Encryption>,
+    /// The connection that carries all requests; see [`Client::over`].
+    persistent: Option<Arc<Mutex<Connection>>>,
 }
 
 impl fmt::Debug for Client {
@@ -81,13 +88,14 @@ impl fmt::Debug for Client {
             .field("address", &self.address.text)
             .field("authorized", &self.authorization.is_some())
             .field("encrypted", &self.encryption.is_some())
+            .field("persistent", &self.persistent.is_some())
             .field("deadlines", &self.deadlines)
             .finish()
     }
 }
 
 impl Client {
-    /// The agent at `host:port`; an IPv6 address stands in brackets.
+    /// A client for the agent at `host:port`. An IPv6 address needs brackets.
     pub fn new(address: &str) -> Result<Self, ClientError> {
         let (host, port) = split_host_port(address).ok_or_else(|| ClientError::Address(address.to_owned()))?;
         Ok(Self {
@@ -95,17 +103,29 @@ impl Client {
             authorization: None,
             deadlines: Deadlines::default(),
             encryption: None,
+            persistent: None,
         })
     }
 
-    /// Speaks TLS; `None`: in clear.
+    /// A client that sends all requests over `stream`, such as an SSH channel that leads to the agent at `address`.
+    ///
+    /// It neither encrypts nor reconnects. After a timeout or a broken response, create another client on a new stream.
+    pub async fn over<S>(address: &str, stream: S) -> Result<Self, ClientError>
+    where
+        S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    {
+        let connection = Connection::open(stream, Label { address, request: "the first request" }).await?;
+        Ok(Self { persistent: Some(Arc::new(Mutex::new(connection))), ..Self::new(address)? })
+    }
+
+    /// Uses TLS, or plaintext if `encryption` is `None`.
     #[must_use]
     pub fn encrypted(mut self, encryption: Option<Encryption>) -> Self {
         self.encryption = encryption;
         self
     }
 
-    /// Sends user name and password with the calls that change something.
+    /// Sends the user name and password with requests that change something.
     #[must_use]
     pub fn with_credentials(mut self, username: &str, password: &str) -> Self {
         let encoded = STANDARD.encode(format!("{username}:{password}"));
@@ -116,7 +136,7 @@ impl Client {
         self
     }
 
-    /// Other deadlines than the default ones.
+    /// Replaces the default timeouts.
     #[must_use]
     pub fn with_deadlines(mut self, deadlines: Deadlines) -> Self {
         self.deadlines = deadlines;
@@ -128,7 +148,7 @@ impl Client {
         &self.address.text
     }
 
-    /// `GET /patroni`: what the member says of itself.
+    /// `GET /patroni`: the member's status.
     pub async fn status(&self) -> Result<PatroniStatus, ClientError> {
         self.read("/patroni", PatroniStatus::parse).await
     }
@@ -138,17 +158,17 @@ impl Client {
         self.read("/cluster", ClusterView::parse).await
     }
 
-    /// `GET /history`: every change of timeline.
+    /// `GET /history`: the timeline history.
     pub async fn history(&self) -> Result<History, ClientError> {
         self.read("/history", History::parse).await
     }
 
-    /// `GET /pgha`: why the member is what it is.
+    /// `GET /pgha`: the agent's last decision and its findings.
     pub async fn pgha(&self) -> Result<PghaStatus, ClientError> {
         self.read("/pgha", PghaStatus::parse).await
     }
 
-    /// `GET /pgha/discarded`: what the member had written and the cluster had not, when it came back.
+    /// `GET /pgha/discarded`: transactions that were discarded when the member rejoined.
     pub async fn discarded(&self) -> Result<DiscardedList, ClientError> {
         self.read("/pgha/discarded", DiscardedList::parse).await
     }
@@ -167,87 +187,87 @@ impl Client {
     pub async fn patch_config(&self, patch: &Map<String, Value>) -> Result<Patched, ClientError> {
         let body = Value::Object(patch.clone()).to_string();
         let within = self.deadlines.change;
-        let reply = self.call(Method::PATCH, "/config", body.into(), within).await?;
-        Ok(Patched { config: self.parsed(&reply, ClusterConfig::parse)?, remarks: reply.remarks })
+        let response = self.call(Method::PATCH, "/config", body.into(), within).await?;
+        Ok(Patched { config: self.parsed(&response, ClusterConfig::parse)?, remarks: response.remarks })
     }
 
-    /// `POST /switchover`: a healthy leader hands over.
+    /// `POST /switchover`: moves the primary role from a healthy leader to a standby.
     pub async fn switchover(&self, body: &SwitchoverBody) -> Result<Answer, ClientError> {
-        self.ask_while_alive("/switchover", body.render(), self.deadlines.complete).await
+        self.post_while_alive("/switchover", body.render(), self.deadlines.complete).await
     }
 
-    /// `POST /failover`: another member takes over though there is no leader.
+    /// `POST /failover`: promotes a standby, even if there is no leader.
     pub async fn failover(&self, body: &SwitchoverBody) -> Result<Answer, ClientError> {
-        self.ask_while_alive("/failover", body.render(), self.deadlines.complete).await
+        self.post_while_alive("/failover", body.render(), self.deadlines.complete).await
     }
 
-    /// `POST /reinitialize`: the member fetches its data anew.
+    /// `POST /reinitialize`: the member replaces its data with a new clone.
     pub async fn reinitialize(&self) -> Result<Answer, ClientError> {
-        self.ask("/reinitialize", b"{}".to_vec(), self.deadlines.change).await
+        self.post("/reinitialize", b"{}".to_vec(), self.deadlines.change).await
     }
 
-    /// `POST /restart`: the member's Postgres is restarted. Waits as long as the request allows Postgres to take.
+    /// `POST /restart`: restarts the member's PostgreSQL. Waits at least as long as the timeout in `body`.
     pub async fn restart(&self, body: &RestartBody) -> Result<Answer, ClientError> {
-        let asked = body.timeout.map_or(Duration::ZERO, pgha_core::types::time::Millis::duration);
-        let within = self.deadlines.complete.max(asked + self.deadlines.change);
-        self.ask_while_alive("/restart", body.render(), within).await
+        let requested = body.timeout.map_or(Duration::ZERO, pgha_core::types::time::Millis::duration);
+        let within = self.deadlines.complete.max(requested + self.deadlines.change);
+        self.post_while_alive("/restart", body.render(), within).await
     }
 
-    /// `DELETE /restart`: drops the restart that is scheduled.
+    /// `DELETE /restart`: cancels the scheduled restart.
     pub async fn cancel_restart(&self) -> Result<Answer, ClientError> {
         self.cancel("/restart").await
     }
 
-    /// `DELETE /switchover`: drops the switchover that is scheduled.
+    /// `DELETE /switchover`: cancels the scheduled switchover.
     pub async fn cancel_switchover(&self) -> Result<Answer, ClientError> {
         self.cancel("/switchover").await
     }
 
     async fn cancel(&self, path: &'static str) -> Result<Answer, ClientError> {
-        let reply = self.call(Method::DELETE, path, Bytes::new(), self.deadlines.change).await?;
-        Ok(Answer { status: reply.status, text: text(&reply.body) })
+        let response = self.call(Method::DELETE, path, Bytes::new(), self.deadlines.change).await?;
+        Ok(Answer { status: response.status, text: text(&response.body) })
     }
 
-    /// `POST /failsafe`: asks the member not to lead for a `ttl`.
+    /// `POST /failsafe`: requests the member's promise not to take the leader lock for one `ttl`.
     pub async fn failsafe(&self, body: &FailsafeBody) -> Result<Answer, ClientError> {
-        self.ask("/failsafe", body.render(), self.deadlines.read).await
+        self.post("/failsafe", body.render(), self.deadlines.read).await
     }
 
-    /// `POST /witness`: whether the member hears of another one; an error where it does not.
+    /// `POST /witness`: succeeds if the agent can reach `member`.
     pub async fn witness(&self, member: &NodeName) -> Result<Answer, ClientError> {
-        self.ask("/witness", WitnessBody { member: member.clone() }.render(), self.deadlines.read).await
+        self.post("/witness", WitnessBody { member: member.clone() }.render(), self.deadlines.read).await
     }
 
     /// `POST /pgha/source`: the member scans its files for what would make a rewind or a clone from it fail.
     pub async fn source(&self) -> Result<SourceReport, ClientError> {
-        let reply = self.call(Method::POST, "/pgha/source", Bytes::new(), self.deadlines.complete).await?;
-        self.parsed(&reply, SourceReport::parse)
+        let response = self.call(Method::POST, "/pgha/source", Bytes::new(), self.deadlines.complete).await?;
+        self.parsed(&response, SourceReport::parse)
     }
 
-    /// `POST /reload`: the member reads its configuration again.
+    /// `POST /reload`: the agent reloads its configuration.
     pub async fn reload(&self) -> Result<Answer, ClientError> {
-        self.ask("/reload", Vec::new(), self.deadlines.change).await
+        self.post("/reload", Vec::new(), self.deadlines.change).await
     }
 
-    /// `GET` of any path, such as `/primary`: the status code, whatever it is.
+    /// `GET` of a health check such as `/primary`. Returns the status code, whatever it is.
     pub async fn probe(&self, path: &str) -> Result<u16, ClientError> {
-        let reply = self.send(Method::GET, path, Bytes::new(), self.deadlines.read).await?;
-        Ok(reply.status)
+        let response = self.send(Method::GET, path, Bytes::new(), self.deadlines.read).await?;
+        Ok(response.status)
     }
 
     async fn read<T>(&self, path: &str, parse: fn(&[u8]) -> Result<T, WireError>) -> Result<T, ClientError> {
         let within = self.deadlines.read;
-        let reply = self.call(Method::GET, path, Bytes::new(), within).await?;
-        self.parsed(&reply, parse)
+        let response = self.call(Method::GET, path, Bytes::new(), within).await?;
+        self.parsed(&response, parse)
     }
 
-    async fn ask(&self, path: &str, body: Vec<u8>, within: Duration) -> Result<Answer, ClientError> {
-        let reply = self.call(Method::POST, path, body.into(), within).await?;
-        Ok(Answer { status: reply.status, text: text(&reply.body) })
+    async fn post(&self, path: &str, body: Vec<u8>, within: Duration) -> Result<Answer, ClientError> {
+        let response = self.call(Method::POST, path, body.into(), within).await?;
+        Ok(Answer { status: response.status, text: text(&response.body) })
     }
 
     /// The agent limits these requests by their progress. So they time out only if, after `within`, it answers no other one either.
-    async fn ask_while_alive(&self, path: &str, body: Vec<u8>, within: Duration) -> Result<Answer, ClientError> {
+    async fn post_while_alive(&self, path: &str, body: Vec<u8>, within: Duration) -> Result<Answer, ClientError> {
         let lost = async {
             tokio::time::sleep(within).await;
             while self.pgha().await.is_ok() {
@@ -256,31 +276,31 @@ impl Client {
             ClientError::Timeout { address: self.address.text.clone(), request: format!("POST {path}"), after: within }
         };
         tokio::select! {
-            answer = self.ask(path, body, within.max(LONGEST)) => answer,
+            answer = self.post(path, body, within.max(LONGEST)) => answer,
             error = lost => Err(error),
         }
     }
 
-    fn parsed<T>(&self, reply: &Reply, parse: fn(&[u8]) -> Result<T, WireError>) -> Result<T, ClientError> {
-        parse(&reply.body).map_err(|source| ClientError::Body { address: self.address.text.clone(), source })
+    fn parsed<T>(&self, response: &Response, parse: fn(&[u8]) -> Result<T, WireError>) -> Result<T, ClientError> {
+        parse(&response.body).map_err(|source| ClientError::Body { address: self.address.text.clone(), source })
     }
 
-    /// Sends, and takes any status but 2xx for a refusal.
-    async fn call(&self, method: Method, path: &str, body: Bytes, within: Duration) -> Result<Reply, ClientError> {
+    /// Sends a request. A status other than 2xx is an error.
+    async fn call(&self, method: Method, path: &str, body: Bytes, within: Duration) -> Result<Response, ClientError> {
         let request = format!("{method} {path}");
-        let reply = self.send(method, path, body, within).await?;
-        if (200..300).contains(&reply.status) {
-            return Ok(reply);
+        let response = self.send(method, path, body, within).await?;
+        if (200..300).contains(&response.status) {
+            return Ok(response);
         }
         Err(ClientError::Status {
             address: self.address.text.clone(),
             request,
-            status: reply.status,
-            text: text(&reply.body),
+            status: response.status,
+            text: text(&response.body),
         })
     }
 
-    async fn send(&self, method: Method, path: &str, body: Bytes, within: Duration) -> Result<Reply, ClientError> {
+    async fn send(&self, method: Method, path: &str, body: Bytes, within: Duration) -> Result<Response, ClientError> {
         let name = format!("{method} {path}");
         let changes = method != Method::GET;
         let bad_path = || ClientError::Path(path.to_owned());
@@ -294,18 +314,36 @@ impl Client {
             HeaderValue::from_str(&self.address.text).map_err(|_| ClientError::Address(self.address.text.clone()))?;
         let headers = request.headers_mut();
         headers.insert(HOST, host);
-        headers.insert(CONNECTION, HeaderValue::from_static("close"));
+        if self.persistent.is_none() {
+            headers.insert(CONNECTION, HeaderValue::from_static("close"));
+        }
         if changes {
             headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
             if let Some(authorization) = &self.authorization {
                 headers.insert(AUTHORIZATION, authorization.clone());
             }
         }
-        exchange((&self.address, self.encryption.as_ref()), &name, request, self.deadlines.connect, within).await
+        let (deadline, label) = (Instant::now() + within, Label { address: &self.address.text, request: &name });
+        let response = if let Some(connection) = &self.persistent {
+            timeout_at(deadline, async {
+                let mut connection = connection.lock().await;
+                connection.ready(label).await?;
+                connection.send(request, label).await
+            })
+            .await
+        } else {
+            let stream = connect(&self.address, self.encryption.as_ref(), self.deadlines.connect.min(within)).await?;
+            timeout_at(deadline, async { Connection::open(stream, label).await?.send(request, label).await }).await
+        };
+        response.map_err(|_| ClientError::Timeout {
+            address: self.address.text.clone(),
+            request: name,
+            after: within,
+        })?
     }
 }
 
-/// The agent's words: one paragraph, without control characters, not longer than a person reads.
+/// A response body as a printable message: no control characters, and at most 1000 characters.
 fn text(body: &[u8]) -> String {
     let shown = String::from_utf8_lossy(body);
     let plain = shown.trim().chars().take(1000);

@@ -1,72 +1,78 @@
-//! Why a call failed, in words for the person who made it.
+//! Errors of a request, with messages for the operator.
 
 use std::io;
 use std::time::Duration;
 
 use pgha_core::wire::WireError;
 
-/// Why a call failed.
+/// Why a request failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
-    /// The address cannot be one.
+    /// The address is malformed.
     #[error("`{0}` is not the address of an agent: expected host:port, as in db1:8008")]
     Address(String),
-    /// The name has no address.
+    /// The host name does not resolve.
     #[error("{address}: the host name cannot be resolved: {source}")]
     Resolve {
         /// The agent.
         address: String,
-        /// The resolver's words.
+        /// The resolver's error.
         source: io::Error,
     },
-    /// There is nobody at the address.
+    /// The TCP connection failed.
     #[error("{address}: {}", describe_connect(source))]
     Connect {
         /// The agent.
         address: String,
-        /// The system's words.
+        /// The operating system's error.
         source: io::Error,
     },
-    /// Somebody is there, and TLS does not come about.
+    /// The TLS handshake failed.
     #[error("{address}: TLS: {source}")]
     Tls {
         /// The agent.
         address: String,
-        /// What is wrong, most likely with a certificate.
+        /// The cause, usually a certificate.
         source: io::Error,
     },
-    /// There was no answer in time.
-    #[error("{address}: no answer to {request} within {after:?}{}", describe_loss(request))]
+    /// The request timed out.
+    #[error("{address}: no response to {request} within {after:?}{}", describe_timeout(request))]
     Timeout {
         /// The agent.
         address: String,
         /// Method and path.
         request: String,
-        /// How long.
+        /// The timeout.
         after: Duration,
     },
-    /// There was no connection in time, so the request was never sent.
-    #[error("{address}: no connection within {after:?}: is the host up, and does a firewall drop port {port}?")]
+    /// The connection attempt timed out, so the request was never sent.
+    #[error(
+        "{address}: no connection within {after:?}: check that the host is up, and that no firewall blocks port {port}"
+    )]
     ConnectTimeout {
         /// The agent.
         address: String,
         /// Its port.
         port: u16,
-        /// How long.
+        /// The timeout.
         after: Duration,
     },
-    /// The answer was cut off or is not HTTP.
-    #[error("{address}: the answer to {request} is cut off or not HTTP ({cause}): does an agent listen there?")]
+    /// The response is truncated or is not HTTP.
+    #[error(
+        "{address}: the response to {request} is truncated or not HTTP ({cause}): check that an agent listens on this port"
+    )]
     Broken {
         /// The agent.
         address: String,
         /// Method and path.
         request: String,
-        /// What is wrong with it.
+        /// The cause.
         cause: String,
     },
-    /// The answer is larger than any that an agent gives.
-    #[error("{address}: the answer to {request} is larger than {limit} bytes: does an agent listen there?")]
+    /// The response exceeds the size limit.
+    #[error(
+        "{address}: the response to {request} is larger than {limit} bytes: check that an agent listens on this port"
+    )]
     TooLarge {
         /// The agent.
         address: String,
@@ -75,7 +81,7 @@ pub enum ClientError {
         /// The limit.
         limit: usize,
     },
-    /// The agent refused.
+    /// The agent rejected the request.
     #[error("{address} answered {request} with {status}: {}", describe_refusal(*status, text))]
     Status {
         /// The agent.
@@ -84,24 +90,24 @@ pub enum ClientError {
         request: String,
         /// The HTTP status.
         status: u16,
-        /// The agent's words.
+        /// The agent's message.
         text: String,
     },
-    /// The answer is not what it should be.
+    /// The response body cannot be parsed.
     #[error("{address}: {source}")]
     Body {
         /// The agent.
         address: String,
-        /// What is wrong with it.
+        /// The cause.
         source: WireError,
     },
-    /// A path that cannot be asked for.
+    /// The path is malformed.
     #[error("`{0}` is not a path: expected one like /primary")]
     Path(String),
 }
 
 impl ClientError {
-    /// Whether the agent cannot have seen the request, so that another agent may be asked the same.
+    /// Whether the agent cannot have received the request, so that it is safe to send it to another agent.
     pub fn was_not_sent(&self) -> bool {
         matches!(
             self,
@@ -114,7 +120,7 @@ impl ClientError {
         )
     }
 
-    /// The HTTP status, when the agent refused.
+    /// The HTTP status, if the agent rejected the request.
     pub fn status(&self) -> Option<u16> {
         match self {
             Self::Status { status, .. } => Some(*status),
@@ -126,28 +132,28 @@ impl ClientError {
 fn describe_connect(error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::ConnectionRefused => {
-            "connection refused: the host is up, but no agent listens; look at `systemctl status pgha-agent` there"
+            "connection refused: the host is up, but no agent is listening; check `systemctl status pgha-agent` on it"
                 .to_owned()
         }
         io::ErrorKind::HostUnreachable | io::ErrorKind::NetworkUnreachable => {
-            format!("{error}: is the host up and the network between here and there whole?")
+            format!("{error}: check that the host is up, and the network route to it")
         }
         _ => error.to_string(),
     }
 }
 
-fn describe_loss(request: &str) -> &'static str {
+fn describe_timeout(request: &str) -> &'static str {
     if request.starts_with("GET ") {
-        ": does its agent run (`systemctl status pgha-agent`), is its host overloaded, or the network in between broken?"
+        ": check the agent (`systemctl status pgha-agent`), the load of its host, and the network"
     } else {
-        "; the request may have had its effect all the same"
+        "; the request may still have taken effect"
     }
 }
 
 fn describe_refusal(status: u16, text: &str) -> String {
     let text = if text.is_empty() { "(no text)" } else { text };
     match status {
-        401 => format!("{text}; user name or password are missing or wrong"),
+        401 => format!("{text}; the user name or password is missing or wrong"),
         _ => text.to_owned(),
     }
 }

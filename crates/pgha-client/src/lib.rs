@@ -1,11 +1,12 @@
-//! Talks to an agent's REST interface: every call has a deadline, every answer a size limit, every failure a cause.
+//! Client for an agent's REST API. Every request has a deadline, and every response a size limit.
 
 #![forbid(unsafe_code)]
 
 mod client;
+mod connection;
 mod error;
-mod exchange;
 pub mod tls;
+mod transport;
 
 pub use client::{Answer, Client, Deadlines, Patched};
 pub use error::ClientError;

@@ -1,4 +1,4 @@
-//! Certificates from files, for whoever speaks TLS within a cluster.
+//! Loads certificates and keys for TLS within a cluster.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore};
 
-/// A file that cannot be used.
+/// A certificate or key file that cannot be used.
 #[derive(Debug, thiserror::Error)]
 #[error("{}: {why}", path.display())]
 pub struct TlsError {
@@ -17,27 +17,27 @@ pub struct TlsError {
 }
 
 impl TlsError {
-    /// For anything that is wrong with the file at `path`.
+    /// Returns a function that turns any error about the file at `path` into this type.
     pub fn of(path: &Path) -> impl Fn(&dyn std::fmt::Display) -> Self {
         |why| Self { path: path.to_owned(), why: why.to_string() }
     }
 }
 
-/// How to speak with an agent.
+/// TLS settings for connections to agents.
 #[derive(Debug, Clone)]
 pub struct Encryption {
-    /// Whom to believe, and what to show.
+    /// The trusted CAs and the client certificate.
     pub config: Arc<ClientConfig>,
-    /// An agent that does not speak TLS is not spoken with. Else it is, in clear: it may get its certificate later.
+    /// If false, falls back to plaintext for an agent without TLS, which may get its certificate later.
     pub required: bool,
 }
 
-/// Talks to whoever shows a certificate of the authority, and shows `own`, a certificate and its key.
-pub fn client(authority: &Path, own: Option<(&Path, &Path)>) -> Result<ClientConfig, TlsError> {
+/// A configuration that trusts the CAs in `ca_file`. `own` is the client certificate and its key.
+pub fn client(ca_file: &Path, own: Option<(&Path, &Path)>) -> Result<ClientConfig, TlsError> {
     let config = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
         .with_safe_default_protocol_versions()
-        .map_err(|error| TlsError::of(authority)(&error))?
-        .with_root_certificates(roots(authority)?);
+        .map_err(|error| TlsError::of(ca_file)(&error))?
+        .with_root_certificates(roots(ca_file)?);
     match own {
         Some((certificate, key)) => config
             .with_client_auth_cert(certificates(certificate)?, private_key(key)?)
@@ -46,7 +46,7 @@ pub fn client(authority: &Path, own: Option<(&Path, &Path)>) -> Result<ClientCon
     }
 }
 
-/// The authorities of a file.
+/// Reads the CA certificates in a PEM file.
 pub fn roots(path: &Path) -> Result<RootCertStore, TlsError> {
     let mut roots = RootCertStore::empty();
     for trusted in certificates(path)? {
@@ -55,13 +55,13 @@ pub fn roots(path: &Path) -> Result<RootCertStore, TlsError> {
     Ok(roots)
 }
 
-/// The certificates of a file.
+/// Reads the certificates in a PEM file.
 pub fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let read = CertificateDer::pem_file_iter(path).and_then(Iterator::collect);
     read.map_err(|error| TlsError::of(path)(&error))
 }
 
-/// The key of a file.
+/// Reads the private key in a PEM file.
 pub fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     PrivateKeyDer::from_pem_file(path).map_err(|error| TlsError::of(path)(&error))
 }

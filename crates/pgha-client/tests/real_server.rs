@@ -1,4 +1,4 @@
-//! The client against real sockets: agents that answer, refuse, stay mute, talk nonsense or never stop talking.
+//! Tests the client on real sockets, against servers that answer, refuse, hang, or send invalid or endless responses.
 
 #![expect(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 
@@ -197,4 +197,23 @@ fn the_password_is_not_shown() {
     let client = Client::new("db1:8008").unwrap().with_credentials("admin", "hunter2");
     let shown = format!("{client:?}");
     assert!(!shown.contains("hunter2") && !shown.contains("Basic"), "{shown}");
+}
+
+#[tokio::test]
+async fn a_client_over_a_stream_sends_all_requests_on_it() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+    let server = tokio::spawn(async move {
+        let (mut stream, _) = listener.accept().await.unwrap();
+        for response in [http("503 Service Unavailable", "{}"), http("200 OK", r#"{"members":[]}"#)] {
+            assert!(!read_request(&mut stream).await.contains("connection: close"));
+            stream.write_all(response.as_bytes()).await.unwrap();
+        }
+    });
+    let client = Client::over("db1:8008", stream).await.unwrap();
+    assert_eq!(client.probe("/primary").await.unwrap(), 503);
+    assert!(client.cluster().await.unwrap().members.is_empty());
+    server.await.unwrap();
+    let error = client.probe("/primary").await.unwrap_err();
+    assert!(matches!(error, ClientError::Broken { .. }), "{error}");
 }

@@ -1,70 +1,56 @@
-//! What a run changes inside the cluster: settings, a pause, roles and databases.
+//! Creates the inventory's roles and databases, and sets passwords.
 
 use std::time::Duration;
 
 use postgres_protocol::escape::{escape_identifier, escape_literal};
 
 use crate::credentials::secrets::Secrets;
+use crate::engine::apply::Run;
+use crate::engine::outcome::Outcome;
 use crate::engine::plan::DatabasePlan;
-use crate::engine::settings::SettingChange;
-use crate::host::manifest::PAUSED;
 use crate::host::remote::Remote;
 use crate::inventory::model::Cluster;
 use crate::output::event::Failure;
-use crate::roles::paths::PGHACTL;
-use crate::ssh::quote;
+
+impl Run<'_> {
+    /// Applies the plan's roles, databases and passwords, and records in the secrets file that the passwords are set.
+    pub(crate) async fn create_databases(&self, primary: &Remote<'_>) -> Result<(), Outcome> {
+        if self.plan.database.is_empty() {
+            return Ok(());
+        }
+        let blueprint = self.blueprint;
+        let applied =
+            primary.apply_database_plan(&blueprint.cluster, &self.plan.database, &blueprint.secrets, true).await;
+        applied.map_err(|failure| self.fail(failure))?;
+        if self.plan.database.passwords.is_empty() {
+            return Ok(());
+        }
+        blueprint.secrets.are_set().map_err(|error| {
+            self.fail(Failure {
+                host: None,
+                step: "save the secrets file".to_owned(),
+                cause: error.to_string(),
+                hint: Some("run again to set the passwords again".to_owned()),
+            })
+        })
+    }
+}
 
 impl Remote<'_> {
-    /// Changes settings of the cluster, all at once; this host has a member.
-    pub(crate) async fn set(&self, changes: &[SettingChange]) -> Result<(), Failure> {
-        let words = changes.iter().map(|change| quote(&format!("{}={}", change.name, change.after)));
-        let script = words.fold(format!("{PGHACTL} config set"), |text, word| format!("{text} {word}"));
-        self.order("change the cluster settings", &script).await
-    }
-
-    /// Notes that the installer pauses the cluster: a later run ends the pause where this one is broken off.
-    pub(crate) async fn mark_pause(&self) -> Result<(), Failure> {
-        self.order("pause the cluster", &format!("touch {PAUSED}")).await
-    }
-
-    /// Nobody takes over from here on.
-    pub(crate) async fn pause(&self) -> Result<(), Failure> {
-        self.order("pause the cluster", &format!("{PGHACTL} pause")).await
-    }
-
-    /// A standby takes over.
-    pub(crate) async fn switch_over(&self) -> Result<(), Failure> {
-        self.order("switch over", &format!("{PGHACTL} switchover --yes")).await
-    }
-
-    /// Ends the pause.
-    pub(crate) async fn resume(&self) -> Result<(), Failure> {
-        self.order("resume automatic failover", &format!("{PGHACTL} resume")).await
-    }
-
-    /// Removes the mark of a pause that is over.
-    pub(crate) async fn forget_pause(&self) -> Result<(), Failure> {
-        self.order("resume automatic failover", &format!("rm -f {PAUSED}")).await
-    }
-
-    pub(crate) async fn order(&self, step: &str, script: &str) -> Result<(), Failure> {
-        let output = self.run_aloud(step, script, Duration::from_secs(60), |_| {}).await?;
-        if output.ok() { Ok(()) } else { Err(self.failure(step, output.complaint())) }
-    }
-
-    /// Makes roles and databases, and sets passwords; this host is the primary. `waits` is whether standbys can confirm it.
-    pub(crate) async fn make_databases(
+    /// Runs the plan's statements on this primary. Unless `synchronous`, their commits do not wait for a standby.
+    pub(crate) async fn apply_database_plan(
         &self,
         cluster: &Cluster,
         plan: &DatabasePlan,
         secrets: &Secrets,
-        waits: bool,
+        synchronous: bool,
     ) -> Result<(), Failure> {
         let step = "create roles and databases, set passwords";
-        let sql =
-            sql(plan, waits, |owner| postgres_protocol::password::scram_sha_256(secrets.of_role(owner).as_bytes()));
+        let sql = sql(plan, synchronous, |owner| {
+            postgres_protocol::password::scram_sha_256(secrets.of_role(owner).as_bytes())
+        });
         let script = format!(
-            // Whatever clients have as their defaults.
+            // Overrides defaults that an operator may have set for clients.
             "runuser -u postgres -- env PGOPTIONS='-c default_transaction_read_only=off -c statement_timeout=0 -c role=none' \
              psql -XqAt -v ON_ERROR_STOP=1 -h /var/run/postgresql -p {} -d postgres",
             cluster.port
@@ -74,14 +60,14 @@ impl Remote<'_> {
     }
 }
 
-/// The statements that make roles and databases. Safe to run again; verifiers stay out of the server's log.
-fn sql(plan: &DatabasePlan, waits: bool, verifier: impl Fn(&str) -> String) -> String {
+/// Idempotent statements for the plan. They keep the password verifiers out of the server log.
+fn sql(plan: &DatabasePlan, synchronous: bool, verifier: impl Fn(&str) -> String) -> String {
     use std::fmt::Write as _;
 
     let mut sql = String::from(
         "SET log_min_duration_statement = -1;\nSET log_min_error_statement = 'panic';\nSET log_statement = 'none';\n",
     );
-    if !waits {
+    if !synchronous {
         sql.push_str("SET synchronous_commit = local;\n");
     }
     for owner in &plan.owners {

@@ -1,8 +1,7 @@
 //! Plans a change, rolls it out between health gates, and verifies the result.
 
 pub(crate) mod apply;
-pub(crate) mod catch_up;
-pub(crate) mod checks;
+pub(crate) mod control;
 pub(crate) mod databases;
 pub(crate) mod defaults;
 pub(crate) mod gates;

@@ -1,4 +1,4 @@
-//! Members get other passwords for each other, before anything that needs a whole cluster.
+//! Changes the passwords with which members log in to each other.
 
 use futures_util::future::join_all;
 
@@ -14,17 +14,17 @@ use crate::roles::paths::SECRETS;
 use crate::roles::units;
 
 impl Run<'_> {
-    /// Members log in with their passwords to each other: those come before anything that needs a whole cluster.
+    /// Runs before any step that needs a healthy cluster, because standbys cannot stream with outdated passwords.
     pub(crate) async fn change_passwords(&self) -> Result<(), Outcome> {
-        let ends = self.blueprint.cluster.hosts.is_empty();
-        if ends || self.plan.database.passwords.is_empty() || !self.facts.values().any(Facts::is_in_use) {
+        let is_destroyed = self.blueprint.cluster.hosts.is_empty();
+        if is_destroyed || self.plan.database.passwords.is_empty() || !self.facts.values().any(Facts::is_in_use) {
             return Ok(());
         }
         self.stage("passwords");
         let members = self.with(Role::Postgres).filter(|member| self.runs_member(&member.name()));
         let members: Vec<&Remote<'_>> = members.collect();
         let id = format!("file {SECRETS}");
-        let told = members.iter().map(|member| async {
+        let reloads = members.iter().map(|member| async {
             let plan = self.plan.hosts.iter().find(|plan| plan.host == member.name());
             let item = plan.and_then(|plan| plan.items.iter().find(|item| item.id == id));
             if let Some(item) = item {
@@ -33,8 +33,8 @@ impl Run<'_> {
             }
             Ok(())
         });
-        self.judge(&join_all(told).await)?;
-        // A standby that is refused by now is neither primary nor replica.
+        self.judge(&join_all(reloads).await)?;
+        // A standby whose login already fails is neither primary nor replica, so errors are ignored.
         let leaving = self.remotes.iter().filter(|remote| self.blueprint.leaving.has(remote.host));
         let known: Vec<&Remote<'_>> =
             members.iter().copied().chain(leaving.filter(|remote| self.runs_member(&remote.name()))).collect();
@@ -55,7 +55,7 @@ impl Run<'_> {
         }
         let passwords = DatabasePlan { passwords: self.plan.database.passwords.clone(), ..DatabasePlan::default() };
         let blueprint = self.blueprint;
-        let set = primary.make_databases(&blueprint.cluster, &passwords, &blueprint.secrets, false).await;
+        let set = primary.apply_database_plan(&blueprint.cluster, &passwords, &blueprint.secrets, false).await;
         set.map_err(|failure| self.fail(failure))
     }
 }

@@ -16,7 +16,6 @@ use crate::engine::workflow::{self, Schedule, Step, Store, Workflow};
 use crate::host::facts::Facts;
 use crate::host::operation::Operation;
 use crate::host::remote::Remote;
-use crate::host::script::WAIT;
 use crate::inventory::Role;
 use crate::inventory::model::Cluster;
 use crate::output::event::Failure;
@@ -43,8 +42,10 @@ pub(crate) async fn update_status(
         let packages = probes.packages.into_iter().collect::<Vec<_>>().join(" ");
         let update = if maintenance.kind == Kind::Upgrade { "yes" } else { "" };
         let (packages, units) = (quote(&packages), quote(&UNITS.join(" ")));
-        let wait = if update.is_empty() { "" } else { WAIT };
-        let script = format!("{wait}\npackages={packages} units={units} update={update}\n{SCRIPT}");
+        if maintenance.kind == Kind::Upgrade {
+            remote.await_package_locks(step, |_| {}).await?;
+        }
+        let script = format!("packages={packages} units={units} update={update}\n{SCRIPT}");
         let output = remote.run_aloud(step, &script, Duration::from_secs(330), |_| {}).await?;
         if output.ok() {
             Ok((remote.name(), UpdateStatus::parse(&output.stdout)))

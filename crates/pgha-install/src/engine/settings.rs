@@ -1,4 +1,4 @@
-//! Settings of the whole cluster that the inventory names: they are the cluster's own, in ZooKeeper, and not in files of its hosts.
+//! Compares the inventory with the cluster settings, which are stored in ZooKeeper and not in files on the hosts.
 
 use pgha_core::wire::ClusterConfig;
 use serde::Serialize;
@@ -7,20 +7,20 @@ use serde_json::{Map, Value, json};
 use crate::inventory::Synchronous;
 use crate::inventory::model::Cluster;
 
-/// A setting that the cluster has otherwise.
+/// A cluster setting that has to change.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct SettingChange {
-    /// Its name, as `pghactl config` has it.
+    /// Its name in `pghactl config`.
     pub name: String,
-    /// What the cluster has; null where that is nothing.
+    /// The current value; null if it is not set.
     pub before: Value,
-    /// What it gets; null removes it.
+    /// The new value; null removes the setting.
     pub after: Value,
     /// The change comes from a new default of pgha, and not from the inventory.
     pub former_default: bool,
 }
 
-/// The settings that a cluster has otherwise than its inventory. What the inventory does not name is the cluster's own affair.
+/// The settings that differ from the inventory. Those that the inventory does not name are left to the operator.
 pub fn changes(cluster: &Cluster, config: &ClusterConfig) -> Vec<SettingChange> {
     let mut wanted: Vec<(&'static str, Value)> = Vec::new();
     if let Some(synchronous) = cluster.synchronous {
@@ -37,7 +37,7 @@ pub fn changes(cluster: &Cluster, config: &ClusterConfig) -> Vec<SettingChange> 
     if let Some(failsafe) = cluster.failsafe {
         wanted.push(("failsafe_mode", json!(failsafe)));
     }
-    // Patroni takes a value in several spellings: what comes to the same is no difference.
+    // Patroni accepts several spellings of a value, so the parsed settings are compared.
     let differs = |(name, after): &(&'static str, Value)| {
         let patch = Map::from_iter([((*name).to_owned(), after.clone())]);
         config.patched(&patch).settings() != config.settings()

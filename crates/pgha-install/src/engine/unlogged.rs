@@ -3,19 +3,20 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use pgha_client::Client;
 use pgha_core::wire::rest::Unlogged;
 
 use crate::engine::maintenance::{POSTGRES, REBOOT};
 use crate::engine::plan::{Item, Plan};
+use crate::host::agent::{Agent, Reply};
 use crate::host::facts::Facts;
 use crate::host::operation::Operation;
 use crate::host::remote::Remote;
 use crate::inventory::Role;
-use crate::inventory::model::REST_PORT;
 use crate::resource::{Change, Danger};
 use crate::roles::{Blueprint, units};
 
-/// Asks the primary's agent, and notes its answer at the step that causes the switchover.
+/// Queries the primary's agent, and adds its warning to the step that causes the switchover.
 pub(crate) async fn warn(
     plan: &mut Plan,
     blueprint: &Blueprint,
@@ -30,9 +31,8 @@ pub(crate) async fn warn(
     let restarts = blueprint.awaiting_restart(primary.host, all).is_ok_and(|settings| !settings.is_empty());
     let own = plan.hosts.iter_mut().chain(&mut plan.leaving).filter(|host| host.host == primary.name());
     let Some(item) = own.flat_map(|host| &mut host.items).find(|item| switches_over(item, restarts)) else { return };
-    let script = format!("curl -sf -m 10 http://127.0.0.1:{REST_PORT}/pgha/unlogged");
-    let answer = primary.run("list unlogged tables", &script, &[], Duration::from_secs(20)).await;
-    let unlogged = answer.ok().and_then(|output| Unlogged::parse(output.stdout.as_bytes()).ok());
+    let reply = Agent::new(&primary.session, Duration::from_secs(10)).query(Client::unlogged).await;
+    let unlogged = reply.ok().and_then(Reply::answer);
     if let Some(warning) = unlogged.map_or_else(|| Some(Unlogged::UNKNOWN.to_owned()), |unlogged| unlogged.warning()) {
         note(&mut item.change, &warning);
     }

@@ -1,9 +1,6 @@
-//! The last part of a run: the cluster is asked as those ask who use it.
-
-use std::time::{Duration, Instant};
+//! Post-install checks: connect through HAProxy, open the statistics page, verify WAL archiving, report the agents' findings.
 
 use futures_util::future::join_all;
-use pgha_core::wire::rest::FindingView;
 
 use crate::engine::apply::Run;
 use crate::engine::outcome::Outcome;
@@ -13,101 +10,92 @@ use crate::inventory::model::Archive;
 use crate::output::event::{Event, Failure};
 use crate::roles::{has_stats_tls, hba_obstacle};
 
-/// Agents have asked every server again within this.
-const SETTLED: Duration = Duration::from_secs(10);
-
 impl Run<'_> {
-    /// One primary, a balancer that leads to it, an archive that takes WAL.
+    /// Runs all checks concurrently.
     pub(crate) async fn verify(&self, primary: &Remote<'_>) -> Result<(), Outcome> {
+        let standbys = self.with(Role::Postgres).count() - 1;
+        self.verified(format!("{} is the primary; standbys: {standbys}", primary.name()));
+        let (mut results, members, archive) = tokio::join!(
+            join_all(self.with(Role::Haproxy).map(|balancer| self.verify_balancer(balancer, primary, standbys > 0))),
+            join_all(self.with(Role::Postgres).map(|member| self.report_warnings(member))),
+            Box::pin(self.verify_archive(primary))
+        );
+        results.extend(members);
+        results.push(archive);
+        self.judge(&results)
+    }
+
+    async fn verify_balancer(
+        &self,
+        balancer: &Remote<'_>,
+        primary: &Remote<'_>,
+        has_standbys: bool,
+    ) -> Result<(), Failure> {
         let (cluster, secrets) = (&self.blueprint.cluster, &self.blueprint.secrets);
-        let changed = self.plan.changes() > 0;
-        let count = self.with(Role::Postgres).count();
-        self.verified(format!("{} is the primary; standbys: {}", primary.name(), count - 1));
-        let balancers = self.with(Role::Haproxy).map(|balancer| async move {
-            let ports = &cluster.haproxy;
-            if let Some(rule) = cluster.databases.first().and_then(|it| hba_obstacle(cluster, self.facts, it)) {
-                let text = format!("{}: no test login through HAProxy, which `{rule}` may refuse", balancer.name());
-                self.reporter.say(&Event::Remark { text });
-                return balancer.ask_statistics(cluster, secrets, has_stats_tls(cluster, self.facts)).await;
-            }
-            let (writers, readers, ()) = tokio::try_join!(
-                primary.ask_balancer(balancer.host, ports.port, cluster, secrets, false),
-                primary.ask_balancer(balancer.host, ports.read_port, cluster, secrets, count > 1),
-                balancer.ask_statistics(cluster, secrets, has_stats_tls(cluster, self.facts))
-            )?;
-            if !(writers && readers) {
-                return Ok(());
-            }
+        let ports = &cluster.haproxy;
+        let statistics = balancer.check_statistics(cluster, secrets, has_stats_tls(cluster, self.facts));
+        if let Some(rule) = cluster.databases.first().and_then(|it| hba_obstacle(cluster, self.facts, it)) {
+            self.remark(format!("{}: no test login through HAProxy, which `{rule}` may refuse", balancer.name()));
+            return statistics.await;
+        }
+        let (writes, reads, ()) = tokio::try_join!(
+            primary.check_routing(balancer.host, ports.port, cluster, secrets, false),
+            primary.check_routing(balancer.host, ports.read_port, cluster, secrets, has_standbys),
+            statistics
+        )?;
+        if writes && reads {
             self.verified(format!(
                 "{} routes writes (port {}) to the primary and reads (port {}) to {}",
                 balancer.name(),
                 ports.port,
                 ports.read_port,
-                if count > 1 { "the standbys" } else { "the primary" }
+                if has_standbys { "the standbys" } else { "the primary" }
             ));
-            Ok(())
-        });
-        let members = self.with(Role::Postgres).map(|member| async move {
-            if member.is_pending().await? {
-                let how = "`sudo pghactl restart --cluster --pending` restarts the affected members, one at a time";
-                let text =
-                    format!("{}: some settings take effect only after PostgreSQL is restarted: {how}", member.name());
-                self.reporter.say(&Event::Remark { text });
-            }
-            for finding in self.lasting(member).await? {
-                let text = format!("{}: {} ({})", member.name(), finding.text, finding.advice);
-                self.reporter.say(&Event::Remark { text });
-            }
-            Ok(())
-        });
-        let archive = async {
-            let repository = match &cluster.archive {
-                Archive::Pgbackrest { host, .. } if changed => {
-                    self.remotes.iter().find(|remote| remote.host.name.as_str() == host)
-                }
-                _ => None,
-            };
-            if let Some(repository) = repository {
-                repository.check_repository(cluster).await?;
-            }
-            if let Archive::Directory { path } = &cluster.archive {
-                let others: Vec<&Remote<'_>> =
-                    self.with(Role::Postgres).filter(|member| member.name() != primary.name()).collect();
-                primary.check_shared(path, &others).await?;
-                self.verified(format!("all database hosts see the same {}", path.display()));
-            }
-            if let Archive::Pgbackrest { host, .. } = &cluster.archive
-                && self.remotes.iter().all(|remote| remote.host.name.as_str() != host)
-            {
-                self.reporter.say(&Event::Remark {
-                    text: format!("{host} is unreachable: WAL is not archived until it is back"),
-                });
-                return Ok(());
-            }
-            let segments = primary.check_archiver(cluster, changed && repository.is_none()).await?;
-            self.verified(format!("WAL archiving works ({segments} segments so far)"));
-            Ok(())
-        };
-        let (mut results, found, archived) = tokio::join!(join_all(balancers), join_all(members), archive);
-        results.extend(found);
-        results.push(archived);
-        self.judge(&results)
+        }
+        Ok(())
     }
 
-    /// What a member tells of, but for a ZooKeeper server that was restarted a moment ago: agents ask these every few seconds.
-    async fn lasting(&self, member: &Remote<'_>) -> Result<Vec<FindingView>, Failure> {
-        let since = Instant::now();
-        loop {
-            let findings = member.findings().await?;
-            let passes = findings.iter().any(|finding| finding.code.starts_with("zookeeper_"));
-            if !passes || self.plan.changes() == 0 || since.elapsed() > SETTLED {
-                return Ok(findings);
-            }
-            tokio::time::sleep(Duration::from_millis(500)).await;
+    async fn report_warnings(&self, member: &Remote<'_>) -> Result<(), Failure> {
+        let (name, warnings) = (member.name(), member.warnings(self.plan.changes() > 0).await?);
+        if warnings.pending_restart {
+            let how = "`sudo pghactl restart --cluster --pending` restarts the affected members, one at a time";
+            self.remark(format!("{name}: some settings take effect only after PostgreSQL is restarted: {how}"));
         }
+        for finding in warnings.findings {
+            self.remark(format!("{name}: {} ({})", finding.text, finding.advice));
+        }
+        Ok(())
+    }
+
+    /// Only a run with changes forces a WAL switch: through `pgbackrest check`, or else directly.
+    async fn verify_archive(&self, primary: &Remote<'_>) -> Result<(), Failure> {
+        let cluster = &self.blueprint.cluster;
+        let mut switch_wal = self.plan.changes() > 0;
+        if let Archive::Pgbackrest { host, .. } = &cluster.archive {
+            let Some(repository) = self.remotes.iter().find(|remote| remote.host.name.as_str() == host) else {
+                self.remark(format!("{host} is unreachable: WAL is not archived until it is back"));
+                return Ok(());
+            };
+            if std::mem::take(&mut switch_wal) {
+                repository.check_repository(cluster).await?;
+            }
+        }
+        if let Archive::Directory { path } = &cluster.archive {
+            let others: Vec<&Remote<'_>> =
+                self.with(Role::Postgres).filter(|member| member.name() != primary.name()).collect();
+            primary.check_shared(path, &others).await?;
+            self.verified(format!("all database hosts see the same {}", path.display()));
+        }
+        let segments = primary.check_archiver(cluster, switch_wal).await?;
+        self.verified(format!("WAL archiving works ({segments} segments so far)"));
+        Ok(())
     }
 
     fn verified(&self, what: String) {
         self.reporter.say(&Event::Verified { what });
+    }
+
+    fn remark(&self, text: String) {
+        self.reporter.say(&Event::Remark { text });
     }
 }

@@ -1,23 +1,23 @@
-//! ZooKeeper's ensemble: who votes in it, as its servers tell.
+//! The membership of the ZooKeeper ensemble: what its servers report, and which change comes next.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use crate::inventory::model::{ZOOKEEPER_PEER_PORTS, endpoint};
 
-/// An ensemble that serves.
+/// An ensemble that has a quorum.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ensemble {
-    /// Version of its list of servers: the transaction that made it.
+    /// The version of its configuration: the ID of the transaction that wrote it.
     pub version: i64,
     /// The servers that vote.
     pub voters: Voters,
-    /// The list says where servers take clients in clear, and overrules their own settings by that.
+    /// The configuration includes the servers' plaintext client ports, which override their own settings.
     pub lists_clients: bool,
 }
 
 impl Ensemble {
-    /// Reads what a server answers to `conf`; one without a quorum tells nothing.
+    /// Parses the response to `conf`. A server without a quorum reports no configuration.
     pub fn read(text: &str) -> Option<Self> {
         let version = text.lines().find_map(|line| line.strip_prefix("version="))?;
         let voters = Some(Voters::read(text)).filter(|voters| !voters.0.is_empty())?;
@@ -26,48 +26,48 @@ impl Ensemble {
     }
 }
 
-/// How far the hosts are.
+/// How far the run has come with installing new servers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Progress {
-    /// Some servers are still to be made. The ensemble gets no smaller until they are there.
+    /// Some servers are not installed yet. The ensemble does not shrink until they are.
     Underway,
-    /// All that can be made are there.
+    /// All reachable servers are installed.
     Complete,
 }
 
-/// Servers that vote: the address of each, by its number.
+/// The addresses of the voting servers, by server ID.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Voters(pub BTreeMap<usize, String>);
 
 impl Voters {
-    /// Reads lines as ZooKeeper's configuration has them, and leaves out servers that only watch.
+    /// Parses the `server.N` lines of a configuration, and skips observers.
     pub fn read(text: &str) -> Self {
         let server = |line: &str| {
             let (number, place) = line.strip_prefix("server.")?.split_once('=')?;
             let place = place.split(';').next()?;
             let place = place.strip_suffix(":participant")?;
-            Some((number.parse().ok()?, plain(place.rsplitn(3, ':').last()?)))
+            Some((number.parse().ok()?, canonical(place.rsplitn(3, ':').last()?)))
         };
         Self(text.lines().filter_map(server).collect())
     }
 
-    /// The number of the server at an address.
+    /// The ID of the server at an address.
     pub fn number_at(&self, address: &str) -> Option<usize> {
-        let address = plain(address);
+        let address = canonical(address);
         self.0.iter().find(|(_, at)| **at == address).map(|(number, _)| *number)
     }
 
-    /// Whether two addresses are one.
+    /// Whether two addresses are equal, apart from their notation.
     pub fn is_same(one: &str, other: &str) -> bool {
-        plain(one) == plain(other)
+        canonical(one) == canonical(other)
     }
 
     /// Adds a server.
     pub fn insert(&mut self, number: usize, address: &str) {
-        self.0.insert(number, plain(address));
+        self.0.insert(number, canonical(address));
     }
 
-    /// Who is to vote next, where these do now and the inventory has others, of which some are `serving`.
+    /// The next set of voters on the way to those of the `inventory`. A new server must be `serving` before it gets a vote.
     #[must_use]
     pub fn next(&self, inventory: Self, serving: &[&str], progress: Progress) -> Self {
         let is_ready = |number: &usize, address: &str| {
@@ -80,7 +80,7 @@ impl Voters {
                     next.insert(*number, address);
                 }
             }
-            // Of two servers none may fail, of four only one.
+            // An even number tolerates no more failures than one server fewer.
             if next.0.len().is_multiple_of(2) {
                 return self.clone();
             }
@@ -94,19 +94,19 @@ impl Voters {
     }
 }
 
-/// The line of a server that hears what the ensemble does, and does not vote.
+/// The configuration line of an observer, which follows the ensemble without voting.
 pub fn watcher(number: usize, address: &str) -> String {
-    line(number, &plain(address), "observer")
+    line(number, &canonical(address), "observer")
 }
 
-/// Without its port for clients: it has that from its own settings.
+/// Omits the client port, which a server takes from its own settings.
 fn line(number: usize, address: &str, role: &str) -> String {
     let (follow, elect) = ZOOKEEPER_PEER_PORTS;
     format!("server.{number}={}:{elect}:{role}", endpoint(address, follow))
 }
 
-/// An address in one form, whoever has written it.
-fn plain(address: &str) -> String {
+/// The canonical notation of an address.
+fn canonical(address: &str) -> String {
     let bare = address.trim_start_matches('[').trim_end_matches(']');
     bare.parse::<IpAddr>().map_or_else(|_| address.to_owned(), |address| address.to_string())
 }
@@ -116,12 +116,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_server_tells_is_read() {
-        let told = "clientPort=2181\nserverId=1\nmembership: \n\
+    fn the_response_to_conf_is_parsed() {
+        let conf = "clientPort=2181\nserverId=1\nmembership: \n\
                     server.1=10.0.0.1:2888:3888:participant;0.0.0.0:2181\n\
                     server.2=[fd00:0:0:0:0:0:0:2]:2888:3888:participant;0.0.0.0:2181\n\
                     server.3=db3:2888:3888:participant\nserver.4=db4:2888:3888:observer;0.0.0.0:2181\nversion=100000002";
-        let ensemble = Ensemble::read(told).unwrap();
+        let ensemble = Ensemble::read(conf).unwrap();
         assert_eq!(ensemble.version, 0x1_0000_0002);
         assert_eq!(ensemble.voters.number_at("fd00::2"), Some(2));
         assert_eq!(
@@ -135,12 +135,12 @@ mod tests {
         assert_eq!(Voters::read(&ensemble.voters.lines().join("\n")), ensemble.voters);
         assert_eq!(Ensemble::read("This ZooKeeper instance is not currently serving requests\n"), None);
         assert_eq!(watcher(4, "db4"), "server.4=db4:2888:3888:observer");
-        let without = told.replace(";0.0.0.0:2181", "");
+        let without = conf.replace(";0.0.0.0:2181", "");
         assert!(ensemble.lists_clients && !Ensemble::read(&without).unwrap().lists_clients);
     }
 
     #[test]
-    fn a_server_votes_when_it_serves_and_nobody_leaves_before_there_is_another() {
+    fn a_server_gets_a_vote_once_it_serves_and_loses_it_once_it_is_replaced() {
         let voters = |servers: &[(usize, &str)]| {
             let mut voters = Voters::default();
             for (number, address) in servers {

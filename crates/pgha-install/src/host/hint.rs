@@ -1,4 +1,4 @@
-//! Known causes: what to try when a step fails with words that were seen before.
+//! Hints for well-known error messages of the programs that the installer runs.
 
 const KNOWN: &[(&str, &str)] = &[
     (
@@ -42,7 +42,7 @@ const KNOWN: &[(&str, &str)] = &[
     ("GLIBC_", "the binary needs a newer glibc than the host has: build it on the oldest distribution that you use"),
 ];
 
-/// What to try, where the cause is known.
-pub(crate) fn hint(words: &str) -> Option<String> {
-    KNOWN.iter().find(|(sign, _)| words.contains(sign)).map(|(_, hint)| (*hint).to_owned())
+/// What to try, if `message` contains a known error.
+pub(crate) fn hint(message: &str) -> Option<String> {
+    KNOWN.iter().find(|(pattern, _)| message.contains(pattern)).map(|(_, hint)| (*hint).to_owned())
 }

@@ -1,12 +1,22 @@
 //! One host: its facts, manifest and run log, and the execution of operations on it.
 
+pub(crate) mod agent;
+pub(crate) mod agent_report;
 pub mod content;
 pub mod ensemble;
 pub mod facts;
 pub(crate) mod hint;
+mod lock;
 pub mod manifest;
 pub mod operation;
+mod package_lock;
 pub(crate) mod progress;
+mod reboot;
 pub(crate) mod remote;
 pub(crate) mod run_log;
 pub mod script;
+pub(crate) mod scripts;
+pub(crate) mod shell;
+#[cfg(test)]
+mod test_server;
+pub(crate) mod zookeeper;

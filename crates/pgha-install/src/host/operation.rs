@@ -1,4 +1,4 @@
-//! Operations: what is done to a host, as data. [`crate::host::script`] says it in the words of the shell.
+//! The changes that the installer can make to a host, as data. [`crate::host::script`] translates them into shell commands.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,24 +8,24 @@ use serde::Serialize;
 
 use crate::host::content::Content;
 
-/// Something that is done to a host, as root. Safe to do again.
+/// An idempotent change to a host, made as root.
 #[derive(Debug, Clone, Serialize)]
 #[serde(tag = "do", rename_all = "snake_case")]
 pub enum Operation {
-    /// Puts a file in the place of what is there, as a whole.
+    /// Creates or atomically replaces a file.
     WriteFile(WriteFile),
-    /// Removes a file that is as it was written, and leaves one that somebody has changed.
+    /// Removes a file, unless it was modified after the installer wrote it.
     RemoveFile {
-        /// Where it is.
+        /// The absolute path.
         path: String,
         /// SHA-256 of what was written.
         sum: String,
     },
-    /// Makes a directory, or gives it other rights.
+    /// Creates a directory, or changes its owner and mode.
     MakeDirectory {
-        /// Where it is.
+        /// The absolute path.
         path: String,
-        /// Who may do what in it.
+        /// Its owner and mode.
         access: Access,
     },
     /// Installs packages of the distribution, in any version.
@@ -33,39 +33,39 @@ pub enum Operation {
         /// Their names.
         names: Vec<String>,
     },
-    /// Brings packages to the newest version that the host knows of.
+    /// Upgrades packages to the newest available version.
     UpgradePackages {
         /// Their names.
         names: Vec<String>,
     },
-    /// Brings packages back to the versions that the last upgrade has replaced.
+    /// Reinstalls the package versions that the last upgrade replaced.
     RestorePackages,
-    /// Boots the host anew.
+    /// Reboots the host.
     Reboot,
     /// Adds a system user with a group of the same name, without shell or login.
     AddUser {
         /// Name of user and group.
         name: String,
-        /// Home directory; not made.
+        /// The home directory, which is not created.
         home: String,
     },
-    /// Stops a unit and keeps it from ever starting.
+    /// Stops and masks a unit.
     MaskUnit {
         /// Its name.
         unit: String,
     },
-    /// Makes systemd read its files again.
+    /// Runs `systemctl daemon-reload`.
     ReloadSystemd,
-    /// Has a unit run, now and after a reboot, with its newest inputs.
+    /// Enables a unit, and makes it run with its current inputs.
     RunUnit {
         /// Its name.
         unit: String,
-        /// How it gets there.
+        /// What is needed for that.
         verb: Verb,
         /// SHA-256 of each file that it reads at its start.
         inputs: BTreeMap<String, String>,
     },
-    /// Stops a unit, now and after a reboot.
+    /// Stops and disables a unit.
     StopUnit {
         /// Its name.
         unit: String,
@@ -74,32 +74,32 @@ pub enum Operation {
     RunScript {
         /// What it does, beginning with a verb.
         summary: String,
-        /// The script; holds no secrets.
+        /// The script. It must not contain secrets.
         script: String,
         /// The unit whose journal explains a failure.
         unit: Option<String>,
-        /// How long it may be silent.
+        /// How long it may run without progress.
         #[serde(skip)]
         patience: Duration,
     },
 }
 
-/// A file that takes the place of what is there.
+/// A file to create or replace.
 #[derive(Debug, Clone, Serialize)]
 pub struct WriteFile {
-    /// Where it is.
+    /// The absolute path.
     pub path: String,
-    /// What is in it.
+    /// Its content.
     pub content: Content,
-    /// Who may read it.
+    /// Its owner and mode.
     pub access: Access,
-    /// A command that must like the new file (`"$new"`) first.
+    /// A command that must accept the new file (`"$new"`) before it is installed.
     pub check: Option<String>,
-    /// The old file is kept beside it: it is somebody's work.
+    /// Keeps a copy of the previous file, which the installer did not write.
     pub keep_old: bool,
 }
 
-/// Who owns a file or directory, and what others may do.
+/// The owner, group and mode of a file or directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Access {
     /// Permission bits.
@@ -110,22 +110,22 @@ pub struct Access {
     pub group: String,
 }
 
-/// How a unit comes to run with its newest inputs.
+/// What makes a unit run with its current inputs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Verb {
-    /// It does not run.
+    /// It is not running.
     Start,
-    /// It runs, and reads its inputs at its start alone.
+    /// It is running, and reads its inputs only at startup.
     Restart,
-    /// It runs, and can read them again.
+    /// It is running, and can reload them.
     Reload,
-    /// It runs, and would not after a reboot.
+    /// It is running, but is not enabled.
     Enable,
 }
 
 impl Access {
-    /// Rights by mode, owner and group.
+    /// Takes the names of the owner and the group.
     pub fn new(mode: u32, owner: &str, group: &str) -> Self {
         Self { mode, owner: owner.to_owned(), group: group.to_owned() }
     }
@@ -143,11 +143,11 @@ impl fmt::Display for Verb {
 }
 
 impl Operation {
-    /// What it does, in a few words that begin with a verb; `anew`: there is nothing yet of what it makes.
-    pub fn summary(&self, anew: bool) -> String {
+    /// A short description that starts with a verb. `is_new`: the file or directory does not exist yet.
+    pub fn summary(&self, is_new: bool) -> String {
         match self {
-            Self::WriteFile(WriteFile { path, .. }) if anew => format!("write {path}"),
-            Self::MakeDirectory { path, .. } if anew => format!("create {path}"),
+            Self::WriteFile(WriteFile { path, .. }) if is_new => format!("write {path}"),
+            Self::MakeDirectory { path, .. } if is_new => format!("create {path}"),
             Self::WriteFile(WriteFile { path, .. }) | Self::MakeDirectory { path, .. } => format!("change {path}"),
             Self::RemoveFile { path, .. } => format!("remove {path}"),
             Self::InstallPackages { names } => format!("install {}", names.join(" ")),
@@ -161,6 +161,11 @@ impl Operation {
             Self::StopUnit { unit } => format!("stop and disable {unit}"),
             Self::RunScript { summary, .. } => summary.clone(),
         }
+    }
+
+    /// Whether it needs the locks of apt and dpkg.
+    pub(crate) fn changes_packages(&self) -> bool {
+        matches!(self, Self::InstallPackages { .. } | Self::UpgradePackages { .. } | Self::RestorePackages)
     }
 
     /// The unit whose journal explains a failure.

@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
+use crate::host::scripts::PROCESS_ACTIVITY;
 use crate::ssh::{Output, Session, SshError};
 
 /// How often a silent command is sampled before it times out.
@@ -12,33 +13,33 @@ const TICK: Duration = Duration::from_millis(10);
 /// Replaces the session's own timeout, which only knows about output.
 const UNLIMITED: Duration = Duration::from_secs(365 * 24 * 3600);
 
-/// Like [`Session::run_aloud`], but gives up only if the command's processes also do no I/O and use next to no CPU for `patience`.
+/// Like [`Session::run_aloud`], but gives up only if the command's processes also do no I/O and use next to no CPU for `timeout`.
 pub(crate) async fn run(
     session: &Session,
     script: &str,
     input: &[u8],
-    patience: Duration,
-    hear: impl Fn(&str),
+    timeout: Duration,
+    on_line: impl Fn(&str),
 ) -> Result<Output, SshError> {
     let marker = format!("PGHA_STEP={:016x}", rand::random::<u64>());
-    let (script, sampler) = (format!("export {marker}; {script}"), sampler(&marker));
+    let (script, sampler) = (format!("export {marker}; {script}"), PROCESS_ACTIVITY.command([&marker]));
     let progressed = Cell::new(Instant::now());
-    let hear = |line: &str| {
+    let on_line = |line: &str| {
         progressed.set(Instant::now());
-        hear(line);
+        on_line(line);
     };
-    let sample = async || session.run(&sampler, &[], patience).await.ok().map(|output| output.stdout);
+    let sample = async || session.run(&sampler, &[], timeout).await.ok().map(|output| output.stdout);
     tokio::select! {
-        output = session.run_aloud(&script, input, UNLIMITED, hear) => output,
-        () = stalls(patience, &progressed, sample) => Err(SshError::Silent(patience)),
+        output = session.run_aloud(&script, input, UNLIMITED, on_line) => output,
+        () = stalls(timeout, &progressed, sample) => Err(SshError::Silent(timeout)),
     }
 }
 
-/// Returns when no sample has shown work for `patience`. A failed sample is no progress.
-async fn stalls(patience: Duration, progressed: &Cell<Instant>, sample: impl AsyncFn() -> Option<String>) {
+/// Returns when no sample has shown work for `timeout`. A failed sample is no progress.
+async fn stalls(timeout: Duration, progressed: &Cell<Instant>, sample: impl AsyncFn() -> Option<String>) {
     let (mut last, mut taken) = (Sample::default(), Instant::now());
-    while progressed.get().elapsed() < patience {
-        tokio::time::sleep(patience / SAMPLES).await;
+    while progressed.get().elapsed() < timeout {
+        tokio::time::sleep(timeout / SAMPLES).await;
         let Some(now) = sample().await.as_deref().map(Sample::of) else { continue };
         if now.shows_work_since(&last, taken.elapsed()) {
             progressed.set(Instant::now());
@@ -55,7 +56,7 @@ struct Sample {
 }
 
 impl Sample {
-    /// Reads the output of [`sampler`].
+    /// Reads the output of `process-activity.sh`.
     fn of(text: &str) -> Self {
         let (io, times): (Vec<&str>, Vec<&str>) = text.lines().partition(|line| line.contains(':'));
         let ticks = times.iter().flat_map(|line| line.split(' ')).filter_map(|ticks| ticks.parse::<u32>().ok());
@@ -68,26 +69,18 @@ impl Sample {
     }
 }
 
-/// Prints the I/O counters and the CPU time of the processes that have inherited `marker`.
-fn sampler(marker: &str) -> String {
-    format!(
-        "for file in $(grep -lsxzF {marker} /proc/[0-9]*/environ); do \
-         cat \"${{file%/*}}/io\"; sed 's/.*) //' \"${{file%/*}}/stat\" | cut -d ' ' -f 12-15; done 2>/dev/null"
-    )
-}
-
 #[cfg(test)]
 mod tests {
     use std::process::{Command, Stdio};
 
     use super::*;
 
-    /// Whether a silent command is given up within several times its patience.
-    async fn is_given_up(name: &str, arguments: &[&str], within: Duration) -> bool {
+    /// Whether a silent command times out `within` this time, which is several times its timeout.
+    async fn times_out(name: &str, arguments: &[&str], within: Duration) -> bool {
         let value = format!("{name}{}", std::process::id());
         let mut child =
             Command::new(name).args(arguments).env("PGHA_STEP", &value).stdout(Stdio::null()).spawn().unwrap();
-        let script = sampler(&format!("PGHA_STEP={value}"));
+        let script = PROCESS_ACTIVITY.command([format!("PGHA_STEP={value}")]);
         let sample = async || String::from_utf8(Command::new("sh").args(["-c", &script]).output().ok()?.stdout).ok();
         let progressed = Cell::new(Instant::now());
         let stalled = tokio::time::timeout(within, stalls(Duration::from_secs(1), &progressed, sample)).await;
@@ -106,7 +99,7 @@ mod tests {
 
     #[tokio::test]
     async fn only_a_command_that_does_nothing_times_out() {
-        assert!(is_given_up("sleep", &["60"], Duration::from_secs(30)).await);
-        assert!(!is_given_up("sh", &["-c", "while sleep 0.1; do echo; done"], Duration::from_secs(3)).await);
+        assert!(times_out("sleep", &["60"], Duration::from_secs(30)).await);
+        assert!(!times_out("sh", &["-c", "while sleep 0.1; do echo; done"], Duration::from_secs(3)).await);
     }
 }

@@ -1,64 +1,49 @@
-//! Operations in the words of the shell.
+//! Translates an [`Operation`] into a shell command.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::host::operation::{Operation, Verb, WriteFile};
+use crate::host::scripts::{PACKAGES, RUN_UNIT, WRITE_FILE};
 use crate::ssh::quote;
 
-/// Where it is written down with which inputs a unit was started.
+/// Has one file per unit, with the checksums of the inputs that the unit was started with.
 const STARTED: &str = "/var/lib/pgha-install/started";
-/// Where the packages are that the last upgrade has replaced.
-const BEFORE: &str = "/var/lib/pgha-install/before";
-/// For what soon has something to say.
-const QUICK: Duration = Duration::from_secs(60);
-/// For packages: another program's lock is waited for.
-const APT: Duration = Duration::from_secs(330);
-
-/// Waits for five minutes at most while another program has a lock of apt's or dpkg's, and says which: of its own accord apt waits for
-/// dpkg alone. A lock's file is open where that is held, or waited for; `/proc/locks` would name its inode, which an overlay hides.
-pub(crate) const WAIT: &str = r#"waited=0
-holder() {
-    for lock in /var/lib/apt/lists/lock /var/lib/dpkg/lock-frontend /var/lib/dpkg/lock; do
-        fds=$(find /proc/[0-9]*/fd -lname $lock -printf '%h\n' -quit 2>/dev/null || true)
-        [ -n "$fds" ] && printf '%s (process %s)' "$(cat ${fds%/fd}/comm)" "$(basename ${fds%/fd})" && return
-    done
-}
-while [ $waited -lt 300 ] && who=$(holder) && [ -n "$who" ]; do
-    echo "waiting for $who"
-    sleep 1
-    waited=$((waited + 1))
-done"#;
+/// Has the packages that the last upgrade replaced.
+const SAVED_PACKAGES: &str = "/var/lib/pgha-install/before";
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
+const UNIT_TIMEOUT: Duration = Duration::from_secs(300);
+/// Longer than apt waits for the lock of dpkg.
+const PACKAGE_TIMEOUT: Duration = Duration::from_secs(330);
 
 /// A shell script, run as root.
 #[derive(Debug, Clone)]
 pub struct Script {
-    /// The script; holds no secrets.
+    /// The script. It must not contain secrets.
     pub text: String,
-    /// Its standard input, where secrets may be.
+    /// Its standard input, which may contain secrets.
     pub input: Arc<[u8]>,
-    /// How long it may be silent.
-    pub patience: Duration,
+    /// How long it may run without progress.
+    pub timeout: Duration,
 }
 
-/// The file that says with which inputs a unit was started.
+/// The file that records the inputs that a unit was started with.
 pub fn started(unit: &str) -> String {
     format!("{STARTED}/{unit}")
 }
 
-/// What is in that file: the lines that `sha256sum` prints.
+/// The content of that file, in the format of `sha256sum`.
 pub fn inputs_text(inputs: &BTreeMap<String, String>) -> String {
     inputs.iter().fold(String::new(), |text, (path, sum)| format!("{text}{sum}  {path}\n"))
 }
 
-/// Reads it back.
+/// Parses the output of [`inputs_text`].
 pub(crate) fn read_inputs(text: &str) -> BTreeMap<String, String> {
     text.lines().filter_map(|line| line.split_once("  ")).map(|(sum, path)| (path.to_owned(), sum.to_owned())).collect()
 }
 
-/// Forgets with which inputs units were started: a run that is broken off before their next start leaves them to the one after it.
+/// A command that deletes these units' records, so that the next run restarts them if this one is interrupted first.
 pub(crate) fn forget<'a>(units: impl Iterator<Item = &'a str>) -> Option<String> {
     let files: Vec<String> = units.map(|unit| quote(&started(unit))).collect();
     (!files.is_empty()).then(|| format!("rm -f {}", files.join(" ")))
@@ -66,9 +51,10 @@ pub(crate) fn forget<'a>(units: impl Iterator<Item = &'a str>) -> Option<String>
 
 impl From<&Operation> for Script {
     fn from(operation: &Operation) -> Self {
-        let quick = |text: String| Self { text, input: Arc::from([]), patience: QUICK };
+        let timed = |text: String, timeout| Self { text, input: Arc::from([]), timeout };
+        let quick = |text: String| timed(text, DEFAULT_TIMEOUT);
         match operation {
-            Operation::WriteFile(file) => Self { input: Arc::clone(file.content.bytes()), ..quick(write(file)) },
+            Operation::WriteFile(file) => Self { input: Arc::clone(file.content.bytes()), ..quick(write_file(file)) },
             Operation::RemoveFile { path, sum } => {
                 let path = quote(path);
                 quick(format!("if echo '{sum}  '{path} | sha256sum -c --status -; then rm -f {path}; fi"))
@@ -80,12 +66,10 @@ impl From<&Operation> for Script {
                     access.owner, access.group, access.mode
                 ))
             }
-            Operation::InstallPackages { names } => Self { patience: APT, ..quick(apt("install", names)) },
-            Operation::UpgradePackages { names } => {
-                Self { patience: APT, ..quick(format!("{}; {}", keep(names), apt("--only-upgrade install", names))) }
-            }
-            Operation::RestorePackages => Self { patience: APT, ..quick(restore()) },
-            // In a moment: the connection shall end in order.
+            Operation::InstallPackages { names } => timed(packages("install", names), PACKAGE_TIMEOUT),
+            Operation::UpgradePackages { names } => timed(packages("upgrade", names), PACKAGE_TIMEOUT),
+            Operation::RestorePackages => timed(packages("restore", &[]), PACKAGE_TIMEOUT),
+            // Delayed, so that the SSH connection closes cleanly.
             Operation::Reboot => quick(
                 "systemd-run --quiet --on-active=1 --timer-property=AccuracySec=100ms systemctl reboot".to_owned(),
             ),
@@ -94,7 +78,7 @@ impl From<&Operation> for Script {
                  useradd --system --gid {name} --home-dir {home} --no-create-home --shell /usr/sbin/nologin {name}"
             )),
             Operation::MaskUnit { unit } => {
-                // Instances of a template run on when the template is masked.
+                // Masking a template does not stop its instances.
                 let stop = match unit.strip_suffix("@.service") {
                     Some(stem) => format!("systemctl stop '{stem}@*.service'"),
                     None => format!("systemctl stop {unit} 2>/dev/null || true"),
@@ -102,90 +86,36 @@ impl From<&Operation> for Script {
                 quick(format!("set -eu; {stop}; systemctl mask --quiet {unit}"))
             }
             Operation::ReloadSystemd => quick("systemctl daemon-reload".to_owned()),
-            Operation::RunUnit { unit, verb, inputs } => {
-                Self { patience: Duration::from_secs(300), ..quick(run_unit(unit, *verb, inputs)) }
+            Operation::RunUnit { unit, verb, inputs } => timed(run_unit(unit, *verb, inputs), UNIT_TIMEOUT),
+            Operation::StopUnit { unit } => {
+                // An interrupted run may have removed the unit file already.
+                let stop =
+                    format!("if systemctl cat {unit} >/dev/null 2>&1; then systemctl disable --quiet --now {unit}; fi");
+                timed(format!("set -eu; {stop}; rm -f {}", quote(&started(unit))), UNIT_TIMEOUT)
             }
-            Operation::StopUnit { unit } => Self {
-                patience: Duration::from_secs(300),
-                // A run that was broken off may have removed its file already.
-                ..quick(format!(
-                    "set -eu; if systemctl cat {unit} >/dev/null 2>&1; then systemctl disable --quiet --now {unit}; fi; rm -f {}",
-                    quote(&started(unit))
-                ))
-            },
-            Operation::RunScript { script, patience, .. } => Self { patience: *patience, ..quick(script.clone()) },
+            Operation::RunScript { script, patience, .. } => timed(script.clone(), *patience),
         }
     }
 }
 
-/// An interrupted dpkg is finished first; a running one is waited for.
-const READY: &str = "export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 LC_ALL=C; \
-                     dpkg --configure -a --force-confdef --force-confold";
-/// What changes packages, without questions.
-const APT_GET: &str = "apt-get -q -y -o DPkg::Lock::Timeout=300 -o Dpkg::Options::=--force-confdef \
-                       -o Dpkg::Options::=--force-confold -o Dpkg::Use-Pty=0 --no-install-recommends";
-
-fn apt(order: &str, names: &[String]) -> String {
-    format!(
-        "set -eu; {WAIT}; {READY}; apt-get -q -o DPkg::Lock::Timeout=300 -o Acquire::Retries=3 update; {APT_GET} {order} {}",
-        names.join(" ")
-    )
+fn packages(action: &str, names: &[String]) -> String {
+    PACKAGES.command([action, SAVED_PACKAGES].into_iter().chain(names.iter().map(String::as_str)))
 }
 
-/// Keeps the packages that are installed. A repository may have the newest alone; then apt may still have what it once installed. `missing`
-/// names those that are nowhere.
-fn keep(names: &[String]) -> String {
-    format!(
-        "set -eu; rm -rf {BEFORE}; mkdir -p {BEFORE}; cd {BEFORE}; for name in {}; do \
-         version=$(dpkg-query -W -f '${{Version}}' \"$name\"); \
-         file=${{name}}_$(echo \"$version\" | sed s/:/%3a/g)_$(dpkg-query -W -f '${{Architecture}}' \"$name\").deb; \
-         cp \"/var/cache/apt/archives/$file\" . 2>/dev/null || apt-get -q download \"$name=$version\" >/dev/null 2>&1 || \
-         echo \"$name=$version\" >>missing; done",
-        names.join(" ")
-    )
+fn write_file(WriteFile { path, content, access, check, keep_old }: &WriteFile) -> String {
+    let (owner, mode) = (format!("{}:{}", access.owner, access.group), format!("{:o}", access.mode));
+    let backup = if *keep_old { format!("{path}.before-pgha") } else { String::new() };
+    WRITE_FILE.command([path.as_str(), content.sum(), &owner, &mode, check.as_deref().unwrap_or_default(), &backup])
 }
 
-fn restore() -> String {
-    format!(
-        "set -eu; cd {BEFORE}; if [ -e missing ]; then echo \"the previous versions are no longer in any repository: $(xargs <missing)\" >&2; exit 1; \
-         fi; {WAIT}; {READY}; {APT_GET} --allow-downgrades install ./*.deb"
-    )
-}
-
-fn write(WriteFile { path, content, access, check, keep_old }: &WriteFile) -> String {
-    let path = quote(path);
-    let mut script = format!(
-        "set -eu; umask 077; new=$(mktemp {path}.pgha.XXXXXX); trap 'rm -f \"$new\"' EXIT; cat >\"$new\"; \
-         echo '{}  '\"$new\" | sha256sum -c --quiet -; chown {}:{} \"$new\"; chmod {:o} \"$new\"; ",
-        content.sum(),
-        access.owner,
-        access.group,
-        access.mode
-    );
-    if let Some(check) = check {
-        let _infallible = write!(script, "{check}; ");
-    }
-    if *keep_old {
-        let _infallible = write!(script, "[ -e {path}.before-pgha ] || cp -a {path} {path}.before-pgha; ");
-    }
-    let _infallible = write!(script, "sync \"$new\"; mv -fT \"$new\" {path}; sync \"$(dirname {path})\"");
-    script
-}
-
-/// The inputs are written down when the unit runs with them, and not before.
 fn run_unit(unit: &str, verb: Verb, inputs: &BTreeMap<String, String>) -> String {
-    let command = match verb {
-        // A package may have started its service in this very run, before our files were there.
+    let verb = match verb {
+        // A package may have started its service earlier in this run, before its configuration was written.
         Verb::Start | Verb::Restart => "restart",
         Verb::Reload => "reload-or-restart",
         Verb::Enable => "start",
     };
-    let file = quote(&started(unit));
-    format!(
-        "set -eu; systemctl enable --quiet {unit}; systemctl {command} {unit}; mkdir -p {STARTED}; \
-         printf %s {} >{file}.new; sync {file}.new; mv -f {file}.new {file}",
-        quote(&inputs_text(inputs))
-    )
+    RUN_UNIT.command([unit, verb, &started(unit), &inputs_text(inputs)])
 }
 
 #[cfg(test)]
@@ -202,14 +132,44 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_somebody_has_changed_is_not_removed() {
+    fn a_file_is_replaced_only_if_it_arrives_complete_and_passes_its_check() {
+        use std::os::unix::fs::MetadataExt as _;
+
+        let directory = tempfile::tempdir().unwrap();
+        let (path, input) = (directory.path().join("it's a file"), tempfile::NamedTempFile::new().unwrap());
+        std::fs::write(&path, "old").unwrap();
+        let old = path.metadata().unwrap();
+        let write = |sent: &str, check: &str| {
+            let script = Script::from(&Operation::WriteFile(WriteFile {
+                path: path.display().to_string(),
+                content: crate::host::content::Content::new(b"new".to_vec()),
+                access: crate::host::operation::Access::new(0o640, &old.uid().to_string(), &old.gid().to_string()),
+                check: Some(check.to_owned()),
+                keep_old: true,
+            }));
+            std::fs::write(&input, sent).unwrap();
+            let mut shell = std::process::Command::new("sh");
+            let status = shell.args(["-c", &script.text]).stdin(input.reopen().unwrap()).output().unwrap().status;
+            (status.success(), std::fs::read_to_string(&path).unwrap())
+        };
+        assert_eq!(write("ne", ""), (false, "old".to_owned()));
+        assert_eq!(write("new", "grep -q other \"$new\""), (false, "old".to_owned()));
+        assert_eq!(write("new", "grep -q new \"$new\""), (true, "new".to_owned()));
+        assert_eq!(write("new", ""), (true, "new".to_owned()));
+        assert_eq!(path.metadata().unwrap().mode() & 0o777, 0o640);
+        assert_eq!(std::fs::read(directory.path().join("it's a file.before-pgha")).unwrap(), b"old");
+        assert_eq!(directory.path().read_dir().unwrap().count(), 2, "a temporary file is left");
+    }
+
+    #[test]
+    fn a_modified_file_is_not_removed() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("it's ours");
         let path = path.to_str().unwrap().to_owned();
         let content = crate::host::content::Content::new(b"ours\n".to_vec());
         let script = Script::from(&Operation::RemoveFile { path: path.clone(), sum: content.sum().to_owned() });
         let run = || std::process::Command::new("sh").args(["-c", &script.text]).status().unwrap().success();
-        assert!(run(), "it is not there any more");
+        assert!(run(), "a missing file is no error");
         for (text, stays) in [("ours\n", false), ("theirs\n", true)] {
             std::fs::write(&path, text).unwrap();
             assert!(run());

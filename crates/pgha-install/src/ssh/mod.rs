@@ -16,5 +16,5 @@ pub use connection::Trust;
 pub use error::SshError;
 pub use keyring::Keyring;
 pub use output::Output;
-pub use session::{HostLock, Session, quote};
+pub use session::{CommandStream, HostLock, Session, quote};
 pub use target::{JumpHost, Login, Route, Target};

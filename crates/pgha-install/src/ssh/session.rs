@@ -1,13 +1,13 @@
-//! The commands that run on one host, always as root.
+//! Runs commands on a host over SSH, always as root.
 
 use std::borrow::Cow;
 use std::sync::OnceLock;
 use std::time::Duration;
 
 use russh::client;
-use russh::{Channel, ChannelMsg, Disconnect};
+use russh::{Channel, ChannelMsg, ChannelStream, Disconnect};
 use tokio::sync::Mutex;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use super::connection::Trust;
 use super::error::SshError;
@@ -16,14 +16,14 @@ use super::output::{BEGIN, Output, Stream};
 use super::route::{Connection, connect};
 use super::target::Target;
 
-/// Connections to one host.
+/// The SSH connections to one host.
 pub struct Session {
     target: Target,
     trust: Trust,
     keyring: Keyring,
-    /// One, and as many more as the host wants for commands that run at the same time.
+    /// Usually one; more if the host limits the number of concurrent commands on a connection.
     connections: Mutex<Vec<Connection>>,
-    /// What `sudo` asks for on this host.
+    /// The password for `sudo`, if this host needs one.
     password: OnceLock<String>,
 }
 
@@ -32,7 +32,13 @@ pub struct HostLock {
     _channel: Channel<client::Msg>,
 }
 
-/// What has come from a command so far.
+/// The standard input and output of a running command. Dropping it closes the channel, which ends the command's input.
+pub type CommandStream = ChannelStream<client::Msg>;
+
+/// The channel of a running script, or the output of one that has exited.
+type Started = Result<Channel<client::Msg>, Output>;
+
+/// The output and exit status received so far.
 #[derive(Default)]
 struct Received {
     status: Option<u32>,
@@ -69,31 +75,31 @@ impl Session {
         })
     }
 
-    /// Connects again, after a host was away.
+    /// Reconnects, for example after a reboot.
     pub async fn renew(&self) -> Result<(), SshError> {
         let first = connect(&self.target, &self.trust, &self.keyring).await?;
         *self.connections.lock().await = vec![first];
         Ok(())
     }
 
-    /// Runs a shell script as root. Nothing secret may be in `script`: `input` is where it goes.
+    /// Runs a shell script as root. `script` must not contain secrets; pass them in `input`.
     ///
-    /// Gives up when the command neither takes input nor prints anything for as long as `patience`.
-    pub async fn run(&self, script: &str, input: &[u8], patience: Duration) -> Result<Output, SshError> {
-        self.run_aloud(script, input, patience, |_line| {}).await
+    /// Fails if the command neither reads input nor prints anything for `timeout`.
+    pub async fn run(&self, script: &str, input: &[u8], timeout: Duration) -> Result<Output, SshError> {
+        self.run_aloud(script, input, timeout, |_line| {}).await
     }
 
-    /// The same; `hear` gets each line of standard output when it comes.
+    /// Like [`Self::run`], and passes each line of standard output to `on_line` as it arrives.
     pub async fn run_aloud(
         &self,
         script: &str,
         input: &[u8],
-        patience: Duration,
-        hear: impl Fn(&str),
+        timeout: Duration,
+        on_line: impl Fn(&str),
     ) -> Result<Output, SshError> {
-        match self.run_once(script, input, patience, &hear).await {
-            Err(error) if self.learns_password(&error).await => self.run_once(script, input, patience, &hear).await,
-            answer => answer,
+        match self.run_once(script, input, timeout, &on_line).await {
+            Err(error) if self.learns_password(&error).await => self.run_once(script, input, timeout, &on_line).await,
+            result => result,
         }
     }
 
@@ -101,24 +107,24 @@ impl Session {
         &self,
         script: &str,
         input: &[u8],
-        patience: Duration,
-        hear: &impl Fn(&str),
+        timeout: Duration,
+        on_line: &impl Fn(&str),
     ) -> Result<Output, SshError> {
-        let (mut answers, requests) = self.start(script).await?.split();
+        let (mut messages, requests) = self.start(script).await?.split();
         let send = async {
-            // A command that ends without reading its input closes the channel under us: its exit status tells more.
+            // A command that exits without reading its input closes the channel. Its exit status is the better error.
             let _closed_early = requests.data(input).await;
             let _closed_early = requests.eof().await;
         };
         let receive = async {
             let mut received = Received::default();
-            // Exit status, end of file and close come in an order of the server's choosing: read to the end.
+            // The server sends exit status, EOF and close in any order, so read to the end.
             while let Some(message) =
-                timeout(patience, answers.wait()).await.map_err(|_elapsed| SshError::Silent(patience))?
+                tokio::time::timeout(timeout, messages.wait()).await.map_err(|_elapsed| SshError::Silent(timeout))?
             {
                 received.take(message);
                 while let Some(line) = received.stdout.next_line() {
-                    hear(&line);
+                    on_line(&line);
                 }
             }
             Ok::<_, SshError>(received)
@@ -127,49 +133,64 @@ impl Session {
         self.output(&received?)
     }
 
-    /// Runs a shell script as root that prints one line and then waits for its standard input to end.
+    /// Runs a shell script as root that prints the line `held` and then waits for its standard input to end.
     ///
-    /// It ends with [`HostLock`], or with the connection, however that comes about. `Err` in the result holds what a
-    /// script said that ended by itself.
-    pub async fn hold(&self, script: &str, patience: Duration) -> Result<Result<HostLock, Output>, SshError> {
-        match self.hold_once(script, patience).await {
-            Err(error) if self.learns_password(&error).await => self.hold_once(script, patience).await,
-            answer => answer,
+    /// It ends with the [`HostLock`] or with the connection. The inner error is the output of a script that exited instead.
+    pub async fn hold(&self, script: &str, timeout: Duration) -> Result<Result<HostLock, Output>, SshError> {
+        Ok(self.start_until(script, b"held\n", timeout).await?.map(|channel| HostLock { _channel: channel }))
+    }
+
+    /// Runs a shell script as root that prints the line `ready`, and after that only responses to its input.
+    ///
+    /// The inner error is the output of a script that exited instead.
+    pub async fn open_stream(
+        &self,
+        script: &str,
+        timeout: Duration,
+    ) -> Result<Result<CommandStream, Output>, SshError> {
+        Ok(self.start_until(script, b"ready\n", timeout).await?.map(Channel::into_stream))
+    }
+
+    /// Starts a script, and waits for its first `line`.
+    async fn start_until(&self, script: &str, line: &[u8], timeout: Duration) -> Result<Started, SshError> {
+        match self.start_until_once(script, line, timeout).await {
+            Err(error) if self.learns_password(&error).await => self.start_until_once(script, line, timeout).await,
+            result => result,
         }
     }
 
-    async fn hold_once(&self, script: &str, patience: Duration) -> Result<Result<HostLock, Output>, SshError> {
+    async fn start_until_once(&self, script: &str, line: &[u8], timeout: Duration) -> Result<Started, SshError> {
         let mut channel = self.start(script).await?;
         let mut received = Received::default();
-        let deadline = Instant::now() + patience;
+        let deadline = Instant::now() + timeout;
         loop {
             let message = tokio::time::timeout_at(deadline, channel.wait())
                 .await
-                .map_err(|_elapsed| SshError::Silent(patience))?;
+                .map_err(|_elapsed| SshError::Silent(timeout))?;
             let Some(message) = message else { return self.output(&received).map(Err) };
             received.take(message);
             if !received.stdout.has_begun() && received.stderr.text().contains("try again") {
-                // It waits for another password.
+                // sudo is waiting for another password.
                 return Err(SshError::NoSudo {
                     user: self.target.login.user.clone(),
                     why: "incorrect password".to_owned(),
                 });
             }
-            if received.stdout.has_begun() && received.stdout.words().starts_with(b"held\n") {
-                return Ok(Ok(HostLock { _channel: channel }));
+            if received.stdout.has_begun() && received.stdout.words().starts_with(line) {
+                return Ok(Ok(channel));
             }
         }
     }
 
-    /// Says good-bye.
+    /// Disconnects.
     pub async fn close(&self) {
         for connection in self.connections.lock().await.iter() {
-            // The work is done; a host that is gone by now changes nothing.
+            // The work is done, so it does not matter if the host is gone.
             let _gone = connection.handle.disconnect(Disconnect::ByApplication, "", "en").await;
         }
     }
 
-    /// Whether a command has not begun for want of a password, and there is one now.
+    /// Whether `sudo` refused a command for lack of a password, and one has now been obtained.
     async fn learns_password(&self, error: &SshError) -> bool {
         let wanted = matches!(error, SshError::NoSudo { why, .. } if why.contains("password is required"));
         if !wanted || self.password.get().is_some() {
@@ -184,9 +205,9 @@ impl Session {
         let password = self.password.get();
         let sudo = match password {
             _ if !self.target.login.sudo => "",
-            // Its words are read here, whatever language the account has.
+            // Its messages are parsed, so they must not be localized.
             None => "env LC_ALL=C sudo -n -- ",
-            // With `-k` it reads one for certain: a password that it does not read would become the script's input.
+            // `-k` makes it always read the password, which would otherwise become the script's input.
             Some(_) => "env LC_ALL=C sudo -k -S -p '' -- ",
         };
         channel.exec(true, format!("{sudo}/bin/sh -c {}", quote(&format!("{BEGIN}{script}")))).await?;
@@ -196,10 +217,10 @@ impl Session {
         Ok(channel)
     }
 
-    /// A way for one more command. A host may allow few on one connection (`MaxSessions` of sshd): the next has another.
+    /// Opens a channel, on an additional connection if sshd's `MaxSessions` allows no more on the existing ones.
     async fn channel(&self) -> Result<Channel<client::Msg>, SshError> {
         let mut connections = self.connections.lock().await;
-        // Connections through a host that was rebooted have ended.
+        // A reboot of the host or of a jump host has closed its connections.
         connections.retain(|connection| !connection.handle.is_closed());
         for connection in connections.iter() {
             match connection.handle.channel_open_session().await {
@@ -213,7 +234,7 @@ impl Session {
         Ok(channel)
     }
 
-    /// What a command that has ended said itself.
+    /// The output of a finished command, without that of the login shell.
     fn output(&self, received: &Received) -> Result<Output, SshError> {
         let status = received.status;
         let status = status.ok_or_else(|| SshError::Broken("the command ended without an exit status".to_owned()))?;
@@ -221,10 +242,10 @@ impl Session {
         if received.stdout.has_begun() { Ok(output) } else { Err(self.refused(&output)) }
     }
 
-    /// Why a command never began: `sudo` or the login itself is in the way.
+    /// Why a command never started: `sudo` refused it, or the account cannot run commands.
     fn refused(&self, output: &Output) -> SshError {
         let user = self.target.login.user.clone();
-        // A warning of sudo's, which goes on after it.
+        // sudo continues after this warning.
         let matters = |line: &&str| !line.trim().is_empty() && !line.contains("unable to resolve host");
         let by_sudo = |line: &&str| line.contains("sudo");
         let lines = || output.stderr.lines().chain(output.stdout.lines()).filter(matters);
@@ -237,9 +258,9 @@ impl Session {
     }
 }
 
-/// One word of a shell command.
+/// Quotes `text` as one word of a shell command.
 pub fn quote(text: &str) -> String {
-    // What has a NUL byte in it can be no argument: the shell leaves the byte out.
+    // An argument cannot contain a NUL byte; the shell drops it.
     shlex::Quoter::new().allow_nul(true).quote(text).map(Cow::into_owned).unwrap_or_default()
 }
 

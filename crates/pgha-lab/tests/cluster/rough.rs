@@ -18,7 +18,7 @@ const UPDATED: &str = "touch /run/updating; systemd-run --quiet --unit=updater p
                        open(my $lists, \">>\", \"/var/lib/apt/lists/lock\") or die; \
                        my $lock = pack(\"ssqql\", F_WRLCK, 0, 0, 0, 0); \
                        fcntl($lists, F_SETLKW, $lock) or die; sleep 1 while -e \"/run/updating\"'; \
-                       systemd-run --quiet bash -c 'until pgrep --full \"waiting [f]or\" > /dev/null; do sleep 0.2; done; \
+                       systemd-run --quiet bash -c 'until pgrep --full \"sh -s [i]nstall\" > /dev/null; do sleep 0.2; done; \
                        sleep 3; rm /run/updating'";
 
 /// It shows a certificate for `PRINCIPAL`, and prints the key of the authority that has signed it.

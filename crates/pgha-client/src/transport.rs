@@ -1,0 +1,66 @@
+//! Opens a TCP connection to an agent, with or without TLS.
+
+use std::io;
+use std::time::Duration;
+
+use rustls::pki_types::ServerName;
+use tokio::net::{TcpStream, lookup_host};
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+use tokio_util::either::Either;
+
+use crate::error::ClientError;
+use crate::tls::Encryption;
+
+/// Where an agent listens.
+#[derive(Debug, Clone)]
+pub(crate) struct Address {
+    /// `host:port`, as the caller wrote it.
+    pub(crate) text: String,
+    pub(crate) host: String,
+    pub(crate) port: u16,
+}
+
+/// A plaintext or TLS connection.
+pub(crate) type Stream = Either<TcpStream, TlsStream<TcpStream>>;
+
+pub(crate) async fn connect(
+    address: &Address,
+    encryption: Option<&Encryption>,
+    within: Duration,
+) -> Result<Stream, ClientError> {
+    let resolve_and_connect = async {
+        let resolved = lookup_host((address.host.as_str(), address.port)).await;
+        let found: Vec<_> =
+            resolved.map_err(|source| ClientError::Resolve { address: address.text.clone(), source })?.collect();
+        let connect = || async {
+            let connected = TcpStream::connect(found.as_slice()).await;
+            connected.map_err(|source| ClientError::Connect { address: address.text.clone(), source })
+        };
+        let stream = connect().await?;
+        let Some(encryption) = encryption else { return Ok(Either::Left(stream)) };
+        match start_tls(&address.host, stream, encryption).await {
+            Ok(stream) => Ok(Either::Right(stream)),
+            // The agent has no certificate yet: it answers in plaintext, or closes the connection.
+            Err(error) if !encryption.required && !is_certificate_error(&error) => connect().await.map(Either::Left),
+            Err(source) => Err(ClientError::Tls { address: address.text.clone(), source }),
+        }
+    };
+    timeout(within, resolve_and_connect).await.map_err(|_| ClientError::ConnectTimeout {
+        address: address.text.clone(),
+        port: address.port,
+        after: within,
+    })?
+}
+
+async fn start_tls(host: &str, stream: TcpStream, encryption: &Encryption) -> io::Result<TlsStream<TcpStream>> {
+    let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
+    TlsConnector::from(encryption.config.clone()).connect(name, stream).await
+}
+
+/// Whether the peer supports TLS, and one side rejected the other's certificate.
+fn is_certificate_error(error: &io::Error) -> bool {
+    let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
+    cause.is_some_and(|cause| !matches!(cause, rustls::Error::InvalidMessage(_)))
+}

@@ -1,0 +1,79 @@
+//! What all parts of a run share: its plan, its hosts, and the reporting of stages and failures.
+
+use std::collections::BTreeMap;
+
+use crate::engine::gates::Copying;
+use crate::engine::interrupt::Interrupt;
+use crate::engine::outcome::Outcome;
+use crate::engine::plan::{HostPlan, Plan};
+use crate::host::facts::Facts;
+use crate::host::remote::Remote;
+use crate::inventory::Role;
+use crate::output::Reporter;
+use crate::output::event::{Event, Failure};
+use crate::roles::{Blueprint, units};
+
+/// A run that has a plan.
+pub(crate) struct Run<'a> {
+    pub(crate) blueprint: &'a Blueprint,
+    pub(crate) reporter: &'a Reporter,
+    /// The reachable hosts.
+    pub(crate) remotes: &'a [Remote<'a>],
+    pub(crate) facts: &'a BTreeMap<String, Facts>,
+    pub(crate) plan: &'a Plan,
+    pub(crate) interrupt: &'a Interrupt,
+    /// The user who started the run.
+    pub(crate) owner: &'a str,
+    pub(crate) copying: Copying,
+}
+
+/// A host with its part of the plan.
+pub(crate) type Work<'a> = (&'a Remote<'a>, &'a HostPlan);
+
+impl<'a> Run<'a> {
+    /// Reports a failure that ends the run.
+    pub(crate) fn fail(&self, failure: Failure) -> Outcome {
+        self.reporter.say(&Event::Failed(failure));
+        Outcome::Failed
+    }
+
+    /// Reports the failures among `results`. The error says whether some or all have failed.
+    pub(crate) fn judge<T>(&self, results: &[Result<T, Failure>]) -> Result<(), Outcome> {
+        let failures: Vec<&Failure> = results.iter().filter_map(|result| result.as_ref().err()).collect();
+        for failure in &failures {
+            self.reporter.say(&Event::Failed((*failure).clone()));
+        }
+        match failures.len() {
+            0 => Ok(()),
+            all if all == results.len() => Err(Outcome::Failed),
+            _ => Err(Outcome::SomeFailed),
+        }
+    }
+
+    /// The reachable hosts that have a role.
+    pub(crate) fn with(&self, role: Role) -> impl Iterator<Item = &'a Remote<'a>> {
+        self.remotes.iter().filter(move |remote| remote.host.has(role))
+    }
+
+    /// Pairs plans with their hosts, and skips unreachable ones.
+    pub(crate) fn work(&self, plans: &[&'a HostPlan]) -> Vec<Work<'a>> {
+        let remote = |plan: &HostPlan| self.remotes.iter().find(|remote| remote.host.name.as_str() == plan.host);
+        plans.iter().filter_map(|plan| Some((remote(plan)?, *plan))).collect()
+    }
+
+    /// Whether a host's agent was running when the run started.
+    pub(crate) fn runs_member(&self, host: &str) -> bool {
+        self.facts.get(host).is_some_and(|facts| facts.runs(units::AGENT))
+    }
+
+    /// Reports the start of a stage.
+    pub(crate) fn stage(&self, stage: impl Into<String>) {
+        self.reporter.say(&Event::StageStarted { stage: stage.into() });
+    }
+
+    /// Reports what a step is waiting for.
+    pub(crate) fn waits(&self, remote: &Remote<'_>, step: &str, why: &str) {
+        let (host, step, why) = (remote.name(), step.to_owned(), why.to_owned());
+        self.reporter.say(&Event::StepWaits { host, step, why });
+    }
+}

@@ -1,0 +1,10 @@
+//! Applies a plan to the hosts.
+
+mod context;
+mod health;
+mod rolling_change;
+mod sequence;
+mod steps;
+
+pub(crate) use context::{Run, Work};
+pub(crate) use health::{FIRST, GATE, SETTLE};

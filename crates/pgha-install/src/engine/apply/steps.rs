@@ -1,0 +1,95 @@
+//! Applies single changes to a host, and reports them.
+
+use std::time::{Duration, Instant};
+
+use super::context::{Run, Work};
+use crate::engine::plan::HostPlan;
+use crate::host::manifest::BEGUN;
+use crate::host::operation::{Operation, Verb};
+use crate::host::remote::Remote;
+use crate::host::script::{self, Script};
+use crate::output::event::{Event, Failure};
+use crate::resource::Change;
+use crate::roles::Phase;
+
+/// The cause of a step that was skipped after Ctrl-C.
+pub(super) const INTERRUPTED: &str = "not started: the run was interrupted";
+
+impl Run<'_> {
+    /// Applies a host's changes of one phase.
+    pub(crate) async fn host(&self, phase: Phase, remote: &Remote<'_>, plan: &HostPlan) -> Result<(), Failure> {
+        for item in plan.in_phase(phase) {
+            self.step(remote, &item.change).await?;
+        }
+        Ok(())
+    }
+
+    /// Applies one change, unless the run has been interrupted.
+    pub(crate) async fn step(&self, remote: &Remote<'_>, change: &Change) -> Result<(), Failure> {
+        let step = &change.summary;
+        self.uninterrupted(remote, step)?;
+        self.told(remote, step, remote.apply(change, |why| self.waits(remote, step, why))).await
+    }
+
+    /// Runs `work`, and reports its start and its duration as a step.
+    pub(crate) async fn told<T>(
+        &self,
+        remote: &Remote<'_>,
+        step: &str,
+        work: impl Future<Output = Result<T, Failure>>,
+    ) -> Result<T, Failure> {
+        let (host, step, started) = (remote.name(), step.to_owned(), Instant::now());
+        self.reporter.say(&Event::StepStarted { host: host.clone(), step: step.clone() });
+        let done = work.await?;
+        let milliseconds = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
+        self.reporter.say(&Event::StepDone { host, step, milliseconds });
+        Ok(done)
+    }
+
+    /// Fails if the operator has pressed Ctrl-C.
+    pub(crate) fn uninterrupted(&self, remote: &Remote<'_>, step: &str) -> Result<(), Failure> {
+        if !self.interrupt.is_requested() {
+            return Ok(());
+        }
+        let hint = Some("run again to continue".to_owned());
+        Err(Failure { hint, ..remote.failure(step, INTERRUPTED) })
+    }
+}
+
+/// Records on a host what is now installed there.
+pub(super) async fn write_manifest((remote, plan): Work<'_>) -> Result<(), Failure> {
+    let Some(manifest) = &plan.manifest else { return Ok(()) };
+    remote.apply(manifest, |_| {}).await?;
+    remote.order("clear the unfinished-run marker", &format!("rm -f {BEGUN}")).await
+}
+
+/// Marks the units that `phases` will start or restart, so that the next run does it if this one is interrupted.
+pub(super) async fn mark_restarts((remote, plan): Work<'_>, phases: &[Phase]) -> Result<(), Failure> {
+    let items = plan.items.iter().filter(|item| phases.contains(&item.phase));
+    let units = items.filter_map(|item| match &item.change.operation {
+        Operation::RunUnit { unit, verb: Verb::Start | Verb::Restart, .. } => Some(unit.as_str()),
+        _ => None,
+    });
+    let Some(command) = script::forget(units) else { return Ok(()) };
+    let step = "begin";
+    let output = remote.run(step, &command, &[], Duration::from_secs(60)).await?;
+    if output.ok() { Ok(()) } else { Err(remote.failure(step, output.complaint())) }
+}
+
+impl Remote<'_> {
+    /// Applies one change, and reports what it has to wait for.
+    pub(crate) async fn apply(&self, change: &Change, report: impl Fn(&str)) -> Result<(), Failure> {
+        if change.operation.changes_packages() {
+            self.await_package_locks(&change.summary, report).await?;
+        }
+        let output = self.run_step(&change.summary, &Script::from(&change.operation)).await?;
+        if output.ok() {
+            return Ok(());
+        }
+        let mut cause = format!("exit status {}: {}", output.status, output.complaint());
+        if let Some(unit) = change.operation.journal() {
+            cause.push_str(&self.journal(unit).await);
+        }
+        Err(self.failure(&change.summary, cause))
+    }
+}

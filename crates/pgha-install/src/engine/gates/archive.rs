@@ -1,0 +1,121 @@
+//! Gates on WAL archiving: the archiver succeeds, and the repository or shared directory works.
+
+use std::path::Path;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use futures_util::future::join_all;
+
+use super::poll::{Schedule, Verdict, poll};
+use crate::host::remote::Remote;
+use crate::host::shell::Shell;
+use crate::inventory::model::Cluster;
+use crate::output::event::Failure;
+use crate::roles::units;
+use crate::ssh::quote;
+
+const STEP: &str = "check the archive";
+const ARCHIVER: Schedule = Schedule::attempts(60, Duration::from_millis(500));
+const SHARED_FILE: Schedule = Schedule::attempts(10, Duration::from_millis(500));
+const FILE_TIMEOUT: Duration = Duration::from_secs(30);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(90);
+
+/// The number of archived segments, and whether the last attempt failed. An earlier failure no longer matters.
+const ARCHIVER_STATUS: &str = "select archived_count, \
+    coalesce(last_failed_time > coalesce(last_archived_time, '-infinity'), false) from pg_stat_archiver";
+
+impl Remote<'_> {
+    /// Runs `pgbackrest check`, which follows a WAL segment into the repository on this host.
+    pub(crate) async fn check_repository(&self, cluster: &Cluster) -> Result<(), Failure> {
+        let command = format!(
+            "runuser -u postgres -- pgbackrest --config=/etc/pgbackrest/pgbackrest.conf --stanza={} check",
+            cluster.name
+        );
+        let output = self.run(STEP, &command, &[], Duration::from_secs(150)).await?;
+        if output.ok() {
+            return Ok(());
+        }
+        let cause = format!("{}{}", output.complaint(), self.journal(units::PGBACKREST).await);
+        Err(self.failure(STEP, cause))
+    }
+
+    /// Fails unless `others` see a file that this host writes to the archive directory.
+    pub(crate) async fn check_shared(&self, archive: &Path, others: &[&Remote<'_>]) -> Result<(), Failure> {
+        // A unique name, because NFS clients cache the absence of a file.
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let file = archive.join(format!(".pgha-install.{}.{}", std::process::id(), now.as_nanos()));
+        // As postgres, because the NFS server may squash root.
+        let on_file = |command: &str| format!("runuser -u postgres -- {command} {}", quote(&file.to_string_lossy()));
+        let written = self.run(STEP, &on_file("touch"), &[], FILE_TIMEOUT).await?;
+        if !written.ok() {
+            return Err(self.failure(STEP, written.complaint()));
+        }
+        let test = on_file("test -e");
+        let seen = join_all(others.iter().map(|other| other.await_file(&test))).await;
+        let removed = self.run(STEP, &on_file("rm -f"), &[], FILE_TIMEOUT).await;
+        for (other, seen) in others.iter().zip(seen) {
+            if !seen? {
+                let cause = format!(
+                    "{} cannot see the file that {} wrote to {}: mount the same shared directory on all database hosts, and run again",
+                    other.name(),
+                    self.name(),
+                    archive.display()
+                );
+                return Err(other.failure(STEP, cause));
+            }
+        }
+        removed.map(drop)
+    }
+
+    /// Whether the command `test` finds its file in time.
+    async fn await_file(&self, test: &str) -> Result<bool, Failure> {
+        let mut shell = Shell::open(self, STEP).await?;
+        let check = async || {
+            let exists = shell.run(test, FILE_TIMEOUT).await?.ok();
+            Ok(if exists { Verdict::Passed(()) } else { Verdict::Pending(()) })
+        };
+        Ok(poll(SHARED_FILE, check).await?.is_ok())
+    }
+
+    /// Waits until the archiver of this primary has succeeded, and returns its number of segments. `switch_wal` first gives it
+    /// a segment to archive.
+    pub(crate) async fn check_archiver(&self, cluster: &Cluster, switch_wal: bool) -> Result<u64, Failure> {
+        let psql = format!(
+            "runuser -u postgres -- /usr/lib/postgresql/{}/bin/psql -XAtq -h /var/run/postgresql -p {} -d postgres",
+            cluster.version, cluster.port
+        );
+        let mut shell = Shell::open(self, STEP).await?;
+        if switch_wal {
+            let switch =
+                format!("{psql} -c \"select pg_create_restore_point('pgha-install')\" -c 'select pg_switch_wal()'");
+            shell.run(&switch, QUERY_TIMEOUT).await?;
+        }
+        let query = format!("{psql} -c {}", quote(ARCHIVER_STATUS));
+        let count = match poll(ARCHIVER, async || Ok(judge(&shell.run(&query, QUERY_TIMEOUT).await?.stdout))).await? {
+            Ok(count) => return Ok(count),
+            Err(unmet) => unmet.why,
+        };
+        let cause = format!(
+            "the last WAL segment was not archived ({count} archived before it){}",
+            self.journal(units::POSTGRES).await
+        );
+        Err(self.failure(STEP, cause))
+    }
+}
+
+/// Judges the row of [`ARCHIVER_STATUS`]. Both verdicts carry the number of archived segments.
+fn judge(row: &str) -> Verdict<u64, u64> {
+    let (count, has_failed) = row.trim().split_once('|').unwrap_or_default();
+    let count = count.parse().unwrap_or(0);
+    if count > 0 && has_failed == "f" { Verdict::Passed(count) } else { Verdict::Pending(count) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Verdict::{Passed, Pending};
+    use super::*;
+
+    #[test]
+    fn the_archiver_passes_once_its_last_attempt_has_succeeded() {
+        assert_eq!(["", "0|f\n", "7|t\n", "10|f\n"].map(judge), [Pending(0), Pending(0), Pending(7), Passed(10)]);
+    }
+}

@@ -1,0 +1,106 @@
+//! Gates on HAProxy: it routes a client to the right server, and serves its statistics page.
+
+use std::time::Duration;
+
+use super::poll::{Schedule, Verdict, poll};
+use crate::credentials::secrets::Secrets;
+use crate::host::remote::Remote;
+use crate::host::shell::Shell;
+use crate::inventory::model::{Cluster, Host};
+use crate::output::event::Failure;
+use crate::ssh::{Output, quote};
+
+/// HAProxy's health checks may be a second behind the members.
+const ROUTING: Schedule = Schedule::attempts(10, Duration::from_millis(500));
+
+/// Why a test login did not reach the expected server.
+#[derive(Debug, PartialEq, Eq)]
+enum Miss {
+    /// The role has `NOLOGIN`.
+    LoginDisabled,
+    Error(String),
+}
+
+impl Remote<'_> {
+    /// Connects from this member through a balancer, as an application would, and checks whether it reaches a standby.
+    /// Returns false if no login is possible, because there is no database or its owner may not log in.
+    pub(crate) async fn check_routing(
+        &self,
+        balancer: &Host,
+        port: u16,
+        cluster: &Cluster,
+        secrets: &Secrets,
+        expects_standby: bool,
+    ) -> Result<bool, Failure> {
+        let step = format!("connect through {} port {port}", balancer.name);
+        let Some(database) = cluster.databases.first() else {
+            return Ok(false);
+        };
+        let target = format!(
+            "host={} port={port} user={} dbname={} connect_timeout=3",
+            balancer.cluster_address, database.owner, database.name
+        );
+        // By its path, because Debian's wrapper takes longer to start than the query takes.
+        let command = format!(
+            "PGPASSWORD={} /usr/lib/postgresql/{}/bin/psql -XAtq -c 'select pg_is_in_recovery()' {} 2>&1",
+            quote(secrets.of_role(&database.owner)),
+            cluster.version,
+            quote(&target)
+        );
+        let mut shell = Shell::open(self, &step).await?;
+        let check = async || Ok(judge(&shell.run(&command, Duration::from_secs(90)).await?, expects_standby));
+        match poll(ROUTING, check).await?.map_err(|unmet| unmet.why) {
+            Ok(()) => Ok(true),
+            Err(Miss::LoginDisabled) => Ok(false),
+            Err(Miss::Error(cause)) => Err(self.failure(&step, cause)),
+        }
+    }
+
+    /// Opens the statistics page of the balancer on this host.
+    pub(crate) async fn check_statistics(
+        &self,
+        cluster: &Cluster,
+        secrets: &Secrets,
+        tls: bool,
+    ) -> Result<(), Failure> {
+        let step = "open the statistics page";
+        let scheme = if tls { "--cacert /etc/haproxy/pgha-ca.crt https" } else { "http" };
+        let command = format!("curl -sSf -m 5 -o /dev/null -K - {scheme}://127.0.0.1:{}/", cluster.haproxy.stats_port);
+        let password = secrets.get("haproxy_stats_password").replace('\\', "\\\\").replace('"', "\\\"");
+        let input = format!("user = \"admin:{password}\"\n");
+        let output = self.run(step, &command, input.as_bytes(), Duration::from_secs(20)).await?;
+        if output.ok() { Ok(()) } else { Err(self.failure(step, output.complaint())) }
+    }
+}
+
+/// Judges the output of `select pg_is_in_recovery()`. psql does not print the SQLSTATE of a failed login, only its message.
+fn judge(output: &Output, expects_standby: bool) -> Verdict<(), Miss> {
+    let cause = match (output.stdout.trim(), expects_standby) {
+        ("t", true) | ("f", false) if output.ok() => return Verdict::Passed(()),
+        ("t", _) => "a standby answered instead of the primary",
+        ("f", _) => "the primary answered instead of a standby: do all standbys lag by more than haproxy.max_read_lag?",
+        (error, _) if error.contains("is not permitted to log in") => return Verdict::Pending(Miss::LoginDisabled),
+        (error, _) => error,
+    };
+    Verdict::Pending(Miss::Error(cause.to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_expected_kind_of_server_passes() {
+        let judged = |status, stdout: &str, standby| {
+            judge(&Output { status, stdout: stdout.to_owned(), ..Output::default() }, standby)
+        };
+        assert_eq!([judged(0, "t\n", true), judged(0, "f\n", false)], [Verdict::Passed(()), Verdict::Passed(())]);
+        for verdict in
+            [judged(0, "f\n", true), judged(0, "t\n", false), judged(2, "psql: error: timeout expired\n", true)]
+        {
+            assert!(matches!(verdict, Verdict::Pending(Miss::Error(_))), "{verdict:?}");
+        }
+        let refused = "psql: error: FATAL:  role \"app\" is not permitted to log in\n";
+        assert_eq!(judged(2, refused, false), Verdict::Pending(Miss::LoginDisabled));
+    }
+}

@@ -1,0 +1,104 @@
+//! The gate between the hosts of a rolling change: all members run and stream, and commits wait for a standby.
+//!
+//! `pghactl wait` on a member applies the rules of a rolling restart. It reaches all agents with that member's certificate,
+//! including those on hosts that the installer cannot reach.
+
+use std::time::Duration;
+
+use pgha_client::Client;
+
+use super::catch_up::CatchUp;
+use super::poll::{Schedule, Verdict, poll};
+use crate::host::agent::Agent;
+use crate::host::remote::Remote;
+use crate::output::event::Failure;
+use crate::roles::paths::PGHACTL;
+use crate::ssh::{Output, quote};
+
+const STEP: &str = "wait for a healthy cluster";
+/// How long a step of `pghactl restart` may show no progress: PostgreSQL may take that long to start.
+const RESTART_TIMEOUT: Duration = Duration::from_secs(600);
+/// The exit status of `pghactl` for a usage error.
+const USAGE: u32 = 2;
+
+impl Remote<'_> {
+    /// Waits until the members of `agents` have been healthy for `settle`. `timeout` starts again if a standby catches up.
+    pub(crate) async fn await_whole(
+        &self,
+        agents: &[String],
+        timeout: Duration,
+        settle: Duration,
+    ) -> Result<(), Failure> {
+        self.poll_health(agents, timeout, settle).await?.map_err(|why| Failure {
+            hint: Some("the remaining hosts are unchanged; fix the problem and run again".to_owned()),
+            ..self.failure(STEP, why)
+        })
+    }
+
+    /// Restarts the members that have a pending restart, the primary after a switchover, and waits until the cluster is healthy.
+    pub(crate) async fn restart_pending(&self, agents: &[String], report: impl Fn(&str)) -> Result<(), Failure> {
+        let failure = |why: String| Failure {
+            hint: Some("the other hosts are unchanged; fix the problem or revert the change, and run again".to_owned()),
+            ..self.failure(STEP, why)
+        };
+        // `--wait` below is a hard limit, and a standby may need longer to catch up.
+        self.poll_health(agents, Duration::from_secs(90), Duration::ZERO).await?.map_err(failure)?;
+        let command = format!("{} restart --cluster --pending --yes --wait 90s --settle 2s", pghactl(agents));
+        let show = |line: &str| {
+            // For display only: `   3 s  db2: restarting (standby)`
+            if let Some((_, step)) = line.split_once(" s  ") {
+                report(step);
+            }
+        };
+        let output = self.run_aloud(STEP, &command, RESTART_TIMEOUT, show).await?;
+        if output.ok() { Ok(()) } else { Err(failure(output.complaint())) }
+    }
+
+    /// The inner error says why the cluster is not healthy.
+    async fn poll_health(
+        &self,
+        agents: &[String],
+        timeout: Duration,
+        settle: Duration,
+    ) -> Result<Result<(), String>, Failure> {
+        let wait = format!("{} wait --timeout {}s --settle {}s", pghactl(agents), timeout.as_secs(), settle.as_secs());
+        let mut catch_up = CatchUp::default();
+        self.observe_lag(&mut catch_up).await?;
+        // Each check waits for `timeout` by itself.
+        let outcome = poll(Schedule::attempts(1, Duration::ZERO), async || {
+            let output = self.run(STEP, &wait, &[], timeout + Duration::from_secs(30)).await?;
+            Ok(match judge(&output) {
+                Verdict::Pending(_) if self.observe_lag(&mut catch_up).await? => Verdict::Advanced,
+                verdict => verdict,
+            })
+        });
+        Ok(Box::pin(outcome).await?.map_err(|unmet| unmet.why))
+    }
+
+    /// Whether a standby has caught up since the earlier calls.
+    async fn observe_lag(&self, catch_up: &mut CatchUp) -> Result<bool, Failure> {
+        let cluster = Agent::new(&self.session, Duration::from_secs(5)).query(Client::cluster).await;
+        let cluster = cluster.map_err(|error| self.broken(STEP, &error))?.answer();
+        Ok(cluster.is_some_and(|cluster| catch_up.advances(&cluster)))
+    }
+}
+
+/// Judges the result of `pghactl wait`. An earlier release may not have that command; the host's own gate follows its upgrade.
+fn judge(output: &Output) -> Verdict<()> {
+    if output.ok() || output.status == USAGE { Verdict::Passed(()) } else { Verdict::Pending(output.complaint()) }
+}
+
+fn pghactl(agents: &[String]) -> String {
+    agents.iter().fold(PGHACTL.to_owned(), |command, agent| format!("{command} --agent {}", quote(agent)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pghactl_without_the_command_does_not_block_the_upgrade() {
+        let verdicts = [0, 2, 1].map(|status| judge(&Output { status, stderr: "why".to_owned(), ..Output::default() }));
+        assert_eq!(verdicts, [Verdict::Passed(()), Verdict::Passed(()), Verdict::Pending("why".to_owned())]);
+    }
+}

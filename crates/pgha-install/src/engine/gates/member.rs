@@ -1,0 +1,202 @@
+//! The gate for one member: it is the primary or a standby.
+
+use std::time::Duration;
+
+use pgha_client::Client;
+use pgha_core::diagnostics::reason::Reason;
+use pgha_core::wire::{PatroniStatus, PghaStatus};
+
+use super::copying::{Copying, Recovery};
+use super::poll::{Schedule, Verdict, poll};
+use crate::host::agent::{Agent, Reply};
+use crate::host::remote::Remote;
+use crate::output::event::Failure;
+use crate::roles::units;
+use crate::ssh::SshError;
+
+const STEP: &str = "wait for the member";
+/// How long a member may take. Time in which data is copied or recovered does not count.
+const TIMEOUT: Duration = Duration::from_secs(90);
+/// The same, if the run has changed nothing on it.
+const UNCHANGED_TIMEOUT: Duration = Duration::from_secs(5);
+/// The role is cheap to query. The costlier search for what the member is doing instead follows each of these rounds.
+const ROUND: Schedule = Schedule::timeout(Duration::from_secs(3), Duration::from_millis(250));
+
+/// The role of a member that is in service.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum MemberRole {
+    Primary,
+    Replica,
+}
+
+/// The agent's responses to `GET /primary`, `/replica` and `/patroni`.
+#[derive(Default)]
+struct RoleStatus {
+    primary: Option<u16>,
+    replica: Option<u16>,
+    status: Option<PatroniStatus>,
+}
+
+impl RoleStatus {
+    async fn query(agent: &mut Agent<'_>) -> Result<Self, SshError> {
+        let primary = match agent.probe("/primary").await? {
+            Reply::NotListening => return Ok(Self::default()),
+            reply => reply.answer(),
+        };
+        let replica = agent.probe("/replica").await?.answer();
+        Ok(Self { primary, replica, status: agent.query(Client::status).await?.answer() })
+    }
+
+    fn verdict(&self) -> Verdict<MemberRole, ()> {
+        // A standby that takes no read-only clients fails `/replica`.
+        let streams = self.status.as_ref().is_some_and(|it| it.replication_state.as_deref() == Some("streaming"));
+        if self.primary == Some(200) {
+            Verdict::Passed(MemberRole::Primary)
+        } else if self.replica == Some(200) || streams {
+            Verdict::Passed(MemberRole::Replica)
+        } else {
+            Verdict::Pending(())
+        }
+    }
+}
+
+/// Whether the agent's last decision is part of a copy on this or another member, which is awaited without a limit.
+fn is_part_of_copy(decision: &PghaStatus, copying: &Copying) -> bool {
+    let is = |reason: Reason| decision.code == reason.code();
+    // A new clone replays WAL before it accepts connections.
+    if is(Reason::ReplayingArchive) || (is(Reason::Starting) && copying.copy.is_recent()) {
+        copying.copy.note();
+        return true;
+    }
+    is(Reason::WaitingForCluster) && copying.copy.is_recent()
+}
+
+/// Whether a health check has certainly failed. An agent that is slow to answer may be healthy.
+fn has_failed(check: Reply<u16>) -> bool {
+    matches!(check, Reply::NotListening | Reply::Answer(400..))
+}
+
+impl Remote<'_> {
+    /// Waits until this member is the primary or a standby, and reports what it does in the meantime.
+    pub(crate) async fn await_member(
+        &self,
+        postgres_port: u16,
+        is_unchanged: bool,
+        copying: &Copying,
+        report: impl Fn(&str),
+    ) -> Result<MemberRole, Failure> {
+        let lost = |error| self.broken(STEP, &error);
+        let (mut agent, mut recovery) = (Agent::new(&self.session, Duration::from_secs(2)), Recovery::default());
+        let check = async || {
+            let role = poll(ROUND, async || Ok(RoleStatus::query(&mut agent).await.map_err(lost)?.verdict())).await?;
+            if let Ok(role) = role {
+                return Ok(Verdict::Passed(role));
+            }
+            if self.is_copying(STEP).await? {
+                copying.copy.note();
+                report("cloning or rewinding");
+                return Ok(Verdict::Suspended);
+            }
+            let decision = agent.query(Client::pgha).await.map_err(lost)?.answer();
+            let reason = match &decision {
+                Some(decision) => decision.reason.clone(),
+                None => self.agent_unit_status().await?,
+            };
+            report(&reason);
+            if decision.is_some_and(|decision| is_part_of_copy(&decision, copying)) {
+                return Ok(Verdict::Suspended);
+            }
+            if recovery.advances(self.recovering_segment(STEP, postgres_port).await?) {
+                copying.recovery.note();
+            }
+            Ok(if copying.recovery.is_recent() { Verdict::Advanced } else { Verdict::Pending(reason) })
+        };
+        let timeout = if is_unchanged { UNCHANGED_TIMEOUT } else { TIMEOUT };
+        let unmet = match Box::pin(poll(Schedule::timeout(timeout, Duration::ZERO), check)).await? {
+            Ok(role) => return Ok(role),
+            Err(unmet) => unmet,
+        };
+        let cause = format!(
+            "neither primary nor replica after {} s: {}{}{}",
+            unmet.waited.as_secs(),
+            unmet.why,
+            self.journal(units::AGENT).await,
+            self.journal(units::POSTGRES).await
+        );
+        Err(self.failure(STEP, cause))
+    }
+
+    /// What the agent last reported to systemd.
+    async fn agent_unit_status(&self) -> Result<String, Failure> {
+        let command = format!("systemctl show -P StatusText {}", units::AGENT);
+        let output = self.run(STEP, &command, &[], Duration::from_secs(60)).await?;
+        let text = output.stdout.trim();
+        Ok(if text.is_empty() { "the agent reports no status" } else { text }.to_owned())
+    }
+
+    /// Whether this member is certainly neither primary nor standby, and is not copying data either.
+    pub(crate) async fn is_out_of_service(&self) -> Result<bool, Failure> {
+        let step = "query the agent";
+        let mut agent = Agent::new(&self.session, Duration::from_secs(5));
+        for path in ["/primary", "/replica", "/readiness"] {
+            if !has_failed(agent.probe(path).await.map_err(|error| self.broken(step, &error))?) {
+                return Ok(false);
+            }
+        }
+        Ok(!self.is_copying(step).await?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::recorded::{self, Responses};
+    use super::*;
+
+    fn verdict(responses: Responses) -> Verdict<MemberRole, ()> {
+        let Responses { primary, replica, patroni, .. } = responses;
+        RoleStatus { primary: Some(primary), replica: Some(replica), status: Some(patroni) }.verdict()
+    }
+
+    #[test]
+    fn the_role_is_recognized_in_every_version() {
+        for (state, expected) in [
+            ("primary", Verdict::Passed(MemberRole::Primary)),
+            ("standby_without_readers", Verdict::Passed(MemberRole::Replica)),
+            ("no_leader", Verdict::Pending(())),
+        ] {
+            for (version, responses) in recorded::in_state(state) {
+                assert_eq!(verdict(responses), expected, "{version} {state}");
+            }
+        }
+        assert_eq!(
+            RoleStatus { replica: Some(200), ..RoleStatus::default() }.verdict(),
+            Verdict::Passed(MemberRole::Replica)
+        );
+        assert_eq!(RoleStatus::default().verdict(), Verdict::Pending(()));
+    }
+
+    #[test]
+    fn the_code_of_a_reason_decides_and_not_its_sentence() {
+        for (version, Responses { pgha: waiting, .. }) in recorded::in_state("no_leader") {
+            let copying = Copying::default();
+            let reworded = PghaStatus { reason: Reason::ReplayingArchive.to_string(), ..waiting.clone() };
+            assert!(!is_part_of_copy(&reworded, &copying), "{version}");
+            let is_part =
+                |code: &str| is_part_of_copy(&PghaStatus { code: code.to_owned(), ..waiting.clone() }, &copying);
+            let codes =
+                ["starting", "waiting_for_cluster", "replaying_archive", "starting", "waiting_for_cluster", "busy"];
+            assert_eq!(codes.map(is_part), [false, false, true, true, true, false], "{version}");
+        }
+    }
+
+    #[test]
+    fn a_member_is_out_of_service_only_if_all_checks_have_certainly_failed() {
+        for (state, expected) in [("primary", false), ("standby_without_readers", false), ("no_leader", true)] {
+            for (version, it) in recorded::in_state(state) {
+                let failed = [it.primary, it.replica, it.readiness].map(Reply::Answer).into_iter().all(has_failed);
+                assert_eq!(failed, expected, "{version} {state}");
+            }
+        }
+        assert!(has_failed(Reply::NotListening) && !has_failed(Reply::Failed));
+    }
+}

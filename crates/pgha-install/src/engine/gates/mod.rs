@@ -1,0 +1,21 @@
+//! Gates: conditions that a host or the cluster must meet before a run continues.
+//!
+//! A gate observes a host, turns the observation into a verdict with a pure function, and repeats both through `poll`.
+//! Verdicts depend on status codes, typed fields and reason codes, which are the same in all releases, and never on sentences.
+
+mod archive;
+mod balancer;
+mod catch_up;
+mod copying;
+mod health;
+mod member;
+mod poll;
+mod primary;
+#[cfg(test)]
+mod recorded;
+mod settings;
+mod zookeeper;
+
+pub(crate) use copying::Copying;
+pub(crate) use member::MemberRole;
+pub(crate) use primary::await_primary;

@@ -1,0 +1,113 @@
+//! The polling loop of all gates.
+//!
+//! The first Ctrl-C does not end it: a host that has been changed must pass its gates, and the run stops before the next step.
+//! The second Ctrl-C exits the process.
+
+use std::time::{Duration, Instant};
+
+use crate::output::event::Failure;
+
+/// The result of one check. `W` says why the condition does not hold.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Verdict<T, W = String> {
+    /// The condition holds.
+    Passed(T),
+    /// It does not hold yet.
+    Pending(W),
+    /// It does not hold yet, for a reason that has no time limit. This check does not count.
+    Suspended,
+    /// It does not hold yet, but there is progress. The deadline starts again.
+    Advanced,
+    /// It does not hold, and waiting will not help.
+    Failed(W),
+}
+
+/// How a gate polls. It gives up once it has used both its attempts and its time.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Schedule {
+    pub(super) attempts: u32,
+    pub(super) timeout: Duration,
+    /// The pause between two checks.
+    pub(super) interval: Duration,
+}
+
+impl Schedule {
+    /// Limited by the number of checks, so that a slow host gets more time.
+    pub(super) const fn attempts(attempts: u32, interval: Duration) -> Self {
+        Self { attempts, timeout: Duration::ZERO, interval }
+    }
+
+    pub(super) const fn timeout(timeout: Duration, interval: Duration) -> Self {
+        Self { attempts: 1, timeout, interval }
+    }
+}
+
+/// A condition that did not come to hold.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Unmet<W> {
+    /// From the last check.
+    pub(super) why: W,
+    /// The time that counted towards the deadline.
+    pub(super) waited: Duration,
+}
+
+/// Repeats `check` until it passes, fails or runs out of time. An error of `check`, such as a lost connection, ends it at once.
+pub(super) async fn poll<T, W>(
+    schedule: Schedule,
+    mut check: impl AsyncFnMut() -> Result<Verdict<T, W>, Failure>,
+) -> Result<Result<T, Unmet<W>>, Failure> {
+    let (mut attempts, mut waited, mut last) = (0, Duration::ZERO, Instant::now());
+    loop {
+        let verdict = check().await?;
+        let elapsed = std::mem::replace(&mut last, Instant::now()).elapsed();
+        match verdict {
+            Verdict::Passed(value) => return Ok(Ok(value)),
+            Verdict::Failed(why) => return Ok(Err(Unmet { why, waited: waited + elapsed })),
+            Verdict::Suspended => {}
+            Verdict::Advanced => (attempts, waited) = (0, Duration::ZERO),
+            Verdict::Pending(why) => {
+                (attempts, waited) = (attempts + 1, waited + elapsed);
+                if attempts >= schedule.attempts && waited >= schedule.timeout {
+                    return Ok(Err(Unmet { why, waited }));
+                }
+            }
+        }
+        tokio::time::sleep(schedule.interval).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Verdict::{Advanced, Failed, Passed, Pending, Suspended};
+    use super::*;
+
+    async fn outcome<const N: usize>(verdicts: [Verdict<u8, u8>; N]) -> Result<u8, u8> {
+        let mut verdicts = verdicts.into_iter();
+        let outcome = poll(Schedule::attempts(2, Duration::ZERO), async || Ok(verdicts.next().unwrap())).await;
+        outcome.unwrap().map_err(|unmet| unmet.why)
+    }
+
+    #[tokio::test]
+    async fn a_suspended_check_does_not_count_and_progress_restarts_the_deadline() {
+        assert_eq!(outcome([Pending(1), Passed(2)]).await, Ok(2));
+        assert_eq!(outcome([Pending(1), Pending(2), Passed(3)]).await, Err(2));
+        assert_eq!(outcome([Failed(1), Passed(2)]).await, Err(1));
+        assert_eq!(outcome([Suspended, Pending(1), Suspended, Pending(2), Passed(3)]).await, Err(2));
+        assert_eq!(outcome([Pending(1), Advanced, Pending(2), Passed(3)]).await, Ok(3));
+    }
+
+    #[tokio::test]
+    async fn a_timeout_counts_only_the_time_of_pending_checks() {
+        let (timeout, started) = (Duration::from_millis(50), Instant::now());
+        let mut resumed = started;
+        let check = async || {
+            if started.elapsed() < timeout * 2 {
+                resumed = Instant::now();
+                return Ok(Suspended);
+            }
+            Ok(Verdict::<(), ()>::Pending(()))
+        };
+        let unmet = poll(Schedule::timeout(timeout, Duration::from_millis(5)), check).await.unwrap().unwrap_err();
+        assert!((timeout..=resumed.elapsed()).contains(&unmet.waited), "{:?}", unmet.waited);
+    }
+}

@@ -1,0 +1,130 @@
+//! Gates on a member's settings and findings: whether it has applied a change, and whether a restart is pending.
+
+use std::time::Duration;
+
+use pgha_client::Client;
+use pgha_core::wire::PatroniStatus;
+use pgha_core::wire::rest::FindingView;
+
+use super::poll::{Schedule, Verdict, poll};
+use crate::host::agent::Agent;
+use crate::host::remote::Remote;
+use crate::output::event::Failure;
+
+const STEP: &str = "query the agent";
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+const PENDING_RESTART: Schedule = Schedule::attempts(40, Duration::from_millis(250));
+/// Within this time, an agent checks every ZooKeeper server again.
+const ZOOKEEPER_RECHECK: Duration = Duration::from_secs(10);
+
+/// The codes of findings about settings that have not taken effect.
+const REFUSED_SETTINGS: [&str; 5] =
+    ["setting_left_out", "hba_refused", "file_refused", "start_refused", "configuration_refused"];
+
+/// What an operator should know about a member at the end of a run.
+pub(crate) struct Warnings {
+    /// PostgreSQL uses previous values of some settings until it is restarted.
+    pub(crate) pending_restart: bool,
+    pub(crate) findings: Vec<FindingView>,
+}
+
+impl Remote<'_> {
+    /// Waits until the agent reports a pending restart. A timeout is no error, because the new value may equal the old one.
+    pub(crate) async fn await_pending_restart(&self) -> Result<(), Failure> {
+        let mut agent = Agent::new(&self.session, Duration::from_secs(2));
+        let check = async || {
+            let status =
+                agent.query(Client::status).await.map_err(|error| self.broken("wait for the member", &error))?;
+            Ok(judge_pending_restart(status.answer().as_ref()))
+        };
+        poll(PENDING_RESTART, check).await.map(drop)
+    }
+
+    /// The agent's findings; none if it does not answer.
+    pub(crate) async fn findings(&self) -> Result<Vec<FindingView>, Failure> {
+        self.findings_of(&mut Agent::new(&self.session, REQUEST_TIMEOUT)).await
+    }
+
+    /// Fails if the member has refused a setting since it reported the findings `before`.
+    pub(crate) async fn check_settings_applied(&self, before: &[FindingView]) -> Result<(), Failure> {
+        match newly_refused(before, &self.findings().await?) {
+            Some(finding) => Err(Failure {
+                hint: Some(format!("{}; the remaining hosts are unchanged", finding.advice)),
+                ..self.failure("check that the member applied its settings", finding.text.clone())
+            }),
+            None => Ok(()),
+        }
+    }
+
+    /// After a run with changes, first waits for findings about ZooKeeper to clear, because a server may just have restarted.
+    pub(crate) async fn warnings(&self, after_changes: bool) -> Result<Warnings, Failure> {
+        let mut agent = Agent::new(&self.session, REQUEST_TIMEOUT);
+        let status = agent.query(Client::status).await.map_err(|error| self.broken(STEP, &error))?;
+        let pending_restart = status.answer().is_some_and(|status| status.pending_restart);
+        let timeout = if after_changes { ZOOKEEPER_RECHECK } else { Duration::ZERO };
+        let schedule = Schedule::timeout(timeout, Duration::from_millis(500));
+        let findings = poll(schedule, async || Ok(judge_findings(self.findings_of(&mut agent).await?))).await?;
+        Ok(Warnings { pending_restart, findings: findings.unwrap_or_else(|unmet| unmet.why) })
+    }
+
+    async fn findings_of(&self, agent: &mut Agent<'_>) -> Result<Vec<FindingView>, Failure> {
+        let status = agent.query(Client::pgha).await.map_err(|error| self.broken(STEP, &error))?;
+        Ok(status.answer().map(|status| status.findings).unwrap_or_default())
+    }
+}
+
+fn judge_pending_restart(status: Option<&PatroniStatus>) -> Verdict<(), ()> {
+    if status.is_some_and(|status| status.pending_restart) { Verdict::Passed(()) } else { Verdict::Pending(()) }
+}
+
+fn judge_findings(findings: Vec<FindingView>) -> Verdict<Vec<FindingView>, Vec<FindingView>> {
+    let may_clear = findings.iter().any(|finding| finding.code.starts_with("zookeeper_"));
+    if may_clear { Verdict::Pending(findings) } else { Verdict::Passed(findings) }
+}
+
+/// A finding about settings whose code occurs more often than before. A new agent may word the existing ones differently.
+fn newly_refused<'a>(before: &[FindingView], now: &'a [FindingView]) -> Option<&'a FindingView> {
+    let count = |findings: &[FindingView], code: &str| findings.iter().filter(|finding| finding.code == code).count();
+    let has_grown = |code: &str| REFUSED_SETTINGS.contains(&code) && count(now, code) > count(before, code);
+    let grown = now.iter().filter(|finding| has_grown(&finding.code));
+    grown.min_by_key(|finding| before.iter().any(|old| old.text == finding.text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::recorded;
+    use super::*;
+
+    #[test]
+    fn a_pending_restart_is_recognized_in_every_version() {
+        for (state, expected) in [("pending_restart", Verdict::Passed(())), ("primary", Verdict::Pending(()))] {
+            for (version, responses) in recorded::in_state(state) {
+                assert_eq!(judge_pending_restart(Some(&responses.patroni)), expected, "{version} {state}");
+            }
+        }
+        assert_eq!(judge_pending_restart(None), Verdict::Pending(()));
+    }
+
+    #[test]
+    fn a_refused_setting_is_new_unless_an_earlier_version_reported_it_in_other_words() {
+        let refused = recorded::in_state("refused_settings");
+        for (version, healthy) in recorded::in_state("primary") {
+            for (_, now) in &refused {
+                let finding = newly_refused(&healthy.pgha.findings, &now.pgha.findings);
+                assert_eq!(finding.map(|it| it.code.as_str()), Some("hba_refused"), "{version}");
+            }
+        }
+        let (before, now) = (&refused[0].1.pgha.findings, &refused[1].1.pgha.findings);
+        assert_eq!(newly_refused(before, now), None);
+        let second = FindingView { text: "another".to_owned(), ..newly_refused(&[], before).unwrap().clone() };
+        assert_eq!(newly_refused(before, &[before.as_slice(), std::slice::from_ref(&second)].concat()), Some(&second));
+    }
+
+    #[test]
+    fn only_findings_about_zookeeper_are_given_time_to_clear() {
+        let mut findings = recorded::in_state("refused_settings").remove(0).1.pgha.findings;
+        assert!(matches!(judge_findings(findings.clone()), Verdict::Passed(_)));
+        "zookeeper_at_limit".clone_into(&mut findings[0].code);
+        assert!(matches!(judge_findings(findings), Verdict::Pending(_)));
+    }
+}

@@ -1,0 +1,46 @@
+//! Shell scripts that run on hosts, and how they get their arguments.
+
+use crate::ssh::quote;
+
+pub(crate) const LOCK: ScriptFile = ScriptFile(include_str!("lock.sh"));
+pub(crate) const PACKAGE_LOCK_HOLDER: ScriptFile = ScriptFile(include_str!("package-lock-holder.sh"));
+pub(crate) const PACKAGES: ScriptFile = ScriptFile(include_str!("packages.sh"));
+pub(crate) const PROCESS_ACTIVITY: ScriptFile = ScriptFile(include_str!("process-activity.sh"));
+pub(crate) const RELAY: ScriptFile = ScriptFile(include_str!("relay.sh"));
+pub(crate) const RUN_UNIT: ScriptFile = ScriptFile(include_str!("run-unit.sh"));
+pub(crate) const WRITE_FILE: ScriptFile = ScriptFile(include_str!("write-file.sh"));
+
+/// A script of this directory. It is sent with each command, and never stored on a host.
+pub(crate) struct ScriptFile(&'static str);
+
+impl ScriptFile {
+    /// A command for `/bin/sh` that runs the script with these arguments, which must not be secret.
+    pub(crate) fn command<T: AsRef<str>>(&self, arguments: impl IntoIterator<Item = T>) -> String {
+        let arguments: Vec<String> = arguments.into_iter().map(|argument| quote(argument.as_ref())).collect();
+        let arguments = arguments.join(" ");
+        // sudo logs the whole command, so comments are left out.
+        let code: Vec<&str> = self.0.lines().map(str::trim_start).filter(|line| !line.starts_with('#')).collect();
+        let code = code.join("\n");
+        if self.0.starts_with("#!/bin/bash") {
+            // Debian's bash reads .bashrc if it finds that sshd has started it.
+            format!("exec bash --norc -c {} bash {arguments}", quote(&code))
+        } else {
+            format!("set -- {arguments}\n{code}")
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn arguments_reach_a_script_unchanged() {
+        for text in ["#!/bin/sh\n# It's a comment.\nprintf '[%s]' \"$@\"\n", "#!/bin/bash\nprintf '[%s]' \"${@:1}\"\n"]
+        {
+            let command = ScriptFile(text).command(["-x", "", "a 'b'\n$c *"]);
+            let output = std::process::Command::new("sh").args(["-c", &command]).output().unwrap();
+            assert_eq!(output.stdout, b"[-x][][a 'b'\n$c *]", "{command}");
+        }
+    }
+}

@@ -1,0 +1,14 @@
+#!/bin/bash
+# Usage: relay.sh PORT
+# Connects standard input and output to a port on the loopback interface, until either side closes. Prints "ready" first.
+# Exits with 7 if nothing listens. This works where sshd forbids TCP forwarding, and needs only essential packages.
+{ exec 3<>"/dev/tcp/127.0.0.1/$1"; } 2>/dev/null || exit 7
+echo ready
+cat <&3 &
+responses=$!
+# Without the explicit redirection, a background job would read /dev/null.
+cat <&0 >&3 &
+requests=$!
+wait -n
+kill "$responses" "$requests" 2>/dev/null
+exit 0
