@@ -1,7 +1,6 @@
 //! One host: its facts, manifest and run log, and the execution of operations on it.
 
 pub(crate) mod agent;
-pub(crate) mod agent_report;
 pub mod content;
 pub mod ensemble;
 pub mod facts;

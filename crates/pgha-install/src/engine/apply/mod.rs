@@ -6,5 +6,5 @@ mod rolling_change;
 mod sequence;
 mod steps;
 
-pub(crate) use context::{Run, Work};
+pub(crate) use context::Run;
 pub(crate) use health::{FIRST, GATE, SETTLE};
