@@ -1,4 +1,4 @@
-//! This machine's own apt configuration: where it fetches Debian from, and through which proxy.
+//! Reads the Debian mirrors and the proxy from this machine's apt configuration.
 
 use std::process::Command;
 
@@ -31,7 +31,7 @@ pub(crate) fn settings() -> Result<Settings> {
         Ok(settings)
     } else {
         Err(Error::Unsupported(format!(
-            "this machine's apt knows no mirror of Debian {SUITE} main; add one to /etc/apt/sources.list and run \
+            "apt on this machine has no mirror of Debian {SUITE} main; add one to /etc/apt/sources.list and run \
              apt-get update"
         )))
     }

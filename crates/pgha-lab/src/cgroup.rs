@@ -1,4 +1,4 @@
-//! A control group for each host: the hosts' systemds stay apart, and every process of the lab can be found again.
+//! A cgroup for each host, which separates their systemd instances and lets the lab find all its processes.
 
 use std::{
     fs,

@@ -1,4 +1,4 @@
-//! The cluster of `inventory/lab.toml` seen from outside: its agents' answers, its databases, its hosts' journals.
+//! Queries the cluster of `inventory/lab.toml`: its agents, databases and journals.
 
 use std::{
     collections::BTreeMap,
@@ -135,7 +135,7 @@ impl<'a> Cluster<'a> {
             let roles = self.roles()?;
             if roles.primaries.len() > 1 {
                 return Err(Error::State(format!(
-                    "two hosts say that they are primary: {}",
+                    "several hosts report being primary: {}",
                     roles.primaries.join(", ")
                 )));
             }
@@ -158,13 +158,13 @@ impl<'a> Cluster<'a> {
     /// Waits until every agent sees the same complete cluster: a primary and two standbys that stream from it, one of
     /// them synchronous.
     pub fn await_complete(&self, limit: Duration) -> Result<Complete> {
-        until("a complete cluster", limit, || {
+        until("a healthy cluster", limit, || {
             let seen = self.every_agent(complete)?;
             Ok(match &seen[..] {
                 [Ok(first), rest @ ..] if rest.iter().all(|other| other.as_ref() == Ok(first)) => Ok(first.clone()),
                 _ => {
                     let told = |answer: &Result<Complete, String>| match answer {
-                        Ok(complete) => format!("complete with {} as primary", complete.primary),
+                        Ok(complete) => format!("healthy with {} as primary", complete.primary),
                         Err(why) => why.clone(),
                     };
                     let names = DATABASES.iter().zip(&seen);

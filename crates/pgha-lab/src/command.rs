@@ -1,4 +1,4 @@
-//! External commands: run, capture, and say what failed.
+//! Runs external commands and reports their failures.
 
 use std::{
     borrow::Cow,

@@ -1,4 +1,4 @@
-//! Disks of a container beside the one that all hosts share: an image each, mounted in its place while the power is on.
+//! Additional disks of a container: an image file each, mounted while the host is on.
 
 use std::{
     fs,
@@ -111,7 +111,7 @@ pub(crate) fn attach(node: &Node) -> Result<Vec<Attached>> {
         let (image, place) = (disk.image(node), disk.place(node));
         // Mounted while the host's last namespace is still being taken apart, it would be the file system from before,
         // errors and all.
-        until(&format!("the end of what was mounted of {}", image.display()), GONE, || {
+        until(&format!("the unmounting of {}", image.display()), GONE, || {
             let devices = device(&image)?;
             Ok(if devices.is_empty() { Ok(()) } else { Err(devices) })
         })?;

@@ -1,4 +1,4 @@
-//! What can go wrong in the lab, each with what was attempted and what to try.
+//! The lab's error type.
 
 use std::{io, path::Path, time::Duration};
 

@@ -1,4 +1,4 @@
-//! Processes inside a virtual machine: its kernel is not ours, so a script in the guest finds and signals them.
+//! Finds and signals processes in a virtual machine, through a script in the guest.
 
 use std::{collections::BTreeMap, fmt::Write as _};
 

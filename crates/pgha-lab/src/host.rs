@@ -1,4 +1,4 @@
-//! One host as tests and operators use it: commands, power, network, processes, journal.
+//! One lab host: commands, power, network, processes and journal.
 
 use std::{
     fs,
@@ -29,7 +29,7 @@ use crate::{
 
 /// From power on to a complete boot; a host with a database to recover takes longer than a bare one.
 const BOOT: Duration = Duration::from_secs(90);
-/// The same on an emulated processor.
+/// The same on an emulated CPU.
 const EMULATED_BOOT: Duration = Duration::from_mins(4);
 /// For an orderly shutdown: systemd's own limit for a stubborn unit.
 const SHUTDOWN: Duration = Duration::from_mins(2);
@@ -122,7 +122,7 @@ impl Host {
     }
 
     fn keeps_its_disk(&self) -> Error {
-        Error::State(format!("host {} is a virtual machine: its disk is read by itself alone", self.name()))
+        Error::State(format!("host {} is a virtual machine: its disk cannot be read from outside", self.name()))
     }
 
     // ---- commands
@@ -269,7 +269,7 @@ impl Host {
 
     fn probe(&self) -> Result<(), String> {
         if !self.is_on().map_err(|error| error.to_string())? {
-            return Err("it has no process 1".to_owned());
+            return Err("it has no init process".to_owned());
         }
         let banner = netns::within(|| banner(self.node.address)).map_err(|error| error.to_string())?;
         banner.map_err(|error| format!("sshd: {error}"))?;
@@ -277,7 +277,7 @@ impl Host {
         let state = self.exec("systemctl is-system-running --wait").map_err(|error| error.to_string())?;
         match state.stdout.trim() {
             "running" | "degraded" => Ok(()),
-            other => Err(format!("systemd says `{other}` {}", state.stderr.trim())),
+            other => Err(format!("systemd reports `{other}` {}", state.stderr.trim())),
         }
     }
 
@@ -326,7 +326,7 @@ impl Host {
             return Err(self.keeps_its_disk());
         }
         if self.is_on()? {
-            return Err(Error::State(format!("host {} is on: no disk can be put in", self.name())));
+            return Err(Error::State(format!("host {} is on; shut it down to add a disk", self.name())));
         }
         disk::fit(&self.node, &self.image, disk)
     }
@@ -393,7 +393,7 @@ impl Host {
     }
 
     /// Stops all processes of a target where they stand (SIGSTOP); returns how many. A virtual machine as a whole
-    /// counts as one: its processors stop, and the clocks of its watchdogs with them.
+    /// counts as one: its CPUs stop, and the clocks of its watchdogs with them.
     pub fn freeze(&self, target: &Target) -> Result<usize> {
         if self.is_whole_machine(target) {
             self.init()?;
@@ -444,7 +444,7 @@ impl Host {
 
     fn some(&self, target: &Target, found: Vec<Process>) -> Result<Vec<Process>> {
         if found.is_empty() {
-            return Err(Error::State(format!("host {} runs nothing that belongs to {target}", self.name())));
+            return Err(Error::State(format!("host {} has no process of {target}", self.name())));
         }
         Ok(found)
     }
@@ -506,5 +506,5 @@ fn banner(address: Ipv4Addr) -> std::io::Result<()> {
     stream.set_read_timeout(Some(limit))?;
     let mut start = [0; 4];
     stream.read_exact(&mut start)?;
-    if &start == b"SSH-" { Ok(()) } else { Err(Error::other("something else than sshd answers on port 22")) }
+    if &start == b"SSH-" { Ok(()) } else { Err(Error::other("something other than sshd answers on port 22")) }
 }

@@ -1,4 +1,4 @@
-//! The little HTTP that tests and demonstrations ask of agents.
+//! A minimal HTTP client for the agents' REST API.
 
 use std::{
     io::{self, Read, Write},
@@ -63,17 +63,17 @@ fn ask(server: SocketAddr, path: &str, limit: Duration, encrypted: bool) -> io::
             count => text.extend_from_slice(&part[..count]),
         }
         if text.len() as u64 > LONGEST {
-            return Err(io::Error::other("the answer does not end"));
+            return Err(io::Error::other("the response does not end"));
         }
     }
 }
 
 fn parse(text: &str) -> io::Result<Answer> {
-    let (head, body) = text.split_once("\r\n\r\n").ok_or_else(|| io::Error::other("the answer is cut short"))?;
+    let (head, body) = text.split_once("\r\n\r\n").ok_or_else(|| io::Error::other("the response is truncated"))?;
     let status = head
         .strip_prefix("HTTP/1.")
         .and_then(|rest| rest.split(' ').nth(1)?.split_whitespace().next()?.parse().ok())
-        .ok_or_else(|| io::Error::other("the answer is not HTTP"))?;
+        .ok_or_else(|| io::Error::other("the response is not HTTP"))?;
     Ok(Answer { status, body: body.to_owned() })
 }
 

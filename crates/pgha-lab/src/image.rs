@@ -1,4 +1,4 @@
-//! The hosts' common root file systems and their packages: built once, found again by what went into them.
+//! Builds the hosts' root file system and package repository, cached by a hash of their inputs.
 
 use std::{
     fmt::Write as _,

@@ -1,4 +1,4 @@
-//! A host's first process.
+//! Finds a host's init process.
 
 use crate::{
     cgroup,

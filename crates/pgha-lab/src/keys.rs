@@ -1,4 +1,4 @@
-//! SSH keys: one for the operator, one for each host, and the list by which the operator knows the hosts.
+//! SSH keys of the operator and the hosts, and the `known_hosts` file.
 
 use std::{
     fs,

@@ -1,4 +1,4 @@
-//! The lab as a whole: coming up, being found again, going down without a trace.
+//! Starts the lab, attaches to a running one, and removes it.
 
 use std::{
     fs,
@@ -85,7 +85,7 @@ impl Lab {
         let lock = Lock::take(Path::new(LOCK), "the lab")?;
         if let Some(record) = live_record()? {
             return Err(Error::Busy(format!(
-                "a lab with {} is running and was left so on purpose; `cargo xtask lab down` removes it",
+                "a lab with {} was left running; `cargo xtask lab down` removes it",
                 record.hosts.iter().map(|host| host.name.as_str()).collect::<Vec<_>>().join(", ")
             )));
         }
@@ -222,7 +222,7 @@ impl Drop for Lab {
         if self.lock.is_some()
             && let Err(error) = clean()
         {
-            tracing::error!("the lab could not be removed, the next `cargo xtask lab up` tries again: {error}");
+            tracing::error!("the lab could not be removed; the next `cargo xtask lab up` tries again: {error}");
         }
     }
 }
@@ -253,7 +253,7 @@ fn remove_on_signals() -> Result<()> {
         if OWNED.load(Ordering::SeqCst) {
             tracing::info!("signal {number}: removing the lab");
             if let Err(error) = clean() {
-                tracing::error!("the lab could not be removed, the next `cargo xtask lab up` tries again: {error}");
+                tracing::error!("the lab could not be removed; the next `cargo xtask lab up` tries again: {error}");
             }
         }
         std::process::exit(128 + number);

@@ -1,9 +1,9 @@
 //! Test hosts on one machine: containers and virtual machines on a private network, their faults, and a workload that
 //! counts rows.
 //!
-//! [`Lab::up`] and [`Lab::up_hosts`] give running hosts, [`Lab::host`] one of them, [`workload`] the clients that write
-//! while faults happen, [`cluster`] what the agents of an installed cluster say, [`undisturbed`] whether they leave a healthy one
-//! alone, [`bench`] what faults cost the clients of a cluster and of its [`peer`].
+//! [`Lab::up`] and [`Lab::up_hosts`] start hosts, and [`Lab::host`] returns one. [`workload`] has the clients, [`cluster`]
+//! queries an installed cluster, [`faults`] injects faults, [`undisturbed`] watches a cluster without faults, and [`bench`]
+//! measures write outages of pgha and of Patroni ([`peer`]).
 //! Everything lives in network namespaces, on loop devices, in `/var/lib/pgha-lab` and in `/var/cache/pgha-lab`; nothing
 //! else of the machine is touched. The lab knows no other crate of the workspace: it drives their binaries as a user would.
 

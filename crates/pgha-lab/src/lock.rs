@@ -1,4 +1,4 @@
-//! Locks between processes; the kernel lets go of them when their owner dies, however it dies.
+//! Locks between processes, which the kernel releases when their owner exits.
 //!
 //! They are record locks of `fcntl`, which belong to one process. Those of `flock` belong to an open file, and so also
 //! to a child between its fork and its exec: it would hold on to the lock of an owner that was killed at that moment.

@@ -1,4 +1,4 @@
-//! One virtual machine: the disk made for it, the QEMU that runs it, and a stop of its processors.
+//! Virtual machines: creates the disk, runs QEMU, and pauses the CPUs.
 //!
 //! It is emulated, although a machine may offer KVM: inside a virtual machine /dev/kvm can be there and run no kernel.
 
@@ -59,7 +59,7 @@ pub(crate) fn prepare(node: &Node) -> Result<Command> {
         .args(["-name", &node.name, "-no-user-config", "-nodefaults", "-display", "none"])
         .args(["-machine", "q35", "-accel", "tcg,thread=multi", "-cpu", "max", "-smp", PROCESSORS, "-m", MEMORY])
         .args(["-kernel", &file(BOOT[0]), "-initrd", &file(BOOT[1])])
-        // An emulated processor has none of the flaws that its kernel would spend time on.
+        // An emulated CPU has none of the flaws that its kernel would spend time on.
         .args(["-append", "root=/dev/vda rootfstype=ext4 rw console=ttyS0 mitigations=off"])
         // A flush of the guest reaches this machine's disk; what it has only written survives the guest alone.
         .args(["-drive", &format!("file={},format=raw,if=virtio,cache=writeback,discard=unmap", disk(node).display())])
@@ -73,7 +73,7 @@ pub(crate) fn prepare(node: &Node) -> Result<Command> {
     Ok(shell)
 }
 
-/// Stops the machine's processors and clocks, those of its watchdogs among them.
+/// Stops the machine's CPUs and clocks, those of its watchdogs among them.
 pub(crate) fn stop(node: &Node) -> Result<()> {
     qmp::execute(&monitor(node), "stop").map(drop)
 }

@@ -18,7 +18,7 @@ use pgha_lab::{
     workload::{Settings, Workload},
 };
 
-/// Test hosts on one machine: systemd, sshd, a disk and an address each, and every fault on demand.
+/// Run test hosts on this machine, each with systemd, sshd, a disk and an address, and inject faults into them.
 #[derive(Parser)]
 #[command(name = "pgha-lab", version, max_term_width = 100)]
 struct Cli {
@@ -28,74 +28,74 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Action {
-    /// Build the hosts' image, unless the cache has it
+    /// Build the host image unless it is cached
     Image {
-        /// Build that of virtual machines too
+        /// Also build the image for virtual machines
         #[arg(long)]
         machines: bool,
     },
     /// Start fresh hosts and leave them running
     Up {
-        /// Hosts, parted by commas
+        /// Comma-separated host names
         #[arg(long, value_delimiter = ',', default_value = "db1,db2,db3,lb1")]
         hosts: Vec<String>,
-        /// Those of them that are virtual machines with a watchdog of their own, parted by commas
+        /// Comma-separated hosts to run as virtual machines with their own kernel watchdog
         #[arg(long, value_delimiter = ',')]
         machines: Vec<String>,
         /// Remove a running lab first
         #[arg(long)]
         fresh: bool,
     },
-    /// Remove the hosts; their image stays for the next time
+    /// Remove the hosts, but keep the cached image
     Down {
-        /// Remove the cached image and packages too
+        /// Also remove the cached image and packages
         #[arg(long)]
         purge: bool,
     },
     /// Show the hosts
     Status,
-    /// Switch a host on and wait until it has booted
+    /// Power on a host and wait until it has booted
     #[command(alias = "start")]
     PowerOn {
         /// The host
         host: String,
     },
-    /// Power loss: kill a host as it stands
+    /// Cut a host's power, without a shutdown
     PowerOff {
         /// The host
         host: String,
     },
-    /// Shut a host down in order
+    /// Shut down a host cleanly
     Shutdown {
         /// The host
         host: String,
     },
-    /// Cut a host's network: its cable, or one direction, or some peers only
+    /// Partition a host: completely, in one direction, or from some peers
     Cut {
         /// The host
         host: String,
-        /// Lose only what it would receive
+        /// Drop only incoming packets
         #[arg(long, conflicts_with = "outgoing")]
         incoming: bool,
-        /// Lose only what it sends
+        /// Drop only outgoing packets
         #[arg(long)]
         outgoing: bool,
-        /// Lose only packets from and to these hosts, parted by commas
+        /// Drop only packets from and to these comma-separated hosts
         #[arg(long, value_delimiter = ',')]
         peers: Vec<String>,
     },
-    /// End every cut of a host
+    /// Restore a host's network
     Heal {
         /// The host
         host: String,
     },
-    /// Stop processes where they stand (SIGSTOP)
-    Freeze(Aim),
-    /// Let frozen processes go on (SIGCONT)
-    Thaw(Aim),
+    /// Freeze processes (SIGSTOP)
+    Freeze(Selection),
+    /// Resume frozen processes (SIGCONT)
+    Thaw(Selection),
     /// Kill processes (SIGKILL)
-    Kill(Aim),
-    /// Run a command as root on a host; a single word is a shell script
+    Kill(Selection),
+    /// Run a command as root on a host; a single argument runs as a shell script
     Exec {
         /// The host
         host: String,
@@ -103,7 +103,7 @@ enum Action {
         #[arg(required = true, last = true)]
         command: Vec<String>,
     },
-    /// Log in to a host as ops, as an operator does
+    /// Log in to a host over SSH as the user ops
     Ssh {
         /// The host
         host: String,
@@ -117,15 +117,15 @@ enum Action {
         #[arg(required = true, last = true)]
         command: Vec<String>,
     },
-    /// Write through the balancer for a while and count what was acknowledged and what is there
+    /// Insert rows through HAProxy, then check that every acknowledged row exists
     Workload(Load),
-    /// Show a unit's journal; of a host that is off, as its disk has it
+    /// Show a unit's journal, even if the host is off
     Journal {
         /// The host
         host: String,
         /// The unit
         unit: String,
-        /// How many lines
+        /// Number of lines
         #[arg(long, short = 'n', default_value_t = 50)]
         lines: usize,
     },
@@ -145,10 +145,10 @@ struct Load {
     /// A file with the role's password
     #[arg(long)]
     password_file: PathBuf,
-    /// How many clients write at once
+    /// Number of concurrent clients
     #[arg(long, default_value_t = 4)]
     writers: u32,
-    /// For how long
+    /// Duration of the workload
     #[arg(long, default_value_t = 30)]
     seconds: u64,
     /// Print the report as JSON
@@ -157,16 +157,16 @@ struct Load {
 }
 
 #[derive(Args)]
-struct Aim {
+struct Selection {
     /// The host
     host: String,
     #[command(flatten)]
-    what: What,
+    processes: Processes,
 }
 
 #[derive(Args)]
 #[group(required = true, multiple = false)]
-struct What {
+struct Processes {
     /// All processes of this unit
     #[arg(long)]
     unit: Option<String>,
@@ -178,7 +178,7 @@ struct What {
     all: bool,
 }
 
-impl What {
+impl Processes {
     fn target(&self) -> Target {
         match (&self.unit, &self.process) {
             (Some(unit), _) => Target::unit(unit),
@@ -227,7 +227,7 @@ fn act(action: Action) -> Result<ExitCode> {
             } else {
                 pgha_lab::down()?;
             }
-            tracing::info!("nothing of the lab is left ({:.1} s)", started.elapsed().as_secs_f64());
+            tracing::info!("the lab is removed ({:.1} s)", started.elapsed().as_secs_f64());
         }
         Action::Status => status()?,
         Action::PowerOn { host: name } => host(&name)?.power_on()?,
@@ -247,9 +247,9 @@ fn act(action: Action) -> Result<ExitCode> {
             }
         }
         Action::Heal { host: name } => host(&name)?.heal()?,
-        Action::Freeze(aim) => say(host(&aim.host)?.freeze(&aim.what.target())?, "frozen"),
-        Action::Thaw(aim) => say(host(&aim.host)?.thaw(&aim.what.target())?, "thawed"),
-        Action::Kill(aim) => say(host(&aim.host)?.kill(&aim.what.target())?, "killed"),
+        Action::Freeze(selection) => log_count(host(&selection.host)?.freeze(&selection.processes.target())?, "frozen"),
+        Action::Thaw(selection) => log_count(host(&selection.host)?.thaw(&selection.processes.target())?, "resumed"),
+        Action::Kill(selection) => log_count(host(&selection.host)?.kill(&selection.processes.target())?, "killed"),
         Action::Exec { host: name, command } => {
             let host = host(&name)?;
             return match &command[..] {
@@ -287,7 +287,7 @@ fn workload(load: Load) -> Result<ExitCode> {
     let report = workload.finish()?;
     let text = if load.json {
         serde_json::to_string(&report)
-            .map_err(|source| Error::Io { what: "describing the report".to_owned(), source: source.into() })?
+            .map_err(|source| Error::Io { what: "serializing the report".to_owned(), source: source.into() })?
     } else {
         report.to_string()
     };
@@ -295,24 +295,24 @@ fn workload(load: Load) -> Result<ExitCode> {
     Ok(if report.holds() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// Which hosts are to be of which kind.
+/// Pairs each host with its kind.
 fn specs(hosts: Vec<String>, machines: &[String]) -> Result<Vec<HostSpec>> {
     if let Some(name) = machines.iter().find(|name| !hosts.contains(name)) {
-        return Err(Error::State(format!("`{name}` of --machines is none of --hosts {}", hosts.join(","))));
+        return Err(Error::State(format!("`{name}` is in --machines but not in --hosts {}", hosts.join(","))));
     }
     let kind = |name: &String| if machines.contains(name) { Kind::Machine } else { Kind::Container };
     Ok(hosts.into_iter().map(|name| HostSpec { kind: kind(&name), name }).collect())
 }
 
 fn status() -> Result<()> {
-    let head = ["host", "kind", "address", "power", "network", "process 1"];
+    let head = ["host", "kind", "address", "power", "network", "init PID"];
     let line = |[host, kind, address, power, network, init]: [&str; 6]| {
         format!("{host:<14} {kind:<10} {address:<12} {power:<5} {network:<8} {init}\n")
     };
     let mut lines = vec![line(head)];
     for host in Lab::attach()?.status()? {
         let power = if host.init.is_some() { "on" } else { "off" };
-        let network = if host.cut { "cut" } else { "whole" };
+        let network = if host.cut { "cut" } else { "ok" };
         let init = host.init.map_or_else(|| "-".to_owned(), |pid| pid.to_string());
         let kind = match host.kind {
             Kind::Container => "container",
@@ -323,11 +323,11 @@ fn status() -> Result<()> {
     print(&lines.concat())
 }
 
-fn say(count: usize, done: &str) {
+fn log_count(count: usize, done: &str) {
     tracing::info!("{count} {} {done}", if count == 1 { "process" } else { "processes" });
 }
 
-/// The command takes our place: its input, output and exit code are the caller's.
+/// Replaces this process with the command.
 fn become_command(command: &mut Command) -> Result<ExitCode> {
     Err(Error::Io { what: format!("starting {}", command.get_program().display()), source: command.exec() })
 }
@@ -336,5 +336,5 @@ fn print(text: &str) -> Result<()> {
     let mut out = std::io::stdout().lock();
     out.write_all(text.as_bytes())
         .and_then(|()| out.flush())
-        .map_err(|source| Error::Io { what: "writing the answer".to_owned(), source })
+        .map_err(|source| Error::Io { what: "writing to standard output".to_owned(), source })
 }

@@ -1,4 +1,4 @@
-//! An agent's metrics, as a monitoring system reads them.
+//! Parses an agent's Prometheus metrics.
 
 use std::collections::HashMap;
 

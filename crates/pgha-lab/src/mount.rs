@@ -1,4 +1,4 @@
-//! Overlay mounts of the hosts' disks, and undoing every mount below a directory.
+//! Mounts the hosts' overlay file systems, and unmounts everything below a directory.
 
 use std::{
     ffi::OsString,

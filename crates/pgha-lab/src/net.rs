@@ -1,4 +1,4 @@
-//! The lab's network: a bridge in a namespace of its own, a cable to each host, and what can be wrong with them.
+//! The lab's network: a bridge in its own namespace, a link to each host, and partitions.
 
 use std::{fs, path::Path, process::Command};
 

@@ -1,4 +1,4 @@
-//! Work inside the lab's network namespace, from this process.
+//! Runs code of this process inside the lab's network namespace.
 
 use std::{fs::File, path::Path, thread};
 

@@ -1,4 +1,4 @@
-//! A host's power, whatever kind it is: on, off, and the certainty that it is gone.
+//! Powers containers and virtual machines on and off.
 
 use std::{
     fs::{self, File, OpenOptions},

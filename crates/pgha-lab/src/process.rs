@@ -1,4 +1,4 @@
-//! Processes as /proc shows them: whose they are, and how to end them.
+//! Finds processes in `/proc` and kills them.
 
 use std::{
     fs,
@@ -132,7 +132,7 @@ pub(crate) fn end(what: &str, limit: Duration, wanted: impl Fn(&Process) -> bool
         if started.elapsed() > limit {
             let hint = left.iter().map(|p| format!("  {} {} (state {})", p.pid, p.command_line(), p.state));
             return Err(Error::Timeout {
-                what: format!("the end of {what}"),
+                what: format!("the exit of {what}"),
                 waited: limit,
                 hint: hint.collect::<Vec<_>>().join("\n"),
             });

@@ -1,4 +1,4 @@
-//! QEMU's monitor: one command a connection, one answer.
+//! A client for QEMU's monitor, with one command per connection.
 
 use std::{
     io::{self, BufRead, BufReader, Write},

@@ -1,4 +1,4 @@
-//! What the lab needs of this machine.
+//! Checks that this machine can run the lab.
 
 use std::{env, fs, path::Path};
 
@@ -55,7 +55,7 @@ pub fn check_system() -> Result<()> {
     Err(Error::Unsupported(format!(
         "the lab runs on Debian 12 ({SUITE}); this machine is {}.\n\
          Use the virtual machines of vagrant/ instead: see vagrant/README.md",
-        field("PRETTY_NAME").unwrap_or("something else")
+        field("PRETTY_NAME").unwrap_or("another system")
     )))
 }
 
@@ -64,7 +64,7 @@ pub fn check_root() -> Result<()> {
     if nix::unistd::geteuid().is_root() {
         Ok(())
     } else {
-        Err(Error::Unsupported("the lab makes network namespaces and mounts: run it as root (sudo)".to_owned()))
+        Err(Error::Unsupported("the lab creates network namespaces and mounts: run it as root (sudo)".to_owned()))
     }
 }
 

@@ -1,4 +1,4 @@
-//! A database server on the lab's network, asked as a client would.
+//! A PostgreSQL client for servers on the lab's network.
 
 use std::{fmt, future::Future, net::SocketAddr, time::Duration};
 

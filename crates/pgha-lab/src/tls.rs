@@ -1,4 +1,4 @@
-//! TLS as most clients speak it: encrypted, and with whoever answers.
+//! TLS clients that encrypt without verifying the server's certificate.
 
 use std::io;
 use std::net::IpAddr;
@@ -53,7 +53,7 @@ impl ServerCertVerifier for Anybody {
         _certificate: &CertificateDer<'_>,
         _signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        Err(Error::General("TLS 1.2 is not spoken here".to_owned()))
+        Err(Error::General("TLS 1.2 is not supported".to_owned()))
     }
 
     fn verify_tls13_signature(

@@ -1,4 +1,4 @@
-//! Names, addresses and paths of the lab: all of it is derived from a host's name and its place in the list.
+//! Derives names, addresses and paths from a host's name and its position in the list.
 
 use std::{
     net::Ipv4Addr,
@@ -108,12 +108,12 @@ pub fn layout_hosts(hosts: &[HostSpec]) -> Result<Vec<Node>> {
     for HostSpec { name, kind } in hosts {
         if !is_host_name(name) {
             return Err(Error::State(format!(
-                "`{name}` cannot be a host of the lab: 1 to {LONGEST_NAME} lower-case letters, digits and dashes, \
-                 a letter first"
+                "`{name}` is not a valid host name: use 1 to {LONGEST_NAME} lower-case letters, digits and dashes, \
+                 starting with a letter"
             )));
         }
         if nodes.iter().any(|node| node.name == *name) {
-            return Err(Error::State(format!("host `{name}` is named twice")));
+            return Err(Error::State(format!("host `{name}` is listed twice")));
         }
         let last = if let Some((_, last)) = FIXED.iter().find(|(fixed, _)| fixed == name) {
             *last

@@ -1,4 +1,4 @@
-//! A healthy cluster under load: agents that are late must not take it for a broken one.
+//! Checks that load alone, which delays the agents, causes no failover or restart.
 
 use std::{
     fmt, thread,
@@ -60,7 +60,10 @@ impl State {
     fn changes(&self, after: &Self) -> Vec<String> {
         let mut changes = Vec::new();
         if self.complete.primary != after.complete.primary {
-            changes.push(format!("a failover: {} leads instead of {}", after.complete.primary, self.complete.primary));
+            changes.push(format!(
+                "a failover: {} is primary instead of {}",
+                after.complete.primary, self.complete.primary
+            ));
         }
         if self.epoch != after.epoch {
             changes.push(format!("a change of leadership: epoch {}, then {}", self.epoch, after.epoch));
@@ -71,7 +74,7 @@ impl State {
         for ((name, before), after) in DATABASES.iter().zip(&self.runs).zip(&after.runs) {
             for ((unit, before), after) in UNITS.iter().zip(before).zip(after) {
                 if before != after {
-                    changes.push(format!("{unit} of {name} was started anew: {before}, then {after}"));
+                    changes.push(format!("{unit} of {name} was restarted: {before}, then {after}"));
                 }
             }
         }
@@ -135,7 +138,7 @@ impl fmt::Display for Report {
         let Self { workload, changes, probe, .. } = self;
         write!(
             f,
-            "gap {:.2} s, {} of {} rows lost, loops at most {late} ms old",
+            "outage {:.2} s, {} of {} rows lost, longest HA loop delay {late} ms",
             workload.longest_gap, workload.lost, workload.acknowledged
         )?;
         for change in changes {
@@ -165,7 +168,10 @@ pub fn watch(cluster: &Cluster<'_>, length: Duration, mut tell: impl FnMut(&str)
         if told.elapsed() >= WORD {
             told = Instant::now();
             let (rows, gap) = (workload.acknowledged(), workload.lap().as_secs_f64());
-            tell(&format!("{} min, {rows} rows, gap of this minute {gap:.2} s", started.elapsed().as_secs() / 60));
+            tell(&format!(
+                "{} min, {rows} rows, longest outage in this minute {gap:.2} s",
+                started.elapsed().as_secs() / 60
+            ));
         }
         thread::sleep(LOOK.min(length.saturating_sub(started.elapsed())));
     }
@@ -200,7 +206,7 @@ mod tests {
         after.runs[1][0] = "d".to_owned();
         let changes = state().changes(&after);
         assert_eq!(changes.len(), 4);
-        assert_eq!(changes[3], "pgha-agent of db2 was started anew: a, then d");
+        assert_eq!(changes[3], "pgha-agent of db2 was restarted: a, then d");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Newer versions of packages for lab hosts, which have no mirror to get them from.
+//! Builds newer package versions for lab hosts, which have no mirror.
 
 use crate::{error::Result, host::Host};
 

@@ -1,4 +1,4 @@
-//! Waiting for what comes about by itself.
+//! Polls a condition until it holds or a timeout expires.
 
 use std::{
     thread,

@@ -1,5 +1,4 @@
-//! `cargo xtask bench`: the same faults on a cluster of ours and on one of Patroni's, or of another build of pgha, on the
-//! same kind of hosts.
+//! `cargo xtask bench`: measures the same faults on a pgha cluster and on one of Patroni, or of another build of pgha.
 
 use std::{
     path::{Path, PathBuf},
@@ -18,15 +17,15 @@ use pgha_lab::{
 
 use crate::{packages, report, shell, stage};
 
-/// What is measured and where the report goes.
+/// Which faults to measure, and where to write the report.
 #[derive(Args)]
 pub(crate) struct Options {
-    /// Only these, by their names, parted by commas: switchover, postmaster-killed, postgres-frozen, agent-killed,
+    /// Measure only these comma-separated faults: switchover, postmaster-killed, postgres-frozen, agent-killed,
     /// agent-frozen, agent-kept-frozen, power-loss, zookeeper-leader-lost-with-primary, host-frozen, network-cut, blackout,
     /// power-on
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
-    /// Play each so many times on pgha, and report the median; the peer plays each once
+    /// Number of trials per fault for pgha, of which the median is reported; Patroni gets one
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
     times: u32,
     /// Compare with the pgha binaries in this directory instead of with Patroni
@@ -38,14 +37,14 @@ pub(crate) struct Options {
     programs: stage::Programs,
 }
 
-/// Prepares as the caller, measures as root.
+/// Builds as the calling user, and runs the lab as root.
 pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     let subjects = chosen(&options.only)?;
     let baseline = options.baseline.as_deref().map(baseline).transpose()?;
     pgha_lab::requirements::check_system()?;
     let directory = options.place.directory("bench")?;
     let programs = options.programs.ready()?;
-    // Root finds what the caller has made, or tries once more and says why there is none.
+    // Root reuses the calling user's installation of Patroni, or retries and reports why it fails.
     let other = baseline.map_or_else(|| Other::Patroni(peer(&directory)), Other::Baseline);
     if !shell::is_root() {
         let mut words = vec!["bench".to_owned(), format!("--programs={}", programs.display())];
@@ -67,7 +66,7 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     };
     report::write(&directory, report.markdown(), &report)?;
     println!("\n{}\nwritten to {}", report.markdown(), directory.display());
-    // What is measured of the other side is no promise of ours.
+    // Only pgha's results decide the exit status.
     let held = report.sides.iter().any(|side| side.name == PGHA.name && side.holds());
     Ok(if held { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
@@ -88,7 +87,7 @@ fn baseline(directory: &Path) -> Result<PathBuf> {
     Ok(std::path::absolute(directory)?)
 }
 
-/// The peer's programs, where this machine can get them.
+/// Installs Patroni, unless the directory already has it.
 fn peer(directory: &Path) -> Result<Programs> {
     if let Some(programs) = Programs::find(directory) {
         return Ok(programs);
@@ -100,7 +99,7 @@ fn peer(directory: &Path) -> Result<Programs> {
 /// One comparison.
 struct Bench<'a> {
     subjects: Vec<&'static Subject>,
-    /// Our own ones.
+    /// The directory of pgha's binaries.
     programs: &'a Path,
     directory: &'a Path,
     /// Trials of each subject on a cluster of pgha.
@@ -115,8 +114,8 @@ impl Bench<'_> {
             Ok(programs) => self
                 .theirs(&mut report, &programs, &model)
                 .err()
-                .map(|error| format!("Patroni could not be measured to the end: {error:#}")),
-            Err(error) => Some(format!("Patroni cannot be installed here, and pgha's figures stand alone: {error:#}")),
+                .map(|error| format!("The measurement of Patroni ended early: {error:#}")),
+            Err(error) => Some(format!("Only pgha was measured, because Patroni cannot be installed here: {error:#}")),
         };
         if let Some(missing) = missing {
             let missing = missing.replace('\n', " ");
@@ -134,7 +133,7 @@ impl Bench<'_> {
         Ok(report)
     }
 
-    /// A cluster of pgha on new hosts; what the peer takes over from it.
+    /// Measures pgha on new hosts, and returns the configuration that Patroni's cluster copies.
     fn ours(&self, report: &mut Report, name: &'static str, programs: &Path) -> Result<Model> {
         let lab = Lab::up(&cluster::HOSTS)?;
         let cluster = stage::install(&lab, programs)?;
@@ -144,19 +143,19 @@ impl Bench<'_> {
         Ok(model)
     }
 
-    /// The peer on new hosts, with its defaults and then with the shortest times that it accepts.
+    /// Measures Patroni on new hosts, with its defaults and then with its shortest timeouts.
     fn theirs(&self, report: &mut Report, programs: &Programs, model: &Model) -> Result<()> {
         println!("\ninstalling Patroni {}", Programs::version());
         let lab = Lab::up(&cluster::HOSTS)?;
         let mut peer = Peer::install(&lab, programs, model).context("Patroni could not be installed")?;
         for profile in [Profile::Defaults, Profile::Tightest] {
-            peer.set(profile).context("Patroni could not be set")?;
+            peer.set(profile).context("Patroni could not be reconfigured")?;
             self.side(report, profile.name(), &peer.cluster, &PATRONI, 1)?;
         }
         Ok(lab.down()?)
     }
 
-    /// All that is measured of one side. An error only where the cluster could not be mended.
+    /// Measures one side. Fails only if the cluster cannot be restored after a failed trial.
     fn side(
         &self,
         report: &mut Report,
@@ -165,23 +164,23 @@ impl Bench<'_> {
         software: &Software,
         times: u32,
     ) -> Result<()> {
-        println!("\n{name}: at rest");
+        println!("\n{name}: resource use when idle");
         let rest = Rest::watch(cluster, software);
         report.sides.push(Side::new(name));
         match rest {
             Ok(rest) => Self::last(report)?.rest = Some(rest),
-            Err(error) => report.missing.push(format!("{name} at rest: {error}")),
+            Err(error) => report.missing.push(format!("Resource use of {name}: {error}")),
         }
         for subject in &self.subjects {
             println!("{name}: {}", subject.name);
-            let play = || bench::measure(subject, cluster, software).inspect(|figures| println!("  {figures}"));
-            let result = play().and_then(|first| (1..times).try_fold(first, |all, _| Ok(all.and(play()?))));
+            let trial = || bench::measure(subject, cluster, software).inspect(|figures| println!("  {figures}"));
+            let result = trial().and_then(|first| (1..times).try_fold(first, |all, _| Ok(all.and(trial()?))));
             let failed = result.as_ref().inspect_err(|error| println!("  FAILED: {error}")).is_err();
             Self::last(report)?.entries.push(Entry::new(subject, result));
-            // After each, so that a run that is interrupted has told what it knew.
+            // After every fault, so that an interrupted run leaves a report.
             report::write(self.directory, report.markdown(), report)?;
             if failed {
-                bench::mend(cluster, software).with_context(|| format!("{name} could not be mended"))?;
+                bench::repair(cluster, software).with_context(|| format!("cannot restore the cluster of {name}"))?;
             }
         }
         Ok(())
@@ -196,7 +195,7 @@ fn chosen(only: &[String]) -> Result<Vec<&'static Subject>> {
     let all: &'static [Subject] = &SUBJECTS;
     if let Some(unknown) = only.iter().find(|slug| all.iter().all(|subject| subject.slug != **slug)) {
         let names: Vec<_> = all.iter().map(|subject| subject.slug).collect();
-        bail!("there is nothing to measure called `{unknown}`; there is {}", names.join(", "));
+        bail!("there is no benchmark `{unknown}`; choose from {}", names.join(", "));
     }
     Ok(all.iter().filter(|subject| only.is_empty() || only.iter().any(|slug| slug == subject.slug)).collect())
 }

@@ -1,4 +1,4 @@
-//! `cargo xtask coverage`: how much of the rules is run through by unit tests and simulated histories.
+//! `cargo xtask coverage`: the line coverage of `pgha-core` by unit tests and the simulator.
 
 use std::process::ExitCode;
 

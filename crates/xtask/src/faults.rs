@@ -1,4 +1,4 @@
-//! `cargo xtask faults`: every fault of the matrix, one after another, on one cluster; a report in Markdown and JSON.
+//! `cargo xtask faults`: injects one fault after another into a cluster, and writes a report.
 
 use std::{process::ExitCode, time::Duration};
 
@@ -10,24 +10,24 @@ use pgha_lab::{
     faults::{self, Fault, Report},
 };
 
-use crate::{played, report, shell, stage};
+use crate::{report, shell, stage, trial};
 
-/// What is played and where the report goes.
+/// Which faults to inject, and where to write the report.
 #[derive(Args)]
 pub(crate) struct Options {
-    /// Only these, by their names in `--list`, parted by commas
+    /// Inject only these faults: comma-separated names from `--list`
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
-    /// Only those of this group
+    /// Inject only the faults of this group
     #[arg(long, conflicts_with = "only", value_parser = faults::GROUPS.map(|(group, _)| group))]
     group: Option<String>,
-    /// Play all of it so many times
+    /// Number of trials per fault
     #[arg(long, default_value_t = 1)]
     times: u32,
-    /// Show what can be played, and play nothing
+    /// List the faults and exit
     #[arg(long)]
     list: bool,
-    /// Make a host a virtual machine, and play what needs its clock and its kernel watchdog (adds ten minutes: it is emulated)
+    /// Run one host as an emulated VM, and include the clock and watchdog faults (adds ten minutes)
     #[arg(long)]
     machine: bool,
     #[command(flatten)]
@@ -36,7 +36,7 @@ pub(crate) struct Options {
     site: stage::Site,
 }
 
-/// Prepares as the caller, plays as root.
+/// Builds as the calling user, and runs the lab as root.
 pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     let chosen = chosen(options)?;
     if options.list {
@@ -69,8 +69,8 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     for round in 1..=options.times {
         for (number, fault) in chosen.iter().enumerate() {
             println!("\n{round}.{} {}", number + 1, fault.name);
-            report.faults.push(played::play(&lab, &cluster, fault, Duration::ZERO, &directory)?);
-            // After each, so that a run that is interrupted has told what it knew.
+            report.faults.push(trial::run(&lab, &cluster, fault, Duration::ZERO, &directory)?);
+            // After every trial, so that an interrupted run leaves a report.
             report::write(&directory, report.markdown(), &report)?;
         }
     }
@@ -91,7 +91,7 @@ fn chosen(options: &Options) -> Result<Vec<&'static Fault>> {
     let (only, machine) = (&options.only, options.machine || options.list);
     for slug in only {
         match faults::all().find(|fault| fault.slug == *slug) {
-            None => bail!("there is no fault `{slug}`; `cargo xtask faults --list` shows all"),
+            None => bail!("there is no fault `{slug}`; `cargo xtask faults --list` lists them"),
             Some(fault) if fault.machine && !machine => bail!("`{slug}` needs --machine"),
             Some(_) => {}
         }

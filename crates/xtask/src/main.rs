@@ -1,5 +1,4 @@
-//! The project's own chores: `cargo xtask demo`, `cargo xtask test`, `cargo xtask faults`, `cargo xtask soak`,
-//! `cargo xtask interrupt`, `cargo xtask bench`, `cargo xtask lab …`.
+//! `cargo xtask`: the development tasks of this repository, such as the demo, the tests and the benchmark.
 
 mod bench;
 mod circles;
@@ -9,68 +8,72 @@ mod faults;
 mod interrupt;
 mod operator;
 mod packages;
-mod played;
+mod provenance;
+mod publish;
 mod report;
 mod shell;
 mod soak;
 mod stage;
 mod test;
+mod trial;
 
 use std::{path::PathBuf, process::ExitCode};
 
 use anyhow::{Context, Result};
 use clap::{Parser, Subcommand};
 
-/// Chores of this repository.
+/// Run the demo, the tests and the benchmarks of pgha.
 #[derive(Parser)]
 #[command(name = "cargo xtask", bin_name = "cargo xtask", max_term_width = 100)]
 struct Cli {
     #[command(subcommand)]
-    chore: Chore,
+    task: Task,
 }
 
 #[derive(Subcommand)]
-enum Chore {
-    /// Install a highly available cluster on hosts made for it, and power off its primary
+enum Task {
+    /// Install a cluster in containers, cut the primary's power, and show the failover
     Demo {
         /// Leave the cluster running at the end
         #[arg(long)]
         keep: bool,
-        /// Play the years after that instead: restarts, upgrades, reboots, other keys, other hosts, and the end
+        /// Show maintenance instead: restart, upgrade, reboot, credential rotation, host replacement, destroy
         #[arg(long, conflicts_with = "keep")]
         life: bool,
-        /// The packages are there, and the programs are built here: set when this calls itself through sudo
+        /// Use the binaries in this directory and install no packages; set when xtask reruns itself with sudo
         #[arg(long, hide = true)]
         programs: Option<PathBuf>,
     },
-    /// Run the gate: lints, unit tests, the simulator, process tests, and one story on lab hosts. `--long` runs the rest
+    /// Run the gate: lints, unit tests, the simulator, process tests, and one scenario on lab hosts. `--long` runs the rest
     Test(test::Options),
-    /// Play every fault of hosts, processes, networks and the ensemble on a cluster under load, and report on it
+    /// Inject host, process, network and ZooKeeper faults into a cluster under load, and write a report
     Faults(faults::Options),
-    /// Play faults at random on a cluster with more load than it can bear, then see that it is left alone without them
+    /// Inject random faults into an overloaded cluster, then check that the load alone causes no failover
     Soak(soak::Options),
-    /// Kill the installer in the midst of its verbs, at random, and see that the next run finishes what it had begun
+    /// Kill the installer at random points, and check that the next run completes the command
     Interrupt(interrupt::Options),
-    /// Measure what faults cost clients, beside Patroni on the same kind of hosts
+    /// Measure the write outage after each fault, for pgha and for Patroni
     Bench(bench::Options),
-    /// Find files that need each other in a ring
+    /// Generate the figures of the manual and the README from a report of `bench` or `faults`
+    Publish(publish::Options),
+    /// Find import cycles between source files
     Circles,
-    /// Count the lines of the rules that unit tests and simulated histories run through; under 95 % is an error
+    /// Measure the line coverage of pgha-core by unit tests and the simulator; fail below 95%
     Coverage,
-    /// Test hosts: up, down, status, exec, power-off … (`cargo xtask lab help`)
+    /// Manage lab hosts and inject faults by hand (see `cargo xtask lab help`)
     #[command(disable_help_flag = true)]
     Lab {
-        /// Passed on to pgha-lab
+        /// Arguments for pgha-lab
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
 }
 
 fn main() -> ExitCode {
-    let chore = Cli::parse().chore;
-    // The lab tells on standard error what it does.
+    let task = Cli::parse().task;
+    // The lab logs its progress to standard error.
     tracing_subscriber::fmt().with_writer(std::io::stderr).without_time().with_target(false).with_level(false).init();
-    match act(chore) {
+    match act(task) {
         Ok(code) => code,
         Err(error) => {
             eprintln!("\nxtask: {error:#}");
@@ -79,17 +82,18 @@ fn main() -> ExitCode {
     }
 }
 
-fn act(chore: Chore) -> Result<ExitCode> {
-    match chore {
-        Chore::Demo { keep, life, programs } => demo::run(keep, life, programs),
-        Chore::Test(options) => test::run(&options),
-        Chore::Faults(options) => faults::run(&options),
-        Chore::Soak(options) => soak::run(&options),
-        Chore::Interrupt(options) => interrupt::run(&options),
-        Chore::Bench(options) => bench::run(&options),
-        Chore::Circles => circles::run().map(|()| ExitCode::SUCCESS),
-        Chore::Coverage => coverage::run(),
-        Chore::Lab { arguments } => {
+fn act(task: Task) -> Result<ExitCode> {
+    match task {
+        Task::Demo { keep, life, programs } => demo::run(keep, life, programs),
+        Task::Test(options) => test::run(&options),
+        Task::Faults(options) => faults::run(&options),
+        Task::Soak(options) => soak::run(&options),
+        Task::Interrupt(options) => interrupt::run(&options),
+        Task::Bench(options) => bench::run(&options),
+        Task::Publish(options) => publish::run(&options),
+        Task::Circles => circles::run().map(|()| ExitCode::SUCCESS),
+        Task::Coverage => coverage::run(),
+        Task::Lab { arguments } => {
             let built = shell::programs(shell::cargo().args(["build", "--quiet", "--package", "pgha-lab"]))?;
             let program = built.first().context("cargo built no pgha-lab")?;
             let status = shell::as_root(program).args(arguments).status()?;

@@ -1,4 +1,4 @@
-//! Somebody who looks after a cluster of the lab with the installer, and has an inventory that this may change.
+//! Runs the installer against the lab, with a temporary copy of the inventory that it may change.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ use crate::{shell, stage};
 /// A host of the lab that the inventory does not have at first.
 pub(crate) const SPARE: &str = "host5";
 
-/// See the module.
+/// The installer and its inventory.
 pub(crate) struct Operator<'a> {
     pub(crate) lab: &'a Lab,
     program: PathBuf,
@@ -44,6 +44,6 @@ impl<'a> Operator<'a> {
     pub(crate) fn clients(&self) -> Result<Workload> {
         let secrets = self.inventory().with_extension("secrets.toml");
         let server = Cluster::open(self.lab, &secrets)?.application(&secrets)?;
-        Workload::start(Settings::new(server)).context("the clients cannot begin")
+        Workload::start(Settings::new(server)).context("cannot start the clients")
     }
 }

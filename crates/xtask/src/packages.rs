@@ -1,4 +1,4 @@
-//! Debian packages of this machine: only what is missing, and none of their services started.
+//! Installs missing Debian packages on this machine without starting their services.
 
 use std::{
     io::Write,
@@ -32,7 +32,7 @@ pub(crate) fn ensure(wanted: &[&str]) -> Result<()> {
             .stdout(Stdio::null()),
     );
     quiet.end()?;
-    installed.context("installing what the lab needs")
+    installed.context("installing the lab's packages")
 }
 
 fn is_installed(package: &str) -> bool {

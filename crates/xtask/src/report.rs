@@ -1,4 +1,4 @@
-//! Where the reports of chores go: `report.md` for readers, `report.json` for programs.
+//! Writes a task's report as `report.md` and `report.json`.
 
 use std::{
     fs,
@@ -7,34 +7,47 @@ use std::{
 
 use anyhow::{Context, Result};
 use clap::Args;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
-use crate::shell;
+use crate::{provenance::Provenance, shell};
 
-/// Where a chore's report goes.
+/// The name of the report's JSON form.
+pub(crate) const JSON: &str = "report.json";
+
+/// The option that selects the directory of the report.
 #[derive(Args)]
 pub(crate) struct Place {
-    /// Where report.md and report.json go [default: a directory of the chore's name in target]
+    /// Write report.md and report.json to this directory [default: target/SUBCOMMAND]
     #[arg(long, value_name = "DIRECTORY")]
     into: Option<PathBuf>,
 }
 
 impl Place {
-    /// The directory; the chore's name is that of the usual one.
-    pub(crate) fn directory(&self, chore: &str) -> Result<PathBuf> {
+    /// Creates the directory, by default `target/TASK`, and records the commit with which the run starts.
+    pub(crate) fn directory(&self, task: &str) -> Result<PathBuf> {
+        Provenance::current()?;
         let directory = match &self.into {
             Some(directory) => std::path::absolute(directory)?,
-            None => shell::target_directory()?.join(chore),
+            None => shell::target_directory()?.join(task),
         };
         fs::create_dir_all(&directory).with_context(|| format!("creating {}", directory.display()))?;
         Ok(directory)
     }
 }
 
-/// Writes both forms.
-pub(crate) fn write(directory: &Path, markdown: String, report: &impl Serialize) -> Result<()> {
-    let json = serde_json::to_string_pretty(report).context("describing the report")?;
-    for (name, text) in [("report.md", markdown), ("report.json", json)] {
+/// The content of `report.json`: the task's own keys, and `run` beside them.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Document<P, R> {
+    pub(crate) run: P,
+    #[serde(flatten)]
+    pub(crate) results: R,
+}
+
+/// Writes both forms, each with the provenance of the run.
+pub(crate) fn write(directory: &Path, markdown: String, results: &impl Serialize) -> Result<()> {
+    let run = Provenance::current()?;
+    let json = serde_json::to_string_pretty(&Document { run, results }).context("serializing the report")?;
+    for (name, text) in [("report.md", markdown + &format!("\n## Run\n\n{run}\n")), (JSON, json)] {
         let file = directory.join(name);
         fs::write(&file, text).with_context(|| format!("writing {}", file.display()))?;
     }

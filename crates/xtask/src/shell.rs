@@ -1,4 +1,4 @@
-//! Commands that chores are made of, run in the repository's root.
+//! Runs cargo, git and other commands in the repository's root, with sudo if necessary.
 
 use std::{
     env,
@@ -67,7 +67,7 @@ pub(crate) fn git() -> Command {
 
 /// This program once more, through sudo; its exit code is ours.
 pub(crate) fn again(arguments: &[String]) -> Result<ExitCode> {
-    let this = env::current_exe().context("finding this program")?;
+    let this = env::current_exe().context("finding the xtask binary")?;
     let status = as_root(this).args(arguments).status().context("starting sudo")?;
     Ok(if status.success() { ExitCode::SUCCESS } else { ExitCode::from(code(status)) })
 }
@@ -90,7 +90,7 @@ pub(crate) fn run(command: &mut Command) -> Result<()> {
 /// would hide.
 pub(crate) fn test(mut command: Command) -> Result<()> {
     let shown = display(&command);
-    let (output, theirs) = io::pipe().context("making a pipe")?;
+    let (output, theirs) = io::pipe().context("creating a pipe")?;
     command.stdout(theirs.try_clone().context("sharing a pipe")?).stderr(theirs);
     let mut child = command.spawn().with_context(|| format!("starting `{shown}`"))?;
     // The command holds the pipe's other end, which would never close.

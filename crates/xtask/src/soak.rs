@@ -1,4 +1,4 @@
-//! `cargo xtask soak`: faults at random on a cluster with more load than it can bear, then the same load without faults.
+//! `cargo xtask soak`: injects random faults into an overloaded cluster, then runs the same load without faults.
 
 use std::{
     fmt::Write as _,
@@ -19,23 +19,23 @@ use pgha_lab::{
 };
 use serde::Serialize;
 
-use crate::{played, report, shell, stage};
+use crate::{report, shell, stage, trial};
 
-/// What clients may wait longer than in the matrix, because the load is more than the machine can bear.
+/// Added to the tolerated outage of each fault, because the machine is overloaded.
 const ALLOWANCE: Duration = Duration::from_secs(10);
-/// Between two faults, in seconds: sometimes the next one comes before all is quiet.
+/// Between two faults, in seconds: sometimes the next one comes before the cluster has settled.
 const PAUSE: std::ops::Range<u64> = 0..20;
 
 /// How long, and which faults.
 #[derive(Args)]
 pub(crate) struct Options {
-    /// For so long faults are played; the last one is played to its end
+    /// How long to inject faults; the last trial is completed
     #[arg(long, default_value_t = 30)]
     minutes: u64,
-    /// What chooses the faults and the pauses between them [default: another one each time; it is printed]
+    /// Seed for the choice of faults and pauses [default: random, and printed]
     #[arg(long)]
     seed: Option<u64>,
-    /// For so long no fault is played, and nothing may happen
+    /// How long to run without faults afterwards; any failover or restart then fails the test
     #[arg(long, default_value_t = 30)]
     undisturbed_minutes: u64,
     #[command(flatten)]
@@ -44,29 +44,29 @@ pub(crate) struct Options {
     site: stage::Site,
 }
 
-/// What a run came to.
+/// The results of a run.
 #[derive(Serialize)]
 struct Report {
     seed: u64,
     minutes: u64,
     undisturbed_minutes: u64,
-    /// In the order in which they were played.
+    /// In the order in which they ran.
     faults: faults::Report,
     /// Without faults; `None` before it ends, and where it could not be watched to its end.
     undisturbed: Option<undisturbed::Report>,
     /// Why it could not, or why the faults ended early.
     error: Option<String>,
-    /// What was borne meanwhile.
+    /// The pgbench load.
     load: Option<load::Report>,
 }
 
-/// Prepares as the caller, plays as root.
+/// Builds as the calling user, and runs the lab as root.
 pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     let mut missing = pgha_lab::requirements::missing_packages();
     missing.push(load::PACKAGE);
     let programs = options.site.prepare(&missing)?;
     let directory = options.place.directory("soak")?;
-    // Chosen here, so that the call through sudo is told.
+    // Chosen here, so that the rerun with sudo uses the same seed.
     let seed = options.seed.unwrap_or_else(|| fastrand::u64(..=u64::from(u32::MAX)));
     if !shell::is_root() {
         let mut words = vec!["soak".to_owned(), format!("--into={}", directory.display()), format!("--seed={seed}")];
@@ -78,7 +78,7 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
         return shell::again(&words);
     }
 
-    println!("seed {seed}: `cargo xtask soak --seed {seed}` plays the same faults in the same order");
+    println!("seed {seed}: `cargo xtask soak --seed {seed}` injects the same faults in the same order");
     let lab = options.site.lab(&cluster::HOSTS.map(HostSpec::container))?;
     let cluster = stage::cluster(&lab, programs.as_deref())?;
     let mut report = Report {
@@ -92,8 +92,8 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     };
     cluster.await_complete(CONVERGED)?;
     let load = Load::start(&cluster.balancer)?;
-    let played = strain(&lab, &cluster, &mut report, &directory);
-    match played.and_then(|()| undisturbed(&cluster, options.undisturbed_minutes)) {
+    let injected = inject(&lab, &cluster, &mut report, &directory);
+    match injected.and_then(|()| undisturbed(&cluster, options.undisturbed_minutes)) {
         Ok(undisturbed) => report.undisturbed = undisturbed,
         Err(error) => {
             println!("  FAILED: {error:#}");
@@ -108,7 +108,7 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
 }
 
 /// One fault after another until the time is over.
-fn strain(lab: &Lab, cluster: &Cluster<'_>, report: &mut Report, directory: &Path) -> Result<()> {
+fn inject(lab: &Lab, cluster: &Cluster<'_>, report: &mut Report, directory: &Path) -> Result<()> {
     let mut random = fastrand::Rng::with_seed(report.seed);
     let faults: Vec<&Fault> = faults::all().filter(|fault| !fault.machine).collect();
     let (started, length) = (Instant::now(), Duration::from_secs(report.minutes * 60));
@@ -118,9 +118,13 @@ fn strain(lab: &Lab, cluster: &Cluster<'_>, report: &mut Report, directory: &Pat
         let pause = random.u64(PAUSE);
         thread::sleep(Duration::from_secs(pause));
         let number = report.faults.faults.len() + 1;
-        println!("\n{number}. {}, {pause} s after the last one ({} min)", fault.name, started.elapsed().as_secs() / 60);
-        report.faults.faults.push(played::play(lab, cluster, fault, ALLOWANCE, directory)?);
-        // After each, so that a run that is interrupted has told what it knew.
+        println!(
+            "\n{number}. {}, {pause} s after the previous one ({} min)",
+            fault.name,
+            started.elapsed().as_secs() / 60
+        );
+        report.faults.faults.push(trial::run(lab, cluster, fault, ALLOWANCE, directory)?);
+        // After every trial, so that an interrupted run leaves a report.
         report::write(directory, report.markdown(), report)?;
     }
     Ok(())
@@ -132,18 +136,19 @@ fn undisturbed(cluster: &Cluster<'_>, minutes: u64) -> Result<Option<undisturbed
         return Ok(None);
     }
     println!("\nno faults for {minutes} min");
-    let undisturbed = undisturbed::watch(cluster, Duration::from_secs(minutes * 60), |told| println!("  {told}"))?;
+    let undisturbed =
+        undisturbed::watch(cluster, Duration::from_secs(minutes * 60), |progress| println!("  {progress}"))?;
     println!("  {}{undisturbed}", if undisturbed.holds() { "" } else { "FAILED: " });
     Ok(Some(undisturbed))
 }
 
 impl Report {
-    /// Whether every promise was kept.
+    /// Whether both phases passed.
     fn holds(&self) -> bool {
         self.faults.holds() && self.error.is_none() && self.undisturbed.as_ref().is_none_or(undisturbed::Report::holds)
     }
 
-    /// For readers.
+    /// The report as Markdown.
     fn markdown(&self) -> String {
         let mut text = format!(
             "# Soak\n\nSeed {}. {} min with faults, {} min without.",
@@ -152,14 +157,14 @@ impl Report {
         if let Some(load::Report { clients, transactions, runs, broken }) = self.load {
             let _infallible = write!(
                 text,
-                " Load beside the clients below: pgbench with {clients} clients, {transactions} transactions in {runs} \
+                " Additional load: pgbench with {clients} clients, {transactions} transactions in {runs} \
                  runs, {broken} of which lost a connection."
             );
         }
         // Its own heading becomes one below ours.
         let _infallible = write!(text, "\n\n#{}", self.faults.markdown());
         match (&self.undisturbed, &self.error) {
-            (Some(undisturbed), _) => text += &told(undisturbed),
+            (Some(undisturbed), _) => text += &undisturbed_markdown(undisturbed),
             (None, Some(error)) => text += &format!("\n**Ended early**: {error}\n"),
             (None, None) => {}
         }
@@ -167,13 +172,13 @@ impl Report {
     }
 }
 
-/// The undisturbed time for readers.
-fn told(undisturbed: &undisturbed::Report) -> String {
+/// The phase without faults as Markdown.
+fn undisturbed_markdown(undisturbed: &undisturbed::Report) -> String {
     let undisturbed::Report { changes, workload, probe, agents } = undisturbed;
     let mut text = format!(
-        "\n## Without faults\n\nLongest gap {:.2} s, {} of {} rows lost; *loop*: the longest that an agent's loop was seen \
-         not to go round, *lease*: the least that was left of it while the agent led, in milliseconds; *no answer*: how \
-         often the agent did not answer within half a second.\n\n",
+        "\n## Without faults\n\nLongest outage {:.2} s, {} of {} rows lost. *Loop*: the longest observed delay of an agent's \
+         HA loop, and *lease*: the least time left on its lease as primary, both in milliseconds. *Timeouts*: requests that \
+         the agent did not answer within half a second.\n\n",
         workload.longest_gap, workload.lost, workload.acknowledged
     );
     let bad = changes.iter().cloned().chain(probe.overlaps.iter().map(ToString::to_string));
@@ -181,9 +186,9 @@ fn told(undisturbed: &undisturbed::Report) -> String {
         let _infallible = writeln!(text, "- **{line}**");
     }
     text += if undisturbed.holds() { "No failover, no promotion, no restart.\n\n" } else { "\n" };
-    text += "| host | loop | lease | no answer |\n|---|---:|---:|---:|\n";
+    text += "| host | loop | lease | timeouts |\n|---|---:|---:|---:|\n";
     for Lateness { host, asked, unanswered, loop_age, least_lease } in agents {
-        let lease = least_lease.map_or("never led".to_owned(), |lease| lease.to_string());
+        let lease = least_lease.map_or("never primary".to_owned(), |lease| lease.to_string());
         let _infallible = writeln!(text, "| {host} | {loop_age} | {lease} | {unanswered} of {asked} |");
     }
     text

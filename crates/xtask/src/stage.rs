@@ -1,4 +1,4 @@
-//! The programs built, and the cluster of `inventory/lab.toml` installed with them: where chores on a cluster begin.
+//! Builds the binaries and installs the cluster of `inventory/lab.toml`, for the tasks that need one.
 
 use std::path::{Path, PathBuf};
 
@@ -14,24 +14,24 @@ pub(crate) const INVENTORY: &str = "inventory/lab.toml";
 pub(crate) const PROGRAMS: [&str; 4] = ["pgha-agent", "pgha-guard", INSTALLER, "pghactl"];
 const INSTALLER: &str = "pgha-install";
 
-/// Which cluster a chore works on, and what becomes of it.
+/// Which cluster a task uses, and whether it is removed afterwards.
 #[derive(Args)]
 pub(crate) struct Site {
     /// Leave the cluster running at the end
     #[arg(long)]
     keep: bool,
-    /// Work on the cluster that `--keep` has left running, and leave it running
+    /// Use the cluster that `--keep` left running, and leave it running
     #[arg(long)]
     attach: bool,
-    /// The packages are there, and the programs are built here: set when this calls itself through sudo
+    /// Use the binaries in this directory and install no packages; set when xtask reruns itself with sudo
     #[arg(long, hide = true)]
     programs: Option<PathBuf>,
 }
 
-/// The programs of a chore that always makes a cluster of its own.
+/// The binaries of a task that always installs its own cluster.
 #[derive(Args)]
 pub(crate) struct Programs {
-    /// The packages are there, and the programs are built here: set when this calls itself through sudo
+    /// Use the binaries in this directory and install no packages; set when xtask reruns itself with sudo
     #[arg(long, hide = true)]
     programs: Option<PathBuf>,
 }
@@ -71,7 +71,7 @@ impl Site {
         Ok(if self.attach { Lab::attach()? } else { Lab::up_hosts(hosts)? })
     }
 
-    /// At the end.
+    /// Removes the lab, unless it is to stay.
     pub(crate) fn leave(&self, lab: Lab) -> Result<()> {
         if self.keep {
             lab.keep()?;

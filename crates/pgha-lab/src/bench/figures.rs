@@ -2,41 +2,43 @@
 
 use std::fmt;
 
-/// What was measured.
-#[derive(Debug, Clone, PartialEq, serde::Serialize)]
+/// The result of one or more trials.
+#[derive(Debug, Clone, PartialEq, serde::Serialize, serde::Deserialize)]
 pub struct Figures {
-    /// The longest time between two acknowledged commits of all clients, or what else the subject is about.
+    /// The median of `trials`.
     pub seconds: f64,
-    /// The same of each play, in their order; `seconds` is the median.
-    pub plays: Vec<f64>,
+    /// Seconds per trial: the write outage, unless the subject measures something else.
+    #[serde(rename = "plays")]
+    pub trials: Vec<f64>,
     /// Rows whose commit was acknowledged.
     pub acknowledged: usize,
-    /// Those of them that are not there afterwards.
+    /// Acknowledged rows that were missing afterwards.
     pub lost: usize,
-    /// Who leads in the end.
-    pub told: String,
+    /// Which host was primary after the last trial.
+    #[serde(rename = "told")]
+    pub summary: String,
 }
 
 impl Figures {
-    /// Of these plays and later ones together.
+    /// Combines these trials with later ones.
     #[must_use]
     pub fn and(self, later: Self) -> Self {
-        let plays = [self.plays, later.plays].concat();
-        let mut sorted = plays.clone();
+        let trials = [self.trials, later.trials].concat();
+        let mut sorted = trials.clone();
         sorted.sort_by(f64::total_cmp);
         Self {
             seconds: sorted.get(sorted.len() / 2).copied().unwrap_or(later.seconds),
-            plays,
+            trials,
             acknowledged: self.acknowledged + later.acknowledged,
             lost: self.lost + later.lost,
-            told: later.told,
+            summary: later.summary,
         }
     }
 }
 
 impl fmt::Display for Figures {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:.2} s, {} of {} rows lost, {}", self.seconds, self.lost, self.acknowledged, self.told)
+        write!(f, "{:.2} s, {} of {} rows lost, {}", self.seconds, self.lost, self.acknowledged, self.summary)
     }
 }
 
@@ -45,10 +47,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn plays_come_to_their_median_and_to_all_that_they_lost() {
-        let play =
-            |seconds, lost| Figures { seconds, plays: vec![seconds], acknowledged: 10, lost, told: String::new() };
-        let all = Figures { plays: vec![2.0, 9.0, 1.0], acknowledged: 30, ..play(2.0, 1) };
-        assert_eq!(play(2.0, 0).and(play(9.0, 1)).and(play(1.0, 0)), all);
+    fn trials_combine_to_their_median_and_total_loss() {
+        let trial =
+            |seconds, lost| Figures { seconds, trials: vec![seconds], acknowledged: 10, lost, summary: String::new() };
+        let all = Figures { trials: vec![2.0, 9.0, 1.0], acknowledged: 30, ..trial(2.0, 1) };
+        assert_eq!(trial(2.0, 0).and(trial(9.0, 1)).and(trial(1.0, 0)), all);
     }
 }

@@ -10,6 +10,6 @@ pub(crate) use self::limits::COMPLETE;
 pub use self::{
     figures::Figures,
     report::{Entry, Report, Side},
-    subject::{SUBJECTS, Subject, measure, mend},
+    subject::{SUBJECTS, Subject, measure, repair},
     usage::{Rest, Usage},
 };

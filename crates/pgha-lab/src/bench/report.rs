@@ -1,4 +1,4 @@
-//! What a comparison came to, for readers (Markdown) and programs (JSON).
+//! The benchmark's report, as Markdown and JSON.
 
 use std::fmt::Write as _;
 
@@ -13,9 +13,9 @@ use super::{
 pub struct Entry {
     /// The subject's name on command lines.
     pub slug: &'static str,
-    /// What was measured; `None` where it could not be.
+    /// The measurements; `None` if a trial failed.
     pub figures: Option<Figures>,
-    /// Why it could not.
+    /// Why it failed.
     pub error: Option<String>,
 }
 
@@ -30,14 +30,14 @@ impl Entry {
     }
 }
 
-/// All that was measured of one kind of software with one kind of settings.
+/// All measurements of one software with one configuration.
 #[derive(Debug, Clone, serde::Serialize)]
 pub struct Side {
-    /// For readers.
+    /// Its name in reports.
     pub name: &'static str,
-    /// In the order in which they were played.
+    /// In the order in which they ran.
     pub entries: Vec<Entry>,
-    /// What it needs.
+    /// Its resource use when idle.
     pub rest: Option<Rest>,
 }
 
@@ -69,22 +69,22 @@ pub struct Report {
 }
 
 impl Report {
-    /// For readers.
+    /// The report as Markdown.
     pub fn markdown(&self) -> String {
         let mut text = "# Comparison\n\n\
-            Four clients write single rows through the balancer and reconnect when something fails. Seconds: the longest \
-            time between two acknowledged commits of all clients, from before the fault until the cluster is complete \
-            again; in the last row, from switching the host on to its database as a standby that streams. The ratio is to \
-            the first column. *Lost*: rows that were acknowledged and are not there afterwards, of each in turn.\n\n"
+            Four clients insert single rows through HAProxy and reconnect after errors. The figures are the write outage in \
+            seconds: the longest interval between two acknowledged commits, from before the fault until the cluster is \
+            healthy again. Ratios are relative to the first column. *Lost*: acknowledged rows that are missing afterwards, \
+            for each column.\n\n"
             .to_owned();
         if let Some(peer) = self.peer.filter(|_| self.sides.len() > 1) {
-            let _infallible = writeln!(text, "The peer is Patroni {peer}.\n");
+            let _infallible = writeln!(text, "Compared with Patroni {peer}.\n");
         }
         for missing in &self.missing {
             let _infallible = writeln!(text, "{missing}\n");
         }
         self.faults(&mut text);
-        self.needs(&mut text);
+        self.resources(&mut text);
         text
     }
 
@@ -130,27 +130,27 @@ impl Report {
         }
     }
 
-    fn needs(&self, text: &mut String) {
+    fn resources(&self, text: &mut String) {
         if self.sides.iter().all(|side| side.rest.is_none()) {
             return;
         }
-        *text += "\nAt rest, without clients: resident memory of the agent (and of what else stays beside Postgres and \
-                  ZooKeeper), and its processor time in percent of one core, over a minute.\n\n\
-                  | | processes | memory, MiB | processor, % | on a standby: memory, MiB | processor, % |\n\
+        *text += "\nResident memory, and CPU use in percent of one core, of an idle cluster over one minute, without \
+                  PostgreSQL and ZooKeeper.\n\n\
+                  | | processes | primary: memory, MiB | CPU, % | standby: memory, MiB | CPU, % |\n\
                   |---|---:|---:|---:|---:|---:|\n";
         for Side { name, rest, .. } in &self.sides {
             if let Some(Rest { primary, standby }) = rest {
-                let Usage { processes, memory, processor } = primary;
+                let Usage { processes, memory, cpu } = primary;
                 *text += &format!(
-                    "| {name} | {processes} | {memory:.1} | {processor:.2} | {:.1} | {:.2} |\n",
-                    standby.memory, standby.processor
+                    "| {name} | {processes} | {memory:.1} | {cpu:.2} | {:.1} | {:.2} |\n",
+                    standby.memory, standby.cpu
                 );
             }
         }
     }
 }
 
-/// How many times longer; there is no multiple of nothing.
+/// The ratio to the first side, unless that is zero.
 fn ratio(seconds: Option<f64>, first: Option<f64>) -> Option<f64> {
     let (seconds, first) = (seconds?, first?);
     (first > 0.0).then_some(seconds / first)
@@ -162,7 +162,7 @@ mod tests {
 
     fn side(name: &'static str, seconds: f64, lost: usize) -> Side {
         let figures =
-            Figures { seconds, plays: vec![seconds], acknowledged: 1000, lost, told: "db2 took over".to_owned() };
+            Figures { seconds, trials: vec![seconds], acknowledged: 1000, lost, summary: "db2 took over".to_owned() };
         Side { entries: vec![Entry::new(&SUBJECTS[0], Ok(figures))], ..Side::new(name) }
     }
 

@@ -21,86 +21,71 @@ use crate::{
 /// Rows that show that writing goes on.
 const MORE_ROWS: usize = 100;
 
-/// What is done, and what is measured of it.
+/// One fault of the benchmark.
 #[derive(Debug)]
 pub struct Subject {
     /// Its name on command lines.
     pub slug: &'static str,
-    /// Its name for readers.
+    /// Its name in reports.
     pub name: &'static str,
-    /// A host that is lost with the ensemble's leader costs an election, too.
+    /// Where ZooKeeper's leader must be: losing it with the host adds an election to the outage.
     ensemble_leader: EnsembleLeader,
-    /// Does it; in seconds what is measured, where that is not the clients' longest gap.
-    play: fn(&Scene<'_>, &Software) -> Result<Option<f64>>,
+    /// Injects the fault. Returns the measured seconds if they are not the write outage.
+    inject: fn(&Scene<'_>, &Software) -> Result<Option<f64>>,
 }
 
-/// All of them.
+/// All faults of the benchmark.
 pub const SUBJECTS: [Subject; 12] = [
-    Subject { slug: "switchover", name: "planned switchover", ensemble_leader: Anywhere, play: switchover },
+    Subject { slug: "switchover", name: "planned switchover", ensemble_leader: Anywhere, inject: switchover },
     Subject {
         slug: "postmaster-killed",
-        name: "postmaster of the primary killed",
+        name: "postmaster killed",
         ensemble_leader: Anywhere,
-        play: postmaster_killed,
+        inject: postmaster_killed,
     },
-    Subject {
-        slug: "postgres-frozen",
-        name: "Postgres of the primary frozen",
-        ensemble_leader: Anywhere,
-        play: postgres_frozen,
-    },
-    Subject {
-        slug: "agent-killed",
-        name: "agent of the primary killed",
-        ensemble_leader: Anywhere,
-        play: agent_killed,
-    },
-    Subject {
-        slug: "agent-frozen",
-        name: "agent of the primary frozen",
-        ensemble_leader: Anywhere,
-        play: agent_frozen,
-    },
+    Subject { slug: "postgres-frozen", name: "PostgreSQL frozen", ensemble_leader: Anywhere, inject: postgres_frozen },
+    Subject { slug: "agent-killed", name: "agent killed", ensemble_leader: Anywhere, inject: agent_killed },
+    Subject { slug: "agent-frozen", name: "agent frozen", ensemble_leader: Anywhere, inject: agent_frozen },
     Subject {
         slug: "agent-kept-frozen",
-        name: "agent of the primary frozen, and each that replaces it",
+        name: "agent frozen, and every replacement too",
         ensemble_leader: Anywhere,
-        play: agent_kept_frozen,
+        inject: agent_kept_frozen,
     },
     Subject {
         slug: "power-loss",
         name: "power loss of the primary's host",
         ensemble_leader: BesideStandby,
-        play: power_loss,
+        inject: power_loss,
     },
     Subject {
         slug: "zookeeper-leader-lost-with-primary",
-        name: "power loss of the primary beside ZooKeeper's leader",
+        name: "power loss with ZooKeeper's leader on the same host",
         ensemble_leader: BesidePrimary,
-        play: power_loss,
+        inject: power_loss,
     },
-    Subject { slug: "host-frozen", name: "primary's host frozen", ensemble_leader: BesideStandby, play: host_frozen },
+    Subject { slug: "host-frozen", name: "host frozen", ensemble_leader: BesideStandby, inject: host_frozen },
     Subject {
         slug: "network-cut",
-        name: "network cut of the primary's host",
+        name: "network partition of the primary",
         ensemble_leader: BesideStandby,
-        play: network_cut,
+        inject: network_cut,
     },
     Subject {
         slug: "blackout",
-        name: "power loss of all database hosts at once, which come back",
+        name: "all database hosts lose power and reboot",
         ensemble_leader: Anywhere,
-        play: blackout,
+        inject: blackout,
     },
     Subject {
         slug: "power-on",
-        name: "old primary streaming after power-on",
+        name: "time from power-on until a former primary streams",
         ensemble_leader: Anywhere,
-        play: power_on,
+        inject: power_on,
     },
 ];
 
-/// Measures one subject on a complete cluster.
+/// Runs one trial on a healthy cluster.
 pub fn measure(subject: &Subject, cluster: &Cluster<'_>, software: &Software) -> Result<Figures> {
     subject.ensemble_leader.arrange(cluster, software, COMPLETE)?;
     thread::sleep(QUIET);
@@ -108,23 +93,27 @@ pub fn measure(subject: &Subject, cluster: &Cluster<'_>, software: &Software) ->
     let workload = Workload::start(Settings::new(cluster.balancer.clone()))?;
     workload.await_more(MORE_ROWS, WRITES)?;
     let primary = before.primary.clone();
-    let measured = (subject.play)(&Scene { cluster, workload: &workload, before }, software)?;
+    let measured = (subject.inject)(&Scene { cluster, workload: &workload, before }, software)?;
     workload.await_more(MORE_ROWS, WRITES)?;
     let after = cluster.await_complete(COMPLETE)?;
     let report = workload.finish()?;
     let seconds = measured.unwrap_or(report.longest_gap);
     Ok(Figures {
         seconds,
-        plays: vec![seconds],
+        trials: vec![seconds],
         acknowledged: report.acknowledged,
         lost: report.lost,
-        told: format!("{} {}", after.primary, if after.primary == primary { "went on" } else { "took over" }),
+        summary: format!(
+            "{} {}",
+            after.primary,
+            if after.primary == primary { "remained primary" } else { "took over" }
+        ),
     })
 }
 
-/// Undoes what a measurement left that came to nothing.
-pub fn mend(cluster: &Cluster<'_>, software: &Software) -> Result<()> {
-    faults::mend_of(cluster, software, COMPLETE)
+/// Restores the cluster after a failed trial.
+pub fn repair(cluster: &Cluster<'_>, software: &Software) -> Result<()> {
+    faults::repair_with(cluster, software, COMPLETE)
 }
 
 fn switchover(scene: &Scene<'_>, software: &Software) -> Result<Option<f64>> {
@@ -197,7 +186,7 @@ fn blackout(scene: &Scene<'_>, _software: &Software) -> Result<Option<f64>> {
     Ok(None)
 }
 
-/// From the switch to a standby that streams: the host's boot is part of it.
+/// From power-on until the former primary streams, including the host's boot.
 fn power_on(scene: &Scene<'_>, _software: &Software) -> Result<Option<f64>> {
     let host = scene.primary()?;
     lose_power(&host, || succeeded(scene))?;
@@ -209,7 +198,7 @@ fn power_on(scene: &Scene<'_>, _software: &Software) -> Result<Option<f64>> {
     );
     let begun = Instant::now();
     host.power_on_only()?;
-    let seen = until(&format!("{} as a standby that streams", host.name()), COMPLETE, || {
+    let seen = until(&format!("streaming to {}", host.name()), COMPLETE, || {
         Ok(match scene.cluster.write(&streams) {
             Ok(rows) if rows == [[Some("1".to_owned())]] => Ok(Instant::now()),
             Ok(rows) => Err(format!("{rows:?}")),
@@ -220,7 +209,7 @@ fn power_on(scene: &Scene<'_>, _software: &Software) -> Result<Option<f64>> {
     Ok(Some(seen.saturating_duration_since(begun).as_secs_f64()))
 }
 
-/// Somebody else leads, and clients write there.
+/// Waits until clients write to a new primary.
 fn succeeded(scene: &Scene<'_>) -> Result<()> {
     scene.successor()?;
     scene.workload.await_more(MORE_ROWS, WRITES)

@@ -1,4 +1,4 @@
-//! What software needs beside Postgres and the ensemble while nothing happens.
+//! Measures the memory and CPU use of pgha or Patroni on an idle cluster.
 
 use std::{
     fs, thread,
@@ -8,25 +8,26 @@ use std::{
 use super::limits::{COMPLETE, QUIET};
 use crate::{Error, Host, Result, cluster::Cluster, faults::Software};
 
-/// For how long processor time is counted.
+/// How long CPU time is sampled.
 const TIME: Duration = Duration::from_mins(1);
 /// In which the kernel counts it, on every architecture of Debian (`USER_HZ`).
 const TICKS_PER_SECOND: f64 = 100.0;
 const KIB_PER_MIB: f64 = 1024.0;
 
-/// What the software's processes on one host need.
-#[derive(Debug, Clone, Copy, PartialEq, serde::Serialize)]
+/// The resource use of the software's processes on one host.
+#[derive(Debug, Clone, Copy, PartialEq, serde::Serialize, serde::Deserialize)]
 pub struct Usage {
-    /// How many they are.
+    /// The number of processes.
     pub processes: usize,
     /// Resident memory, in MiB. What several of them share counts for each.
     pub memory: f64,
-    /// Processor time, in percent of one core.
-    pub processor: f64,
+    /// CPU time, in percent of one core.
+    #[serde(rename = "processor")]
+    pub cpu: f64,
 }
 
-/// A complete cluster without clients.
-#[derive(Debug, Clone, Copy, PartialEq, serde::Serialize)]
+/// The resource use of a healthy cluster without clients.
+#[derive(Debug, Clone, Copy, PartialEq, serde::Serialize, serde::Deserialize)]
 pub struct Rest {
     /// On the primary's host.
     pub primary: Usage,
@@ -35,16 +36,16 @@ pub struct Rest {
 }
 
 impl Rest {
-    /// Watches for a minute.
+    /// Samples for a minute.
     pub fn watch(cluster: &Cluster<'_>, software: &Software) -> Result<Self> {
         thread::sleep(QUIET);
         let before = cluster.await_complete(COMPLETE)?;
         let hosts = [cluster.host(&before.primary)?, cluster.host(&before.sync)?];
         let begun = Instant::now();
-        let first = hosts.each_ref().map(|host| Look::at(host, software));
+        let first = hosts.each_ref().map(|host| Sample::at(host, software));
         thread::sleep(TIME);
         let seconds = begun.elapsed().as_secs_f64();
-        let second = hosts.each_ref().map(|host| Look::at(host, software));
+        let second = hosts.each_ref().map(|host| Sample::at(host, software));
         let [primary, standby] = first;
         let [primary_later, standby_later] = second;
         Ok(Self {
@@ -55,40 +56,40 @@ impl Rest {
 }
 
 /// The processes at one moment.
-struct Look {
+struct Sample {
     pids: Vec<i32>,
     memory_kib: u32,
     ticks: u32,
 }
 
-impl Look {
+impl Sample {
     fn at(host: &Host, software: &Software) -> Result<Self> {
-        let mut look = Self { pids: Vec::new(), memory_kib: 0, ticks: 0 };
+        let mut sample = Self { pids: Vec::new(), memory_kib: 0, ticks: 0 };
         for target in (software.resident)() {
-            look.pids.extend(host.pids(&target)?);
+            sample.pids.extend(host.pids(&target)?);
         }
-        look.pids.sort_unstable();
-        for pid in &look.pids {
+        sample.pids.sort_unstable();
+        for pid in &sample.pids {
             let read = |name| fs::read_to_string(format!("/proc/{pid}/{name}")).ok();
             let status = read("status").and_then(|text| memory(&text));
             let stat = read("stat").and_then(|text| ticks(&text));
             let (Some(memory), Some(ticks)) = (status, stat) else {
                 return Err(Error::State(format!("process {pid} of {} is gone", host.name())));
             };
-            look.memory_kib += memory;
-            look.ticks += ticks;
+            sample.memory_kib += memory;
+            sample.ticks += ticks;
         }
-        Ok(look)
+        Ok(sample)
     }
 
     fn since(&self, earlier: &Self, seconds: f64) -> Result<Usage> {
         Error::unless(!self.pids.is_empty() && self.pids == earlier.pids, || {
-            format!("processes came and went at rest: {:?}, then {:?}", earlier.pids, self.pids)
+            format!("the processes of the idle cluster changed: {:?}, then {:?}", earlier.pids, self.pids)
         })?;
         Ok(Usage {
             processes: self.pids.len(),
             memory: f64::from(self.memory_kib) / KIB_PER_MIB,
-            processor: f64::from(self.ticks.saturating_sub(earlier.ticks)) / TICKS_PER_SECOND / seconds * 100.0,
+            cpu: f64::from(self.ticks.saturating_sub(earlier.ticks)) / TICKS_PER_SECOND / seconds * 100.0,
         })
     }
 }
@@ -120,10 +121,10 @@ mod tests {
 
     #[test]
     fn usage_is_what_came_between() {
-        let look = |pids: &[i32], ticks| Look { pids: pids.to_vec(), memory_kib: 2048, ticks };
-        let usage = look(&[1, 2], 160).since(&look(&[1, 2], 100), 60.0).expect("the same processes");
-        assert_eq!(usage, Usage { processes: 2, memory: 2.0, processor: 1.0 });
-        assert!(look(&[1, 3], 160).since(&look(&[1, 2], 100), 60.0).is_err());
-        assert!(look(&[], 0).since(&look(&[], 0), 60.0).is_err());
+        let sample = |pids: &[i32], ticks| Sample { pids: pids.to_vec(), memory_kib: 2048, ticks };
+        let usage = sample(&[1, 2], 160).since(&sample(&[1, 2], 100), 60.0).expect("the same processes");
+        assert_eq!(usage, Usage { processes: 2, memory: 2.0, cpu: 1.0 });
+        assert!(sample(&[1, 3], 160).since(&sample(&[1, 2], 100), 60.0).is_err());
+        assert!(sample(&[], 0).since(&sample(&[], 0), 60.0).is_err());
     }
 }

@@ -1,7 +1,7 @@
-//! The clock of the primary's host is set: for a virtual machine, because containers share the clock of this machine.
+//! Clock jumps on the primary's host. They need a virtual machine, because containers share this machine's clock.
 
 use super::{
-    fault::{Fault, Patience},
+    fault::{Fault, Impact},
     scene::Scene,
 };
 use crate::{Host, Result};
@@ -12,19 +12,21 @@ const BEHIND: &str = "-1 hour";
 pub(super) const FAULTS: &[Fault] = &[
     Fault {
         slug: "clock-ahead",
-        name: "clock of the primary's host an hour ahead",
+        name: "clock set an hour ahead",
+        required: "PostgreSQL keeps running as primary.",
         essential: false,
         machine: true,
-        patience: Patience::Hiccup,
-        play: |scene| set_and_back(scene, AHEAD, BEHIND),
+        impact: Impact::Negligible,
+        inject: |scene| set_and_back(scene, AHEAD, BEHIND),
     },
     Fault {
         slug: "clock-behind",
-        name: "clock of the primary's host an hour behind",
+        name: "clock set an hour back",
+        required: "PostgreSQL keeps running as primary.",
         essential: false,
         machine: true,
-        patience: Patience::Hiccup,
-        play: |scene| set_and_back(scene, BEHIND, AHEAD),
+        impact: Impact::Negligible,
+        inject: |scene| set_and_back(scene, BEHIND, AHEAD),
     },
 ];
 

@@ -1,9 +1,9 @@
-//! Faults that meet: with each other, or with a repair under way.
+//! Faults that coincide with another fault, or with a failover, rewind or clone in progress.
 
 use std::{process::Stdio, thread, time::Duration};
 
 use super::{
-    fault::{Fault, Patience},
+    fault::{Fault, Impact},
     limits::{CONVERGED, SOON},
     scene::Scene,
     software::{DATA, PGHA},
@@ -14,50 +14,56 @@ pub(super) const FAULTS: &[Fault] = &[
     Fault {
         slug: "primary-and-sync-lost",
         name: "power loss of the primary and the synchronous standby",
+        required: "The remaining standby is not promoted; writes resume when the synchronous one is back.",
         essential: false,
         machine: false,
-        patience: Patience::Outage(10),
-        play: two_lost,
+        impact: Impact::Outage(10),
+        inject: two_lost,
     },
     Fault {
         slug: "killed-during-promotion",
-        name: "power loss of the primary, and of its successor while it is promoted",
+        name: "power loss, then power loss of the successor during its promotion",
+        required: "Writes resume when the hosts are back.",
         essential: false,
         machine: false,
-        patience: Patience::Outage(10),
-        play: during_promotion,
+        impact: Impact::Outage(10),
+        inject: during_promotion,
     },
     Fault {
         slug: "killed-during-rewind",
-        name: "power loss during pg_rewind",
+        name: "power loss of a member during `pg_rewind`",
+        required: "The member rejoins.",
         essential: false,
         machine: false,
-        patience: Patience::Succession,
-        play: during_rewind,
+        impact: Impact::FailoverWithOverlap,
+        inject: during_rewind,
     },
     Fault {
         slug: "killed-during-copy",
-        name: "power loss during a base backup",
+        name: "power loss of a member during its base backup",
+        required: "No failover; the member rejoins.",
         essential: false,
         machine: false,
-        patience: Patience::Hiccup,
-        play: during_copy,
+        impact: Impact::Negligible,
+        inject: during_copy,
     },
     Fault {
         slug: "primary-lost-in-switchover",
-        name: "power loss of the primary during a switchover",
+        name: "power loss during a switchover",
+        required: "A standby takes over.",
         essential: false,
         machine: false,
-        patience: Patience::Failover,
-        play: in_switchover,
+        impact: Impact::Failover,
+        inject: in_switchover,
     },
     Fault {
         slug: "postmaster-killed-archive-frozen",
-        name: "postmaster of the primary killed while the archive stands still",
+        name: "postmaster killed while the archive hangs",
+        required: "Failover; the new primary gets a synchronous standby.",
         essential: true,
         machine: false,
-        patience: Patience::Failover,
-        play: without_archive,
+        impact: Impact::Failover,
+        inject: without_archive,
     },
 ];
 
@@ -68,7 +74,7 @@ fn two_lost(scene: &Scene<'_>) -> Result<String> {
     sync.power_off()?;
     thread::sleep(Duration::from_secs(8));
     let roles = scene.cluster.roles()?;
-    Error::unless(roles.primaries.is_empty(), || format!("the third one leads alone: {roles:?}"))?;
+    Error::unless(roles.primaries.is_empty(), || format!("the asynchronous standby was promoted: {roles:?}"))?;
     sync.power_on()?;
     scene.writes()?;
     primary.power_on()?;
@@ -116,7 +122,7 @@ fn in_switchover(scene: &Scene<'_>) -> Result<String> {
     let mut asked = scene.host(&scene.before.other)?.command("bash")?;
     let started = asked.args(["-c", &asking]).stdout(Stdio::null()).stderr(Stdio::null());
     let mut child = started.spawn().map_err(|source| Error::Io { what: "starting pghactl".to_owned(), source })?;
-    await_moment(&host, "the old primary's end", "! pgrep --full 'postgres: .*[w]alwriter'")?;
+    await_moment(&host, "the shutdown of the former primary", "! pgrep --full 'postgres: .*[w]alwriter'")?;
     host.power_off()?;
     child.wait().map_err(|source| Error::Io { what: "waiting for pghactl".to_owned(), source })?;
     scene.writes()?;
@@ -130,7 +136,7 @@ fn without_archive(scene: &Scene<'_>) -> Result<String> {
     let (archive, server) = (scene.host(BALANCER)?, Target::unit("pgha-pgbackrest"));
     let primary = scene.primary()?;
     archive.freeze(&server)?;
-    let outlived = PGHA.kill_postmaster(&primary).and_then(|()| {
+    let result = PGHA.kill_postmaster(&primary).and_then(|()| {
         let successor = scene.successor()?;
         scene.writes()?;
         until("a synchronous standby of the new primary", SOON, || {
@@ -140,7 +146,7 @@ fn without_archive(scene: &Scene<'_>) -> Result<String> {
         Ok(successor)
     });
     archive.thaw(&server)?;
-    outlived
+    result
 }
 
 /// Looks as often as it can until a condition holds on a host; a moment passes quickly.

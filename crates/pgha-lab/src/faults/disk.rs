@@ -1,7 +1,7 @@
-//! The primary's disk is full, or takes no writes any more.
+//! Disk faults on the primary: full, read-only or stalled.
 
 use super::{
-    fault::{Fault, Patience},
+    fault::{Fault, Impact},
     limits::{CONVERGED, SOON},
     scene::{Scene, lead},
     software::DATA,
@@ -11,35 +11,39 @@ use crate::{Disk, Error, Host, Kind, Result, wait::until};
 pub(super) const FAULTS: &[Fault] = &[
     Fault {
         slug: "disk-full",
-        name: "disk full on the primary's host",
+        name: "data disk full",
+        required: "Failover; the former primary rejoins once space is freed.",
         essential: false,
         machine: false,
-        patience: Patience::Failover,
-        play: disk_full,
+        impact: Impact::Failover,
+        inject: disk_full,
     },
     Fault {
         slug: "wal-disk-full",
-        name: "disk for WAL full on the primary's host",
+        name: "WAL disk full",
+        required: "Failover; the former primary rejoins once space is freed.",
         essential: false,
         machine: false,
-        patience: Patience::Failover,
-        play: wal_disk_full,
+        impact: Impact::Failover,
+        inject: wal_disk_full,
     },
     Fault {
         slug: "disk-read-only",
-        name: "file system of the primary's data read-only after an error",
+        name: "data file system read-only after an error",
+        required: "Failover; the former primary rejoins after a reboot.",
         essential: false,
         machine: false,
-        patience: Patience::Failover,
-        play: read_only,
+        impact: Impact::Failover,
+        inject: read_only,
     },
     Fault {
         slug: "disk-stalls",
-        name: "disk of the primary's data takes no write for 3.5 s",
+        name: "data disk stalls for 3.5 s",
+        required: "PostgreSQL keeps running as primary.",
         essential: false,
         machine: false,
-        patience: Patience::Outage(4),
-        play: stalls,
+        impact: Impact::Outage(4),
+        inject: stalls,
     },
 ];
 
@@ -56,7 +60,7 @@ fn wal_disk_full(scene: &Scene<'_>) -> Result<String> {
     let scene = on_own_disk(scene, Disk::Wal)?;
     full(&scene.primary()?, Disk::Wal, || {
         // Segments that were there for later are room for WAL still: they are used up.
-        until("the end of the room for WAL", SOON, || {
+        until("a full WAL disk", SOON, || {
             let switched = scene.cluster.ask(&scene.before.primary, "select pg_switch_wal()");
             Ok(if switched.is_err() { Ok(()) } else { Err("there was room for another segment".to_owned()) })
         })?;

@@ -1,4 +1,4 @@
-//! `ZooKeeper` loses its leader, or stops.
+//! ZooKeeper faults: loss of its leader, or of all servers.
 
 use std::{
     thread,
@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::{
-    fault::{Fault, Patience},
+    fault::{Fault, Impact},
     limits::{CONVERGED, SOON},
     scene::{self, Scene},
     software::Software,
@@ -39,51 +39,57 @@ fn served() -> String {
 pub(super) const FAULTS: &[Fault] = &[
     Fault {
         slug: "zookeeper-leader-elsewhere",
-        name: "ZooKeeper's leader killed, beside a standby",
+        name: "ZooKeeper's leader killed on a standby's host",
+        required: "No failover.",
         essential: true,
         machine: false,
-        patience: Patience::Failover,
-        play: |scene| leader_killed(scene, false),
+        impact: Impact::Failover,
+        inject: |scene| leader_killed(scene, false),
     },
     Fault {
         slug: "zookeeper-leader-here",
-        name: "ZooKeeper's leader killed, beside the primary",
+        name: "ZooKeeper's leader killed on the primary's host",
+        required: "No failover.",
         essential: false,
         machine: false,
-        patience: Patience::Failover,
-        play: |scene| leader_killed(scene, true),
+        impact: Impact::Failover,
+        inject: |scene| leader_killed(scene, true),
     },
     Fault {
         slug: "zookeeper-leader-lost-with-primary",
-        name: "power loss of the primary beside ZooKeeper's leader",
+        name: "power loss with ZooKeeper's leader on the same host",
+        required: "Failover.",
         essential: false,
         machine: false,
-        patience: Patience::Failover,
-        play: lost_together,
+        impact: Impact::Failover,
+        inject: lost_together,
     },
     Fault {
         slug: "zookeeper-stopped-failsafe",
-        name: "all of ZooKeeper stopped for a minute, failsafe mode",
+        name: "all ZooKeeper servers stopped for a minute, in failsafe mode",
+        required: "No failover; writes continue.",
         essential: false,
         machine: false,
-        patience: Patience::Hiccup,
-        play: |scene| stopped(scene, true, |_| Ok(())),
+        impact: Impact::Negligible,
+        inject: |scene| stopped(scene, true, |_| Ok(())),
     },
     Fault {
         slug: "zookeeper-stopped-agent-killed",
-        name: "agent killed while all of ZooKeeper is stopped, failsafe mode",
+        name: "agent killed while all ZooKeeper servers are stopped, in failsafe mode",
+        required: "No failover; writes continue.",
         essential: false,
         machine: false,
-        patience: Patience::Hiccup,
-        play: |scene| stopped(scene, true, |scene| scene.primary()?.kill(&Target::unit("pgha-agent")).map(drop)),
+        impact: Impact::Negligible,
+        inject: |scene| stopped(scene, true, |scene| scene.primary()?.kill(&Target::unit("pgha-agent")).map(drop)),
     },
     Fault {
         slug: "zookeeper-stopped",
-        name: "all of ZooKeeper stopped for a minute",
+        name: "all ZooKeeper servers stopped for a minute",
+        required: "Writes resume when ZooKeeper is back.",
         essential: false,
         machine: false,
-        patience: Patience::Outage(OUTAGE),
-        play: |scene| stopped(scene, false, |_| Ok(())),
+        impact: Impact::Outage(OUTAGE),
+        inject: |scene| stopped(scene, false, |_| Ok(())),
     },
 ];
 
@@ -102,13 +108,13 @@ fn leader(scene: &Scene<'_>, beside_primary: bool) -> Result<Host> {
 
 /// Waits until every server has served for so long. A server that is still on its way back is a fault of its own.
 pub(super) fn whole(cluster: &Cluster<'_>, length: Duration) -> Result<()> {
-    until("all servers of ZooKeeper at work", SOON, || {
+    until("the start of all ZooKeeper servers", SOON, || {
         for name in DATABASES {
             let served = cluster.host(name)?.exec(&served())?.stdout.trim().parse().map(Duration::from_millis);
             match served {
                 Ok(served) if served >= length => {}
                 Ok(served) => return Ok(Err(format!("{name} has served for {served:?}"))),
-                Err(_) => return Ok(Err(format!("{name} does not serve"))),
+                Err(_) => return Ok(Err(format!("{name} is not serving"))),
             }
         }
         Ok(Ok(()))
@@ -174,7 +180,7 @@ impl EnsembleLeader {
         if self == Self::Anywhere {
             return Ok(());
         }
-        until("ZooKeeper's leader at its place", limit, || {
+        until("the move of ZooKeeper's leader", limit, || {
             whole(cluster, CALM)?;
             let Complete { primary, sync, other } = cluster.await_complete(limit)?;
             if leads(&cluster.host(&primary)?)? == (self == Self::BesidePrimary) {
@@ -194,15 +200,15 @@ impl EnsembleLeader {
 }
 
 fn leader_killed(scene: &Scene<'_>, beside_primary: bool) -> Result<String> {
-    let went_on = |cause: &str| {
+    let no_failover = |cause: &str| {
         let told = scene.settled()?;
-        Error::unless(told == format!("{} went on", scene.before.primary), || {
-            format!("{cause} cost the primary its leadership: {told}")
+        Error::unless(told == format!("{} remained primary", scene.before.primary), || {
+            format!("{cause} caused a failover: {told}")
         })?;
         Ok(told)
     };
     let host = leader(scene, beside_primary)?;
-    went_on("to move the ensemble's leader")?;
+    no_failover("moving ZooKeeper's leader")?;
     weigh(scene, UNITS_WEIGHT)?;
     scene.workload.lap();
     host.kill(&Target::unit(UNIT))?;
@@ -215,10 +221,10 @@ fn leader_killed(scene: &Scene<'_>, beside_primary: bool) -> Result<String> {
     let took = killed.elapsed();
     weigh(scene, 0)?;
     scene.writes()?;
-    went_on(&format!("an election of {took:.1?} in the ensemble"))
+    no_failover(&format!("a ZooKeeper election of {took:.1?}"))
 }
 
-/// Gives the servers that run a share of the processors, as a nice value.
+/// Gives the servers that run a share of the CPUs, as a nice value.
 ///
 /// A unit's `CPUWeight` has no effect where hosts get no `cpu` controller. The kernel weighs sessions alike then (sched(7), "The
 /// autogroup feature"), and each backend of Postgres is one: busy clients slow an election down, and the primary's lease may end. Where

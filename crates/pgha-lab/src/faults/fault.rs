@@ -1,60 +1,63 @@
-//! One fault, and what clients may see of it.
+//! The description of one fault, and the impact on clients that its test tolerates.
 
 use super::scene::Scene;
 use crate::Result;
 
-/// One fault, and what holds of it.
+/// A fault, and how the cluster must respond to it.
 #[derive(Debug)]
 pub struct Fault {
     /// Its name on command lines.
     pub slug: &'static str,
-    /// Its name for readers.
+    /// Its name in reports. Unless the name says otherwise, the fault hits the primary.
     pub name: &'static str,
+    /// The behavior that its test requires, beyond what all faults require.
+    pub required: &'static str,
     /// Injected by `cargo xtask test --long faults`, not only by `cargo xtask faults`.
     pub essential: bool,
     /// Needs a database on a virtual machine, with a clock and a kernel watchdog of its own.
     pub machine: bool,
-    pub(super) patience: Patience,
-    pub(super) play: fn(&Scene<'_>) -> Result<String>,
+    pub(super) impact: Impact,
+    /// Injects the fault, checks the required behavior, and returns a summary.
+    pub(super) inject: fn(&Scene<'_>) -> Result<String>,
 }
 
-/// Of the profile `balanced`, in seconds, and a little more for who looks.
+/// The lease of the profile `balanced` in seconds, plus a margin for the observer.
 pub(super) const LEASE: f64 = 7.0;
 
-/// What clients may see; generous, because this is a test of what holds, not of speed.
+/// The tolerated impact on clients. The limits are generous because these tests check correctness, not speed.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Patience {
-    /// The primary stays the primary.
-    Hiccup,
-    /// It does, and another standby takes the place of one that cannot be reached.
-    Detour,
-    /// Another one takes over.
+pub(super) enum Impact {
+    /// The primary does not change.
+    Negligible,
+    /// The primary does not change, but may have to replace an unreachable synchronous standby.
+    StandbyReplaced,
+    /// A standby may take over.
     Failover,
-    /// Another one takes over, and the former primary lives where nobody hears it, or stands still: it may take writes until its lease is
-    /// over, and can acknowledge none.
-    Succession,
-    /// Nothing can be written for as long as the fault lasts, which is so many seconds.
+    /// A standby may take over while the former primary is partitioned or frozen. That may accept writes until its lease
+    /// expires, but cannot acknowledge them.
+    FailoverWithOverlap,
+    /// No writes are possible while the fault lasts, which is so many seconds.
     Outage(u64),
 }
 
-impl Patience {
-    /// The longest gap, in seconds.
-    pub(super) fn gap(self) -> f64 {
+impl Impact {
+    /// The longest tolerated write outage, in seconds.
+    pub(super) fn max_outage(self) -> f64 {
         match self {
-            Self::Hiccup | Self::Detour => 5.0,
-            Self::Failover | Self::Succession => 30.0,
+            Self::Negligible | Self::StandbyReplaced => 5.0,
+            Self::Failover | Self::FailoverWithOverlap => 30.0,
             #[expect(clippy::cast_precision_loss, reason = "minutes")]
             Self::Outage(seconds) => seconds as f64 + 30.0,
         }
     }
 
-    /// Whether nobody may take over.
+    /// Whether a failover fails the test.
     pub(super) fn keeps_the_primary(self) -> bool {
-        matches!(self, Self::Hiccup | Self::Detour)
+        matches!(self, Self::Negligible | Self::StandbyReplaced)
     }
 
-    /// For how long two may take writes that neither can acknowledge, in seconds.
-    pub(super) fn twofold(self) -> f64 {
-        if matches!(self, Self::Succession) { LEASE } else { 0.0 }
+    /// How long two servers may accept writes while at most one acknowledges them, in seconds.
+    pub(super) fn max_overlap(self) -> f64 {
+        if matches!(self, Self::FailoverWithOverlap) { LEASE } else { 0.0 }
     }
 }

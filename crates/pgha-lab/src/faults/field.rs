@@ -1,9 +1,9 @@
-//! What breaks clusters in the field: namesakes, overridden settings, changes in the wrong order, settings that get in the way.
+//! Mistakes by operators and other software: duplicate `application_name`, overridden settings, exhausted resources.
 
 use std::{thread, time::Duration};
 
 use super::{
-    fault::{Fault, Patience},
+    fault::{Fault, Impact},
     limits::{CONVERGED, SOON},
     scene::Scene,
     software::{DATA, lose_power},
@@ -13,91 +13,102 @@ use crate::{Error, Host, Result, wait::until};
 pub(super) const FAULTS: &[Fault] = &[
     Fault {
         slug: "namesake",
-        name: "somebody else's receiver of WAL under the synchronous standby's name",
+        name: "a WAL receiver uses the synchronous standby's name; then power loss",
+        required: "The receiver does not count as a standby.",
         essential: true,
         machine: false,
-        patience: Patience::Failover,
-        play: namesake,
+        impact: Impact::Failover,
+        inject: namesake,
     },
     Fault {
         slug: "archiving-overridden",
-        name: "archive_command overridden by ALTER SYSTEM",
+        name: "`ALTER SYSTEM` overrides `archive_command`",
+        required: "Reverted; the affected WAL is archived again.",
         essential: true,
         machine: false,
-        patience: Patience::Hiccup,
-        play: archiving_overridden,
+        impact: Impact::Negligible,
+        inject: archiving_overridden,
     },
     Fault {
         slug: "setting-misspelt",
-        name: "settings that Postgres would refuse, asked for, and a restart of a standby",
+        name: "invalid parameters are submitted",
+        required: "Rejected.",
         essential: true,
         machine: false,
-        patience: Patience::Hiccup,
-        play: misspelt,
+        impact: Impact::Negligible,
+        inject: misspelt,
     },
     Fault {
         slug: "waiting-overridden",
-        name: "synchronous_standby_names overridden by ALTER SYSTEM",
+        name: "`ALTER SYSTEM` overrides `synchronous_standby_names`",
+        required: "Reverted and reported.",
         essential: false,
         machine: false,
-        patience: Patience::Hiccup,
-        play: waiting_overridden,
+        impact: Impact::Negligible,
+        inject: waiting_overridden,
     },
     Fault {
         slug: "upstream-overridden",
-        name: "primary_conninfo of a standby overridden by ALTER SYSTEM",
+        name: "`ALTER SYSTEM` overrides a standby's `primary_conninfo`",
+        required: "Reverted; the standby streams again.",
         essential: false,
         machine: false,
-        patience: Patience::Hiccup,
-        play: upstream_overridden,
+        impact: Impact::Negligible,
+        inject: upstream_overridden,
     },
     Fault {
         slug: "promise-given-up",
-        name: "fsync and synchronous_commit turned off by ALTER SYSTEM",
+        name: "`ALTER SYSTEM` turns off `fsync` and `synchronous_commit`",
+        required: "Reported while it lasts.",
         essential: false,
         machine: false,
-        patience: Patience::Hiccup,
-        play: promise_given_up,
+        impact: Impact::Negligible,
+        inject: promise_given_up,
     },
     Fault {
         slug: "connections-taken",
-        name: "every connection of the primary taken, the superuser's too",
+        name: "all connections in use, including the superuser's",
+        required: "No failover.",
         essential: false,
         machine: false,
-        patience: Patience::Hiccup,
-        play: connections_taken,
+        impact: Impact::Negligible,
+        inject: connections_taken,
     },
     Fault {
         slug: "slots-taken",
-        name: "every replication slot of the primary taken, and a member that comes anew",
+        name: "all replication slots in use, and a member rejoins",
+        required: "Members keep their slots.",
         essential: false,
         machine: false,
-        patience: Patience::Hiccup,
-        play: slots_taken,
+        impact: Impact::Negligible,
+        inject: slots_taken,
     },
     Fault {
         slug: "tablespace-missing",
-        name: "a tablespace in a directory that the standbys have not",
+        name: "a tablespace directory is missing on the standbys",
+        required: "Reported; the standbys return once the directory exists.",
         essential: false,
         machine: false,
-        patience: Patience::Outage(10),
-        play: tablespace_missing,
+        impact: Impact::Outage(10),
+        inject: tablespace_missing,
     },
     Fault {
         slug: "raised-on-primary-first",
-        name: "a setting raised on the primary first, then its power cut",
+        name: "a parameter is raised on the primary first; then power loss",
+        required: "Standbys restart in turn, and one takes over.",
         essential: false,
         machine: false,
-        patience: Patience::Failover,
-        play: raised_on_primary_first,
+        impact: Impact::Failover,
+        inject: raised_on_primary_first,
     },
     Fault {
         slug: "read-only-by-default",
-        name: "default_transaction_read_only for the cluster, then the primary's power cut",
+        name: "`default_transaction_read_only` is set cluster-wide; then power loss",
+        required: "The former primary rejoins. Clients cannot write until the setting is reverted.",
         essential: false,
         machine: false,
-        patience: Patience::Outage(60),
-        play: read_only_by_default,
+        impact: Impact::Outage(60),
+        inject: read_only_by_default,
     },
 ];
 
@@ -141,9 +152,9 @@ fn namesake(scene: &Scene<'_>) -> Result<String> {
         primary.address()
     );
     third.run(&receive)?;
-    let played = counted(scene, &primary, &sync);
+    let result = counted(scene, &primary, &sync);
     third.exec("systemctl stop namesake; rm -rf /tmp/namesake; systemctl reset-failed namesake")?;
-    played
+    result
 }
 
 /// The synchronous standby stands still while its namesake confirms everything; then the primary is lost.
@@ -179,14 +190,14 @@ fn archiving_overridden(scene: &Scene<'_>) -> Result<String> {
         ))?;
         Ok(if fetched.success() { Ok(()) } else { Err(fetched.stderr) })
     })?;
-    Ok(format!("{said}; the segment of that time is in the archive"))
+    Ok(format!("{said}; the affected segment was archived"))
 }
 
 fn misspelt(scene: &Scene<'_>) -> Result<String> {
     let host = scene.primary()?;
     let refused = |setting: &str| {
         let set = host.exec(&format!("pghactl config set {setting}"))?;
-        Error::unless(!set.success(), || format!("{setting} was taken"))?;
+        Error::unless(!set.success(), || format!("{setting} was accepted"))?;
         Ok::<_, Error>(set.stderr.trim().replace('\n', " "))
     };
     let said = refused("postgresql.parameters.max_conections=500")?;
@@ -241,7 +252,7 @@ const TAKEN: Duration = Duration::from_secs(10);
 fn connections_taken(scene: &Scene<'_>) -> Result<String> {
     let host = scene.primary()?;
     // A few more than there are places for. Each tries again and again, so that a place that becomes free does not stay so; many more
-    // would take the processors of all hosts as well.
+    // would take the CPUs of all hosts as well.
     host.run(
         "systemd-run --quiet --unit=crowd --uid=postgres --working-directory=/ sh -c 'for i in $(seq 212); do (while :; do \
          psql --no-psqlrc --quiet --host=/var/run/postgresql --command=\"SELECT pg_sleep(20)\" > /dev/null 2>&1; \
@@ -253,7 +264,7 @@ fn connections_taken(scene: &Scene<'_>) -> Result<String> {
     let said = said?;
     led?;
     // A server does not notice that a client has gone before its statement ends.
-    until("a place for a client", SOON, || Ok(psql(&host, "SELECT").map_err(|error| error.to_string())))?;
+    until("a free connection slot", SOON, || Ok(psql(&host, "SELECT").map_err(|error| error.to_string())))?;
     scene.settled().map(|settled| format!("{said}; {settled}"))
 }
 
@@ -297,19 +308,19 @@ fn raised_on_primary_first(scene: &Scene<'_>) -> Result<String> {
     psql(&host, "ALTER SYSTEM SET max_worker_processes = 16")?;
     host.run(&format!("pghactl restart {} --yes", host.name()))?;
     let said = paused(scene);
-    let played = lose_it_in_time(scene, &host);
+    let result = lose_it_in_time(scene, &host);
     for name in crate::cluster::DATABASES {
         let member = scene.host(name)?;
         let reset = || psql(&member, "ALTER SYSTEM RESET max_worker_processes").map_err(|error| error.to_string());
-        until(&format!("max_worker_processes as it was on {name}"), SOON, || Ok(reset()))?;
+        until(&format!("the reset of max_worker_processes on {name}"), SOON, || Ok(reset()))?;
     }
-    let (said, played) = (said?, played?);
-    Ok(format!("{said}; {played}"))
+    let (said, result) = (said?, result?);
+    Ok(format!("{said}; {result}"))
 }
 
 /// What a standby has said of its replay; the first one restarts at once, and says so for a moment only.
 fn paused(scene: &Scene<'_>) -> Result<String> {
-    until("a standby that says why its replay is paused", SOON, || {
+    until("a log line about a standby's paused replay", SOON, || {
         for name in scene.others() {
             let said = scene
                 .host(name)?
@@ -349,5 +360,5 @@ fn read_only_by_default(scene: &Scene<'_>) -> Result<String> {
     scene.set("postgresql.parameters.default_transaction_read_only=null")?;
     back?;
     scene.writes()?;
-    successor.map(|successor| format!("{successor}; {} came back while sessions were read-only", host.name()))
+    successor.map(|successor| format!("{successor}; {} rejoined while sessions were read-only", host.name()))
 }

@@ -1,4 +1,4 @@
-//! How long a test waits for what must come about.
+//! Timeouts of the fault tests.
 
 use std::time::Duration;
 

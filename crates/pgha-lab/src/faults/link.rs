@@ -1,4 +1,4 @@
-//! The link between two of the three hosts is cut, and both reach the third: nobody may take over.
+//! Partial partitions: two database hosts lose each other, but both reach the third. No failover may follow.
 //!
 //! `ZooKeeper`'s leader is at one end of the cut, beside a standby: the server at the other end loses it, and serves nobody any
 //! more, while the other two go on.
@@ -7,7 +7,7 @@ use std::{thread, time::Duration};
 
 use super::{
     ensemble,
-    fault::{Fault, Patience},
+    fault::{Fault, Impact},
     scene::Scene,
 };
 use crate::{Direction, Error, Result, cluster::DATABASES};
@@ -16,31 +16,31 @@ use crate::{Direction, Error, Result, cluster::DATABASES};
 const CUT: Duration = Duration::from_secs(15);
 
 pub(super) const FAULTS: &[Fault] = &[
-    fault("link-primary-sync", "link of the primary and the synchronous standby cut", true, |scene| {
+    fault("link-primary-sync", "link between primary and synchronous standby cut", true, |scene| {
         cut(scene, Role::Primary, Direction::Both, Role::Sync)
     }),
-    fault("link-primary-to-sync", "the primary's packets to the synchronous standby lost", false, |scene| {
+    fault("link-primary-to-sync", "packets from primary to synchronous standby dropped", false, |scene| {
         cut(scene, Role::Primary, Direction::Outgoing, Role::Sync)
     }),
-    fault("link-sync-to-primary", "the synchronous standby's packets to the primary lost", false, |scene| {
+    fault("link-sync-to-primary", "packets from synchronous standby to primary dropped", false, |scene| {
         cut(scene, Role::Primary, Direction::Incoming, Role::Sync)
     }),
-    fault("link-primary-async", "link of the primary and the other standby cut", false, |scene| {
+    fault("link-primary-async", "link between primary and asynchronous standby cut", false, |scene| {
         cut(scene, Role::Primary, Direction::Both, Role::Async)
     }),
-    fault("link-primary-to-async", "the primary's packets to the other standby lost", false, |scene| {
+    fault("link-primary-to-async", "packets from primary to asynchronous standby dropped", false, |scene| {
         cut(scene, Role::Primary, Direction::Outgoing, Role::Async)
     }),
-    fault("link-async-to-primary", "the other standby's packets to the primary lost", false, |scene| {
+    fault("link-async-to-primary", "packets from asynchronous standby to primary dropped", false, |scene| {
         cut(scene, Role::Primary, Direction::Incoming, Role::Async)
     }),
-    fault("link-standbys", "link of the two standbys cut", false, |scene| {
+    fault("link-standbys", "link between the standbys cut", false, |scene| {
         cut(scene, Role::Async, Direction::Both, Role::Sync)
     }),
-    fault("link-async-to-sync", "the other standby's packets to the synchronous one lost", false, |scene| {
+    fault("link-async-to-sync", "packets from asynchronous to synchronous standby dropped", false, |scene| {
         cut(scene, Role::Async, Direction::Outgoing, Role::Sync)
     }),
-    fault("link-sync-to-async", "the synchronous standby's packets to the other one lost", false, |scene| {
+    fault("link-sync-to-async", "packets from synchronous to asynchronous standby dropped", false, |scene| {
         cut(scene, Role::Async, Direction::Incoming, Role::Sync)
     }),
 ];
@@ -49,9 +49,9 @@ const fn fault(
     slug: &'static str,
     name: &'static str,
     essential: bool,
-    play: fn(&Scene<'_>) -> Result<String>,
+    inject: fn(&Scene<'_>) -> Result<String>,
 ) -> Fault {
-    Fault { slug, name, essential, machine: false, patience: Patience::Detour, play }
+    Fault { slug, name, required: "No failover.", essential, machine: false, impact: Impact::StandbyReplaced, inject }
 }
 
 /// What a host is for the cluster.
@@ -85,6 +85,8 @@ fn cut(scene: &Scene<'_>, near: Role, direction: Direction, far: Role) -> Result
     // What was late is over.
     thread::sleep(Duration::from_secs(2));
     let told = scene.settled()?;
-    Error::unless(told == format!("{} went on", scene.before.primary), || format!("one link was cut, and {told}"))?;
+    Error::unless(told == format!("{} remained primary", scene.before.primary), || {
+        format!("one link was cut, and {told}")
+    })?;
     Ok(told)
 }

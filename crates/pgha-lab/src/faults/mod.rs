@@ -1,6 +1,5 @@
-//! Faults of hosts, processes, networks and the ensemble, each played on an installed cluster while clients write through
-//! the balancer: no acknowledged row may be lost, no two databases may write at once, the clients may not wait for long,
-//! and the cluster must become complete again by itself.
+//! Fault tests: each injects a fault into an installed cluster while clients write through HAProxy. No acknowledged row
+//! may be lost, no two servers may acknowledge writes, the outage must be short, and the cluster must recover by itself.
 
 mod clock;
 mod combined;
@@ -28,7 +27,7 @@ pub(crate) use self::{ensemble::EnsembleLeader, power::power_cycle_databases, sc
 pub use self::{
     fault::Fault,
     limits::CONVERGED,
-    outcome::Outcome,
+    outcome::{Outcome, reports_new_primary},
     report::{Entry, Report},
     software::{PGHA, Software},
 };
@@ -47,7 +46,7 @@ const APPENDERS: u32 = 2;
 /// Appends that show that this goes on, too.
 const A_FEW: usize = 10;
 
-/// Faults by what they have in common; the essential ones first in each group.
+/// The faults by group, in the order in which they run.
 pub const GROUPS: [(&str, &[Fault]); 12] = [
     ("power", power::FAULTS),
     ("network", network::FAULTS),
@@ -69,13 +68,13 @@ pub fn all() -> impl Iterator<Item = &'static Fault> {
 }
 
 impl Fault {
-    /// Plays it on a complete cluster; an error when a promise was broken.
-    pub fn play(&self, cluster: &Cluster<'_>) -> Result<Outcome> {
-        self.play_with(cluster, Duration::ZERO)
+    /// Runs one trial on a healthy cluster. A violated requirement is an error.
+    pub fn run(&self, cluster: &Cluster<'_>) -> Result<Outcome> {
+        self.run_with(cluster, Duration::ZERO)
     }
 
-    /// The same where clients may wait longer by `allowance`, because the machine has more to do than it can.
-    pub fn play_with(&self, cluster: &Cluster<'_>, allowance: Duration) -> Result<Outcome> {
+    /// Like [`Self::run`] on an overloaded machine, where the outage may be longer by `allowance`.
+    pub fn run_with(&self, cluster: &Cluster<'_>, allowance: Duration) -> Result<Outcome> {
         if self.machine {
             watchdog::prepare(cluster)?;
         }
@@ -88,14 +87,14 @@ impl Fault {
         workload.await_more(MORE_ROWS, SOON)?;
         appends.await_more(A_FEW, SOON)?;
         let former = before.primary.clone();
-        let told = (self.play)(&Scene { cluster, workload: &workload, before })?;
+        let summary = (self.inject)(&Scene { cluster, workload: &workload, before })?;
         workload.await_more(MORE_ROWS, SOON)?;
         appends.await_more(A_FEW, SOON)?;
         let complete = |limit| {
             let started = Instant::now();
             let complete = cluster.await_complete(limit)?;
-            let is_needless = self.patience.keeps_the_primary() && complete.primary != former;
-            Error::unless(!is_needless, || format!("{} took over from {former} without need", complete.primary))?;
+            let is_needless = self.impact.keeps_the_primary() && complete.primary != former;
+            Error::unless(!is_needless, || format!("unnecessary failover from {former} to {}", complete.primary))?;
             Ok::<_, Error>(started.elapsed().as_secs_f64())
         };
         let finish = || Ok::<_, Error>((workload.finish()?, appends.finish()?));
@@ -106,7 +105,7 @@ impl Fault {
         } else {
             (complete(CONVERGED)?, finish()?)
         };
-        let outcome = Outcome { told, complete_after, workload, appends, probe: probe.finish()? };
+        let outcome = Outcome { summary, complete_after, workload, appends, probe: probe.finish()? };
         self.judge(&outcome, allowance)?;
         same_everywhere(cluster)?;
         Ok(outcome)
@@ -114,26 +113,28 @@ impl Fault {
 
     fn judge(&self, outcome: &Outcome, allowance: Duration) -> Result<()> {
         let Outcome { workload, appends, probe, .. } = outcome;
-        Error::unless(workload.holds(), || format!("a promise was broken:\n{workload}"))?;
-        Error::unless(appends.holds(), || format!("what clients saw cannot have happened:\n{appends}"))?;
-        Error::unless(workload.longest_gap < self.patience.gap() + allowance.as_secs_f64(), || {
-            format!("nothing could be written for too long:\n{workload}")
+        Error::unless(workload.holds(), || {
+            format!("acknowledged rows are missing, or rejected rows exist:\n{workload}")
         })?;
-        let allowed = |kind| if kind == Act::Takes { self.patience.twofold() } else { 0.0 };
+        Error::unless(appends.holds(), || format!("the append history has anomalies:\n{appends}"))?;
+        Error::unless(workload.longest_gap < self.impact.max_outage() + allowance.as_secs_f64(), || {
+            format!("the write outage was too long:\n{workload}")
+        })?;
+        let allowed = |kind| if kind == Act::Takes { self.impact.max_overlap() } else { 0.0 };
         // On one timeline they need not even write at the same time.
         let is_bad = |it: &&probe::Overlap| it.seconds > allowed(it.kind) || it.old.1 == it.new.1;
         let bad = probe.overlaps.iter().find(is_bad);
-        Error::unless(bad.is_none(), || format!("two at once: {}", bad.map(ToString::to_string).unwrap_or_default()))
+        Error::unless(bad.is_none(), || format!("split brain: {}", bad.map(ToString::to_string).unwrap_or_default()))
     }
 }
 
-/// Undoes what a failed fault left, as far as an operator at the switch could.
-pub fn mend(cluster: &Cluster<'_>) -> Result<()> {
-    mend_of(cluster, &PGHA, CONVERGED)
+/// Restores power, network and services after a failed trial, and waits for a healthy cluster.
+pub fn repair(cluster: &Cluster<'_>) -> Result<()> {
+    repair_with(cluster, &PGHA, CONVERGED)
 }
 
-/// The same for other software, which may take longer.
-pub(crate) fn mend_of(cluster: &Cluster<'_>, software: &Software, limit: Duration) -> Result<()> {
+/// Like [`repair`] for any software, with a timeout that suits it.
+pub(crate) fn repair_with(cluster: &Cluster<'_>, software: &Software, limit: Duration) -> Result<()> {
     for name in DATABASES {
         let host = cluster.host(name)?;
         if !host.is_on()? {
@@ -148,7 +149,7 @@ pub(crate) fn mend_of(cluster: &Cluster<'_>, software: &Software, limit: Duratio
     Ok(())
 }
 
-/// Every member holds the same rows in the end.
+/// Waits until every member has the same rows.
 fn same_everywhere(cluster: &Cluster<'_>) -> Result<()> {
     let count = "select count(*), max(written) from pgha_workload";
     let expected = cluster.write(count)?;

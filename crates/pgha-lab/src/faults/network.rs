@@ -1,4 +1,4 @@
-//! Cables are cut, wholly or in part.
+//! Network partitions of the primary's host.
 
 use std::{
     thread,
@@ -7,7 +7,7 @@ use std::{
 
 use super::{
     ensemble::apart,
-    fault::{Fault, LEASE, Patience},
+    fault::{Fault, Impact, LEASE},
     scene::{Scene, writable},
 };
 use crate::{Direction, Error, Host, Result, cluster::BALANCER, wait::until};
@@ -22,63 +22,70 @@ const CUT: u64 = 10;
 pub(super) const FAULTS: &[Fault] = &[
     Fault {
         slug: "network-cut",
-        name: "network cut of the primary's host",
+        name: "network partition",
+        required: "Failover; the former primary is fenced within its lease.",
         essential: true,
         machine: false,
-        patience: Patience::Succession,
-        play: |scene| cut(&apart(scene)?, Host::cut),
+        impact: Impact::FailoverWithOverlap,
+        inject: |scene| cut(&apart(scene)?, Host::cut),
     },
     Fault {
         slug: "cut-from-zookeeper",
-        name: "primary cut from ZooKeeper only",
+        name: "cut off from ZooKeeper only",
+        required: "Failover; the former primary is fenced within its lease.",
         essential: true,
         machine: false,
-        patience: Patience::Failover,
-        play: |scene| cut(scene, |host| host.cut_ports(&scene.others(), &ENSEMBLE)),
+        impact: Impact::Failover,
+        inject: |scene| cut(scene, |host| host.cut_ports(&scene.others(), &ENSEMBLE)),
     },
     Fault {
         slug: "cut-from-standbys",
-        name: "primary cut from its standbys only",
+        name: "cut off from the standbys only",
+        required: "Writes resume when the partition ends, at the latest.",
         essential: false,
         machine: false,
-        patience: Patience::Outage(CUT),
-        play: |scene| bear(scene, |host| host.cut_ports(&scene.others(), &DATABASE)),
+        impact: Impact::Outage(CUT),
+        inject: |scene| tolerated_cut(scene, |host| host.cut_ports(&scene.others(), &DATABASE)),
     },
     Fault {
         slug: "cut-from-balancer",
-        name: "primary cut from the balancer only",
+        name: "cut off from HAProxy only",
+        required: "A member that HAProxy reaches takes over.",
         essential: true,
         machine: false,
-        patience: Patience::Failover,
-        play: |scene| cut(scene, |host| host.cut_partly(Direction::Both, &[BALANCER])),
+        impact: Impact::Failover,
+        inject: |scene| cut(scene, |host| host.cut_partly(Direction::Both, &[BALANCER])),
     },
     Fault {
         slug: "deaf",
-        name: "primary receives nothing",
+        name: "host cannot receive",
+        required: "Failover; the former primary is fenced within its lease.",
         essential: false,
         machine: false,
-        patience: Patience::Succession,
-        play: |scene| cut(scene, |host| host.cut_partly(Direction::Incoming, &[])),
+        impact: Impact::FailoverWithOverlap,
+        inject: |scene| cut(scene, |host| host.cut_partly(Direction::Incoming, &[])),
     },
     Fault {
         slug: "dumb",
-        name: "primary can send nothing",
+        name: "host cannot send",
+        required: "Failover; the former primary is fenced within its lease.",
         essential: false,
         machine: false,
-        patience: Patience::Succession,
-        play: |scene| cut(scene, |host| host.cut_partly(Direction::Outgoing, &[])),
+        impact: Impact::FailoverWithOverlap,
+        inject: |scene| cut(scene, |host| host.cut_partly(Direction::Outgoing, &[])),
     },
     Fault {
         slug: "flapping",
-        name: "primary's network comes and goes",
+        name: "flapping network",
+        required: "Writes resume.",
         essential: false,
         machine: false,
-        patience: Patience::Succession,
-        play: flapping,
+        impact: Impact::FailoverWithOverlap,
+        inject: flapping,
     },
 ];
 
-/// A cut that costs the leadership.
+/// A partition that must cause a failover.
 fn cut(scene: &Scene<'_>, cut: impl FnOnce(&Host) -> Result<()>) -> Result<String> {
     let host = scene.primary()?;
     cut(&host)?;
@@ -86,21 +93,21 @@ fn cut(scene: &Scene<'_>, cut: impl FnOnce(&Host) -> Result<()>) -> Result<Strin
     let successor = scene.successor()?;
     // Its standbys are gone, so that it can acknowledge nothing; with its lease all is over.
     let left = Duration::from_secs_f64(LEASE).saturating_sub(begun.elapsed());
-    until(&format!("the end of {}'s lease", host.name()), left, || {
-        Ok(if writable(&host)? { Err("it takes writes".to_owned()) } else { Ok(()) })
+    until(&format!("the expiry of {}'s lease", host.name()), left, || {
+        Ok(if writable(&host)? { Err("it accepts writes".to_owned()) } else { Ok(()) })
     })?;
     for _ in 0..10 {
-        Error::unless(!writable(&host)?, || format!("{} still takes writes, and {successor}", host.name()))?;
+        Error::unless(!writable(&host)?, || format!("{} still accepts writes, although {successor}", host.name()))?;
         thread::sleep(Duration::from_millis(100));
     }
     scene.writes()?;
-    Error::unless(!writable(&host)?, || format!("{} takes writes again, cut off", host.name()))?;
+    Error::unless(!writable(&host)?, || format!("{} accepts writes again while partitioned", host.name()))?;
     host.heal()?;
     Ok(successor)
 }
 
-/// A cut that does not.
-fn bear(scene: &Scene<'_>, cut: impl FnOnce(&Host) -> Result<()>) -> Result<String> {
+/// A partition that need not cause a failover.
+fn tolerated_cut(scene: &Scene<'_>, cut: impl FnOnce(&Host) -> Result<()>) -> Result<String> {
     let host = scene.primary()?;
     cut(&host)?;
     thread::sleep(Duration::from_secs(CUT));

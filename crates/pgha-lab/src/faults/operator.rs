@@ -1,7 +1,7 @@
-//! What operators do: switch over, stop, restart, upgrade.
+//! Planned operations: switchover, stop, restart and upgrade.
 
 use super::{
-    fault::{Fault, Patience},
+    fault::{Fault, Impact},
     scene::Scene,
     software::PGHA,
 };
@@ -13,43 +13,48 @@ const PROGRAMS: [&str; 2] = ["/usr/local/bin/pgha-guard", "/usr/local/bin/pgha-a
 pub(super) const FAULTS: &[Fault] = &[
     Fault {
         slug: "switchover",
-        name: "switchover by an operator",
+        name: "switchover",
+        required: "The chosen candidate becomes primary.",
         essential: true,
         machine: false,
-        patience: Patience::Failover,
-        play: switchover,
+        impact: Impact::Failover,
+        inject: switchover,
     },
     Fault {
         slug: "agent-restarted",
-        name: "agent of the primary restarted",
+        name: "agent restarted",
+        required: "PostgreSQL keeps running as primary.",
         essential: false,
         machine: false,
-        patience: Patience::Hiccup,
-        play: |scene| scene.undisturbed(|host| host.run("systemctl restart pgha-agent").map(drop)),
+        impact: Impact::Negligible,
+        inject: |scene| scene.undisturbed(|host| host.run("systemctl restart pgha-agent").map(drop)),
     },
     Fault {
         slug: "agent-upgraded",
-        name: "agent of the primary upgraded in place",
+        name: "agent upgraded in place",
+        required: "PostgreSQL keeps running as primary.",
         essential: true,
         machine: false,
-        patience: Patience::Hiccup,
-        play: agent_upgraded,
+        impact: Impact::Negligible,
+        inject: agent_upgraded,
     },
     Fault {
         slug: "agent-stopped",
-        name: "agent of the primary stopped",
+        name: "agent stopped",
+        required: "PostgreSQL stops too, and a standby takes over.",
         essential: true,
         machine: false,
-        patience: Patience::Failover,
-        play: agent_stopped,
+        impact: Impact::Failover,
+        inject: agent_stopped,
     },
     Fault {
         slug: "restart",
-        name: "Postgres of the primary restarted by an operator",
+        name: "PostgreSQL restarted",
+        required: "Writes resume.",
         essential: false,
         machine: false,
-        patience: Patience::Failover,
-        play: restart,
+        impact: Impact::Failover,
+        inject: restart,
     },
 ];
 
@@ -57,7 +62,7 @@ fn switchover(scene: &Scene<'_>) -> Result<String> {
     let Complete { primary, sync: candidate, other } = &scene.before;
     PGHA.switch_over(&scene.host(other)?, primary, candidate)?;
     let told = scene.settled()?;
-    Error::unless(told == format!("{candidate} took over"), || format!("{told}, and not {candidate}"))?;
+    Error::unless(told == format!("{candidate} took over"), || format!("{told}, but the candidate was {candidate}"))?;
     Ok(told)
 }
 
@@ -74,7 +79,9 @@ fn agent_stopped(scene: &Scene<'_>) -> Result<String> {
     let host = scene.primary()?;
     host.run("systemctl stop pgha-agent")?;
     let state = host.exec("systemctl is-active pgha-postgres")?;
-    Error::unless(!state.success(), || format!("Postgres outlives its agent: {}", state.stdout.trim()))?;
+    Error::unless(!state.success(), || {
+        format!("PostgreSQL still runs after its agent was stopped: {}", state.stdout.trim())
+    })?;
     let successor = scene.successor()?;
     scene.writes()?;
     host.run("systemctl start pgha-agent")?;

@@ -1,28 +1,43 @@
 //! What the workloads measured during one fault.
 
-use crate::workload::{self, append, probe};
+use std::fmt;
 
-/// What a fault came to.
+use crate::{
+    cluster::DATABASES,
+    workload::{self, append, probe},
+};
+
+/// The measurements of a trial that passed.
 #[derive(Debug, Clone, serde::Serialize)]
 pub struct Outcome {
-    /// What happened, in a few words.
-    pub told: String,
-    /// What the clients saw that write rows.
+    /// How the cluster responded. See [`reports_new_primary`].
+    #[serde(rename = "told")]
+    pub summary: String,
+    /// The clients that insert rows.
     pub workload: workload::Report,
-    /// What the clients saw that append to lists.
+    /// The clients that append to lists.
     pub appends: append::Report,
-    /// Which databases took writes.
+    /// Which servers accepted writes.
     pub probe: probe::Report,
-    /// From the end of the fault, when clients wrote again, to a complete cluster, in seconds.
+    /// Seconds from the end of the fault, with clients writing again, until the cluster was healthy.
     pub complete_after: f64,
 }
 
-impl std::fmt::Display for Outcome {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+/// Whether a summary reports that the fault changed the primary, which all faults put as `HOST took over`.
+///
+/// Comparing the primary before and after a trial would not do: some faults are prepared by a switchover, and after two
+/// failovers the first primary may be back.
+pub fn reports_new_primary(summary: &str) -> bool {
+    DATABASES.iter().any(|host| summary.contains(&format!("{host} took over")))
+}
+
+impl fmt::Display for Outcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { workload, summary, complete_after, .. } = self;
         write!(
             f,
-            "gap {:>5.2} s, {} of {} rows lost, {}, complete {:.1} s later",
-            self.workload.longest_gap, self.workload.lost, self.workload.acknowledged, self.told, self.complete_after
+            "outage {:>5.2} s, {} of {} rows lost, {summary}, healthy {complete_after:.1} s later",
+            workload.longest_gap, workload.lost, workload.acknowledged
         )
     }
 }

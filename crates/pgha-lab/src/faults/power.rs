@@ -1,4 +1,4 @@
-//! Hosts lose their power, stand still, or are rebooted.
+//! Host faults: power loss, freeze and reboot.
 
 use std::{
     panic::resume_unwind,
@@ -8,7 +8,7 @@ use std::{
 
 use super::{
     ensemble::apart,
-    fault::{Fault, LEASE, Patience},
+    fault::{Fault, Impact, LEASE},
     limits::{CONVERGED, SOON},
     scene::{Scene, writable},
 };
@@ -17,51 +17,57 @@ use crate::{Host, Result, Target, cluster::DATABASES, wait::until};
 pub(super) const FAULTS: &[Fault] = &[
     Fault {
         slug: "power-loss",
-        name: "power loss of the primary's host",
+        name: "power loss",
+        required: "Failover.",
         essential: true,
         machine: false,
-        patience: Patience::Failover,
-        play: power_loss,
+        impact: Impact::Failover,
+        inject: power_loss,
     },
     Fault {
         slug: "standby-power-loss",
         name: "power loss of the synchronous standby",
+        required: "No failover; writes resume.",
         essential: true,
         machine: false,
-        patience: Patience::Failover,
-        play: standby_lost,
+        impact: Impact::Failover,
+        inject: standby_lost,
     },
     Fault {
         slug: "host-frozen",
-        name: "primary's host frozen",
+        name: "host frozen",
+        required: "Failover; the former primary is fenced when it resumes.",
         essential: true,
         machine: false,
-        patience: Patience::Succession,
-        play: host_frozen,
+        impact: Impact::FailoverWithOverlap,
+        inject: host_frozen,
     },
     Fault {
         slug: "reboot",
-        name: "clean reboot of the primary's host",
+        name: "clean reboot",
+        required: "Failover.",
         essential: true,
         machine: false,
-        patience: Patience::Failover,
-        play: reboot,
+        impact: Impact::Failover,
+        inject: reboot,
     },
     Fault {
         slug: "power-loss-in-turn",
-        name: "power loss of the primary, then of its successor",
+        name: "power loss, then power loss of the successor",
+        required: "Two failovers.",
         essential: false,
         machine: false,
-        patience: Patience::Failover,
-        play: in_turn,
+        impact: Impact::Failover,
+        inject: in_turn,
     },
     Fault {
         slug: "blackout",
-        name: "power loss of all database hosts at once, which come back",
+        name: "all database hosts lose power and reboot",
+        required: "The cluster restarts without help.",
         essential: false,
         machine: false,
-        patience: Patience::Outage(10),
-        play: blackout,
+        impact: Impact::Outage(10),
+        inject: blackout,
     },
 ];
 
@@ -79,7 +85,7 @@ fn standby_lost(scene: &Scene<'_>) -> Result<String> {
     host.power_off()?;
     scene.writes()?;
     let roles = scene.cluster.await_roles(1, SOON)?;
-    let told = format!("{} went on", roles.primary()?);
+    let told = format!("{} remained primary", roles.primary()?);
     host.power_on()?;
     crate::Error::unless(told.starts_with(&scene.before.primary), || {
         format!("the loss of a standby changed the primary: {roles:?}")
@@ -96,14 +102,14 @@ fn host_frozen(scene: &Scene<'_>) -> Result<String> {
     host.thaw(&Target::Everything)?;
     // It wakes up as the primary that it was.
     let started = Instant::now();
-    until("the end of the old primary", Duration::from_secs_f64(LEASE), || {
+    until("the fencing of the former primary", Duration::from_secs_f64(LEASE), || {
         Ok(match writable(&host) {
             Ok(false) => Ok(()),
-            Ok(true) => Err("it takes writes".to_owned()),
+            Ok(true) => Err("it accepts writes".to_owned()),
             Err(error) => Err(error.to_string()),
         })
     })?;
-    Ok(format!("{successor}, the old one dead {:.1} s after its thaw", started.elapsed().as_secs_f64()))
+    Ok(format!("{successor}, former primary fenced {:.1} s after it resumed", started.elapsed().as_secs_f64()))
 }
 
 fn reboot(scene: &Scene<'_>) -> Result<String> {

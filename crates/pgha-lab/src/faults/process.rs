@@ -1,7 +1,7 @@
-//! Processes are killed or stand still.
+//! Process faults: the agent, the guard or PostgreSQL is killed or frozen.
 
 use super::{
-    fault::{Fault, Patience},
+    fault::{Fault, Impact},
     scene::{Scene, writable},
     software::PGHA,
 };
@@ -10,68 +10,76 @@ use crate::{Error, Result, Target};
 pub(super) const FAULTS: &[Fault] = &[
     Fault {
         slug: "postmaster-killed",
-        name: "postmaster of the primary killed",
+        name: "postmaster killed",
+        required: "Writes resume.",
         essential: true,
         machine: false,
-        patience: Patience::Failover,
-        play: postmaster_killed,
+        impact: Impact::Failover,
+        inject: postmaster_killed,
     },
     Fault {
         slug: "agent-frozen",
-        name: "agent of the primary frozen",
+        name: "agent frozen",
+        required: "PostgreSQL keeps running as primary.",
         essential: false,
         machine: false,
-        patience: Patience::Hiccup,
+        impact: Impact::Negligible,
         // Nobody thaws it: systemd replaces it.
-        play: |scene| scene.undisturbed(|host| host.freeze(&(PGHA.agent)()).map(drop)),
+        inject: |scene| scene.undisturbed(|host| host.freeze(&(PGHA.agent)()).map(drop)),
     },
     Fault {
         slug: "agent-kept-frozen",
-        name: "agent of the primary frozen, and each that replaces it",
+        name: "agent frozen, and every replacement too",
+        required: "Failover; the guard fences the former primary.",
         essential: true,
         machine: false,
-        patience: Patience::Failover,
-        play: agent_kept_frozen,
+        impact: Impact::Failover,
+        inject: agent_kept_frozen,
     },
     Fault {
         slug: "agent-killed",
-        name: "agent of the primary killed",
+        name: "agent killed",
+        required: "PostgreSQL keeps running as primary.",
         essential: true,
         machine: false,
-        patience: Patience::Hiccup,
-        play: |scene| scene.undisturbed(|host| PGHA.kill_agent(host)),
+        impact: Impact::Negligible,
+        inject: |scene| scene.undisturbed(|host| PGHA.kill_agent(host)),
     },
     Fault {
         slug: "postgres-frozen",
-        name: "Postgres of the primary frozen",
+        name: "PostgreSQL frozen",
+        required: "Writes resume.",
         essential: true,
         machine: false,
-        patience: Patience::Failover,
-        play: postgres_frozen,
+        impact: Impact::Failover,
+        inject: postgres_frozen,
     },
     Fault {
         slug: "agent-and-postgres-frozen",
-        name: "agent and Postgres of the primary frozen",
+        name: "agent and PostgreSQL frozen",
+        required: "Failover.",
         essential: false,
         machine: false,
-        patience: Patience::Succession,
-        play: both_frozen,
+        impact: Impact::FailoverWithOverlap,
+        inject: both_frozen,
     },
     Fault {
         slug: "backend-killed",
-        name: "a backend of the primary killed",
+        name: "backend killed",
+        required: "Writes resume.",
         essential: false,
         machine: false,
-        patience: Patience::Failover,
-        play: backend_killed,
+        impact: Impact::Failover,
+        inject: backend_killed,
     },
     Fault {
         slug: "agent-and-guard-killed",
-        name: "agent and guard of the primary killed",
+        name: "agent and guard killed",
+        required: "Writes resume.",
         essential: false,
         machine: false,
-        patience: Patience::Failover,
-        play: agent_and_guard_killed,
+        impact: Impact::Failover,
+        inject: agent_and_guard_killed,
     },
 ];
 
@@ -96,7 +104,7 @@ fn agent_kept_frozen(scene: &Scene<'_>) -> Result<String> {
     let host = scene.primary()?;
     PGHA.keep_agent_frozen(&host, || {
         let successor = scene.successor()?;
-        Error::unless(!writable(&host)?, || format!("{} still takes writes, and {successor}", host.name()))?;
+        Error::unless(!writable(&host)?, || format!("{} still accepts writes, although {successor}", host.name()))?;
         Ok(successor)
     })
 }

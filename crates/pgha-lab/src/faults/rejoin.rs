@@ -1,4 +1,4 @@
-//! A member comes back after the others have gone on without it: by which way, how fast, and how much it copies.
+//! A member rejoins after a long absence or with diverged data: checks the method and how much it copies.
 
 use std::{
     thread,
@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::{
-    fault::{Fault, Patience},
+    fault::{Fault, Impact},
     limits::{CONVERGED, SOON},
     scene::Scene,
 };
@@ -36,27 +36,30 @@ const WAL_SIZE: &str = "select (sum(size) / 1048576)::bigint from pg_ls_waldir()
 pub(super) const FAULTS: &[Fault] = &[
     Fault {
         slug: "standby-away",
-        name: "standby away until its WAL is only in the archive",
+        name: "standby down until its WAL exists only in the archive",
+        required: "It catches up from the archive; no clone.",
         essential: false,
         machine: false,
-        patience: Patience::Failover,
-        play: |scene| away(scene, &scene.host(&scene.before.other)?),
+        impact: Impact::Failover,
+        inject: |scene| away(scene, &scene.host(&scene.before.other)?),
     },
     Fault {
         slug: "primary-away",
-        name: "primary away until its WAL is only in the archive",
+        name: "primary down until its WAL exists only in the archive",
+        required: "It catches up from the archive; no clone.",
         essential: false,
         machine: false,
-        patience: Patience::Failover,
-        play: |scene| away(scene, &scene.primary()?),
+        impact: Impact::Failover,
+        inject: |scene| away(scene, &scene.primary()?),
     },
     Fault {
         slug: "primary-diverged",
         name: "diverged primary returns to a database of 2 GB",
+        required: "`pg_rewind` copies at most a quarter of the database; discarded transactions are reported.",
         essential: false,
         machine: false,
-        patience: Patience::Failover,
-        play: diverged,
+        impact: Impact::Failover,
+        inject: diverged,
     },
 ];
 
@@ -73,12 +76,12 @@ fn archive_only(scene: &Scene<'_>, host: &Host) -> Result<String> {
         scene.successor_of_lost(host)?
     } else {
         host.power_off()?;
-        format!("{} went on", scene.before.primary)
+        format!("{} remained primary", scene.before.primary)
     };
     scene.writes()?;
     let members: Vec<_> = DATABASES.into_iter().filter(|name| *name != host.name()).collect();
     let needed = value(scene.cluster.write(CURRENT)?)?;
-    until(&format!("the end of segment {needed} on {}", members.join(" and ")), RECYCLED, || {
+    until(&format!("the removal of segment {needed} on {}", members.join(" and ")), RECYCLED, || {
         let oldest = members.iter().map(|name| oldest(scene.cluster, name)).collect::<Result<Vec<_>>>();
         Ok(match oldest {
             Ok(oldest) if oldest.iter().all(|oldest| *oldest > needed) => Ok(()),
@@ -90,10 +93,10 @@ fn archive_only(scene: &Scene<'_>, host: &Host) -> Result<String> {
     let log = said(host, "pgha-postgres")?;
     let restored = log.lines().filter(|line| line.contains("restored log file") && !line.contains(".history"));
     let (restored, way) = (restored.count(), way(&said(host, "pgha-agent")?));
-    Error::unless(way != Way::Copied, || format!("{} was copied anew instead of using the archive", host.name()))?;
-    Error::unless(restored > 0, || format!("{} streams, and not by the archive: {way}", host.name()))?;
+    Error::unless(way != Way::Copied, || format!("{} was recloned instead of using the archive", host.name()))?;
+    Error::unless(restored > 0, || format!("{} streams without having used the archive: {way}", host.name()))?;
     Ok(format!(
-        "{gone}; {} {way}, took {restored} segments from the archive and streamed {back:.0} s after power-on",
+        "{gone}; {} {way}, restored {restored} segments from the archive and streamed {back:.0} s after power-on",
         host.name()
     ))
 }
@@ -132,13 +135,13 @@ fn grown_and_parted(scene: &Scene<'_>) -> Result<String> {
     scene.writes()?;
     let number = |query| {
         let text = value(scene.cluster.write(query)?)?;
-        text.parse::<u64>().map_err(|error| Error::Broken(format!("`{query}` came to {text}: {error}")))
+        text.parse::<u64>().map_err(|error| Error::Broken(format!("`{query}` returned {text}: {error}")))
     };
     let (database, wal) = (number(DATABASE_SIZE)?, number(WAL_SIZE)?);
     let back = come_back(scene, &host)?;
     let log = said(&host, "pgha-agent")?;
     let Some(moved) = moved(&log) else {
-        return Err(Error::Broken(format!("{} came back without a rewind: {}", host.name(), way(&log))));
+        return Err(Error::Broken(format!("{} rejoined without a rewind: {}", host.name(), way(&log))));
     };
     Error::unless(way(&log) == Way::Rewound && moved <= database / 4, || {
         format!("{} {}, {moved} MB for a database of {database} MB and {wal} MB of WAL", host.name(), way(&log))
@@ -146,7 +149,7 @@ fn grown_and_parted(scene: &Scene<'_>) -> Result<String> {
     let discarded = discarded(&host)?;
     Ok(format!(
         "{successor}; {} {}, {moved} MB for a database of {database} MB and {wal} MB of WAL, streamed {back:.0} s after \
-         power-on, and told of {discarded} discarded transactions",
+         power-on, and reported {discarded} discarded transactions",
         host.name(),
         Way::Rewound
     ))
@@ -154,7 +157,7 @@ fn grown_and_parted(scene: &Scene<'_>) -> Result<String> {
 
 /// How many committed transactions a member says that it has discarded; what tables they were in it must say, too.
 fn discarded(host: &Host) -> Result<u32> {
-    until(&format!("word from {} of what it has discarded", host.name()), SOON, || {
+    until(&format!("a report of discarded transactions from {}", host.name()), SOON, || {
         let told = host.run(&format!("pghactl discarded {}", host.name()))?;
         Ok(newest_discarded(&told).ok_or(told))
     })
@@ -186,9 +189,9 @@ enum Way {
 impl std::fmt::Display for Way {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            Self::Started => "just started",
+            Self::Started => "was only restarted",
             Self::Rewound => "was rewound",
-            Self::Copied => "was copied anew",
+            Self::Copied => "was recloned",
         })
     }
 }
@@ -218,7 +221,7 @@ fn said(host: &Host, unit: &str) -> Result<String> {
 
 /// The first value of an answer.
 fn value(rows: crate::sql::Rows) -> Result<String> {
-    rows.into_iter().flatten().flatten().next().ok_or_else(|| Error::Broken("an answer without a value".to_owned()))
+    rows.into_iter().flatten().flatten().next().ok_or_else(|| Error::Broken("the query returned no value".to_owned()))
 }
 
 #[cfg(test)]

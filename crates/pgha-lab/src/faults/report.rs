@@ -1,27 +1,27 @@
-//! What a run of faults came to, for readers (Markdown) and programs (JSON).
+//! The report of the fault tests, as Markdown and JSON.
 
 use std::{collections::BTreeMap, fmt::Write as _};
 
 use super::{fault::Fault, outcome::Outcome};
 use crate::workload::probe::Act;
 
-/// One fault of a run.
+/// One trial of a fault.
 #[derive(Debug, Clone, serde::Serialize)]
 pub struct Entry {
     /// The fault's name on command lines.
     pub slug: &'static str,
-    /// Its name for readers.
+    /// Its name in reports.
     pub name: &'static str,
-    /// How long playing it took, in seconds.
+    /// How long the trial took, in seconds.
     pub seconds: f64,
-    /// What it came to; `None` where a promise was broken.
+    /// The measurements; `None` if the trial failed.
     pub outcome: Option<Outcome>,
-    /// What was broken, or why it could not be played.
+    /// Why the trial failed.
     pub error: Option<String>,
 }
 
 impl Entry {
-    /// A fault that was played.
+    /// Records a finished trial.
     pub fn new(fault: &Fault, seconds: f64, result: crate::Result<Outcome>) -> Self {
         let (outcome, error) = match result {
             Ok(outcome) => (Some(outcome), None),
@@ -31,40 +31,41 @@ impl Entry {
     }
 }
 
-/// A run.
+/// All trials of a run.
 #[derive(Debug, Default, serde::Serialize)]
 pub struct Report {
-    /// In the order in which they were played.
+    /// In the order in which they ran.
     pub faults: Vec<Entry>,
 }
 
 impl Report {
-    /// Whether every promise was kept.
+    /// Whether every trial passed.
     pub fn holds(&self) -> bool {
         self.faults.iter().all(|entry| entry.error.is_none())
     }
 
-    /// For readers.
+    /// The report as Markdown.
     pub fn markdown(&self) -> String {
         let mut text = "# Faults\n\n\
-            Four clients write single rows through the balancer, two append to shared lists and read them, and all \
-            reconnect when something fails; every database is asked to take a write 20 times a second from its own host. \
-            Times are in seconds. *Gap*: the longest time between two acknowledged commits. *First error*: from the start \
-            of the clients. *Lost*: acknowledged and not there afterwards. *Anomalies*: appends lost, doubled or undead, \
-            lists that parted, reads that went back in time. *Adya*: what that checker, which is not ours, finds in the same \
-            history. *Two at once*: how long two databases acknowledged writes, and took some that they could not \
-            acknowledge.\n\n\
-            | fault | gap | first error | rows | lost | in doubt (kept) | appends, reads | anomalies | adya | two at once | \
-            complete after | |\n\
+            Four clients insert single rows through HAProxy, two append to shared lists and read them, and all reconnect \
+            after errors. A probe on each database host attempts a local write 20 times per second. Times are in seconds.\n\n\
+            - *Outage*: the longest interval between two acknowledged commits.\n\
+            - *First error*: counted from the start of the clients.\n\
+            - *Lost*: acknowledged rows that are missing afterwards.\n\
+            - *Anomalies*: lost or duplicated appends, rejected appends that exist, diverged lists and stale reads.\n\
+            - *Adya*: what that independent checker finds in the same history.\n\
+            - *Overlap*: how long two servers acknowledged writes, and how long two accepted them.\n\n\
+            | fault | outage | first error | rows | lost | in doubt (committed) | appends, reads | anomalies | adya | overlap | \
+            healthy after | |\n\
             |---|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---|\n"
             .to_owned();
         for Entry { name, outcome, error, .. } in &self.faults {
             let row = match (outcome, error) {
-                (Some(Outcome { told, workload, appends, probe, complete_after }), _) => {
+                (Some(Outcome { summary, workload, appends, probe, complete_after }), _) => {
                     let first =
                         workload.first_error.as_ref().map_or("none".to_owned(), |(when, _)| format!("{when:.2}"));
                     format!(
-                        "{:.2} | {first} | {} | {} | {} ({}) | {}, {} | {} | {} | {:.2}, {:.2} | {complete_after:.1} | {told}",
+                        "{:.2} | {first} | {} | {} | {} ({}) | {}, {} | {} | {} | {:.2}, {:.2} | {complete_after:.1} | {summary}",
                         workload.longest_gap,
                         workload.acknowledged,
                         workload.lost,
@@ -74,8 +75,8 @@ impl Report {
                         appends.reads,
                         appends.anomalies.len(),
                         appends.violations.len(),
-                        probe.twofold(Act::Acknowledges),
-                        probe.twofold(Act::Takes),
+                        probe.longest_overlap(Act::Acknowledges),
+                        probe.longest_overlap(Act::Takes),
                     )
                 }
                 (None, error) => {
@@ -88,7 +89,7 @@ impl Report {
         text + &self.spread()
     }
 
-    /// How the gaps of faults that were played more than once are spread.
+    /// The distribution of outages for the faults with several trials.
     fn spread(&self) -> String {
         let mut gaps: BTreeMap<&str, Vec<f64>> = BTreeMap::new();
         for Entry { name, outcome, .. } in &self.faults {
@@ -98,17 +99,17 @@ impl Report {
         if gaps.is_empty() {
             return String::new();
         }
-        let mut text = "\n## Gaps by fault\n\nThe last column counts plays by half seconds.\n\n\
-            | fault | plays | shortest | median | longest | |\n|---|---:|---:|---:|---:|---|\n"
+        let mut text = "\n## Outages by fault\n\nThe last column counts trials in steps of half a second.\n\n\
+            | fault | trials | shortest | median | longest | |\n|---|---:|---:|---:|---:|---|\n"
             .to_owned();
         for (name, mut gaps) in gaps {
             gaps.sort_by(f64::total_cmp);
-            let (plays, median) = (gaps.len(), gaps[gaps.len() / 2]);
+            let (trials, median) = (gaps.len(), gaps[gaps.len() / 2]);
             let _infallible = writeln!(
                 text,
-                "| {name} | {plays} | {:.2} | {median:.2} | {:.2} | {} |",
+                "| {name} | {trials} | {:.2} | {median:.2} | {:.2} | {} |",
                 gaps[0],
-                gaps[plays - 1],
+                gaps[trials - 1],
                 by_half_seconds(&gaps)
             );
         }
@@ -120,8 +121,8 @@ impl Report {
 fn by_half_seconds(gaps: &[f64]) -> String {
     let half = |gap: &f64| (gap * 2.0).floor() / 2.0;
     let counts = gaps.chunk_by(|one, other| half(one).total_cmp(&half(other)).is_eq());
-    let told = counts.map(|gaps| format!("{:.1} to {:.1}: {}", half(&gaps[0]), half(&gaps[0]) + 0.5, gaps.len()));
-    told.collect::<Vec<_>>().join(", ")
+    let buckets = counts.map(|gaps| format!("{:.1} to {:.1}: {}", half(&gaps[0]), half(&gaps[0]) + 0.5, gaps.len()));
+    buckets.collect::<Vec<_>>().join(", ")
 }
 
 #[cfg(test)]

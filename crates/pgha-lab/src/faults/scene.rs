@@ -1,4 +1,4 @@
-//! What a fault is played on, and what faults have in common.
+//! The cluster and workload of a trial, and the steps that faults share.
 
 use std::{
     thread,
@@ -61,7 +61,7 @@ impl Scene<'_> {
     /// Who leads a complete cluster now, in words that tell whether that has changed.
     pub(super) fn settled(&self) -> Result<String> {
         let after = self.cluster.await_complete(CONVERGED)?;
-        let verb = if after.primary == self.before.primary { "went on" } else { "took over" };
+        let verb = if after.primary == self.before.primary { "remained primary" } else { "took over" };
         Ok(format!("{} {verb}", after.primary))
     }
 
@@ -93,10 +93,10 @@ impl Scene<'_> {
         disturb(&host)?;
         self.keeps_its_primary(SESSION)?;
         let after = postmaster(&host)?;
-        Error::unless(before == after, || format!("Postgres was started anew: {before}, then {after}"))?;
+        Error::unless(before == after, || format!("PostgreSQL was restarted: {before}, then {after}"))?;
         let complete = self.cluster.await_complete(CONVERGED)?;
-        Error::unless(complete.primary == self.before.primary, || format!("{} leads now", complete.primary))?;
-        Ok(format!("{} went on", self.before.primary))
+        Error::unless(complete.primary == self.before.primary, || format!("{} is now the primary", complete.primary))?;
+        Ok(format!("{} remained primary", self.before.primary))
     }
 }
 

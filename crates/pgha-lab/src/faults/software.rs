@@ -1,5 +1,4 @@
-//! What faults do to hosts, whatever software keeps a cluster on them available: the matrix and the comparison with a peer
-//! do the very same.
+//! Fault injection that works for both pgha and Patroni, so that fault tests and benchmark do exactly the same.
 
 use std::{
     sync::atomic::{AtomicBool, Ordering},

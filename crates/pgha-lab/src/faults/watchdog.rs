@@ -1,5 +1,4 @@
-//! Nothing on the primary's host runs any more that could end its Postgres, but for the hardware; and systemd wants that
-//! hardware for itself: for a virtual machine with a kernel watchdog.
+//! Kernel watchdog faults, on a virtual machine: only the watchdog can fence the primary, or systemd competes for it.
 
 use std::{
     process::Stdio,
@@ -8,7 +7,7 @@ use std::{
 };
 
 use super::{
-    fault::{Fault, Patience},
+    fault::{Fault, Impact},
     limits::SOON,
     scene::{SESSION, Scene, lead},
     software::DATA,
@@ -43,27 +42,30 @@ const NOTICED: Duration = Duration::from_mins(4);
 pub(super) const FAULTS: &[Fault] = &[
     Fault {
         slug: "watchdog",
-        name: "agent, guard and systemd of the primary's host frozen",
+        name: "agent, guard and systemd frozen",
+        required: "Failover; the watchdog resets the host.",
         essential: false,
         machine: true,
-        patience: Patience::Failover,
-        play: frozen,
+        impact: Impact::Failover,
+        inject: frozen,
     },
     Fault {
         slug: "watchdog-orphaned",
-        name: "agent and Postgres of the primary killed with the watchdog armed",
+        name: "agent and PostgreSQL killed with the watchdog armed",
+        required: "Failover; the host is not reset.",
         essential: false,
         machine: true,
-        patience: Patience::Failover,
-        play: orphaned,
+        impact: Impact::Failover,
+        inject: orphaned,
     },
     Fault {
         slug: "watchdog-rival",
-        name: "systemd told to feed the watchdog of the primary's host",
+        name: "systemd configured to use the same watchdog",
+        required: "The agent keeps the device until it is stopped, and then reports the conflict.",
         essential: false,
         machine: true,
-        patience: Patience::Failover,
-        play: rival,
+        impact: Impact::Failover,
+        inject: rival,
     },
 ];
 
@@ -80,7 +82,7 @@ fn frozen(scene: &Scene<'_>) -> Result<String> {
     // The session cannot end by itself: its host has lost it.
     let _gone = freezing.kill().and_then(|()| freezing.wait());
     scene.writes()?;
-    until(&format!("another boot of {}", host.name()), BACK, || {
+    until(&format!("the reboot of {}", host.name()), BACK, || {
         Ok(match host.run(BOOT) {
             Ok(after) if after != before => Ok(()),
             Ok(_) => Err("the watchdog has not reset it".to_owned()),
@@ -115,11 +117,11 @@ fn rival(scene: &Scene<'_>) -> Result<String> {
     let host = scene.primary()?;
     armed(&host)?;
     let told = contended(scene, &host);
-    // Also where that has failed: what is played next must have its watchdog.
+    // Also where that has failed: the next fault must have its watchdog.
     host.run(AS_BEFORE)?;
     let told = told?;
     says(&host, "ready")?;
-    Ok(format!("the agent kept it; {told}; stopped, it lost it to systemd, and did not lead where it must have it"))
+    Ok(format!("the agent kept the device until stopped; {told}; no promotion without a required watchdog"))
 }
 
 fn contended(scene: &Scene<'_>, host: &Host) -> Result<String> {
@@ -130,23 +132,23 @@ fn contended(scene: &Scene<'_>, host: &Host) -> Result<String> {
     let told = scene.successor()?;
     says(host, "ready")?;
     host.run("systemctl stop pgha-agent")?;
-    until("systemd at the watchdog", NOTICED, || is_active(host))?;
+    until("the opening of the watchdog by systemd", NOTICED, || is_active(host))?;
     host.run("systemctl start pgha-agent")?;
     says(host, "none: systemd holds /dev/watchdog (RuntimeWatchdogSec=30s)")?;
     host.run(REQUIRE)?;
     says(host, "unusable, but required: systemd holds")?;
     let asked = host.exec(&format!("pghactl switchover --candidate {} --yes", host.name()))?;
-    Error::unless(!asked.success(), || format!("{} leads without the watchdog that it must have", host.name()))?;
+    Error::unless(!asked.success(), || format!("{} became primary without its required watchdog", host.name()))?;
     Ok(told)
 }
 
 /// What the agent says of its watchdog.
 fn says(host: &Host, words: &str) -> Result<()> {
-    until(&format!("a watchdog of which is said: {words}"), NOTICED, || {
+    until(&format!("the watchdog status `{words}`"), NOTICED, || {
         let asked = host
             .exec("curl --silent --fail http://127.0.0.1:8008/pgha | grep --only-matching '\"watchdog\":\"[^\"]*'")?;
         let said = asked.stdout.trim();
-        Ok(if said.contains(words) { Ok(()) } else { Err(format!("it says {said}; {}", asked.stderr)) })
+        Ok(if said.contains(words) { Ok(()) } else { Err(format!("the agent reports {said}; {}", asked.stderr)) })
     })
 }
 
@@ -166,7 +168,7 @@ pub(super) fn prepare(cluster: &Cluster<'_>) -> Result<()> {
     let hosts = DATABASES.iter().map(|name| cluster.host(name)).collect::<Result<Vec<_>>>()?;
     let Some(machine) = hosts.iter().find(|host| host.kind() == Kind::Machine) else {
         return Err(Error::State(
-            "no database is on a virtual machine; `cargo xtask faults --machine` makes one".to_owned(),
+            "no database is on a virtual machine; `cargo xtask faults --machine` creates one".to_owned(),
         ));
     };
     lead(cluster, machine, BACK).map(drop)

@@ -1,4 +1,4 @@
-//! The peer's balancer.
+//! HAProxy for the Patroni cluster.
 
 use super::{
     profile::Profile,

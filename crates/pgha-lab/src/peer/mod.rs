@@ -1,4 +1,4 @@
-//! A peer to compare with: Patroni from `PyPI`, on hosts of the same kind, with the same ensemble and the same Postgres.
+//! The Patroni cluster of the benchmark, with the same hosts, ZooKeeper and PostgreSQL as pgha's.
 
 mod haproxy;
 mod model;

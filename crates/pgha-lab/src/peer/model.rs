@@ -1,4 +1,4 @@
-//! What the peer takes over from the cluster that it is compared with: the ensemble as it is, and Postgres' settings.
+//! Copies the ZooKeeper setup and the PostgreSQL settings from the pgha cluster to the Patroni cluster.
 
 use super::provision::{packages, put};
 use crate::{
@@ -61,7 +61,7 @@ impl Model {
         let setting = |name: &'static str| {
             let rows = cluster.write(&format!("select current_setting('{name}')"))?;
             let value = rows.into_iter().flatten().flatten().next();
-            let value = value.ok_or_else(|| Error::State(format!("Postgres does not tell its {name}")))?;
+            let value = value.ok_or_else(|| Error::State(format!("PostgreSQL returned no value for {name}")))?;
             Ok((name, value))
         };
         let timeouts = MEMBER_TIMEOUTS.map(|(name, value)| Ok((name, value.to_owned())));
@@ -86,8 +86,7 @@ impl Model {
     /// Makes a host a server of the ensemble.
     pub(super) fn install(&self, host: &Host) -> Result<()> {
         let number = DATABASES.iter().zip(&self.numbers).find(|(name, _)| **name == host.name());
-        let (_, number) =
-            number.ok_or_else(|| Error::State(format!("{} is no server of the ensemble", host.name())))?;
+        let (_, number) = number.ok_or_else(|| Error::State(format!("{} is not a ZooKeeper server", host.name())))?;
         // Java's package cannot be configured without the directory (Debian bug 863199).
         host.run("mkdir --parents /usr/share/man/man1")?;
         packages(host, &PACKAGES)?;

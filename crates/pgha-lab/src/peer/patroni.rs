@@ -1,4 +1,4 @@
-//! The peer itself: installed on bare hosts, and set to one of its profiles.
+//! Installs Patroni on fresh hosts and applies a timing profile.
 
 use std::{
     thread,
@@ -61,7 +61,7 @@ impl<'a> Peer<'a> {
             } else {
                 haproxy::install(&cluster)?;
             }
-            tracing::info!("{} has its packages ({:.0} s)", host.name(), started.elapsed().as_secs_f64());
+            tracing::info!("packages installed on {} ({:.0} s)", host.name(), started.elapsed().as_secs_f64());
             Ok(())
         })?;
         haproxy::set(&cluster, Profile::Defaults)?;
@@ -104,7 +104,7 @@ fn member(cluster: &Cluster<'_>, host: &Host, programs: &Programs, model: &Model
     if seen.contains(Programs::version()) {
         Ok(())
     } else {
-        Err(Error::State(format!("{} has another Patroni: {}", host.name(), seen.trim())))
+        Err(Error::State(format!("{} has an unexpected Patroni version: {}", host.name(), seen.trim())))
     }
 }
 

@@ -1,11 +1,11 @@
-//! How soon the peer acts.
+//! Patroni's timing profiles.
 
-/// See the module.
+/// A timing profile of Patroni.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Profile {
-    /// What it is without any settings.
+    /// Patroni's defaults.
     Defaults,
-    /// The shortest times that it accepts.
+    /// The shortest timeouts that Patroni accepts.
     Tightest,
 }
 
@@ -18,7 +18,7 @@ impl Profile {
         }
     }
 
-    /// For readers.
+    /// Its name in reports.
     pub fn name(self) -> &'static str {
         match self {
             Self::Defaults => "Patroni, defaults",

@@ -1,4 +1,4 @@
-//! Patroni and all that it needs from `PyPI`, in a virtual environment that is made once and copied to hosts.
+//! Installs Patroni from `PyPI` into a virtual environment that is copied to the hosts.
 
 use std::{
     fs,
@@ -50,13 +50,13 @@ impl Programs {
         fs::write(&requirements, REQUIREMENTS).map_err(Error::io("writing", &requirements))?;
         let made = command::capture(Command::new(PYTHON).args(["-m", "venv", "--clear"]).arg(&making))?;
         if !made.success() {
-            return Err(missing("python3 makes no virtual environment", &made));
+            return Err(missing("python3 cannot create a virtual environment", &made));
         }
         let mut pip = Command::new(making.join("bin/python3"));
         pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-deps", "--requirement"]);
         let installed = command::capture(pip.arg(&requirements))?;
         if !installed.success() {
-            return Err(missing("pip gets nothing from PyPI", &installed));
+            return Err(missing("pip cannot install from PyPI", &installed));
         }
         fs::rename(&making, &dir).map_err(Error::io("completing", &dir))?;
         Ok(Self { dir })

@@ -1,4 +1,4 @@
-//! A thread of clients: started, watched while they get on, stopped.
+//! Starts, monitors and stops a thread of clients.
 
 use std::{
     thread::{self, JoinHandle},

@@ -1,4 +1,4 @@
-//! What clients were told about each row, and when.
+//! Records for each row whether its commit was acknowledged, rejected or in doubt.
 
 use std::{
     collections::HashSet,

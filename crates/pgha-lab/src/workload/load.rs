@@ -1,5 +1,4 @@
-//! More load than the machine can bear, beside the clients that count: pgbench through the balancer, started anew
-//! whenever it ends.
+//! Overloads the machine with pgbench through HAProxy, restarting it whenever it exits.
 
 use std::{
     process::{Child, Command, Stdio},
@@ -18,7 +17,7 @@ pub const PACKAGE: &str = "postgresql-15";
 const PROGRAM: &str = "/usr/lib/postgresql/15/bin/pgbench";
 /// How many times pgbench's hundred thousand accounts.
 const SCALE: u32 = 5;
-/// Clients for each processor. Few of them write at any moment: they wait for the standby.
+/// Clients for each CPU. Few of them write at any moment: they wait for the standby.
 const CLIENTS: usize = 8;
 /// Leaves connections to others.
 const MOST: usize = 96;
@@ -82,7 +81,7 @@ fn work(server: &Server, clients: usize, report: &Mutex<Report>, mut stop: watch
         "--no-vacuum".to_owned(),
         format!("--client={clients}"),
         format!("--time={}", RUN.as_secs()),
-        // Readers use up the processors, writers the disks and the network.
+        // Readers use up the CPUs, writers the disks and the network.
         "--builtin=select-only".to_owned(),
         "--builtin=tpcb-like".to_owned(),
     ];

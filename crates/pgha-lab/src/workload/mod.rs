@@ -1,4 +1,4 @@
-//! Clients that write while hosts fail, and the count of what they were promised.
+//! The insert workload: clients write during faults, and every acknowledged row is checked afterwards.
 
 mod clients;
 mod ledger;
@@ -115,7 +115,7 @@ fn read_back(server: &Server, run: &str) -> Result<HashSet<Key>> {
                     .collect::<Option<_>>()
                     .ok_or_else(|| Error::Database {
                         what: format!("reading the rows back from {server:?}"),
-                        why: "they are not what was written".to_owned(),
+                        why: "they differ from what was written".to_owned(),
                         code: None,
                     });
             }

@@ -1,4 +1,4 @@
-//! A look at every database twenty times a second, from its own host: does it take writes, does it acknowledge them?
+//! Detects split brain: attempts a local write on every database host 20 times per second.
 //!
 //! Two databases that take writes at the same time are what a cluster must never have. Every look is an insert. One that
 //! is rolled back shows that the server takes writes, one that is committed that it acknowledges them: a primary that
@@ -97,7 +97,7 @@ pub struct Report {
 
 impl Report {
     /// How long two servers did this at once, in seconds; 0 is what must be.
-    pub fn twofold(&self, kind: Act) -> f64 {
+    pub fn longest_overlap(&self, kind: Act) -> f64 {
         self.overlaps.iter().filter(|overlap| overlap.kind == kind).map(|overlap| overlap.seconds).fold(0.0, f64::max)
     }
 }
@@ -237,7 +237,7 @@ mod tests {
         let now = Instant::now();
         let report = judge(&[sighting(now, "b", 2, 20, 30), sighting(now, "a", 1, 50, 60)]);
         assert_eq!(report.overlaps.len(), 1);
-        assert!((report.twofold(Act::Takes) - 0.02).abs() < 1e-9);
+        assert!((report.longest_overlap(Act::Takes) - 0.02).abs() < 1e-9);
         assert_eq!(
             report.overlaps[0].to_string(),
             "a took writes on timeline 1 0.020 s after b had done so on timeline 2"

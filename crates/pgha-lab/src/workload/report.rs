@@ -1,4 +1,4 @@
-//! What clients saw that write rows.
+//! The results of the insert workload.
 
 use std::fmt;
 
@@ -42,8 +42,8 @@ impl fmt::Display for Report {
         writeln!(f, "acknowledged rows   {} in {:.1} s", self.acknowledged, self.seconds)?;
         writeln!(f, "  lost              {}", self.lost)?;
         writeln!(f, "in doubt            {}, of which {} are in the table", self.in_doubt, self.in_doubt_kept)?;
-        writeln!(f, "refused attempts    {}, of which {} are in the table", self.refused, self.refused_kept)?;
-        write!(f, "longest write gap   {:.2} s, {:.1} s after the start", self.longest_gap, self.longest_gap_at)?;
+        writeln!(f, "rejected attempts   {}, of which {} are in the table", self.refused, self.refused_kept)?;
+        write!(f, "longest outage      {:.2} s, {:.1} s after the start", self.longest_gap, self.longest_gap_at)?;
         if let Some((when, why)) = &self.first_error {
             write!(f, "\nfirst error         {when:.1} s after the start: {why}")?;
         }

@@ -1,4 +1,4 @@
-//! How clients behave.
+//! Settings of the workload's clients.
 
 use std::time::Duration;
 
@@ -34,7 +34,7 @@ impl Settings {
         }
     }
 
-    /// The same with at most 200 rows a second, for what takes minutes. Clients that never pause take every processor that the
+    /// The same with at most 200 rows a second, for what takes minutes. Clients that never pause take every CPU that the
     /// hosts share, and slow the installer down.
     pub fn paced(server: Server) -> Self {
         Self { think_time: Some(Duration::from_millis(20)), ..Self::new(server) }

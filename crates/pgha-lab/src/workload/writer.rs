@@ -1,4 +1,4 @@
-//! One client: connects, writes a row, writes the next, and starts over when something fails.
+//! One insert client: writes row after row, and reconnects after errors.
 
 use std::sync::Arc;
 

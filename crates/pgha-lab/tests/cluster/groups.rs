@@ -152,8 +152,8 @@ fn installed(sections: impl IntoIterator<Item = Section>) -> Vec<Section> {
 }
 
 fn fault(fault: &'static Fault) -> Section {
-    Section::new(fault.slug, |site: &Site<'_>| Ok(fault.play(&site.cluster()?)?.to_string()))
-        .undone_by(|site| Ok(faults::mend(&site.cluster()?)?))
+    Section::new(fault.slug, |site: &Site<'_>| Ok(fault.run(&site.cluster()?)?.to_string()))
+        .undone_by(|site| Ok(faults::repair(&site.cluster()?)?))
 }
 
 #[test]

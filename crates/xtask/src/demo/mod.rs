@@ -1,4 +1,4 @@
-//! `cargo xtask demo`: bare hosts become a cluster, and the cluster outlives the loss of its primary.
+//! `cargo xtask demo`: installs a cluster on fresh hosts, and shows a failover or the maintenance commands.
 
 mod life;
 mod narrator;
@@ -16,10 +16,10 @@ use pgha_lab::{
     cluster::{self, Cluster},
 };
 
-use self::narrator::{Narrator, asked, saw};
+use self::narrator::{Narrator, show_command, show_output};
 use crate::{packages, shell, stage};
 
-/// Prepares as the caller, plays as root.
+/// Builds as the calling user, and runs the lab as root.
 pub(crate) fn run(keep: bool, life: bool, programs: Option<PathBuf>) -> Result<ExitCode> {
     pgha_lab::requirements::check_system()?;
     let started = Instant::now();
@@ -27,14 +27,14 @@ pub(crate) fn run(keep: bool, life: bool, programs: Option<PathBuf>) -> Result<E
     let programs = if let Some(programs) = programs {
         programs
     } else {
-        narrator.step("install what the lab needs of this machine", || {
+        narrator.step("install the lab's packages on this machine", || {
             let missing = pgha_lab::requirements::missing_packages();
-            saw(&if missing.is_empty() { "everything is there".to_owned() } else { missing.join(", ") });
+            show_output(&if missing.is_empty() { "already installed".to_owned() } else { missing.join(", ") });
             packages::ensure(&missing)
         })?;
-        narrator.step("build the programs in release mode", || {
+        narrator.step("build the binaries in release mode", || {
             let programs = stage::build()?;
-            saw(&stage::PROGRAMS.join(", "));
+            show_output(&stage::PROGRAMS.join(", "));
             Ok(programs)
         })?
     };
@@ -46,32 +46,33 @@ pub(crate) fn run(keep: bool, life: bool, programs: Option<PathBuf>) -> Result<E
     }
 
     let hosts = if life { life::hosts() } else { cluster::HOSTS.to_vec() };
-    let lab = narrator.step("start bare Debian hosts", || {
+    let lab = narrator.step("start fresh Debian hosts", || {
         let lab = Lab::up(&hosts)?;
-        saw(&lab
-            .hosts()
-            .iter()
-            .map(|host| format!("{} {}", host.name(), host.address()))
-            .collect::<Vec<_>>()
-            .join(", "));
+        show_output(
+            &lab.hosts()
+                .iter()
+                .map(|host| format!("{} {}", host.name(), host.address()))
+                .collect::<Vec<_>>()
+                .join(", "),
+        );
         Ok(lab)
     })?;
     if life {
-        let lived = life::play(&lab, &programs, &mut narrator);
-        return end(lab, &narrator, lived.map(|account| (account.holds(), account.text())), keep);
+        let result = life::run(&lab, &programs, &mut narrator);
+        return end(lab, &narrator, result.map(|summary| (summary.holds(), summary.text())), keep);
     }
-    let played = install(&lab, &programs, &mut narrator).and_then(|cluster| story::play(&cluster, &mut narrator));
-    end(lab, &narrator, played.map(|account| (account.holds(), account.to_string())), keep)
+    let result = install(&lab, &programs, &mut narrator).and_then(|cluster| story::run(&cluster, &mut narrator));
+    end(lab, &narrator, result.map(|summary| (summary.holds(), summary.to_string())), keep)
 }
 
-/// Tells how it went: whether everything held, and the account.
-fn end(lab: Lab, narrator: &Narrator, played: Result<(bool, String)>, keep: bool) -> Result<ExitCode> {
-    if played.is_err() {
+/// Prints the summary. `result` says whether all checks passed, and has the figures.
+fn end(lab: Lab, narrator: &Narrator, result: Result<(bool, String)>, keep: bool) -> Result<ExitCode> {
+    if result.is_err() {
         eprintln!("{}", cluster::journals(&lab, 15));
     }
     narrator.summary();
-    if let Ok((_, account)) = &played {
-        println!("\n{account}");
+    if let Ok((_, summary)) = &result {
+        println!("\n{summary}");
     }
     if keep {
         println!("\n{}", directions(&lab));
@@ -79,28 +80,31 @@ fn end(lab: Lab, narrator: &Narrator, played: Result<(bool, String)>, keep: bool
     } else {
         lab.down()?;
     }
-    let (held, _) = played?;
-    println!("\n{}", if held { "Everything held." } else { "Not everything held." });
+    let (held, _) = result?;
+    println!(
+        "\n{}",
+        if held { "All checks passed." } else { "FAILED: acknowledged rows are missing, or rejected rows exist." }
+    );
     Ok(if held { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 fn install<'a>(lab: &'a Lab, programs: &Path, narrator: &mut Narrator) -> Result<Cluster<'a>> {
     narrator.step("install the cluster", || {
-        asked(&format!("pgha-install {}", stage::INVENTORY));
+        show_command(&format!("pgha-install {}", stage::INVENTORY));
         stage::install(lab, programs)
     })
 }
 
 fn directions(lab: &Lab) -> String {
     format!(
-        "The cluster is still running (the passwords are in {secrets}; that of the statistics is haproxy_stats_password):\n\
-         \x20 a client       cargo xtask lab exec db1 -- psql -h lb1 -U postgres\n\
+        "The cluster is still running (passwords are in {secrets}; the statistics page uses haproxy_stats_password):\n\
+         \x20 connect        cargo xtask lab exec db1 -- psql -h lb1 -U postgres\n\
          \x20 statistics     cargo xtask lab exec lb1 -- curl -s --cacert /etc/haproxy/pgha-ca.crt -u admin:PASSWORD https://lb1:7000/\n\
-         \x20 a host         cargo xtask lab ssh db1\n\
-         \x20 the cluster    cargo xtask lab exec db1 -- pghactl list\n\
-         \x20 a fault        cargo xtask lab power-off db1\n\
-         \x20 hosts' keys    {keys}\n\
-         \x20 the end        cargo xtask lab down",
+         \x20 log in         cargo xtask lab ssh db1\n\
+         \x20 list members   cargo xtask lab exec db1 -- pghactl list\n\
+         \x20 cut power      cargo xtask lab power-off db1\n\
+         \x20 SSH host keys  {keys}\n\
+         \x20 remove the lab cargo xtask lab down",
         secrets = stage::secrets().display(),
         keys = lab.known_hosts().display(),
     )

@@ -1,4 +1,4 @@
-//! What the audience reads: each step, what was asked, what was seen, and the table at the end.
+//! Prints the demo's steps, their commands and output, and a table of their durations.
 
 use std::time::{Duration, Instant};
 
@@ -10,13 +10,13 @@ pub(super) struct Narrator {
     steps: Vec<(String, Duration, bool)>,
 }
 
-/// Shows what somebody types or sends.
-pub(super) fn asked(text: &str) {
+/// Prints a command or a statement.
+pub(super) fn show_command(text: &str) {
     println!("   > {}", text.replace('\n', "\n     "));
 }
 
-/// Shows what came back.
-pub(super) fn saw(text: &str) {
+/// Prints its output.
+pub(super) fn show_output(text: &str) {
     println!("     {}", text.trim_end().replace('\n', "\n     "));
 }
 
@@ -36,13 +36,13 @@ impl Narrator {
         result.with_context(|| format!("step {}, {title}", self.steps.len()))
     }
 
-    /// The table.
+    /// Prints the duration of each step.
     pub(super) fn summary(&self) {
         println!("\n{:>3}  {:<58} {:>8}", "", "step", "seconds");
         for (number, (title, took, done)) in self.steps.iter().enumerate() {
             let mark = if *done { "" } else { "  FAILED" };
             println!("{:>3}  {title:<58} {:>8.1}{mark}", number + 1, took.as_secs_f64());
         }
-        println!("{:>3}  {:<58} {:>8.1}", "", "all", self.started.elapsed().as_secs_f64());
+        println!("{:>3}  {:<58} {:>8.1}", "", "total", self.started.elapsed().as_secs_f64());
     }
 }

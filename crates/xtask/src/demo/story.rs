@@ -1,4 +1,4 @@
-//! The story itself: rows are written, the primary's host loses its power, nothing is lost, and the host comes back.
+//! The failover demo: clients write, the primary's host loses power and rejoins, and no row is lost.
 
 use std::{
     fmt, thread,
@@ -14,7 +14,7 @@ use pgha_lab::{
     workload::{Report, Settings, Workload},
 };
 
-use super::narrator::{Narrator, asked, saw};
+use super::narrator::{Narrator, show_command, show_output};
 
 /// A new cluster is complete within this time, and so is one that has lost or regained a host.
 const CONVERGED: Duration = Duration::from_mins(2);
@@ -28,8 +28,8 @@ const CREATE: &str = "create table worms\n(\n    id   uuid default gen_random_uu
                       alter table worms owner to postgres;";
 const READ: &str = "select id, name, meow from worms order by name, id";
 
-/// What the end shows.
-pub(super) struct Account {
+/// The figures that the demo ends with.
+pub(super) struct Summary {
     report: Report,
     /// From the loss of power to the next acknowledged row.
     failover_gap: Duration,
@@ -38,65 +38,65 @@ pub(super) struct Account {
     worms: usize,
 }
 
-impl Account {
+impl Summary {
     pub(super) fn holds(&self) -> bool {
         self.report.holds()
     }
 }
 
-impl fmt::Display for Account {
+impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "longest write gap at the power loss     {:.2} s", self.failover_gap.as_secs_f64())?;
-        writeln!(f, "longest write gap while it came back    {:.2} s", self.rejoin_gap.as_secs_f64())?;
-        writeln!(f, "rows of the story                       {}, the same on every host", self.worms)?;
+        writeln!(f, "write outage during the failover        {:.2} s", self.failover_gap.as_secs_f64())?;
+        writeln!(f, "write outage during the rejoin          {:.2} s", self.rejoin_gap.as_secs_f64())?;
+        writeln!(f, "rows in the example table               {}, identical on every host", self.worms)?;
         write!(f, "{}", self.report)
     }
 }
 
-/// Plays it to the end, or to the first thing that is not as it should be.
-pub(super) fn play(cluster: &Cluster<'_>, narrator: &mut Narrator) -> Result<Account> {
-    let roles = narrator.step("the cluster is complete", || {
+/// Runs the demo until its end or the first failed check.
+pub(super) fn run(cluster: &Cluster<'_>, narrator: &mut Narrator) -> Result<Summary> {
+    let roles = narrator.step("wait for one primary and two standbys", || {
         let roles = cluster.await_roles(2, CONVERGED)?;
-        saw(&format!("primary {}, replicas {}", roles.primary()?, roles.replicas.join(", ")));
+        show_output(&format!("primary {}, standbys {}", roles.primary()?, roles.replicas.join(", ")));
         Ok(roles)
     })?;
     let primary = roles.primary()?;
     let Some(standby) = roles.replicas.first().copied() else { bail!("there is no standby") };
 
-    narrator.step("create a table and write through the balancer", || {
-        asked(CREATE);
+    narrator.step("create a table and write through HAProxy", || {
+        show_command(CREATE);
         cluster.write(CREATE)?;
         insert(cluster, &["Earl", "Jim", "Lowly"])
     })?;
 
-    narrator.step("the standby has the same rows", || {
-        asked(&format!("{READ}; on {standby}"));
-        saw(&table(&same_on(cluster, standby)?));
+    narrator.step("read the rows from a standby", || {
+        show_command(&format!("{READ}; on {standby}"));
+        show_output(&table(&same_on(cluster, standby)?));
         Ok(())
     })?;
 
-    narrator.step("the standby refuses writes", || {
-        let statement = "insert into worms (name) values ('Nobody')";
-        asked(&format!("{statement}; on {standby}"));
+    narrator.step("check that the standby rejects writes", || {
+        let statement = "insert into worms (name) values ('Wiggles')";
+        show_command(&format!("{statement}; on {standby}"));
         match cluster.ask(standby, statement) {
-            Err(Error::Database { why, code: Some(code), .. }) if code == "25006" => saw(&why),
-            Err(error) => bail!("refused for another reason: {error}"),
-            Ok(_) => bail!("{standby} took the row"),
+            Err(Error::Database { why, code: Some(code), .. }) if code == "25006" => show_output(&why),
+            Err(error) => bail!("the insert failed for an unexpected reason: {error}"),
+            Ok(_) => bail!("{standby} accepted the insert"),
         }
         Ok(())
     })?;
 
-    let workload = narrator.step("four clients begin to write without pause", || {
+    let workload = narrator.step("start four clients that write continuously", || {
         let workload = Workload::start(Settings::new(cluster.balancer.clone()))?;
         workload.await_more(MORE_ROWS, REPLAYED)?;
-        saw(&format!("{} rows acknowledged so far", workload.acknowledged()));
+        show_output(&format!("{} rows acknowledged so far", workload.acknowledged()));
         Ok(workload)
     })?;
 
-    let (successor, failover_gap) = narrator.step(&format!("power off {primary}, the primary's host"), || {
+    let (successor, failover_gap) = narrator.step(&format!("cut the power of {primary}, the primary"), || {
         let lost = cluster.host(primary)?;
         workload.lap();
-        asked(&format!("cargo xtask lab power-off {primary}"));
+        show_command(&format!("cargo xtask lab power-off {primary}"));
         let started = Instant::now();
         // The host is dead at once; that nothing of it is left on this machine takes longer and delays nobody.
         let (off, successor) = thread::scope(|scope| {
@@ -105,36 +105,39 @@ pub(super) fn play(cluster: &Cluster<'_>, narrator: &mut Narrator) -> Result<Acc
             (off.join(), successor)
         });
         let (successor, took) = successor?;
-        off.map_err(|_| anyhow!("switching {primary} off failed"))??;
-        saw(&format!("{successor} is primary after {:.1} s", took.saturating_duration_since(started).as_secs_f64()));
+        off.map_err(|_| anyhow!("cannot power off {primary}"))??;
+        show_output(&format!(
+            "{successor} is primary after {:.1} s",
+            took.saturating_duration_since(started).as_secs_f64()
+        ));
         workload.await_more(MORE_ROWS, CONVERGED)?;
         let gap = workload.lap();
-        saw(&format!("the clients waited {:.2} s and write again", gap.as_secs_f64()));
+        show_output(&format!("the clients are writing again after an outage of {:.2} s", gap.as_secs_f64()));
         Ok((successor, gap))
     })?;
 
-    narrator.step("write through the balancer, as before", || insert(cluster, &["Tremors", "Squirmle"]))?;
+    narrator.step("write through HAProxy to the new primary", || insert(cluster, &["Tremors", "Squirmle"]))?;
 
-    narrator.step(&format!("switch {primary} on again: it rejoins by itself"), || {
-        asked(&format!("cargo xtask lab power-on {primary}"));
+    narrator.step(&format!("power on {primary} and wait until it rejoins"), || {
+        show_command(&format!("cargo xtask lab power-on {primary}"));
         let started = Instant::now();
         cluster.host(primary)?.power_on()?;
-        saw(&format!("booted after {:.1} s", started.elapsed().as_secs_f64()));
-        until(&format!("{primary} is a replica again"), CONVERGED, || {
+        show_output(&format!("booted after {:.1} s", started.elapsed().as_secs_f64()));
+        until(&format!("the rejoin of {primary}"), CONVERGED, || {
             let roles = cluster.roles()?;
             Ok(if roles.replicas.contains(&primary) { Ok(()) } else { Err(format!("{roles:?}")) })
         })?;
-        saw(&format!("a replica of {successor} after {:.1} s", started.elapsed().as_secs_f64()));
-        asked(&format!("{READ}; on {primary}"));
-        saw(&table(&same_on(cluster, primary)?));
-        saw("with the rows that were written in its absence");
+        show_output(&format!("{primary} is a standby of {successor} after {:.1} s", started.elapsed().as_secs_f64()));
+        show_command(&format!("{READ}; on {primary}"));
+        show_output(&table(&same_on(cluster, primary)?));
+        show_output("including the rows that were written while it was down");
         Ok(())
     })?;
 
-    narrator.step("every row is accounted for", || {
+    narrator.step("verify that no acknowledged row was lost", || {
         let rejoin_gap = workload.lap();
         let report = workload.finish()?;
-        saw(&report.to_string());
+        show_output(&report.to_string());
         let all = cluster.await_roles(2, CONVERGED)?;
         let worms = cluster.write(READ)?;
         ensure!(worms.len() == 5, "the table has {} rows instead of 5", worms.len());
@@ -142,31 +145,31 @@ pub(super) fn play(cluster: &Cluster<'_>, narrator: &mut Narrator) -> Result<Acc
         let written = cluster.write(count)?;
         for replica in &all.replicas {
             same_on(cluster, replica)?;
-            until(&format!("{replica} has all rows"), REPLAYED, || {
+            until(&format!("the replay of all rows on {replica}"), REPLAYED, || {
                 let seen = cluster.ask(replica, count)?;
                 Ok(if seen == written { Ok(()) } else { Err(table(&seen)) })
             })?;
-            saw(&format!("{replica} has them all"));
+            show_output(&format!("{replica} has all rows"));
         }
-        Ok(Account { report, failover_gap, rejoin_gap, worms: worms.len() })
+        Ok(Summary { report, failover_gap, rejoin_gap, worms: worms.len() })
     })
 }
 
-/// Inserts rows and shows what the primary made of them.
+/// Inserts rows and prints them as the primary returned them.
 fn insert(cluster: &Cluster<'_>, names: &[&str]) -> Result<()> {
     let values = names.iter().map(|name| format!("('{name}')")).collect::<Vec<_>>().join(", ");
     let statement = format!("insert into worms (name) values {values} returning id, name, meow");
-    asked(&statement);
+    show_command(&statement);
     let rows = cluster.write(&statement)?;
-    ensure!(rows.len() == names.len(), "{} rows came back instead of {}", rows.len(), names.len());
-    saw(&table(&rows));
+    ensure!(rows.len() == names.len(), "{} rows were returned instead of {}", rows.len(), names.len());
+    show_output(&table(&rows));
     Ok(())
 }
 
 /// Waits until a host has exactly the primary's worms.
 fn same_on(cluster: &Cluster<'_>, host: &str) -> pgha_lab::Result<Rows> {
     let expected = cluster.write(READ)?;
-    until(&format!("{host} has the primary's rows"), REPLAYED, || {
+    until(&format!("the replay of the primary's rows on {host}"), REPLAYED, || {
         Ok(match cluster.ask(host, READ) {
             Ok(rows) if rows == expected => Ok(rows),
             Ok(rows) => Err(table(&rows)),

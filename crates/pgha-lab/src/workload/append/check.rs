@@ -1,4 +1,4 @@
-//! Whether a history can have happened to lists that only grow: pure, in about linear time.
+//! Checks a history of append-only lists for anomalies, without I/O and in about linear time.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -91,28 +91,28 @@ impl fmt::Display for Anomaly {
         match self {
             Self::Lost { append } => write!(f, "lost: {append}"),
             Self::Duplicated { key, element, places: [first, second] } => {
-                write!(f, "duplicated: {element} is in list {key} at places {first} and {second}")
+                write!(f, "duplicated: {element} is in list {key} at positions {first} and {second}")
             }
-            Self::Undead { append } => write!(f, "there all the same: {append}"),
+            Self::Undead { append } => write!(f, "rejected but present: {append}"),
             Self::Diverged { read, place, saw, append, kept } => {
-                write!(f, "diverged: {read} has {} at place {place}", Place(*saw))?;
+                write!(f, "diverged: {read} has {} at position {place}", Place(*saw))?;
                 if let Some(append) = append.filter(|append| append != read) {
                     write!(f, ", from {append},")?;
                 }
                 write!(f, " where the final list has {}", Place(*kept))
             }
             Self::Backwards { read, earlier, least } => {
-                write!(f, "back in time: {read}, although it had {} after {earlier}", Count(*least))
+                write!(f, "stale read: {read}, although it had {} after {earlier}", Count(*least))
             }
             Self::ThinAir { key, element, read, append } => {
-                write!(f, "out of thin air: {element} is in ")?;
+                write!(f, "unexplained element: {element} is in ")?;
                 match read {
                     Some(read) => write!(f, "{read}")?,
                     None => write!(f, "the final list {key}")?,
                 }
                 match append {
                     Some(append) => write!(f, ", before {append}"),
-                    None => write!(f, ", and nobody appended it"),
+                    None => write!(f, ", but no client appended it"),
                 }
             }
         }

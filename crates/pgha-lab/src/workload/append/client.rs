@@ -1,4 +1,4 @@
-//! One client: appends, reads, and transactions of both; starts over with a new connection when something fails.
+//! One append client: runs appends, reads and transactions of both, and reconnects after errors.
 
 use std::{sync::Arc, time::Duration};
 

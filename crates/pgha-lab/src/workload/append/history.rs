@@ -1,4 +1,4 @@
-//! What clients did, when, and what they were told.
+//! Records the clients' operations with their times and results.
 
 use std::{
     collections::HashMap,

@@ -1,4 +1,4 @@
-//! What a checker that is not ours says of a history: [`adya`], which searches as Jepsen's Elle does (Kingsbury and Alvaro,
+//! Checks a history with the independent checker [`adya`], which searches as Jepsen's Elle does (Kingsbury and Alvaro,
 //! "Elle: Inferring Isolation Anomalies from Experimental Observations", 2020).
 //!
 //! It is asked twice, because no one level says all that must hold:

@@ -1,4 +1,4 @@
-//! Which lists are appended to now, and what comes next into them.
+//! Chooses the list and the element for the next append.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 

@@ -1,4 +1,4 @@
-//! What clients append to.
+//! The key and element types of the append workload.
 
 use std::collections::HashMap;
 

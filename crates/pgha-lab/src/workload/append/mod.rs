@@ -108,7 +108,7 @@ impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "acknowledged appends {} to {} lists in {:.1} s", self.acknowledged, self.keys, self.seconds)?;
         writeln!(f, "in doubt             {}, of which {} are in their list", self.in_doubt, self.in_doubt_kept)?;
-        writeln!(f, "refused appends      {}; no server was found {} times", self.refused, self.unconnected)?;
+        writeln!(f, "rejected appends     {}; {} connection attempts failed", self.refused, self.unconnected)?;
         writeln!(f, "reads                {}", self.reads)?;
         write!(f, "anomalies            {}", self.anomalies.len())?;
         list(f, &self.anomalies)?;

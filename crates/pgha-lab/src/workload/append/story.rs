@@ -1,4 +1,4 @@
-//! Histories for tests of the checkers: told by hand, and made by lists that only grow.
+//! Fixed and generated histories for the tests of the checkers.
 
 use std::{
     sync::atomic::{AtomicU64, Ordering},

@@ -39,6 +39,6 @@ pub(crate) fn survive(site: &Site<'_>) -> Result<String> {
 
 /// Leftover transactions would block the creation of logical slots.
 pub(crate) fn roll_back(site: &Site<'_>) -> Result<()> {
-    faults::mend(&site.cluster()?)?;
+    faults::repair(&site.cluster()?)?;
     Client::of(site)?.sql(WRITE, "SELECT format('ROLLBACK PREPARED %L', gid) FROM pg_prepared_xacts \\gexec").map(drop)
 }

@@ -1,4 +1,4 @@
-//! Each anomaly is found, a history of real lists never is one, and a spoiled one always is.
+//! Tests that every anomaly is found and that valid histories have none.
 
 use proptest::{collection::vec, prelude::*, sample::Index};
 
@@ -38,14 +38,14 @@ fn a_lost_append_is_found() {
 
 #[test]
 fn a_duplicated_append_is_found() {
-    assert_eq!(story().check(&[1, 2, 1]), ["duplicated: 1 is in list 0 at places 0 and 2"]);
+    assert_eq!(story().check(&[1, 2, 1]), ["duplicated: 1 is in list 0 at positions 0 and 2"]);
 }
 
 #[test]
 fn a_refused_append_in_the_list_is_found() {
     assert_eq!(
         story().check(&[1, 2, 4]),
-        ["there all the same: the refused append of 4 to list 0 (client 7, 60.000000 s to 70.000000 s)"]
+        ["rejected but present: the refused append of 4 to list 0 (client 7, 60.000000 s to 70.000000 s)"]
     );
 }
 
@@ -55,7 +55,7 @@ fn a_list_that_was_taken_back_is_found() {
     assert_eq!(
         story().read(&[1, 2, 3], (80, 90)).check(&[1, 2]),
         [
-            "diverged: the read of list 0 that showed 3 elements (client 7, 80.000000 s to 90.000000 s) has 3 at place 2, \
+            "diverged: the read of list 0 that showed 3 elements (client 7, 80.000000 s to 90.000000 s) has 3 at position 2, \
           from the in-doubt append of 3 to list 0 (client 7, 40.000000 s to 50.000000 s), where the final list has \
           nothing"
         ]
@@ -73,7 +73,7 @@ fn a_read_that_goes_back_in_time_is_found() {
     // Less than what was acknowledged.
     assert_eq!(
         story().read(&[1], (31, 32)).check(&[1, 2]),
-        ["back in time: the read of list 0 that showed 1 element (client 7, 31.000000 s to 32.000000 s), although it \
+        ["stale read: the read of list 0 that showed 1 element (client 7, 31.000000 s to 32.000000 s), although it \
           had 2 elements after the acknowledged append of 2 to list 0 (client 7, 20.000000 s to 30.000000 s)"]
     );
     // Less than another read: what is in doubt stays once it was seen.
@@ -93,9 +93,9 @@ fn an_append_that_does_not_see_itself_is_found() {
 
 #[test]
 fn elements_out_of_thin_air_are_found() {
-    assert_eq!(story().check(&[1, 2, 5]), ["out of thin air: 5 is in the final list 0, and nobody appended it"]);
+    assert_eq!(story().check(&[1, 2, 5]), ["unexplained element: 5 is in the final list 0, but no client appended it"]);
     let found = story().read(&[1, 2, 5], (80, 90)).check(&[1, 2]);
-    assert!(matches!(&found[..], [one] if one.ends_with("and nobody appended it")), "{found:?}");
+    assert!(matches!(&found[..], [one] if one.ends_with("but no client appended it")), "{found:?}");
     let found = story().read(&[1, 2], (12, 15)).check(&[1, 2]);
     assert!(matches!(&found[..], [one] if one.contains("before the acknowledged append of 2")), "{found:?}");
     // What belongs to one list is nothing to another.

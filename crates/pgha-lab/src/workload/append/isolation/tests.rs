@@ -1,4 +1,4 @@
-//! Controls: what is known to be bad is found, by the name that it has in the literature, and what is good is not accused.
+//! Tests that known anomalies are found under their usual names, and that valid histories pass.
 
 use proptest::{collection::vec, prelude::*, sample::Index};
 

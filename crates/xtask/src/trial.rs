@@ -1,4 +1,4 @@
-//! One fault of a chore: played, told, and its journals kept where it was not outlived.
+//! Runs one trial of a fault, prints its result, and saves the service logs if it fails.
 
 use std::{
     fs,
@@ -13,11 +13,11 @@ use pgha_lab::{
     faults::{self, Entry, Fault},
 };
 
-/// Lines of each unit's journal that are kept of a fault that was not outlived.
+/// Lines of each unit's journal that are saved after a failed trial.
 const LINES: usize = 200;
 
-/// Plays it. Clients may wait longer than usual by `allowance`. An error only where the cluster could not be mended.
-pub(crate) fn play(
+/// The outage may be longer than usual by `allowance`. Fails only if the cluster cannot be restored after a failed trial.
+pub(crate) fn run(
     lab: &Lab,
     cluster: &Cluster<'_>,
     fault: &Fault,
@@ -25,7 +25,7 @@ pub(crate) fn play(
     directory: &Path,
 ) -> Result<Entry> {
     let started = Instant::now();
-    let result = fault.play_with(cluster, allowance);
+    let result = fault.run_with(cluster, allowance);
     let took = started.elapsed().as_secs_f64();
     match &result {
         Ok(outcome) => println!("  {outcome} ({took:.1} s)"),
@@ -34,8 +34,8 @@ pub(crate) fn play(
             let file = directory.join(format!("{}.log", fault.slug));
             let text = format!("{}: {error}\n{}", fault.name, cluster::journals(lab, LINES));
             fs::write(&file, text).with_context(|| format!("writing {}", file.display()))?;
-            println!("  what the units said: {}", file.display());
-            faults::mend(cluster).context("the cluster could not be mended")?;
+            println!("  service logs: {}", file.display());
+            faults::repair(cluster).context("cannot restore the cluster after the failed trial")?;
         }
     }
     Ok(Entry::new(fault, took, result))

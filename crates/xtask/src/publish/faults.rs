@@ -1,0 +1,105 @@
+//! Renders a report of the fault tests as the results of `docs/internals/faults.md`.
+
+use anyhow::{Result, bail};
+use pgha_lab::faults::{self, Fault};
+use serde::Deserialize;
+
+use super::markdown::{self, capitalized, row};
+use crate::provenance::Provenance;
+
+/// The published keys of the JSON form of [`faults::Report`].
+#[derive(Deserialize)]
+pub(super) struct Results {
+    faults: Vec<Trial>,
+}
+
+#[derive(Deserialize)]
+struct Trial {
+    slug: String,
+    outcome: Option<Outcome>,
+    error: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Outcome {
+    #[serde(rename = "told")]
+    summary: String,
+    workload: Workload,
+}
+
+#[derive(Deserialize)]
+struct Workload {
+    acknowledged: usize,
+    lost: usize,
+    longest_gap: f64,
+}
+
+impl Results {
+    /// The generated section of the page.
+    pub(super) fn page(&self, run: &Provenance) -> Result<String> {
+        if let Some(unknown) = self.faults.iter().find(|trial| faults::all().all(|fault| fault.slug != trial.slug)) {
+            bail!("this version has no fault `{}`; repeat the run", unknown.slug);
+        }
+        let mut text = format!("{run}\n\n{}\n", self.summary());
+        for (group, members) in faults::GROUPS {
+            text += &format!(
+                "\n### `{group}`\n\n| Fault | Outage, s | Primary changed | Rows lost | Required behavior |\n\
+                 |---|---:|---|---:|---|\n"
+            );
+            text.extend(members.iter().map(|fault| self.row(fault)));
+            for trial in members.iter().flat_map(|fault| self.trials(fault)) {
+                let label = format!("`{}` failed", trial.slug);
+                text.extend(trial.error.as_deref().map(|error| markdown::error(&label, error)));
+            }
+        }
+        Ok(text)
+    }
+
+    fn trials<'a>(&'a self, fault: &'a Fault) -> impl Iterator<Item = &'a Trial> {
+        self.faults.iter().filter(|trial| trial.slug == fault.slug)
+    }
+
+    fn summary(&self) -> String {
+        let passed: Vec<_> = self.faults.iter().filter_map(|trial| Some(&trial.outcome.as_ref()?.workload)).collect();
+        let failed = self.faults.iter().filter(|trial| trial.outcome.is_none());
+        let failed: Vec<_> = failed.map(|trial| format!("`{}`", trial.slug)).collect();
+        let mut text = format!(
+            "The run covered {} of {} faults. {} of {} passed, losing {} of {} acknowledged rows.",
+            faults::all().filter(|fault| self.trials(fault).next().is_some()).count(),
+            faults::all().count(),
+            passed.len(),
+            markdown::trials(self.faults.len()),
+            passed.iter().map(|workload| workload.lost).sum::<usize>(),
+            passed.iter().map(|workload| workload.acknowledged).sum::<usize>(),
+        );
+        if !failed.is_empty() {
+            text += &format!("\n**Failed: {}.** The errors follow the tables of their groups.", failed.join(", "));
+        }
+        text
+    }
+
+    fn row(&self, fault: &Fault) -> String {
+        let trials: Vec<_> = self.trials(fault).collect();
+        let outcomes: Option<Vec<_>> = trials.iter().map(|trial| trial.outcome.as_ref()).collect();
+        let without_figures = |why: &str| [why.to_owned(), String::new(), String::new()];
+        let [outage, changed, lost] = match outcomes {
+            None => without_figures("**failed**"),
+            Some(outcomes) if outcomes.is_empty() => without_figures("not run"),
+            Some(outcomes) => figures(&outcomes),
+        };
+        let name = format!("{} (`{}`)", capitalized(fault.name), fault.slug);
+        row(&[&name, &outage, &changed, &lost, fault.required])
+    }
+}
+
+/// The longest outage of a fault's trials, whether the primary changed, and the rows lost.
+fn figures(outcomes: &[&Outcome]) -> [String; 3] {
+    let outage = outcomes.iter().map(|outcome| outcome.workload.longest_gap).fold(0.0, f64::max);
+    let changed = match outcomes.iter().filter(|outcome| faults::reports_new_primary(&outcome.summary)).count() {
+        0 => "no".to_owned(),
+        count if count == outcomes.len() => "yes".to_owned(),
+        count => format!("in {count} of {}", outcomes.len()),
+    };
+    let lost: usize = outcomes.iter().map(|outcome| outcome.workload.lost).sum();
+    [format!("{outage:.2}"), changed, lost.to_string()]
+}

@@ -1,0 +1,158 @@
+//! Reports as the lab writes them are rendered completely, failures included.
+
+use pgha_lab::{
+    Error,
+    bench::{self, Figures, Rest, SUBJECTS, Side, Usage},
+    faults::{self, Outcome, PGHA},
+    peer::Profile,
+    workload::{self, append, probe},
+};
+use serde::Serialize;
+use serde_json::json;
+
+use super::{BENCHMARKS, Document, FAULTS, README, markdown, read, sections, shell};
+
+fn publish(results: impl Serialize) -> anyhow::Result<Vec<(&'static str, String)>> {
+    let run = json!({
+        "command": "cargo xtask bench --times 3", "commit": "abc1234", "date": "2026-01-31",
+        "cpu": "Xeon", "cores": 2, "memory_mib": 8192,
+    });
+    sections(&serde_json::to_string(&Document { run, results })?)
+}
+
+#[track_caller]
+fn assert_contains(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "no {part:?} in\n{text}");
+    }
+}
+
+fn measured(slug: &str, trials: &[f64], lost: usize) -> bench::Entry {
+    let trial = |seconds| Figures { seconds, trials: vec![seconds], acknowledged: 10, lost, summary: String::new() };
+    let figures = trials.iter().copied().map(trial).reduce(Figures::and);
+    let subject = SUBJECTS.iter().find(|subject| subject.slug == slug).unwrap();
+    bench::Entry::new(subject, figures.ok_or_else(|| Error::State("no new primary".to_owned())))
+}
+
+fn comparison(pgha: Vec<bench::Entry>, patroni: Vec<bench::Entry>) -> bench::Report {
+    let usage = Usage { processes: 2, memory: 17.0, cpu: 0.5 };
+    let sides = vec![
+        Side { name: PGHA.name, entries: pgha, rest: Some(Rest { primary: usage, standby: usage }) },
+        Side { name: Profile::Defaults.name(), entries: patroni, rest: None },
+    ];
+    bench::Report { peer: Some("4.1"), sides, missing: vec!["the run ended early".to_owned()] }
+}
+
+#[test]
+fn a_benchmark_fills_its_page_and_the_readme() {
+    let pgha = vec![measured("switchover", &[0.7, 0.4, 0.5], 0), measured("blackout", &[9.0, 9.0, 9.0], 0)];
+    let patroni = vec![measured("switchover", &[5.3], 0), measured("blackout", &[8.0], 0)];
+    let pages = publish(comparison(pgha, patroni)).unwrap();
+    let [(BENCHMARKS, page), (README, headline)] = &pages[..] else { panic!("{pages:?}") };
+    assert_contains(
+        page,
+        &[
+            "`cargo xtask bench --times 3`",
+            "`abc1234`, measured on 2026-01-31",
+            "2 CPU cores (Xeon) and 8.0 GiB",
+            "3 trials per fault for pgha and 1 trial for Patroni 4.1.\nNone of these measurements lost",
+            "| Planned switchover | `switchover` | 0.50 | 0.40–0.70 | 5.30 | not run |",
+            "| pgha | 2 | 17.0 MiB | 0.50% | 17.0 MiB | 0.50% |",
+            "the run ended early",
+        ],
+    );
+    assert_contains(headline, &["| Planned switchover | 0.5 | 5.3 | not run |", "8.00 s against 9.00 s"]);
+    assert!(!headline.contains("5.30 s against"), "{headline}");
+}
+
+#[test]
+fn failures_and_lost_rows_of_a_benchmark_are_shown() {
+    let pgha = vec![measured("agent-killed", &[], 0), measured("host-frozen", &[2.0], 7)];
+    let pages = publish(comparison(pgha, vec![])).unwrap();
+    for (_, text) in &pages {
+        assert_contains(text, &["| **failed** |", "(**rows lost: 7**)", "rows were lost: 7 (pgha)"]);
+    }
+    assert_contains(&pages[0].1, &["`agent-killed` failed (pgha):\n\n    no new primary\n"]);
+}
+
+fn outcome(summary: &str, longest_gap: f64) -> Outcome {
+    let workload = workload::Report {
+        acknowledged: 100,
+        lost: 0,
+        in_doubt: 0,
+        in_doubt_kept: 0,
+        refused: 0,
+        refused_kept: 0,
+        longest_gap,
+        longest_gap_at: 0.0,
+        first_error: None,
+        seconds: 9.0,
+    };
+    let appends = append::Report {
+        acknowledged: 10,
+        in_doubt: 0,
+        in_doubt_kept: 0,
+        refused: 0,
+        unconnected: 0,
+        reads: 0,
+        keys: 1,
+        anomalies: vec![],
+        violations: vec![],
+        first_error: None,
+        seconds: 9.0,
+    };
+    let probe = probe::Report { sightings: 1, overlaps: vec![] };
+    Outcome { summary: summary.to_owned(), workload, appends, probe, complete_after: 1.0 }
+}
+
+#[test]
+fn every_fault_is_listed_as_passed_failed_or_not_run() {
+    let trial = |slug: &str, result| faults::Entry::new(faults::all().find(|it| it.slug == slug).unwrap(), 1.0, result);
+    let faults = vec![
+        trial("power-loss", Ok(outcome("db2 took over after 1.0 s", 1.5))),
+        trial("agent-killed", Ok(outcome("db1 remained primary", 0.05))),
+        trial("flapping", Ok(outcome("db1 remained primary", 5.0))),
+        trial("flapping", Ok(outcome("db3 took over", 4.0))),
+        trial("reboot", Ok(outcome("db2 took over", 1.0))),
+        trial("reboot", Err(Error::Broken("rows were lost:\n3".to_owned()))),
+    ];
+    let pages = publish(faults::Report { faults }).unwrap();
+    let [(FAULTS, page)] = &pages[..] else { panic!("{pages:?}") };
+    assert_contains(
+        page,
+        &[
+            "covered 4 of",
+            "5 of 6 trials passed, losing 0 of 500 acknowledged rows.\n**Failed: `reboot`.**",
+            "(`power-loss`) | 1.50 | yes | 0 |",
+            "(`agent-killed`) | 0.05 | no | 0 |",
+            "(`flapping`) | 5.00 | in 1 of 2 | 0 |",
+            "(`reboot`) | **failed** |",
+            "`reboot` failed:\n\n    rows were lost:\n    3\n",
+            "(`clock-ahead`) | not run |",
+        ],
+    );
+    for fault in faults::all() {
+        assert_contains(page, &[fault.slug, fault.required]);
+    }
+}
+
+#[test]
+fn other_reports_are_refused() {
+    let refusal = |result: anyhow::Result<_>| result.map(drop::<Vec<_>>).unwrap_err().to_string();
+    assert_contains(&refusal(sections(r#"{"faults": []}"#)), &["no `run` object"]);
+    assert_contains(&refusal(publish(bench::Report::default())), &["--baseline"]);
+    assert_contains(&refusal(publish(json!({"faults": [{"slug": "gone"}]}))), &["no fault `gone`"]);
+    assert_contains(&refusal(publish(json!({"seed": 1, "faults": {"faults": []}}))), &["not a report of"]);
+}
+
+#[test]
+fn only_the_marked_section_of_each_page_is_replaced() {
+    for name in [README, BENCHMARKS, FAULTS] {
+        let page = read(&shell::root().join(name)).unwrap();
+        let first = markdown::replace_section(&page, "first section").unwrap();
+        let second = markdown::replace_section(&first, "second section").unwrap();
+        assert_eq!(second, first.replace("first section", "second section"));
+        assert_eq!((second.lines().next(), second.lines().last()), (page.lines().next(), page.lines().last()));
+    }
+    assert!(markdown::replace_section("no markers", "text").is_err());
+}
