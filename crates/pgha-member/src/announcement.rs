@@ -1,12 +1,13 @@
 //! The state that a member publishes in its own znode.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use pgha_core::config::Tags;
-use pgha_core::decide::{Memory, Settings, can_lead, is_replay_behind, makes_cluster};
+use pgha_core::decide::{Memory, Settings, can_lead, is_replay_behind, makes_cluster, usable_logical_slots};
 use pgha_core::observation::{ControlState, Dcs, JobKind, Observation, Postgres, Role};
 use pgha_core::types::lsn::{Lsn, Timeline};
-use pgha_core::types::name::{Epoch, NodeName};
+use pgha_core::types::name::{Epoch, NodeName, SlotName};
 use pgha_core::wire::{Initialize, Member, MemberRole, MemberState, MemberTags, Znode};
 
 use crate::decode::{Documents, OwnMember};
@@ -33,6 +34,8 @@ pub struct Standing {
     pub makes_cluster: bool,
     /// Its promotion would first have to replay a backlog of WAL.
     pub replay_behind: bool,
+    /// The permanent logical slots that it has, if the cluster declares any.
+    pub logical_slots: Option<BTreeSet<SlotName>>,
 }
 
 impl Standing {
@@ -67,7 +70,19 @@ impl Standing {
         let epoch = newest_epoch(memory, observation);
         let makes_cluster = makes_cluster(settings, memory, observation);
         let replay_behind = is_replay_behind(settings, observation);
-        Self { state, role, timeline, checkpoint_pending, can_lead, relay, epoch, makes_cluster, replay_behind }
+        let logical_slots = usable_logical_slots(observation);
+        Self {
+            state,
+            role,
+            timeline,
+            checkpoint_pending,
+            can_lead,
+            relay,
+            epoch,
+            makes_cluster,
+            replay_behind,
+            logical_slots,
+        }
     }
 
     /// Writes it into what the member says of itself.
@@ -80,6 +95,7 @@ impl Standing {
         member.pgha_epoch = self.epoch;
         member.pgha_makes_cluster = self.makes_cluster;
         member.pgha_replay_behind = self.replay_behind;
+        member.pgha_logical_slots.clone_from(&self.logical_slots);
     }
 
     /// The tags of a member, as others are to see them.

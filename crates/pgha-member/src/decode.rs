@@ -271,6 +271,7 @@ fn member_view(member: &wire::Member) -> Member {
         epoch: member.pgha_epoch,
         makes_cluster: member.pgha_makes_cluster,
         replay_behind: member.pgha_replay_behind,
+        logical_slots: member.pgha_logical_slots.clone(),
     }
 }
 

@@ -6,12 +6,12 @@ use std::sync::{Mutex, PoisonError};
 
 use pgha_core::types::name::NodeName;
 
-use crate::invariant::Violation;
 use crate::journal::Journals;
 use crate::mutant::Mutant;
 use crate::reach::Reached;
 use crate::scenario::Scenario;
 use crate::time::{Span, Time};
+use crate::violation::Violation;
 use crate::world::World;
 
 /// What became of a history.

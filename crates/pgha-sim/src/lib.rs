@@ -30,5 +30,6 @@ pub mod replay;
 pub mod scenario;
 pub mod shrink;
 pub mod time;
+pub mod violation;
 pub mod world;
 mod write;

@@ -21,7 +21,7 @@ use pgha_member::transaction::{Step, Transaction};
 
 use crate::mistake::Mistake;
 use crate::model::zookeeper::Damage;
-use crate::scenario::{Edit, Fault, LEADER, Planned, Scenario};
+use crate::scenario::{Edit, Fault, Focus, LEADER, Planned, Scenario};
 
 /// What is wrong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -164,6 +164,24 @@ pub enum Mutant {
     IgnoreReplayLag,
     /// A preferred standby counts as behind by an answer that is older than the vacancy.
     OutrunPreferred,
+    /// The priority of a standby counts however far it lags.
+    PreferLaggingStandby,
+    /// The timeout of a promotion counts from its start.
+    FixedPromotionDeadline,
+    /// A promotion never times out.
+    NoPromotionDeadline,
+    /// The agent does not examine why the archiver fails.
+    IgnoreArchiveConflicts,
+    /// A conflicting segment is skipped like a `.partial` file, without being saved.
+    DiscardConflictingWal,
+    /// Every failure of the archiver counts as a conflict.
+    SkipUnarchivedWal,
+    /// A standby keeps a copy of a logical slot that has another plugin than the primary's slot.
+    KeepStaleSlotCopy,
+    /// The primary hands over without checking which standbys have copied the logical slots.
+    HandOverWithoutSlots,
+    /// After a handover, standbys ignore which of them have copied the logical slots.
+    ElectWithoutSlots,
 }
 
 impl Mutant {
@@ -204,6 +222,13 @@ impl Mutant {
             Self::TrustOldSession => has(|fault| matches!(fault, Fault::LoseSharedMemory(_))),
             Self::IgnoreReplayLag => has(|fault| matches!(fault, Fault::DelayReplay(_))),
             Self::TrustStandbyLogins | Self::OutrunPreferred => scenario.calm,
+            Self::PreferLaggingStandby => matches!(scenario.focus, Some(Focus::LaggingStandby(_))),
+            Self::FixedPromotionDeadline | Self::NoPromotionDeadline => scenario.focus == Some(Focus::SlowPromotion),
+            Self::IgnoreArchiveConflicts | Self::DiscardConflictingWal | Self::SkipUnarchivedWal => {
+                scenario.focus == Some(Focus::ArchiveConflict)
+            }
+            Self::KeepStaleSlotCopy => scenario.focus == Some(Focus::ChangedSlot),
+            Self::HandOverWithoutSlots | Self::ElectWithoutSlots => scenario.focus == Some(Focus::SlotHandover),
             Self::PromiseBriefly | Self::ForgetElectorate => failsafe,
             Self::FollowStrayTimeline | Self::ReuseStrayTimeline => has(|fault| *fault == Fault::StrayTimeline),
             Self::IgnoreIdentity => has(|fault| matches!(fault, Fault::Mistake(Mistake::WrongData(_)))),
@@ -272,6 +297,16 @@ impl Mutant {
                 for peer in observation.peers.iter_mut().flat_map(|peers| peers.positions.values_mut()) {
                     peer.looked = observation.now;
                 }
+            }
+            Self::PreferLaggingStandby if cluster.config.is_some() => {
+                let settings = ClusterSettings { maximum_lag_on_failover: u64::MAX, ..cluster.settings().clone() };
+                *cluster.config = Some(settings.into());
+            }
+            Self::KeepStaleSlotCopy => cluster.status.logical_slots.values_mut().for_each(|source| *source = None),
+            Self::HandOverWithoutSlots | Self::ElectWithoutSlots
+                if observation.postgres.primary().is_some() == (self == Self::HandOverWithoutSlots) =>
+            {
+                cluster.members.values_mut().for_each(|member| member.logical_slots = None);
             }
             Self::ForgetPromise => observation.promise = None,
             Self::IgnoreFailsafeRecord if observation.lease.is_none() => cluster.failsafe.members.clear(),

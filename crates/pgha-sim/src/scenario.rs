@@ -1,6 +1,7 @@
 //! What a history is made of: the cluster, its settings, and the faults that will come. All of it from one seed.
 
 mod candidates;
+mod focus;
 mod mistakes;
 mod plan;
 
@@ -12,7 +13,8 @@ use pgha_core::types::name::{NodeName, SlotName};
 use pgha_core::types::time::Millis;
 use pgha_core::wire::{ClusterSettings, SynchronousMode};
 
-pub use plan::{Edit, FAULTS_OVER, Fault, LEADER, Moment, Planned, Strike};
+pub use focus::Focus;
+pub use plan::{Edit, FAULTS_OVER, Fault, LEADER, Moment, Planned, Replay, Strike};
 pub(crate) use plan::{FIRST_FAULT, HEALING, LAST_FAULT, QUIET};
 
 use crate::mistake::{self, Mistake};
@@ -54,6 +56,8 @@ pub struct Scenario {
     pub one_link: bool,
     /// Its only faults are those of `candidates`, one at a time: what the agents decide is then predictable.
     pub calm: bool,
+    /// The rule that it exercises in particular.
+    pub focus: Option<Focus>,
     /// What agents do comes late now and then.
     pub late_effects: bool,
     /// A logical slot exceeds `max_slot_wal_keep_size` whenever its consumer goes away.
@@ -77,6 +81,7 @@ impl Scenario {
             remote_apply: false,
             spare: None,
             calm: false,
+            focus: None,
             faults,
             ..Self::of(seed)
         }
@@ -321,6 +326,19 @@ impl Scenario {
             faults.extend(candidates::episodes(&mut rng, members));
         }
         let preferred = if calm { Some(rng.usize(0..members)) } else { preferred };
+        // With this constant no seed that was in seeds.txt or mutants.txt before draws any.
+        let mut rng = fastrand::Rng::with_seed(seed ^ 0x5EED_F98D_F59D_C887);
+        let is_focused = rng.u32(0..24) == 0 && wanted > 0 && !one_link && !calm;
+        let focus = is_focused.then(|| Focus::draw(&mut rng, members));
+        let is_isolated = focus.is_some_and(|focus| rng.bool() || focus.excludes_other_faults());
+        if is_isolated {
+            faults.clear();
+        }
+        if let Some(focus) = focus {
+            focus.configure(&mut settings);
+            faults.extend(focus.faults(&mut rng, members));
+        }
+        let preferred = if let Some(Focus::LaggingStandby(member)) = focus { Some(member) } else { preferred };
         let namesakes = |planned: &Planned| matches!(planned.fault, Fault::Mistake(Mistake::Namesake(..)));
         let spare = faults.iter().any(namesakes).then(|| members.max(servers));
         faults.sort_by_key(|planned| planned.at);
@@ -341,9 +359,10 @@ impl Scenario {
             remote_apply,
             spare,
             one_link,
-            slots_overflow: fastrand::Rng::with_seed(seed ^ 0x5EED_CDC0_51A7_0F10).u8(0..6) == 0,
+            slots_overflow: !is_isolated && fastrand::Rng::with_seed(seed ^ 0x5EED_CDC0_51A7_0F10).u8(0..6) == 0,
             calm,
-            late_effects: !calm && fastrand::Rng::with_seed(seed ^ 0x5EED_0015).u8(0..3) == 0,
+            focus,
+            late_effects: !calm && !is_isolated && fastrand::Rng::with_seed(seed ^ 0x5EED_0015).u8(0..3) == 0,
             faults,
         }
     }

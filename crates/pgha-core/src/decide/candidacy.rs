@@ -7,7 +7,7 @@ use crate::observation::{Disk, JobKind, Observation, Postgres, Watchdog};
 
 /// Whether nothing about this member itself keeps it from leading: for others that wait for it to.
 pub fn can_lead(settings: &Settings, memory: &Memory, obs: &Observation) -> bool {
-    barred(settings, memory, obs).is_none()
+    why_ineligible(settings, memory, obs).is_none()
 }
 
 /// Whether this member is a standby whose promotion would first have to replay a backlog of WAL.
@@ -16,7 +16,7 @@ pub fn is_replay_behind(settings: &Settings, obs: &Observation) -> bool {
 }
 
 /// Why this member may not lead, if it were its turn.
-pub(super) fn barred(settings: &Settings, memory: &Memory, obs: &Observation) -> Option<Reason> {
+pub(super) fn why_ineligible(settings: &Settings, memory: &Memory, obs: &Observation) -> Option<Reason> {
     if settings.nofailover {
         Some(Reason::NoFailoverTag)
     } else if lacks_watchdog(settings, obs) {

@@ -11,11 +11,11 @@ use crate::observation::{Cluster, Postgres};
 use crate::wire::Initialize;
 
 /// Another host is this member already: what this one wrote would be taken for the other's word.
-pub(super) fn namesake(view: View<'_>) -> ControlFlow<Verdict, View<'_>> {
+pub(super) fn duplicate_name(view: View<'_>) -> ControlFlow<Verdict, View<'_>> {
     match &view.obs.namesake {
         Some(at) if !view.obs.may_accept_writes() => {
             let reason = Reason::DuplicateName { at: at.clone() };
-            Break(view.say(reason, vec![]))
+            Break(view.verdict(reason, vec![]))
         }
         _ => Continue(view),
     }
@@ -34,12 +34,12 @@ pub(super) fn wrong_cluster<'a>(view: View<'a>, cluster: &Cluster) -> ControlFlo
         && mine != theirs
     {
         if !view.obs.data_dir_history.unrecorded && !view.memory.is_to_be_copied() {
-            return Break(view.say(Reason::SystemIdMismatch { mine, cluster: theirs }, release));
+            return Break(view.verdict(Reason::SystemIdMismatch { mine, cluster: theirs }, release));
         }
         // Two members began to make the cluster, and the other one finished; or an operator wants a fresh copy.
         let led = cluster.leader.as_ref().is_some_and(|leader| leader.name != *view.me());
         if !release.is_empty() || !led {
-            return Break(view.say(Reason::WaitingForCluster, release));
+            return Break(view.verdict(Reason::WaitingForCluster, release));
         }
         view.memory.order = Some(Order::Copy);
     }
@@ -47,7 +47,7 @@ pub(super) fn wrong_cluster<'a>(view: View<'a>, cluster: &Cluster) -> ControlFlo
         && !view.memory.is_to_be_copied()
     {
         let reason = Reason::DataUnusable { why: why.clone() };
-        return Break(view.say(reason, release));
+        return Break(view.verdict(reason, release));
     }
     Continue(view)
 }

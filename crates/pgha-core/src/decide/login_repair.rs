@@ -8,7 +8,7 @@ use crate::observation::{LoginCause, LoginFailure, Observation};
 use crate::types::time::{Instant, Millis};
 
 /// Postgres is not stopped again for the same cause within this time, unless the last restart repaired it.
-const AGAIN: Millis = Millis::from_secs(1800);
+const RETRY_AFTER: Millis = Millis::from_secs(1800);
 
 /// See the module.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -49,7 +49,8 @@ impl LoginRepair {
     /// The failure, if it justifies stopping Postgres now.
     pub(super) fn due<'a>(&self, settings: &Settings, obs: &'a Observation) -> Option<&'a LoginFailure> {
         obs.logins.as_ref().filter(|failure| {
-            let tried = self.stopped.is_some_and(|(cause, at)| cause == failure.cause && obs.now.since(at) < AGAIN);
+            let tried =
+                self.stopped.is_some_and(|(cause, at)| cause == failure.cause && obs.now.since(at) < RETRY_AFTER);
             let helped = failure.cause.restart_helps() && failure.worked;
             failure.cause.is_local() && failure.is_confirmed(&settings.timing) && (!tried || helped)
         })

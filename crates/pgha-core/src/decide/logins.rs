@@ -43,5 +43,5 @@ fn stop(view: View<'_>, failure: &LoginFailure, remedy: Remedy, kill: bool) -> V
         Remedy::Restart => Reason::RestartingForLogins { why },
         Remedy::Handover => Reason::FailingOverForLogins { why },
     };
-    view.say(reason, vec![action])
+    view.verdict(reason, vec![action])
 }

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use super::election::last_known_cluster::KnownCluster;
+use super::election::memory::Candidate;
 use super::leader::memory::Leading;
 use super::login_repair::LoginRepair;
 use super::standby::memory::Following;
-use super::vacant::last_known_cluster::KnownCluster;
-use super::vacant::memory::Candidate;
 use crate::decide::rejoin_method::RejoinStep;
 use crate::diagnostics::failure::Failure;
 use crate::diagnostics::overrides::Episodes;

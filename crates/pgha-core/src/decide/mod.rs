@@ -1,139 +1,56 @@
-//! The whole HA policy: an observation in, a decision out.
+//! The high-availability policy: a pure function from an observation of the cluster to the agent's next actions.
 //!
-//! `decide` is total and pure. Rules are tried in order and the first that matches wins; each family of rules has a
-//! file of its own:
+//! `rules.rs` tries the rules in this order, and the first that matches wins:
 //!
 //! ```text
-//!  observation ─► learn ─► fence ─► shutdown ─► silence ─► busy ─┬─► leader    the leadership is mine
-//!                                                                ├─► standby   somebody else leads
-//!                                                                └─► vacant    nobody leads, or who does has let its lease lapse
+//! update_memory ─► fencing ─► shutdown ─► zookeeper_outage ─► running_job ─┬─► leader/    this member has the leader lock
+//!                                                                          ├─► standby/   another member has it
+//!                                                                          └─► election/  it is free, or the leader has failed
 //! ```
 
 pub mod action;
+pub mod archive_conflict;
 mod candidacy;
-mod fence;
+mod early_failover;
+mod election;
+mod fencing;
 mod identity;
+pub mod job_timeout;
 mod leader;
-mod learn;
 mod login_repair;
 mod logins;
 mod memory;
 mod recent_maximum;
 pub mod rejoin_method;
+mod rules;
 mod running_job;
 pub mod scheduled_restart;
 mod settings;
 mod shutdown;
+mod slot_copies;
 mod slots;
 mod stall;
 mod standby;
 mod topology;
-mod vacant;
+mod update_memory;
 mod view;
 mod zookeeper_outage;
 
 #[cfg(test)]
 mod tests;
 
-use std::convert::Infallible;
-use std::ops::ControlFlow::{self, Break, Continue};
-
 pub use candidacy::{can_lead, is_replay_behind};
-pub use leader::memory::{Electorate, Leading};
+pub use early_failover::failure_detector::FailureDetector;
+pub use election::bootstrap::makes_cluster;
+pub use election::last_known_cluster::KnownCluster;
+pub use election::memory::{Candidate, Detachment};
+pub use leader::failsafe_members::Electorate;
+pub use leader::memory::Leading;
 pub use memory::{Backoff, CheckpointOrder, DiskTrouble, Memory, Order, SlotCopying};
-pub use recent_maximum::Longest;
+pub use recent_maximum::RecentMaximum;
+pub use rules::{Decision, decide, decide_with};
 pub use settings::Settings;
+pub use slot_copies::usable_logical_slots;
 pub use stall::Stall;
 pub use standby::memory::Following;
 pub(crate) use topology::streaming_from;
-pub use vacant::bootstrap::makes_cluster;
-pub use vacant::failure_detector::Signs;
-pub use vacant::last_known_cluster::KnownCluster;
-use vacant::late_renewal;
-pub use vacant::memory::{Candidate, Detachment};
-use view::{SETTLING, SOON, Verdict, View};
-
-use crate::decide::action::{Action, Write};
-use crate::diagnostics::reason::Reason;
-use crate::observation::{Cluster, Dcs, Observation};
-use crate::types::name::NodeName;
-use crate::types::time::Millis;
-
-/// What to do, why, and when to look again at the latest.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Decision {
-    /// Why.
-    pub reason: Reason,
-    /// What, in order.
-    pub actions: Vec<Action>,
-    /// Look again after this, if nothing happens before.
-    pub wake: Millis,
-    /// For the next decision.
-    pub memory: Memory,
-}
-
-/// Decides.
-pub fn decide(settings: &Settings, memory: &Memory, obs: &Observation) -> Decision {
-    decide_with(settings, memory.clone(), obs)
-}
-
-/// The same, for those who need the old memory no more.
-pub fn decide_with(settings: &Settings, mut memory: Memory, obs: &Observation) -> Decision {
-    learn::learn(&mut memory, settings, obs);
-    let Verdict { reason, actions, wake } = match rules(View { settings, memory: &mut memory, obs }) {
-        Break(verdict) => verdict,
-        Continue(never) => match never {},
-    };
-    for action in &actions {
-        match action {
-            Action::Write(Write::ReleaseLeadership { version }) => {
-                memory.leading.release_ordered = Some(*version);
-                // A request for another primary is no request for one member less.
-                memory.order_running();
-            }
-            // A pause that begins meanwhile finds Postgres stopped, and must not leave it so.
-            Action::Fence | Action::Stop { .. } | Action::Rewind(_) | Action::Clone(_) | Action::CopySlots(..) => {
-                memory.order_running();
-            }
-            _ => {}
-        }
-    }
-    Decision { reason, actions, wake, memory }
-}
-
-/// Each family either decides (`Break`, so that `?` ends the search) or passes the view on; the last one decides.
-fn rules(view: View<'_>) -> ControlFlow<Verdict, Infallible> {
-    let view = fence::lease_over(view)?;
-    let view = fence::stand_down(view)?;
-    let view = shutdown::shutdown(view)?;
-    let view = identity::namesake(view)?;
-    let cluster = match &view.obs.dcs {
-        Dcs::Silent { .. } => return Break(zookeeper_outage::decide(view)),
-        Dcs::Seen(cluster) => cluster.as_ref(),
-    };
-    let view = fence::deposed(view, cluster)?;
-    let view = running_job::busy(view, cluster)?;
-    let view = identity::wrong_cluster(view, cluster)?;
-    Break(match &cluster.leader {
-        Some(leader) if leader.name == view.settings.me => leader::decide(view, cluster, leader.is_my_session),
-        Some(_) if view.memory.candidate.is_vacant(view.settings, view.obs, cluster) => vacant::decide(view, cluster),
-        Some(leader) => led(view, cluster, &leader.name),
-        None => vacant::decide(view, cluster),
-    })
-}
-
-/// Another member leads. If it is late with the renewal of its lease it is asked whether it lives.
-fn led(view: View<'_>, cluster: &Cluster, leader: &NodeName) -> Verdict {
-    let candidate = &view.memory.candidate;
-    let (next, has_left) = (candidate.next_look(view.settings, view.obs, cluster), candidate.has_left());
-    let (question, doubted) = (late_renewal::question(&view), candidate.misses_renewal(view.settings, view.obs));
-    let leader = leader.clone();
-    let verdict = if doubted && question.is_some() {
-        view.say(Reason::DoubtingLeader { leader }, vec![]).within(SETTLING)
-    } else if has_left {
-        view.say(Reason::LeftLeader { leader }, vec![]).within(SOON)
-    } else {
-        standby::decide(view, cluster, &leader)
-    };
-    verdict.and(question).within(next)
-}

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::types::time::{Instant, Millis};
 
 /// What has happened for so long, and up to twice as long, is looked at.
-const LATELY: Millis = Millis::from_secs(60);
+const WINDOW: Millis = Millis::from_secs(60);
 
 /// Lengths are taken up to the next multiple of this: a journal has a line for each change.
 const GRID: u64 = 50;
@@ -13,7 +13,7 @@ const GRID: u64 = 50;
 /// See the module.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Longest {
+pub struct RecentMaximum {
     /// Since when it is measured anew.
     since: Instant,
     /// The longest since then, and the longest of the time before.
@@ -21,7 +21,7 @@ pub struct Longest {
     older: Millis,
 }
 
-impl Longest {
+impl RecentMaximum {
     /// It has lasted so long, and is over.
     pub(super) fn lasted(&mut self, now: Instant, length: Millis) {
         self.pass(now);
@@ -30,7 +30,7 @@ impl Longest {
 
     /// Time passes.
     pub(super) fn pass(&mut self, now: Instant) {
-        if now.since(self.since) >= LATELY {
+        if now.since(self.since) >= WINDOW {
             *self = Self { since: now, newer: Millis(0), older: self.newer };
         }
     }
@@ -48,7 +48,7 @@ mod tests {
     #[test]
     fn what_was_long_ago_is_forgotten() {
         let at = |seconds: u64| Instant(1_000_000 + seconds * 1000);
-        let mut longest = Longest::default();
+        let mut longest = RecentMaximum::default();
         assert_eq!(longest.length(), Millis(0));
         longest.lasted(at(0), Millis(1004));
         longest.lasted(at(1), Millis(3000));

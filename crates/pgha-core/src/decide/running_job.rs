@@ -13,7 +13,7 @@ pub(super) fn busy<'a>(view: View<'a>, cluster: &Cluster) -> ControlFlow<Verdict
     let Some(job) = view.obs.job else { return Continue(view) };
     let mine = cluster.leader.as_ref().is_some_and(|leader| leader.is_my_session);
     if job.writes && !mine {
-        return Break(view.say(Reason::Busy { job: job.kind }, vec![Action::CancelJob, Action::Fence]));
+        return Break(view.verdict(Reason::Busy { job: job.kind }, vec![Action::CancelJob, Action::Fence]));
     }
     if job.abandoned {
         return Break(stuck(view, cluster, job.kind, mine));
@@ -22,15 +22,15 @@ pub(super) fn busy<'a>(view: View<'a>, cluster: &Cluster) -> ControlFlow<Verdict
         && let Some(version) = leader::stale_lock(&view, cluster)
     {
         let actions = leader::leaving(&view, version);
-        return Break(view.say(Reason::DroppingStaleLock, actions));
+        return Break(view.verdict(Reason::DroppingStaleLock, actions));
     }
     let renewal = leader::renewal(&view);
-    let wake = leader::next_look(&view);
+    let wake = leader::next_wakeup(&view);
     if mine && let Some(reason) = leader::overdue(&view, cluster, job) {
         let actions = renewal.into_iter().chain([Action::CancelJob, Action::Fence]).collect();
-        return Break(view.say(reason, actions));
+        return Break(view.verdict(reason, actions));
     }
-    Break(view.say(Reason::Busy { job: job.kind }, renewal).within(wake))
+    Break(view.verdict(Reason::Busy { job: job.kind }, renewal).within(wake))
 }
 
 /// After a blackout synchronous standbys need not wait for the crash recovery of the former primary. Other standbys wait, because they may
@@ -47,5 +47,5 @@ pub(super) fn stuck(view: View<'_>, cluster: &Cluster, job: JobKind, mine: bool)
         Some(version) if mine => leader::leaving(&view, version),
         _ => Vec::new(),
     };
-    view.say(Reason::JobStuck { job }, actions)
+    view.verdict(Reason::JobStuck { job }, actions)
 }

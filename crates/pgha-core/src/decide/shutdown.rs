@@ -29,15 +29,15 @@ pub(super) fn shutdown(view: View<'_>) -> ControlFlow<Verdict, View<'_>> {
                 actions = leader::leaving(&view, version);
             }
             actions.push(Action::Exit);
-            view.say(Reason::ShutDown, actions)
+            view.verdict(Reason::ShutDown, actions)
         }
-        (_, Some(job)) if job.kind == JobKind::Stop => view.say(Reason::ShuttingDown, renewal),
-        (_, Some(_)) => view.say(Reason::ShuttingDown, vec![Action::CancelJob]),
+        (_, Some(job)) if job.kind == JobKind::Stop => view.verdict(Reason::ShuttingDown, renewal),
+        (_, Some(_)) => view.verdict(Reason::ShuttingDown, vec![Action::CancelJob]),
         // No other can be begun beside it, a clean stop either.
-        (_, None) if view.obs.job.is_some() => view.say(Reason::ShuttingDown, vec![Action::Fence]),
+        (_, None) if view.obs.job.is_some() => view.verdict(Reason::ShuttingDown, vec![Action::Fence]),
         (_, None) => {
             let actions = renewal.into_iter().chain([Action::Stop { checkpoint: true }]).collect();
-            view.say(Reason::ShuttingDown, actions)
+            view.verdict(Reason::ShuttingDown, actions)
         }
     })
 }

@@ -16,7 +16,7 @@ use crate::types::time::{Instant, Millis};
 use crate::wire::ClusterSettings;
 
 /// A checkpoint that has not shown an effect for so long has failed, or is ordered again without harm.
-const CHECKPOINT_PATIENCE: Millis = Millis::from_secs(60);
+const CHECKPOINT_TIMEOUT: Millis = Millis::from_secs(60);
 
 /// While a setting settles or a standby catches up, look again after this.
 pub(super) const SETTLING: Millis = Millis(100);
@@ -55,7 +55,7 @@ impl View<'_> {
         let under_way = self
             .memory
             .checkpoint
-            .is_some_and(|order| order.timeline == timeline && now.since(order.at) < CHECKPOINT_PATIENCE);
+            .is_some_and(|order| order.timeline == timeline && now.since(order.at) < CHECKPOINT_TIMEOUT);
         if under_way {
             return None;
         }
@@ -63,7 +63,7 @@ impl View<'_> {
         Some(Action::Checkpoint)
     }
 
-    pub(super) fn say(self, reason: Reason, actions: Vec<Action>) -> Verdict {
+    pub(super) fn verdict(self, reason: Reason, actions: Vec<Action>) -> Verdict {
         Verdict { reason, actions, wake: self.timing().heartbeat }
     }
 

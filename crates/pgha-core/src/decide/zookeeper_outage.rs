@@ -1,9 +1,9 @@
 //! ZooKeeper does not answer. Nothing is written, and nobody's role changes; what has died is started again as what it was, or to
 //! be read.
 
+use super::early_failover::leader_probe;
 use super::leader;
 use super::memory::{Backoff, Order};
-use super::vacant::late_renewal;
 use super::view::{Verdict, View};
 use crate::decide::action::{Action, StartAs};
 use crate::diagnostics::reason::Reason;
@@ -11,7 +11,7 @@ use crate::lease::Lease;
 use crate::observation::{Control, JobKind, Postgres};
 use crate::types::time::Millis;
 
-/// [`super::fence::lease_over`] ends this when the lease does.
+/// [`super::fencing::lease_over`] ends this when the lease does.
 pub(super) fn decide(view: View<'_>) -> Verdict {
     let lease = view.lease().copied();
     if let (Postgres::Stopped(control), None) = (&view.obs.postgres, view.obs.job) {
@@ -23,14 +23,14 @@ pub(super) fn decide(view: View<'_>) -> Verdict {
     match lease {
         Some(lease) if view.obs.may_accept_writes() => serving(view, lease),
         Some(lease) => waiting(view, lease),
-        None => late_renewal::wait(view),
+        None => leader_probe::without_zookeeper(view),
     }
 }
 
 /// When the lease is over, the watchdog is to be disarmed at once.
 fn waiting(view: View<'_>, lease: Lease) -> Verdict {
     let left = lease.fence_at(view.timing()).since(view.now());
-    view.say(Reason::SilentWaiting, vec![]).within(left)
+    view.verdict(Reason::SilentWaiting, vec![]).within(left)
 }
 
 /// A primary with its lease.
@@ -39,12 +39,12 @@ fn serving(view: View<'_>, lease: Lease) -> Verdict {
         && view.memory.leading.busy_until(view.timing(), *works).is_some_and(|end| view.now() >= end)
     {
         // It serves nobody, and promises would keep it the primary for as long as ZooKeeper is silent.
-        return view.say(Reason::PostgresUnresponsive { why: failure.why.clone() }, vec![Action::Fence]);
+        return view.verdict(Reason::PostgresUnresponsive { why: failure.why.clone() }, vec![Action::Fence]);
     }
     let left = lease.fence_at(view.timing()).since(view.now());
     let arming = leader::arming(&view).into_iter();
     let Some(mut members) = view.memory.leading.electorate.everybody() else {
-        return view.say(Reason::SilentLeading, arming.collect()).within(left);
+        return view.verdict(Reason::SilentLeading, arming.collect()).within(left);
     };
     members.remove(view.me());
     let (now, pause) = (view.now(), view.timing().heartbeat);
@@ -52,11 +52,11 @@ fn serving(view: View<'_>, lease: Lease) -> Verdict {
     let due = now >= lease.counted_from + pause
         && view.memory.leading.asked.is_none_or(|asked| now.since(asked).0 >= pause.0 / 2);
     if !due {
-        return view.say(Reason::Failsafe, arming.collect()).within(Millis(pause.0 / 2)).within(left);
+        return view.verdict(Reason::Failsafe, arming.collect()).within(Millis(pause.0 / 2)).within(left);
     }
     view.memory.leading.asked = Some(now);
     let ask = Action::RenewByPromise { epoch: lease.epoch, members };
-    view.say(Reason::Failsafe, [ask].into_iter().chain(arming).collect()).within(left)
+    view.verdict(Reason::Failsafe, [ask].into_iter().chain(arming).collect()).within(left)
 }
 
 /// Postgres has died under a lease that holds: nobody else may lead before that is over, so that nobody is waited for.
@@ -71,7 +71,7 @@ fn died(view: View<'_>, control: &Control, lease: Lease) -> Verdict {
     }
     let start = Action::Start(StartAs::Primary { epoch: lease.epoch, not_after: lease.fence_at(view.timing()) });
     let actions = leader::arming(&view).into_iter().chain([start]).collect();
-    view.say(Reason::SilentRestarting, actions)
+    view.verdict(Reason::SilentRestarting, actions)
 }
 
 /// Postgres is down, and does no harm as a standby: it can be read, and is ready when ZooKeeper comes back.
@@ -81,13 +81,13 @@ fn at_rest(view: View<'_>, control: &Control) -> Verdict {
     // Of other data a cluster may be made, or it is here by mistake.
     let belongs = view.obs.data_dir_history.cluster == Some(control.system_id);
     if held || !belongs || view.obs.data_dir_history.rewind_unfinished {
-        return view.say(Reason::SilentWaiting, vec![]);
+        return view.verdict(Reason::SilentWaiting, vec![]);
     }
     if let Some(reason) = view.backing_off(JobKind::Start).map(Backoff::reason) {
-        return view.say(reason, vec![]);
+        return view.verdict(reason, vec![]);
     }
     // A primary that lives on promises is still one.
     let primary = view.obs.promise.as_ref().filter(|promise| promise.holds(view.now()));
     let upstream = primary.map(|promise| promise.to.clone()).filter(|_| !view.memory.candidate.has_left());
-    view.say(Reason::SilentStarting, vec![Action::Start(StartAs::Standby(upstream))])
+    view.verdict(Reason::SilentStarting, vec![Action::Start(StartAs::Standby(upstream))])
 }

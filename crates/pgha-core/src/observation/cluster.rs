@@ -1,6 +1,6 @@
 //! The cluster's state in ZooKeeper: leader, members, settings and replication state.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use jiff::Timestamp;
@@ -192,6 +192,9 @@ pub struct Member {
     pub makes_cluster: bool,
     /// It has received so much more WAL than it has replayed that its promotion would be slow.
     pub replay_behind: bool,
+    /// The permanent logical slots that it has. `None` if none are declared, or if its agent is too old to publish them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub logical_slots: Option<BTreeSet<SlotName>>,
 }
 
 impl Default for Member {
@@ -214,6 +217,7 @@ impl Default for Member {
             epoch: None,
             makes_cluster: false,
             replay_behind: false,
+            logical_slots: None,
         }
     }
 }

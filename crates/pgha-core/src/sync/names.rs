@@ -62,7 +62,7 @@ impl StandbyNames {
     /// The standbys that commits wait for, in the words of an operator.
     pub fn describe(&self) -> String {
         match self {
-            Self::Nothing => "nobody".to_owned(),
+            Self::Nothing => "no standby".to_owned(),
             Self::Nobody => "a synchronous standby, of which there is none".to_owned(),
             Self::Of(_, count, streams) => {
                 let members: Vec<&str> = streams.iter().map(|stream| stream.member().as_str()).collect();

@@ -1,10 +1,16 @@
 //! A member that may take over has every commit, whatever comes between two steps.
 
+use std::collections::BTreeMap;
+
 use proptest::prelude::*;
 
 use super::names::{FIRST, NOBODY};
+use super::selection::select;
 use super::*;
-use crate::observation::SynchronousCommit;
+use crate::observation::{Member, Primary, Sender, SynchronousCommit};
+use crate::types::lsn::Lsn;
+use crate::types::name::{NodeName, StreamName};
+use crate::wire::{ClusterSettings, SyncRecord, SynchronousMode};
 
 fn name(text: &str) -> NodeName {
     NodeName::try_from(text).unwrap()
@@ -210,7 +216,8 @@ proptest! {
                     };
                     let stalls = stalls[turn % stalls.len()];
                     let stalled = (0..3).filter(|i| stalls & (1 << i) != 0).map(|i| standbys[i].clone()).collect();
-                    let (step, next) = step(&me, &settings, &record, &primary, &members, &stalled, barrier);
+                    let health = StandbyHealth { stalled, ..StandbyHealth::default() };
+                    let (step, next) = step(&me, &settings, &record, &primary, &members, &health, barrier);
                     barrier = next;
                     match step {
                         Step::Claim(new) | Step::Record(new) => {
@@ -278,7 +285,7 @@ proptest! {
                 flushed: Lsn(10), sync_names: shown.clone(), checkpointer_settled: true, senders,
                 ..Primary::default()
             };
-            let (step, next) = step(&me, &settings, &record, &primary, &members, &BTreeSet::new(), barrier);
+            let (step, next) = step(&me, &settings, &record, &primary, &members, &StandbyHealth::default(), barrier);
             barrier = next;
             settled = step == Step::Settled;
             match step {
@@ -315,7 +322,7 @@ fn a_planned_change_leaves_no_gap() {
             senders: vec![sender("a"), sender("b")],
             ..Primary::default()
         };
-        let (step, next) = step(&me, &settings, &record, &primary, &members, &BTreeSet::new(), barrier);
+        let (step, next) = step(&me, &settings, &record, &primary, &members, &StandbyHealth::default(), barrier);
         barrier = next;
         match step {
             Step::Claim(new) | Step::Record(new) => record = new,
@@ -335,8 +342,8 @@ fn who_never_leads_is_waited_for_only_where_nobody_else_is() {
         let senders = there.iter().map(|it| sender(it, None, 10)).collect();
         let primary = Primary { flushed: Lsn(10), senders, ..Primary::default() };
         let members = [(name("a"), barred.clone()), (name("b"), running("b"))].into();
-        let (record, stalled) = (SyncRecord::default(), BTreeSet::new());
-        wanted(&settings, &record, &primary, &members, &stalled).into_keys().cloned().collect::<Vec<_>>()
+        let (record, health) = (SyncRecord::default(), StandbyHealth::default());
+        select(&settings, &record, &primary, &members, &health).into_keys().cloned().collect::<Vec<_>>()
     };
     assert_eq!(chosen(&["a"]), [name("a")]);
     assert_eq!(chosen(&["a", "b"]), [name("b")]);
@@ -357,8 +364,8 @@ fn who_has_a_relay_is_waited_for_where_that_hands_nothing_on() {
         let relay = Member { nostream, ..running("b") };
         let relayed = Member { replicatefrom: Some(name("b")), ..running("a") };
         let members = [(name("a"), relayed), (name("b"), relay)].into();
-        let (record, stalled) = (SyncRecord::default(), BTreeSet::new());
-        wanted(&settings, &record, &primary, &members, &stalled).into_keys().cloned().collect::<Vec<_>>()
+        let (record, health) = (SyncRecord::default(), StandbyHealth::default());
+        select(&settings, &record, &primary, &members, &health).into_keys().cloned().collect::<Vec<_>>()
     };
     assert_eq!(waited_for(true), [name("a")]);
     assert_eq!(waited_for(false), []);
@@ -381,8 +388,15 @@ fn without_synchronous_mode_nothing_is_recorded_and_nobody_waits() {
         (empty.clone(), "\"a\"", Step::SetNames(StandbyNames::Nothing)),
         (empty, "", Step::Settled),
     ] {
-        let decided =
-            step(&me, &settings, &record, &primary(names), &BTreeMap::new(), &BTreeSet::new(), SyncBarrier::default());
+        let decided = step(
+            &me,
+            &settings,
+            &record,
+            &primary(names),
+            &BTreeMap::new(),
+            &StandbyHealth::default(),
+            SyncBarrier::default(),
+        );
         assert_eq!(decided, (expected, SyncBarrier::default()));
     }
 }
@@ -399,7 +413,8 @@ fn commits_wait_for_standbys_that_stall_only_where_no_other_gets_on() {
             ..ClusterSettings::default()
         };
         let (record, stalled) = (SyncRecord::default(), stalled.iter().map(|it| name(it)).collect());
-        let wanted = wanted(&settings, &record, &primary, &members, &stalled);
+        let health = StandbyHealth { stalled, ..StandbyHealth::default() };
+        let wanted = select(&settings, &record, &primary, &members, &health);
         wanted.into_keys().map(|name| name.as_str().to_owned()).collect::<Vec<_>>().join(" ")
     };
     for synchrony in [SynchronousMode::On, SynchronousMode::Quorum] {
@@ -425,7 +440,7 @@ fn a_choice_between_equals_stands() {
         primary.senders = (names.iter().enumerate())
             .map(|(i, name)| sender(name.as_str(), None, 1000 + u64::from(turn % 2 == i)))
             .collect();
-        let (step, next) = step(&me, &settings, &record, &primary, &members, &BTreeSet::new(), barrier);
+        let (step, next) = step(&me, &settings, &record, &primary, &members, &StandbyHealth::default(), barrier);
         barrier = next;
         if let Step::SetNames(names) = step {
             primary.sync_names = names.render();

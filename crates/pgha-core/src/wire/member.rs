@@ -9,7 +9,7 @@ use super::codec::{self, document};
 use super::state::{MemberRole, MemberState};
 use super::tags::MemberTags;
 use crate::types::lsn::{Lsn, Timeline};
-use crate::types::name::{Epoch, StreamName};
+use crate::types::name::{Epoch, SlotName, StreamName};
 
 /// What a member says of itself. Keys are written in Patroni's order, those without a value are left out.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,6 +88,9 @@ pub struct Member {
     /// pgha's own: it has received so much more WAL than it has replayed that its promotion would be slow.
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "codec::is_false")]
     pub pgha_replay_behind: bool,
+    /// pgha's own: the permanent logical slots that it has, if the cluster declares any.
+    #[serde(default, deserialize_with = "or_default", skip_serializing_if = "Option::is_none")]
+    pub pgha_logical_slots: Option<BTreeSet<SlotName>>,
     /// pgha's own: its Postgres has a certificate of the cluster's authority for the address in `conn_url`.
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "codec::is_false")]
     pub pgha_tls: bool,
@@ -128,6 +131,7 @@ impl Member {
             pgha_epoch: None,
             pgha_makes_cluster: false,
             pgha_replay_behind: false,
+            pgha_logical_slots: None,
             pgha_tls: false,
             other: Map::new(),
         }

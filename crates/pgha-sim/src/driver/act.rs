@@ -8,7 +8,7 @@ use pgha_member::acknowledgement::Acknowledgement;
 use pgha_member::member::Came;
 use pgha_member::transaction::{Proof, Transaction};
 
-use super::state::{InFlight, Order, Work};
+use super::agent::{InFlight, Order, Work};
 use crate::event::{Answer, Event, Who};
 use crate::invariant;
 use crate::model::slots::SlotWork;

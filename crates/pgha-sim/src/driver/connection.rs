@@ -4,7 +4,7 @@
 //! What is left out: a client is more patient with each server that it leaves soon after another. Servers that are slow, all
 //! of them and for long, are not played.
 
-use super::state::{Connection, Phase, Read};
+use super::agent::{Connection, Phase, Read};
 use crate::event::{Answer, Event, Who};
 use crate::mutant::Mutant;
 use crate::time::{Span, Time};

@@ -7,7 +7,7 @@ use pgha_core::types::name::{Epoch, NodeName};
 use pgha_member::deadlines::PEERS;
 use pgha_member::member::Came;
 
-use super::state::Asking;
+use super::agent::Asking;
 use crate::event::{Event, Who};
 use crate::invariant;
 use crate::mutant::Mutant;
@@ -34,7 +34,7 @@ impl World {
             let reachable = self.network.talks(who.host, *peer);
             let host = &self.hosts[*peer];
             let moves = host.on && host.frozen_until <= self.now && host.agent_frozen_until <= self.now;
-            if let Some((position, looked)) = host.agent.as_deref().and_then(super::state::Agent::position)
+            if let Some((position, looked)) = host.agent.as_deref().and_then(super::agent::Agent::position)
                 && reachable
                 && moves
             {

@@ -2,20 +2,21 @@
 
 use std::collections::BTreeSet;
 
+use pgha_core::decide::job_timeout::{PROMOTION_TIMEOUT, StallTimer};
 use pgha_core::diagnostics::failure::{Class, Failure};
 use pgha_core::observation::{ControlState, JobKind, Outcome, RunningJob};
 use pgha_core::types::lsn::Timeline;
 use pgha_core::types::name::{Epoch, SlotName};
-use pgha_core::types::time::Instant;
+use pgha_core::types::time::{Instant, Millis};
 use pgha_member::member::Came;
 
-use super::state::{Job, Late, Work};
+use super::agent::{Job, Late, Work};
 use crate::event::{Event, Who};
 use crate::invariant;
 use crate::model::postgres::{Data, Life};
-use crate::model::slots::{Kind, Slot, Slots};
+use crate::model::slots::{Slot, Slots};
 use crate::mutant::Mutant;
-use crate::scenario::Moment;
+use crate::scenario::{Moment, Replay};
 use crate::time::Span;
 use crate::world::World;
 use crate::world::postgres::MISSING;
@@ -43,7 +44,13 @@ impl World {
         }
         agent.late.take_if(|late| !late.is_under_way());
         let id = agent.next_id();
-        agent.job = Some(Job { id, what, view: RunningJob { kind, since, writes, abandoned: false }, acted: false });
+        agent.job = Some(Job {
+            id,
+            what,
+            view: RunningJob { kind, since, writes, abandoned: false },
+            acted: false,
+            timer: StallTimer::default(),
+        });
         self.later(Span(200), Event::Job { who, id, step: 0 });
         Came::Done
     }
@@ -67,6 +74,9 @@ impl World {
             Work::StartPrimary { epoch, not_after } => self.start_primary(who.host, step, epoch, not_after),
             Work::StartStandby { upstream } => self.start_standby(who.host, step, upstream, waited.0),
             Work::Stop { checkpoint } => self.stop(who.host, step, checkpoint, waited.0),
+            Work::Promote { .. } if step > 1 && self.has_promotion_stalled(who, waited) => {
+                failed(Class::Other, "the promotion has made no progress")
+            }
             Work::Promote { epoch, not_after, timeline } => self.promote(who.host, step, epoch, not_after, timeline),
             Work::Rewind { source } => self.rewind(who.host, step, source),
             Work::Clone { source } => self.copy(who.host, step, source),
@@ -222,6 +232,7 @@ impl World {
             return failed(Class::Other, "the lease is too short by now");
         }
         let (takes, now) = (self.between(20, 400), self.now);
+        let backlog_until = self.slow_promotion.map_or(now, |(_, until)| until);
         let Some(server) = &mut self.hosts[host].pg.server else { return failed(Class::Other, "Postgres is gone") };
         if step == 1 {
             if server.life != Life::Running || server.stuck_until > self.now {
@@ -230,7 +241,7 @@ impl World {
             server.promoting = Some(timeline);
             let number = server.number;
             // All that is there is replayed first.
-            let takes = Span(takes.0 + server.replays_until.since(now).0);
+            let takes = Span(takes.0 + server.replays_until.max(backlog_until).since(now).0);
             invariant::in_time::check(self, host, "promotes");
             invariant::stray::check_promotion(self, host, timeline);
             self.later(takes, Event::Promoted(Who { host, start: number }));
@@ -247,6 +258,22 @@ impl World {
             pg.data_dir_history.promoted(self.wal.timeline(data.at.branch));
         }
         Step::End(Outcome::Done)
+    }
+
+    /// Samples the progress of a promotion that was ordered, as `pgha-agent` does from the I/O of the startup process.
+    fn has_promotion_stalled(&mut self, who: Who, elapsed: Millis) -> bool {
+        let has_advanced = match self.mutant {
+            Some(Mutant::FixedPromotionDeadline) => false,
+            Some(Mutant::NoPromotionDeadline) => true,
+            _ => self.moves(who.host) && !matches!(self.slow_promotion, Some((Replay::Hangs, _))),
+        };
+        let Some(job) = self.agent(who).and_then(|agent| agent.job.as_mut()) else { return false };
+        let has_stalled = job.timer.sample(elapsed, has_advanced) >= PROMOTION_TIMEOUT;
+        if has_stalled {
+            self.reached.mark("promotion timed out");
+        }
+        invariant::promotion::check(self, who.host, elapsed, has_stalled);
+        has_stalled
     }
 
     /// Whether `source` runs where `host` can reach it.
@@ -361,10 +388,9 @@ impl World {
             return failed(Class::Other, "there is no data");
         };
         let replayed = server.replayed(mine, now);
-        let position = |name: &SlotName| theirs.slots.usable(name).map(|slot| slot.position);
-        let usable = |position: &u64| *position <= replayed && *position >= mine.kept;
+        let usable = |slot: &&Slot| slot.position <= replayed && slot.position >= mine.kept;
         let copies: Vec<_> =
-            slots.iter().filter_map(|name| Some((name.clone(), position(name).filter(usable)?))).collect();
+            slots.iter().filter_map(|name| Some((name.clone(), *theirs.slots.usable(name).filter(usable)?))).collect();
         if copies.is_empty() {
             return failed(Class::Other, "there is no slot that could be used here");
         }
@@ -377,16 +403,16 @@ impl World {
     }
 
     /// Slots are written once Postgres has stopped; it is left so.
-    fn write_slots(&mut self, host: usize, step: u8, copies: Vec<(SlotName, u64)>, waited: u64) -> Step {
+    fn write_slots(&mut self, host: usize, step: u8, copies: Vec<(SlotName, Slot)>, waited: u64) -> Step {
         match self.stop(host, step - READ, true, waited) {
             Step::Again(after, step) => Step::Again(after, step + READ),
             Step::End(outcome) => {
                 self.say(|world| format!("{}: has copied {copies:?}", world.names[host]));
                 let ahead = self.is(Mutant::CopySlotsAtReplayed);
                 if let Some(data) = &mut self.hosts[host].pg.data {
-                    for (name, position) in copies {
-                        let position = if ahead { data.at.lsn } else { position };
-                        data.slots.create(name, Slot::new(Kind::Logical, position));
+                    for (name, original) in copies {
+                        let position = if ahead { data.at.lsn } else { original.position };
+                        data.slots.create(name, Slot::logical(position, original.source));
                     }
                 }
                 Step::End(outcome)

@@ -3,7 +3,7 @@
 
 use pgha_member::member::Came;
 
-use super::state::{Late, Order};
+use super::agent::{Late, Order};
 use crate::event::{Event, Who};
 use crate::time::Span;
 use crate::world::World;

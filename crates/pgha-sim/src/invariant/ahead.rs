@@ -5,10 +5,10 @@
 
 use pgha_core::observation::Disk;
 
-use super::Violation;
-use crate::driver::Agent;
+use crate::driver::agent::Agent;
 use crate::model::postgres::Life;
 use crate::time::Span;
+use crate::violation::Violation;
 use crate::world::World;
 
 /// In heartbeats: an answer counts for two, and half a second (`votes::fresh` in pgha-core). What it says is as old as a turn, which

@@ -5,7 +5,7 @@
 use pgha_core::diagnostics::reason::Reason;
 use pgha_core::observation::Dcs;
 
-use super::Violation;
+use crate::violation::Violation;
 use crate::world::World;
 
 /// Clients write less than this in the half second by which a standby may lag and still count as caught up.

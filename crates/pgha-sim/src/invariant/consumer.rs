@@ -3,7 +3,7 @@
 //! Source: docs/reference/cluster-settings.md, "Permanent slots": it may be given again what it confirmed, and misses nothing. If
 //! its slot is invalidated or missing, it gets an error until an operator recreates the slot.
 
-use super::Violation;
+use crate::violation::Violation;
 use crate::world::World;
 
 /// A consumer has just connected to `host`, and reads on from `from`.

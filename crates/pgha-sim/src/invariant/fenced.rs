@@ -3,8 +3,8 @@
 //! Source: docs/internals/safety.md, L5: at the end of the lease, less the time that it takes, the agent fences. A host that stands still
 //! has not fenced, and cannot write; its guard acts when it goes on.
 
-use super::Violation;
 use crate::time::Span;
+use crate::violation::Violation;
 use crate::world::World;
 
 /// The leadership of `former` has just expired. In failsafe mode the promises of all that might lead stand in for it; that

@@ -6,8 +6,8 @@
 use pgha_core::wire::Znode;
 use pgha_member::transaction::Transaction;
 
-use super::Violation;
 use crate::model::zookeeper::SessionId;
+use crate::violation::Violation;
 use crate::world::World;
 use crate::write::{taken, told};
 

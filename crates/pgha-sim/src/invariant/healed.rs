@@ -4,11 +4,12 @@
 
 use pgha_core::wire::SynchronousMode;
 
-use super::{Violation, member_slots, permanent};
+use super::{archiving, member_slots, permanent};
 use crate::event::Event;
 use crate::model::postgres::{Life, Server};
 use crate::scenario::HEALING;
 use crate::time::Span;
+use crate::violation::Violation;
 use crate::world::World;
 
 /// What is written in the time that segments take to the archive and from there.
@@ -39,7 +40,10 @@ impl World {
 
     fn unhealed(&self) -> Option<String> {
         let leader = self.zk.committed.leader.map(|(leader, _)| leader);
-        self.unserved(false).or_else(|| permanent::amiss(self, leader?)).or_else(|| member_slots::amiss(self))
+        self.unserved(false)
+            .or_else(|| permanent::amiss(self, leader?))
+            .or_else(|| member_slots::amiss(self))
+            .or_else(|| archiving::amiss(self))
     }
 
     /// Why the cluster does not serve as it should: somebody does not stream, or commits do not wait for enough.

@@ -3,8 +3,8 @@
 //! Source: docs/reference/cluster-settings.md, `member_slots_ttl`. It is the leader's promise, as long as its Postgres runs: the next one
 //! keeps what it has. Nothing is promised to who streams from another member, nor beyond `max_slot_wal_keep_size`.
 
-use super::Violation;
 use crate::time::Span;
+use crate::violation::Violation;
 use crate::world::World;
 
 /// How long a member may be away, by clocks that are only nearly right.

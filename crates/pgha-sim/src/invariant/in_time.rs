@@ -2,7 +2,7 @@
 //!
 //! Source: docs/internals/safety.md, L6: a candidate promotes only while its own lease holds.
 
-use super::Violation;
+use crate::violation::Violation;
 use crate::world::World;
 
 /// `host` is about to promote, or to start as a primary.

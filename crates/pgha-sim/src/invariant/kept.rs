@@ -3,8 +3,8 @@
 //! Source: README, "What it promises". A member that becomes able to write has everything that was acknowledged; and nobody
 //! acknowledges what a newer primary does not have.
 
-use super::Violation;
 use crate::model::wal::Position;
+use crate::violation::Violation;
 use crate::world::World;
 
 /// `host` has just become able to write. One that its synchronous standbys have left can acknowledge nothing.

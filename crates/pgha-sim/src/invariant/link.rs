@@ -4,9 +4,9 @@
 //! Source: partial partitions ("An Analysis of Network-Partitioning Failures in Cloud Systems", OSDI 2018). Everybody reaches
 //! everybody else through a third host, ZooKeeper's servers too.
 
-use super::Violation;
 use crate::scenario::FIRST_FAULT;
 use crate::time::{Span, Time};
+use crate::violation::Violation;
 use crate::world::{Host, World};
 
 /// For the turns in which one standby gives way to another, and in two of which every walsender has to take a setting, which

@@ -4,8 +4,8 @@
 
 use pgha_core::diagnostics::reason::Reason;
 
-use super::Violation;
 use crate::time::Span;
+use crate::violation::Violation;
 use crate::world::World;
 
 /// No server stays without its shared memory: for seconds if nothing else is wrong, and otherwise not after the faults are over.

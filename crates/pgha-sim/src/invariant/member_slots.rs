@@ -3,8 +3,8 @@
 //! Source: docs/reference/cluster-settings.md, "Permanent slots". While a member tagged `replicatefrom` or `nostream` is present only its upstream has
 //! a slot for it, so nothing is promised of the others.
 
-use super::Violation;
 use crate::scenario::{Edit, Fault};
+use crate::violation::Violation;
 use crate::world::World;
 
 /// The WAL that is written while a position travels from the primary through ZooKeeper to a standby's slot, with a margin.

@@ -3,7 +3,7 @@
 //! Source: docs/reference/rest.md, `GET /primary`: balancers of any kind send writes to whoever answers 200, and none of them knows how to
 //! choose between two. A primary that its synchronous standbys have left may say so until its lease ends (docs/internals/safety.md, S9).
 
-use super::Violation;
+use crate::violation::Violation;
 use crate::world::World;
 
 /// A balancer asks everybody.

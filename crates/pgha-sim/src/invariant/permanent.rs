@@ -10,18 +10,22 @@ use crate::world::World;
 
 /// What is wrong, at the end of a history, under a leader that serves.
 pub fn amiss(world: &World, leader: usize) -> Option<String> {
-    let position = |host: usize, slot: &SlotName| {
-        let slot = world.hosts[host].pg.data.as_ref()?.slots.usable(slot)?;
-        Some(slot.position)
-    };
+    let usable = |host: usize, slot: &SlotName| world.hosts[host].pg.data.as_ref()?.slots.usable(slot);
     let copies = |member: usize| world.scenario.nofailover != Some(member) && world.scenario.nostream != Some(member);
     for consumer in &world.consumers {
         let slot = &consumer.slot;
         let wanted = |member: &usize| *member == leader || !consumer.logical || copies(*member);
         for member in (0..world.scenario.members).filter(wanted) {
-            match position(member, slot) {
+            match usable(member, slot) {
                 None => return Some(format!("{} has no slot {slot}", world.names[member])),
-                Some(old) if old < consumer.settled => {
+                Some(copy) if usable(leader, slot).is_some_and(|original| original.source != copy.source) => {
+                    return Some(format!(
+                        "the slot {slot} of {} has another plugin than the primary's",
+                        world.names[member]
+                    ));
+                }
+                Some(copy) if copy.position < consumer.settled => {
+                    let old = copy.position;
                     return Some(format!("the slot {slot} of {} stands still at {old}", world.names[member]));
                 }
                 Some(_) => {}

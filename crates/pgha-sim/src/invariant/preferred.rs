@@ -2,17 +2,26 @@
 //!
 //! Source: docs/internals/safety.md, A3.
 
-use super::Violation;
 use crate::time::Span;
+use crate::violation::Violation;
 use crate::world::World;
 
-/// `winner` has just taken the leadership.
+/// `winner` has just taken the leader lock.
 pub fn check(world: &mut World, winner: usize) {
-    let (scenario, cluster) = (&world.scenario, &world.zk.committed.cluster);
-    let Some(preferred) = scenario.preferred.filter(|it| scenario.calm && world.led_once && *it != winner) else {
-        return;
-    };
-    let (host, name) = (&world.hosts[preferred], &world.names[preferred]);
+    let Some(preferred) = world.scenario.preferred.filter(|_| world.scenario.calm) else { return };
+    let name = &world.names[preferred];
+    // In a handover, copies of the logical slots count before the priority.
+    let published = |host: usize| world.zk.committed.cluster.members.get(&world.names[host])?.logical_slots.as_ref();
+    if was_equal_candidate(world, preferred, winner) && published(preferred) >= published(winner) {
+        let text =
+            format!("{} takes the leader lock, and {name} has as much WAL and a higher priority", world.names[winner]);
+        world.violate(Violation::new("preferred", text));
+    }
+}
+
+/// Whether `rival` was eligible and had the same WAL as `winner`, which has just taken the leader lock.
+pub(super) fn was_equal_candidate(world: &World, rival: usize, winner: usize) -> bool {
+    let (cluster, host, name) = (&world.zk.committed.cluster, &world.hosts[rival], &world.names[rival]);
     let is_eligible = cluster.members.get(name).is_some_and(|member| member.can_lead && !member.replay_behind)
         && cluster.epoch.leader.as_ref() != Some(name)
         && cluster.failover.member.is_none()
@@ -25,9 +34,5 @@ pub fn check(world: &mut World, winner: usize) {
     let position = |host: usize| world.hosts[host].pg.data.as_ref().map(|data| data.at);
     let is_patient =
         world.hosts[winner].agent.as_deref().is_some_and(|it| it.is_patient(world.clock(winner), world.timing.ttl));
-    if is_eligible && at_rest && is_patient && position(preferred) == position(winner) {
-        let text =
-            format!("{} takes the leadership, and {name} has as much and a higher priority", world.names[winner]);
-        world.violate(Violation::new("preferred", text));
-    }
+    world.led_once && rival != winner && is_eligible && at_rest && is_patient && position(rival) == position(winner)
 }

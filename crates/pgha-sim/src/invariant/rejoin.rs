@@ -2,8 +2,8 @@
 //!
 //! Source: Patroni's incidents with wiped data directories (issues 2302, 2220, 1493), and docs/internals/safety.md, H2.
 
-use super::Violation;
 use crate::model::wal::Position;
+use crate::violation::Violation;
 use crate::world::World;
 
 /// `host` rewinds to, or copies from, `source`.

@@ -5,7 +5,7 @@
 
 use pgha_core::diagnostics::reason::Reason;
 
-use super::Violation;
+use crate::violation::Violation;
 use crate::world::World;
 
 /// The agent on `host` is about to kill its Postgres.

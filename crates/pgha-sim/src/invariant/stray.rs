@@ -4,9 +4,9 @@
 
 use pgha_core::types::lsn::Timeline;
 
-use super::Violation;
 use crate::model::wal::Position;
 use crate::time::Span;
+use crate::violation::Violation;
 use crate::world::World;
 
 /// By then every agent has found a new timeline in the archive, and every decision made without it has expired.

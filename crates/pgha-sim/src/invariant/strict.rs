@@ -7,8 +7,8 @@ use pgha_core::decide::action::{Action, Write};
 use pgha_core::observation::{Postgres, Role};
 use pgha_core::sync::StandbyNames;
 
-use super::Violation;
 use crate::event::Who;
+use crate::violation::Violation;
 use crate::world::World;
 
 /// An agent has decided on this.

@@ -9,8 +9,8 @@
 //! then take the number after that. It is fenced at once, and nobody else has what it began, which is copied over when it
 //! comes back: by its own record it was to begin another.
 
-use super::Violation;
 use crate::model::wal::BranchId;
+use crate::violation::Violation;
 use crate::world::World;
 
 /// `branch` has just been begun by the Postgres of `host`.

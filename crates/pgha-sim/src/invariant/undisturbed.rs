@@ -2,7 +2,7 @@
 //!
 //! Source: users of Patroni on failovers under load (issues 3646, 3407). Delays below the declared margins are no fault.
 
-use super::Violation;
+use crate::violation::Violation;
 use crate::world::World;
 
 /// Something happened that needs a fault, and there was none.

@@ -2,7 +2,7 @@
 //!
 //! Source: docs/internals/safety.md, F1: a word is never given while the member leads or reaches for the leadership.
 
-use super::Violation;
+use crate::violation::Violation;
 use crate::world::World;
 
 /// `host` has just given its word.

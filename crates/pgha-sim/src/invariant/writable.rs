@@ -3,7 +3,7 @@
 //! Source: the definition of a primary. A member that stands still cannot; that it cannot when it goes on either is
 //! [`super::fenced`] and [`super::kept`].
 
-use super::Violation;
+use crate::violation::Violation;
 use crate::world::World;
 
 /// After a member has become able to.

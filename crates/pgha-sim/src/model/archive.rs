@@ -11,6 +11,17 @@ use crate::time::{Span, Time};
 /// Length of a segment.
 const SEGMENT: u64 = 1000;
 
+/// Why the archiver fails on its next file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Obstacle {
+    /// The archive accepts no files for a while.
+    Outage,
+    /// An earlier promotion out of the same segment has archived a different `.partial` file.
+    OtherPartial,
+    /// The archive has the segment with other content.
+    OtherSegment,
+}
+
 /// The archive.
 #[derive(Debug, Default)]
 pub struct Archive {
@@ -20,12 +31,24 @@ pub struct Archive {
     ends: BTreeMap<BranchId, u64>,
     /// Branches of servers outside the cluster, and when each was archived.
     strays: BTreeMap<BranchId, Time>,
+    /// The archiver retries one file and archives nothing after it.
+    pub obstacle: Option<Obstacle>,
 }
 
 impl Archive {
     /// The end of the newest segment that is full.
     pub fn full(lsn: u64) -> u64 {
         lsn / SEGMENT * SEGMENT
+    }
+
+    /// Blocks the archiver, unless it is blocked already.
+    pub fn block(&mut self, obstacle: Obstacle) {
+        self.obstacle.get_or_insert(obstacle);
+    }
+
+    /// Only an outage ends by itself.
+    pub fn end_outage(&mut self) {
+        self.obstacle.take_if(|obstacle| *obstacle == Obstacle::Outage);
     }
 
     /// A history comes. What is there stays.

@@ -34,12 +34,19 @@ pub struct Slot {
     feedback: bool,
     /// The start of the server through which a consumer reads.
     reader: Option<u32>,
+    /// Stands for the database and plugin of a logical slot.
+    pub source: i32,
 }
 
 impl Slot {
     /// One that is made, and saved, at a position.
     pub fn new(kind: Kind, position: u64) -> Self {
-        Self { kind, position, saved: position, lost: false, feedback: false, reader: None }
+        Self { kind, position, saved: position, lost: false, feedback: false, reader: None, source: 0 }
+    }
+
+    /// A logical one with this database and plugin.
+    pub fn logical(position: u64, source: i32) -> Self {
+        Self { source, ..Self::new(Kind::Logical, position) }
     }
 
     /// Whether WAL that it needs has been removed.
@@ -171,7 +178,7 @@ impl Slots {
                 active: slot.is_active(server),
                 invalidated: slot.is_invalidated(is_primary),
                 position,
-                source: None,
+                source: logical.then_some(slot.source),
             };
             let of_its_kind = if logical { &mut shown.logical } else { &mut shown.physical };
             of_its_kind.insert(name.clone(), seen);

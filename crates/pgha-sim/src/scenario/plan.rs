@@ -5,6 +5,7 @@ use std::fmt;
 use pgha_core::observation::Disk;
 
 use crate::mistake::Mistake;
+use crate::model::archive::Obstacle;
 use crate::model::postgres::Breakage;
 use crate::time::{Span, Time};
 
@@ -137,6 +138,16 @@ pub enum Fault {
     Missing(usize),
     /// A restored backup is promoted and abandoned, and leaves its timeline in the archive.
     StrayTimeline,
+    /// WAL reaches this standby steadily, but seconds late.
+    ThrottleWal(usize),
+    /// A promotion first has to replay WAL until this ends.
+    SlowPromotion(Replay),
+    /// The primary cannot archive its next file.
+    BlockArchiver(Obstacle),
+    /// An operator recreates the logical slots on the primary with another plugin.
+    ChangeSlotPlugin,
+    /// An operator drops a standby's copies of the logical slots: those of a synchronous one, if there is one.
+    DropSlotCopies(usize),
     /// Crash recovery takes as long as this lasts.
     SlowRecovery(usize),
     /// A host's processes do not reach ZooKeeper, but everything else.
@@ -155,6 +166,15 @@ pub enum Fault {
     Edit(Edit),
     /// Somebody makes a mistake, and puts it right at the end.
     Mistake(Mistake),
+}
+
+/// How the replay before a slow promotion goes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Replay {
+    /// It makes progress all the time.
+    Advances,
+    /// It makes none.
+    Hangs,
 }
 
 /// What an operator changes in the settings.

@@ -1,8 +1,10 @@
 //! WAL that is kept, archived, recycled, and fetched back.
 
+use pgha_core::decide::archive_conflict::{ArchivedFile, Resolution, resolve};
+
 use crate::invariant;
-use crate::model::archive::Archive;
-use crate::model::postgres::Life;
+use crate::model::archive::{Archive, Obstacle};
+use crate::model::postgres::{Life, Server};
 use crate::model::wal::Position;
 use crate::mutant::Mutant;
 use crate::scenario::Fault;
@@ -19,6 +21,7 @@ impl World {
         if !self.moves(host) {
             return;
         }
+        self.examine_archiver(host);
         let pg = &mut self.hosts[host].pg;
         let (Some(server), Some(data)) = (&mut pg.server, &mut pg.data) else { return };
         if server.life != Life::Running {
@@ -27,7 +30,7 @@ impl World {
         if server.primary {
             // What was full at the last look has got there since.
             let full = std::mem::replace(&mut server.full, Archive::full(data.at.lsn));
-            if full > 0 {
+            if full > 0 && self.archive.obstacle.is_none() {
                 self.archive.add(&self.wal, data.at.branch, full);
             }
         }
@@ -35,6 +38,27 @@ impl World {
             server.checkpoint_due = now + CHECKPOINT;
             let archived = if server.primary { self.archive.end(&self.wal, data.at.branch) } else { u64::MAX };
             data.checkpointed(archived);
+        }
+    }
+
+    /// The agent of a primary compares the file that the archiver fails on with the archive's version.
+    fn examine_archiver(&mut self, host: usize) {
+        let Some(obstacle) = self.archive.obstacle else { return };
+        let is_primary = self.hosts[host].pg.server.as_ref().is_some_and(Server::writable);
+        if !is_primary || !self.has_live_agent(host) || self.is(Mutant::IgnoreArchiveConflicts) {
+            return;
+        }
+        let is_partial = obstacle == Obstacle::OtherPartial || self.is(Mutant::DiscardConflictingWal);
+        let name = if is_partial { "000000010000000000000005.partial" } else { "000000010000000000000005" };
+        let is_missing = obstacle == Obstacle::Outage && !self.is(Mutant::SkipUnarchivedWal);
+        let archived = if is_missing { ArchivedFile::Missing } else { ArchivedFile::Different };
+        let resolution = resolve(name, archived, self.hosts[host].saved_conflicts);
+        if matches!(resolution, Resolution::Skip | Resolution::Save) {
+            let is_saved = resolution == Resolution::Save;
+            self.hosts[host].saved_conflicts += usize::from(is_saved);
+            self.archive.obstacle = None;
+            self.reached.mark("archive conflict resolved");
+            invariant::archiving::check_skipped(self, host, obstacle, is_saved);
         }
     }
 

@@ -371,6 +371,7 @@ impl World {
             if let Some(epoch) = taken {
                 invariant::ahead::check(self, who.host);
                 invariant::preferred::check(self, who.host);
+                invariant::slot_handover::check_winner(self, who.host);
                 self.forgive(who.host, epoch);
             }
             let before = self.zk.committed.leader;

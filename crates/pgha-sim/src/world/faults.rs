@@ -43,6 +43,8 @@ impl Fault {
             Self::LoseZooKeeper(host) => Self::LoseZooKeeper(aim(host)),
             Self::PauseReplay(host) => Self::PauseReplay(aim(host)),
             Self::DelayReplay(host) => Self::DelayReplay(aim(host)),
+            Self::ThrottleWal(host) => Self::ThrottleWal(aim(host)),
+            Self::DropSlotCopies(host) => Self::DropSlotCopies(aim(host)),
             Self::LoseSharedMemory(host) => Self::LoseSharedMemory(aim(host)),
             Self::MissingLibrary(host) => Self::MissingLibrary(host.map(aim)),
             Self::DiskFails(host, disk) => Self::DiskFails(aim(host), disk),
@@ -56,6 +58,9 @@ impl Fault {
             | Self::Break(..)
             | Self::Missing(_)
             | Self::StrayTimeline
+            | Self::SlowPromotion(_)
+            | Self::BlockArchiver(_)
+            | Self::ChangeSlotPlugin
             | Self::StopEnsemble
             | Self::Blackout(_)
             | Self::Failover(_)
@@ -95,7 +100,7 @@ impl World {
         let mut planned = self.scenario.faults[index];
         let leader = self.zk.committed.leader.map_or(0, |(leader, _)| self.member(leader));
         planned.fault = planned.fault.aimed_at(leader);
-        if let Fault::PauseReplay(host) | Fault::DelayReplay(host) = &mut planned.fault {
+        if let Fault::PauseReplay(host) | Fault::DelayReplay(host) | Fault::DropSlotCopies(host) = &mut planned.fault {
             let waited_for = self.zk.committed.cluster.sync.standbys.first();
             *host = waited_for.and_then(|name| self.names.iter().position(|it| it == name)).unwrap_or(*host);
         }
@@ -223,6 +228,11 @@ impl World {
                 }
             }
             Fault::StrayTimeline => self.rehearse_restore(leader),
+            Fault::ThrottleWal(host) => self.hosts[host].throttled_until = until,
+            Fault::SlowPromotion(replay) => self.slow_promotion = Some((replay, until)),
+            Fault::BlockArchiver(obstacle) => self.archive.block(obstacle),
+            Fault::ChangeSlotPlugin => self.change_slot_plugin(),
+            Fault::DropSlotCopies(host) => self.drop_slot_copies(host),
             Fault::SlowRecovery(host) => {
                 self.hosts[host].recovers_until = until;
                 self.kill_postgres(host, "a fault");
@@ -329,6 +339,8 @@ impl World {
             Fault::Mistake(mistake) if !self.put_right(mistake) => {
                 self.later(Span::millis(500), Event::FaultEnd(index));
             }
+            Fault::SlowPromotion(_) => self.slow_promotion = None,
+            Fault::BlockArchiver(_) => self.archive.end_outage(),
             Fault::PauseReplay(host) => self.resume_replay(host),
             Fault::DelayReplay(host) => {
                 self.hosts[host].replay_delayed_at = None;

@@ -3,7 +3,7 @@
 use pgha_core::observation::ControlState;
 use pgha_core::types::lsn::Timeline;
 
-use crate::driver::Agent;
+use crate::driver::agent::Agent;
 use crate::event::{Event, Who};
 use crate::invariant::{self};
 use crate::model::postgres::{Breakage, Life, Server, SyncNames};

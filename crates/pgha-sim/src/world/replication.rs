@@ -4,18 +4,20 @@ use pgha_core::diagnostics::failure::{Class, Failure};
 use pgha_core::types::name::StreamName;
 
 use crate::event::{Event, Who};
-use crate::invariant::Violation;
 use crate::model::postgres::{Life, Sender, SyncNames};
 use crate::model::slots::Kind;
 use crate::model::wal::Position;
 use crate::mutant::Mutant;
 use crate::time::Span;
+use crate::violation::Violation;
 use crate::world::World;
 
 /// `wal_sender_timeout` and `wal_receiver_timeout`.
 pub(super) const SILENCE: Span = Span::secs(5);
 /// How often a stream is looked at.
 const LOOK: Span = Span::millis(600);
+/// How late WAL reaches a throttled standby.
+const THROTTLE: Span = Span::secs(3);
 
 impl World {
     /// Both ends of the stream to `member` look at it: connect, ship what is left, or give it up.
@@ -167,7 +169,9 @@ impl World {
         let has = self.hosts[to].pg.data.as_ref().map_or(lsn, |data| data.at.lsn);
         let stall = if self.rng.u8(0..64) == 0 { self.rng.u64(20_000..400_000) } else { 0 };
         let write = Span(self.rng.u64(200..3000) + lsn.saturating_sub(has) * 20 + stall);
-        self.later(Span(delay.0 + write.0), Event::Ship { from: from_who, to: to_who, lsn });
+        let is_throttled = primary.primary && self.hosts[to].throttled_until > self.now;
+        let throttle = if is_throttled { THROTTLE } else { Span(0) };
+        self.later(Span(delay.0 + write.0 + throttle.0), Event::Ship { from: from_who, to: to_who, lsn });
     }
 
     pub(crate) fn shipped(&mut self, from: Who, to: Who, lsn: u64) {

@@ -160,6 +160,28 @@ impl World {
         self.say(|world| format!("{}: an operator recreates {name} at {at:?}", world.names[host]));
     }
 
+    /// An operator recreates each logical slot on the primary with another plugin, and resynchronizes its consumer.
+    pub(crate) fn change_slot_plugin(&mut self) {
+        let Some(host) = self.offered_primary() else { return };
+        let pg = &mut self.hosts[host].pg;
+        let Some(data) = pg.data.as_mut().filter(|_| pg.server.as_ref().is_some_and(Server::writable)) else { return };
+        for consumer in self.consumers.iter_mut().filter(|consumer| consumer.logical) {
+            let Some(source) = data.slots.usable(&consumer.slot).map(|slot| slot.source) else { continue };
+            data.slots.recreate(consumer.slot.clone(), Slot::logical(data.at.lsn, source + 1));
+            consumer.made.push(data.at);
+            consumer.reads = None;
+        }
+    }
+
+    /// An operator drops a standby's copies of the logical slots.
+    pub(crate) fn drop_slot_copies(&mut self, host: usize) {
+        if self.hosts[host].pg.server.as_ref().is_some_and(|server| !server.primary) {
+            let slots = self.consumers.iter().filter(|it| it.logical).map(|it| it.slot.clone()).collect();
+            self.drop_slots(host, &slots);
+            self.nudge(host);
+        }
+    }
+
     /// Whether a consumer can go on reading from a server.
     fn is_read(&self, who: Who) -> bool {
         let at = &self.hosts[who.host];

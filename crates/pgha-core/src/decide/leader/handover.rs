@@ -2,10 +2,10 @@
 
 use std::ops::ControlFlow::{self, Break, Continue};
 
-use super::super::logins;
-use super::super::view::{Verdict, View};
-use super::replay_lag::{self, Readiness};
+use super::switchover_readiness::{self, Readiness};
 use crate::decide::action::{Action, Write};
+use crate::decide::logins;
+use crate::decide::view::{Verdict, View};
 use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, JobKind, Member, Primary, RunningJob};
 use crate::types::name::NodeName;
@@ -98,7 +98,7 @@ fn failing_disk<'a>(view: View<'a>, cluster: &Cluster) -> ControlFlow<Verdict, V
     } else {
         Action::Stop { checkpoint: false }
     };
-    Break(view.say(Reason::DiskFailing { disk }, vec![stop]))
+    Break(view.verdict(Reason::DiskFailing { disk }, vec![stop]))
 }
 
 /// The version of `failover`, if what it asks for is due and concerns me.
@@ -118,23 +118,23 @@ pub(super) fn requested<'a>(
     let Some((request, failover)) = cluster.request(view.obs.wall_clock) else { return Continue(view) };
     let clear = |refused| Action::Write(Write::ClearFailover { version, failover, refused });
     if due_request(&view, cluster).is_none() {
-        return Break(view.say(Reason::SwitchoverDone, vec![clear(None)]));
+        return Break(view.verdict(Reason::SwitchoverDone, vec![clear(None)]));
     }
     let refused = |view: View<'_>, why: String| {
         let answer = clear(Some(why.clone()));
-        view.say(Reason::SwitchoverRefused { why }, vec![answer])
+        view.verdict(Reason::SwitchoverRefused { why }, vec![answer])
     };
     if view.memory.candidate.taken_with == Some(failover) {
         let why = match &request.member {
             Some(candidate) => format!("{candidate} did not take over in time"),
-            None => "nobody took over in time".to_owned(),
+            None => "no standby took over in time".to_owned(),
         };
         return Break(refused(view, why));
     }
     let candidates = match &request.member {
         Some(candidate) => fit(&view, cluster, primary, candidate).map(|()| vec![candidate]),
         // The others do nothing of themselves.
-        None if cluster.settings().pause => Err("the cluster is paused, and it needs a candidate then".to_owned()),
+        None if cluster.settings().pause => Err("the cluster is paused, so a candidate must be named".to_owned()),
         None => Ok(fit_members(&view, cluster, primary)),
     };
     let candidates = candidates.and_then(|candidates| match view.backing_off(JobKind::Stop) {
@@ -145,13 +145,15 @@ pub(super) fn requested<'a>(
         (Err(why), _) => Readiness::Refused(why),
         // A failover is the operator's way to override the check.
         (Ok(_), Some(candidate)) if request.leader.is_none() => Readiness::Ready(candidate.clone()),
-        (Ok(candidates), _) => replay_lag::check(&mut view, cluster, primary, &candidates, Some((request, failover))),
+        (Ok(candidates), _) => {
+            switchover_readiness::check(&mut view, cluster, primary, &candidates, Some((request, failover)))
+        }
     };
     match readiness {
         Readiness::Waiting => Continue(view),
         Readiness::Refused(why) => Break(refused(view, why)),
         Readiness::Ready(to) => {
-            Break(view.say(Reason::HandingOver { to: to.to_string() }, vec![Action::Stop { checkpoint: true }]))
+            Break(view.verdict(Reason::HandingOver { to: to.to_string() }, vec![Action::Stop { checkpoint: true }]))
         }
     }
 }
@@ -170,11 +172,11 @@ fn fit(view: &View<'_>, cluster: &Cluster, primary: &Primary, name: &NodeName) -
     if member.nofailover {
         Err(format!("{name} is tagged nofailover"))
     } else if !member.can_lead {
-        Err(format!("{name} cannot lead; `pghactl why {name}` says why"))
+        Err(format!("{name} cannot be promoted; `pghactl why {name}` shows why"))
     } else if synchronous && !cluster.sync.standbys.contains(name) {
         Err(format!("{name} is not a synchronous standby"))
     } else if synchronous && !has_votes(view, cluster) {
-        Err(format!("{} other standbys must run to vote for {name}", cluster.sync.quorum))
+        Err(format!("{} other standbys must be running to vote for {name}", cluster.sync.quorum))
     } else if member.sender_in(primary).is_none() {
         Err(format!("{name} is not streaming"))
     } else {

@@ -2,18 +2,18 @@
 
 use std::collections::btree_set::Difference;
 
-use super::super::slots;
-use super::super::view::{SETTLING, Verdict, View};
 use crate::decide::action::{Action, Write};
+use crate::decide::slots;
+use crate::decide::view::{SETTLING, Verdict, View};
 use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, Member, Primary, Running};
-use crate::sync::{self, Step};
+use crate::sync::{self, StandbyHealth, Step};
 use crate::types::name::NodeName;
 use crate::types::time::Millis;
 use crate::wire::{ClusterSettings, SyncRecord};
 
 /// While commits wait for nobody and somebody could come, look again after this: until then one loss is a loss.
-const LONELY: Millis = Millis(200);
+const UNPROTECTED_POLL: Millis = Millis(200);
 
 /// See the module.
 pub(super) fn housekeeping(
@@ -28,12 +28,13 @@ pub(super) fn housekeeping(
     if view.memory.leading.sync_ordered.is_some() && view.memory.leading.sync_ordered == cluster.sync.version {
         // Once this is written the earlier write fails; until then it may turn the record into what it is no longer to be.
         let record = SyncRecord::clone(&cluster.sync);
-        return view.say(Reason::ConfirmingSync, vec![write(record)]).within(SETTLING);
+        return view.verdict(Reason::ConfirmingSync, vec![write(record)]).within(SETTLING);
     }
     let mut stalled = view.stalled();
     stalled.extend(view.memory.leading.catch_up.iter().flat_map(|wait| wait.replace.iter().cloned()));
+    let health = StandbyHealth { stalled, lagging: view.memory.leading.lagging.names() };
     let barrier = std::mem::take(&mut view.memory.leading.sync_barrier);
-    let (step, barrier) = sync::step(view.me(), settings, &cluster.sync, primary, &cluster.members, &stalled, barrier);
+    let (step, barrier) = sync::step(view.me(), settings, &cluster.sync, primary, &cluster.members, &health, barrier);
     view.memory.leading.sync_barrier = barrier;
     let (reason, step_action, settling) = match step {
         Step::Settled => (settled(settings, &cluster.sync, primary), None, false),
@@ -62,10 +63,10 @@ pub(super) fn housekeeping(
     let stalls = waited_for.map(|(_, still)| (still.since + view.stall()).since(view.now())).filter(|left| left.0 > 0);
     let stalls = stalls.min().unwrap_or(Millis(u64::MAX));
     let attention = if cluster.sync.standbys.is_empty() { view.timing().heartbeat } else { view.attention() };
-    let decision = view.say(reason, actions).within(stalls).within(attention);
+    let decision = view.verdict(reason, actions).within(stalls).within(attention);
     match (settling, lonely) {
         (true, _) => decision.within(SETTLING),
-        (false, true) => decision.within(LONELY),
+        (false, true) => decision.within(UNPROTECTED_POLL),
         (false, false) => decision,
     }
 }

@@ -1,7 +1,7 @@
 //! What keeps a leadership alive, and what gives it back.
 
-use super::super::view::{Verdict, View};
 use crate::decide::action::{Action, Write};
+use crate::decide::view::{Verdict, View};
 use crate::diagnostics::reason::Reason;
 use crate::observation::{Dcs, Postgres, Role, Watchdog};
 use crate::types::name::{NodeName, SlotName};
@@ -34,7 +34,7 @@ pub(in crate::decide) fn renewal(view: &View<'_>) -> Vec<Action> {
 }
 
 /// When to look again for the sake of the lease: where a renewal is due it has just been ordered, or there is nothing to renew.
-pub(in crate::decide) fn next_look(view: &View<'_>) -> Millis {
+pub(in crate::decide) fn next_wakeup(view: &View<'_>) -> Millis {
     match until_renewal(view) {
         Millis(0) => view.timing().heartbeat,
         left => left,
@@ -58,7 +58,7 @@ pub(in crate::decide) fn leaving(view: &View<'_>, version: i32) -> Vec<Action> {
 /// The same as a verdict.
 pub(super) fn leave(view: View<'_>, version: i32, reason: Reason) -> Verdict {
     let actions = leaving(&view, version);
-    view.say(reason, actions)
+    view.verdict(reason, actions)
 }
 
 /// The watchdog has nothing to guard then, whatever becomes of the write. The lease goes before that: an agent that starts

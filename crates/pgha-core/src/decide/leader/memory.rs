@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::super::recent_maximum::Longest;
-use super::super::settings::Settings;
-use super::super::stall::Stall;
 use super::catch_up::CatchUp;
+use super::failsafe_members::{self, Electorate};
+use crate::decide::recent_maximum::RecentMaximum;
+use crate::decide::settings::Settings;
+use crate::decide::stall::Stall;
 use crate::lease::timing::Timing;
 use crate::observation::{Cluster, Dcs, Observation, Postgres, Primary, Sender};
-use crate::sync::SyncBarrier;
+use crate::sync::{LaggingStandbys, SyncBarrier};
 use crate::types::lsn::Lsn;
 use crate::types::name::{NodeName, StreamName};
 use crate::types::time::Instant;
@@ -47,9 +48,11 @@ pub struct Leading {
     /// When Postgres first answered nothing. It was asked a heartbeat before.
     pub mute_since: Option<Instant>,
     /// How long it has done so and then answered.
-    pub mute: Longest,
+    pub mute: RecentMaximum,
     /// A planned handover waits for a standby to replay its WAL.
     pub catch_up: Option<CatchUp>,
+    /// Standbys whose priority does not count.
+    pub lagging: LaggingStandbys,
 }
 
 impl Leading {
@@ -63,7 +66,7 @@ impl Leading {
         let last = self.written.map(|(flushed, _)| flushed);
         self.written = primary.map(|primary| (primary.flushed, last.is_some_and(|last| last != primary.flushed)));
         match (primary, &obs.dcs) {
-            (None, _) => self.unconfirmed.clear(),
+            (None, _) => (self.unconfirmed, self.lagging) = (BTreeMap::new(), LaggingStandbys::default()),
             (Some(primary), Dcs::Seen(cluster)) => self.learn_senders(primary, cluster, obs.now),
             // A cut link between two hosts can cost the primary its standby and its ZooKeeper server at once. Its standbys' names say
             // whose they are, until ZooKeeper does again.
@@ -76,7 +79,7 @@ impl Leading {
             let away = cluster.failsafe.members.keys().filter(|name| !cluster.members.contains_key(*name));
             self.failsafe_away =
                 away.map(|name| (name.clone(), self.failsafe_away.get(name).copied().unwrap_or(obs.now))).collect();
-            self.electorate = electorate(std::mem::take(&mut self.electorate), &settings.me, cluster);
+            self.electorate = failsafe_members::update(std::mem::take(&mut self.electorate), &settings.me, cluster);
         }
     }
 
@@ -102,6 +105,7 @@ impl Leading {
     /// Who streams from a primary, and how well.
     fn learn_senders(&mut self, primary: &Primary, cluster: &Cluster, now: Instant) {
         self.unconfirmed = unconfirmed(&self.unconfirmed, primary, |sender| cluster.standby_at(sender).cloned(), now);
+        self.lagging.update(cluster, primary, now);
         let strangers = primary.senders.iter().filter(|sender| cluster.standby_at(sender).is_none());
         let since = |name: &String| self.strangers.get(name).copied().unwrap_or(now);
         self.strangers = strangers.map(|it| (it.name.clone(), since(&it.name))).collect();
@@ -139,65 +143,4 @@ fn unconfirmed(
             (name, Stall { position, since })
         })
         .collect()
-}
-
-fn electorate(known: Electorate, me: &NodeName, cluster: &Cluster) -> Electorate {
-    match &cluster.leader {
-        Some(leader) if leader.is_my_session => {
-            // Once one of the orders has come about, the others are for a version that is gone.
-            let ordered = known.ordered.filter(|(version, _)| *version == cluster.failsafe.version);
-            let mut recorded = known.recorded;
-            if !recorded.iter().eq(cluster.failsafe.members.keys()) {
-                recorded = cluster.failsafe.members.keys().cloned().collect();
-            }
-            Electorate {
-                on: cluster.settings().failsafe_mode,
-                recorded,
-                lifted: known.lifted && ordered.is_some(),
-                ordered,
-            }
-        }
-        // Nobody has led since, so nobody has written it since.
-        None if cluster.epoch.leader.as_ref() == Some(me) => known,
-        _ => Electorate::default(),
-    }
-}
-
-/// The members that might take over from a leader that ZooKeeper does not answer any more.
-///
-/// Only leaders write the record, one write at a time, and ZooKeeper shows a session what it has written itself: what a
-/// leader has seen and what it has ordered since is all that can be there.
-///
-/// What another version has added to it is not passed over: it may name a member more.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct Electorate {
-    /// Failsafe mode is on.
-    pub on: bool,
-    /// The record as last seen.
-    pub recorded: BTreeSet<NodeName>,
-    /// What was ordered since, while the record was of this version: any of it may be the one that counts.
-    pub ordered: Option<(Option<i32>, BTreeSet<NodeName>)>,
-    /// One of the orders was for nobody: then anybody may lead.
-    pub lifted: bool,
-}
-
-impl Electorate {
-    /// Whether nothing is known: not before ZooKeeper has shown a leader its own leadership.
-    pub fn is_empty(&self) -> bool {
-        *self == Self::default()
-    }
-
-    /// Everybody who might lead; `None` where that may be anybody.
-    pub(in crate::decide) fn everybody(&self) -> Option<BTreeSet<NodeName>> {
-        let ordered = self.ordered.iter().flat_map(|(_, members)| members);
-        let known = self.on && !self.recorded.is_empty() && !self.lifted;
-        known.then(|| self.recorded.iter().chain(ordered).cloned().collect())
-    }
-
-    /// An order goes out while the record has this version.
-    pub(in crate::decide) fn order(&mut self, version: Option<i32>, members: &BTreeSet<NodeName>) {
-        self.lifted |= members.is_empty();
-        self.ordered.get_or_insert((version, BTreeSet::new())).1.extend(members.iter().cloned());
-    }
 }

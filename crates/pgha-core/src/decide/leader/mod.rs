@@ -1,162 +1,17 @@
-//! The leader znode carries my name.
-//!
-//! | file | when |
-//! |---|---|
-//! | `start` | Postgres is not the primary yet |
-//! | `serving` | it is: what comes before everything else |
-//! | `housekeeping` | and all is well: synchronous standbys, slots |
-//! | `handover` | another member could do better |
-//! | `replay_lag`, `catch_up` | a planned handover waits for its candidate |
-//! | `lease` | always |
+//! Rules for the member that holds the leader lock. `rules` chooses among the others by the state of PostgreSQL.
 
 mod catch_up;
+pub(super) mod failsafe_members;
 mod handover;
 mod housekeeping;
 mod lease;
 pub(super) mod memory;
-mod replay_lag;
+mod rules;
 mod serving;
 mod start;
+mod switchover_readiness;
 
 pub(super) use handover::overdue;
-use handover::{due_request, failing_host, recovery_is_overdue, start_is_overdue};
-use lease::leave;
-pub(super) use lease::{arming, leaving, next_look, renewal};
+pub(super) use lease::{arming, leaving, next_wakeup, renewal};
+pub(super) use rules::{decide, stale_lock};
 pub(super) use serving::before_shutdown;
-
-use std::ops::ControlFlow::{Break, Continue};
-
-use super::view::{Verdict, View};
-use crate::decide::action::{Action, Write};
-use crate::diagnostics::reason::Reason;
-use crate::observation::{Cluster, JobKind, Postgres, Refusal, Request, Role};
-use crate::wire::Initialize;
-
-pub(super) fn decide(view: View<'_>, cluster: &Cluster, is_my_session: bool) -> Verdict {
-    // The record is written in the same transaction as the znode; without it the znode is not ours to judge.
-    // Where the record has become garbage, the session that owns the znode is proof enough.
-    let recorded = match &cluster.epoch.leader {
-        Some(leader) => leader == view.me(),
-        None => is_my_session,
-    };
-    let (Some(version), true) = (cluster.epoch.version, recorded) else {
-        if cluster.epoch.version.is_none() && is_my_session {
-            // Somebody deleted the record; without it nothing can be renewed, nor released. The transaction fails if it
-            // is back.
-            let newest = view
-                .obs
-                .data_dir_history
-                .last_leader_epoch
-                .max(view.obs.lease.map(|lease| lease.epoch))
-                .unwrap_or_default();
-            let above = view.memory.epoch_version;
-            let reown = Action::Write(Write::ReownLeadership { version: None, epoch: newest.next(), above });
-            return view.say(Reason::RestoringEpoch, vec![reown]);
-        }
-        return view.say(Reason::WaitingForCluster, vec![]);
-    };
-    if !is_my_session {
-        return former_session(view, cluster, version);
-    }
-    let wake = next_look(&view);
-    let mut actions = renewal(&view);
-    if matches!(&view.obs.postgres, Postgres::Running(running) if matches!(running.role, Role::Primary(_))) {
-        actions.extend(arming(&view));
-    }
-    let mut decision = holding(view, cluster, version);
-    actions.append(&mut decision.actions);
-    Verdict { actions, ..decision }.within(wake)
-}
-
-/// The agent was restarted; its old session still owns the znode.
-fn former_session(view: View<'_>, cluster: &Cluster, version: i32) -> Verdict {
-    // The lease may be one epoch behind: its file is written after the transaction that raised the epoch.
-    if view.lease().is_some() && view.obs.may_accept_writes() {
-        let epoch = cluster.epoch.epoch.next();
-        return view.say(
-            Reason::Reowning,
-            vec![Action::Write(Write::ReownLeadership { version: Some(version), epoch, above: None })],
-        );
-    }
-    match stale_lock(&view, cluster) {
-        Some(version) => leave(view, version, Reason::DroppingStaleLock),
-        None => view.say(Reason::FormerSession, vec![]),
-    }
-}
-
-/// The version of a leadership under which this data has served, and which a former session holds. A leadership that never served may be
-/// that of another host with our name: it expires by itself.
-pub(super) fn stale_lock(view: &View<'_>, cluster: &Cluster) -> Option<i32> {
-    let is_left = cluster.leader.as_ref().is_some_and(|leader| leader.name == *view.me() && !leader.is_my_session);
-    let is_recorded = cluster.epoch.leader.as_ref() == Some(view.me());
-    let has_served = view.obs.data_dir_history.last_leader_epoch == Some(cluster.epoch.epoch);
-    cluster.epoch.version.filter(|_| is_left && is_recorded && has_served)
-}
-
-fn holding(view: View<'_>, cluster: &Cluster, version: i32) -> Verdict {
-    if view.memory.leading.release_ordered == Some(version) {
-        // An order to release that was not answered may arrive at any time: nothing is to begin under this leadership.
-        return leave(view, version, Reason::ReleasingAgain);
-    }
-    let Some(lease) = view.lease().copied() else {
-        // The renewal that goes before will tell.
-        return view.say(Reason::AwaitingRenewal, vec![]);
-    };
-    let give_up = |view: View<'_>, why: &str| {
-        let reason = Reason::CannotLead { why: why.to_owned() };
-        leave(view, version, reason)
-    };
-    let obs = view.obs;
-    match &obs.postgres {
-        Postgres::Running(running) => match &running.role {
-            Role::Primary(primary) => serving::serving(view, cluster, version, running, primary),
-            Role::Standby(standby) => start::promote(view, cluster, version, running.timeline, standby),
-        },
-        Postgres::Starting { as_primary: true, .. } if start_is_overdue(&view, cluster) => {
-            view.say(Reason::StartOverdue, vec![Action::Fence])
-        }
-        Postgres::Starting { as_primary: false, since, .. } if recovery_is_overdue(&view, cluster, *since) => {
-            leave(view, version, Reason::StartOverdue)
-        }
-        Postgres::Starting { .. } => view.say(Reason::Starting, vec![]),
-        Postgres::Unresponsive { failure, works, .. } => {
-            let end = view.memory.leading.busy_until(view.timing(), *works).unwrap_or(obs.now);
-            let actions = if obs.now >= end { vec![Action::Fence] } else { vec![] };
-            view.say(Reason::PostgresUnresponsive { why: failure.why.clone() }, actions).within(end.since(obs.now))
-        }
-        Postgres::Refusing { refusal, .. } => refusing(view, cluster, version, refusal),
-        Postgres::Stopped(control) => start::stopped(view, cluster, version, control, lease),
-        Postgres::NoData if cluster.initialize == Initialize::Begun => {
-            if let Some(failed) = view.backing_off(JobKind::Bootstrap) {
-                let why = format!("making the cluster failed: {}", failed.failure.why);
-                return give_up(view, &why);
-            }
-            view.say(Reason::Bootstrapping, vec![Action::Bootstrap])
-        }
-        Postgres::NoData => give_up(view, "there is no data directory"),
-        Postgres::Unusable(why) => give_up(view, why),
-    }
-}
-
-/// Postgres lives, and its clients with it: nobody is helped by its end but whoever asks for that.
-fn refusing(view: View<'_>, cluster: &Cluster, version: i32, refusal: &Refusal) -> Verdict {
-    if view.obs.request == Some(Request::Restart) {
-        return view.say(Reason::Restarting, vec![Action::Stop { checkpoint: false }]);
-    }
-    if !view.obs.may_accept_writes() {
-        // A standby that cannot be promoted: another member can be.
-        let reason = Reason::CannotLead { why: format!("Postgres refuses my session: {refusal}") };
-        return leave(view, version, reason);
-    }
-    let view = match failing_host(view, cluster) {
-        Continue(view) => view,
-        Break(decision) => return decision,
-    };
-    if let Some(failover) = due_request(&view, cluster) {
-        // Whether the candidate streams is not known.
-        let why = format!("Postgres refuses my session: {refusal}");
-        let clear = Action::Write(Write::ClearFailover { version, failover, refused: Some(why.clone()) });
-        return view.say(Reason::SwitchoverRefused { why }, vec![clear]);
-    }
-    view.say(Reason::PostgresRefuses { refusal: refusal.clone() }, vec![])
-}

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow::{self, Break, Continue};
 
-use super::super::memory::Backoff;
-use super::super::view::{SETTLING, Verdict, View};
 use super::catch_up::CatchUp;
 use super::handover::{failing_host, fit_members, requested};
 use super::housekeeping::housekeeping;
-use super::lease::{next_look, renewal};
-use super::replay_lag::{self, Readiness};
+use super::lease::{next_wakeup, renewal};
+use super::switchover_readiness::{self, Readiness};
 use crate::decide::action::{Action, Write};
+use crate::decide::memory::Backoff;
+use crate::decide::view::{SETTLING, Verdict, View};
 use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, Dcs, JobKind, Postgres, Primary, Request, Role, Running};
 use crate::types::lsn::Timeline;
@@ -19,7 +19,7 @@ use crate::types::time::Millis;
 use crate::wire::{Initialize, SyncRecord};
 
 /// A member that is away for so many leases is not counted on any more; until then its word is needed.
-const FAILSAFE_PATIENCE: u64 = 10;
+const FAILSAFE_ABSENCE_TTLS: u64 = 10;
 
 /// See the module.
 pub(super) fn serving(
@@ -36,21 +36,21 @@ pub(super) fn serving(
         if !view.memory.leading.prepared {
             // Until it is recorded nobody else joins: a cluster is not made before its members can log in.
             if let Some(reason) = view.backing_off(JobKind::Prepare).map(Backoff::reason) {
-                return view.say(reason, vec![]);
+                return view.verdict(reason, vec![]);
             }
-            return view.say(Reason::PreparingCluster, vec![Action::Prepare]);
+            return view.verdict(Reason::PreparingCluster, vec![Action::Prepare]);
         }
         if cluster.settings().is_synchronous() && cluster.sync.version.is_none() {
             // The record was lost, with commits that others lack: nobody may take over by the rules of a cluster that is on record.
             let record = SyncRecord { leader: Some(view.me().clone()), standbys: BTreeSet::new(), quorum: 0 };
             return view
-                .say(Reason::ClaimingSync, vec![Action::Write(Write::WriteSync { version, sync: None, record })]);
+                .verdict(Reason::ClaimingSync, vec![Action::Write(Write::WriteSync { version, sync: None, record })]);
         }
         let record = Action::Write(Write::RecordCluster { version, system_id: running.system_id });
-        return view.say(Reason::RecordingCluster, vec![record]);
+        return view.verdict(Reason::RecordingCluster, vec![record]);
     }
     if view.obs.request == Some(Request::Restart) {
-        return view.say(Reason::Restarting, vec![Action::Stop { checkpoint: true }]);
+        return view.verdict(Reason::Restarting, vec![Action::Stop { checkpoint: true }]);
     }
     let view = match failing_host(view, cluster) {
         Continue(view) => view,
@@ -64,7 +64,7 @@ pub(super) fn serving(
         && view.obs.data_dir_history.promoted_to == Some(running.timeline);
     let lost = cluster.history.newest.is_none() && running.timeline > Timeline(1);
     if cluster.history.timeline() < running.timeline || begun_by_other || lost {
-        return view.say(Reason::RecordingHistory, vec![Action::Write(Write::WriteHistory { version })]);
+        return view.verdict(Reason::RecordingHistory, vec![Action::Write(Write::WriteHistory { version })]);
     }
     let view = match failsafe(view, cluster, version) {
         Continue(view) => view,
@@ -85,10 +85,10 @@ pub(in crate::decide) fn before_shutdown(mut view: View<'_>) -> ControlFlow<Verd
         return Continue(view);
     }
     let candidates = fit_members(&view, cluster, primary);
-    if !matches!(replay_lag::check(&mut view, cluster, primary, &candidates, None), Readiness::Waiting) {
+    if !matches!(switchover_readiness::check(&mut view, cluster, primary, &candidates, None), Readiness::Waiting) {
         return Continue(view);
     }
-    let (mut actions, wake) = (renewal(&view), next_look(&view));
+    let (mut actions, wake) = (renewal(&view), next_wakeup(&view));
     let mut verdict = keep_serving(view, cluster, version, running, primary);
     actions.append(&mut verdict.actions);
     Break(Verdict { actions, ..verdict }.within(wake))
@@ -115,13 +115,13 @@ fn failsafe<'a>(view: View<'a>, cluster: &Cluster, version: i32) -> ControlFlow<
     let members = members.into_iter().cloned().collect();
     view.memory.leading.electorate.order(cluster.failsafe.version, &members);
     let write = Action::Write(Write::WriteFailsafe { version, failsafe: cluster.failsafe.version, members });
-    Break(view.say(Reason::RecordingFailsafe, vec![write]))
+    Break(view.verdict(Reason::RecordingFailsafe, vec![write]))
 }
 
 /// The members that may lead in failsafe mode.
 fn counted_on<'a>(view: &View<'a>, cluster: &'a Cluster) -> BTreeSet<&'a NodeName> {
     let recorded = &cluster.failsafe.members;
-    let patience = Millis(view.timing().ttl.0 * FAILSAFE_PATIENCE);
+    let patience = Millis(view.timing().ttl.0 * FAILSAFE_ABSENCE_TTLS);
     let stays = |name: &&NodeName| {
         let away = view.memory.leading.failsafe_away.get(*name).map(|since| view.now().since(*since));
         cluster.sync.standbys.contains(*name) || away.is_some_and(|away| away < patience)

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::super::slots;
-use super::super::view::{SETTLING, Verdict, View};
 use super::handover::{due_request, has_failover_candidate, start_is_overdue};
 use super::lease::{arming, killing_and_leaving, leaving};
 use crate::decide::action::{Action, StartAs, Write};
+use crate::decide::slots;
+use crate::decide::view::{SETTLING, Verdict, View};
 use crate::diagnostics::reason::Reason;
 use crate::lease::Lease;
 use crate::observation::{Cluster, Control, ControlState, JobKind, Request, Standby};
@@ -24,48 +24,48 @@ pub(super) fn stopped(view: View<'_>, cluster: &Cluster, version: i32, control: 
     let start = || arming(&view).into_iter().chain([start.clone()]);
     if let Some(failover) = due_request(&view, cluster).filter(|_| served) {
         if cluster.settings().is_synchronous() || control.state == ControlState::ShutDown {
-            return view.say(Reason::HandedOver, release);
+            return view.verdict(Reason::HandedOver, release);
         }
         // It had to be killed: a standby that commits do not wait for may lack the end.
         let why = "Postgres did not stop cleanly".to_owned();
         let clear = Action::Write(Write::ClearFailover { version, failover, refused: Some(why.clone()) });
         let actions = [clear].into_iter().chain(start()).collect();
-        return view.say(Reason::SwitchoverRefused { why }, actions);
+        return view.verdict(Reason::SwitchoverRefused { why }, actions);
     }
     if !view.obs.guard_alive {
-        return view.say(Reason::GuardMissing, release);
+        return view.verdict(Reason::GuardMissing, release);
     }
     if let Some(failed) = view.backing_off(JobKind::Start) {
         let reason = Reason::CannotLead { why: format!("Postgres does not start: {}", failed.failure.why) };
-        return view.say(reason, release);
+        return view.verdict(reason, release);
     }
     if !matches!(cluster.initialize, Initialize::Done(_)) && !control.standby_signal {
         // Nobody else has data of this cluster: it goes on with the timeline that it has.
         let actions = start().collect();
-        return view.say(Reason::FirstStart, actions);
+        return view.verdict(Reason::FirstStart, actions);
     }
     let settings = cluster.settings();
     let can_fail_over = has_failover_candidate(&view, cluster) && !settings.pause;
     if let Some(disk) = view.failing_disk().filter(|_| can_fail_over) {
-        return view.say(Reason::DiskFailing { disk }, release);
+        return view.verdict(Reason::DiskFailing { disk }, release);
     }
     if !served {
-        return view.say(Reason::StartingToLead, vec![Action::Start(StartAs::Standby(None))]);
+        return view.verdict(Reason::StartingToLead, vec![Action::Start(StartAs::Standby(None))]);
     }
     if can_fail_over && view.memory.logins.hands_over() && control.state == ControlState::ShutDown {
-        return view.say(Reason::HandedOver, release);
+        return view.verdict(Reason::HandedOver, release);
     }
     let asked = view.obs.request == Some(Request::Restart);
     if can_fail_over && settings.is_synchronous() && !asked {
         // Promotion beats crash recovery, and the standby has every acknowledged commit.
-        return view.say(Reason::CrashedHandingOver, release);
+        return view.verdict(Reason::CrashedHandingOver, release);
     }
     if start_is_overdue(&view, cluster) {
-        return view.say(Reason::StartOverdue, release);
+        return view.verdict(Reason::StartOverdue, release);
     }
     let reason = if asked { Reason::Restarting } else { Reason::CrashedRestarting };
     let actions = start().collect();
-    view.say(reason, actions)
+    view.verdict(reason, actions)
 }
 
 /// I lead and Postgres is a standby: promote it.
@@ -78,33 +78,33 @@ pub(super) fn promote(
 ) -> Verdict {
     let release = leaving(&view, version);
     if view.lacks_watchdog() {
-        return view.say(Reason::WatchdogRequired, release);
+        return view.verdict(Reason::WatchdogRequired, release);
     }
     if let Some(shortage) = standby.shortage.clone() {
         // A promotion that was ordered would wait for ever, and is forgotten with the server.
         view.memory.backoff = view.memory.backoff.take().filter(|backoff| backoff.kind != JobKind::Promote);
-        return view.say(Reason::RestartingToReplay { shortage }, vec![Action::Stop { checkpoint: false }]);
+        return view.verdict(Reason::RestartingToReplay { shortage }, vec![Action::Stop { checkpoint: false }]);
     }
     if let Some(failed) = view.backing_off(JobKind::Promote) {
         // It may still be pending in Postgres; a Postgres that is stopped forgets it.
         let reason = Reason::CannotLead { why: format!("the promotion failed: {}", failed.failure.why) };
-        return view.say(reason, killing_and_leaving(version).into());
+        return view.verdict(reason, killing_and_leaving(version).into());
     }
     if !view.obs.guard_alive {
-        return view.say(Reason::GuardMissing, release);
+        return view.verdict(Reason::GuardMissing, release);
     }
     let Some(lease) = view.lease().copied() else {
-        return view.say(Reason::AwaitingRenewal, vec![]);
+        return view.verdict(Reason::AwaitingRenewal, vec![]);
     };
     if view.obs.data_dir_history.unrecorded && !standby.complete {
         // It is from a backup. A promotion waits for all WAL behind that, and is given up if it takes long.
-        return view.say(Reason::ReplayingArchive, vec![]);
+        return view.verdict(Reason::ReplayingArchive, vec![]);
     }
     // A leadership that outlived an outage: ZooKeeper may end its session yet, whose last use its leader hears of a tick later.
     let steady = Millis(view.timing().heartbeat.0 * 2);
     let answers = view.memory.candidate.answered_since.map_or(Millis(0), |since| view.now().since(since));
     if view.obs.data_dir_history.last_leader_epoch == Some(lease.epoch) && answers < steady {
-        return view.say(Reason::AwaitingRenewal, vec![]).within(SETTLING);
+        return view.verdict(Reason::AwaitingRenewal, vec![]).within(SETTLING);
     }
     let settings = cluster.settings();
     // First: if that fails where it must not, everything is as it was.
@@ -124,5 +124,5 @@ pub(super) fn promote(
     // While that goes on, and last, because it can do without: the others come at once, and who is turned away tries again
     // only after `wal_retrieve_retry_interval`.
     actions.extend(slots::of_members(&view, cluster, standby));
-    view.say(Reason::Promoting, actions)
+    view.verdict(Reason::Promoting, actions)
 }

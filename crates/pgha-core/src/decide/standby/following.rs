@@ -1,12 +1,12 @@
 //! A standby that runs.
 
-use super::super::slots;
-use super::super::view::{SOON, Verdict, View};
 use super::rejoin::diverged;
-use super::stalled_replication::{Halt, standing_still};
+use super::stalled_replication::{StalledStandby, stalled_replication};
 use super::upstream::redirected;
 use crate::decide::action::Action;
 use crate::decide::rejoin_method;
+use crate::decide::view::{SOON, Verdict, View};
+use crate::decide::{slot_copies, slots};
 use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, Request, Running, Standby};
 use crate::types::name::NodeName;
@@ -24,7 +24,7 @@ pub(super) fn following(
     standby: &Standby,
 ) -> Verdict {
     if view.obs.request == Some(Request::Restart) {
-        return view.say(Reason::Restarting, vec![Action::Stop { checkpoint: false }]);
+        return view.verdict(Reason::Restarting, vec![Action::Stop { checkpoint: false }]);
     }
     if let Some(shortage) = standby.shortage.clone().filter(|_| !view.is_held(cluster)) {
         // One after the other: whoever still streams confirms commits, paused or not. Last comes one that they wait for.
@@ -35,9 +35,9 @@ pub(super) fn following(
         let waited = view.memory.following.short_since.map_or(Millis(0), |since| view.now().since(since));
         let reason = Reason::RestartingToReplay { shortage };
         if waited < turn {
-            return view.say(reason, vec![]).within(Millis(turn.0 - waited.0));
+            return view.verdict(reason, vec![]).within(Millis(turn.0 - waited.0));
         }
-        return view.say(reason, vec![Action::Stop { checkpoint: false }]);
+        return view.verdict(reason, vec![Action::Stop { checkpoint: false }]);
     }
     let source = cluster.members.get(leader);
     let parted = source.and_then(|source| {
@@ -59,14 +59,14 @@ pub(super) fn following(
         let ordered = view.memory.checkpoint.filter(|order| order.timeline == newest).map(|order| order.at);
         if ordered.is_none_or(|at| view.now().since(at) < RESTARTPOINT) {
             let actions = view.checkpoint(newest).into_iter().collect();
-            return view.say(Reason::NotStreaming { leader: leader.clone() }, actions).within(Millis(500));
+            return view.verdict(Reason::NotStreaming { leader: leader.clone() }, actions).within(Millis(500));
         }
     }
     if parted == Some(true) {
         return diverged(view, cluster, leader);
     }
     if !standby.streaming && rejoin_method::awaits_record(&view.obs.data_dir_history, &cluster.history) {
-        return view.say(Reason::WaitingForHistory { leader: leader.clone() }, vec![]).within(SOON);
+        return view.verdict(Reason::WaitingForHistory { leader: leader.clone() }, vec![]).within(SOON);
     }
     // A standby that commits wait for stays until another one takes its place.
     let counted_on = standby.streaming
@@ -77,14 +77,14 @@ pub(super) fn following(
         return redirected(view, leader, upstream);
     }
     if !standby.streaming && upstream.is_some() {
-        let halt = Halt {
+        let stalled = StalledStandby {
             reason: Reason::NotStreaming { leader: leader.clone() },
             // A standby with a backlog replays it all before it connects again.
             position: standby.replayed,
             upstream: standby.upstream.clone(),
             paused: standby.paused || standby.delayed,
         };
-        return standing_still(view, cluster, leader, halt);
+        return stalled_replication(view, cluster, leader, stalled);
     }
     view.memory.serves();
     view.memory.following.stall = None;
@@ -92,10 +92,10 @@ pub(super) fn following(
     // A pause keeps old data, except what an ordered copy has replaced.
     let ordered = view.memory.order.take().is_some();
     let drops_old_data = view.obs.data_dir_history.old_data_kept && (ordered || !settings.pause);
-    let missing = slots::to_copy(&mut view, cluster, leader, standby);
+    let missing = slot_copies::to_copy(&mut view, cluster, leader, standby);
     if !missing.is_empty() {
         let reason = Reason::CopyingSlots { leader: leader.clone() };
-        return view.say(reason, vec![Action::CopySlots(leader.clone(), missing)]);
+        return view.verdict(reason, vec![Action::CopySlots(leader.clone(), missing)]);
     }
     let mut actions = slots::of_standby(&mut view, cluster, leader, standby);
     if standby.checkpoint_pending {
@@ -103,11 +103,11 @@ pub(super) fn following(
     }
     if drops_old_data {
         actions.push(Action::RemoveOldData);
-        return view.say(Reason::DroppingOldData, actions);
+        return view.verdict(Reason::DroppingOldData, actions);
     }
     match upstream {
-        _ if settings.pause => view.say(Reason::Paused, actions),
-        Some(upstream) => view.say(Reason::Following { leader: upstream }, actions),
-        None => view.say(Reason::Replaying, actions),
+        _ if settings.pause => view.verdict(Reason::Paused, actions),
+        Some(upstream) => view.verdict(Reason::Following { leader: upstream }, actions),
+        None => view.verdict(Reason::Replaying, actions),
     }
 }

@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::super::settings::Settings;
-use super::super::stall::Stall;
 use crate::decide::rejoin_method::RejoinStep;
+use crate::decide::settings::Settings;
+use crate::decide::stall::Stall;
 use crate::observation::{Disk, Observation, Postgres};
 use crate::types::name::NodeName;
 use crate::types::time::{Instant, Millis};

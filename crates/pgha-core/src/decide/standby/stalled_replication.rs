@@ -1,9 +1,9 @@
 //! A standby that does not get on: how long that is borne, and what is tried then.
 
-use super::super::stall::Stall;
-use super::super::view::{SOON, Verdict, View};
-use super::rejoin::{Answers, answers};
+use super::rejoin::{LeaderReachability, leader_reachability};
 use crate::decide::action::Action;
+use crate::decide::stall::Stall;
+use crate::decide::view::{SOON, Verdict, View};
 use crate::diagnostics::failure::{Class, Failure};
 use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, Failing, Observation};
@@ -12,7 +12,7 @@ use crate::types::name::NodeName;
 use crate::types::time::{Instant, Millis};
 
 /// A standby that does not stream, or is not even consistent yet.
-pub(super) struct Halt {
+pub(super) struct StalledStandby {
     /// What it says meanwhile.
     pub(super) reason: Reason,
     pub(super) position: Lsn,
@@ -22,8 +22,13 @@ pub(super) struct Halt {
 }
 
 /// It may be replaying from the archive, or the leader cannot be reached, or there is no way on from here.
-pub(super) fn standing_still(view: View<'_>, cluster: &Cluster, leader: &NodeName, halt: Halt) -> Verdict {
-    let Halt { reason: waiting, position, upstream, paused } = halt;
+pub(super) fn stalled_replication(
+    view: View<'_>,
+    cluster: &Cluster,
+    leader: &NodeName,
+    stalled: StalledStandby,
+) -> Verdict {
+    let StalledStandby { reason: waiting, position, upstream, paused } = stalled;
     let now = view.now();
     let here = view.memory.following.stall.filter(|stall| stall.position == position);
     let since = here.map_or(now, |stall| stall.since);
@@ -32,42 +37,48 @@ pub(super) fn standing_still(view: View<'_>, cluster: &Cluster, leader: &NodeNam
     let patience = Millis(view.settings.stall_timeout.0 * view.memory.following.patience());
     if now.since(since) < patience || !serves || paused || cluster.settings().pause {
         let young = now.since(since) < view.timing().ttl;
-        let decision = view.say(waiting, vec![]);
+        let decision = view.verdict(waiting, vec![]);
         return if young { decision.within(SOON) } else { decision };
     }
     if upstream.is_some_and(|upstream| upstream != *leader) {
         // The leader may do what this one does not.
         view.memory.following.relay_suspended_since = Some(now);
         view.memory.following.stall = None;
-        return view.say(waiting, vec![]);
+        return view.verdict(waiting, vec![]);
     }
     give_up(view, leader, waiting, Reason::GivingUpStreaming { leader: leader.clone() })
 }
 
 /// Postgres lives and does not answer. It may be slow; but where it has nothing to tell but damage it never will.
-pub(super) fn mute(view: View<'_>, cluster: &Cluster, leader: &NodeName, since: Instant, failure: &Failure) -> Verdict {
+pub(super) fn unresponsive(
+    view: View<'_>,
+    cluster: &Cluster,
+    leader: &NodeName,
+    since: Instant,
+    failure: &Failure,
+) -> Verdict {
     let why = || failure.why.clone();
     let waiting = Reason::PostgresUnresponsive { why: why() };
     let patience = Millis(view.settings.stall_timeout.0 * view.memory.following.patience());
     let is_over = failure.class == Class::Data && view.now().since(since) >= patience;
     if !is_over || cluster.settings().pause {
-        return view.say(waiting, vec![]);
+        return view.verdict(waiting, vec![]);
     }
     give_up(view, leader, waiting, Reason::GivingUpUnresponsive { why: why() })
 }
 
 /// Goes on to the next rung, if the leader is there for that.
 fn give_up(view: View<'_>, leader: &NodeName, waiting: Reason, reason: Reason) -> Verdict {
-    match answers(&view, leader) {
-        Answers::Unasked(ask) => view.say(waiting, vec![ask]),
-        Answers::No => view.say(waiting, vec![]),
-        Answers::Yes => {
+    match leader_reachability(&view, leader) {
+        LeaderReachability::Unknown(ask) => view.verdict(waiting, vec![ask]),
+        LeaderReachability::No => view.verdict(waiting, vec![]),
+        LeaderReachability::Yes => {
             view.memory.following.stall = None;
             if is_declined(view.obs) {
-                return view.say(waiting, vec![]);
+                return view.verdict(waiting, vec![]);
             }
             view.memory.following.escalate_to(view.memory.following.attempted.next());
-            view.say(reason, vec![Action::Stop { checkpoint: false }])
+            view.verdict(reason, vec![Action::Stop { checkpoint: false }])
         }
     }
 }

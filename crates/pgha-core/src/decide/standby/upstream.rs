@@ -2,9 +2,9 @@
 
 use std::borrow::Cow;
 
-use super::super::topology;
-use super::super::view::{SOON, Verdict, View};
 use crate::decide::action::Action;
+use crate::decide::topology;
+use crate::decide::view::{SOON, Verdict, View};
 use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, Member};
 use crate::types::name::NodeName;
@@ -35,7 +35,7 @@ pub(super) fn redirected(view: View<'_>, leader: &NodeName, upstream: Option<Nod
     let again = view.memory.following.followed == upstream
         && view.memory.following.follow_ordered.is_some_and(|at| now.since(at) < view.timing().heartbeat);
     if again {
-        return view.say(reason, vec![]).within(SOON);
+        return view.verdict(reason, vec![]).within(SOON);
     }
     view.memory.following.followed.clone_from(&upstream);
     view.memory.following.follow_ordered = Some(now);
@@ -43,5 +43,5 @@ pub(super) fn redirected(view: View<'_>, leader: &NodeName, upstream: Option<Nod
         // It may have taken that before anybody sees it.
         view.memory.candidate.detachment = None;
     }
-    view.say(reason, vec![Action::Follow(upstream)])
+    view.verdict(reason, vec![Action::Follow(upstream)])
 }

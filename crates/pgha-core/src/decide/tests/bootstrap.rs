@@ -35,7 +35,7 @@ fn where_the_records_are_lost_the_last_leader_leads_again_and_no_other_member_do
     let mut new = lost(&[("me", 3), ("peer", 3)]);
     new.members.get_mut(&name("peer")).unwrap().epoch = None;
     assert_eq!(why(&knows("me"), new), awaits("peer"), "its disk is new: it cannot tell");
-    assert_eq!(why(&knows("me"), lost(&[("me", 3), ("peer", 4)])), awaits("the member that led last"));
+    assert_eq!(why(&knows("me"), lost(&[("me", 3), ("peer", 4)])), awaits("the last leader"));
     assert_eq!(why(&knows("peer"), lost(&[("me", 3), ("peer", 3)])), awaits("peer"));
     // It was leading again, and was lost before the cluster was on record.
     let mut again = lost(&[("me", 3), ("peer", 4)]);
@@ -64,7 +64,7 @@ fn where_the_records_are_lost_the_last_leader_leads_again_and_no_other_member_do
 #[test]
 fn a_member_that_only_knows_that_there_was_a_cluster_waits_for_a_person() {
     let memory = Memory { known: Some(KnownCluster::default()), ..Memory::default() };
-    let awaited = Reason::RecordsLost { awaited: "the member that led last".to_owned() };
+    let awaited = Reason::RecordsLost { awaited: "the last leader".to_owned() };
     for postgres in [standby(), Postgres::NoData] {
         let obs = observe(lost(&[("me", 0), ("peer", 0)]), postgres);
         assert_eq!(decide(&settings(), &memory, &obs).reason, awaited);

@@ -2,18 +2,18 @@
 
 mod any;
 mod bootstrap;
-mod fence;
+mod election;
+mod fencing;
+mod findings;
 mod handover;
 mod leader;
 mod logins;
 mod pause;
 mod preference;
-mod replay_lag;
 mod slots;
 mod standby;
+mod switchover_readiness;
 mod sync;
-mod told;
-mod vacant;
 mod zookeeper_outage;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,11 +22,13 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use proptest::prelude::*;
 
+use super::view::{SETTLING, SOON};
 use super::*;
-use crate::decide::action::{Lapsed, StartAs};
+use crate::decide::action::{Action, Lapsed, StartAs, Write};
 use crate::decide::rejoin_method::RejoinStep;
 use crate::diagnostics::failure::{Class, Failure};
 use crate::diagnostics::overrides::{Expected, Origin, RunningSetting};
+use crate::diagnostics::reason::Reason;
 use crate::lease::Lease;
 use crate::lease::renewal::LastRenewal;
 use crate::lease::timing::Timing;
@@ -36,10 +38,12 @@ use crate::observation::{
     JobKind, Leader, Member, Outcome, PeerAnswers, PeerPosition, PermanentSlot, Postgres, Primary, Promise, Refusal,
     Request, Role, Running, RunningJob, Sender, Shortage, Slot, Slots, Standby, SynchronousCommit, Watchdog,
 };
+use crate::observation::{Dcs, Observation};
 use crate::sync::{Form, StandbyNames};
 use crate::types::lsn::{Lsn, Switch, Timeline, TimelineHistory};
 use crate::types::name::{Epoch, NodeName, SlotName, StreamName, SystemId};
 use crate::types::time::Instant;
+use crate::types::time::Millis;
 use crate::wire::{
     ClusterConfig, ClusterSettings, Document, EpochRecord, FailoverRequest, FailsafeRecord, Initialize, IsoTime,
     Status, SyncRecord, SynchronousMode,

@@ -1,5 +1,6 @@
 //! Which standbys commits wait for.
 
+use super::switchover_readiness::{MB, at, last, with_third};
 use super::*;
 
 /// Found by seed 60006235: a record that was sent, not answered, and written when Postgres waited for another standby.
@@ -129,4 +130,26 @@ fn a_primary_that_no_standby_protects_says_so() {
     assert_eq!(alone(false, false), ["leading_alone"]);
     assert_eq!(alone(true, false), ["commits_wait"]);
     assert_eq!(alone(true, true), ["commits_wait"]);
+}
+
+#[test]
+fn the_priority_of_a_lagging_standby_counts_only_after_it_has_kept_up_for_a_while() {
+    let mut all = with_third(cluster(Some("me")));
+    all.members.get_mut(&name("third")).unwrap().failover_priority = 2;
+    let lag = |all: &Cluster, millis: u64, lag: u64| {
+        let mut obs = at(all, millis, 1000 + millis, &[("peer", 0), ("third", 0)]);
+        let mut server = obs.postgres.primary().unwrap().clone();
+        (server.senders[1].flushed, server.senders[1].named) = (Lsn(server.flushed.0 - lag * MB), None);
+        obs.postgres = running(Role::Primary(server));
+        obs
+    };
+    let code = |lags: &[(u64, u64)]| {
+        let observations: Vec<_> = lags.iter().map(|(millis, mb)| lag(&all, *millis, *mb)).collect();
+        last(&observations).reason.code()
+    };
+    assert_eq!(code(&[(0, 1)]), "changing_sync_names");
+    assert_eq!(code(&[(0, 2)]), "leading");
+    assert_eq!(code(&[(0, 2), (1000, 0), (15_000, 0)]), "leading");
+    assert_eq!(code(&[(0, 2), (1000, 0), (16_000, 0)]), "changing_sync_names");
+    assert_eq!(code(&[(0, 2), (1000, 0), (10_000, 2), (16_000, 0)]), "leading");
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use pgha_core::wire::Znode;
 use pgha_member::transaction::{Step, Transaction};
 
-use super::Tree;
+use super::tree::Tree;
 
 /// Znodes that are deleted, or hold garbage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

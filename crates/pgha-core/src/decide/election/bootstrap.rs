@@ -1,0 +1,67 @@
+//! There is no cluster yet: who makes it.
+
+use super::acquire_lock::acquire_lock;
+use crate::decide::candidacy::can_lead;
+use crate::decide::memory::{Backoff, Memory};
+use crate::decide::settings::Settings;
+use crate::decide::view::{SETTLING, Verdict, View};
+use crate::diagnostics::reason::Reason;
+use crate::observation::{Cluster, Dcs, JobKind, Member, Observation, Postgres, Role};
+use crate::types::time::Millis;
+use crate::wire::Initialize;
+
+/// Also where whoever was making it is gone.
+pub(super) fn decide(view: View<'_>, cluster: &Cluster) -> Verdict {
+    if view.settings.nofailover {
+        return view.verdict(Reason::NoFailoverTag, vec![]);
+    }
+    if view.lacks_watchdog() {
+        return view.verdict(Reason::WatchdogRequired, vec![]);
+    }
+    if let Some(disk) = view.failing_disk() {
+        return view.verdict(Reason::DiskFailing { disk }, vec![]);
+    }
+    let Some(begins_with) = begins_with(view.obs) else {
+        return view.verdict(Reason::WaitingForCluster, vec![]);
+    };
+    if let Some(reason) = view.backing_off(begins_with).map(Backoff::reason) {
+        return view.verdict(reason, vec![]);
+    }
+    // Somebody may have deleted the records of a cluster just now. Its members say so at once, and one of them leads it again.
+    let answered = view.memory.candidate.answered_since.map_or(Millis(0), |since| view.now().since(since));
+    let left = Millis(view.timing().heartbeat.0.saturating_sub(answered.0));
+    let knows = |member: &Member| !member.is_empty && member.epoch.is_some();
+    // It may have replayed an archive for hours.
+    let has_data = |member: &Member| member.makes_cluster && begins_with == JobKind::Bootstrap;
+    if left > Millis(0) || cluster.members.values().any(|member| knows(member) || has_data(member)) {
+        return view.verdict(Reason::WaitingForCluster, vec![]).within(left.max(SETTLING));
+    }
+    let acquire = acquire_lock(&view, cluster, cluster.initialize == Initialize::Absent);
+    view.verdict(Reason::TakingToBootstrap, vec![acquire])
+}
+
+/// What comes first here; `None` where the data is that of somebody's standby.
+fn begins_with(obs: &Observation) -> Option<JobKind> {
+    let unrecorded = obs.data_dir_history.unrecorded;
+    match &obs.postgres {
+        Postgres::NoData => Some(JobKind::Bootstrap),
+        // The data of a primary without a cluster: an interrupted bootstrap, or a database to be taken over.
+        Postgres::Stopped(control) if !control.standby_signal => Some(JobKind::Start),
+        // A backup, for which an earlier leadership was too short.
+        Postgres::Stopped(_) | Postgres::Starting { as_primary: false, .. } if unrecorded => Some(JobKind::Start),
+        Postgres::Running(running) if unrecorded && matches!(running.role, Role::Standby(_)) => Some(JobKind::Start),
+        _ => None,
+    }
+}
+
+/// Whether there is no cluster yet, and this member has data for one, or is getting it: members without data wait for it.
+pub fn makes_cluster(settings: &Settings, memory: &Memory, obs: &Observation) -> bool {
+    let Dcs::Seen(cluster) = &obs.dcs else { return false };
+    let has_data = match obs.job {
+        Some(job) if job.abandoned => false,
+        Some(job) if job.kind == JobKind::Bootstrap => true,
+        _ => begins_with(obs) == Some(JobKind::Start) && memory.backs_off(JobKind::Start, obs.now).is_none(),
+    };
+    let is_made = matches!(cluster.initialize, Initialize::Done(_)) || memory.known.is_some();
+    has_data && !is_made && can_lead(settings, memory, obs)
+}

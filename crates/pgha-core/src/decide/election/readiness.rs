@@ -1,0 +1,63 @@
+//! Whether this member, and its Postgres, are ready to lead.
+
+use std::ops::ControlFlow::{self, Break, Continue};
+
+use crate::decide::action::{Action, StartAs};
+use crate::decide::candidacy::why_ineligible;
+use crate::decide::logins;
+use crate::decide::memory::Backoff;
+use crate::decide::view::{Verdict, View};
+use crate::diagnostics::reason::Reason;
+use crate::observation::{Disk, JobKind, Postgres, Role, Running, Standby};
+use crate::types::time::Millis;
+
+/// A question: either its answer decides, or the view is passed on.
+pub(super) type CheckResult<'v> = ControlFlow<Verdict, View<'v>>;
+
+/// Only a standby that runs can lead. What does not run is started, to be read.
+pub(super) fn standby(view: View<'_>) -> ControlFlow<Verdict, (View<'_>, &Running, &Standby)> {
+    let obs = view.obs;
+    Break(match &obs.postgres {
+        Postgres::NoData | Postgres::Unusable(_) => view.verdict(Reason::WaitingForCluster, vec![]),
+        Postgres::Starting { .. } => view.verdict(Reason::Starting, vec![]),
+        Postgres::Unresponsive { failure, .. } => {
+            view.verdict(Reason::PostgresUnresponsive { why: failure.why.clone() }, vec![])
+        }
+        Postgres::Refusing { refusal, .. } => {
+            view.verdict(Reason::PostgresRefuses { refusal: refusal.clone() }, vec![])
+        }
+        Postgres::Stopped(_) if obs.data_dir_history.rewind_unfinished => {
+            view.verdict(Reason::WaitingForCluster, vec![])
+        }
+        Postgres::Stopped(_) => {
+            if let Some(reason) = view.backing_off(JobKind::Start).map(Backoff::reason) {
+                return Break(view.verdict(reason, vec![]));
+            }
+            // A primary that lives on promises is still one.
+            let primary = view.obs.promise.as_ref().filter(|promise| promise.holds(view.now()));
+            let upstream = primary.map(|promise| promise.to.clone());
+            view.verdict(Reason::StartingUnled, vec![Action::Start(StartAs::Standby(upstream))])
+        }
+        Postgres::Running(running) => match &running.role {
+            Role::Primary(_) => view.verdict(Reason::LeaseOver, vec![Action::Fence]),
+            Role::Standby(standby) => return Continue((view, running, standby)),
+        },
+    })
+}
+
+/// Whether nothing about this member itself keeps it from leading. `forced`: an operator wants it, whatever it has.
+pub(super) fn fit(view: View<'_>, forced: bool) -> CheckResult<'_> {
+    let view = logins::of_standby(view, false)?;
+    let Some(reason) = why_ineligible(view.settings, view.memory, view.obs) else { return Continue(view) };
+    // A full disk is better than no primary at all: nothing can be deleted without one.
+    let vacant = view.memory.candidate.vacant_since.map(|since| view.now().since(since));
+    let long = vacant.is_some_and(|length| length >= Millis(view.timing().ttl.0 * 3));
+    // Likewise failing logins, whose cause an operator may have to repair on a primary.
+    let tolerable = matches!(reason, Reason::DiskFailing { disk: Disk::Full } | Reason::LoginsFail { .. });
+    if tolerable && (long || forced) {
+        return Continue(view);
+    }
+    // It is started again at once: others that can lead do so meanwhile.
+    let short = matches!(reason, Reason::ReplayPaused { .. });
+    Break(view.verdict(reason, if short { vec![Action::Stop { checkpoint: false }] } else { vec![] }))
+}

@@ -1,0 +1,103 @@
+//! The whole HA policy: an observation in, a decision out.
+//!
+//! `decide` is total and pure. Rules are tried in order and the first that matches wins; each family of rules has a
+//! file of its own:
+//!
+//! ```text
+//!  observation ─► learn ─► fence ─► shutdown ─► silence ─► busy ─┬─► leader    the leadership is mine
+//!                                                                ├─► standby   somebody else leads
+//!                                                                └─► vacant    nobody leads, or who does has let its lease lapse
+//! ```
+
+use std::convert::Infallible;
+use std::ops::ControlFlow::{self, Break, Continue};
+
+use super::early_failover::leader_probe;
+use super::memory::Memory;
+use super::settings::Settings;
+use super::view::{SETTLING, SOON, Verdict, View};
+use super::{election, fencing, identity, leader, running_job, shutdown, standby, update_memory, zookeeper_outage};
+use crate::decide::action::{Action, Write};
+use crate::diagnostics::reason::Reason;
+use crate::observation::{Cluster, Dcs, Observation};
+use crate::types::name::NodeName;
+use crate::types::time::Millis;
+
+/// What to do, why, and when to look again at the latest.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Decision {
+    /// Why.
+    pub reason: Reason,
+    /// What, in order.
+    pub actions: Vec<Action>,
+    /// Look again after this, if nothing happens before.
+    pub wake: Millis,
+    /// For the next decision.
+    pub memory: Memory,
+}
+
+/// Decides.
+pub fn decide(settings: &Settings, memory: &Memory, obs: &Observation) -> Decision {
+    decide_with(settings, memory.clone(), obs)
+}
+
+/// The same, for those who need the old memory no more.
+pub fn decide_with(settings: &Settings, mut memory: Memory, obs: &Observation) -> Decision {
+    update_memory::update(&mut memory, settings, obs);
+    let Verdict { reason, actions, wake } = match rules(View { settings, memory: &mut memory, obs }) {
+        Break(verdict) => verdict,
+        Continue(never) => match never {},
+    };
+    for action in &actions {
+        match action {
+            Action::Write(Write::ReleaseLeadership { version }) => {
+                memory.leading.release_ordered = Some(*version);
+                // A request for another primary is no request for one member less.
+                memory.order_running();
+            }
+            // A pause that begins meanwhile finds Postgres stopped, and must not leave it so.
+            Action::Fence | Action::Stop { .. } | Action::Rewind(_) | Action::Clone(_) | Action::CopySlots(..) => {
+                memory.order_running();
+            }
+            _ => {}
+        }
+    }
+    Decision { reason, actions, wake, memory }
+}
+
+/// Each family either decides (`Break`, so that `?` ends the search) or passes the view on; the last one decides.
+fn rules(view: View<'_>) -> ControlFlow<Verdict, Infallible> {
+    let view = fencing::lease_over(view)?;
+    let view = fencing::stand_down(view)?;
+    let view = shutdown::shutdown(view)?;
+    let view = identity::duplicate_name(view)?;
+    let cluster = match &view.obs.dcs {
+        Dcs::Silent { .. } => return Break(zookeeper_outage::decide(view)),
+        Dcs::Seen(cluster) => cluster.as_ref(),
+    };
+    let view = fencing::deposed(view, cluster)?;
+    let view = running_job::busy(view, cluster)?;
+    let view = identity::wrong_cluster(view, cluster)?;
+    Break(match &cluster.leader {
+        Some(leader) if leader.name == view.settings.me => leader::decide(view, cluster, leader.is_my_session),
+        Some(_) if view.memory.candidate.is_vacant(view.settings, view.obs, cluster) => election::decide(view, cluster),
+        Some(leader) => led(view, cluster, &leader.name),
+        None => election::decide(view, cluster),
+    })
+}
+
+/// Another member leads. If it is late with the renewal of its lease it is asked whether it lives.
+fn led(view: View<'_>, cluster: &Cluster, leader: &NodeName) -> Verdict {
+    let candidate = &view.memory.candidate;
+    let (next, has_left) = (candidate.next_wakeup(view.settings, view.obs, cluster), candidate.has_left());
+    let (question, doubted) = (leader_probe::due_probe(&view), candidate.misses_renewal(view.settings, view.obs));
+    let leader = leader.clone();
+    let verdict = if doubted && question.is_some() {
+        view.verdict(Reason::DoubtingLeader { leader }, vec![]).within(SETTLING)
+    } else if has_left {
+        view.verdict(Reason::LeftLeader { leader }, vec![]).within(SOON)
+    } else {
+        standby::decide(view, cluster, &leader)
+    };
+    verdict.and(question).within(next)
+}

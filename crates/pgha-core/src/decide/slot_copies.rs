@@ -1,0 +1,120 @@
+//! Copies of permanent logical slots on standbys: when one is created or replaced, and which members have them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::memory::SlotCopying;
+use super::view::View;
+use crate::observation::{Cluster, Dcs, JobKind, Observation, PermanentSlot, Slot, Standby};
+use crate::types::lsn::Lsn;
+use crate::types::name::{NodeName, SlotName};
+use crate::types::time::Millis;
+
+/// The permanent logical slots in the cluster settings.
+fn declared(cluster: &Cluster) -> impl Iterator<Item = &SlotName> {
+    cluster.permanent_slots().into_iter().filter(|(_, kind)| **kind != PermanentSlot::Physical).map(|(name, _)| name)
+}
+
+/// The permanent logical slots that this member would have as the primary, for its znode. `None` if the cluster declares none.
+pub fn usable_logical_slots(obs: &Observation) -> Option<BTreeSet<SlotName>> {
+    let Dcs::Seen(cluster) = &obs.dcs else { return None };
+    cluster.settings().logical_slots().next()?;
+    let slots = obs.postgres.standby().map(|it| &it.slots).or(obs.postgres.primary().map(|it| &it.slots));
+    let is_usable = |name: &&SlotName| {
+        slots.and_then(|slots| slots.logical.get(*name)).is_some_and(|copy| !is_stale(cluster, name, copy))
+    };
+    Some(declared(cluster).filter(is_usable).cloned().collect())
+}
+
+/// The slots that a promotion of `member` would lose, of those that are usable `on_primary`. An agent of an older version does not
+/// publish its copies, and is assumed to have them all.
+pub(super) fn missing<'a>(
+    cluster: &'a Cluster,
+    member: &NodeName,
+    on_primary: impl Fn(&SlotName) -> bool,
+) -> Vec<&'a SlotName> {
+    let Some(copies) = cluster.members.get(member).and_then(|member| member.logical_slots.as_ref()) else {
+        return Vec::new();
+    };
+    declared(cluster).filter(|slot| on_primary(slot) && !copies.contains(*slot)).collect()
+}
+
+/// How far the leader's slots are; nothing is known while what is on record is of the leader before, who may have had what the
+/// cluster then lost.
+pub(super) fn positions<'a>(cluster: &'a Cluster, leader: &NodeName) -> Option<&'a BTreeMap<SlotName, Lsn>> {
+    let leads_on = cluster.members.get(leader).filter(|member| member.is_primary).and_then(|member| member.timeline);
+    (leads_on.is_some() && leads_on == cluster.status.timeline).then_some(&cluster.status.slots)
+}
+
+/// Whether a standby's copy of a logical slot must make room for a new copy: it is invalidated, or an operator has recreated the
+/// primary's slot with another database or plugin.
+pub(super) fn is_stale(cluster: &Cluster, name: &SlotName, copy: &Slot) -> bool {
+    let original = cluster.status.logical_slots.get(name).copied().flatten();
+    copy.invalidated || original.zip(copy.source).is_some_and(|(original, copy)| original != copy)
+}
+
+/// Whether commits get on without this standby: another one streams, and has done so for a while, or there is none that could.
+fn is_relieved(view: &mut View<'_>, cluster: &Cluster, leader: &NodeName) -> bool {
+    let mut others = cluster.members.iter().filter(|(name, _)| *name != view.me() && *name != leader).peekable();
+    if !cluster.sync.standbys.contains(view.me()) || others.peek().is_none() {
+        return true;
+    }
+    // A renewal tells of those that stream.
+    let streams = |name: &NodeName| cluster.status.slots.keys().any(|slot| name.owns(slot));
+    let now = view.now();
+    let since = others.any(|(name, member)| member.is_running && streams(name));
+    view.memory.following.relieved_since = since.then(|| view.memory.following.relieved_since.unwrap_or(now));
+    let settled = Millis(view.timing().heartbeat.0 * 2);
+    view.memory.following.relieved_since.is_some_and(|since| now.since(since) >= settled)
+}
+
+/// Logical slots that this standby needs to carry on with, should it lead, and does not have. Copying them restarts Postgres:
+/// members do it one after the other, not while a change of the leader is asked for, and not again when it did not help.
+pub(super) fn to_copy(
+    view: &mut View<'_>,
+    cluster: &Cluster,
+    leader: &NodeName,
+    standby: &Standby,
+) -> BTreeSet<SlotName> {
+    let barred = view.settings.nofailover || view.settings.nostream;
+    let asked = cluster.request(view.obs.wall_clock).is_some();
+    if barred || cluster.settings().pause || asked || view.backing_off(JobKind::CopySlots).is_some() {
+        return BTreeSet::new();
+    }
+    let leaders = positions(cluster, leader);
+    let position = |slot: &SlotName| leaders.and_then(|it| it.get(slot));
+    let now = view.now();
+    let place = cluster.members.keys().filter(|name| *name < view.me()).count() as u64;
+    let turn = Millis(view.timing().ttl.0 * place);
+    let (pause, free) = (view.settings.stall_timeout, view.free_slots());
+    let relieved = is_relieved(view, cluster, leader);
+    let known = std::mem::take(&mut view.memory.slot_copies);
+    view.memory.slot_copies = declared(cluster)
+        .filter_map(|slot| {
+            let known = known.get(slot).copied().unwrap_or_default();
+            let lacks = !standby.slots.has(slot) && position(slot).is_some();
+            let missing = lacks.then(|| known.missing.unwrap_or(now));
+            let ordered = known.ordered.filter(|ordered| now.since(*ordered) < pause);
+            (missing.is_some() || ordered.is_some()).then(|| (slot.clone(), SlotCopying { missing, ordered }))
+        })
+        .collect();
+    // A slot that is further than this standby, for the moment, does not lose its turn.
+    let usable = |slot: &SlotName| position(slot).is_some_and(|position| standby.replayed >= *position);
+    let missing = |(slot, copying): &(&SlotName, &SlotCopying)| copying.missing.is_some() && usable(slot);
+    let is_due = |(_, copying): (&SlotName, &SlotCopying)| {
+        let waits = copying.missing.map_or(Millis(0), |since| now.since(since));
+        copying.ordered.is_none() && waits >= turn && (relieved || waits >= pause)
+    };
+    if !view.memory.slot_copies.iter().filter(missing).any(is_due) {
+        return BTreeSet::new();
+    }
+    // One restart for all of them. With more slots in its directory than it has places for a server does not start
+    // (`RestoreSlotFromDisk`).
+    let wanted: BTreeSet<SlotName> =
+        view.memory.slot_copies.iter().filter(missing).map(|(slot, _)| slot.clone()).take(free).collect();
+    for slot in &wanted {
+        if let Some(copying) = view.memory.slot_copies.get_mut(slot) {
+            copying.ordered = Some(now);
+        }
+    }
+    wanted
+}

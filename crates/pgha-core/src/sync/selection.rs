@@ -1,0 +1,94 @@
+//! Selects the standbys that should be synchronous.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::observation::{Member, Primary, Sender};
+use crate::types::name::{NodeName, StreamName};
+use crate::wire::{ClusterSettings, SyncRecord, SynchronousMode};
+
+/// What the primary has observed of its standbys over time.
+#[derive(Debug, Clone, Default)]
+pub struct StandbyHealth {
+    /// These are connected but confirm nothing, or must make way for the candidate of a switchover.
+    pub stalled: BTreeSet<NodeName>,
+    /// The priorities of these do not count; see [`LaggingStandbys`](super::LaggingStandbys).
+    pub lagging: BTreeSet<NodeName>,
+}
+
+/// A member's standby that streams.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Standby<'a> {
+    pub(super) stream: &'a StreamName,
+    pub(super) sender: &'a Sender,
+}
+
+/// Only a synchronous standby can be promoted, so `failover_priority` counts here too.
+pub(super) fn priority(member: &Member) -> (u32, u32) {
+    (member.sync_priority, member.failover_priority)
+}
+
+/// The standbys that should be synchronous. The criteria, in order: it makes progress; it may be promoted; its priority; it is
+/// listed in `sync`; commits already wait for it and it hardly lags; it has the most WAL. Without the last but one, two equal
+/// standbys would take turns.
+///
+/// Lag is measured at the position that `synchronous_commit` waits for. Whether a standby has flushed a commit is a separate
+/// question, which `sync` answers.
+pub(super) fn select<'a>(
+    settings: &ClusterSettings,
+    record: &'a SyncRecord,
+    primary: &'a Primary,
+    members: &'a BTreeMap<NodeName, Member>,
+    health: &StandbyHealth,
+) -> BTreeMap<&'a NodeName, Standby<'a>> {
+    // A member that is not running has no standby, whatever is connected under its name.
+    let standby_of = |member: &'a Member| {
+        let sender = member.sender_in(primary).filter(|_| member.is_running)?;
+        Some(Standby { stream: member.stream.as_ref()?, sender })
+    };
+    let can_cascade = |it: &Member| it.is_running && !it.is_primary && !it.nostream;
+    let cascades = |name: &NodeName| members.get(name).is_some_and(can_cascade);
+    let position = |sender: &Sender| primary.commit_position(sender);
+    let best = primary.senders.iter().filter(|it| it.streaming).map(position).max().unwrap_or_default();
+    let eligible = members
+        .iter()
+        // A cascading standby streams from the primary only temporarily.
+        .filter(|(_, member)| !member.nosync && !member.replicatefrom.as_ref().is_some_and(cascades))
+        .filter_map(|(name, member)| Some((name, member, standby_of(member)?)));
+    let lowest = eligible.clone().map(|(_, member, _)| priority(member)).min().unwrap_or_default();
+    let mut ranked: Vec<_> = eligible
+        .map(|(name, member, standby)| {
+            let position = position(standby.sender);
+            let listed = record.standbys.contains(name);
+            // Each name in the setting is quoted.
+            let waited_for = best.ahead_of(position) <= settings.maximum_lag_on_failover
+                && primary.sync_names.split('"').any(|part| part == standby.stream.as_str());
+            // A listed standby keeps its place, as it would among equals. Otherwise each burst of WAL would swap two standbys.
+            let priority = if health.lagging.contains(name) && !listed { lowest } else { priority(member) };
+            // Any standby is better than a stalled one. If commits waited only for `nofailover` members, none could be promoted.
+            let order = (health.stalled.contains(name), member.nofailover, Reverse(priority), !listed, !waited_for);
+            ((order, Reverse(position), name), standby)
+        })
+        .collect();
+    if let (Some(most), Some(best)) =
+        (settings.maximum_lag_on_syncnode, ranked.iter().map(|(_, standby)| position(standby.sender)).max())
+    {
+        ranked.retain(|(_, standby)| best.ahead_of(position(standby.sender)) <= most);
+    }
+    ranked.sort_by_key(|(order, _)| *order);
+    // If too few make progress, commits wait only for those, as they do when a standby is lost.
+    let progressing = ranked.iter().filter(|(((stalls, ..), ..), _)| !stalls).count();
+    if (1..settings.synchronous_node_count).contains(&progressing) {
+        ranked.truncate(progressing);
+    }
+    let count =
+        if settings.synchronous_mode == SynchronousMode::Quorum { usize::MAX } else { settings.synchronous_node_count };
+    let selected: BTreeMap<&NodeName, Standby<'a>> =
+        ranked.into_iter().take(count).map(|((_, _, name), standby)| (name, standby)).collect();
+    if selected.is_empty() || selected.keys().any(|name| record.standbys.contains(*name)) {
+        return selected;
+    }
+    // The previous standbys stay until the new ones are listed, so there is always a failover candidate.
+    let previous = record.standbys.iter().filter_map(|name| Some((name, standby_of(members.get(name)?)?)));
+    selected.into_iter().chain(previous).collect()
+}

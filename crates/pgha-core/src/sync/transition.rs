@@ -1,0 +1,161 @@
+//! Changes the znode `sync` and `synchronous_standby_names` one safe step at a time, until they name the selected standbys.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::form::Form;
+use super::names::{StandbyNames, count, spell};
+use super::selection::{Standby, StandbyHealth, select};
+use super::voters::{Voters, owners};
+use crate::observation::{Member, Primary, Sender};
+use crate::types::lsn::Lsn;
+use crate::types::name::{NodeName, StreamName};
+use crate::wire::{ClusterSettings, SyncRecord};
+
+/// The next step.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Step {
+    /// Record and Postgres agree, and no better set is known.
+    Settled,
+    /// Claim the document for a new primary, or clear it.
+    Claim(SyncRecord),
+    /// Write the document.
+    Record(SyncRecord),
+    /// Change `synchronous_standby_names`.
+    SetNames(StandbyNames),
+    /// Postgres has not taken the setting everywhere yet.
+    WaitApplied,
+    /// Standbys have not yet everything that was committed before they became synchronous.
+    WaitCaughtUp,
+}
+
+/// What must be remembered between steps: how far the setting that Postgres has is known to have come.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SyncBarrier {
+    /// Ordered while every process had the setting before it: then what they show of themselves tells whether they have
+    /// this one.
+    ordered: Option<String>,
+    /// Seen to be applied everywhere.
+    applied: Option<String>,
+    /// What was committed before that, at most; read after it was seen applied.
+    lsn: Option<Lsn>,
+    /// The connections through which standbys have confirmed what was committed since: who has another by now may have come
+    /// back with less.
+    through: BTreeMap<NodeName, u64>,
+}
+
+/// Decides one step for the primary `me`.
+pub fn step(
+    me: &NodeName,
+    settings: &ClusterSettings,
+    record: &SyncRecord,
+    primary: &Primary,
+    members: &BTreeMap<NodeName, Member>,
+    health: &StandbyHealth,
+    barrier: SyncBarrier,
+) -> (Step, SyncBarrier) {
+    let with = |leader: Option<&NodeName>, voters: Voters| SyncRecord {
+        leader: leader.cloned(),
+        standbys: voters.standbys,
+        quorum: voters.quorum,
+    };
+    if !settings.is_synchronous() {
+        let step = if record.leader.is_some() || !record.standbys.is_empty() {
+            Step::Claim(with(None, Voters::default()))
+        } else if primary.sync_names.is_empty() {
+            Step::Settled
+        } else {
+            Step::SetNames(StandbyNames::Nothing)
+        };
+        return (step, SyncBarrier::default());
+    }
+    if record.leader.as_ref() != Some(me) {
+        return (Step::Claim(with(Some(me), Voters::default())), SyncBarrier::default());
+    }
+
+    let wanted = select(settings, record, primary, members, health);
+    if is_settled(settings, record, primary, &wanted) {
+        return (Step::Settled, barrier);
+    }
+    let streams: BTreeSet<StreamName> = wanted.values().map(|sender| sender.stream.clone()).collect();
+    let connections: BTreeMap<NodeName, &Sender> =
+        wanted.iter().map(|(name, standby)| ((*name).clone(), standby.sender)).collect();
+    let shown = StandbyNames::parse(&primary.sync_names);
+    let known = Voters::new(record.standbys.clone(), record.quorum);
+    let recorded = |voters: Voters| Step::Record(with(Some(me), voters));
+    if !known.fit(&shown) {
+        // Somebody else changed the setting: Postgres does not wait for these, or for enough of them.
+        return (recorded(known.between(&shown, &shown, &known.standbys)), SyncBarrier::default());
+    }
+    if streams.is_empty() && settings.synchronous_mode_strict && !known.standbys.is_empty() {
+        // Nothing is acknowledged without them: they go on having everything, and may take over.
+        return (Step::Settled, barrier);
+    }
+    let change = |names: StandbyNames| {
+        let ordered = shown.applied(primary).then(|| names.render());
+        (Step::SetNames(names), SyncBarrier { ordered, ..SyncBarrier::default() })
+    };
+    let (streams, target) = known.route(settings, &shown, streams);
+    let wanted = owners(&streams);
+    if shown != target {
+        if known.fit(&target) {
+            return change(target);
+        }
+        return (recorded(known.between(&shown, &target, &wanted)), barrier);
+    }
+    let goal = Voters::new(wanted.clone(), Voters::least(&wanted, &target));
+    if record.standbys == goal.standbys && record.quorum == goal.quorum {
+        let turn = matches!(shown, StandbyNames::Of(Form::First, ..));
+        return if turn { change(shown.turned()) } else { (Step::Settled, barrier) };
+    }
+    if goal.standbys.is_subset(&known.standbys) && goal.quorum >= known.quorum {
+        return (recorded(goal), barrier);
+    }
+    if !shown.applied(primary) {
+        return (Step::WaitApplied, barrier);
+    }
+    let value = Some(primary.sync_names.clone());
+    if barrier.applied != value {
+        if barrier.ordered != value {
+            // They show what they would show if they had an older one.
+            return change(shown.turned());
+        }
+        return (Step::WaitApplied, SyncBarrier { applied: value, ..barrier });
+    }
+    // The position is read after the setting was seen applied: an acknowledged commit that did not wait is below it. One that
+    // did wait may be above, and counts on those that confirmed it: they are not on record yet, so nothing keeps them from
+    // copying an older state of the data, or from having lost their disk, before they are.
+    let through: BTreeMap<NodeName, u64> =
+        connections.iter().map(|(name, sender)| (name.clone(), sender.connected)).collect();
+    let least = barrier.lsn.filter(|_| barrier.through == through).unwrap_or(primary.flushed);
+    let barrier = SyncBarrier { lsn: Some(least), through, ..barrier };
+    let has_everything = |name: &&NodeName| {
+        let has_it = || connections.get(*name).is_some_and(|sender| sender.flushed >= least);
+        (known.quorum == 0 && known.standbys.contains(*name)) || has_it()
+    };
+    let caught_up: BTreeSet<NodeName> = wanted.iter().filter(has_everything).cloned().collect();
+    // Of the goal's voters no more than its quorum may lack anything.
+    let next = if caught_up.len() + goal.quorum >= wanted.len() { goal } else { Voters::new(caught_up, goal.quorum) };
+    if next == known || next.standbys.is_empty() {
+        return (Step::WaitCaughtUp, barrier);
+    }
+    (recorded(next), barrier)
+}
+
+/// Whether record and setting are what they should be, in the form in which they come to rest: so it is nearly always, and it
+/// is soon found out.
+fn is_settled(
+    settings: &ClusterSettings,
+    record: &SyncRecord,
+    primary: &Primary,
+    wanted: &BTreeMap<&NodeName, Standby<'_>>,
+) -> bool {
+    if wanted.is_empty() || !wanted.keys().copied().eq(&record.standbys) {
+        return false;
+    }
+    let count = count(settings, wanted.len());
+    let streams = || wanted.values().map(|standby| standby.stream);
+    record.quorum + count == wanted.len() && primary.sync_names == spell(Form::Any, count, streams())
+}

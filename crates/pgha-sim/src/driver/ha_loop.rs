@@ -1,0 +1,435 @@
+//! The simulated agent's loop: observe, call [`Member::step`], perform the effect, and report its result.
+
+use std::sync::Arc;
+
+use pgha_core::config::Tags;
+use pgha_core::decide::action::Action;
+use pgha_core::decide::{Leading, Memory, Settings};
+use pgha_core::diagnostics::reason::{Reason, Severity};
+use pgha_core::lease::Lease;
+use pgha_core::lease::renewal::RenewalTracker;
+use pgha_core::types::time::{Instant, Millis};
+use pgha_core::wire;
+use pgha_member::acknowledgement::Acknowledgement;
+use pgha_member::announcement::Standing;
+use pgha_member::member::{Came, Effect, Member, Rest};
+use pgha_member::promise::Promises;
+use pgha_member::transaction::Transaction;
+
+use super::agent::{Agent, Connection, Phase, PostgresProbe, Read};
+use crate::event::{Event, Who};
+use crate::invariant;
+use crate::mutant::Mutant;
+use crate::scenario::Moment;
+use crate::time::{Span, Time};
+use crate::world::{LeaseRecord, World};
+use crate::write;
+
+impl World {
+    /// systemd starts the agent.
+    pub(crate) fn agent_start(&mut self, host: usize, boot: u32) {
+        let at = &self.hosts[host];
+        if !at.on || at.boot != boot || at.agent.is_some() || at.agent_stopped {
+            return;
+        }
+        let member = self.member(host);
+        let settings = Settings {
+            me: self.names[host].clone(),
+            timing: self.timing_of_agents(),
+            nofailover: self.scenario.nofailover == Some(member),
+            failover_priority: if self.scenario.preferred == Some(member) { 2 } else { 1 },
+            stall_timeout: Millis::from_secs(20),
+            torn_tail_bytes: 0,
+            handover_lag_bytes: self.scenario.handover_lag_bytes(),
+            watchdog_required: self.scenario.without_watchdog.is_some(),
+            replicatefrom: self.scenario.relayed(member).map(|relay| self.names[relay].clone()),
+            nostream: self.scenario.nostream == Some(member),
+        };
+        let clock = self.clock(host);
+        let host_state = &mut self.hosts[host];
+        if host_state.up_since == Instant::default() {
+            host_state.up_since = clock;
+        }
+        host_state.agent_starts += 1;
+        host_state.agent_frozen_until = Time(0);
+        let start = host_state.agent_starts;
+        let promise = host_state.promise.clone().filter(|_| self.mutant != Some(Mutant::ForgetPromise));
+        let left = host_state.lease_file.as_ref();
+        let lease = left.map(|record| record.lease);
+        let electorate = left.map(|record| record.electorate.clone()).unwrap_or_default();
+        if lease.is_some() && host_state.pg.server.is_none() {
+            // The watchdog has nothing to guard, and does not wait for the first look.
+            host_state.resets_at = None;
+        }
+        let known = host_state.known.clone();
+        let memory = Memory { leading: Leading { electorate, ..Leading::default() }, known, ..Memory::default() };
+        let first_settings = self.scenario.settings.clone().into();
+        let member = Member::new(settings, first_settings, memory, lease);
+        if let Some(journals) = &mut self.journals {
+            journals.start(self.now, &member);
+        }
+        host_state.agent = Some(Box::new(Agent {
+            member,
+            connection: Connection::default(),
+            phase: Phase::Resting,
+            turn: 0,
+            turn_began: self.now,
+            looked_at: self.now,
+            ids: 0,
+            woken: false,
+            seen: None,
+            newest: None,
+            renewals: RenewalTracker::default(),
+            dcs_seen: None,
+            probe: PostgresProbe::default(),
+            acks: Vec::new(),
+            in_flight: None,
+            job: None,
+            finished: None,
+            dying: None,
+            asking: None,
+            late: None,
+            works_on_slots: false,
+            promises: Promises::remembering(promise),
+            last: None,
+            announced: None,
+            barred: self.now,
+            waits: None,
+            put_off: None,
+        }));
+        self.say(|world| format!("{}: the agent starts", world.names[host]));
+        let who = Who { host, start };
+        let delay = self.between(5, 60);
+        self.later(delay, Event::Search(who));
+        self.later(delay, Event::Wake(who));
+    }
+
+    /// The timings that decisions are made with. A mutant has others than the world.
+    fn timing_of_agents(&self) -> pgha_core::lease::timing::Timing {
+        let mut timing = self.timing;
+        if self.mutant.is_some_and(Mutant::is_without_margins) {
+            timing.guard = Millis(1);
+            timing.stop_budget = Millis(1);
+        }
+        timing
+    }
+
+    /// The agent's process ends; systemd starts it again, unless it was stopped.
+    pub(crate) fn agent_dies(&mut self, host: usize, away: Span) {
+        if self.hosts[host].agent.take().is_none() {
+            return;
+        }
+        self.say(|world| format!("{}: the agent is gone", world.names[host]));
+        let boot = self.hosts[host].boot;
+        let delay = self.between(100, 400);
+        self.later(Span(delay.0 + away.0), Event::AgentStart { host, boot });
+    }
+
+    /// Something happened that an agent should look at.
+    pub(crate) fn nudge(&mut self, host: usize) {
+        if self.hosts[host].agent.is_some() {
+            let who = Who { host, start: self.hosts[host].agent_starts };
+            self.later(Span(50), Event::Wake(who));
+        }
+    }
+
+    pub(crate) fn wake(&mut self, who: Who) {
+        let (now, forgets) = (self.now, self.is(Mutant::ForgetOutcomes));
+        let Some(agent) = self.agent(who) else { return };
+        if !matches!(agent.phase, Phase::Resting) {
+            agent.woken = true;
+            return;
+        }
+        agent.woken = false;
+        agent.turn += 1;
+        agent.turn_began = now;
+        if let Some(ended) = agent.finished.take().filter(|_| !forgets) {
+            agent.member.job_ended(ended);
+        }
+        agent.phase = Phase::Observing { tree: Read::Asked, looked: false, mute: false };
+        self.observe(who);
+    }
+
+    /// It has rested as long as the last decision allowed.
+    pub(crate) fn rested(&mut self, who: Who, turn: u32) {
+        if self.agent(who).is_some_and(|agent| agent.turn == turn) {
+            self.wake(who);
+        }
+    }
+
+    /// Both halves of a look are there.
+    pub(super) fn begin_turn(&mut self, who: Who) {
+        let Some(look) = self.complete(who) else { return };
+        if let Some(agent) = self.agent(who) {
+            agent.phase = Phase::Acting;
+        }
+        self.go_on(who, Came::Looked(look));
+    }
+
+    /// Says what has come of the last effect, and does what follows, up to the first that has to be waited for.
+    pub(super) fn go_on(&mut self, who: Who, came: Came) {
+        let mut came = Some(came);
+        while let Some(this) = came {
+            if self.violation.is_some() {
+                return;
+            }
+            let Some(effect) = self.step(who, this) else { return };
+            came = match effect {
+                Effect::Decided => self.decided(who),
+                Effect::Rest(rest) => {
+                    self.rest(who, rest);
+                    None
+                }
+                effect => self.perform_in_time(who, effect),
+            };
+        }
+    }
+
+    /// Tells the member, unless its agent is gone.
+    fn step(&mut self, who: Who, came: Came) -> Option<Effect> {
+        let (now, clock) = (self.now, self.clock(who.host));
+        self.agent(who)?.waits = None;
+        let Agent { member, promises, turn, .. } = self.hosts[who.host].agent.as_deref_mut()?;
+        Some(match &mut self.journals {
+            Some(journals) => journals.step((now, *turn), member, (clock, came), promises),
+            None => member.step(clock, came, promises),
+        })
+    }
+
+    /// Does what the member asks for, at once or after a while. Anything may happen before.
+    fn perform_in_time(&mut self, who: Who, effect: Effect) -> Option<Came> {
+        let Some(delay) = self.delay_of_effect(who) else { return self.perform(who, effect) };
+        self.reached.mark("effect late");
+        let agent = self.agent(who)?;
+        agent.put_off = Some(effect);
+        let id = agent.wait();
+        self.later(delay, Event::Waited { who, id });
+        None
+    }
+
+    /// How late the next effect comes, in histories where some do. No effect takes longer than its turn has patience.
+    fn delay_of_effect(&mut self, who: Who) -> Option<Span> {
+        let now = self.clock(who.host);
+        let disturbed = !self.scenario.one_link && !self.scenario.is_undisturbed();
+        let patience = Span::millis(self.agent(who)?.member.acting().patience(now).0);
+        let rng = self.delays.as_mut()?;
+        match rng.u8(0..32) {
+            0 => Some(Span(rng.u64(100..20_000))),
+            1 if disturbed => Some(Span(rng.u64(0..=patience.0))),
+            _ => None,
+        }
+    }
+
+    /// What a turn waited for has come about, or its time is over.
+    pub(crate) fn waited(&mut self, who: Who, id: u32) {
+        let Some(agent) = self.agent(who).filter(|agent| agent.waits == Some(id)) else { return };
+        // A word that is given later counts for nothing.
+        agent.asking = None;
+        agent.waits = None;
+        let came = match agent.put_off.take() {
+            Some(effect) => self.perform(who, effect),
+            None => Some(Came::Done),
+        };
+        if let Some(came) = came {
+            self.go_on(who, came);
+        }
+    }
+
+    /// Does what the member asks for. `None`: what comes of it is told later, or the process has ended.
+    fn perform(&mut self, who: Who, effect: Effect) -> Option<Came> {
+        match effect {
+            Effect::Write(write) => self.write(who, write),
+            Effect::Record(lease) => {
+                self.record(who.host, lease);
+                Some(Came::Done)
+            }
+            Effect::Serve(epoch) => {
+                self.hosts[who.host].pg.data_dir_history.leads(epoch);
+                Some(Came::Done)
+            }
+            Effect::ReadHistory(_) => {
+                let data = self.hosts[who.host].pg.data.as_ref();
+                Some(data.map_or(Came::Failed, |data| Came::History(self.wal.history(data.at.branch))))
+            }
+            Effect::Act(action) => {
+                self.reached.acted(&action);
+                self.act(who, action)
+            }
+            Effect::Announce => {
+                self.take_acknowledgements(who);
+                self.announcement(who).map(Came::Announcing)
+            }
+            // Done where the turn goes on.
+            Effect::Decided | Effect::Rest(_) => Some(Came::Done),
+        }
+    }
+
+    /// A member has decided, after it had this memory.
+    fn decided(&mut self, who: Who) -> Option<Came> {
+        let host = who.host;
+        let at = &mut self.hosts[host];
+        let agent = at.agent.as_deref_mut()?;
+        if let Some(mutant) = self.mutant {
+            agent.member.distort(|turn, memory| mutant.distort(turn, memory));
+        }
+        let known = &agent.member.memory().known;
+        if *known != at.known {
+            at.known.clone_from(known);
+        }
+        let turn = agent.member.turn()?;
+        let reason = turn.reason.clone();
+        let news = agent.last.as_ref() != Some(&reason);
+        if news {
+            self.reached.decided(agent.last.as_ref(), &reason);
+        }
+        let writes: Vec<_> = turn.actions.iter().filter(|action| matches!(action, Action::Write(_))).cloned().collect();
+        if news {
+            agent.last = Some(reason.clone());
+        }
+        if matches!(reason, Reason::GivingUpStarting { .. } | Reason::GivingUpUnresponsive { .. }) {
+            invariant::rejoin::check_given_up(self, host);
+        }
+        invariant::logins::check_decision(self, host, &reason);
+        invariant::caught_up::check(self, host, &reason);
+        invariant::slot_handover::check_candidate(self, host, &reason);
+        invariant::sync_lag::check(self, host);
+        for action in &writes {
+            self.reached.acted(action);
+            invariant::strict::check(self, who, action);
+        }
+        if news && self.story.is_some() {
+            let mark = if reason.severity() == Severity::Warning { "!" } else { "" };
+            self.say(|world| format!("{}: {mark}{reason}", world.names[host]));
+        }
+        Some(Came::Done)
+    }
+
+    /// Sends what a member writes.
+    fn write(&mut self, who: Who, mut write: Transaction) -> Option<Came> {
+        if let Some(mutant) = self.mutant {
+            mutant.spoil(&mut write);
+        }
+        if let Some(epoch) = write::taken(&write) {
+            if self.is_named(who) {
+                self.oracle.forced.push((who.host, epoch));
+            }
+            self.spring(Moment::Bid, who.host);
+        }
+        if self.begin_write(who, write) { None } else { Some(Came::Refused) }
+    }
+
+    /// Whether an operator wants this member to be the primary, whatever it has, as far as it has seen.
+    fn is_named(&self, who: Who) -> bool {
+        let seen = self.hosts[who.host].agent.as_deref().and_then(|agent| agent.seen.as_ref());
+        let request = seen.map(|tree| &tree.cluster.failover);
+        request.is_some_and(|it| it.leader.is_none() && it.member.as_ref() == Some(&self.names[who.host]))
+    }
+
+    /// The service has stopped by itself.
+    pub(super) fn agent_exits(&mut self, host: usize) {
+        let connection = self.hosts[host].agent.take().map(|agent| agent.connection);
+        // It ends its session, where there is somebody to tell.
+        if let Some((server, session)) = connection.and_then(|it| it.server.zip(it.session))
+            && self.serves(server)
+        {
+            self.end_session(session);
+        }
+        self.say(|world| format!("{}: the agent ends", world.names[host]));
+        let boot = self.hosts[host].boot;
+        let delay = self.between(100, 400);
+        // A request to stop from outside of systemd: it is started again.
+        self.later(delay, Event::AgentStart { host, boot });
+    }
+
+    /// The end of a turn.
+    fn rest(&mut self, who: Who, rest: Rest) {
+        let Some(agent) = self.agent(who) else { return };
+        agent.phase = Phase::Resting;
+        let mut rest = Span::millis(rest.length(agent.job.is_some()).0);
+        if std::mem::take(&mut agent.woken) || agent.finished.is_some() {
+            rest = Span(100);
+        }
+        let turn = agent.turn;
+        self.later(rest, Event::Rested { who, turn });
+    }
+
+    /// What the member says of itself.
+    fn announcement(&mut self, who: Who) -> Option<Arc<wire::Member>> {
+        let place = self.member(who.host);
+        let clonefrom = self.scenario.clonefrom == Some(place);
+        let stream = self.hosts[who.host].pg.stream.clone();
+        let once = self.is(Mutant::AnnounceOnce);
+        let agent = self.agent(who)?;
+        let standing = agent.member.standing(agent.job.as_ref().map(|job| job.view.kind))?;
+        if !standing.can_lead || agent.position().is_none() {
+            agent.barred = agent.turn_began;
+        }
+        let same =
+            |known: &&(Standing, Arc<wire::Member>)| once || known.0 == standing && known.1.pgha_stream == stream;
+        if let Some((_, known)) = agent.announced.as_ref().filter(same) {
+            return Some(known.clone());
+        }
+        let settings = agent.member.settings();
+        let tags = Tags {
+            nofailover: settings.nofailover,
+            failover_priority: Some(settings.failover_priority),
+            sync_priority: Some(settings.failover_priority),
+            replicatefrom: settings.replicatefrom.clone(),
+            clonefrom,
+            nostream: settings.nostream,
+            ..Tags::default()
+        };
+        let mut member = wire::Member {
+            tags: standing.tags(&tags),
+            pgha_stream: stream,
+            ..wire::Member::at("postgres://host/", "http://host/")
+        };
+        standing.tell(&mut member);
+        let member = Arc::new(member);
+        agent.announced = Some((standing, member.clone()));
+        Some(member)
+    }
+
+    /// Acknowledged writes make the lease.
+    pub(super) fn take_acknowledgements(&mut self, who: Who) {
+        let Some(agent) = self.agent(who) else { return };
+        let acks = std::mem::take(&mut agent.acks);
+        let now = self.clock(who.host);
+        let newest_counts = self.is(Mutant::CountNewestRenewal);
+        let from_answer = self.is(Mutant::CountFromAnswer);
+        for told in acks {
+            let sent = if from_answer { now } else { told.sent };
+            let Some(agent) = self.agent(who) else { return };
+            let Some(mut lease) = agent.member.acknowledged(&Acknowledgement { sent, ..told }) else { continue };
+            if newest_counts || from_answer {
+                lease.counted_from = sent;
+            }
+            self.extend(who, lease);
+        }
+    }
+
+    /// A lease that holds longer than the last one did: the guard and the watchdog hear of it first.
+    pub(super) fn extend(&mut self, who: Who, lease: Lease) {
+        let host = who.host;
+        self.record(host, lease);
+        if let Some(agent) = self.agent(who) {
+            agent.member.hold(lease);
+        }
+        let left = lease.watchdog_seconds(self.clock(host), &self.timing_of_agents());
+        let watchdog = self.has_watchdog(host);
+        let at = &mut self.hosts[host];
+        if let Some(seconds) = left.filter(|_| watchdog && at.resets_at.is_some()) {
+            at.resets_at = Some(self.now + Span::secs(seconds.into()));
+        }
+        self.arm_guard(host);
+    }
+
+    /// Writes the lease file.
+    fn record(&mut self, host: usize, lease: Lease) {
+        let fence_at = lease.fence_at(&self.timing_of_agents());
+        let at = &mut self.hosts[host];
+        let electorate =
+            at.agent.as_ref().map(|agent| agent.member.memory().leading.electorate.clone()).unwrap_or_default();
+        at.lease_file = Some(LeaseRecord { lease, fence_at, electorate });
+    }
+}

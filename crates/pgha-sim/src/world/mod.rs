@@ -1,0 +1,28 @@
+//! The simulated environment of the agents. `state` holds the data; the other files handle one kind of event each.
+//!
+//! ```text
+//!   scenario ──► faults ─┐
+//!                        ▼
+//!   queue ──► event ──► world ──► agents (the real core decides) ──► models ──► more events
+//!                        │
+//!                        └──► invariants, after every event that could violate them
+//! ```
+
+mod archiving;
+mod clients;
+mod commits;
+mod ensemble;
+mod event_loop;
+mod faults;
+mod host;
+mod logins;
+mod machine;
+mod mistakes;
+pub(crate) mod postgres;
+mod replication;
+mod settings;
+mod slot_work;
+mod state;
+
+pub use host::{Host, LeaseRecord};
+pub use state::World;
