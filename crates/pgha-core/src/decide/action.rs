@@ -1,4 +1,4 @@
-//! What a decision may order. Each action carries its own guard, so that doing it late does no harm.
+//! The actions that a decision can order. Each carries its own precondition, so performing it late does no harm.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,24 +10,25 @@ use crate::types::name::{Epoch, NodeName, SlotName, SystemId};
 use crate::types::time::Instant;
 use crate::wire::SyncRecord;
 
-/// A leadership that was not renewed in time.
+/// A lease that was not renewed in time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lapsed {
-    /// Its `leader` znode is there, and to be deleted.
+    /// Its `leader` znode still exists, and must be deleted.
     pub held: bool,
-    /// The version that `status` must still have; `None`: it must not exist, and is made.
+    /// The version that `status` must still have. `None`: it must not exist, and is created.
     pub renewal: Option<i32>,
-    /// The version that `sync` must still have, where there is one: its leader may have let others confirm commits since.
+    /// The version that `sync` must still have, if it exists: the leader may have changed its synchronous standbys
+    /// since.
     #[serde(default)]
     pub record: Option<i32>,
 }
 
-/// A write to ZooKeeper. Each happens as a whole or not at all, and only if the world is still as the decision saw it.
+/// A write to ZooKeeper. It is atomic, and succeeds only if the znodes are still as the decision saw them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Write {
-    /// Create `leader` and raise the epoch in one transaction, if the epoch znode still has this version; where another
-    /// holds `leader`, delete that in the same transaction, if the holder has not renewed its lease.
+    /// Creates `leader` and increments the epoch in one transaction, if `pgha/epoch` still has this version. If another
+    /// member holds `leader` and has not renewed its lease, the same transaction deletes that znode.
     TakeLeadership {
         /// Version of `pgha/epoch` that the decision saw; `None` creates it.
         version: Option<i32>,
@@ -35,14 +36,15 @@ pub enum Write {
         epoch: Epoch,
         /// Create `initialize` as well: the cluster does not exist yet.
         initialize: bool,
-        /// The leadership before this one was not given back, and has lapsed if that is its newest renewal.
+        /// The previous leader did not release the lock. Its lease has expired if this is still its latest renewal.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         lapsed: Option<Lapsed>,
-        /// Where `pgha/epoch` is created: it gets a greater version than this, which it had before somebody deleted it.
+        /// If `pgha/epoch` is created, its version must exceed this one, which it had before it was deleted.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         above: Option<i32>,
     },
-    /// Replace our own `leader` znode, be it of a session that is gone, under a new epoch, in one transaction.
+    /// Replaces this member's `leader` znode, which may belong to a previous session, and increments the epoch in one
+    /// transaction.
     ReownLeadership {
         /// Version of `pgha/epoch` that the decision saw; `None` creates it.
         version: Option<i32>,
@@ -56,10 +58,10 @@ pub enum Write {
     Renew {
         /// Version of `pgha/epoch`.
         version: i32,
-        /// Slots of members that WAL is kept for.
+        /// The slots of members for which WAL is retained.
         retain: BTreeSet<SlotName>,
     },
-    /// Delete `leader` and mark the epoch as given back, if it still has this version.
+    /// Delete `leader` and mark the epoch as released, if it still has this version.
     ReleaseLeadership {
         /// Version of `pgha/epoch`.
         version: i32,
@@ -93,7 +95,7 @@ pub enum Write {
         version: i32,
         /// Version of `failsafe` that the decision saw; `None` creates it.
         failsafe: Option<i32>,
-        /// The members that may lead from here on; nobody is barred when it is empty.
+        /// The members that may be promoted from now on. If it is empty, any member may.
         members: BTreeSet<NodeName>,
     },
     /// Bring `history` up to date from the timeline history of the local Postgres.
@@ -107,24 +109,24 @@ pub enum Write {
         version: i32,
         /// Version of `failover` that the decision saw.
         failover: i32,
-        /// Why the request is refused: this stays in its place, for those that wait for an answer.
+        /// Why the request is refused. This replaces the request, for callers that wait for the outcome.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         refused: Option<String>,
     },
 }
 
-/// One step. The executor does them in order and stops at the first that fails; it never repeats one by itself.
+/// One step of a decision. The driver performs them in order, stops at the first failure, and never retries.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Action {
-    /// Ask these members, all of them, not to lead. If every one gives its word, the lease is counted from the asking.
+    /// Ask these members for a failsafe promise. If all of them give it, the lease counts from the time of the request.
     RenewByPromise {
         /// The leadership.
         epoch: Epoch,
         /// Every other member that might lead.
         members: BTreeSet<NodeName>,
     },
-    /// Ask these members how far they are.
+    /// Ask these members for their WAL positions.
     AskPeers(BTreeSet<NodeName>),
 
     /// Kill Postgres at once: SIGQUIT, then SIGKILL. Fails unless no process of it is left.
@@ -146,16 +148,16 @@ pub enum Action {
     Promote {
         /// The leadership under which it happens.
         epoch: Epoch,
-        /// Not begun after this instant.
+        /// It must not start after this instant.
         not_after: Instant,
-        /// The timeline that it begins; numbers below it are made to look used.
+        /// The new timeline. Lower IDs are marked as used.
         timeline: Timeline,
     },
-    /// Stream from another member, or from nobody; a reload.
+    /// Change or clear the upstream; a reload.
     Follow(Option<NodeName>),
-    /// Ask the archive for nothing, for some seconds: a promotion waits for the answer.
+    /// Do not fetch from the archive for a few seconds, because a promotion waits for each fetch.
     LeaveArchive,
-    /// End the client sessions of a standby that its replay may wait for.
+    /// Terminate the client sessions on a standby that may block its replay.
     EndConflict,
     /// Set `synchronous_standby_names`; a reload.
     SetSyncNames(String),
@@ -163,28 +165,28 @@ pub enum Action {
     CreateSlots(BTreeSet<SlotName>),
     /// Create permanent logical slots, each in its database with its plugin; in the background.
     CreateLogicalSlots(BTreeMap<SlotName, PermanentSlot>),
-    /// Move permanent slots of a standby on to where the leader's are; in the background.
+    /// Advance a standby's permanent slots to the leader's positions; in the background.
     AdvanceSlots(BTreeMap<SlotName, Lsn>),
     /// Copy these logical slots from this member, while Postgres is stopped; as a job, which leaves it stopped.
     CopySlots(NodeName, BTreeSet<SlotName>),
-    /// Drop the slots of members that stream from elsewhere or are away: unused slots keep WAL for ever.
+    /// Drop these slots: an unused slot retains WAL forever.
     DropSlots(BTreeSet<SlotName>),
     /// Write a checkpoint so that `pg_rewind` on others sees the new timeline; in the background.
     Checkpoint,
     /// `pg_rewind` against this member; as a job.
     Rewind(NodeName),
-    /// A fresh copy from the archive or from this member; as a job.
+    /// Clone from the archive or from this member; as a job.
     Clone(NodeName),
-    /// Remove the data directory that a fresh copy replaced.
+    /// Remove the data directory that a clone has replaced.
     RemoveOldData,
-    /// Give up the slow action under way. It begins nothing from here on; whether it has ended shows at the next look.
+    /// Cancel the running job. It starts nothing new; the next observation shows whether it has ended.
     CancelJob,
 
     /// Arm the kernel watchdog.
     ArmWatchdog,
     /// Disarm it.
     DisarmWatchdog,
-    /// End the process: the shutdown is complete.
+    /// Exit: the shutdown is complete.
     Exit,
 
     /// Write to ZooKeeper.
@@ -192,7 +194,7 @@ pub enum Action {
     Write(Write),
 }
 
-/// How to start.
+/// The role in which Postgres starts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum StartAs {
@@ -200,9 +202,9 @@ pub enum StartAs {
     Primary {
         /// The leadership under which it happens.
         epoch: Epoch,
-        /// Not begun after this instant.
+        /// It must not start after this instant.
         not_after: Instant,
     },
-    /// Read-only, streaming from this member, or from nobody.
+    /// As a standby, with this upstream or none.
     Standby(Option<NodeName>),
 }

@@ -1,11 +1,11 @@
-//! What keeps this member from leading, if it were its turn.
+//! Whether this member is eligible for promotion, judging only by its own state.
 
 use super::memory::{Backoff, Memory};
 use super::settings::Settings;
 use crate::diagnostics::reason::Reason;
 use crate::observation::{Disk, JobKind, Observation, Postgres, Watchdog};
 
-/// Whether nothing about this member itself keeps it from leading: for others that wait for it to.
+/// Whether this member is eligible. It publishes that for the members that would wait for it.
 pub fn can_lead(settings: &Settings, memory: &Memory, obs: &Observation) -> bool {
     why_ineligible(settings, memory, obs).is_none()
 }
@@ -15,7 +15,7 @@ pub fn is_replay_behind(settings: &Settings, obs: &Observation) -> bool {
     obs.postgres.standby().is_some_and(|it| it.received.ahead_of(it.replayed) > settings.handover_lag_bytes)
 }
 
-/// Why this member may not lead, if it were its turn.
+/// Why this member must not be promoted.
 pub(super) fn why_ineligible(settings: &Settings, memory: &Memory, obs: &Observation) -> Option<Reason> {
     if settings.nofailover {
         Some(Reason::NoFailoverTag)
@@ -41,15 +41,16 @@ pub(super) fn lacks_watchdog(settings: &Settings, obs: &Observation) -> bool {
     settings.watchdog_required && matches!(obs.watchdog, Watchdog::Off | Watchdog::Unusable)
 }
 
-/// The disk, once it has been unsound for so long that it is no passing thing.
+/// The disk's fault, if it has lasted too long to be transient.
 pub(super) fn failing_disk(settings: &Settings, memory: &Memory, obs: &Observation) -> Option<Disk> {
     let ttl = settings.timing.ttl;
     let lasts = memory.disk.is_some_and(|trouble| {
-        // A query that fills it with temporary files fails, and leaves room again. A disk that stays full still takes the record
-        // of each transaction that fails for want of space.
+        // A query that fills the disk with temporary files fails and frees the space. On a disk that stays full, WAL
+        // still advances with the abort record of each failed transaction.
         let full = obs.disk == Disk::Full && obs.now.since(trouble.since).0 >= ttl.0 / 2;
         full || obs.now.since(trouble.stuck) >= ttl
     });
-    // Only people make a file system writable again. Where WAL is on another disk it moves on meanwhile, with nothing but failures.
+    // Only an operator can make a file system writable again. If WAL is on another disk, it advances meanwhile although
+    // every transaction fails.
     (obs.disk == Disk::ReadOnly || lasts && obs.disk != Disk::Sound).then_some(obs.disk)
 }

@@ -1,4 +1,4 @@
-//! When Postgres must not accept one more write.
+//! Fencing: kills a PostgreSQL that could accept writes without a valid lease.
 
 use std::ops::ControlFlow::{self, Break, Continue};
 
@@ -7,7 +7,7 @@ use crate::decide::action::Action;
 use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, Dcs, Postgres, Watchdog};
 
-/// A Postgres that may accept writes without a lease that holds is stopped at once, whatever else is the case.
+/// A Postgres that may accept writes without a valid lease is killed at once. This precedes every other rule.
 pub(super) fn lease_over(view: View<'_>) -> ControlFlow<Verdict, View<'_>> {
     if view.obs.may_accept_writes() && view.lease().is_none() {
         let actions = fence(&view);
@@ -16,9 +16,8 @@ pub(super) fn lease_over(view: View<'_>) -> ControlFlow<Verdict, View<'_>> {
     Continue(view)
 }
 
-/// Kills Postgres, and then has nothing left to guard: a watchdog that stays armed until the next look, which may have to
-/// wait for ZooKeeper, would reset a host that did everything right. A start under way may still bring up a Postgres;
-/// then it stays armed.
+/// Kills Postgres and disarms the watchdog. The next observation may have to wait for ZooKeeper, and until then the
+/// watchdog could reset a host that is already fenced. It stays armed if a running job may still start Postgres.
 fn fence(view: &View<'_>) -> Vec<Action> {
     if view.obs.job.is_some_and(|job| !job.is_spent()) {
         vec![Action::CancelJob, Action::Fence]
@@ -27,7 +26,7 @@ fn fence(view: &View<'_>) -> Vec<Action> {
     }
 }
 
-/// Somebody else leads, or led since: the lease is void before its time.
+/// Another member is the leader, or has been since: the lease is void before it expires.
 pub(super) fn deposed<'a>(view: View<'a>, cluster: &Cluster) -> ControlFlow<Verdict, View<'a>> {
     let other = cluster.leader.as_ref().map(|leader| &leader.name).filter(|name| *name != view.me());
     let led_since = cluster.epoch.leader.as_ref().filter(|name| *name != view.me());
@@ -41,9 +40,9 @@ pub(super) fn deposed<'a>(view: View<'a>, cluster: &Cluster) -> ControlFlow<Verd
     Continue(view)
 }
 
-/// Nothing here accepts writes any more, and the leadership is gone or its lease over: watchdog and guard have nothing
-/// left to guard. A watchdog that stays armed resets a host that did everything right; it may be armed without a lease,
-/// because the guard has ended that, an agent before this one left it so, or renewals fail.
+/// Disarms watchdog and guard if nothing accepts writes and the leader lock or the lease is gone; otherwise the
+/// watchdog would reset a healthy host. It can be armed without a lease because the guard has ended the lease, a
+/// previous agent left it armed, or renewals fail.
 pub(super) fn stand_down(view: View<'_>) -> ControlFlow<Verdict, View<'_>> {
     let leads = match &view.obs.dcs {
         Dcs::Seen(cluster) => cluster.leader.as_ref().is_some_and(|leader| leader.is_my_session),

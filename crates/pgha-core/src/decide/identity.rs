@@ -1,4 +1,4 @@
-//! The rules for a member that is not who it should be: a namesake of another host, or one with another cluster's data.
+//! Rules for a member whose name another host uses, or whose data directory belongs to another cluster.
 
 use std::ops::ControlFlow::{self, Break, Continue};
 
@@ -10,7 +10,7 @@ use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, Postgres};
 use crate::wire::Initialize;
 
-/// Another host is this member already: what this one wrote would be taken for the other's word.
+/// Another host has registered under this name. Anything that this agent wrote would be attributed to that host.
 pub(super) fn duplicate_name(view: View<'_>) -> ControlFlow<Verdict, View<'_>> {
     match &view.obs.namesake {
         Some(at) if !view.obs.may_accept_writes() => {
@@ -21,7 +21,7 @@ pub(super) fn duplicate_name(view: View<'_>) -> ControlFlow<Verdict, View<'_>> {
     }
 }
 
-/// Data of another cluster, or data that cannot be read: hands off.
+/// A data directory that belongs to another cluster, or is unreadable, is left untouched.
 pub(super) fn wrong_cluster<'a>(view: View<'a>, cluster: &Cluster) -> ControlFlow<Verdict, View<'a>> {
     let mine = view.obs.postgres.system_id();
     let leads = cluster.leader.as_ref().is_some_and(|leader| leader.is_my_session);
@@ -36,7 +36,7 @@ pub(super) fn wrong_cluster<'a>(view: View<'a>, cluster: &Cluster) -> ControlFlo
         if !view.obs.data_dir_history.unrecorded && !view.memory.is_to_be_copied() {
             return Break(view.verdict(Reason::SystemIdMismatch { mine, cluster: theirs }, release));
         }
-        // Two members began to make the cluster, and the other one finished; or an operator wants a fresh copy.
+        // Two members started a bootstrap and the other one finished, or an operator has requested a reinitialization.
         let led = cluster.leader.as_ref().is_some_and(|leader| leader.name != *view.me());
         if !release.is_empty() || !led {
             return Break(view.verdict(Reason::WaitingForCluster, release));

@@ -10,7 +10,7 @@ use crate::types::time::{Instant, Millis};
 /// Postgres is not stopped again for the same cause within this time, unless the last restart repaired it.
 const RETRY_AFTER: Millis = Millis::from_secs(1800);
 
-/// See the module.
+/// The remedies that were tried.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct LoginRepair {

@@ -1,4 +1,4 @@
-//! The rules for a Postgres that serves its existing sessions while new clients cannot log in.
+//! Rules for a PostgreSQL that serves its existing sessions while new clients cannot log in.
 
 use std::ops::ControlFlow::{self, Break, Continue};
 

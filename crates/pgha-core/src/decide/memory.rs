@@ -1,4 +1,4 @@
-//! What one decision leaves for the next.
+//! The state that the agent keeps between loop iterations.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,104 +18,105 @@ use crate::types::lsn::{Lsn, Timeline};
 use crate::types::name::SlotName;
 use crate::types::time::Instant;
 
-/// What one decision leaves for the next. Lost when the agent restarts, but for the electorate and the known cluster; nothing of it
-/// is needed for safety.
+/// The state that one decision passes to the next. It is lost when the agent restarts, except for the failsafe members
+/// and the last known cluster. Safety depends on none of it.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Memory {
-    /// What a leader remembers.
+    /// The state of the leader's rules.
     pub leading: Leading,
-    /// What a standby remembers.
+    /// The state of the standby's rules.
     pub following: Following,
-    /// What a member remembers of who leads, should it have to.
+    /// The state of the leader election.
     pub candidate: Candidate,
     /// The cluster as ZooKeeper last showed it.
     pub known: Option<KnownCluster>,
-    /// A slow action failed and is not tried again before an instant.
+    /// The job that failed last, and when it may be retried.
     pub backoff: Option<Backoff>,
-    /// What was ordered of this member, or what it has begun, and is not done yet. A pause does not hold it up.
+    /// An operation that was requested or started, and is not complete. A pause does not suspend it.
     pub order: Option<Order>,
     /// The checkpoint that was ordered so that the control file shows the timeline.
     pub checkpoint: Option<CheckpointOrder>,
-    /// The highest version that `pgha/epoch` ever had: should somebody delete it, writes that were held back since must not find
-    /// their version again.
+    /// The highest version that `pgha/epoch` has had. If the znode is deleted, delayed writes must not find their
+    /// version again.
     pub epoch_version: Option<i32>,
-    /// The highest number that was ever given to a promotion, should the record of it be lost.
+    /// The highest timeline ID ever reserved, in case the reservations are lost.
     pub reserved: Option<Timeline>,
-    /// Permanent slots that were asked for at some time: those that are not any more are dropped.
+    /// Permanent slots that have been declared at some time. Those no longer declared are dropped.
     pub permanent: BTreeSet<SlotName>,
-    /// Logical slots that are to be copied, or that were lately.
+    /// Logical slots that must be copied, or recently were.
     pub slot_copies: BTreeMap<SlotName, SlotCopying>,
     /// When work on permanent slots was last ordered.
     pub slot_work: Option<Instant>,
     /// Slots of absent members, except permanent ones, and when their `member_slots_ttl` started.
     pub away: BTreeMap<SlotName, Instant>,
-    /// Since when the disk is not sound and no WAL gets through to it.
+    /// The disk's current fault.
     pub disk: Option<DiskTrouble>,
     /// What was done about failing logins.
     pub logins: LoginRepair,
-    /// What ZooKeeper showed last keeps this member from starting Postgres unasked: a pause, or another host of its name.
+    /// According to the last read of ZooKeeper, Postgres must not be started automatically: the cluster is paused, or
+    /// another host has this name.
     pub held: bool,
-    /// When this member last looked.
+    /// The time of the last observation.
     pub looked: Option<Instant>,
-    /// Settings that were overridden lately.
+    /// Settings that were overridden recently.
     pub overrides: Episodes,
 }
 
 impl Memory {
-    /// A failed action that is to be left alone for now.
+    /// The failure of this kind of job, if it must not be retried yet.
     pub(super) fn backs_off(&self, kind: JobKind, now: Instant) -> Option<&Backoff> {
         self.backoff.as_ref().filter(|backoff| backoff.kind == kind && now < backoff.until)
     }
 
-    /// The standby streams, or this member is the primary: what failed before counts no more.
+    /// Clears earlier failures: the standby streams, or this member is the primary.
     pub(super) fn serves(&mut self) {
         self.following.escalate_to(RejoinStep::Start);
         self.backoff.take_if(|backoff| backoff.kind == JobKind::Start);
     }
 
-    /// Whether a fresh copy was ordered, and is not made yet.
+    /// Whether a reinitialization was requested and is not complete.
     pub fn is_to_be_copied(&self) -> bool {
         self.order == Some(Order::Copy)
     }
 
-    /// Postgres shall run again: that includes what a copy ends with.
+    /// Postgres must run again. A pending reinitialization already implies that.
     pub(super) fn order_running(&mut self) {
         self.order.get_or_insert(Order::Run);
     }
 }
 
-/// What somebody has ordered of a member, or what it has begun.
+/// An operation that an operator has requested, or that the agent has started.
 ///
-/// In a pause nothing is stopped, started or copied for any other reason, so that both have to be remembered until they are
-/// done as a whole: what was stopped for them must run again.
+/// In a pause nothing is stopped, started or cloned for any other reason. The operation is therefore remembered until
+/// it is complete, so that a Postgres that was stopped for it runs again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Order {
-    /// Make a fresh copy of the data, then run.
+    /// Clone the data directory, then start.
     Copy,
-    /// Run: as a standby it streams then.
+    /// Start; a standby must also stream.
     Run,
 }
 
-/// A logical slot is to be copied, or was lately.
+/// A logical slot that must be copied, or recently was.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SlotCopying {
-    /// Since when it is missing here; `None`: it is here.
+    /// Since when this standby lacks it; `None` if it has a copy.
     pub missing: Option<Instant>,
-    /// When its copy was last ordered: where it is missing right after that, another copy would not bring it.
+    /// When the last copy was ordered. If the slot is missing right after that, another attempt would not help.
     pub ordered: Option<Instant>,
 }
 
-/// A disk that is not sound.
+/// A fault of the disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskTrouble {
-    /// Since when.
+    /// When it began.
     pub since: Instant,
-    /// Since when no WAL gets through to it.
+    /// Since when no WAL has been written.
     pub stuck: Instant,
-    /// How far a primary's WAL was: while it gets on the disk cannot be that bad.
+    /// The primary's WAL position. While it advances, the disk still works.
     pub flushed: Option<Lsn>,
 }
 
@@ -128,17 +129,17 @@ pub struct CheckpointOrder {
     pub at: Instant,
 }
 
-/// A failed slow action. For a start also: a standby that has ended soon after it.
+/// A failed job. A standby that crashes soon after its start counts as a failed start.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Backoff {
     /// What failed.
     pub kind: JobKind,
-    /// How often in a row.
+    /// The number of consecutive failures.
     pub failures: u32,
-    /// When it failed for the first time of these.
+    /// The time of the first of them.
     #[serde(default)]
     pub since: Instant,
-    /// Not tried again before.
+    /// The earliest time for a retry.
     pub until: Instant,
     /// Why it failed last.
     #[serde(default)]

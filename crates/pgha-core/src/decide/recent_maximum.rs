@@ -1,41 +1,41 @@
-//! The longest that something has lasted lately: a measure for how long the next time may last.
+//! The longest recent duration of something, as an estimate for adaptive timeouts.
 
 use serde::{Deserialize, Serialize};
 
 use crate::types::time::{Instant, Millis};
 
-/// What has happened for so long, and up to twice as long, is looked at.
+/// A sample counts for at least this long, and at most twice as long.
 const WINDOW: Millis = Millis::from_secs(60);
 
-/// Lengths are taken up to the next multiple of this: a journal has a line for each change.
+/// Durations are rounded up to a multiple of this, because each change adds a line to the journal.
 const GRID: u64 = 50;
 
-/// See the module.
+/// The maximum over two consecutive windows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RecentMaximum {
-    /// Since when it is measured anew.
+    /// The start of the current window.
     since: Instant,
-    /// The longest since then, and the longest of the time before.
+    /// The maxima of the current and the previous window.
     newer: Millis,
     older: Millis,
 }
 
 impl RecentMaximum {
-    /// It has lasted so long, and is over.
+    /// Adds a sample.
     pub(super) fn lasted(&mut self, now: Instant, length: Millis) {
         self.pass(now);
         self.newer = self.newer.max(Millis((length.0 / GRID + 1) * GRID));
     }
 
-    /// Time passes.
+    /// Starts a new window if the current one is over.
     pub(super) fn pass(&mut self, now: Instant) {
         if now.since(self.since) >= WINDOW {
             *self = Self { since: now, newer: Millis(0), older: self.newer };
         }
     }
 
-    /// How long at the most.
+    /// The maximum.
     pub fn length(self) -> Millis {
         self.newer.max(self.older)
     }

@@ -1,4 +1,4 @@
-//! How a data directory at rest comes back under a leader: start, rewind or copy.
+//! Chooses how a stopped member rejoins the cluster: a plain start, `pg_rewind`, or a clone.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,23 +6,23 @@ use crate::observation::{Control, ControlState, DataDirHistory, History, Member,
 use crate::types::lsn::Timeline;
 use crate::types::name::NodeName;
 
-/// A rung of the ladder.
+/// A step in the escalation for a standby that does not stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RejoinStep {
     /// Start and stream.
     #[default]
     Start,
-    /// It did not stream from a leader that answered: once more.
+    /// Restart: it did not stream although the leader was reachable.
     Restart,
-    /// Again it did not: `pg_rewind`, whatever the histories seem to say.
+    /// The restart did not help: run `pg_rewind`, even if the timeline histories seem to match.
     Rewind,
     /// `pg_rewind` cannot help, or did not.
     Clone,
 }
 
 impl RejoinStep {
-    /// The next one.
+    /// The next step.
     #[must_use]
     pub fn next(self) -> Self {
         match self {
@@ -33,12 +33,12 @@ impl RejoinStep {
     }
 }
 
-/// The cheapest rung of the ladder that can work.
+/// The cheapest method that can work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Plan {
     /// Same history: start, stream, and fetch from the archive what the leader has recycled.
     Start,
-    /// The histories have parted.
+    /// The WAL has diverged.
     Rewind,
     /// `pg_rewind` cannot help.
     Clone,
@@ -49,7 +49,7 @@ pub enum Plan {
     AwaitCheckpoint,
 }
 
-/// Chooses the rung for a stopped data directory.
+/// Chooses the method for a stopped data directory.
 pub fn plan(
     control: &Control,
     data_dir_history: &DataDirHistory,
@@ -68,7 +68,7 @@ pub fn plan(
         || lowest > RejoinStep::Restart
         || has_parted(control, leader_timeline, history)
         || has_begun_in_vain(data_dir_history, leader_timeline, history);
-    // pg_rewind would see no difference, where two members began the same timeline, or less than there is.
+    // If two members began the same timeline, pg_rewind would see no divergence, or too little of it.
     let hidden = is_twin(data_dir_history, me, history)
         || is_foreign(control, me, history)
         || parted && (control.timeline == leader_timeline || !history.switches.shows_end_of(control.timeline));
@@ -83,13 +83,13 @@ pub fn plan(
     }
 }
 
-/// This member began a timeline, or may have, and the cluster says that another member did.
+/// Whether this member began a timeline, or may have, that the cluster attributes to another member.
 fn is_twin(data_dir_history: &DataDirHistory, me: &NodeName, history: &History) -> bool {
     let begun_by_other = |begun| history.begun_by.get(&begun).is_some_and(|beginner| beginner != me);
     [data_dir_history.promoted_to, data_dir_history.promoting_to].into_iter().flatten().any(begun_by_other)
 }
 
-/// Data that served as a primary, on a timeline that another member began: the record of our promotion was lost.
+/// Whether the data was a primary's on a timeline that another member began, so the record of our promotion was lost.
 fn is_foreign(control: &Control, me: &NodeName, history: &History) -> bool {
     let served = !control.standby_signal
         && !control.backup_label
@@ -97,8 +97,9 @@ fn is_foreign(control: &Control, me: &NodeName, history: &History) -> bool {
     served && history.begun_by.get(&control.timeline).is_some_and(|beginner| beginner != me)
 }
 
-/// This member began a timeline, or gave the order to, that the leader's history does not know. It may have come about with nobody
-/// there to see it, or before anybody could record it, and been replayed since, though the control file shows the timeline before.
+/// Whether this member began a timeline, or ordered a promotion to it, that is not in the leader's history. The
+/// promotion may have completed unobserved or unrecorded, and been replayed since, although the control file shows the
+/// previous timeline.
 fn has_begun_in_vain(data_dir_history: &DataDirHistory, leader_timeline: Timeline, history: &History) -> bool {
     [data_dir_history.promoted_to, data_dir_history.promoting_to].into_iter().flatten().any(|begun| {
         begun <= history.timeline() && begun != leader_timeline && history.switches.end_of(begun).is_none()
@@ -107,31 +108,33 @@ fn has_begun_in_vain(data_dir_history: &DataDirHistory, leader_timeline: Timelin
 
 fn has_parted(control: &Control, leader_timeline: Timeline, history: &History) -> bool {
     if control.timeline == leader_timeline {
-        // An unclean end as primary of the leader's own timeline cannot happen without a twin: a leader promotes anew.
+        // Only a duplicate timeline ID could make this a crashed primary of the leader's timeline, because each leader
+        // promotes to a new one.
         return false;
     }
     let Some(end) = history.switches.end_of(control.timeline).filter(|_| control.timeline < leader_timeline) else {
         return true;
     };
     match control.state {
-        // The shutdown checkpoint is the last record; the leader began after it exactly if it has the whole of it.
+        // The shutdown checkpoint is the last record. The leader's timeline begins after it only if the leader received
+        // all of it.
         ControlState::ShutDown => control.checkpoint >= end,
         ControlState::ShutDownInRecovery | ControlState::InArchiveRecovery => control.min_recovery_end > end,
-        // It may have written WAL that nobody received; pg_rewind finds out, after crash recovery. A copy that was
-        // never started shows its source's state, and has a label.
+        // It may have written WAL that no standby received; pg_rewind finds out after crash recovery. A clone that was
+        // never started shows its source's state, and has a backup label.
         ControlState::InProduction | ControlState::Other => !control.backup_label,
     }
 }
 
-/// Whether a standby that *starts* has data that no leader should send WAL to: see [`standby_has_parted`], which has to see it
-/// run before it streams. One that stood still in its promotion may have replayed the next leader's timeline meanwhile and begun
-/// the number after that, which is somebody else's by now: to Postgres the two are one.
+/// Whether a standby that is *starting* has diverged, and must not receive WAL. [`standby_has_parted`] needs it to be
+/// running. A member that was frozen during its promotion may have replayed the next leader's timeline and then taken
+/// the following ID, which another member has by now. Postgres cannot tell the two apart.
 pub fn starts_parted(data_dir_history: &DataDirHistory, leader: &Member, history: &History) -> bool {
     leader.timeline.is_some_and(|timeline| has_begun_in_vain(data_dir_history, timeline, history))
 }
 
-/// Whether nothing is on record yet that tells what came of a promotion of this member. Where people have deleted the record its
-/// number may be given again, and whoever has that would be taken for this member's own history.
+/// Whether the outcome of this member's promotion is not recorded yet. If the reservations were deleted, its timeline
+/// ID may be reused, and that timeline would be mistaken for this member's own.
 pub fn awaits_record(data_dir_history: &DataDirHistory, history: &History) -> bool {
     data_dir_history.promoting_to.is_some_and(|begun| history.timeline() < begun)
 }
@@ -230,8 +233,8 @@ mod tests {
         assert_eq!(plan_for(&control(4, ControlState::ShutDown, 1)), Plan::Rewind);
     }
 
-    /// Simulated seed 930019344: promoted while its agent was dead, killed by the guard, started as a standby before anybody
-    /// else led; its control file shows the timeline before.
+    /// It was promoted while its agent was dead, killed by the guard, and started as a standby before there was another
+    /// leader. Its control file shows the previous timeline.
     #[test]
     fn what_a_promotion_began_and_nobody_saw_is_not_the_leaders() {
         let standby = |streaming| Standby {

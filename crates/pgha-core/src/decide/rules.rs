@@ -1,13 +1,4 @@
-//! The whole HA policy: an observation in, a decision out.
-//!
-//! `decide` is total and pure. Rules are tried in order and the first that matches wins; each family of rules has a
-//! file of its own:
-//!
-//! ```text
-//!  observation ─► learn ─► fence ─► shutdown ─► silence ─► busy ─┬─► leader    the leadership is mine
-//!                                                                ├─► standby   somebody else leads
-//!                                                                └─► vacant    nobody leads, or who does has let its lease lapse
-//! ```
+//! The entry point of the policy: tries the rules in order of priority, and returns the first decision.
 
 use std::convert::Infallible;
 use std::ops::ControlFlow::{self, Break, Continue};
@@ -23,25 +14,25 @@ use crate::observation::{Cluster, Dcs, Observation};
 use crate::types::name::NodeName;
 use crate::types::time::Millis;
 
-/// What to do, why, and when to look again at the latest.
+/// The result of one loop iteration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Decision {
-    /// Why.
+    /// The reason, for the log and the REST API.
     pub reason: Reason,
-    /// What, in order.
+    /// The actions, in order.
     pub actions: Vec<Action>,
-    /// Look again after this, if nothing happens before.
+    /// The longest time until the next iteration.
     pub wake: Millis,
     /// For the next decision.
     pub memory: Memory,
 }
 
-/// Decides.
+/// Returns the decision for one observation.
 pub fn decide(settings: &Settings, memory: &Memory, obs: &Observation) -> Decision {
     decide_with(settings, memory.clone(), obs)
 }
 
-/// The same, for those who need the old memory no more.
+/// Like [`decide`], but consumes the previous memory.
 pub fn decide_with(settings: &Settings, mut memory: Memory, obs: &Observation) -> Decision {
     update_memory::update(&mut memory, settings, obs);
     let Verdict { reason, actions, wake } = match rules(View { settings, memory: &mut memory, obs }) {
@@ -52,7 +43,7 @@ pub fn decide_with(settings: &Settings, mut memory: Memory, obs: &Observation) -
         match action {
             Action::Write(Write::ReleaseLeadership { version }) => {
                 memory.leading.release_ordered = Some(*version);
-                // A request for another primary is no request for one member less.
+                // After a handover, the former primary must run again as a standby.
                 memory.order_running();
             }
             // A pause that begins meanwhile finds Postgres stopped, and must not leave it so.
@@ -65,7 +56,8 @@ pub fn decide_with(settings: &Settings, mut memory: Memory, obs: &Observation) -
     Decision { reason, actions, wake, memory }
 }
 
-/// Each family either decides (`Break`, so that `?` ends the search) or passes the view on; the last one decides.
+/// Each group of rules either decides (`Break`, so that `?` returns) or passes the view on. The last one always
+/// decides.
 fn rules(view: View<'_>) -> ControlFlow<Verdict, Infallible> {
     let view = fencing::lease_over(view)?;
     let view = fencing::stand_down(view)?;
@@ -86,7 +78,7 @@ fn rules(view: View<'_>) -> ControlFlow<Verdict, Infallible> {
     })
 }
 
-/// Another member leads. If it is late with the renewal of its lease it is asked whether it lives.
+/// Another member is the leader. If its renewal is late, it is probed.
 fn led(view: View<'_>, cluster: &Cluster, leader: &NodeName) -> Verdict {
     let candidate = &view.memory.candidate;
     let (next, has_left) = (candidate.next_wakeup(view.settings, view.obs, cluster), candidate.has_left());

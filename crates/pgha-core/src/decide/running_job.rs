@@ -1,4 +1,4 @@
-//! The rules while a slow action is under way.
+//! Rules while a background job, such as a start, promotion, rewind or clone, is running.
 
 use std::ops::ControlFlow::{self, Break, Continue};
 
@@ -8,7 +8,7 @@ use crate::decide::action::Action;
 use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, JobKind};
 
-/// A slow action is under way: nothing else is begun; a leader goes on renewing.
+/// Nothing else starts while a job is running, but a leader continues to renew its lease.
 pub(super) fn busy<'a>(view: View<'a>, cluster: &Cluster) -> ControlFlow<Verdict, View<'a>> {
     let Some(job) = view.obs.job else { return Continue(view) };
     let mine = cluster.leader.as_ref().is_some_and(|leader| leader.is_my_session);
@@ -40,7 +40,7 @@ fn may_give_way(view: &View<'_>, cluster: &Cluster, job: JobKind) -> bool {
     is_harmless && cluster.settings().is_synchronous() && !cluster.sync.standbys.is_empty()
 }
 
-/// A slow action that was given up waits for a disk, and nothing can be begun beside it. A leader gives way to who can.
+/// A cancelled job hangs on the disk, and no other job can start. A leader releases the lock.
 pub(super) fn stuck(view: View<'_>, cluster: &Cluster, job: JobKind, mine: bool) -> Verdict {
     let actions = match cluster.epoch.version {
         Some(_) if mine && view.obs.may_accept_writes() => vec![Action::Fence],

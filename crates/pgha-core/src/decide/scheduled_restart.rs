@@ -1,9 +1,9 @@
-//! Restarts that an operator asked for: under which conditions, and when.
+//! The conditions and schedule of a PostgreSQL restart that an operator has requested.
 
 use crate::wire::rest::RestartBody;
 use crate::wire::{IsoTime, ScheduledRestart};
 
-/// What must be the case for a restart to happen.
+/// The conditions under which a restart happens.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Conditions {
     /// The member has this role.
@@ -26,11 +26,11 @@ pub struct Member<'a> {
 }
 
 impl Conditions {
-    /// Those of a request; an error names what is wrong with it.
+    /// Parses the conditions of a request.
     pub fn of(body: &RestartBody) -> Result<Self, String> {
         let role = body.role.as_deref().map(|role| match role {
             "primary" | "master" => Ok("primary".to_owned()),
-            // No member here ever leads a standby cluster.
+            // pgha has no standby clusters, so `standby_leader` never matches.
             "replica" | "standby_leader" => Ok(role.to_owned()),
             other => Err(format!("role = {other:?} is not a role: expected primary or replica")),
         });
@@ -38,7 +38,7 @@ impl Conditions {
         Ok(Self { role: role.transpose()?, older_than, pending: body.restart_pending })
     }
 
-    /// What is not the case, in Patroni's words.
+    /// The first condition that does not hold, with Patroni's message.
     pub fn unmet(&self, member: &Member<'_>) -> Option<&'static str> {
         if self.role.as_deref().is_some_and(|role| role != member.role) {
             Some("host role mismatch")
@@ -66,9 +66,9 @@ fn version(text: &str) -> Result<u32, String> {
 pub struct Scheduled {
     /// When.
     pub at: IsoTime,
-    /// What was asked for, as it was asked.
+    /// The original request.
     pub body: RestartBody,
-    /// Only for the Postgres that was started then: any other restart has done it.
+    /// The postmaster's start time. Any other restart makes this one unnecessary.
     pub started: Option<String>,
 }
 
@@ -86,7 +86,7 @@ impl Scheduled {
         ScheduledRestart { schedule: self.at.to_string(), other }
     }
 
-    /// From the member's znode, after the agent was restarted; nothing where it is not understood.
+    /// Restores it from the member's znode after a restart of the agent; `None` if it cannot be parsed.
     pub fn announced_before(znode: &ScheduledRestart) -> Option<Self> {
         let mut body: RestartBody = serde_json::from_value(znode.other.clone().into()).ok()?;
         body.schedule = Some(znode.schedule.clone());

@@ -1,4 +1,4 @@
-//! What a member knows without looking.
+//! The part of a member's local configuration that the rules depend on.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,7 +6,7 @@ use crate::lease::timing::Timing;
 use crate::types::name::NodeName;
 use crate::types::time::Millis;
 
-/// What a member knows without looking: from its own configuration.
+/// A member's name, tags and timeouts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings {
     /// Its name.
@@ -19,14 +19,14 @@ pub struct Settings {
     pub failover_priority: u32,
     /// A primary must have a working watchdog.
     pub watchdog_required: bool,
-    /// Tag `replicatefrom`: the member to stream from in place of the leader.
+    /// Tag `replicatefrom`: the member to stream from instead of the leader.
     pub replicatefrom: Option<NodeName>,
-    /// Tag `nostream`: live on the archive alone.
+    /// Tag `nostream`: replay only from the archive.
     pub nostream: bool,
-    /// A standby that gets nothing for so long, from a leader that answers, gets nothing at all.
+    /// A standby that receives no WAL from a reachable leader for this long is stalled.
     pub stall_timeout: Millis,
-    /// A record that was received in part is not seen after a restart: a member may end so many bytes before what it has
-    /// confirmed, and lack nothing that anybody waited for.
+    /// A partly received record is not visible after a restart. A member's WAL may therefore end this many bytes before
+    /// what it has confirmed without lacking a commit.
     #[serde(default)]
     pub torn_tail_bytes: u64,
     /// A standby with no more WAL than this to replay counts as caught up in a planned handover.

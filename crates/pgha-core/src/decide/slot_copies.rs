@@ -38,8 +38,8 @@ pub(super) fn missing<'a>(
     declared(cluster).filter(|slot| on_primary(slot) && !copies.contains(*slot)).collect()
 }
 
-/// How far the leader's slots are; nothing is known while what is on record is of the leader before, who may have had what the
-/// cluster then lost.
+/// The positions of the leader's slots. `None` while `status` is still the previous leader's, which may have had WAL
+/// that the cluster has lost.
 pub(super) fn positions<'a>(cluster: &'a Cluster, leader: &NodeName) -> Option<&'a BTreeMap<SlotName, Lsn>> {
     let leads_on = cluster.members.get(leader).filter(|member| member.is_primary).and_then(|member| member.timeline);
     (leads_on.is_some() && leads_on == cluster.status.timeline).then_some(&cluster.status.slots)
@@ -52,13 +52,13 @@ pub(super) fn is_stale(cluster: &Cluster, name: &SlotName, copy: &Slot) -> bool 
     copy.invalidated || original.zip(copy.source).is_some_and(|(original, copy)| original != copy)
 }
 
-/// Whether commits get on without this standby: another one streams, and has done so for a while, or there is none that could.
+/// Whether commits can continue without this standby: another one has been streaming for a while, or there is no other.
 fn is_relieved(view: &mut View<'_>, cluster: &Cluster, leader: &NodeName) -> bool {
     let mut others = cluster.members.iter().filter(|(name, _)| *name != view.me() && *name != leader).peekable();
     if !cluster.sync.standbys.contains(view.me()) || others.peek().is_none() {
         return true;
     }
-    // A renewal tells of those that stream.
+    // `status` lists the members that stream.
     let streams = |name: &NodeName| cluster.status.slots.keys().any(|slot| name.owns(slot));
     let now = view.now();
     let since = others.any(|(name, member)| member.is_running && streams(name));
@@ -67,8 +67,8 @@ fn is_relieved(view: &mut View<'_>, cluster: &Cluster, leader: &NodeName) -> boo
     view.memory.following.relieved_since.is_some_and(|since| now.since(since) >= settled)
 }
 
-/// Logical slots that this standby needs to carry on with, should it lead, and does not have. Copying them restarts Postgres:
-/// members do it one after the other, not while a change of the leader is asked for, and not again when it did not help.
+/// The missing logical slots that this standby should copy now. Copying restarts Postgres, so members do it one after
+/// the other, not during a switchover or failover request, and not again if it did not help.
 pub(super) fn to_copy(
     view: &mut View<'_>,
     cluster: &Cluster,
@@ -97,7 +97,7 @@ pub(super) fn to_copy(
             (missing.is_some() || ordered.is_some()).then(|| (slot.clone(), SlotCopying { missing, ordered }))
         })
         .collect();
-    // A slot that is further than this standby, for the moment, does not lose its turn.
+    // A slot that is temporarily ahead of this standby does not lose its turn.
     let usable = |slot: &SlotName| position(slot).is_some_and(|position| standby.replayed >= *position);
     let missing = |(slot, copying): &(&SlotName, &SlotCopying)| copying.missing.is_some() && usable(slot);
     let is_due = |(_, copying): (&SlotName, &SlotCopying)| {
@@ -107,7 +107,7 @@ pub(super) fn to_copy(
     if !view.memory.slot_copies.iter().filter(missing).any(is_due) {
         return BTreeSet::new();
     }
-    // One restart for all of them. With more slots in its directory than it has places for a server does not start
+    // One restart copies them all. A server with more slots on disk than `max_replication_slots` does not start
     // (`RestoreSlotFromDisk`).
     let wanted: BTreeSet<SlotName> =
         view.memory.slot_copies.iter().filter(missing).map(|(slot, _)| slot.clone()).take(free).collect();

@@ -1,4 +1,4 @@
-//! Replication slots: those of members, which come and go with them, and those that are there whoever leads.
+//! Creates, advances and drops replication slots: those of members, and permanent ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use crate::types::lsn::{Lsn, Timeline};
 use crate::types::name::{NodeName, SlotName};
 use crate::types::time::Millis;
 
-/// The slots that are there whoever leads.
+/// The permanent slots of clients.
 type Permanent<'a> = BTreeMap<&'a SlotName, &'a PermanentSlot>;
 
 /// The permanent slots of members that `me` keeps while `leader` leads.
@@ -45,7 +45,7 @@ fn is_logical(permanent: &Permanent<'_>, slot: &SlotName) -> bool {
     matches!(permanent.get(slot), Some(PermanentSlot::Logical { .. }))
 }
 
-/// Slots that nobody wants any more. Those of strangers are none of our business.
+/// Slots that are no longer needed. Slots that pgha does not manage are left alone.
 fn unused(
     view: &View<'_>,
     cluster: &Cluster,
@@ -53,7 +53,7 @@ fn unused(
     wanted: &[SlotName],
     slots: &Slots,
 ) -> BTreeSet<SlotName> {
-    // Left from a time as primary, or of who streams from elsewhere now.
+    // Left over from a time as primary, or of a member that now has another upstream.
     let of_a_member = |slot: &&SlotName| cluster.members.keys().any(|name| name != view.me() && name.owns(slot));
     let was_permanent = |slot: &&SlotName| view.memory.permanent.contains(*slot) && !permanent.contains_key(*slot);
     // An entry that was older than its member counts as a client's in the memory; the TTL applies to it all the same.
@@ -61,7 +61,7 @@ fn unused(
     let is_own = |slot: &&SlotName| view.me().owns(slot) && cluster.permanent_member_slots().any(|it| it == *slot);
     let given_up = |slot: &&SlotName| view.is_given_up(slot, cluster.settings());
     let logical = || slots.logical.iter().filter(|(_, slot)| !slot.active);
-    // Asked for as one kind, and there as the other; or there and of no use.
+    // Declared as logical but existing as physical, or the other way round.
     let wrong = |slot: &&SlotName, logical: bool| {
         view.memory.permanent.contains(*slot) && permanent.contains_key(*slot) && is_logical(permanent, slot) != logical
     };
@@ -75,8 +75,8 @@ fn unused(
         .collect()
 }
 
-/// Out with those that nobody wants; then there may be room for those that are missing.
-/// Those come first that are wanted first. Without a place none is asked for.
+/// Drops unused slots first, which may make room for missing ones. Those are created in the order of `wanted`, as far
+/// as `max_replication_slots` allows.
 fn exchange(unused: BTreeSet<SlotName>, wanted: Vec<SlotName>, slots: &Slots, free: usize) -> Vec<Action> {
     let missing = wanted.into_iter().filter(|slot| !slots.has(slot)).take(free).collect::<BTreeSet<_>>();
     let mut actions = Vec::new();
@@ -96,11 +96,11 @@ fn is_new(cluster: &Cluster, timeline: Timeline, slot: &SlotName) -> bool {
     cluster.status.timeline == Some(timeline) && !cluster.status.logical_slots.contains_key(slot)
 }
 
-/// What a leader does about its slots.
+/// The leader's actions on its slots.
 pub(super) fn of_leader(view: &mut View<'_>, cluster: &Cluster, timeline: Timeline, primary: &Primary) -> Vec<Action> {
     let (slots, permanent) = (&primary.slots, cluster.permanent_slots());
     let mut wanted = physical(cluster, &permanent, view.me(), view.me());
-    // Of members that are away: WAL is kept for them, whoever led when they went.
+    // WAL is retained for absent members, whichever member was the leader when they left.
     let away = |slot: &&SlotName| view.memory.away.contains_key(*slot) && !view.is_given_up(slot, cluster.settings());
     wanted.extend(cluster.status.retain_slots.iter().filter(away).cloned());
     let mut unused = unused(view, cluster, &permanent, &wanted, slots);
@@ -124,7 +124,7 @@ pub(super) fn of_leader(view: &mut View<'_>, cluster: &Cluster, timeline: Timeli
     actions
 }
 
-/// What is missing for the members that will stream from `me` once it is the primary. A standby can have slots, too.
+/// Creates the slots for the members that will stream from this one after its promotion. A standby can have slots too.
 pub(super) fn of_members(view: &View<'_>, cluster: &Cluster, standby: &Standby) -> Option<Action> {
     let of_members = topology::slots_of(cluster, view.me(), view.me());
     let missing: BTreeSet<SlotName> =
@@ -132,7 +132,7 @@ pub(super) fn of_members(view: &View<'_>, cluster: &Cluster, standby: &Standby) 
     (!missing.is_empty()).then_some(Action::CreateSlots(missing))
 }
 
-/// Work in the background is looked at again after so many heartbeats.
+/// The creation of a logical slot is retried after this many heartbeats.
 const CREATION: u64 = 10;
 
 fn is_due(view: &mut View<'_>, heartbeats: u64) -> bool {
@@ -144,19 +144,19 @@ fn is_due(view: &mut View<'_>, heartbeats: u64) -> bool {
     due
 }
 
-/// What a standby does about its slots.
+/// A standby's actions on its slots.
 pub(super) fn of_standby(view: &mut View<'_>, cluster: &Cluster, leader: &NodeName, standby: &Standby) -> Vec<Action> {
     let (slots, permanent) = (&standby.slots, cluster.permanent_slots());
     let wanted = physical(cluster, &permanent, leader, view.me());
     let mut unused = unused(view, cluster, &permanent, &wanted, slots);
-    // None but our copies can be here. One that is left from a time as primary holds WAL for ever, and rows of the catalogs may
-    // be gone that its consumer would need (Postgres 15 does not notice that on a standby).
+    // A standby may have only pgha's copies. A slot left over from a time as primary retains WAL forever, and catalog
+    // rows that its consumer needs may be gone, which Postgres 15 does not notice on a standby.
     unused.extend(slots.logical.keys().filter(|slot| !is_logical(&permanent, slot)).cloned());
     unused.extend(
         slots.logical.iter().filter(|(name, copy)| is_stale(cluster, name, copy)).map(|(name, _)| name.clone()),
     );
     let mut actions = exchange(unused, wanted, slots, view.free_slots());
-    // Where nobody streams through them they would keep WAL for ever. The slot of an absent member stays where it is.
+    // Unused slots would retain WAL forever unless they are advanced. The slot of an absent member stays where it is.
     let behind: BTreeMap<SlotName, Lsn> = (permanent.into_keys().chain(kept_for_members(cluster, leader, view.me())))
         .filter_map(|name| {
             let slot = slots.physical.get(name).or_else(|| slots.logical.get(name)).filter(|slot| !slot.active)?;

@@ -1,25 +1,24 @@
-//! The members that stream from each other, and those that may be copied from.
+//! The replication topology: each member's upstream in cascading replication, and the source for a clone.
 
 use std::collections::BTreeSet;
 
 use crate::observation::{Cluster, Member};
 use crate::types::name::{NodeName, SlotName};
 
-/// Where a member gets its WAL from while `leader` leads; `None` where it lives on the archive alone.
+/// A member's upstream under `leader`; `None` if it replays only from the archive.
 ///
-/// A member that it shall stream from (`replicatefrom`) but that does not run is passed over, as is a ring of members
-/// that wait for each other.
+/// `replicatefrom` is ignored if that member is not running, or if the tags form a cycle.
 pub(super) fn upstream<'a>(cluster: &'a Cluster, leader: &'a NodeName, member: &NodeName) -> Option<&'a NodeName> {
     cluster.members.get(member).map_or(Some(leader), |tags| source(cluster, leader, member, tags))
 }
 
-/// The same of one whose tags are at hand.
+/// The upstream of a member with these tags.
 fn source<'a>(cluster: &Cluster, leader: &'a NodeName, member: &NodeName, tags: &'a Member) -> Option<&'a NodeName> {
     let relay = tags.replicatefrom.as_ref().filter(|relay| relays(cluster, leader, member, relay));
     (!tags.nostream).then(|| relay.unwrap_or(leader))
 }
 
-/// Whether `relay` can hand WAL of `leader` on to `member`.
+/// Whether `relay` can forward the WAL of `leader` to `member`.
 fn relays(cluster: &Cluster, leader: &NodeName, member: &NodeName, relay: &NodeName) -> bool {
     let mut seen = BTreeSet::from([member]);
     let mut at = relay;
@@ -45,12 +44,12 @@ pub(crate) fn streaming_from<'a>(
     cluster.members.iter().filter(move |(member, _)| *member != from).filter(streams)
 }
 
-/// Their slots.
+/// The slots of the members that stream from `from`.
 pub(super) fn slots_of(cluster: &Cluster, leader: &NodeName, from: &NodeName) -> impl Iterator<Item = SlotName> {
     streaming_from(cluster, leader, from).map(|(member, _)| member.slot())
 }
 
-/// The source of a copy: a standby that is offered for it (`clonefrom`) and is where the leader is, else the leader.
+/// The source for a clone: a running standby tagged `clonefrom` on the leader's timeline, or else the leader.
 pub(super) fn copy_source(cluster: &Cluster, leader: &NodeName, me: &NodeName) -> NodeName {
     let timeline = cluster.members.get(leader).and_then(|it| it.timeline);
     let offered = cluster.members.iter().find(|(name, member)| {

@@ -1,4 +1,4 @@
-//! Takes note of what ended and what changed since the last decision.
+//! Updates the agent's memory from an observation, before any rule runs.
 
 use super::election::last_known_cluster::KnownCluster;
 use super::memory::{Backoff, DiskTrouble, Memory, Order};
@@ -18,10 +18,10 @@ pub(super) fn update(memory: &mut Memory, settings: &Settings, obs: &Observation
         Some(Request::Shutdown) | None => {}
     }
     if !obs.postgres.is_up() {
-        // It ended with the server that was to write it.
+        // The checkpoint has ended with the server.
         memory.checkpoint = None;
     }
-    // What came and went while the host stood still nobody has seen.
+    // Changes during a freeze of the host were not observed.
     let looked = memory.looked.replace(obs.now);
     let slept = looked.is_some_and(|last| obs.now.since(last) >= settings.timing.ttl);
     memory.following.learn(settings, obs);
@@ -44,12 +44,12 @@ pub(super) fn update(memory: &mut Memory, settings: &Settings, obs: &Observation
     memory.leading.learn(settings, obs);
 }
 
-/// A slow action, or Postgres.
+/// Records the end of a job, or a crash of Postgres.
 fn ended(memory: &mut Memory, settings: &Settings, obs: &Observation) {
     if let Some(ended) = &obs.ended {
         match &ended.outcome {
             Outcome::Done => {
-                // Whether a start has helped shows only when it streams.
+                // A start counts as successful only when the standby streams.
                 memory.backoff.take_if(|backoff| backoff.kind == ended.kind && ended.kind != JobKind::Start);
                 memory.leading.prepared |= ended.kind == JobKind::Prepare;
                 if ended.kind == JobKind::Clone {
@@ -66,25 +66,25 @@ fn ended(memory: &mut Memory, settings: &Settings, obs: &Observation) {
     if let Some(death) = &obs.death {
         failed(memory, settings, obs.now, JobKind::Start, death);
         if let Some(backoff) = memory.backoff.as_mut().filter(|backoff| backoff.failures == 1) {
-            // A standby that has ended once is started at once.
+            // After its first crash, a standby is restarted at once.
             backoff.until = obs.now;
         }
     }
 }
 
-/// What a Postgres that does its work has made good.
+/// A working Postgres clears earlier failures.
 fn serves(memory: &mut Memory, obs: &Observation) {
     if obs.postgres.primary().is_some() {
         memory.serves();
         memory.order = None;
     }
-    // This counts under any leader, and without ZooKeeper: what failed before is mended.
+    // This holds under any leader, and without ZooKeeper.
     if obs.postgres.standby().is_some_and(|standby| standby.streaming) && obs.job.is_none() {
         memory.serves();
     }
 }
 
-/// What ZooKeeper shows of the cluster, and any member needs to know.
+/// Records what every member needs to remember from ZooKeeper.
 fn shown(memory: &mut Memory, obs: &Observation, cluster: &Cluster) {
     memory.held = obs.namesake.is_some() || cluster.settings().pause;
     KnownCluster::learn(&mut memory.known, cluster);
@@ -95,15 +95,16 @@ fn shown(memory: &mut Memory, obs: &Observation, cluster: &Cluster) {
     // `retain_slots` still lists it.
     let expires = |slot: &SlotName| cluster.permanent_member_slots().all(|permanent| permanent != slot);
     let away = |slot: &&SlotName| !cluster.members.keys().any(|name| name.owns(slot)) && expires(slot);
-    // A member that was away before ZooKeeper was silent may have been there since.
+    // A member that was absent before a ZooKeeper outage may have been present during it.
     let watched = memory.candidate.answered_since.unwrap_or(obs.now);
     let since = |slot: &SlotName| memory.away.get(slot).map_or(obs.now, |since| watched.max(*since));
     memory.away = cluster.status.retain_slots.iter().filter(away).map(|slot| (slot.clone(), since(slot))).collect();
 }
 
-/// Takes note of a failure: of the wait before the next try, and of what is due instead.
+/// Records a failure: the delay before the next attempt, and any escalation.
 ///
-/// An error of the environment is only waited for: a copy would meet it, too. So is a source that is away, or crowded.
+/// An error in the environment is only retried, because a clone would meet it too. So is a source that is unreachable
+/// or has no free connections.
 fn failed(memory: &mut Memory, settings: &Settings, now: Instant, kind: JobKind, failure: &Failure) {
     let before = memory.backoff.as_ref().filter(|backoff| backoff.kind == kind);
     let failures = before.map_or(0, |backoff| backoff.failures).saturating_add(1);
@@ -111,10 +112,10 @@ fn failed(memory: &mut Memory, settings: &Settings, now: Instant, kind: JobKind,
     match (kind, failure.class) {
         (JobKind::Rewind, Class::Data) => memory.following.escalate_to(RejoinStep::Clone),
         (JobKind::Start, Class::Data) => memory.following.recovery_failures += 1,
-        // What fails otherwise has not got as far as to its data: another copy would not either.
+        // Other failures occur before the data is read, so a clone would not help.
         _ => {}
     }
-    // One heartbeat, then twice as long each time, up to 32; up to 8 for a start, which costs nobody else anything.
+    // The delay doubles from one heartbeat up to 32, or up to 8 for a start, which puts no load on other members.
     let doublings = if kind == JobKind::Start { 3 } else { 5 };
     let wait = Millis(settings.timing.heartbeat.0 << (failures - 1).min(doublings));
     memory.backoff = Some(Backoff { kind, failures, since, until: now + wait, failure: failure.clone() });

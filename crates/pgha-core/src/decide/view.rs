@@ -1,4 +1,4 @@
-//! What a rule looks at, and what it decides.
+//! The input of every rule (`View`: settings, memory and observation) and its output (`Verdict`).
 
 use std::collections::BTreeSet;
 
@@ -15,16 +15,16 @@ use crate::types::name::{NodeName, SlotName};
 use crate::types::time::{Instant, Millis};
 use crate::wire::ClusterSettings;
 
-/// A checkpoint that has not shown an effect for so long has failed, or is ordered again without harm.
+/// A checkpoint without effect after this long has failed; requesting it again is harmless.
 const CHECKPOINT_TIMEOUT: Millis = Millis::from_secs(60);
 
-/// While a setting settles or a standby catches up, look again after this.
+/// The loop interval while a setting takes effect or a standby catches up.
 pub(super) const SETTLING: Millis = Millis(100);
 
-/// What a member waits for that has nothing to do before is looked for after this: it is soon there.
+/// The loop interval of an idle member that waits for something imminent.
 pub(super) const SOON: Millis = Millis(200);
 
-/// Everything that a rule may look at, and what it remembers.
+/// Everything that a rule can read, and the memory that it can change.
 pub(super) struct View<'a> {
     pub(super) settings: &'a Settings,
     pub(super) memory: &'a mut Memory,
@@ -67,7 +67,7 @@ impl View<'_> {
         Verdict { reason, actions, wake: self.timing().heartbeat }
     }
 
-    /// Whether a member has been away for so long that no WAL is kept for it any more.
+    /// Whether a member has been absent for longer than `member_slots_ttl`.
     pub(super) fn is_given_up(&self, slot: &SlotName, settings: &ClusterSettings) -> bool {
         self.is_away_for(slot, settings.member_slots_ttl)
     }
@@ -76,8 +76,9 @@ impl View<'_> {
         self.memory.away.get(slot).is_some_and(|since| self.now().since(*since) >= length)
     }
 
-    /// Whether a pause keeps this member from everything that stops, starts or copies Postgres. A running standby still follows the
-    /// leader, which takes a reload: in a pause only people change the leader, and they do not want standbys that stream from nobody.
+    /// Whether a pause prevents this member from stopping, starting or cloning Postgres. A running standby still
+    /// follows a new leader, which needs only a reload: an operator who changes the leader in a pause wants the
+    /// standbys to follow.
     pub(super) fn is_held(&self, cluster: &Cluster) -> bool {
         cluster.settings().pause && self.memory.order.is_none()
     }
@@ -90,7 +91,7 @@ impl View<'_> {
         failing_disk(self.settings, self.memory, self.obs)
     }
 
-    /// How many more slots the local server has a place for.
+    /// How many more slots `max_replication_slots` allows.
     pub(super) fn free_slots(&self) -> usize {
         self.obs.places.map_or(usize::MAX, |places| places.free_slots())
     }
@@ -99,19 +100,19 @@ impl View<'_> {
         self.memory.backs_off(kind, self.now())
     }
 
-    /// Standbys that confirm nothing, though there is something: commits that wait for them do so in vain.
+    /// Standbys that have stopped confirming the WAL that they lack, and so block commits.
     pub(super) fn stalled(&self) -> BTreeSet<NodeName> {
         let over = |still: &&Stall| self.now().since(still.since) >= self.stall();
         self.memory.leading.unconfirmed.iter().filter(|(_, still)| over(still)).map(|(name, _)| name.clone()).collect()
     }
 
-    /// When a standby has not got on for so long another one is better. A network that lost a packet takes less, and a disk
-    /// that takes longer is reason enough.
+    /// A standby without progress for this long is replaced. Recovering a lost packet takes less, and a disk that takes
+    /// longer is reason enough.
     pub(super) fn stall(&self) -> Millis {
         self.timing().heartbeat
     }
 
-    /// Where a primary writes for which commits wait, a standby that does not get on is seen within this.
+    /// The loop interval of a primary with synchronous standbys. It is shorter during writes, to notice a stall sooner.
     pub(super) fn attention(&self) -> Millis {
         let writes = self.memory.leading.written.is_some_and(|(_, gets_on)| gets_on);
         if writes { Millis(self.timing().heartbeat.0 / 2) } else { self.timing().heartbeat }
@@ -126,13 +127,13 @@ pub(super) struct Verdict {
 }
 
 impl Verdict {
-    /// This is done last.
+    /// Appends an action.
     pub(super) fn and(mut self, action: Option<Action>) -> Self {
         self.actions.extend(action);
         self
     }
 
-    /// Look again sooner.
+    /// Shortens the time until the next loop iteration.
     pub(super) fn within(mut self, wake: Millis) -> Self {
         self.wake = self.wake.min(wake);
         self

@@ -1,5 +1,4 @@
-//! ZooKeeper does not answer. Nothing is written, and nobody's role changes; what has died is started again as what it was, or to
-//! be read.
+//! Rules while ZooKeeper is unreachable: no role changes, failsafe mode, and restarts of a crashed PostgreSQL.
 
 use super::early_failover::leader_probe;
 use super::leader;
@@ -11,7 +10,7 @@ use crate::lease::Lease;
 use crate::observation::{Control, JobKind, Postgres};
 use crate::types::time::Millis;
 
-/// [`super::fencing::lease_over`] ends this when the lease does.
+/// [`super::fencing::lease_over`] stops a primary when its lease expires.
 pub(super) fn decide(view: View<'_>) -> Verdict {
     let lease = view.lease().copied();
     if let (Postgres::Stopped(control), None) = (&view.obs.postgres, view.obs.job) {
@@ -27,7 +26,7 @@ pub(super) fn decide(view: View<'_>) -> Verdict {
     }
 }
 
-/// When the lease is over, the watchdog is to be disarmed at once.
+/// Wakes up when the lease expires, to disarm the watchdog at once.
 fn waiting(view: View<'_>, lease: Lease) -> Verdict {
     let left = lease.fence_at(view.timing()).since(view.now());
     view.verdict(Reason::SilentWaiting, vec![]).within(left)
@@ -38,7 +37,7 @@ fn serving(view: View<'_>, lease: Lease) -> Verdict {
     if let Postgres::Unresponsive { failure, works, .. } = &view.obs.postgres
         && view.memory.leading.busy_until(view.timing(), *works).is_some_and(|end| view.now() >= end)
     {
-        // It serves nobody, and promises would keep it the primary for as long as ZooKeeper is silent.
+        // It serves no client, and failsafe promises would keep it the primary for the whole outage.
         return view.verdict(Reason::PostgresUnresponsive { why: failure.why.clone() }, vec![Action::Fence]);
     }
     let left = lease.fence_at(view.timing()).since(view.now());
@@ -59,10 +58,11 @@ fn serving(view: View<'_>, lease: Lease) -> Verdict {
     view.verdict(Reason::Failsafe, [ask].into_iter().chain(arming).collect()).within(left)
 }
 
-/// Postgres has died under a lease that holds: nobody else may lead before that is over, so that nobody is waited for.
+/// Postgres has crashed while the lease is valid. No other member can take over before that expires, so it is restarted
+/// at once.
 fn died(view: View<'_>, control: &Control, lease: Lease) -> Verdict {
     let served = view.obs.data_dir_history.last_leader_epoch == Some(lease.epoch) && !control.standby_signal;
-    // A release that was not answered may have reached ZooKeeper, and somebody else leads by now.
+    // An unanswered release may have reached ZooKeeper, so there may be another leader.
     let released =
         view.memory.leading.release_ordered.is_some_and(|version| Some(version) >= view.memory.epoch_version);
     let fit = served && !released && view.obs.guard_alive && view.failing_disk().is_none() && !view.lacks_watchdog();
@@ -74,11 +74,11 @@ fn died(view: View<'_>, control: &Control, lease: Lease) -> Verdict {
     view.verdict(Reason::SilentRestarting, actions)
 }
 
-/// Postgres is down, and does no harm as a standby: it can be read, and is ready when ZooKeeper comes back.
+/// Starts a stopped Postgres as a standby. That is harmless, serves reads, and makes it ready when ZooKeeper returns.
 fn at_rest(view: View<'_>, control: &Control) -> Verdict {
     let ordered = view.memory.order == Some(Order::Run);
     let held = view.memory.held && !ordered || view.memory.is_to_be_copied();
-    // Of other data a cluster may be made, or it is here by mistake.
+    // Other data may be meant for a bootstrap, or be here by mistake.
     let belongs = view.obs.data_dir_history.cluster == Some(control.system_id);
     if held || !belongs || view.obs.data_dir_history.rewind_unfinished {
         return view.verdict(Reason::SilentWaiting, vec![]);
@@ -86,7 +86,7 @@ fn at_rest(view: View<'_>, control: &Control) -> Verdict {
     if let Some(reason) = view.backing_off(JobKind::Start).map(Backoff::reason) {
         return view.verdict(reason, vec![]);
     }
-    // A primary that lives on promises is still one.
+    // A primary in failsafe mode is still the upstream.
     let primary = view.obs.promise.as_ref().filter(|promise| promise.holds(view.now()));
     let upstream = primary.map(|promise| promise.to.clone()).filter(|_| !view.memory.candidate.has_left());
     view.verdict(Reason::SilentStarting, vec![Action::Start(StartAs::Standby(upstream))])

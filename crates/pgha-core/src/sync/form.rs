@@ -1,8 +1,8 @@
-//! The two ways of naming synchronous standbys.
+//! The two methods of `synchronous_standby_names`: priority (`FIRST`) and quorum (`ANY`).
 
 use serde::{Deserialize, Serialize};
 
-/// How it asks; a walsender shows which of the two it was told. Where it asks for all of them they mean the same.
+/// A walsender shows which method it has loaded. If commits wait for all listed standbys, both mean the same.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Form {

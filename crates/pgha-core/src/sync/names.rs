@@ -1,4 +1,4 @@
-//! `synchronous_standby_names`: whom commits wait for.
+//! Builds and parses the setting `synchronous_standby_names`, and checks whether PostgreSQL has applied it.
 
 use std::collections::BTreeSet;
 
@@ -7,28 +7,28 @@ use crate::observation::{Primary, Sender};
 use crate::types::name::{NodeName, StreamName};
 use crate::wire::{ClusterSettings, SynchronousMode};
 
-/// Stands in `synchronous_standby_names` when commits must wait and nobody is there. Nobody can have this name: Postgres makes a
-/// question mark of a tab in an `application_name` (`check_application_name`, `pg_clean_ascii`).
+/// The placeholder for strict mode without a standby. No connection can have this name: Postgres replaces a tab in an
+/// `application_name` with a question mark (`check_application_name`, `pg_clean_ascii`).
 pub(super) const NOBODY: &str = "pgha\tno standby";
 
-/// Stands first in a list, so that those after it have another priority than in a list without it. Nobody can have this name
-/// either.
+/// A placeholder at the start of a list, which shifts the priorities of the names after it. No connection can have this
+/// name either.
 pub(super) const FIRST: &str = "pgha\tfirst";
 
-/// What `synchronous_standby_names` asks for.
+/// A value of `synchronous_standby_names`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StandbyNames {
-    /// Nothing: commits do not wait.
+    /// Empty: commits do not wait.
     Nothing,
-    /// What nobody can give: commits wait for ever.
+    /// The placeholder alone: commits wait indefinitely.
     Nobody,
-    /// So many of these.
+    /// Commits wait for this number of these standbys.
     Of(Form, usize, BTreeSet<StreamName>),
 }
 
 impl StandbyNames {
-    /// For these standbys; in the other form than what is shown, if Postgres waits for some of them already. A process
-    /// shows in which form it has been named, but not how many it waits for: a change of that alone would not be seen.
+    /// The value for these standbys. It uses the other method than `shown` if that has some of the same names: a
+    /// walsender shows its method but not the count, so a change of the count alone would be invisible.
     pub(super) fn wanted(settings: &ClusterSettings, standbys: &BTreeSet<StreamName>, shown: &Self) -> Self {
         let count = match settings.synchronous_mode {
             SynchronousMode::Off => return Self::Nothing,
@@ -38,7 +38,7 @@ impl StandbyNames {
         Self::counted(count, standbys.clone(), shown)
     }
 
-    /// So many of these, in the form that a process can be seen to have taken.
+    /// `count` of these standbys, with a method that makes the change visible.
     pub(super) fn counted(count: usize, standbys: BTreeSet<StreamName>, shown: &Self) -> Self {
         let form = match shown {
             Self::Of(form, n, those) if *n == count && *those == standbys => *form,
@@ -59,7 +59,7 @@ impl StandbyNames {
         if settings.is_synchronous() && settings.synchronous_mode_strict { Self::Nobody } else { Self::Nothing }
     }
 
-    /// The standbys that commits wait for, in the words of an operator.
+    /// The standbys that commits wait for, for a reason's text.
     pub fn describe(&self) -> String {
         match self {
             Self::Nothing => "no standby".to_owned(),
@@ -71,7 +71,7 @@ impl StandbyNames {
         }
     }
 
-    /// The same in the other form.
+    /// The same standbys with the other method.
     pub(super) fn turned(&self) -> Self {
         match self {
             Self::Of(form, count, standbys) => Self::Of(form.other(), *count, standbys.clone()),
@@ -79,7 +79,7 @@ impl StandbyNames {
         }
     }
 
-    /// As Postgres reads it.
+    /// The text of the setting.
     pub fn render(&self) -> String {
         match self {
             Self::Nothing => String::new(),
@@ -88,8 +88,8 @@ impl StandbyNames {
         }
     }
 
-    /// Reads the forms that [`Self::render`] writes. Anything else is somebody else's, and taken for nothing: that fits
-    /// the fewest records.
+    /// Parses what [`Self::render`] writes. Any other value is an operator's, and counts as empty, which is the safest
+    /// assumption.
     pub fn parse(text: &str) -> Self {
         let named = |list: &str| -> Option<BTreeSet<StreamName>> {
             let quoted = |name: &str| StreamName::parse(name.strip_prefix('"')?.strip_suffix('"')?);
@@ -113,7 +113,7 @@ impl StandbyNames {
         read.unwrap_or(Self::Nothing)
     }
 
-    /// Whether every process that takes part in the waiting has been told, as far as they show it.
+    /// Whether every process involved in waiting for standbys has visibly loaded this value.
     ///
     /// A query shows a setting as soon as its own backend has reloaded it. Backends wait only when the *checkpointer* has
     /// (`UpdateSharedMemoryConfig` sets `sync_standbys_defined`), and are released by *walsenders* according to their own
@@ -131,11 +131,11 @@ impl StandbyNames {
     }
 }
 
-/// Whether commits wait for more standbys than stream: as things stand, for ever.
+/// Whether commits wait for more standbys than are streaming.
 pub fn waits_in_vain(primary: &Primary) -> bool {
     let is_there = |name: &str| primary.senders.iter().any(|it| it.streaming && it.name == name);
     if primary.sync_names.split('"').skip(1).step_by(2).all(is_there) {
-        // So it is nearly always.
+        // The fast path for the usual case.
         return false;
     }
     let streams = |name: &&StreamName| primary.senders.iter().any(|it| it.streaming && it.name == name.as_str());
@@ -146,7 +146,7 @@ pub fn waits_in_vain(primary: &Primary) -> bool {
     }
 }
 
-/// How many of so many standbys a commit waits for, where it waits.
+/// How many of these standbys a commit waits for in synchronous mode.
 pub(super) fn count(settings: &ClusterSettings, standbys: usize) -> usize {
     match settings.synchronous_mode {
         SynchronousMode::Quorum => settings.synchronous_node_count.clamp(1, standbys),

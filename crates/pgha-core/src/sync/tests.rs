@@ -1,4 +1,4 @@
-//! A member that may take over has every commit, whatever comes between two steps.
+//! Tests that a standby that may be promoted has every acknowledged commit, whatever happens between two steps.
 
 use std::collections::BTreeMap;
 

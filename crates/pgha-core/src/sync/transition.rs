@@ -16,33 +16,32 @@ use crate::wire::{ClusterSettings, SyncRecord};
 /// The next step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
-    /// Record and Postgres agree, and no better set is known.
+    /// `sync` and the setting agree, and name the selected standbys.
     Settled,
-    /// Claim the document for a new primary, or clear it.
+    /// Claim `sync` for a new primary, or clear it.
     Claim(SyncRecord),
-    /// Write the document.
+    /// Write `sync`.
     Record(SyncRecord),
     /// Change `synchronous_standby_names`.
     SetNames(StandbyNames),
-    /// Postgres has not taken the setting everywhere yet.
+    /// Not every Postgres process has loaded the setting yet.
     WaitApplied,
-    /// Standbys have not yet everything that was committed before they became synchronous.
+    /// The new standbys do not yet have all commits from before they became synchronous.
     WaitCaughtUp,
 }
 
-/// What must be remembered between steps: how far the setting that Postgres has is known to have come.
+/// The state between steps: how far the current setting is known to have taken effect.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SyncBarrier {
-    /// Ordered while every process had the setting before it: then what they show of themselves tells whether they have
-    /// this one.
+    /// A value that was set while every process had the previous one, so their state shows whether they have loaded it.
     ordered: Option<String>,
     /// Seen to be applied everywhere.
     applied: Option<String>,
-    /// What was committed before that, at most; read after it was seen applied.
+    /// An upper bound for the earlier commits, read after the value was seen to be applied.
     lsn: Option<Lsn>,
-    /// The connections through which standbys have confirmed what was committed since: who has another by now may have come
-    /// back with less.
+    /// The connections through which standbys have confirmed commits since. A standby that has reconnected may have
+    /// less WAL.
     through: BTreeMap<NodeName, u64>,
 }
 
@@ -86,11 +85,11 @@ pub fn step(
     let known = Voters::new(record.standbys.clone(), record.quorum);
     let recorded = |voters: Voters| Step::Record(with(Some(me), voters));
     if !known.fit(&shown) {
-        // Somebody else changed the setting: Postgres does not wait for these, or for enough of them.
+        // The setting was overridden: Postgres does not wait for the listed standbys, or not for enough of them.
         return (recorded(known.between(&shown, &shown, &known.standbys)), SyncBarrier::default());
     }
     if streams.is_empty() && settings.synchronous_mode_strict && !known.standbys.is_empty() {
-        // Nothing is acknowledged without them: they go on having everything, and may take over.
+        // No commit is acknowledged without them, so they still have every commit and stay eligible.
         return (Step::Settled, barrier);
     }
     let change = |names: StandbyNames| {
@@ -119,14 +118,14 @@ pub fn step(
     let value = Some(primary.sync_names.clone());
     if barrier.applied != value {
         if barrier.ordered != value {
-            // They show what they would show if they had an older one.
+            // The processes would look the same with an older value.
             return change(shown.turned());
         }
         return (Step::WaitApplied, SyncBarrier { applied: value, ..barrier });
     }
-    // The position is read after the setting was seen applied: an acknowledged commit that did not wait is below it. One that
-    // did wait may be above, and counts on those that confirmed it: they are not on record yet, so nothing keeps them from
-    // copying an older state of the data, or from having lost their disk, before they are.
+    // The position is read after the setting was seen to be applied, so every acknowledged commit that did not wait is
+    // below it. One that did wait may be above it, and depends on the standbys that confirmed it. Those are not listed
+    // yet, so until they are, they might be recloned from older data or lose their disk.
     let through: BTreeMap<NodeName, u64> =
         connections.iter().map(|(name, sender)| (name.clone(), sender.connected)).collect();
     let least = barrier.lsn.filter(|_| barrier.through == through).unwrap_or(primary.flushed);
@@ -136,7 +135,7 @@ pub fn step(
         (known.quorum == 0 && known.standbys.contains(*name)) || has_it()
     };
     let caught_up: BTreeSet<NodeName> = wanted.iter().filter(has_everything).cloned().collect();
-    // Of the goal's voters no more than its quorum may lack anything.
+    // At most `quorum` of the new voters may lack a commit.
     let next = if caught_up.len() + goal.quorum >= wanted.len() { goal } else { Voters::new(caught_up, goal.quorum) };
     if next == known || next.standbys.is_empty() {
         return (Step::WaitCaughtUp, barrier);
@@ -144,8 +143,7 @@ pub fn step(
     (recorded(next), barrier)
 }
 
-/// Whether record and setting are what they should be, in the form in which they come to rest: so it is nearly always, and it
-/// is soon found out.
+/// Whether `sync` and the setting are in their final state. This is the usual case, so it is checked first and cheaply.
 fn is_settled(
     settings: &ClusterSettings,
     record: &SyncRecord,

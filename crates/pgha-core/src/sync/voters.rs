@@ -1,4 +1,4 @@
-//! The standbys that may take over, and how many others each has to ask.
+//! The standbys that may be promoted according to the znode `sync`, and the quorum that makes this safe.
 
 use std::collections::BTreeSet;
 
@@ -14,12 +14,12 @@ pub(super) struct Voters {
 }
 
 impl Voters {
-    /// So many votes can never be had: nobody may take over.
+    /// If the quorum is unreachable, no standby is eligible.
     pub(super) fn new(standbys: BTreeSet<NodeName>, quorum: usize) -> Self {
         if quorum < standbys.len() { Self { standbys, quorum } } else { Self::default() }
     }
 
-    /// The least quorum with which `standbys` fit what Postgres waits for.
+    /// The smallest quorum that is safe for `standbys` under the setting `names`.
     pub(super) fn least(standbys: &BTreeSet<NodeName>, names: &StandbyNames) -> usize {
         match names {
             StandbyNames::Nothing => standbys.len(),
@@ -36,8 +36,8 @@ impl Voters {
         self.standbys.is_empty() || Self::least(&self.standbys, names) <= self.quorum
     }
 
-    /// A record that can follow this one at any time and fits both settings. A member that is added to the voters may lack what
-    /// was acknowledged before, so each raises the quorum by one; who is taken off them changes nothing.
+    /// A value of `sync` that may replace this one at any time, and is safe under both settings. An added voter may
+    /// lack earlier commits, so each raises the quorum by one. Removing a voter changes nothing.
     pub(super) fn between(&self, shown: &StandbyNames, target: &StandbyNames, wanted: &BTreeSet<NodeName>) -> Self {
         let with = |standbys: BTreeSet<NodeName>| {
             let new = standbys.difference(&self.standbys).count();
@@ -49,7 +49,7 @@ impl Voters {
         if all.standbys.is_empty() { with(self.standbys.intersection(wanted).cloned().collect()) } else { all }
     }
 
-    /// Whether Postgres can be told to wait for `target` without a moment in which nobody may take over.
+    /// Whether the setting can change to `target` without a moment in which there is no failover candidate.
     pub(super) fn keeps_a_candidate(
         &self,
         shown: &StandbyNames,
@@ -59,8 +59,8 @@ impl Voters {
         self.standbys.is_empty() || self.fit(target) || !self.between(shown, target, wanted).standbys.is_empty()
     }
 
-    /// The standbys to get to in this step, and what Postgres is to wait for: a way on which somebody may take over at any time,
-    /// where there is one.
+    /// The standbys and the setting for the next step, chosen so that there is always a failover candidate, if
+    /// possible.
     pub(super) fn route(
         &self,
         settings: &ClusterSettings,
@@ -71,14 +71,15 @@ impl Voters {
         if self.keeps_a_candidate(shown, &direct, &owners(&wanted)) {
             return (wanted, direct);
         }
-        // First without those that have left; those that have come are added after that.
+        // First remove the standbys that have left, and add the new ones afterwards.
         let staying: BTreeSet<_> = wanted.iter().filter(|it| self.standbys.contains(it.member())).cloned().collect();
         let fewer = StandbyNames::wanted(settings, &staying, shown);
         if !staying.is_empty() && self.keeps_a_candidate(shown, &fewer, &owners(&staying)) {
             return (staying, fewer);
         }
         if settings.synchronous_mode_strict {
-            // Commits wait for those that have left, too, until others have everything. In strict mode they may wait.
+            // Commits also wait for the standbys that have left, until others have every commit. Strict mode allows
+            // that.
             let come = owners(&wanted);
             let left = shown.streams().filter(|it| self.standbys.contains(it.member()) && !come.contains(it.member()));
             let all: BTreeSet<_> = left.chain(&wanted).cloned().collect();
@@ -88,7 +89,7 @@ impl Voters {
     }
 }
 
-/// Those whose standbys these are.
+/// The members that these names belong to.
 pub(super) fn owners(streams: &BTreeSet<StreamName>) -> BTreeSet<NodeName> {
     streams.iter().map(|stream| stream.member().clone()).collect()
 }

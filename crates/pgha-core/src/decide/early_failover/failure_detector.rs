@@ -1,5 +1,5 @@
-//! A leader that shows no sign of life, although its lease may hold. Standbys that leave it together end its commits: those need not
-//! wait for the end of the lease (docs/internals/safety.md, S9).
+//! Detects that the leader has failed although its lease may still be valid: its renewal is overdue, no WAL arrives,
+//! and it answers no probe.
 
 use serde::{Deserialize, Serialize};
 
@@ -12,31 +12,31 @@ use crate::types::lsn::Lsn;
 use crate::types::name::{Epoch, NodeName};
 use crate::types::time::{Instant, Millis};
 
-/// What a standby has seen of the leader's life.
+/// What a standby has observed of the leader.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct FailureDetector {
     /// The newest renewal.
     renewal: Option<LastRenewal>,
-    /// The leadership that it belongs to.
+    /// The epoch of that renewal.
     epoch: Epoch,
-    /// How long it was between two of them.
+    /// The recent intervals between renewals.
     pauses: RecentMaximum,
-    /// How far the leader's WAL was here, and since when.
+    /// The position of the WAL received from the leader, and since when it is unchanged.
     wal: Option<(Lsn, Instant)>,
-    /// Somebody has said how long a renewal may be missing.
+    /// The setting `leader_patience`.
     fixed: Option<Millis>,
-    /// When ZooKeeper last did not answer.
+    /// When ZooKeeper was last unreachable.
     blind: Option<Instant>,
-    /// Since this renewal there is no other sign of life: the leader was asked, and neither its agent nor its Postgres has answered.
+    /// Since this renewal, neither the leader's agent nor its Postgres has answered a probe.
     silent_since: Option<LastRenewal>,
-    /// This standby has left the leader since then. Others may count on that until they see another renewal, which ends every bid that
-    /// was made before: so does this one.
+    /// This standby has disconnected from the leader since the renewal. Other members may rely on that until the next
+    /// renewal, which invalidates every takeover prepared before it. So this standby stays disconnected until then.
     left: bool,
 }
 
 impl FailureDetector {
-    /// Takes note of what is seen. `leader`: whose signs they are. `votes`: a bid may count on this member's vote.
+    /// Records one observation of `leader`. With `votes`, a takeover may rely on this member's vote.
     pub(in crate::decide) fn learn(
         &mut self,
         timing: &Timing,
@@ -57,7 +57,7 @@ impl FailureDetector {
         let asked = obs.peers.as_ref().filter(|peers| peers.asked >= renewal.seen + self.probe_delay(timing));
         let last = self.wal.map(|(_, since)| since);
         if let Some(peers) = asked.filter(|peers| peers.covers(leader) && Some(peers.asked) >= last) {
-            // The leader may have been without ZooKeeper, too, and come back with it.
+            // The leader may have lost ZooKeeper too, and have recovered with it.
             let is_old = self.blind > Some(peers.asked) && obs.now.since(peers.asked) > timing.heartbeat;
             self.silent_since = (peers.mute.contains(leader) && !is_old).then_some(renewal);
         }
@@ -66,12 +66,12 @@ impl FailureDetector {
     fn learn_renewal(&mut self, obs: &Observation, cluster: &Cluster, votes: bool) {
         self.fixed = cluster.settings().leader_patience;
         if self.renewal != obs.last_renewal {
-            // An agent that has just begun does not know since when.
+            // An agent that has just started does not know since when its standby is disconnected.
             let is_free = |standby: &Standby| standby.upstream.is_none() && standby.attachment != Attachment::Attached;
             let unsure = cluster.settings().early_failover && self.renewal.is_none();
-            // Nor does it know whether a Postgres that is down has voted, for a bid that is still on its way.
+            // Nor does it know whether a stopped Postgres has voted for a takeover that is still in flight.
             self.left = unsure && obs.postgres.standby().map_or(votes, is_free);
-            // Between two leaders, and while ZooKeeper does not answer, nobody renews anything.
+            // There are no renewals between two leaders, or while ZooKeeper is unreachable.
             let usual = self.epoch == cluster.epoch.epoch
                 && self.renewal.is_some_and(|renewal| self.blind.is_none_or(|blind| blind < renewal.seen));
             if let (Some(old), Some(new)) = (self.renewal.filter(|_| usual), obs.last_renewal) {
@@ -81,29 +81,29 @@ impl FailureDetector {
         }
     }
 
-    /// The same, but for what changes with each renewal and each commit.
+    /// A copy without the fields that change with each renewal or commit.
     #[must_use]
     pub fn out_of_time(&self) -> Self {
         let blind = self.blind.map(|_| Instant(0));
         Self { renewal: None, pauses: RecentMaximum::default(), wal: None, blind, ..self.clone() }
     }
 
-    /// Takes note that this standby leaves the leader.
+    /// Records that this standby disconnects from the leader.
     pub(in crate::decide) fn leave(&mut self) {
         self.left = true;
     }
 
-    /// Whether it has.
+    /// Whether this standby has disconnected from the leader.
     pub(in crate::decide) fn has_left(&self) -> bool {
         self.left
     }
 
-    /// The newest renewal that it had seen then.
+    /// The latest renewal that it had seen when it disconnected.
     pub fn left_after(&self) -> Option<RenewalId> {
         self.renewal.filter(|_| self.left).map(|renewal| RenewalId { epoch: self.epoch, version: renewal.version })
     }
 
-    /// Whether there is no sign of life since the newest renewal.
+    /// Whether the leader has shown no sign of life since its latest renewal.
     pub(in crate::decide) fn has_failed(&self, obs: &Observation) -> bool {
         self.silent_since.is_some() && self.silent_since == obs.last_renewal
     }

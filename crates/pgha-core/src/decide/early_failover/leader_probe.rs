@@ -1,11 +1,11 @@
-//! A leader is late with the renewal of its lease: it is asked whether it lives.
+//! Decides when to probe a leader whose lease renewal is late.
 
 use super::wait_time;
 use crate::decide::action::Action;
 use crate::decide::view::{Verdict, View};
 use crate::diagnostics::reason::Reason;
 
-/// The question, when it is due: once the renewal is late, and again after a while.
+/// The probe, if one is due: when the renewal is late, and then at intervals.
 pub(in crate::decide) fn due_probe(view: &View<'_>) -> Option<Action> {
     let leader = view.memory.candidate.bound_to.as_ref()?;
     let at = view.memory.candidate.asks_at(view.settings, view.obs).filter(|at| view.now() >= *at)?;
@@ -15,8 +15,7 @@ pub(in crate::decide) fn due_probe(view: &View<'_>) -> Option<Action> {
     (!is_answered).then(|| Action::AskPeers([leader.clone()].into()))
 }
 
-/// While ZooKeeper is silent the leader is asked, too: it may be gone for the same reason. A leader that has been silent for longer than
-/// any lease need not be asked in a hurry.
+/// The leader is probed during a ZooKeeper outage too, because both may have the same cause. Probing stops after `ttl`.
 pub(in crate::decide) fn without_zookeeper(view: View<'_>) -> Verdict {
     let over = view.memory.candidate.asks_at(view.settings, view.obs).map(|at| at + view.timing().ttl);
     let probe = due_probe(&view).filter(|_| over.is_some_and(|over| view.now() < over));

@@ -1,4 +1,4 @@
-//! The write that reaches for the leadership.
+//! Builds the ZooKeeper write that takes the leader lock.
 
 use super::memory::is_free;
 use crate::decide::action::{Action, Lapsed, Write};
@@ -7,20 +7,20 @@ use crate::observation::Cluster;
 use crate::types::name::Epoch;
 use crate::wire::Initialize;
 
-/// More leaderships than these do not begin without a member that is away.
+/// The most epochs that are assumed to have begun unseen by the members that are present.
 const MAX_UNSEEN_EPOCHS: u64 = 8;
 
-/// See the module. `initialize`: to make a cluster.
+/// With `initialize`, the write also starts a bootstrap.
 pub(super) fn acquire_lock(view: &View<'_>, cluster: &Cluster, initialize: bool) -> Action {
-    // Should the record have been deleted, epochs still do not begin anew.
+    // Epochs keep increasing even if `pgha/epoch` was deleted.
     let served = view.obs.data_dir_history.last_leader_epoch;
     let known = view.memory.known.as_ref().map(|known| known.epoch);
     let others = cluster.members.values().map(|member| member.epoch).max().flatten();
     let newest = served.max(known).max(others).unwrap_or_default().max(cluster.epoch.epoch);
-    // A member that is away may have seen more of them than anybody who is there.
+    // An absent member may have seen a later epoch than any present one.
     let unseen =
         if known.is_some() && !matches!(cluster.initialize, Initialize::Done(_)) { MAX_UNSEEN_EPOCHS } else { 0 };
-    // Only a leadership that has lapsed is decided about here.
+    // This applies only if the previous leader did not release the lock.
     let last_renewal = view.obs.last_renewal.filter(|_| !is_free(view.me(), cluster));
     let lapsed = last_renewal.map(|last_renewal| Lapsed {
         held: cluster.leader.is_some(),

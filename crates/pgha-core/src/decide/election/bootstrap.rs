@@ -1,4 +1,4 @@
-//! There is no cluster yet: who makes it.
+//! Decides which member initializes a new cluster.
 
 use super::acquire_lock::acquire_lock;
 use crate::decide::candidacy::can_lead;
@@ -10,7 +10,7 @@ use crate::observation::{Cluster, Dcs, JobKind, Member, Observation, Postgres, R
 use crate::types::time::Millis;
 use crate::wire::Initialize;
 
-/// Also where whoever was making it is gone.
+/// This also applies if the member that started a bootstrap is gone.
 pub(super) fn decide(view: View<'_>, cluster: &Cluster) -> Verdict {
     if view.settings.nofailover {
         return view.verdict(Reason::NoFailoverTag, vec![]);
@@ -27,11 +27,12 @@ pub(super) fn decide(view: View<'_>, cluster: &Cluster) -> Verdict {
     if let Some(reason) = view.backing_off(begins_with).map(Backoff::reason) {
         return view.verdict(reason, vec![]);
     }
-    // Somebody may have deleted the records of a cluster just now. Its members say so at once, and one of them leads it again.
+    // The znodes of an existing cluster may have just been deleted. Its members report that at once, and one of them
+    // resumes as leader.
     let answered = view.memory.candidate.answered_since.map_or(Millis(0), |since| view.now().since(since));
     let left = Millis(view.timing().heartbeat.0.saturating_sub(answered.0));
     let knows = |member: &Member| !member.is_empty && member.epoch.is_some();
-    // It may have replayed an archive for hours.
+    // A member with data goes first: it may have replayed an archive for hours.
     let has_data = |member: &Member| member.makes_cluster && begins_with == JobKind::Bootstrap;
     if left > Millis(0) || cluster.members.values().any(|member| knows(member) || has_data(member)) {
         return view.verdict(Reason::WaitingForCluster, vec![]).within(left.max(SETTLING));
@@ -40,14 +41,14 @@ pub(super) fn decide(view: View<'_>, cluster: &Cluster) -> Verdict {
     view.verdict(Reason::TakingToBootstrap, vec![acquire])
 }
 
-/// What comes first here; `None` where the data is that of somebody's standby.
+/// The first job of a bootstrap on this member; `None` if its data is a standby's.
 fn begins_with(obs: &Observation) -> Option<JobKind> {
     let unrecorded = obs.data_dir_history.unrecorded;
     match &obs.postgres {
         Postgres::NoData => Some(JobKind::Bootstrap),
-        // The data of a primary without a cluster: an interrupted bootstrap, or a database to be taken over.
+        // A primary's data without a cluster: an interrupted bootstrap, or an existing database.
         Postgres::Stopped(control) if !control.standby_signal => Some(JobKind::Start),
-        // A backup, for which an earlier leadership was too short.
+        // A restored backup whose recovery outlasted an earlier hold of the leader lock.
         Postgres::Stopped(_) | Postgres::Starting { as_primary: false, .. } if unrecorded => Some(JobKind::Start),
         Postgres::Running(running) if unrecorded && matches!(running.role, Role::Standby(_)) => Some(JobKind::Start),
         _ => None,

@@ -1,4 +1,4 @@
-//! What a member knows of its cluster, should ZooKeeper lose the records.
+//! The cluster's members and last leader, which each member stores in case ZooKeeper loses its data.
 
 use std::collections::BTreeSet;
 
@@ -8,30 +8,30 @@ use crate::observation::Cluster;
 use crate::types::name::{Epoch, NodeName, SystemId};
 use crate::wire::Initialize;
 
-/// Somebody has led, and this member does not know who.
+/// Stands for a previous leader whose name is unknown.
 pub(super) const UNKNOWN: &str = "the last leader";
 
-/// The cluster as ZooKeeper last showed it. Kept across restarts. The default is a cluster of which nothing is known but that it was
-/// made: this member's note of it is garbage.
+/// The cluster as last read from ZooKeeper; it survives restarts. The default stands for a corrupt file: a cluster
+/// exists, but nothing is known about it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KnownCluster {
-    /// Whose data it is.
+    /// Its system identifier.
     pub system_id: Option<SystemId>,
-    /// Its members, those included that are away and for which WAL is kept.
+    /// Its members, including absent ones for which WAL is retained.
     pub members: BTreeSet<NodeName>,
-    /// The newest leadership.
+    /// The latest epoch.
     pub epoch: Epoch,
-    /// Whose it was.
+    /// The leader of that epoch.
     pub leader: Option<NodeName>,
 }
 
 impl KnownCluster {
-    /// The leader for which others wait, in words.
+    /// The name of the last leader, for a reason's text.
     pub(super) fn last_leader(&self) -> String {
         self.leader.as_ref().map_or_else(|| UNKNOWN.to_owned(), NodeName::to_string)
     }
 
-    /// Takes note of a cluster that has been made, and of who leads it again where its records are lost.
+    /// Records an initialized cluster, or the leader that has resumed after its znodes were lost.
     pub(in crate::decide) fn learn(known: &mut Option<Self>, cluster: &Cluster) {
         let (Some(_), leader @ Some(_)) = (cluster.epoch.version, &cluster.epoch.leader) else { return };
         let epoch = cluster.epoch.epoch;

@@ -1,10 +1,9 @@
-//! ZooKeeper has lost the records of a cluster that was made: who leads it again.
+//! Recovery after ZooKeeper has lost the znodes of an existing cluster: decides which member resumes as leader.
 //!
-//! Nothing in ZooKeeper tells any more who has every commit. The member that led last has: it took over from somebody who had all
-//! that was committed before, and nothing is committed without its leader. Each member remembers the newest leadership that it has
-//! seen ([`KnownCluster`](super::last_known_cluster::KnownCluster)), and announces it while the records are missing. So the last leader leads again
-//! once everybody whom it knows is there and has seen no newer one, and nobody has more WAL: a copy of its disk takes itself for it, too.
-//! Otherwise a person has to choose.
+//! The last leader has every commit: it took over with all earlier ones, and nothing is committed without the leader. Each
+//! member stores the latest epoch that it has seen ([`KnownCluster`]), and publishes it while the znodes are missing. The
+//! last leader resumes once all members that it knows are present, none has seen a later epoch, and none has more WAL. The
+//! last condition excludes an old copy of its disk. Otherwise an operator must choose.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow::{self, Break, Continue};
@@ -21,10 +20,9 @@ use crate::observation::{Cluster, Member, PeerAnswers, Postgres};
 use crate::types::name::NodeName;
 use crate::wire::Initialize;
 
-/// `known`: the cluster that was made.
 pub(super) fn decide(view: View<'_>, cluster: &Cluster, known: &KnownCluster) -> Verdict {
     if matches!(view.obs.postgres, Postgres::NoData) {
-        // Where nobody has data any more somebody wants to begin anew.
+        // If no member has data any more, an operator wants a new cluster.
         let unknown = known.leader.is_none().then(|| known.last_leader());
         return match unknown.or_else(|| missing(&view, cluster, known, |member| member.is_empty)) {
             Some(awaited) => view.verdict(Reason::RecordsLost { awaited }, vec![]),
@@ -48,7 +46,7 @@ fn ready(view: View<'_>) -> ControlFlow<Verdict, (View<'_>, WalPosition)> {
 }
 
 fn lead_again(view: View<'_>, cluster: &Cluster, known: &KnownCluster, mine: WalPosition) -> Verdict {
-    // Where its Postgres answers, its timeline is known.
+    // A timeline is published only if its Postgres answers.
     let is_able = |member: &Member| member.can_lead && member.is_running && member.timeline.is_some();
     let may_lead = |name: &&NodeName| cluster.members.get(*name).is_some_and(is_able);
     if let Some(promise) = view.obs.promise.as_ref().filter(|promise| promise.holds(view.now())) {
@@ -60,7 +58,7 @@ fn lead_again(view: View<'_>, cluster: &Cluster, known: &KnownCluster, mine: Wal
     let chosen = failover.and_then(|(request, _)| request.member.as_ref());
     match chosen.filter(|name| *name == view.me() || may_lead(name)) {
         Some(chosen) if chosen == view.me() => {
-            // Whoever led may serve on, and not know yet; or by a promise that this host has forgotten with its power.
+            // The last leader may still be serving, unaware or on a failsafe promise that this host lost in a reboot.
             let forgotten = view.obs.up_since + view.timing().ttl;
             let lapse = view.memory.candidate.lapses_at(view.settings, view.obs, cluster);
             let over = lapse.map_or(forgotten, |lapse| lapse.max(forgotten));
@@ -79,7 +77,7 @@ fn lead_again(view: View<'_>, cluster: &Cluster, known: &KnownCluster, mine: Wal
             }
             let others: BTreeSet<_> = cluster.members.keys().filter(|name| *name != view.me()).cloned().collect();
             let answers = fresh(&view, &others);
-            // What was answered before is said until there is news.
+            // The reason follows the previous answers until there are new ones.
             let reason = match ahead(answers.or(view.obs.peers.as_ref()), mine) {
                 Some(ahead) => Reason::RecordsLost { awaited: ahead.to_string() },
                 None => Reason::AskingPeers,
@@ -96,13 +94,13 @@ fn lead_again(view: View<'_>, cluster: &Cluster, known: &KnownCluster, mine: Wal
     view.verdict(Reason::LeadingAgain, vec![acquire])
 }
 
-/// Who has more WAL. A former primary that is not rewound yet has more of an older timeline.
+/// A member with more WAL. A former primary that is not rewound yet has more only on an older timeline.
 fn ahead(answers: Option<&PeerAnswers>, (timeline, position): WalPosition) -> Option<&NodeName> {
     let mut answered = answers?.positions.iter();
     answered.find(|(_, peer)| peer.timeline >= timeline && peer.position > position).map(|(name, _)| name)
 }
 
-/// Who may have commits that this member lacks; nobody, where it led last.
+/// The members that may have commits which this one lacks; `None` if it was the last leader.
 fn awaited(view: &View<'_>, cluster: &Cluster, known: &KnownCluster) -> Option<String> {
     let mut others = cluster.members.iter().filter(|(name, _)| *name != view.me());
     if others.any(|(_, member)| member.epoch > Some(known.epoch)) {
@@ -111,11 +109,11 @@ fn awaited(view: &View<'_>, cluster: &Cluster, known: &KnownCluster) -> Option<S
     if known.leader.as_ref() != Some(view.me()) {
         return Some(known.last_leader());
     }
-    // A member whose disk is new cannot tell.
+    // A member with a new disk knows no epoch.
     missing(view, cluster, known, |member| member.epoch.is_some())
 }
 
-/// The other members that are not there, or of which this does not hold.
+/// The other members that are absent, or for which `holds` is false.
 fn missing(view: &View<'_>, cluster: &Cluster, known: &KnownCluster, holds: fn(&Member) -> bool) -> Option<String> {
     let others = known.members.iter().filter(|name| *name != view.me());
     let missing: Vec<_> =

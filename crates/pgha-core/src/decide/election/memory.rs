@@ -1,4 +1,4 @@
-//! What a member remembers of who leads: whether anybody does, and until when.
+//! The state of the leader election: whether the leader lock is vacant, and when the leader's lease expires.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,46 +9,46 @@ use crate::types::name::{Epoch, NodeName};
 use crate::types::time::{Instant, Millis};
 use crate::wire::Initialize;
 
-/// A signal has reached a process that waits, and was acted on, within this.
+/// An idle Postgres process has handled a reload within this time.
 const RELOAD_TIME: Millis = Millis(200);
 
-/// What a member that may have to lead remembers from one decision to the next.
+/// The part of the agent's memory that the election rules use.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Candidate {
-    /// Since when ZooKeeper has answered every time.
+    /// Since when ZooKeeper has been reachable without interruption.
     pub answered_since: Option<Instant>,
-    /// When a leader was last on record.
+    /// When the leader lock was last seen to be held.
     pub leader_seen: Option<Instant>,
-    /// Since when nobody leads.
+    /// Since when the leader lock is vacant.
     pub vacant_since: Option<Instant>,
-    /// After which leadership.
+    /// The epoch before the vacancy.
     pub vacant_after: Option<Epoch>,
-    /// The request that was there when this member last reached for the leadership, by its version: whoever was asked to
-    /// take over has had his turn.
+    /// The version of the request in `failover` when this member last tried to take the lock. That request's candidate
+    /// has had its chance.
     pub taken_with: Option<i32>,
-    /// Since when the replay of a standby that streams from nobody waits for a client session.
+    /// Since when a client session blocks the replay of a standby that has no upstream.
     pub blocked_since: Option<Instant>,
-    /// The local standby streams from nobody any more.
+    /// The local standby has disconnected from its upstream.
     pub detachment: Option<Detachment>,
-    /// The leader that can acknowledge nothing without this member and its like, as ZooKeeper last showed it: this member may take over
-    /// from it before its lease is over.
+    /// The leader for which this member is a synchronous standby, as last read from ZooKeeper. This member may take
+    /// over from it before its lease expires.
     pub bound_to: Option<NodeName>,
-    /// What is seen of that leader's life.
+    /// Whether that leader is alive.
     pub signs: FailureDetector,
 }
 
-/// A standby was told to stream from nobody.
+/// The progress of disconnecting a standby from its upstream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Detachment {
-    /// Since when it has been seen free.
+    /// When it was first seen to be disconnected.
     pub since: Instant,
-    /// It was again, after every process had the time to be told.
+    /// It was still disconnected after every process had had time to reload.
     pub complete: bool,
 }
 
 impl Candidate {
-    /// Takes note of what is seen. `slept`: nobody has looked for as long as a leadership may take to change.
+    /// Records one observation. With `slept`, the previous one is so old that the leader may have changed since.
     pub(in crate::decide) fn learn(&mut self, settings: &Settings, obs: &Observation, slept: bool) {
         self.answered_since.take_if(|_| slept);
         self.learn_attachment(obs);
@@ -56,7 +56,7 @@ impl Candidate {
         if let Dcs::Seen(cluster) = &obs.dcs {
             let leader = cluster.leader.as_ref().filter(|leader| leader.name != settings.me);
             let leader = leader.filter(|leader| Self::has_a_say(settings, obs, cluster, leader));
-            // A pause does not end a bid that is on its way.
+            // A pause does not cancel a takeover that is in flight.
             votes = leader.is_some() && cluster.sync.quorum > 0;
             self.bound_to = leader.filter(|_| !cluster.settings().pause).map(|leader| leader.name.clone());
         }
@@ -69,15 +69,15 @@ impl Candidate {
         if cluster.leader.is_some() {
             self.leader_seen = Some(obs.now);
         }
-        // The next one is another, though the znode may count anew by then.
+        // The next request is a different one, even if the znode's version has restarted by then.
         self.taken_with = self.taken_with.filter(|_| !cluster.failover.is_empty());
-        // A vacancy that ended and began anew while nobody looked is another one.
+        // A vacancy that ended and began again between two observations is a new one.
         let since = self.vacant_since.filter(|_| self.vacant_after == Some(cluster.epoch.epoch));
         self.vacant_since = self.is_vacant(settings, obs, cluster).then(|| since.unwrap_or(obs.now));
         self.vacant_after = Some(cluster.epoch.epoch);
     }
 
-    /// Whether the local standby has left whom it streamed from, as it was told.
+    /// Records whether the local standby has disconnected from its upstream.
     fn learn_attachment(&mut self, obs: &Observation) {
         let attachment = obs.postgres.standby().map(|standby| standby.attachment);
         // Its replay waits for a client session.
@@ -94,13 +94,13 @@ impl Candidate {
         };
     }
 
-    /// Whether the standby has left whom it streamed from: nothing more is confirmed to that one.
+    /// Whether the standby has definitively disconnected, so it confirms nothing more to its former upstream.
     pub fn is_detached(&self) -> bool {
         self.detachment.is_some_and(|detachment| detachment.complete)
     }
 
-    /// Nobody leads, or somebody does on paper: its lease is over, or it is lost and can acknowledge nothing without those that are
-    /// about to take over.
+    /// Whether the lock may be taken: it is free, its lease has expired, or the leader has failed and cannot
+    /// acknowledge commits without the standbys that take over.
     pub(in crate::decide) fn is_vacant(&self, settings: &Settings, obs: &Observation, cluster: &Cluster) -> bool {
         let lapsed = || self.has_lapsed(settings, obs, cluster);
         match &cluster.leader {
@@ -115,13 +115,13 @@ impl Candidate {
         }
     }
 
-    /// Whether the lease of whoever leads, or led, must be over.
+    /// Whether the lease of the current or last leader has certainly expired.
     pub(super) fn has_lapsed(&self, settings: &Settings, obs: &Observation, cluster: &Cluster) -> bool {
         self.lapses_at(settings, obs, cluster).is_some_and(|at| obs.now >= at)
     }
 
-    /// Whether this standby has a say in who takes over from a leader whose lease may hold: it has confirmed whatever that has
-    /// acknowledged, and the leader can acknowledge nothing without it and its like.
+    /// Whether this standby takes part in an early failover: it is one of the synchronous standbys without which the
+    /// leader cannot acknowledge a commit.
     fn has_a_say(settings: &Settings, obs: &Observation, cluster: &Cluster, leader: &Leader) -> bool {
         let (sync, config) = (&cluster.sync, cluster.settings());
         let is_on_record = sync.leader.as_ref() == Some(&leader.name) && sync.standbys.contains(&settings.me);
@@ -129,39 +129,39 @@ impl Candidate {
         config.is_synchronous() && config.early_failover && is_on_record && !sync.unreadable && !is_bound
     }
 
-    /// Whether a leader is lost although its lease may hold, as far as this standby has a say in that.
+    /// Whether this standby considers the leader failed, although its lease may still be valid.
     pub(super) fn is_lost(&self, settings: &Settings, obs: &Observation, leader: &Leader) -> bool {
         self.signs.has_failed(obs) && self.misses_renewal(settings, obs) && self.bound_to.as_ref() == Some(&leader.name)
     }
 
-    /// Whether this standby has left a leader that may live, and must not stream from it again yet.
+    /// Whether this standby has disconnected from a leader that may be alive, and must not reconnect yet.
     pub fn has_left(&self) -> bool {
         self.signs.has_left()
     }
 
-    /// How long a renewal of a leader's lease may be missing until this member takes it for lost, if nothing else is heard of it.
+    /// The wait before an early failover, if this member takes part in one.
     pub fn patience(&self, settings: &Settings) -> Option<Millis> {
         self.bound_to.as_ref().map(|_| self.signs.timeout(&settings.timing))
     }
 
-    /// When to ask a leader whether it lives, unless it renews its lease before.
+    /// When to probe the leader, unless it renews its lease first.
     pub(in crate::decide) fn asks_at(&self, settings: &Settings, obs: &Observation) -> Option<Instant> {
         self.bound_to.as_ref()?;
         Some(obs.last_renewal?.seen + self.signs.probe_delay(&settings.timing))
     }
 
-    /// From when on the next renewal of a leader is missing that may be lost.
+    /// When the leader's next renewal becomes overdue.
     fn misses_at(&self, settings: &Settings, obs: &Observation) -> Option<Instant> {
         self.bound_to.as_ref()?;
         Some(obs.last_renewal?.seen + self.signs.timeout(&settings.timing))
     }
 
-    /// Whether it is.
+    /// Whether the leader's next renewal is overdue.
     pub(in crate::decide) fn misses_renewal(&self, settings: &Settings, obs: &Observation) -> bool {
         self.misses_at(settings, obs).is_some_and(|at| obs.now >= at)
     }
 
-    /// How long nothing follows from the passing of time alone, where another member leads.
+    /// The time until the next of these deadlines, while another member is the leader.
     pub(in crate::decide) fn next_wakeup(&self, settings: &Settings, obs: &Observation, cluster: &Cluster) -> Millis {
         let lapses = self.lapses_at(settings, obs, cluster);
         let times = [lapses, self.asks_at(settings, obs), self.misses_at(settings, obs)];
@@ -169,10 +169,10 @@ impl Candidate {
         next.map_or(Millis(u64::MAX), |at| at.since(obs.now))
     }
 
-    /// When the leadership of another counts as vacant if nothing more is heard of it.
+    /// When another member's lease counts as expired, unless it is renewed.
     ///
-    /// Where commits do not wait, a leader that was without ZooKeeper, as this member was, has time to come back: it has all of
-    /// them. A synchronous standby has them too, and need not wait.
+    /// In asynchronous mode, a leader that shared this member's ZooKeeper outage gets time to return, because only it
+    /// has all commits. A synchronous standby has them too, and need not wait.
     pub(in crate::decide) fn lapses_at(
         &self,
         settings: &Settings,
@@ -182,8 +182,8 @@ impl Candidate {
         let timing = &settings.timing;
         let answered = self.answered_since?;
         if cluster.leader.is_none() {
-            // Its session is gone, and with it the time that it had to come back. Where somebody has deleted the epoch as well
-            // nobody can tell whose sign of life the newest is.
+            // Its session has expired, so it gets no extra time. If the epoch was deleted too, the latest renewal
+            // cannot be attributed to a leader.
             let seen = || self.leader_seen.unwrap_or(answered).max(answered);
             let heard = obs.last_renewal.map_or_else(seen, |last_renewal| last_renewal.seen);
             return Some(heard + timing.eviction());
@@ -194,8 +194,8 @@ impl Candidate {
     }
 }
 
-/// Nobody holds the leadership, and nobody's lease from an earlier one can still run: that was given back, or was this
-/// member's own. Where somebody has deleted the znode its holder may serve on, and not know yet.
+/// Whether the lock is free and no earlier lease can be valid, because it was released or was this member's own. If the
+/// znode was deleted, its holder may still be serving.
 pub(in crate::decide) fn is_free(me: &NodeName, cluster: &Cluster) -> bool {
     let made = matches!(cluster.initialize, Initialize::Done(_));
     cluster.leader.is_none() && (!made || cluster.epoch.released || cluster.epoch.leader.as_ref() == Some(me))

@@ -1,4 +1,4 @@
-//! A standby and an empty seat: whether it may lead, and whether it is first.
+//! The leader race: the checks that a standby must pass before it takes the vacant leader lock.
 
 use std::ops::ControlFlow::{Break, Continue};
 
@@ -14,32 +14,32 @@ use crate::types::name::{Epoch, NodeName};
 use crate::types::time::Millis;
 use crate::wire::FailoverRequest;
 
-/// A replay that waits for a client session for so long may do so for much longer.
+/// Client sessions that have blocked replay for this long are terminated, because they could do so for much longer.
 const BLOCKED_FOR_LONG: Millis = Millis(500);
 
-/// A standby that is about to have left is looked at again after this.
+/// The loop interval while a standby disconnects.
 const LEAVING: Millis = Millis(50);
 
-/// What the questions are about.
+/// The inputs of the checks.
 struct Race<'a> {
     cluster: &'a Cluster,
     timeline: Timeline,
     standby: &'a Standby,
-    /// What an operator wants.
+    /// The pending switchover or failover request.
     request: Option<&'a FailoverRequest>,
-    /// An operator has chosen this member, whatever it has: a plain failover, not a switchover.
+    /// An operator has named this member in a failover, which overrides the checks for missing WAL.
     forced: bool,
-    /// The leader is taken for lost, and its lease may hold yet.
+    /// This is an early failover: the leader's lease may still be valid.
     may_live: bool,
-    /// This member led last.
+    /// This member was the last leader.
     led_last: bool,
-    /// Others go first for as long as a leadership lasts, not longer: what keeps them may be known to nobody else.
+    /// Other members go first, but only for `ttl`, because they may be ineligible for a reason that only they know.
     patience: bool,
-    /// Commits wait for standbys. Where nobody has claimed the record none ever did: then the rules of asynchronous mode hold.
+    /// Synchronous mode is in effect. If no leader has claimed `sync`, no commit has waited yet, and the asynchronous
+    /// rules apply.
     synchronous: bool,
 }
 
-/// See the module.
 pub(super) fn race(view: View<'_>, cluster: &Cluster, running: &Running, standby: &Standby) -> Verdict {
     let (request, failover) = cluster.request(view.obs.wall_clock).unzip();
     let is_chosen = |it: &FailoverRequest| it.member.as_ref() == Some(view.me());
@@ -64,7 +64,7 @@ pub(super) fn race(view: View<'_>, cluster: &Cluster, running: &Running, standby
                 Some(leader) => Reason::Evicting { leader: leader.name.clone() },
                 None => Reason::TakingLeadership,
             };
-            // All that was acknowledged is here.
+            // This standby has every acknowledged commit.
             let leaving = (race.synchronous && !race.forced).then_some(Action::LeaveArchive);
             view.verdict(reason, leaving.into_iter().chain([acquire]).collect())
         }
@@ -94,7 +94,7 @@ impl Race<'_> {
         Break(view.verdict(Reason::AwaitingLapse { leader }, vec![]).within(left))
     }
 
-    /// To a primary in failsafe mode. A leadership that began since has ended the one that it was given to.
+    /// A valid failsafe promise prevents a takeover. A later epoch voids it.
     fn no_failsafe_promise<'v>(&self, view: View<'v>) -> CheckResult<'v> {
         let epoch = &self.cluster.epoch;
         let led_since = |given: Epoch| epoch.leader.is_some() && epoch.epoch > given;
@@ -105,8 +105,8 @@ impl Race<'_> {
         Break(view.verdict(reason, vec![]).within(left))
     }
 
-    /// A primary that stood still may go on for a moment, and must not get one more confirmation from a standby that has voted. One whose
-    /// lease holds may go on for longer: then it must be certain that it gets none.
+    /// A frozen primary may resume for a moment, and must get no more confirmations from a standby that has voted. One
+    /// with a valid lease may run for longer, so the disconnection must be verified.
     fn detach_from_primary<'v>(&self, view: View<'v>) -> CheckResult<'v> {
         let (sync, may_live) = (&self.cluster.sync, self.may_live);
         let votes = self.cluster.settings().is_synchronous() && sync.quorum > 0 && sync.standbys.contains(view.me());
@@ -121,7 +121,7 @@ impl Race<'_> {
         }
         let blocked = view.memory.candidate.blocked_since.map(|since| view.now().since(since));
         if blocked.is_some_and(|length| length >= BLOCKED_FOR_LONG) {
-            // Its word counts once it has replayed what it has.
+            // Its vote counts only when it has replayed all its WAL.
             view.memory.candidate.blocked_since = None;
             return Break(view.verdict(Reason::Detaching, vec![Action::EndConflict]).within(SETTLING));
         }
@@ -131,20 +131,20 @@ impl Race<'_> {
         Continue(view)
     }
 
-    /// Whether a primary that ZooKeeper does not answer would have asked this member for its word.
+    /// Only a member that a primary in failsafe mode would have asked for a promise may take over.
     fn listed_in_failsafe<'v>(&self, view: View<'v>) -> CheckResult<'v> {
         let record = &self.cluster.failsafe;
         if record.members.is_empty() && !record.unreadable {
             return Continue(view);
         }
-        // A promise is lost with the power; it was not given before.
+        // A reboot erases promises, so wait until any earlier one has expired.
         let forgotten = view.obs.up_since + view.timing().ttl;
         if view.now() < forgotten {
             let left = forgotten.since(view.now());
             return Break(view.verdict(Reason::JustBooted, vec![]).within(left));
         }
-        // Whatever the settings say now: a primary that cannot see them goes by what it knew. An operator who names a
-        // candidate answers for it that there is none.
+        // This applies even if failsafe mode is off now: a primary without ZooKeeper uses the settings that it last
+        // saw. An operator who names a candidate must make sure that there is no such primary.
         let counted_on = record.members.contains_key(view.me()) || self.led_last;
         if counted_on || self.forced { Continue(view) } else { Break(view.verdict(Reason::NotInFailsafe, vec![])) }
     }
@@ -158,7 +158,7 @@ impl Race<'_> {
         }
     }
 
-    /// Whether nothing that the cluster has is missing here, as far as the records tell.
+    /// Whether this member lacks no WAL, according to ZooKeeper.
     fn has_all_wal<'v>(&self, mut view: View<'v>) -> CheckResult<'v> {
         if self.forced {
             return Continue(view);
@@ -172,8 +172,9 @@ impl Race<'_> {
         if let Some(confirmed) = lacking.filter(|_| synchronous) {
             return Break(view.verdict(Reason::LacksConfirmed { confirmed }, vec![]));
         }
-        // An operator can make a member the leader although another has the newest timeline. Where that member was lost before its
-        // own timeline began, nobody else may lead by the record. A restartpoint that is ordered has its time before that.
+        // An operator can force a member to be the leader although another has the newest timeline. If that member
+        // failed before its own timeline began, `sync` makes no other member eligible. A requested restartpoint gets
+        // its time first.
         let newest = cluster.history.timeline();
         let begun_by_other = cluster.history.begun_by.get(&newest).is_some_and(|beginner| beginner != view.me());
         let overruled = synchronous && led_last && leads_record && begun_by_other && !self.patience;
@@ -182,7 +183,7 @@ impl Race<'_> {
             let actions = view.checkpoint(newest).into_iter().collect();
             return Break(view.verdict(Reason::StaleTimeline, actions).within(Millis(500)));
         }
-        // The last leader lacks nothing; the position on record may still be that of the leader before.
+        // The last leader lacks nothing; the published position may still be its predecessor's.
         let lag = cluster.status.optime.ahead_of(standby.position());
         if !synchronous && !led_last && lag > cluster.settings().maximum_lag_on_failover {
             return Break(view.verdict(Reason::TooFarBehind, vec![]));
@@ -190,7 +191,8 @@ impl Race<'_> {
         Continue(view)
     }
 
-    /// An operator's choice goes before what others have. It does not end the commits of a leader that lives: only voters do, by leaving it.
+    /// An operator's choice overrides the positions of other members. It does not stop a live leader from committing;
+    /// only the voters do, by disconnecting.
     fn peers_agree<'v>(&self, view: View<'v>) -> CheckResult<'v> {
         let others_confirm = self.may_live && self.cluster.sync.quorum > 0;
         if self.forced && !others_confirm {

@@ -1,4 +1,4 @@
-//! Whether this member, and its Postgres, are ready to lead.
+//! Whether this member and its PostgreSQL are ready for a promotion.
 
 use std::ops::ControlFlow::{self, Break, Continue};
 
@@ -11,10 +11,10 @@ use crate::diagnostics::reason::Reason;
 use crate::observation::{Disk, JobKind, Postgres, Role, Running, Standby};
 use crate::types::time::Millis;
 
-/// A question: either its answer decides, or the view is passed on.
+/// The result of one check: a verdict, or the view for the next check.
 pub(super) type CheckResult<'v> = ControlFlow<Verdict, View<'v>>;
 
-/// Only a standby that runs can lead. What does not run is started, to be read.
+/// Only a running standby can be promoted. A stopped Postgres is started as one, and then also serves reads.
 pub(super) fn standby(view: View<'_>) -> ControlFlow<Verdict, (View<'_>, &Running, &Standby)> {
     let obs = view.obs;
     Break(match &obs.postgres {
@@ -33,7 +33,7 @@ pub(super) fn standby(view: View<'_>) -> ControlFlow<Verdict, (View<'_>, &Runnin
             if let Some(reason) = view.backing_off(JobKind::Start).map(Backoff::reason) {
                 return Break(view.verdict(reason, vec![]));
             }
-            // A primary that lives on promises is still one.
+            // A primary in failsafe mode is still the upstream.
             let primary = view.obs.promise.as_ref().filter(|promise| promise.holds(view.now()));
             let upstream = primary.map(|promise| promise.to.clone());
             view.verdict(Reason::StartingUnled, vec![Action::Start(StartAs::Standby(upstream))])
@@ -45,11 +45,11 @@ pub(super) fn standby(view: View<'_>) -> ControlFlow<Verdict, (View<'_>, &Runnin
     })
 }
 
-/// Whether nothing about this member itself keeps it from leading. `forced`: an operator wants it, whatever it has.
+/// Checks that this member is eligible. With `forced`, an operator has named it in a failover.
 pub(super) fn fit(view: View<'_>, forced: bool) -> CheckResult<'_> {
     let view = logins::of_standby(view, false)?;
     let Some(reason) = why_ineligible(view.settings, view.memory, view.obs) else { return Continue(view) };
-    // A full disk is better than no primary at all: nothing can be deleted without one.
+    // A primary with a full disk is better than none, because data cannot be deleted without one.
     let vacant = view.memory.candidate.vacant_since.map(|since| view.now().since(since));
     let long = vacant.is_some_and(|length| length >= Millis(view.timing().ttl.0 * 3));
     // Likewise failing logins, whose cause an operator may have to repair on a primary.
@@ -57,7 +57,7 @@ pub(super) fn fit(view: View<'_>, forced: bool) -> CheckResult<'_> {
     if tolerable && (long || forced) {
         return Continue(view);
     }
-    // It is started again at once: others that can lead do so meanwhile.
+    // It is restarted at once; meanwhile an eligible member can take over.
     let short = matches!(reason, Reason::ReplayPaused { .. });
     Break(view.verdict(reason, if short { vec![Action::Stop { checkpoint: false }] } else { vec![] }))
 }

@@ -1,18 +1,4 @@
-//! Nobody leads, or nobody whose lease may hold: who may, and who is first.
-//!
-//! | file | what it is |
-//! |---|---|
-//! | `ready` | only a standby that runs can lead |
-//! | `race` | the questions that a standby asks before it leads |
-//! | `votes` | what the other members answer |
-//! | `preference` | which of several equally advanced standbys goes first |
-//! | `bid` | the write that reaches for the leadership |
-//! | `unmade` | there is no cluster yet |
-//! | `lost` | ZooKeeper has lost the records of the cluster |
-//! | `known` | what a member knows of the cluster then |
-//! | `memory` | whether anybody leads, and until when |
-//! | `signs` | whether a leader lives whose lease may hold |
-//! | `doubt` | such a leader is asked |
+//! Chooses a member's next step while there is no leader: bootstrap, recovery from lost znodes, or the leader race.
 
 use std::ops::ControlFlow::{Break, Continue};
 
@@ -41,8 +27,8 @@ pub(in crate::decide) fn decide(view: View<'_>, cluster: &Cluster) -> Verdict {
     }
 }
 
-/// The znode is gone before my lease is, and nobody has led since (see the fencing rules): somebody deleted it, or the
-/// ensemble lost its data. The transaction fails if another takes it first.
+/// The lock is gone although this primary's lease is valid, and there has been no other leader (see the fencing rules).
+/// The znode was deleted, or ZooKeeper lost its data. The transaction fails if another member is first.
 fn retake(view: View<'_>, cluster: &Cluster) -> Verdict {
     let initialize = cluster.initialize == Initialize::Absent;
     let acquire = acquire_lock(&view, cluster, initialize);
@@ -52,9 +38,9 @@ fn retake(view: View<'_>, cluster: &Cluster) -> Verdict {
 fn made(view: View<'_>, cluster: &Cluster) -> Verdict {
     let settings = cluster.settings();
     let asked_for = cluster.request(view.obs.wall_clock).and_then(|(request, _)| request.member.as_ref());
-    // The member that led before the ensemble was away may lead again: it changes nothing.
+    // Even in a pause, the leader from before a ZooKeeper outage may resume, because that changes nothing.
     let led_last = cluster.epoch.leader.as_ref() == Some(view.me());
-    // A member that was stopped for an order may run again.
+    // A member that was stopped for a requested operation may start again.
     let ordered = view.memory.order == Some(Order::Run) && matches!(view.obs.postgres, Postgres::Stopped(_));
     if settings.pause && !led_last && asked_for != Some(view.me()) && !ordered {
         return view.verdict(Reason::Paused, vec![]);
@@ -68,8 +54,8 @@ fn made(view: View<'_>, cluster: &Cluster) -> Verdict {
     }
 }
 
-/// How long a member that has just given the leadership back leaves its Postgres at rest. Once another member leads it knows whether
-/// to start or to rewind; a standby that is started before that may have to be stopped again.
+/// How long a member that has just released the lock leaves Postgres stopped. Only with a new leader can it tell
+/// whether to start or rewind, and a standby started earlier may have to be stopped again.
 fn successors_turn(view: &View<'_>, cluster: &Cluster) -> Option<Millis> {
     let gave_back = cluster.epoch.released && cluster.epoch.leader.as_ref() == Some(view.me());
     let at_rest = matches!(view.obs.postgres, Postgres::Stopped(_));

@@ -1,4 +1,4 @@
-//! What the other members say to a candidate: whether one of them is ahead of it, and how many give it their vote.
+//! Compares a candidate's WAL position with those of the other members, and counts their votes in quorum mode.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow::{self, Break, Continue};
@@ -12,27 +12,27 @@ use crate::types::lsn::{Lsn, Timeline};
 use crate::types::name::NodeName;
 use crate::types::time::Millis;
 
-/// Others may be on the point of taking over: look again after this.
+/// The loop interval while another member may be about to take over.
 pub(super) const OTHERS_TURN: Millis = Millis(500);
 
-/// Voters may be on the point of leaving the old primary: ask again after this.
+/// The loop interval while voters may be about to disconnect from the old primary.
 const RECOUNT: Millis = Millis(250);
 
-/// By which rules the answers count.
+/// How the answers of other members count.
 #[derive(Clone, Copy)]
 pub(super) struct VotingRules {
     /// Commits wait for standbys.
     pub(super) synchronous: bool,
-    /// Others still go first.
+    /// Other members still go first.
     pub(super) patience: bool,
-    /// The old leader's lease may hold yet.
+    /// The old leader's lease may still be valid.
     pub(super) may_live: bool,
 }
 
-/// How far a member's WAL is.
+/// The end of a member's WAL.
 pub(super) type WalPosition = (Timeline, Lsn);
 
-/// Asks, and lets nobody lead before its answers are there. `mine`: how far this member is.
+/// Queries the other members, and passes only once their answers allow a takeover. `mine` is this member's position.
 pub(super) fn count<'v>(
     view: View<'v>,
     cluster: &Cluster,
@@ -68,15 +68,15 @@ pub(super) fn count<'v>(
     Continue(view)
 }
 
-/// The answers of the others, if they are of this vacancy, and cover everybody.
+/// The answers of the other members, if they are recent, from this vacancy, and complete.
 pub(super) fn fresh<'v>(view: &View<'v>, rivals: &BTreeSet<NodeName>) -> Option<&'v PeerAnswers> {
-    // As long as asking and one slow turn may take.
+    // The time for the query and one slow loop iteration.
     let freshness = Millis(500) + view.timing().heartbeat + view.timing().heartbeat;
     let since = view.memory.candidate.vacant_since?;
     view.obs.peers.as_ref().filter(|peers| {
         peers.asked >= since
             && view.now().since(peers.asked) < freshness
-            // A member that has announced itself since may be ahead, and was not asked.
+            // A member that has registered since was not queried, and may be ahead.
             && rivals.iter().all(|rival| peers.covers(rival))
     })
 }
@@ -84,19 +84,21 @@ pub(super) fn fresh<'v>(view: &View<'v>, rivals: &BTreeSet<NodeName>) -> Option<
 fn is_ahead(peer: &PeerPosition, mine: WalPosition, by: VotingRules) -> bool {
     // A standby that was just started may show a timeline older than its WAL.
     let may_be = by.patience && peer.timeline < mine.0 && peer.position > mine.1;
-    // Between synchronous standbys more WAL is no more commits: nobody waits for one that does not take over.
+    // Among synchronous standbys, more WAL does not mean more acknowledged commits, so one that does not take over is
+    // not waited for indefinitely.
     let counts = by.patience || !by.synchronous;
     may_be || (counts && (peer.timeline, peer.position) > mine)
 }
 
-/// A voter that is free of the old primary will not confirm anything to it any more: what it has is all that counts.
+/// A voter that has disconnected confirms nothing more to the old primary, so its position is final.
 fn votes(view: &View<'_>, cluster: &Cluster, answers: &PeerAnswers, mine: WalPosition, by: VotingRules) -> usize {
     let gone = view.memory.candidate.vacant_since.unwrap_or(view.now());
     let torn = view.settings.torn_tail_bytes;
     let votes = answers.positions.iter().filter(|(name, voter)| {
         let behind = voter.timeline <= mine.0 && voter.position <= mine.1 && voter.looked >= gone;
         let lacks = || cluster.lacks(name, voter.timeline, voter.position, torn).is_some();
-        // A voter that has missed the newest renewal goes back to the leader when it sees that one, and the bid succeeds all the same.
+        // A voter that has missed the latest renewal reconnects when it sees that one, and the takeover would still
+        // succeed.
         let stays_away =
             !by.may_live || voter.left_after.is_some() && voter.left_after == view.memory.candidate.signs.left_after();
         let has_left = voter.complete && voter.detached && stays_away;
@@ -105,15 +107,15 @@ fn votes(view: &View<'_>, cluster: &Cluster, answers: &PeerAnswers, mine: WalPos
     votes.count()
 }
 
-/// Members that might have more WAL and may lead, or have a vote. In synchronous mode only those on record need to be
-/// asked: who is alone there need not ask anybody.
+/// The members to query: eligible ones that might have more WAL, and voters. In synchronous mode these are the standbys
+/// in `sync`, so a single one needs no query.
 fn rivals(view: &View<'_>, cluster: &Cluster, synchronous: bool) -> BTreeSet<NodeName> {
     cluster
         .members
         .iter()
         .filter(|(name, member)| *name != view.me() && (synchronous || !member.nofailover))
-        // A leader whose lease has lapsed would have renewed it if it could; but one that was lost when it had just taken the leadership
-        // is a standby again once it is back.
+        // A leader with an expired lease would have renewed it if it could. But one that failed right after taking the
+        // lock returns as a standby.
         .filter(|(name, member)| {
             let lapsed = cluster.leader.as_ref().is_some_and(|lapsed| lapsed.name == **name);
             !lapsed || (member.is_running && !member.is_primary)

@@ -1,4 +1,4 @@
-//! What a leader remembers while a planned handover waits for a standby to replay its WAL.
+//! The progress of a switchover that waits for a standby to replay its WAL.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ const RECENT: Millis = Millis(500);
 /// The reported lag changes no more often than this, because each change is logged.
 const REPORT: Millis = Millis::from_secs(2);
 
-/// See the module.
+/// The state of one wait.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CatchUp {
     /// The version of `failover` that asks for the handover; `None` if the agent is shutting down.

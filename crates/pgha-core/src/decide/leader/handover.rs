@@ -1,4 +1,5 @@
-//! The members that could take over, and when a leader gives way.
+//! When a primary hands over to a standby: on a switchover or failover request, a failing host, or an overdue start or
+//! stop.
 
 use std::ops::ControlFlow::{self, Break, Continue};
 
@@ -12,7 +13,7 @@ use crate::types::name::NodeName;
 use crate::types::time::Instant;
 use crate::wire::Initialize;
 
-/// A slow action of a leader that another member should not wait for any longer.
+/// A job of the leader that has run too long for the other members to wait for it.
 pub(in crate::decide) fn overdue(view: &View<'_>, cluster: &Cluster, job: RunningJob) -> Option<Reason> {
     let settings = cluster.settings();
     let lasts = view.now().since(job.since);
@@ -25,7 +26,7 @@ pub(in crate::decide) fn overdue(view: &View<'_>, cluster: &Cluster, job: Runnin
     }
 }
 
-/// Postgres has been coming back for too long, and another member could serve.
+/// The restart of Postgres has taken too long, and another member could serve.
 pub(super) fn start_is_overdue(view: &View<'_>, cluster: &Cluster) -> bool {
     let settings = cluster.settings();
     let down = view.memory.leading.down_since.map(|since| view.now().since(since));
@@ -34,21 +35,21 @@ pub(super) fn start_is_overdue(view: &View<'_>, cluster: &Cluster) -> bool {
         && has_failover_candidate(view, cluster)
 }
 
-/// Postgres was started `since` then, to be promoted, and may never come up. The leadership is given back even where no member is fit for it:
-/// an operator can name one then, and this member takes it again if its Postgres does come up.
+/// Postgres was started at `since` to be promoted, and may never come up. The leader lock is released even if no member
+/// is eligible: an operator can then name one, and this member takes the lock again if its Postgres does come up.
 pub(super) fn recovery_is_overdue(view: &View<'_>, cluster: &Cluster, since: Instant) -> bool {
     let settings = cluster.settings();
     let limit = settings.primary_start_timeout.max(view.timing().ttl);
     !settings.pause && matches!(cluster.initialize, Initialize::Done(_)) && view.now().since(since) >= limit
 }
 
-/// Whether another member could take over as things stand.
+/// Whether another member could take over now.
 pub(super) fn has_failover_candidate(view: &View<'_>, cluster: &Cluster) -> bool {
     let synchronous = cluster.settings().is_synchronous();
     if synchronous && (cluster.sync.leader.as_ref() != Some(view.me()) || !has_votes(view, cluster)) {
         return false;
     }
-    // An agent that was restarted meanwhile knows what the leader has last written down.
+    // An agent that has restarted since knows only the positions that it last published.
     let most = cluster.settings().maximum_lag_on_failover;
     let written = |name: &NodeName| {
         let position = cluster.status.slots.get(&name.slot());
@@ -68,12 +69,12 @@ pub(super) fn has_failover_candidate(view: &View<'_>, cluster: &Cluster) -> bool
     })
 }
 
-/// A standby that has just come up streams before its znode says that it runs.
+/// A standby that has just started streams before its znode shows it as running.
 fn runs(view: &View<'_>, name: &NodeName, member: &Member) -> bool {
     member.is_running || view.memory.leading.recent_candidates.contains(name)
 }
 
-/// Whether enough of the recorded standbys run for one of them to be voted for.
+/// Whether enough of the standbys in `sync` are running for one of them to get its votes.
 fn has_votes(view: &View<'_>, cluster: &Cluster) -> bool {
     let runs = |name: &&NodeName| cluster.members.get(*name).is_some_and(|member| runs(view, name, member));
     cluster.sync.standbys.iter().filter(runs).count() > cluster.sync.quorum
@@ -86,13 +87,13 @@ pub(super) fn failing_host<'a>(view: View<'a>, cluster: &Cluster) -> ControlFlow
     logins::of_primary(view, cluster, has_candidate)
 }
 
-/// A primary whose disk fails serves nobody for long: another member takes over while it can still be stopped in order.
+/// A primary with a failing disk cannot serve for long, so it hands over while it can still be stopped.
 fn failing_disk<'a>(view: View<'a>, cluster: &Cluster) -> ControlFlow<Verdict, View<'a>> {
     let settings = cluster.settings();
     let Some(disk) = view.failing_disk().filter(|_| !settings.pause && has_failover_candidate(&view, cluster)) else {
         return Continue(view);
     };
-    // A clean stop writes, and may never end; where commits wait for a standby it is not needed.
+    // A clean shutdown writes to the disk and may hang. In synchronous mode it is not needed.
     let stop = if settings.is_synchronous() || view.backing_off(JobKind::Stop).is_some() {
         Action::Fence
     } else {
@@ -101,14 +102,14 @@ fn failing_disk<'a>(view: View<'a>, cluster: &Cluster) -> ControlFlow<Verdict, V
     Break(view.verdict(Reason::DiskFailing { disk }, vec![stop]))
 }
 
-/// The version of `failover`, if what it asks for is due and concerns me.
+/// The version of `failover`, if its request is due and concerns this leader.
 pub(super) fn due_request(view: &View<'_>, cluster: &Cluster) -> Option<i32> {
     let (request, seen) = cluster.request(view.obs.wall_clock)?;
     let for_me = request.leader.as_ref().is_none_or(|leader| leader == view.me());
     (for_me && request.member.as_ref() != Some(view.me())).then_some(seen)
 }
 
-/// A switchover or failover was asked for. The primary continues to serve while the candidate catches up.
+/// Handles a switchover or failover request. The primary continues to serve while the candidate catches up.
 pub(super) fn requested<'a>(
     mut view: View<'a>,
     cluster: &Cluster,
@@ -133,7 +134,7 @@ pub(super) fn requested<'a>(
     }
     let candidates = match &request.member {
         Some(candidate) => fit(&view, cluster, primary, candidate).map(|()| vec![candidate]),
-        // The others do nothing of themselves.
+        // In a pause, only a named candidate takes the leader lock.
         None if cluster.settings().pause => Err("the cluster is paused, so a candidate must be named".to_owned()),
         None => Ok(fit_members(&view, cluster, primary)),
     };

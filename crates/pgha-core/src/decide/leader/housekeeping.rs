@@ -1,4 +1,4 @@
-//! Synchronous standbys, slots, and the checkpoint after a promotion.
+//! Routine work of a healthy primary: synchronous standbys, replication slots, and the checkpoint after a promotion.
 
 use std::collections::btree_set::Difference;
 
@@ -12,10 +12,10 @@ use crate::types::name::NodeName;
 use crate::types::time::Millis;
 use crate::wire::{ClusterSettings, SyncRecord};
 
-/// While commits wait for nobody and somebody could come, look again after this: until then one loss is a loss.
+/// The loop interval while there is no synchronous standby but a member could become one. Until then, a single failure
+/// loses commits.
 const UNPROTECTED_POLL: Millis = Millis(200);
 
-/// See the module.
 pub(super) fn housekeeping(
     mut view: View<'_>,
     cluster: &Cluster,
@@ -26,7 +26,8 @@ pub(super) fn housekeeping(
     let settings = cluster.settings();
     let write = |record: SyncRecord| Action::Write(Write::WriteSync { version, sync: cluster.sync.version, record });
     if view.memory.leading.sync_ordered.is_some() && view.memory.leading.sync_ordered == cluster.sync.version {
-        // Once this is written the earlier write fails; until then it may turn the record into what it is no longer to be.
+        // Rewriting the znode makes the earlier, unanswered write fail. That one could otherwise still set an outdated
+        // value.
         let record = SyncRecord::clone(&cluster.sync);
         return view.verdict(Reason::ConfirmingSync, vec![write(record)]).within(SETTLING);
     }
@@ -49,7 +50,7 @@ pub(super) fn housekeeping(
     };
     let records = step_action.as_ref().is_some_and(|action| matches!(action, Action::Write(Write::WriteSync { .. })));
     view.memory.leading.sync_ordered = cluster.sync.version.filter(|_| records);
-    // The step first: a later action that fails must not stand in its way.
+    // This step comes first, so that the failure of another action cannot block it.
     let mut actions: Vec<Action> = step_action.into_iter().collect();
     if primary.checkpoint_pending {
         actions.extend(view.checkpoint(running.timeline));
@@ -78,7 +79,7 @@ fn reserve_stray(view: &View<'_>, cluster: &Cluster, version: i32) -> Option<Act
     (timeline > reserved).then_some(Action::Write(Write::ReserveTimeline { version, timeline }))
 }
 
-/// There is nothing to do about synchronous standbys; which is not to say that all is well.
+/// The reason to report if the synchronous standbys need no change, which does not mean that there are any.
 fn settled(settings: &ClusterSettings, sync: &SyncRecord, primary: &Primary) -> Reason {
     if !settings.is_synchronous() {
         Reason::Leading
@@ -91,7 +92,7 @@ fn settled(settings: &ClusterSettings, sync: &SyncRecord, primary: &Primary) -> 
     }
 }
 
-/// What changes in the record, in the words of an operator.
+/// The reason that describes a change of `sync`.
 fn recording(old: &SyncRecord, new: &SyncRecord) -> Reason {
     let listed = |names: Difference<'_, NodeName>| names.map(NodeName::as_str).collect::<Vec<_>>().join(", ");
     let (added, removed) =

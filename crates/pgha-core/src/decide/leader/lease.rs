@@ -1,4 +1,4 @@
-//! What keeps a leadership alive, and what gives it back.
+//! Renews the leader's lease, and releases the leader lock.
 
 use crate::decide::action::{Action, Write};
 use crate::decide::view::{Verdict, View};
@@ -17,14 +17,14 @@ pub(in crate::decide) fn renewal(view: &View<'_>) -> Vec<Action> {
         Some(version) if mine && until_renewal(view) == Millis(0) => {
             let settings = cluster.settings();
             let known = cluster.members.keys().map(NodeName::slot).chain(cluster.status.retain_slots.iter().cloned());
-            // Until a slot is gone it is on record, so that whoever leads next knows whose it was.
+            // A slot stays listed until it is dropped, so that the next leader knows that it was a member's.
             let exists = |slot: &SlotName| match &view.obs.postgres {
                 Postgres::Running(running) => {
                     matches!(&running.role, Role::Primary(it) if it.slots.physical.contains_key(slot))
                 }
                 _ => true,
             };
-            // The others have clocks of their own, and drop theirs by the record too.
+            // The standbys drop their slots by this list too, and by their own clocks.
             let forgotten = |slot: &SlotName| view.is_away_for(slot, Millis(settings.member_slots_ttl.0 * 2));
             let retain = known.filter(|slot| !forgotten(slot) || exists(slot)).collect();
             vec![Action::Write(Write::Renew { version, retain })]
@@ -33,7 +33,8 @@ pub(in crate::decide) fn renewal(view: &View<'_>) -> Vec<Action> {
     }
 }
 
-/// When to look again for the sake of the lease: where a renewal is due it has just been ordered, or there is nothing to renew.
+/// The time until the lease needs the next loop iteration. A renewal that is due has just been ordered, or there is no
+/// lease.
 pub(in crate::decide) fn next_wakeup(view: &View<'_>) -> Millis {
     match until_renewal(view) {
         Millis(0) => view.timing().heartbeat,
@@ -46,7 +47,7 @@ fn until_renewal(view: &View<'_>) -> Millis {
     view.obs.lease.map_or(Millis(0), |lease| (lease.sent + view.timing().heartbeat).since(view.now()))
 }
 
-/// Gives the leadership back, with a Postgres that accepts no writes: one that might is killed first.
+/// Releases the leader lock. A Postgres that might accept writes is killed first.
 pub(in crate::decide) fn leaving(view: &View<'_>, version: i32) -> Vec<Action> {
     let mut actions = killing_and_leaving(version).to_vec();
     if !view.obs.may_accept_writes() {
@@ -55,19 +56,19 @@ pub(in crate::decide) fn leaving(view: &View<'_>, version: i32) -> Vec<Action> {
     actions
 }
 
-/// The same as a verdict.
+/// A verdict that releases the leader lock.
 pub(super) fn leave(view: View<'_>, version: i32, reason: Reason) -> Verdict {
     let actions = leaving(&view, version);
     view.verdict(reason, actions)
 }
 
-/// The watchdog has nothing to guard then, whatever becomes of the write. The lease goes before that: an agent that starts
-/// anew must not find one that another member may have followed.
+/// After the kill the watchdog is not needed, whether or not the release succeeds. The lease is removed before the
+/// release: a restarted agent must not find a lease after another member may have taken over.
 pub(in crate::decide) fn killing_and_leaving(version: i32) -> [Action; 4] {
     [Action::Fence, Action::DisarmWatchdog, Action::ForgetLease, Action::Write(Write::ReleaseLeadership { version })]
 }
 
-/// Before Postgres may accept writes, and wherever it does.
+/// Arms the watchdog. This must happen before Postgres accepts writes.
 pub(in crate::decide) fn arming(view: &View<'_>) -> Option<Action> {
     (view.obs.watchdog == Watchdog::Ready).then_some(Action::ArmWatchdog)
 }

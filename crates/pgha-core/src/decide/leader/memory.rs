@@ -1,4 +1,4 @@
-//! What a leader remembers.
+//! The state that a leader keeps between loop iterations.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,38 +16,38 @@ use crate::types::lsn::Lsn;
 use crate::types::name::{NodeName, StreamName};
 use crate::types::time::Instant;
 
-/// What a leader remembers from one decision to the next.
+/// The part of the agent's memory that the leader's rules use.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Leading {
     /// See [`SyncBarrier`].
     pub sync_barrier: SyncBarrier,
-    /// It has ordered a change of the synchronous record while that was of this version. As long as it is, that write may still
-    /// arrive, however old it is.
+    /// A write to `sync` was sent while the znode had this version. As long as it has, that write may still arrive,
+    /// however old it is.
     pub sync_ordered: Option<i32>,
-    /// It has ordered its release under this version of the epoch. That write may still arrive.
+    /// A release of the leader lock was sent under this version of the epoch, and may still arrive.
     pub release_ordered: Option<i32>,
-    /// The roles that members need are there.
+    /// The database roles that members need exist.
     pub prepared: bool,
-    /// Since when Postgres is down or starting under a leadership that it has served under.
+    /// Since when Postgres is down or starting, if it has been the primary in this epoch.
     pub down_since: Option<Instant>,
-    /// Standbys that were near enough to take over when Postgres last served as the primary.
+    /// Standbys that were within `maximum_lag_on_failover` when Postgres last ran as the primary.
     pub recent_candidates: BTreeSet<NodeName>,
-    /// When members were last asked for their word (failsafe mode).
+    /// When failsafe promises were last requested.
     pub asked: Option<Instant>,
-    /// Members on record for failsafe mode that are away, and since when they are.
+    /// Absent members that are listed in `failsafe`, and since when they are absent.
     pub failsafe_away: BTreeMap<NodeName, Instant>,
-    /// In failsafe mode: whom it needs, should ZooKeeper go silent.
+    /// The members whose promises are needed if ZooKeeper becomes unreachable.
     pub electorate: Electorate,
-    /// Connections under names that the standbys of members have had, or are about to announce, and since when they are there.
+    /// Replication connections under a name that no member currently publishes, and when each appeared.
     pub strangers: BTreeMap<String, Instant>,
-    /// Standbys that stream and have not confirmed all that a primary has: how far each was, and since when it has not got on.
+    /// Streaming standbys that have not confirmed all WAL: their positions, and since when those are unchanged.
     pub unconfirmed: BTreeMap<NodeName, Stall>,
-    /// How far the WAL of a primary was at the last look, and whether it had got on since the one before that.
+    /// The primary's WAL position at the last observation, and whether it had advanced since the one before.
     pub written: Option<(Lsn, bool)>,
-    /// When Postgres first answered nothing. It was asked a heartbeat before.
+    /// When Postgres was first seen to be unresponsive. The query was sent a heartbeat earlier.
     pub mute_since: Option<Instant>,
-    /// How long it has done so and then answered.
+    /// How long it has recently been unresponsive before it answered again.
     pub mute: RecentMaximum,
     /// A planned handover waits for a standby to replay its WAL.
     pub catch_up: Option<CatchUp>,
@@ -56,7 +56,7 @@ pub struct Leading {
 }
 
 impl Leading {
-    /// Takes note of what is seen.
+    /// Records one observation.
     pub(in crate::decide) fn learn(&mut self, settings: &Settings, obs: &Observation) {
         let led = obs.lease.is_some_and(|lease| obs.data_dir_history.last_leader_epoch == Some(lease.epoch));
         self.down_since = (led && !obs.postgres.is_up()).then(|| self.down_since.unwrap_or(obs.now));
@@ -68,8 +68,8 @@ impl Leading {
         match (primary, &obs.dcs) {
             (None, _) => (self.unconfirmed, self.lagging) = (BTreeMap::new(), LaggingStandbys::default()),
             (Some(primary), Dcs::Seen(cluster)) => self.learn_senders(primary, cluster, obs.now),
-            // A cut link between two hosts can cost the primary its standby and its ZooKeeper server at once. Its standbys' names say
-            // whose they are, until ZooKeeper does again.
+            // One failed link can cut the primary off from its standby and its ZooKeeper server at once. Until
+            // ZooKeeper is reachable again, a standby is identified by its `application_name` alone.
             (Some(primary), Dcs::Silent { .. }) => {
                 let claimed = |sender: &Sender| Some(StreamName::parse(&sender.name)?.member().clone());
                 self.unconfirmed = unconfirmed(&self.unconfirmed, primary, claimed, obs.now);
@@ -95,14 +95,14 @@ impl Leading {
         }
     }
 
-    /// Until when a Postgres that answers nothing may be busy. It is asked once more, and has twice as long as it has needed lately, but no
-    /// more than a lease. That is what it has where it `works`.
+    /// Until when an unresponsive Postgres may merely be busy. It gets one more query, and twice the time that it has
+    /// recently needed, but at most `ttl`. If it visibly `works`, it gets `ttl`.
     pub(in crate::decide) fn busy_until(&self, timing: &Timing, works: bool) -> Option<Instant> {
         let least = if works { timing.ttl } else { timing.heartbeat };
         Some(self.mute_since? + (self.mute.length() + self.mute.length()).clamp(least, timing.ttl))
     }
 
-    /// Who streams from a primary, and how well.
+    /// Records the progress of the standbys.
     fn learn_senders(&mut self, primary: &Primary, cluster: &Cluster, now: Instant) {
         self.unconfirmed = unconfirmed(&self.unconfirmed, primary, |sender| cluster.standby_at(sender).cloned(), now);
         self.lagging.update(cluster, primary, now);
@@ -126,8 +126,8 @@ fn unconfirmed(
 ) -> BTreeMap<NodeName, Stall> {
     let lags = |sender: &&Sender| {
         let position = primary.commit_position(sender);
-        // A standby tells what it has on disk at once, and what it has replayed only where a commit waits for that. One that
-        // stood still then goes on doing so until it tells of more.
+        // A standby reports its flush position at once, but its replay position only if a commit waits for it. One that
+        // was stalled then counts as stalled until it reports progress.
         let stood = || {
             let known = member(sender).and_then(|name| known.get(&name));
             known.is_some_and(|known| known.position == position)

@@ -1,13 +1,4 @@
-//! The leader znode carries my name.
-//!
-//! | file | when |
-//! |---|---|
-//! | `start` | Postgres is not the primary yet |
-//! | `serving` | it is: what comes before everything else |
-//! | `housekeeping` | and all is well: synchronous standbys, slots |
-//! | `handover` | another member could do better |
-//! | `switchover_readiness`, `catch_up` | a planned handover waits for its candidate |
-//! | `lease` | always |
+//! Chooses the leader's next step by the state of its leader lock and of PostgreSQL.
 
 use std::ops::ControlFlow::{Break, Continue};
 
@@ -21,16 +12,16 @@ use crate::observation::{Cluster, JobKind, Postgres, Refusal, Request, Role};
 use crate::wire::Initialize;
 
 pub(in crate::decide) fn decide(view: View<'_>, cluster: &Cluster, is_my_session: bool) -> Verdict {
-    // The record is written in the same transaction as the znode; without it the znode is not ours to judge.
-    // Where the record has become garbage, the session that owns the znode is proof enough.
+    // `pgha/epoch` is written in the same transaction as `leader`; without it, the lock cannot be trusted to be ours.
+    // If it is unparsable, owning the lock's session is proof enough.
     let recorded = match &cluster.epoch.leader {
         Some(leader) => leader == view.me(),
         None => is_my_session,
     };
     let (Some(version), true) = (cluster.epoch.version, recorded) else {
         if cluster.epoch.version.is_none() && is_my_session {
-            // Somebody deleted the record; without it nothing can be renewed, nor released. The transaction fails if it
-            // is back.
+            // `pgha/epoch` was deleted, and without it the lock can be neither renewed nor released. The transaction
+            // fails if it exists again.
             let newest = view
                 .obs
                 .data_dir_history
@@ -72,8 +63,8 @@ fn former_session(view: View<'_>, cluster: &Cluster, version: i32) -> Verdict {
     }
 }
 
-/// The version of a leadership under which this data has served, and which a former session holds. A leadership that never served may be
-/// that of another host with our name: it expires by itself.
+/// The epoch's version, if a previous session holds the lock and this data directory was the primary in that epoch. Any
+/// other lock may belong to another host with our name, and is left to expire.
 pub(in crate::decide) fn stale_lock(view: &View<'_>, cluster: &Cluster) -> Option<i32> {
     let is_left = cluster.leader.as_ref().is_some_and(|leader| leader.name == *view.me() && !leader.is_my_session);
     let is_recorded = cluster.epoch.leader.as_ref() == Some(view.me());
@@ -83,11 +74,11 @@ pub(in crate::decide) fn stale_lock(view: &View<'_>, cluster: &Cluster) -> Optio
 
 fn holding(view: View<'_>, cluster: &Cluster, version: i32) -> Verdict {
     if view.memory.leading.release_ordered == Some(version) {
-        // An order to release that was not answered may arrive at any time: nothing is to begin under this leadership.
+        // An unanswered release may arrive at any time, so nothing must start in this epoch.
         return leave(view, version, Reason::ReleasingAgain);
     }
     let Some(lease) = view.lease().copied() else {
-        // The renewal that goes before will tell.
+        // The renewal that precedes these actions decides.
         return view.verdict(Reason::AwaitingRenewal, vec![]);
     };
     let give_up = |view: View<'_>, why: &str| {
@@ -126,13 +117,13 @@ fn holding(view: View<'_>, cluster: &Cluster, version: i32) -> Verdict {
     }
 }
 
-/// Postgres lives, and its clients with it: nobody is helped by its end but whoever asks for that.
+/// Postgres rejects the agent's connection but still serves its clients, so it is stopped only on request.
 fn refusing(view: View<'_>, cluster: &Cluster, version: i32, refusal: &Refusal) -> Verdict {
     if view.obs.request == Some(Request::Restart) {
         return view.verdict(Reason::Restarting, vec![Action::Stop { checkpoint: false }]);
     }
     if !view.obs.may_accept_writes() {
-        // A standby that cannot be promoted: another member can be.
+        // This standby cannot be promoted, but another one can.
         let reason = Reason::CannotLead { why: format!("Postgres refuses the agent's connection: {refusal}") };
         return leave(view, version, reason);
     }

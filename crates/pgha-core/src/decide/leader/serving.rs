@@ -1,4 +1,4 @@
-//! The normal case: a primary with its lease.
+//! Rules for a running primary with a valid lease, in order of urgency.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow::{self, Break, Continue};
@@ -18,10 +18,9 @@ use crate::types::name::NodeName;
 use crate::types::time::Millis;
 use crate::wire::{Initialize, SyncRecord};
 
-/// A member that is away for so many leases is not counted on any more; until then its word is needed.
+/// An absent member is removed from `failsafe` after this many times `ttl`. Until then its promise is needed.
 const FAILSAFE_ABSENCE_TTLS: u64 = 10;
 
-/// See the module.
 pub(super) fn serving(
     view: View<'_>,
     cluster: &Cluster,
@@ -34,14 +33,15 @@ pub(super) fn serving(
         || cluster.config.version.is_none()
     {
         if !view.memory.leading.prepared {
-            // Until it is recorded nobody else joins: a cluster is not made before its members can log in.
+            // No member joins before `initialize` is written, and that must wait until members can log in.
             if let Some(reason) = view.backing_off(JobKind::Prepare).map(Backoff::reason) {
                 return view.verdict(reason, vec![]);
             }
             return view.verdict(Reason::PreparingCluster, vec![Action::Prepare]);
         }
         if cluster.settings().is_synchronous() && cluster.sync.version.is_none() {
-            // The record was lost, with commits that others lack: nobody may take over by the rules of a cluster that is on record.
+            // `sync` was lost, and standbys may lack commits. None may be eligible once the cluster counts as
+            // initialized again.
             let record = SyncRecord { leader: Some(view.me().clone()), standbys: BTreeSet::new(), quorum: 0 };
             return view
                 .verdict(Reason::ClaimingSync, vec![Action::Write(Write::WriteSync { version, sync: None, record })]);
@@ -105,7 +105,7 @@ fn keep_serving(view: View<'_>, cluster: &Cluster, version: i32, running: &Runni
     }
 }
 
-/// Keeps the members that may lead on record, or the record empty while failsafe mode is off.
+/// Keeps the znode `failsafe` up to date, or empty while failsafe mode is off.
 fn failsafe<'a>(view: View<'a>, cluster: &Cluster, version: i32) -> ControlFlow<Verdict, View<'a>> {
     let recorded = &cluster.failsafe.members;
     let members = if cluster.settings().failsafe_mode { counted_on(&view, cluster) } else { BTreeSet::new() };
@@ -118,7 +118,7 @@ fn failsafe<'a>(view: View<'a>, cluster: &Cluster, version: i32) -> ControlFlow<
     Break(view.verdict(Reason::RecordingFailsafe, vec![write]))
 }
 
-/// The members that may lead in failsafe mode.
+/// The members that may be promoted in failsafe mode.
 fn counted_on<'a>(view: &View<'a>, cluster: &'a Cluster) -> BTreeSet<&'a NodeName> {
     let recorded = &cluster.failsafe.members;
     let patience = Millis(view.timing().ttl.0 * FAILSAFE_ABSENCE_TTLS);
@@ -128,6 +128,6 @@ fn counted_on<'a>(view: &View<'a>, cluster: &'a Cluster) -> BTreeSet<&'a NodeNam
     };
     let mut members: BTreeSet<&NodeName> = cluster.members.keys().chain([&view.settings.me]).collect();
     members.extend(recorded.keys().filter(stays));
-    // Alone on record nobody else could ever take over.
+    // If only the leader were listed, no member could ever take over.
     if members.len() == 1 && recorded.len() > 1 { recorded.keys().collect() } else { members }
 }

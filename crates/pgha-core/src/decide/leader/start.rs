@@ -1,4 +1,4 @@
-//! Postgres is not the primary yet, under my leadership: it is started, or promoted, or another member leads.
+//! Rules for a leader whose PostgreSQL is not the primary yet: start it, promote it, or release the leader lock.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use crate::types::lsn::Timeline;
 use crate::types::time::Millis;
 use crate::wire::{Initialize, SyncRecord};
 
-/// Postgres is at rest under my leadership: it died, was stopped to hand over, or was never started.
+/// Postgres is stopped: it crashed, was stopped for a handover, or was never started.
 pub(super) fn stopped(view: View<'_>, cluster: &Cluster, version: i32, control: &Control, lease: Lease) -> Verdict {
     let release = leaving(&view, version);
     let served = view.obs.data_dir_history.last_leader_epoch == Some(lease.epoch) && !control.standby_signal;
@@ -26,7 +26,7 @@ pub(super) fn stopped(view: View<'_>, cluster: &Cluster, version: i32, control: 
         if cluster.settings().is_synchronous() || control.state == ControlState::ShutDown {
             return view.verdict(Reason::HandedOver, release);
         }
-        // It had to be killed: a standby that commits do not wait for may lack the end.
+        // It had to be killed, so an asynchronous standby may lack the last commits.
         let why = "Postgres did not stop cleanly".to_owned();
         let clear = Action::Write(Write::ClearFailover { version, failover, refused: Some(why.clone()) });
         let actions = [clear].into_iter().chain(start()).collect();
@@ -40,7 +40,7 @@ pub(super) fn stopped(view: View<'_>, cluster: &Cluster, version: i32, control: 
         return view.verdict(reason, release);
     }
     if !matches!(cluster.initialize, Initialize::Done(_)) && !control.standby_signal {
-        // Nobody else has data of this cluster: it goes on with the timeline that it has.
+        // No other member has data of this cluster, so it keeps its timeline.
         let actions = start().collect();
         return view.verdict(Reason::FirstStart, actions);
     }
@@ -68,7 +68,7 @@ pub(super) fn stopped(view: View<'_>, cluster: &Cluster, version: i32, control: 
     view.verdict(reason, actions)
 }
 
-/// I lead and Postgres is a standby: promote it.
+/// Promotes the leader's standby.
 pub(super) fn promote(
     view: View<'_>,
     cluster: &Cluster,
@@ -81,12 +81,12 @@ pub(super) fn promote(
         return view.verdict(Reason::WatchdogRequired, release);
     }
     if let Some(shortage) = standby.shortage.clone() {
-        // A promotion that was ordered would wait for ever, and is forgotten with the server.
+        // A pending promotion would wait forever. The restart discards it.
         view.memory.backoff = view.memory.backoff.take().filter(|backoff| backoff.kind != JobKind::Promote);
         return view.verdict(Reason::RestartingToReplay { shortage }, vec![Action::Stop { checkpoint: false }]);
     }
     if let Some(failed) = view.backing_off(JobKind::Promote) {
-        // It may still be pending in Postgres; a Postgres that is stopped forgets it.
+        // The promotion may still be pending in Postgres; stopping Postgres discards it.
         let reason = Reason::CannotLead { why: format!("the promotion failed: {}", failed.failure.why) };
         return view.verdict(reason, killing_and_leaving(version).into());
     }
@@ -97,22 +97,24 @@ pub(super) fn promote(
         return view.verdict(Reason::AwaitingRenewal, vec![]);
     };
     if view.obs.data_dir_history.unrecorded && !standby.complete {
-        // It is from a backup. A promotion waits for all WAL behind that, and is given up if it takes long.
+        // The data is from a backup. A promotion would have to replay all later WAL first, and could time out.
         return view.verdict(Reason::ReplayingArchive, vec![]);
     }
-    // A leadership that outlived an outage: ZooKeeper may end its session yet, whose last use its leader hears of a tick later.
+    // The lock has outlived an outage. ZooKeeper may still expire its session, because the ensemble's leader learns of
+    // a session's activity a tick late.
     let steady = Millis(view.timing().heartbeat.0 * 2);
     let answers = view.memory.candidate.answered_since.map_or(Millis(0), |since| view.now().since(since));
     if view.obs.data_dir_history.last_leader_epoch == Some(lease.epoch) && answers < steady {
         return view.verdict(Reason::AwaitingRenewal, vec![]).within(SETTLING);
     }
     let settings = cluster.settings();
-    // First: if that fails where it must not, everything is as it was.
+    // This comes first: if a required watchdog cannot be armed, nothing has changed yet.
     let mut actions: Vec<Action> = arming(&view).into_iter().collect();
     let recorded = cluster.sync.leader.as_ref() == Some(view.me()) && cluster.sync.standbys.is_empty();
     let gives_up = cluster.confirmed_by(view.me()).is_some_and(|confirmed| confirmed > standby.position());
     if settings.is_synchronous() && (!recorded || gives_up) {
-        // Nobody but me may lead from here on, until a standby has caught up with me; with what I have, if that is less than it was.
+        // From now on only this member is eligible, until a standby has caught up. If it has less WAL than it had
+        // confirmed, its published position is lowered too.
         let record = SyncRecord { leader: Some(view.me().clone()), standbys: BTreeSet::new(), quorum: 0 };
         actions.push(Action::Write(Write::WriteSync { version, sync: cluster.sync.version, record }));
     }
@@ -121,8 +123,8 @@ pub(super) fn promote(
     let timeline = cluster.history.next_timeline(timeline.max(taken.unwrap_or(timeline)));
     actions.push(Action::Write(Write::ReserveTimeline { version, timeline }));
     actions.push(Action::Promote { epoch: lease.epoch, not_after: lease.fence_at(view.timing()), timeline });
-    // While that goes on, and last, because it can do without: the others come at once, and who is turned away tries again
-    // only after `wal_retrieve_retry_interval`.
+    // Last, because the promotion does not depend on it. The standbys connect at once, and one that finds no slot
+    // retries only after `wal_retrieve_retry_interval`.
     actions.extend(slots::of_members(&view, cluster, standby));
     view.verdict(Reason::Promoting, actions)
 }

@@ -1,4 +1,4 @@
-//! A planned handover begins only when a candidate has replayed its WAL: writes are unavailable for as long as it still has to.
+//! Whether a switchover can begin: its candidate must have replayed its WAL and copied the permanent logical slots.
 
 use std::cmp::Reverse;
 

@@ -1,4 +1,4 @@
-//! A standby that runs.
+//! Rules for a running standby: follow the right upstream, detect divergence, and maintain its slots.
 
 use super::rejoin::diverged;
 use super::stalled_replication::{StalledStandby, stalled_replication};
@@ -12,7 +12,7 @@ use crate::observation::{Cluster, Request, Running, Standby};
 use crate::types::name::NodeName;
 use crate::types::time::Millis;
 
-/// A restartpoint that was ordered shows its effect within this.
+/// A requested restartpoint takes effect within this time.
 const RESTARTPOINT: Millis = Millis::from_secs(5);
 
 pub(super) fn following(
@@ -27,7 +27,8 @@ pub(super) fn following(
         return view.verdict(Reason::Restarting, vec![Action::Stop { checkpoint: false }]);
     }
     if let Some(shortage) = standby.shortage.clone().filter(|_| !view.is_held(cluster)) {
-        // One after the other: whoever still streams confirms commits, paused or not. Last comes one that they wait for.
+        // Standbys restart one after the other, because one that still streams confirms commits even while its replay
+        // is paused. A synchronous standby goes last.
         let others = cluster.members.keys().filter(|name| *name != leader && *name < view.me()).count();
         let turn = Millis(view.timing().heartbeat.0 * 2 * others as u64);
         let recorded = cluster.sync.standbys.contains(view.me());
@@ -54,8 +55,8 @@ pub(super) fn following(
     if parted == Some(true)
         && let Some(newest) = newest.filter(|newest| running.timeline < *newest)
     {
-        // After a restart it shows the timeline of its last restartpoint until the next, and would seem to have gone on
-        // on a timeline that it has left in time.
+        // After a restart it reports the timeline of its last restartpoint. It would seem to have continued on a
+        // timeline that it actually left in time.
         let ordered = view.memory.checkpoint.filter(|order| order.timeline == newest).map(|order| order.at);
         if ordered.is_none_or(|at| view.now().since(at) < RESTARTPOINT) {
             let actions = view.checkpoint(newest).into_iter().collect();
@@ -68,7 +69,7 @@ pub(super) fn following(
     if !standby.streaming && rejoin_method::awaits_record(&view.obs.data_dir_history, &cluster.history) {
         return view.verdict(Reason::WaitingForHistory { leader: leader.clone() }, vec![]).within(SOON);
     }
-    // A standby that commits wait for stays until another one takes its place.
+    // A synchronous standby keeps its upstream until another one replaces it.
     let counted_on = standby.streaming
         && standby.upstream.as_ref() == Some(leader)
         && cluster.settings().is_synchronous()
@@ -89,7 +90,7 @@ pub(super) fn following(
     view.memory.serves();
     view.memory.following.stall = None;
     let settings = cluster.settings();
-    // A pause keeps old data, except what an ordered copy has replaced.
+    // A pause keeps the old data directory, unless an operator requested the clone.
     let ordered = view.memory.order.take().is_some();
     let drops_old_data = view.obs.data_dir_history.old_data_kept && (ordered || !settings.pause);
     let missing = slot_copies::to_copy(&mut view, cluster, leader, standby);

@@ -1,4 +1,4 @@
-//! What a standby remembers.
+//! The state that a standby keeps between loop iterations.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,43 +9,43 @@ use crate::observation::{Disk, Observation, Postgres};
 use crate::types::name::NodeName;
 use crate::types::time::{Instant, Millis};
 
-/// A member that does not hand WAL on is tried again after so many standstills.
+/// A cascading upstream that sends no WAL is tried again after this many stall timeouts.
 const RELAY_SUSPENDED_FOR: u64 = 12;
 
-/// What a fresh copy did not mend is tried again after this many times as many starts, or standstills.
+/// If a clone did not help, the next escalation takes this many times as many starts or stall timeouts.
 const AFTER_COPY: u64 = 12;
 
-/// What a standby remembers from one decision to the next.
+/// The part of the agent's memory that the standby's rules use.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Following {
-    /// The rung of the ladder that is due.
+    /// The next step of the escalation.
     pub next_step: RejoinStep,
-    /// The highest that was tried since this member last streamed.
+    /// The highest step tried since this member last streamed.
     pub attempted: RejoinStep,
     /// The leader that this was tried with.
     pub attempted_with: Option<NodeName>,
-    /// How often Postgres has ended of its data since it last streamed, or had other data.
+    /// How often Postgres has exited because of its data since it last streamed, or was rewound or cloned.
     pub recovery_failures: u32,
-    /// It does not get on.
+    /// Its replay makes no progress.
     pub stall: Option<Stall>,
-    /// From whom it was last told to stream.
+    /// The upstream that was last configured.
     pub followed: Option<NodeName>,
-    /// When it was.
+    /// When that was.
     pub follow_ordered: Option<Instant>,
-    /// Since when the leader stands in for the member that WAL should come from (`replicatefrom`): that one does not stream.
+    /// Since when it streams from the leader because its `replicatefrom` upstream sent no WAL.
     pub relay_suspended_since: Option<Instant>,
-    /// Where commits wait for it: since when another one could take its place.
+    /// For a synchronous standby: since when another one could replace it.
     pub relieved_since: Option<Instant>,
-    /// Since when the replay has been paused for want of a setting.
+    /// Since when replay is paused because a parameter is lower than on the primary.
     pub short_since: Option<Instant>,
 }
 
 impl Following {
-    /// Takes note of what is seen.
+    /// Records one observation.
     pub(in crate::decide) fn learn(&mut self, settings: &Settings, obs: &Observation) {
         if obs.disk != Disk::Sound {
-            // That is reason enough.
+            // The disk's fault explains any crash.
             self.recovery_failures = 0;
         }
         if !matches!(obs.postgres, Postgres::Running(_) | Postgres::Starting { .. }) {
@@ -56,21 +56,21 @@ impl Following {
         self.relay_suspended_since = self.relay_suspended_since.filter(|since| obs.now.since(*since) < pause);
     }
 
-    /// The member to stream from in place of the leader, as things stand: what others are to be told.
+    /// The cascading upstream that is in effect, which the member publishes.
     pub fn relay<'a>(&self, settings: &'a Settings) -> Option<&'a NodeName> {
         settings.replicatefrom.as_ref().filter(|_| self.relay_suspended_since.is_none())
     }
 
-    /// This rung is due, and tried.
+    /// Makes this step the next one, and counts it as tried.
     pub(in crate::decide) fn escalate_to(&mut self, step: RejoinStep) {
         self.attempted = step;
         self.next_step = step;
         self.recovery_failures = 0;
     }
 
-    /// How many times as long as usual a trouble is borne.
+    /// The factor by which timeouts and retry limits are extended.
     pub(in crate::decide) fn patience(&self) -> u64 {
-        // As long as the copy itself fails it is due.
+        // A clone that fails is retried without the extension.
         if self.attempted == RejoinStep::Clone && self.next_step != RejoinStep::Clone { AFTER_COPY } else { 1 }
     }
 }

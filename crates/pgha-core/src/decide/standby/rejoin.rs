@@ -1,4 +1,4 @@
-//! The way back: start, rewind or copy, and what has to be known before.
+//! Brings a stopped member back as a standby, by a start, a rewind or a clone.
 
 use super::upstream::upstream;
 use crate::decide::action::{Action, StartAs};
@@ -11,7 +11,7 @@ use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, Control, JobKind, Member};
 use crate::types::name::NodeName;
 
-/// Postgres may end so often of its data, as far as anybody can tell, before that is given up.
+/// After this many exits that seem to be caused by the data directory, it is rewound or recloned.
 pub(super) const MAX_RECOVERY_FAILURES: u32 = 5;
 
 pub(super) fn diverged(view: View<'_>, cluster: &Cluster, leader: &NodeName) -> Verdict {
@@ -21,7 +21,7 @@ pub(super) fn diverged(view: View<'_>, cluster: &Cluster, leader: &NodeName) -> 
     view.verdict(Reason::Diverged { leader: leader.clone() }, vec![Action::Stop { checkpoint: false }])
 }
 
-/// A data directory at rest: the rejoin ladder.
+/// Starts, rewinds or reclones a stopped data directory.
 pub(super) fn rejoin(
     view: View<'_>,
     cluster: &Cluster,
@@ -37,7 +37,7 @@ pub(super) fn rejoin(
     {
         let why = view.memory.backoff.as_ref().map(|backoff| backoff.failure.why.clone()).unwrap_or_default();
         let reason = Reason::GivingUpStarting { times: view.memory.following.recovery_failures, why };
-        // A restart is what it has had.
+        // It has been restarted already.
         view.memory.following.escalate_to(view.memory.following.attempted.next().max(RejoinStep::Rewind));
         return view.verdict(reason, vec![]).within(SOON);
     }
@@ -74,7 +74,8 @@ pub(super) fn rejoin(
                 LeaderReachability::Unknown(ask) => view.verdict(waiting, vec![ask]),
                 LeaderReachability::No => view.verdict(waiting, vec![]),
                 LeaderReachability::Yes => {
-                    // The leader is there, and it or the archive refuses what pg_rewind needs: a copy comes another way.
+                    // The leader is reachable, but it or the archive refuses what pg_rewind needs. A clone does not
+                    // need that.
                     view.memory.following.escalate_to(RejoinStep::Clone);
                     view.verdict(waiting, vec![]).within(SOON)
                 }
@@ -88,9 +89,9 @@ pub(super) fn reclone(view: View<'_>, cluster: &Cluster, leader: &NodeName) -> V
     if let Some(reason) = view.backing_off(JobKind::Clone).map(Backoff::reason) {
         return view.verdict(reason, vec![]);
     }
-    // What failed, or did not help, with a standby's data is done with the leader's. A member that may take over by the record must
-    // not lose what the leader has; nor whoever may have confirmed a commit, and is about to be recorded: whether its data has
-    // ever been here, an empty disk does not tell.
+    // Clone from the leader if a clone from a standby failed or did not help. Also if this member is listed in `sync`,
+    // or may have confirmed a commit and be about to be listed: it must not lose what the leader has, and an empty disk
+    // does not show whether it had data before.
     let failed = view.memory.backoff.as_ref().is_some_and(|backoff| backoff.kind == JobKind::Clone);
     let recorded = cluster.sync.standbys.contains(view.me()) || cluster.sync.unreadable;
     let never = view.settings.nostream || cluster.members.get(view.me()).is_some_and(|it| it.nosync);
@@ -103,8 +104,8 @@ pub(super) fn reclone(view: View<'_>, cluster: &Cluster, leader: &NodeName) -> V
     view.verdict(Reason::RejoinClone { leader: source.clone() }, vec![Action::Clone(source)])
 }
 
-/// Whether the leader answers this member. A member that cannot ask it cannot get WAL from it either, and would only lose its
-/// data over a cut cable.
+/// Whether the leader answers this member. If not, it cannot send WAL either, and a rewind or clone would discard data
+/// because of a mere network fault.
 pub(super) enum LeaderReachability {
     Unknown(Action),
     No,
@@ -115,7 +116,7 @@ pub(super) fn leader_reachability(view: &View<'_>, leader: &NodeName) -> LeaderR
     let lately = view.obs.peers.as_ref().filter(|peers| view.now().since(peers.asked) < view.timing().ttl);
     match lately.filter(|peers| peers.covers(leader)) {
         None => LeaderReachability::Unknown(Action::AskPeers([leader.clone()].into())),
-        // A leader that has no place for this member lives: another copy would find none either.
+        // If the leader has no free connection for this member, a clone would find none either.
         Some(peers) if peers.positions.get(leader).is_some_and(|answer| !answer.no_place) => LeaderReachability::Yes,
         Some(_) => LeaderReachability::No,
     }

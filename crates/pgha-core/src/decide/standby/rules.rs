@@ -1,11 +1,4 @@
-//! Somebody else leads: follow, or come back.
-//!
-//! | file | what for |
-//! |---|---|
-//! | `following` | its Postgres runs |
-//! | `upstream` | from whom it streams |
-//! | `stalled` | it does not get on |
-//! | `rejoin` | the way back: start, rewind, copy |
+//! Chooses a standby's next step by the state of its PostgreSQL and of the leader.
 
 use std::ops::ControlFlow::{Break, Continue};
 
@@ -26,8 +19,8 @@ pub(in crate::decide) fn decide(view: View<'_>, cluster: &Cluster, leader: &Node
     if view.memory.following.attempted_with.as_ref() != Some(leader)
         && view.memory.following.attempted_with.replace(leader.clone()).is_some()
     {
-        // What could not stream from that one may from this. What ends in recovery does so whoever leads; it is tried once
-        // with each.
+        // A standby that could not stream from the previous leader may stream from this one. A crash in recovery does
+        // not depend on the leader, so it gets one more attempt with each.
         let ends = view.memory.following.recovery_failures.min(MAX_RECOVERY_FAILURES - 1);
         view.memory.following.stall = None;
         view.memory.following.relay_suspended_since = None;
@@ -47,7 +40,7 @@ pub(in crate::decide) fn decide(view: View<'_>, cluster: &Cluster, leader: &Node
     }
     let source = cluster.members.get(leader).filter(|member| member.is_primary && member.is_running);
     if source.is_none() {
-        // Nobody gets on without it.
+        // No standby makes progress without a primary.
         view.memory.following.stall = None;
     }
     let upstream = upstream(&view, cluster, leader);
@@ -70,7 +63,7 @@ pub(in crate::decide) fn decide(view: View<'_>, cluster: &Cluster, leader: &Node
     match (&obs.postgres, source) {
         (Postgres::Running(running), _) => match &running.role {
             Role::Standby(standby) => following(view, cluster, leader, upstream, running, standby),
-            // Unreachable after the fencing rules; said so that the match is total.
+            // Unreachable after the fencing rules, but the match must be exhaustive.
             Role::Primary(_) => view.verdict(Reason::Deposed { by: leader.clone() }, vec![Action::Fence]),
         },
         (Postgres::Starting { .. }, Some(source)) if view.memory.following.followed != upstream => {
@@ -80,7 +73,7 @@ pub(in crate::decide) fn decide(view: View<'_>, cluster: &Cluster, leader: &Node
             if crate::decide::rejoin_method::awaits_record(&obs.data_dir_history, &cluster.history) {
                 return view.verdict(Reason::WaitingForHistory { leader: leader.clone() }, vec![]).within(SOON);
             }
-            // It may need WAL that only this leader has to come up at all.
+            // To reach consistency it may need WAL that only this leader has.
             redirected(view, leader, upstream)
         }
         (Postgres::Starting { .. }, Some(_)) if is_unsure_of_upstream(&view) => {

@@ -1,4 +1,4 @@
-//! A standby that does not get on: how long that is borne, and what is tried then.
+//! Escalates to a restart, rewind or clone if a standby makes no progress for too long.
 
 use super::rejoin::{LeaderReachability, leader_reachability};
 use crate::decide::action::Action;
@@ -13,7 +13,7 @@ use crate::types::time::{Instant, Millis};
 
 /// A standby that does not stream, or is not even consistent yet.
 pub(super) struct StalledStandby {
-    /// What it says meanwhile.
+    /// The reason to report while waiting.
     pub(super) reason: Reason,
     pub(super) position: Lsn,
     pub(super) upstream: Option<NodeName>,
@@ -21,7 +21,7 @@ pub(super) struct StalledStandby {
     pub(super) paused: bool,
 }
 
-/// It may be replaying from the archive, or the leader cannot be reached, or there is no way on from here.
+/// It may be replaying from the archive, the leader may be unreachable, or it may be stuck permanently.
 pub(super) fn stalled_replication(
     view: View<'_>,
     cluster: &Cluster,
@@ -41,7 +41,7 @@ pub(super) fn stalled_replication(
         return if young { decision.within(SOON) } else { decision };
     }
     if upstream.is_some_and(|upstream| upstream != *leader) {
-        // The leader may do what this one does not.
+        // Try the leader instead of the cascading upstream.
         view.memory.following.relay_suspended_since = Some(now);
         view.memory.following.stall = None;
         return view.verdict(waiting, vec![]);
@@ -49,7 +49,7 @@ pub(super) fn stalled_replication(
     give_up(view, leader, waiting, Reason::GivingUpStreaming { leader: leader.clone() })
 }
 
-/// Postgres lives and does not answer. It may be slow; but where it has nothing to tell but damage it never will.
+/// Postgres runs but does not answer. It may be slow, but if it reports only corruption it will never recover.
 pub(super) fn unresponsive(
     view: View<'_>,
     cluster: &Cluster,
@@ -67,7 +67,7 @@ pub(super) fn unresponsive(
     give_up(view, leader, waiting, Reason::GivingUpUnresponsive { why: why() })
 }
 
-/// Goes on to the next rung, if the leader is there for that.
+/// Escalates to the next step, if the leader is reachable.
 fn give_up(view: View<'_>, leader: &NodeName, waiting: Reason, reason: Reason) -> Verdict {
     match leader_reachability(&view, leader) {
         LeaderReachability::Unknown(ask) => view.verdict(waiting, vec![ask]),
@@ -83,7 +83,7 @@ fn give_up(view: View<'_>, leader: &NodeName, waiting: Reason, reason: Reason) -
     }
 }
 
-/// Whether what keeps the local standby from streaming would keep a rewind or a copy from the same leader as well.
+/// Whether the error that prevents streaming would also prevent a rewind or clone from this leader.
 fn is_declined(obs: &Observation) -> bool {
     let Some(Failing::Streaming(failure)) = &obs.failing else { return false };
     match failure.class {

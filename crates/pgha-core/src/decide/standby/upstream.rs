@@ -1,4 +1,4 @@
-//! From whom this member streams.
+//! Chooses and changes the upstream of this standby (`primary_conninfo`).
 
 use std::borrow::Cow;
 
@@ -9,7 +9,7 @@ use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, Member};
 use crate::types::name::NodeName;
 
-/// Where this member streams from: by its own tags, which its znode may not show yet.
+/// This member's upstream according to its own tags, which its znode may not show yet.
 pub(super) fn upstream(view: &View<'_>, cluster: &Cluster, leader: &NodeName) -> Option<NodeName> {
     let mut cluster = Cow::Borrowed(cluster);
     let relay = view.memory.following.relay(view.settings);
@@ -22,8 +22,8 @@ pub(super) fn upstream(view: &View<'_>, cluster: &Cluster, leader: &NodeName) ->
     topology::upstream(&cluster, leader, view.me()).cloned()
 }
 
-/// Whether it is time to tell a Postgres that is starting once more from whom to stream. A disk may have held the order up, or have
-/// carried out the one before it since; and until Postgres answers nobody sees what it goes by.
+/// Whether the upstream of a starting Postgres should be set again. A slow disk may have delayed the write or completed
+/// an earlier one since, and the setting cannot be read until Postgres answers.
 pub(super) fn is_unsure_of_upstream(view: &View<'_>) -> bool {
     view.memory.following.follow_ordered.is_some_and(|at| view.now().since(at) >= view.timing().ttl)
 }
@@ -31,7 +31,8 @@ pub(super) fn is_unsure_of_upstream(view: &View<'_>) -> bool {
 pub(super) fn redirected(view: View<'_>, leader: &NodeName, upstream: Option<NodeName>) -> Verdict {
     let now = view.now();
     let reason = Reason::Redirecting { leader: upstream.clone().unwrap_or_else(|| leader.clone()) };
-    // What the command line says a reload does not change, and what somebody sets again and again is not worth more.
+    // A reload cannot override the command line, and a setting that keeps being overridden is not worth more frequent
+    // attempts.
     let again = view.memory.following.followed == upstream
         && view.memory.following.follow_ordered.is_some_and(|at| now.since(at) < view.timing().heartbeat);
     if again {
@@ -40,7 +41,7 @@ pub(super) fn redirected(view: View<'_>, leader: &NodeName, upstream: Option<Nod
     view.memory.following.followed.clone_from(&upstream);
     view.memory.following.follow_ordered = Some(now);
     if upstream.is_some() {
-        // It may have taken that before anybody sees it.
+        // It may connect before the next observation.
         view.memory.candidate.detachment = None;
     }
     view.verdict(reason, vec![Action::Follow(upstream)])

@@ -1,4 +1,4 @@
-//! What holds in every situation.
+//! Property tests that hold for every observation.
 
 use super::*;
 

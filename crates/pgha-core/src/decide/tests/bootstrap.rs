@@ -1,4 +1,4 @@
-//! A cluster is made, or made anew.
+//! Tests of the bootstrap, and of recovery after ZooKeeper has lost its data.
 
 use super::*;
 

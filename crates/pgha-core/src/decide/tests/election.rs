@@ -1,4 +1,4 @@
-//! Which member takes over.
+//! Tests of the leader election.
 
 use super::*;
 use crate::lease::renewal::RenewalId;
@@ -403,10 +403,10 @@ fn who_lacks_what_it_has_confirmed_neither_leads_nor_votes() {
     let bound = |all: &Cluster, timeline, found| all.positions_from(timeline, found).get(&name("me").slot()).copied();
     let back = || vec![(name("me").slot(), Lsn(500))];
     assert_eq!(bound(&all, Timeline(1), vec![]), Some(Lsn(1017)));
-    assert_eq!(bound(&all, Timeline(1), rejoin()), Some(Lsn(1017)));
-    assert_eq!(bound(&all, Timeline(2), rejoin()), Some(Lsn(500)), "of another timeline");
+    assert_eq!(bound(&all, Timeline(1), back()), Some(Lsn(1017)));
+    assert_eq!(bound(&all, Timeline(2), back()), Some(Lsn(500)), "of another timeline");
     let unrecorded = Cluster { sync: Document::default(), ..all.clone() };
-    assert_eq!(bound(&unrecorded, Timeline(1), rejoin()), Some(Lsn(500)));
+    assert_eq!(bound(&unrecorded, Timeline(1), back()), Some(Lsn(500)));
     // An operator may know better.
     all.failover = asks(None, Some("me"), 1);
     assert_eq!(said(&observe(all.clone(), standby()))[0], "taking_leadership");

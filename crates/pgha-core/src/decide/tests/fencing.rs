@@ -1,4 +1,4 @@
-//! What ends a primary, and what is left to do then.
+//! Tests of fencing, and of disarming the watchdog afterwards.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! What an operator is told.
+//! Tests of the findings that a member reports.
 
 use super::*;
 

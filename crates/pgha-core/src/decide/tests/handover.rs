@@ -1,4 +1,4 @@
-//! A leader gives way: it is asked to, or does not get on.
+//! Tests of switchovers, and of a leader that releases the lock because it cannot serve.
 
 use super::*;
 

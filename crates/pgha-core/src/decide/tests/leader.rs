@@ -1,4 +1,4 @@
-//! What a leader does.
+//! Tests of the leader's rules.
 
 use super::*;
 

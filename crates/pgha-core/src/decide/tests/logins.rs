@@ -1,4 +1,4 @@
-//! Existing sessions work, and new clients cannot log in.
+//! Tests for a server whose existing sessions work while new clients cannot log in.
 
 use super::*;
 use crate::observation::{LoginCause, LoginFailure};

@@ -1,4 +1,4 @@
-//! The rules, one situation at a time, a file for each family; what they all begin with is here.
+//! Unit tests of the rules, with one file for each group of rules. This file has the shared fixtures.
 
 mod any;
 mod bootstrap;
@@ -22,7 +22,6 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use proptest::prelude::*;
 
-use super::view::{SETTLING, SOON};
 use super::*;
 use crate::decide::action::{Action, Lapsed, StartAs, Write};
 use crate::decide::rejoin_method::RejoinStep;

@@ -1,4 +1,4 @@
-//! What is done in a pause.
+//! Tests of the rules while the cluster is paused.
 
 use super::*;
 

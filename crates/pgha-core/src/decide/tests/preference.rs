@@ -1,4 +1,4 @@
-//! Which of two standbys with the same WAL is promoted.
+//! Tests of which of two standbys with the same WAL is promoted.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! Replication slots.
+//! Tests of the management of replication slots.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! What a standby does, and how it comes back.
+//! Tests of following a leader, and of rejoining by start, rewind or clone.
 
 use super::*;
 
@@ -178,7 +178,7 @@ fn a_standby_that_answers_with_damage_alone_is_given_up() {
     obs.peers = Some(PeerAnswers { asked: obs.now, positions, ..PeerAnswers::default() });
     assert_eq!(said(&obs), ["giving_up_mute", "Stop"]);
     assert_eq!(decided(&obs).memory.following.next_step, RejoinStep::Restart);
-    obs.postgres = unresponsive(Class::Other);
+    obs.postgres = mute(Class::Other);
     assert_eq!(said(&obs), ["postgres_mute"], "it may only be slow");
 }
 

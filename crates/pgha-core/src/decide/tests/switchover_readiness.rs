@@ -1,4 +1,4 @@
-//! A planned handover waits until a candidate has replayed its WAL.
+//! Tests that a switchover needs a candidate that has replayed its WAL and copied the logical slots.
 
 use super::*;
 

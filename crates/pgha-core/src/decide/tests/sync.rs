@@ -1,4 +1,4 @@
-//! Which standbys commits wait for.
+//! Tests of the choice of synchronous standbys.
 
 use super::switchover_readiness::{MB, at, last, with_third};
 use super::*;

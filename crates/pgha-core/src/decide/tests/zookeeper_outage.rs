@@ -1,4 +1,4 @@
-//! ZooKeeper does not answer; and what members have promised for that.
+//! Tests of ZooKeeper outages and failsafe mode.
 
 use super::*;
 
