@@ -1,4 +1,4 @@
-//! What can happen, and the queue in which it waits. Events of one moment happen in the order in which they were made.
+//! The events of a simulation and their queue. Simultaneous events happen in the order of their creation.
 
 use std::rc::Rc;
 

@@ -1,4 +1,4 @@
-//! One history from its scenario to its end; and many of them, on all cores.
+//! Runs one simulated history from its scenario, or a sweep of many on several threads.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

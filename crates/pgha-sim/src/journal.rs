@@ -1,4 +1,4 @@
-//! The journals that the agents of a history would have left, with every turn in them.
+//! Records the journals that the agents of a simulated history would write, to test their replay.
 
 use std::collections::BTreeMap;
 

@@ -1,17 +1,16 @@
-//! The cluster in one thread: the real core of pgha in a world of virtual time, where everything fails.
+//! A deterministic simulator: runs pgha's real decision logic against models of ZooKeeper, PostgreSQL and the network,
+//! in virtual time and with injected faults.
 //!
-//! | module | what it is |
+//! | Module | Purpose |
 //! |---|---|
-//! | [`scenario`] | a seed becomes a cluster and a list of faults |
-//! | [`world`], [`event`], [`time`] | virtual time, and what happens in it |
-//! | [`model`] | small honest models: ZooKeeper, Postgres, its WAL, the network |
-//! | `world/` | the models at work, and what machines and people do to them |
-//! | [`driver`] | the driver of a member: look, and do what it asks for |
-//! | [`mistake`] | what people do to a cluster |
-//! | [`oracle`], [`invariant`] | what clients were told, and what must hold |
-//! | [`mutant`] | faults in the code that the simulator must find |
-//! | [`history`], [`shrink`], [`reach`] | running one, making it small, and what was reached |
-//! | [`replay`] | what agents in the field have decided, decided again |
+//! | [`scenario`], [`mistake`] | turn a seed into a cluster and a schedule of faults and operator errors |
+//! | [`model`] | the data of ZooKeeper, PostgreSQL, WAL and the network |
+//! | [`world`], [`event`], [`time`] | the events that change those models, in virtual time |
+//! | [`driver`] | the simulated agent |
+//! | [`oracle`], [`invariant`], [`violation`] | what clients were told, and what must hold |
+//! | [`mutant`] | deliberate bugs that the invariants must detect |
+//! | [`history`], [`shrink`], [`reach`] | run histories, reduce failing ones, and measure coverage |
+//! | [`replay`] | re-evaluates the journals of real agents |
 
 #![forbid(unsafe_code)]
 

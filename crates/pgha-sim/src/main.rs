@@ -1,4 +1,4 @@
-//! `pgha-sim`: plays histories, shows them, and makes failing ones small; replays the journals of agents.
+//! `pgha-sim`: runs, traces and shrinks simulated histories, and replays the journals of real agents.
 
 use std::io::{BufWriter, IsTerminal, Write};
 use std::path::PathBuf;

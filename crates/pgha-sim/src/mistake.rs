@@ -1,4 +1,4 @@
-//! Mistakes: what people do to a cluster by mistake. Faults that no machine has by itself.
+//! The operator errors that the simulator injects, such as a duplicate member name or a deleted znode.
 
 use std::sync::Arc;
 

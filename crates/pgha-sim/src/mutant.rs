@@ -1,4 +1,4 @@
-//! Faults in the code, put in on purpose: a simulator that does not find them proves nothing.
+//! Mutants: deliberate bugs in the agent that the simulator must detect, to prove that its invariants work.
 //!
 //! A mutant changes what a decision sees, what it orders, or how the shell does it. Each names the rule that it breaks.
 

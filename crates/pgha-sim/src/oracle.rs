@@ -1,4 +1,4 @@
-//! What clients were told: every row's fate, and what that obliges the cluster to keep.
+//! Records which commits were acknowledged to clients, and so must survive.
 
 use std::collections::BTreeMap;
 

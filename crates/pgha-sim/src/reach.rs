@@ -1,4 +1,4 @@
-//! What histories reach: reasons, actions and turns of fate. What none reaches is a rule that nothing tests.
+//! Coverage: counts the reasons, actions and rare events that simulated histories reach.
 
 use std::collections::BTreeMap;
 

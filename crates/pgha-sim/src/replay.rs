@@ -1,4 +1,4 @@
-//! `pgha-sim replay`: the turns that agents have taken, taken again by the member of today, and told as a story.
+//! `pgha-sim replay`: runs the journal of a real agent through the current rules, and reports any difference.
 //!
 //! Turns in journal format 1 are shown, but not re-evaluated.
 

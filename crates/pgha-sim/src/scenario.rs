@@ -1,4 +1,4 @@
-//! What a history is made of: the cluster, its settings, and the faults that will come. All of it from one seed.
+//! Generates a scenario from a seed: the cluster, its settings, and the schedule of faults.
 
 mod candidates;
 mod focus;

@@ -1,4 +1,4 @@
-//! The smallest set of faults that still breaks something.
+//! Reduces a failing scenario to the fewest and shortest faults that still violate an invariant.
 
 use crate::history::play;
 use crate::mutant::Mutant;

@@ -1,4 +1,4 @@
-//! True time, in microseconds since a history began; and the clock of a host, which is only nearly right.
+//! Virtual time, in microseconds since the start of a history, and the drifting clock of each host.
 
 use std::fmt;
 use std::ops::{Add, Sub};

@@ -1,4 +1,4 @@
-//! What a member's write does, for invariants and for the story.
+//! Inspects a member's ZooKeeper write, for the invariants and the trace.
 
 use pgha_core::types::name::Epoch;
 use pgha_core::wire::Znode;

@@ -1,4 +1,4 @@
-//! A standby whose Postgres runs and answers with damage alone is copied anew, and nothing else comes to harm.
+//! A standby whose PostgreSQL runs but reports only corruption is recloned, without other harm.
 
 use pgha_core::wire::SynchronousMode;
 use pgha_sim::history::play;

@@ -1,4 +1,5 @@
-//! Every single link between two of three hosts is cut, both ways and each way: the leader stays, and commits go on.
+//! Cutting any single link between three hosts, in one direction or both, causes no failover and does not block
+//! commits.
 
 use pgha_core::lease::timing::{Profile, Timing};
 use pgha_core::wire::SynchronousMode;

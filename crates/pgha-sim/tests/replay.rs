@@ -1,4 +1,4 @@
-//! Journals are decided again the same, and what was tampered with is found. Released formats stay readable.
+//! Replaying a journal gives the same decisions and detects tampering. Released formats stay readable.
 
 #![expect(clippy::expect_used, reason = "a test that cannot go on says why")]
 

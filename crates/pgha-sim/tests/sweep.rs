@@ -1,4 +1,4 @@
-//! Histories that must hold, mutants that must be found, and decisions that must be reached.
+//! Sweeps of simulated histories: invariants hold, every mutant is detected, and every reason is reached.
 
 use std::collections::BTreeMap;
 

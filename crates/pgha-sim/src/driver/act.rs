@@ -1,4 +1,4 @@
-//! What a member does on its host and in ZooKeeper.
+//! Performs a simulated agent's actions on its host, and sends its writes to ZooKeeper.
 
 use std::rc::Rc;
 
@@ -67,7 +67,7 @@ impl World {
 
     fn fence(&mut self, who: Who) -> Option<Came> {
         let reason = self.hosts[who.host].agent.as_deref().and_then(|agent| agent.last.clone());
-        invariant::spared::check(self, who.host, reason.as_ref());
+        invariant::no_needless_kill::check(self, who.host, reason.as_ref());
         let Some(takes) = self.kill_postgres(who.host, "fencing") else { return Some(Came::Done) };
         let id = self.agent(who)?.wait();
         // It returns when no process is left.

@@ -1,4 +1,4 @@
-//! What an agent knows between two events.
+//! The state of one simulated agent process: its loop phase, running job, and ZooKeeper connection.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;

@@ -1,5 +1,4 @@
-//! An agent's way to ZooKeeper: the server that its session is on, and the search for another one, as `pgha-zookeeper` does
-//! it in true time.
+//! A simulated agent's ZooKeeper connection, which moves to another server as `pgha-zookeeper` does.
 //!
 //! What is left out: a client is more patient with each server that it leaves soon after another. Servers that are slow, all
 //! of them and for long, are not played.

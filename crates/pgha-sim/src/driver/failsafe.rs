@@ -1,4 +1,4 @@
-//! What members ask each other: how far they are, and for their word not to lead.
+//! Requests between simulated agents: for WAL positions, and for failsafe promises.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -110,7 +110,7 @@ impl World {
         if !forgets {
             agent.promises.give(promise);
         }
-        invariant::word::check_given(self, peer);
+        invariant::failsafe_promise::check_given(self, peer);
         if self.network.is_up(peer, who.host) {
             let delay = self.network.delay(peer, who.host, self.now, &mut self.rng);
             self.later(delay, Event::Promised { who, id, peer });

@@ -1,4 +1,4 @@
-//! Slow actions, step by step. What an agent ordered goes on when it dies; only its waiting ends.
+//! A simulated agent's background jobs, step by step. What a job has started continues if the agent dies.
 
 use std::collections::BTreeSet;
 
@@ -151,7 +151,7 @@ impl World {
             if let Some(data) = &mut self.hosts[host].pg.data {
                 data.standby_signal = false;
             }
-            invariant::in_time::check(self, host, "starts as a primary");
+            invariant::valid_lease::check(self, host, "starts as a primary");
             return self.launch(host, true, None);
         }
         self.await_start(host, step)
@@ -242,7 +242,7 @@ impl World {
             let number = server.number;
             // All that is there is replayed first.
             let takes = Span(takes.0 + server.replays_until.max(backlog_until).since(now).0);
-            invariant::in_time::check(self, host, "promotes");
+            invariant::valid_lease::check(self, host, "promotes");
             invariant::stray::check_promotion(self, host, timeline);
             self.later(takes, Event::Promoted(Who { host, start: number }));
             return Step::Again(LOOK, 2);

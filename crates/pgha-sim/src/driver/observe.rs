@@ -1,4 +1,4 @@
-//! One observation: ZooKeeper and Postgres at once, within deadlines.
+//! Builds a simulated agent's observation from ZooKeeper and PostgreSQL, within the real deadlines.
 
 use std::rc::Rc;
 use std::sync::Arc;

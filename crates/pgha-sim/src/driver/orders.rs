@@ -1,5 +1,4 @@
-//! What an agent orders of the data directory's disk, as `pgha-agent/src/agent/orders.rs` does: an order that the disk holds up
-//! has failed, and comes late.
+//! A simulated agent's changes to the PostgreSQL configuration. On a slow disk they time out, and take effect later.
 
 use pgha_member::member::Came;
 

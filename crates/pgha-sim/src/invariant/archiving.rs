@@ -17,6 +17,6 @@ pub fn check_skipped(world: &mut World, host: usize, obstacle: Obstacle, is_save
 }
 
 /// What is wrong at the end of a history.
-pub fn amiss(world: &World) -> Option<String> {
+pub fn problem(world: &World) -> Option<String> {
     world.archive.obstacle.map(|obstacle| format!("WAL archiving is still blocked: {obstacle:?}"))
 }

@@ -1,4 +1,4 @@
-//! Postgres is dead before anybody else can win the leadership.
+//! The old primary is fenced before another member can take the leader lock.
 //!
 //! Source: docs/internals/safety.md, L5: at the end of the lease, less the time that it takes, the agent fences. A host that stands still
 //! has not fenced, and cannot write; its guard acts when it goes on.

@@ -1,10 +1,10 @@
-//! When the faults are over, the cluster heals by itself, and serves.
+//! When the faults are over, the cluster recovers by itself and accepts writes.
 //!
 //! Source: README, "A lost host comes back by itself". A history ends when the cluster has healed.
 
 use pgha_core::wire::SynchronousMode;
 
-use super::{archiving, member_slots, permanent};
+use super::{archiving, member_slots, permanent_slots};
 use crate::event::Event;
 use crate::model::postgres::{Life, Server};
 use crate::scenario::HEALING;
@@ -41,9 +41,9 @@ impl World {
     fn unhealed(&self) -> Option<String> {
         let leader = self.zk.committed.leader.map(|(leader, _)| leader);
         self.unserved(false)
-            .or_else(|| permanent::amiss(self, leader?))
-            .or_else(|| member_slots::amiss(self))
-            .or_else(|| archiving::amiss(self))
+            .or_else(|| permanent_slots::problem(self, leader?))
+            .or_else(|| member_slots::problem(self))
+            .or_else(|| archiving::problem(self))
     }
 
     /// Why the cluster does not serve as it should: somebody does not stream, or commits do not wait for enough.

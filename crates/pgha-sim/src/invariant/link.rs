@@ -1,5 +1,5 @@
-//! Where one link between two hosts is cut and nothing else is wrong, the leader stays the leader, and commits wait no longer
-//! than it takes to find another standby.
+//! If only one link between two hosts fails, there is no failover, and commits wait only until another standby is
+//! synchronous.
 //!
 //! Source: partial partitions ("An Analysis of Network-Partitioning Failures in Cloud Systems", OSDI 2018). Everybody reaches
 //! everybody else through a third host, ZooKeeper's servers too.

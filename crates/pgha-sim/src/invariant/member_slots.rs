@@ -31,7 +31,7 @@ pub fn check_dropped(world: &mut World, host: usize, member: usize) {
 }
 
 /// What is wrong at the end of a history, when every member is back.
-pub fn amiss(world: &World) -> Option<String> {
+pub fn problem(world: &World) -> Option<String> {
     let data = |host: usize| world.hosts[host].pg.data.as_ref();
     let members = 0..world.scenario.members;
     for member in members.clone().filter(|member| world.scenario.has_member_slot(*member)) {

@@ -1,29 +1,29 @@
-//! What must hold in every history, one property a file, each with its source.
+//! The properties that must hold in every simulated history, one in each file.
 
-pub mod ahead;
 pub mod archiving;
 pub mod caught_up;
 pub mod consumer;
+pub mod durability;
+pub mod failsafe_promise;
 pub mod fenced;
-pub mod former;
+pub mod former_leader;
 pub mod healed;
-pub mod held;
-pub mod in_time;
-pub mod kept;
 pub mod link;
 pub mod logins;
 pub mod member_slots;
-pub mod offered;
-pub mod permanent;
+pub mod most_advanced;
+pub mod no_needless_kill;
+pub mod one_primary;
+pub mod one_writer;
+pub mod permanent_slots;
 pub mod preferred;
 pub mod promotion;
 pub mod rejoin;
 pub mod slot_handover;
-pub mod spared;
 pub mod stray;
 pub mod strict;
 pub mod sync_lag;
 pub mod timeline;
 pub mod undisturbed;
-pub mod word;
-pub mod writable;
+pub mod valid_lease;
+pub mod wal_retained;

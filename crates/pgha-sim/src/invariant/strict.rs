@@ -1,4 +1,4 @@
-//! In strict mode the primary never strikes off its last synchronous standby.
+//! In strict mode the primary never removes its last synchronous standby from `sync`.
 //!
 //! Source: docs/reference/cluster-settings.md, `synchronous_mode_strict`: commits wait also when there is no standby. A standby that has left has
 //! every commit that was acknowledged, for as long as none is acknowledged without another on record.

@@ -1,4 +1,4 @@
-//! Without faults nothing fails over.
+//! Without faults there is no failover.
 //!
 //! Source: users of Patroni on failovers under load (issues 3646, 3407). Delays below the declared margins are no fault.
 

@@ -1,4 +1,4 @@
-//! The archive of WAL: whole segments and the histories of timelines, put there by primaries and never taken away.
+//! A model of the WAL archive: full segments and timeline histories, which are never removed.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Small honest models of what an agent lives with. Each knows the faults of the real thing that decisions must survive.
+//! Small models of an agent's environment, each with the failure modes that the rules must survive.
 
 pub mod archive;
 pub mod consumer;

@@ -1,4 +1,4 @@
-//! Links between hosts: each direction by itself is up, cut, or slow.
+//! A model of the network: each direction of a link is up, cut or slow.
 
 use crate::time::{Span, Time};
 

@@ -1,4 +1,4 @@
-//! Postgres: a data directory, and perhaps a server that runs on it.
+//! A model of PostgreSQL: a data directory, and the server that may be running on it.
 //!
 //! `synchronous_standby_names` is taken at different times by the query that shows it, by the checkpointer, which
 //! switches the waiting of commits on and off, and by each walsender, which releases the waiting (`syncrep.c`).

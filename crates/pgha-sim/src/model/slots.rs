@@ -1,4 +1,4 @@
-//! Replication slots, as they lie in a data directory: how far who uses them is, and so which WAL must stay.
+//! A model of the replication slots in a data directory, and of the WAL that they retain.
 
 use std::collections::{BTreeMap, BTreeSet};
 

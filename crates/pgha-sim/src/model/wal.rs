@@ -1,4 +1,4 @@
-//! The write-ahead log as it really is: a tree. Postgres knows its parts only by numbers, which two of them may share.
+//! A model of all WAL as a tree of branches. PostgreSQL knows them only by timeline ID, which two branches may share.
 
 use pgha_core::types::lsn::{Lsn, Switch, Timeline, TimelineHistory};
 use pgha_core::types::name::SystemId;

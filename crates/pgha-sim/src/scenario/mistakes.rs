@@ -1,4 +1,4 @@
-//! When mistakes happen, and what makes them worse.
+//! Schedules operator errors, together with the faults that make them worse.
 
 use super::plan::{FAULTS_OVER, FIRST_FAULT, Fault, LAST_FAULT, LEADER, Planned};
 use crate::mistake::{Disk, Mistake};

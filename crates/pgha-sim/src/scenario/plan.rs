@@ -1,4 +1,4 @@
-//! What can go wrong, and when.
+//! The kinds of faults, and the time frame in which they are scheduled.
 
 use std::fmt;
 

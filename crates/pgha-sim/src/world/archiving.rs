@@ -1,4 +1,4 @@
-//! WAL that is kept, archived, recycled, and fetched back.
+//! Simulates WAL archiving, recycling, and recovery from the archive.
 
 use pgha_core::decide::archive_conflict::{ArchivedFile, Resolution, resolve};
 
@@ -101,7 +101,7 @@ impl World {
         let needed = self.hosts[member].pg.data.as_ref().map_or(0, |data| data.at.lsn);
         if needed < kept {
             self.reached.mark("needed WAL was recycled");
-            invariant::held::check_recycled(self, upstream, member);
+            invariant::wal_retained::check_recycled(self, upstream, member);
         }
         needed >= kept
     }

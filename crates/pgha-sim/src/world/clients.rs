@@ -1,4 +1,4 @@
-//! Clients that write, and what they are told.
+//! Simulates the clients that write rows, and the load balancer that routes them.
 
 use pgha_core::types::name::Epoch;
 
@@ -47,7 +47,7 @@ impl World {
 
     /// A client writes one row: mostly to whom its balancer takes for the primary, now and then to anybody.
     pub(crate) fn client(&mut self, client: u32) {
-        invariant::offered::check(self);
+        invariant::one_primary::check(self);
         invariant::logins::check_repaired(self);
         let again = self.between(300, 1100);
         self.later(again, Event::Client(client));

@@ -1,4 +1,4 @@
-//! Commits: a row is written, waits for standbys, and is acknowledged.
+//! Simulates commits: a row is written, waits for synchronous standbys, and is acknowledged.
 
 use crate::event::{Event, Who};
 use crate::invariant::{self};
@@ -73,7 +73,7 @@ impl World {
             return;
         }
         self.oracle.acknowledged(at, self.now);
-        invariant::kept::check_acknowledged(self, host, at);
+        invariant::durability::check_acknowledged(self, host, at);
         invariant::link::check_commit(self, waiting.since);
     }
 }

@@ -1,4 +1,4 @@
-//! ZooKeeper at work: requests on their way, commits, sessions, and the change of leaders.
+//! Simulates ZooKeeper: requests, commits, session expiry, and leader elections.
 
 use std::rc::Rc;
 
@@ -369,7 +369,7 @@ impl World {
             }
             self.say(|world| format!("{} writes {}", world.names[who.host], told(&write)));
             if let Some(epoch) = taken {
-                invariant::ahead::check(self, who.host);
+                invariant::most_advanced::check(self, who.host);
                 invariant::preferred::check(self, who.host);
                 invariant::slot_handover::check_winner(self, who.host);
                 self.forgive(who.host, epoch);
@@ -379,14 +379,14 @@ impl World {
                 self.renewed = self.now;
             }
             self.commit_tree(next);
-            invariant::former::check(self, who.host, session, &write, before);
+            invariant::former_leader::check(self, who.host, session, &write, before);
             if taken.is_some() {
                 if self.scenario.is_undisturbed() && self.led_once {
                     invariant::undisturbed::violated(self, "the leadership changed");
                 }
                 invariant::link::check_leader(self);
                 invariant::fenced::check_others(self, who.host);
-                invariant::word::check_kept(self, who.host);
+                invariant::failsafe_promise::check_kept(self, who.host);
                 self.led_once = true;
             }
         }

@@ -1,4 +1,4 @@
-//! Faults as they begin and end.
+//! Starts and ends the scheduled faults.
 
 use jiff::Timestamp;
 use pgha_core::lease::supervision;

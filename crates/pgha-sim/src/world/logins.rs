@@ -1,4 +1,4 @@
-//! What the test logins of an agent find.
+//! Simulates the result of an agent's test logins.
 
 use pgha_core::observation::{LoginCause, LoginFailure, Postgres};
 use pgha_core::types::time::Millis;

@@ -1,4 +1,4 @@
-//! What a host has beside its agent and its Postgres: the guard, the kernel watchdog, and power.
+//! Simulates a host's guard, kernel watchdog, power supply and sockets.
 
 use pgha_core::types::time::Instant;
 

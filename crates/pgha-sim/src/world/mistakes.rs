@@ -1,4 +1,4 @@
-//! Mistakes happen, and are put right.
+//! Simulates operator errors, and how the operator corrects them.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Postgres as a process: it starts, is promoted, stops and dies.
+//! Simulates the PostgreSQL process: start, promotion, shutdown and crash.
 
 use pgha_core::observation::ControlState;
 use pgha_core::types::lsn::Timeline;
@@ -120,8 +120,8 @@ impl World {
             let now = self.now;
             self.oracle.wrote(who, branch, now);
         }
-        invariant::writable::check(self, who.host);
-        invariant::kept::check_primary(self, who.host);
+        invariant::one_writer::check(self, who.host);
+        invariant::durability::check_primary(self, who.host);
     }
 
     /// A clean, fast shutdown begins.

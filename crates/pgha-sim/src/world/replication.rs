@@ -1,4 +1,4 @@
-//! WAL on its way to standbys, and their confirmations.
+//! Simulates streaming replication: WAL on its way to standbys, and their confirmations.
 
 use pgha_core::diagnostics::failure::{Class, Failure};
 use pgha_core::types::name::StreamName;

@@ -1,4 +1,4 @@
-//! Settings that change while Postgres runs; each of its processes takes them when it gets round to it.
+//! Simulates configuration reloads, which each PostgreSQL process applies at its own time.
 
 use crate::event::{Event, Taker, Who};
 use crate::model::postgres::{Life, SyncNames};

@@ -1,4 +1,4 @@
-//! Slots at work: what agents order, at once and in the background, and the consumers of permanent ones.
+//! Simulates the agents' work on replication slots, and the consumers of permanent slots.
 
 use std::collections::BTreeSet;
 
@@ -36,8 +36,8 @@ impl World {
                 invariant::member_slots::check_dropped(self, host, member);
             }
             let of_use = !slot.is_lost();
-            if of_use && invariant::held::leads(self, host) {
-                invariant::held::check_dropped(self, host, member);
+            if of_use && invariant::wal_retained::leads(self, host) {
+                invariant::wal_retained::check_dropped(self, host, member);
             } else if let Some(server) = &mut self.hosts[host].pg.server {
                 // It has been away for too long already; or a standby, through which others streamed while nobody led, has
                 // promised nothing.

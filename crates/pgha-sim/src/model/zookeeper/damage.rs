@@ -1,4 +1,4 @@
-//! What people do to znodes by hand, past every agent.
+//! The ways in which an operator deletes or corrupts znodes.
 
 use std::sync::Arc;
 

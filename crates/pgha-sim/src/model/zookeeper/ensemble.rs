@@ -1,4 +1,4 @@
-//! ZooKeeper: servers that lag, sessions that expire in ticks, a leader that changes and arms all sessions anew.
+//! A model of the ZooKeeper ensemble: lagging servers, session expiry, and leader changes.
 //!
 //! What is committed is one sequence of trees. Each server has applied a part of it, and answers reads from that.
 //! Sessions are the leader's: it learns of a session's life when the session speaks to it, or when a follower reports,

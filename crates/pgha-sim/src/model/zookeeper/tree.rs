@@ -1,4 +1,4 @@
-//! The znodes of the cluster: bytes, as transactions leave them, and what they say.
+//! A model of the cluster's znodes, to which the agents' real transactions are applied.
 
 use std::cell::OnceCell;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! At most one member says that it is the primary, and can acknowledge writes.
+//! At most one member passes the health check `/primary` and can acknowledge writes.
 //!
 //! Source: docs/reference/rest.md, `GET /primary`: balancers of any kind send writes to whoever answers 200, and none of them knows how to
 //! choose between two. A primary that its synchronous standbys have left may say so until its lease ends (docs/internals/safety.md, S9).

@@ -1,7 +1,7 @@
 //! At most one member can acknowledge a write at any instant.
 //!
 //! Source: the definition of a primary. A member that stands still cannot; that it cannot when it goes on either is
-//! [`super::fenced`] and [`super::kept`].
+//! [`super::fenced`] and [`super::durability`].
 
 use crate::violation::Violation;
 use crate::world::World;

@@ -1,4 +1,4 @@
-//! The member that wins the leadership has as much as every other candidate that could have answered.
+//! The winner of an election has as much WAL as every other candidate that could have answered.
 //!
 //! Source: docs/internals/safety.md, S4. In asynchronous mode this is what bounds the loss. Members that an operator
 //! passes over, and that cannot be reached, do not count; and nobody is waited for longer than a leadership lasts.

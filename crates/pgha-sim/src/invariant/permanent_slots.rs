@@ -1,4 +1,4 @@
-//! Permanent slots are there whoever leads, and none stands still.
+//! Permanent slots exist and advance on every member that needs them.
 //!
 //! Source: docs/reference/cluster-settings.md, "Permanent slots": a physical one exists on every member and moves with that of the primary; of
 //! a logical one each member that may lead has a copy. What was confirmed before the faults were over is known everywhere at the end:
@@ -9,7 +9,7 @@ use pgha_core::types::name::SlotName;
 use crate::world::World;
 
 /// What is wrong, at the end of a history, under a leader that serves.
-pub fn amiss(world: &World, leader: usize) -> Option<String> {
+pub fn problem(world: &World, leader: usize) -> Option<String> {
     let usable = |host: usize, slot: &SlotName| world.hosts[host].pg.data.as_ref()?.slots.usable(slot);
     let copies = |member: usize| world.scenario.nofailover != Some(member) && world.scenario.nostream != Some(member);
     for consumer in &world.consumers {

@@ -1,4 +1,4 @@
-//! What a leader writes has no effect once another leads, however late it comes.
+//! A former leader's writes to ZooKeeper have no effect, however late they arrive.
 //!
 //! Source: docs/internals/safety.md, L1: every write of a leader checks the epoch. (The client library sends a write
 //! also after its caller has given up on it.)

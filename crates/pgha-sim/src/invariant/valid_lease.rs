@@ -1,4 +1,4 @@
-//! Nothing that makes a Postgres writable begins without a lease that holds.
+//! No promotion, and no start as a primary, begins without a valid lease.
 //!
 //! Source: docs/internals/safety.md, L6: a candidate promotes only while its own lease holds.
 

@@ -1,4 +1,4 @@
-//! A server that lives is not killed for refusing a session.
+//! A live server is not killed for rejecting a connection.
 //!
 //! Source: "too many" is the answer of a server that serves the sessions that it has. A primary is fenced for its lease, for its
 //! disk, or because somebody asked for that.

@@ -1,4 +1,4 @@
-//! WAL is kept for a member that is away for less than `member_slots_ttl`.
+//! WAL is retained for a member that is absent for less than `member_slots_ttl`.
 //!
 //! Source: docs/reference/cluster-settings.md, `member_slots_ttl`. It is the leader's promise, as long as its Postgres runs: the next one
 //! keeps what it has. Nothing is promised to who streams from another member, nor beyond `max_slot_wal_keep_size`.

@@ -1,4 +1,4 @@
-//! A member that has given its word not to lead does not lead.
+//! A member that has given a failsafe promise does not take the leader lock.
 //!
 //! Source: docs/internals/safety.md, F1: a word is never given while the member leads or reaches for the leadership.
 
