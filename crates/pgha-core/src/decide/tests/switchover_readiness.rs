@@ -41,7 +41,7 @@ fn a_switchover_waits_for_replay_and_is_refused_without_progress() {
     let all = asked(Some("me"), Some("peer"));
     let lag = |millis, lag: u64| at(&all, millis, 1000, &[("peer", 1000 - lag)]);
     assert_eq!(said(&lag(0, 16)), ["handing_over", "Stop"]);
-    assert!(decided(&lag(0, 500)).reason.to_string().contains("peer has caught up: 500 MB"));
+    assert!(decided(&lag(0, 500)).reason.to_string().contains("peer to replay 500 MB"));
     assert_eq!(last(&[lag(0, 500), lag(20_000, 400)]).reason.code(), "awaiting_replay");
     assert_eq!(last(&[lag(0, 500), lag(20_000, 1)]).reason.code(), "handing_over");
     let stalled = last(&[lag(0, 500), lag(15_000, 500)]).reason.to_string();
