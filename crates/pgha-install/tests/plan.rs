@@ -21,8 +21,7 @@ use pgha_install::inventory::model::{Archive, Cluster, Host, Leaving};
 use pgha_install::inventory::{self, Role, Synchronous, Tls};
 use pgha_install::resource::{Change, ChangeKind};
 use pgha_install::roles::binaries::Programs;
-use pgha_install::roles::templates::Templates;
-use pgha_install::roles::{Blueprint, Phase};
+use pgha_install::roles::{Blueprint, Phase, registry};
 
 const EXAMPLES: [&str; 4] = ["lab", "vagrant", "two-node", "three-node"];
 
@@ -30,14 +29,13 @@ fn blueprint(cluster: Cluster, keep: &Path) -> Blueprint {
     let inventory = keep.join("cluster.toml");
     Blueprint {
         secrets: Secrets::load(&inventory, &cluster).unwrap(),
-        pki: Pki::load(&inventory, &cluster).unwrap(),
+        pki: Pki::load(&inventory, &cluster, &registry::certificates(&cluster)).unwrap(),
         programs: Programs {
             agent: Content::new(b"agent".to_vec()),
             guard: Content::new(b"guard".to_vec()),
             pghactl: Content::new(b"pghactl".to_vec()),
             machine: None,
         },
-        templates: Templates::new().unwrap(),
         leaving: Leaving::default(),
         cluster,
     }
@@ -522,7 +520,7 @@ fn who_interrupts_somebody_comes_alone_and_the_primary_last() {
         };
         let rollout = Rollout::of(&plan, &blueprint.cluster, facts);
         let names = |plans: &[&HostPlan]| plans.iter().map(|plan| plan.host.clone()).collect::<Vec<_>>().join(" ");
-        ([names(&rollout.calm), names(&rollout.turns), names(&rollout.new)], rollout.agents.len())
+        ([names(&rollout.undisturbed), names(&rollout.rolling), names(&rollout.new)], rollout.agents.len())
     };
     assert_eq!(order(&blueprint, &facts), ([""; 3].map(String::from), 3));
     blueprint.programs.agent = Content::new(b"newer agent".to_vec());
@@ -530,9 +528,9 @@ fn who_interrupts_somebody_comes_alone_and_the_primary_last() {
     facts.get_mut("db1").unwrap().agent.insert("primary".to_owned(), 200);
     facts.get_mut("db2").unwrap().zookeeper_followers = Some(2);
     assert_eq!(order(&blueprint, &facts).0, ["", "db3 db2 db1", ""]);
-    facts.get_mut("db3").unwrap().certificates_ended = true;
+    facts.get_mut("db3").unwrap().certificates_expired = true;
     assert_eq!(order(&blueprint, &facts).0, ["db3", "db2 db1", ""], "nobody talks to db3");
-    facts.get_mut("db3").unwrap().certificates_ended = false;
+    facts.get_mut("db3").unwrap().certificates_expired = false;
     // A new host, one whose agent stands still, and one that does not answer.
     facts.insert("lb1".to_owned(), Facts::default());
     blueprint.programs.agent = Content::new(b"agent".to_vec());

@@ -18,9 +18,8 @@ use pgha_install::host::operation::Operation;
 use pgha_install::inventory;
 use pgha_install::inventory::model::{Cluster, Leaving};
 use pgha_install::preflight;
-use pgha_install::roles::Blueprint;
 use pgha_install::roles::binaries::Programs;
-use pgha_install::roles::templates::Templates;
+use pgha_install::roles::{Blueprint, registry};
 
 /// Each is special to a shell, TOML, systemd, a template, an INI file or a password file.
 const SPECIAL: [&str; 9] =
@@ -42,9 +41,8 @@ fn blueprint(cluster: Cluster, inventory: &Path) -> Blueprint {
     let program = || Content::new(Vec::new());
     Blueprint {
         secrets: Secrets::load(inventory, &cluster).unwrap(),
-        pki: Pki::load(inventory, &cluster).unwrap(),
+        pki: Pki::load(inventory, &cluster, &registry::certificates(&cluster)).unwrap(),
         programs: Programs { agent: program(), guard: program(), pghactl: program(), machine: None },
-        templates: Templates::new().unwrap(),
         leaving: Leaving::default(),
         cluster,
     }
@@ -54,7 +52,7 @@ fn blueprint(cluster: Cluster, inventory: &Path) -> Blueprint {
 fn verdict(blueprint: &Blueprint, has: &[&str], word: &str) -> (bool, bool) {
     let private = FileFact { owner: "postgres".to_owned(), mode: 0o700, ..FileFact::default() };
     let files = has.iter().map(|path| ((*path).to_owned(), private.clone())).collect();
-    let found = preflight::judge(blueprint, &[("a".to_owned(), Facts { files, ..Facts::default() })].into());
+    let found = preflight::check(blueprint, &[("a".to_owned(), Facts { files, ..Facts::default() })].into());
     (found.refusals.iter().any(|it| it.what.contains(word)), found.remarks.iter().any(|it| it.contains(word)))
 }
 

@@ -4,6 +4,8 @@ use std::path::{Path, PathBuf};
 
 use clap::{Parser, Subcommand};
 
+use crate::inventory::Role;
+
 const AFTER_HELP: &str = "\
 WHAT IT DOES
   Connects to every host of the inventory over SSH, compares its state with
@@ -118,7 +120,7 @@ pub(crate) enum Verb {
         hosts: Vec<String>,
 
         /// Only the services of this role; may be repeated
-        #[arg(long, value_parser = ["postgres", "zookeeper", "haproxy", "archive"])]
+        #[arg(long, value_parser = Role::ALL.map(Role::as_str))]
         role: Vec<String>,
     },
     /// Reboot hosts one at a time; the primary goes last, after a switchover

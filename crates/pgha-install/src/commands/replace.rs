@@ -12,9 +12,9 @@ use super::support::inputs::find_host;
 use super::support::workflow_run::WorkflowRun;
 use crate::engine::outcome::Outcome;
 use crate::engine::workflow::{Evidence, Identity, Step, Workflow};
-use crate::inventory::Role;
 use crate::inventory::edit::{self, Successor};
 use crate::inventory::model::{Cluster, Host, Leaving, REST_PORT};
+use crate::roles::registry;
 use crate::ssh::SshError;
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -28,7 +28,7 @@ pub(crate) async fn run(context: &Context, old: &str, new: &Successor) -> Result
 
     if let Some(listed) = before.hosts.iter().find(|host| host.name.as_str() == new.name && !keeps_name) {
         // An interrupted run has added the new host, and left the old one only the roles that clients use.
-        let is_retired = old.roles.iter().all(|role| [Role::Postgres, Role::Haproxy].contains(role));
+        let is_retired = old.roles.iter().all(|role| registry::overlaps_during_replacement(*role));
         if !is_retired || !old.roles.is_subset(&listed.roles) {
             return Err(CommandError::Usage(format!(
                 "{} is already in the inventory: assign it the roles of {} there, and run `pgha-install`",
@@ -87,11 +87,8 @@ impl Replacement<'_> {
 
     /// Converges the hosts to `cluster`, which contains the new host.
     async fn install_new_host(&self, cluster: &Cluster, leaving: Leaving) -> Result<Outcome, CommandError> {
-        if self.old.has(Role::Archive) {
-            self.context.remark(format!(
-                "{} starts with a full backup; earlier backups stay in /var/lib/pgbackrest on {}",
-                self.new.name, self.old.name
-            ));
+        for notice in registry::ALL.iter().filter_map(|role| role.replacement_notice(self.old, &self.new.name)) {
+            self.context.remark(notice);
         }
         converge(self.context, &self.context.blueprint_of(cluster.clone(), leaving)?).await
     }

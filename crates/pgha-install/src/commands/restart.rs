@@ -11,8 +11,8 @@ use crate::inventory::Role;
 
 /// Empty `hosts` or `roles` select all.
 pub(crate) async fn run(context: &Context, hosts: &[String], roles: &[String]) -> Result<Outcome, CommandError> {
-    let all = [Role::Postgres, Role::Zookeeper, Role::Haproxy, Role::Archive];
-    let roles: BTreeSet<Role> = all.into_iter().filter(|role| roles.iter().any(|name| name == role.as_str())).collect();
+    let roles: BTreeSet<Role> =
+        Role::ALL.into_iter().filter(|role| roles.iter().any(|name| name == role.as_str())).collect();
     let flags = roles.iter().map(|role| format!("--role {}", role.as_str())).collect();
     roll(context, &Maintenance { kind: Kind::Restart, hosts: hosts.to_vec(), roles }, flags).await
 }

@@ -9,12 +9,12 @@ use crate::engine::plan::{HostPlan, Plan};
 use crate::engine::{measurements, stages};
 use crate::host::facts::Facts;
 use crate::host::run_log;
-use crate::inventory::Role;
 use crate::inventory::model::Host;
 use crate::output::event::Event;
 use crate::output::status::HostStatus;
 use crate::preflight;
-use crate::roles::{last_backup, units};
+use crate::roles::descriptor::{State, StatusColumn};
+use crate::roles::registry;
 
 /// How many entries of the run log are shown.
 const RECENT_RUNS: usize = 5;
@@ -35,7 +35,9 @@ pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
         hosts.reporter.say(&Event::Status {
             hosts: statuses,
             measured: measurements::load(&measurements::path(&context.options.inventory)),
-            last_backup: facts.values().find_map(|facts| last_backup(&blueprint.cluster, facts)),
+            last_backup: facts
+                .values()
+                .find_map(|facts| registry::ALL.iter().find_map(|role| role.last_backup(&blueprint.cluster, facts))),
             runs: run_log::recent(facts.values(), RECENT_RUNS),
         });
         for warning in warnings {
@@ -49,53 +51,44 @@ pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
 impl HostStatus {
     /// `facts` is `None` for an unreachable host.
     fn of(host: &Host, facts: Option<&Facts>, plan: Option<&HostPlan>) -> Self {
-        let name = host.name.to_string();
-        let Some(facts) = facts else { return Self { host: name, ..Self::default() } };
-        let services = [
-            (Role::Postgres, units::AGENT),
-            (Role::Postgres, units::POSTGRES),
-            (Role::Zookeeper, units::ZOOKEEPER),
-            (Role::Haproxy, units::HAPROXY),
-            (Role::Archive, units::PGBACKREST),
-        ];
-        let is_stopped =
-            |(role, unit): &(Role, &str)| host.has(*role) && facts.units.contains_key(*unit) && !facts.runs(unit);
-        let answers = |path: &str| facts.agent.get(path) == Some(&200);
-        let member = match () {
-            () if answers("primary") => "primary",
-            () if answers("replica") => "standby",
-            () if host.tags.noloadbalance => "no reads",
-            () => "not ready",
-        };
-        let server = match (&facts.ensemble, facts.zookeeper_followers) {
-            (None, _) => "no quorum",
-            (Some(_), Some(_)) => "leader",
-            (Some(ensemble), None) if ensemble.voters.number_at(&host.cluster_address).is_some() => "follower",
-            (Some(_), None) => "no vote",
-        };
-        Self {
-            host: name,
-            answers: true,
-            member: host.has(Role::Postgres).then_some(member),
-            zookeeper: host.has(Role::Zookeeper).then_some(server),
-            stopped: services.into_iter().filter(is_stopped).map(|(_, unit)| unit).collect(),
-            differences: plan.map_or(0, |plan| plan.items.len()),
-            postgres: host.has(Role::Postgres).then(|| facts.packages.get("postgresql-15").cloned()).flatten(),
-            certified_until: facts.certified_until.as_ref().and_then(|end| Some(end.get(..10)?.to_owned())),
-            findings: facts
-                .findings
-                .iter()
-                .filter(|it| ENDANGER_RECOVERY.contains(&it.code.as_str()))
-                .cloned()
-                .collect(),
+        let mut status = Self { host: host.name.to_string(), answers: facts.is_some(), ..Self::default() };
+        let mut roles = registry::ALL.to_vec();
+        roles.sort_by_key(|role| role.own_role());
+        for role in roles {
+            // Every host has every column, which is empty without the role.
+            let facts = facts.filter(|_| role.own_role().is_some_and(|own| host.has(own)));
+            for column in role.status_columns() {
+                status.add(*column, host, facts);
+            }
+            let Some(facts) = facts else { continue };
+            let units = role.services().iter().filter(|service| service.in_status).map(|service| service.unit);
+            status.stopped.extend(units.filter(|unit| facts.units.contains_key(*unit) && !facts.runs(unit)));
+        }
+        if let Some(facts) = facts {
+            status.differences = plan.map_or(0, |plan| plan.items.len());
+            status.certified_until = facts.certified_until.as_ref().and_then(|end| Some(end.get(..10)?.to_owned()));
+            let findings = facts.findings.iter().filter(|it| ENDANGER_RECOVERY.contains(&it.code.as_str()));
+            status.findings = findings.cloned().collect();
+        }
+        status
+    }
+
+    fn add(&mut self, column: StatusColumn, host: &Host, facts: Option<&Facts>) {
+        match column {
+            StatusColumn::State(name, read) => {
+                let state = facts.map(|facts| read(host, facts));
+                self.has_unhealthy_state |= matches!(state, Some(State::Unhealthy(_)));
+                self.states.insert(name, state.map(State::text));
+            }
+            StatusColumn::Version(name, package) => {
+                self.versions.insert(name, facts.and_then(|facts| facts.packages.get(package).cloned()));
+            }
         }
     }
 
     /// Whether the host needs no attention.
     fn is_healthy(&self) -> bool {
-        let bad =
-            |state: Option<&str>| state.is_some_and(|state| ["not ready", "no quorum", "no vote"].contains(&state));
-        self.answers && !bad(self.member) && !bad(self.zookeeper) && self.stopped.is_empty() && self.findings.is_empty()
+        self.answers && !self.has_unhealthy_state && self.stopped.is_empty() && self.findings.is_empty()
     }
 }
 
@@ -116,7 +109,7 @@ mod tests {
         let status = |finding: Finding| {
             let facts =
                 Facts { findings: vec![FindingView::new(&finding, jiff::Timestamp::UNIX_EPOCH)], ..Facts::default() };
-            HostStatus { member: None, zookeeper: None, ..HostStatus::of(&cluster.hosts[0], Some(&facts), None) }
+            HostStatus { has_unhealthy_state: false, ..HostStatus::of(&cluster.hosts[0], Some(&facts), None) }
         };
         assert!(
             status(Finding::RoleRepaired { role: "replicator".to_owned(), what: "password".to_owned() }).is_healthy()
@@ -136,10 +129,17 @@ mod tests {
         facts.ensemble =
             crate::host::ensemble::Ensemble::read("server.1=10.0.0.1:2888:3888:participant;2181\nversion=1");
         facts.agent.insert("primary".to_owned(), 200);
-        facts.units.insert(units::PGBACKREST.to_owned(), UnitFact::default());
+        facts.units.insert("pgha-pgbackrest.service".to_owned(), UnitFact::default());
         let known = HostStatus::of(&cluster.hosts[0], Some(&facts), None);
         assert!(!known.is_healthy());
         let unreachable = HostStatus::of(&cluster.hosts[1], None, None);
+        assert_eq!(
+            serde_json::to_string(&unreachable).unwrap(),
+            concat!(
+                r#"{"host":"db2","answers":false,"member":null,"zookeeper":null,"stopped":[],"differences":0,"#,
+                r#""postgres":null,"certified_until":null,"findings":[]}"#
+            )
+        );
         let text = table(&[known, unreachable]);
         let lines: Vec<Vec<&str>> = text
             .lines()
@@ -149,6 +149,7 @@ mod tests {
             lines[1],
             ["db1", "primary", "leader", "stopped: pgha-pgbackrest.service", "up to date", "until 2027-01-31", "-"]
         );
+        assert_eq!(lines[0], ["HOST", "MEMBER", "ZOOKEEPER", "SERVICES", "INVENTORY", "CERTIFICATES", "POSTGRES"]);
         assert_eq!(lines[2], ["db2", "?", "?", "unreachable", "?", "?", "?"]);
     }
 }

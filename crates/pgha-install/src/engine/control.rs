@@ -1,10 +1,10 @@
 //! Changes to the whole cluster, made with `pghactl` on a member: settings, pause and switchover.
 
-use crate::engine::settings::SettingChange;
 use crate::host::manifest::PAUSED;
 use crate::host::remote::Remote;
 use crate::output::event::Failure;
-use crate::roles::paths::PGHACTL;
+use crate::roles::cluster_settings::SettingChange;
+use crate::roles::postgres::names::PGHACTL;
 use crate::ssh::quote;
 
 impl Remote<'_> {

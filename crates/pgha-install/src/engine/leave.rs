@@ -6,10 +6,9 @@ use crate::engine::apply::{FIRST, Run, SETTLE};
 use crate::engine::outcome::Outcome;
 use crate::host::facts::Facts;
 use crate::host::remote::Remote;
-use crate::inventory::Role;
 use crate::inventory::model::REST_PORT;
 use crate::output::event::Failure;
-use crate::roles::Phase;
+use crate::roles::{HealthCheck, Phase};
 
 /// Adds the way out for a broken host: an unreachable one is removed without cleanup.
 fn with_power_off_hint(failure: Failure) -> Failure {
@@ -22,7 +21,7 @@ impl Run<'_> {
     pub(crate) async fn stop_leaving(&self) -> Result<(), Outcome> {
         let is_primary = |host: &str| self.facts.get(host).is_some_and(Facts::is_primary);
         let members: Vec<&Remote<'_>> =
-            self.with(Role::Postgres).filter(|member| self.runs_member(&member.name())).collect();
+            self.with(HealthCheck::Member).filter(|member| self.runs_member(&member.name())).collect();
         let agents: Vec<String> = members.iter().map(|member| member.host.endpoint(REST_PORT)).collect();
         let paused = self.facts.values().any(|facts| facts.paused);
         let mut leaving = self.work(&self.plan.leaving.iter().collect::<Vec<_>>());

@@ -10,11 +10,10 @@ use crate::host::operation::Operation;
 use crate::inventory::Role;
 use crate::inventory::model::{Cluster, Host};
 use crate::resource::{Change, ChangeKind, Danger};
-use crate::roles::paths::PGHACTL;
-use crate::roles::{Phase, units};
+use crate::roles::descriptor::{Interruption, Service};
+use crate::roles::{Descriptor, Phase, registry};
 
-/// The IDs of the plan items that stop PostgreSQL.
-pub(crate) const POSTGRES: &str = "postgres";
+/// The ID of the reboot.
 pub(crate) const REBOOT: &str = "reboot";
 /// The ID of the package upgrade.
 pub(crate) const PACKAGES: &str = "packages";
@@ -138,19 +137,12 @@ impl Maintenance {
     fn items(&self, cluster: &Cluster, host: &Host, facts: &Facts, updates: &UpdateStatus) -> Vec<Item> {
         let mut items = Vec::new();
         let mut add = |phase, id: &str, change| items.push(Item { phase, id: id.to_owned(), change });
-        let is_balancer = host.has(Role::Haproxy);
-        let disconnects =
-            |what: &str| Danger::Disturbance(format!("{what} closes all connections through this HAProxy"));
+        let roles: Vec<_> = registry::in_start_order().into_iter().filter(|role| role.is_assigned_to(host)).collect();
+        let impact = |of| roles.iter().find_map(|role| role.impact(of, cluster, facts)).map(Danger::Disturbance);
         if let Kind::Reboot { only_needed } = self.kind {
             if updates.reboot_required || !only_needed {
                 let reboot = Change::new(ChangeKind::Restart, Operation::Reboot);
-                let alone = host.has(Role::Zookeeper) && cluster.with(Role::Zookeeper).count() == 1;
-                let stops =
-                    || "it runs the only ZooKeeper server: the database is unavailable until it is back".to_owned();
-                let danger = alone
-                    .then(|| Danger::Disturbance(stops()))
-                    .or_else(|| is_balancer.then(|| disconnects("the reboot")));
-                add(Phase::Ensemble, REBOOT, reboot.endangers(danger.or_else(|| switchover_danger(host, facts))));
+                add(Phase::Ensemble, REBOOT, reboot.endangers(impact(Interruption::Reboot)));
             }
             return items;
         }
@@ -161,49 +153,43 @@ impl Maintenance {
                 .iter()
                 .flat_map(|it| [format!("-{} {}", it.name, it.installed), format!("+{} {}", it.name, it.candidate)]);
             let names = updates.upgrades.iter().map(|it| it.name.clone()).collect();
-            let danger = is_balancer && updates.upgrades.iter().any(|it| it.name == "haproxy");
+            let danger = updates.upgrades.iter().find_map(|it| impact(Interruption::Upgrade(&it.name)));
             let upgrade = Change::new(ChangeKind::Restart, Operation::UpgradePackages { names });
-            let upgrade =
-                upgrade.detailed(detail.collect()).endangers(danger.then(|| disconnects("upgrading haproxy")));
+            let upgrade = upgrade.detailed(detail.collect()).endangers(danger);
             add(Phase::Prepare, PACKAGES, upgrade);
         }
-        // The last column lists the packages whose upgrade takes effect only when the unit restarts.
-        let services: [(&[Role], &str, Phase, &[&str]); 5] = [
-            (&[Role::Zookeeper], units::ZOOKEEPER, Phase::Ensemble, &["zookeeper", "libzookeeper-java"]),
-            (&[Role::Haproxy], units::HAPROXY, Phase::Services, &[]),
-            // Backups need the same version on both sides.
-            (&[Role::Archive, Role::Postgres], units::PGBACKREST, Phase::Services, &["pgbackrest"]),
-            (&[Role::Postgres], units::GUARD, Phase::Services, &[]),
-            (&[Role::Postgres], units::AGENT, Phase::Agents, &[]),
-        ];
-        let wanted = |role: Role| host.has(role) && (self.roles.is_empty() || self.roles.contains(&role));
-        let is_old = |unit: &str, packages: &[&str]| {
-            !upgrades
-                || updates.is_stale(unit)
-                || updates.upgrades.iter().any(|it| packages.contains(&it.name.as_str()))
+        let is_due = |service: &&Service| {
+            let is_upgraded = updates.upgrades.iter().any(|it| service.restart_for.contains(&it.name.as_str()));
+            facts.runs(service.unit) && (!upgrades || is_upgraded || updates.is_stale(service.unit))
         };
-        for (roles, unit, phase, packages) in services {
-            if roles.iter().any(|role| wanted(*role)) && facts.runs(unit) && is_old(unit, packages) {
-                let restart = restart_change(&format!("restart {unit}"), format!("systemctl restart {unit}"), unit);
-                add(
-                    phase,
-                    &format!("unit {unit}"),
-                    restart.endangers((unit == units::HAPROXY).then(|| disconnects("a restart"))),
-                );
-            }
-        }
-        if wanted(Role::Postgres) && facts.runs(units::POSTGRES) && is_old(units::POSTGRES, &["postgresql-15"]) {
-            let restart =
-                restart_change("restart PostgreSQL", format!("{PGHACTL} restart {} --yes", host.name), units::POSTGRES);
-            add(Phase::Agents, POSTGRES, restart.endangers(switchover_danger(host, facts)));
+        let selected = roles.iter().filter(|role| self.selects_role(**role, host));
+        let mut due: Vec<&Service> = selected.flat_map(|role| role.services()).filter(is_due).collect();
+        due.sort_by_key(|service| service.phase);
+        for &Service { unit, phase, managed, .. } in due {
+            let (id, restart) = match managed {
+                Some(managed) => {
+                    (managed.id.to_owned(), restart_change(managed.summary, (managed.command)(host), unit))
+                }
+                None => (
+                    format!("unit {unit}"),
+                    restart_change(&format!("restart {unit}"), format!("systemctl restart {unit}"), unit),
+                ),
+            };
+            add(phase, &id, restart.endangers(impact(Interruption::Restart(unit))));
         }
         items
     }
+
+    /// Whether the command line selects an inventory role through which `host` has `role`.
+    fn selects_role(&self, role: &dyn Descriptor, host: &Host) -> bool {
+        self.roles.is_empty() || role.inventory_roles().iter().any(|role| host.has(*role) && self.roles.contains(role))
+    }
 }
 
-fn switchover_danger(host: &Host, facts: &Facts) -> Option<Danger> {
-    let is_primary = host.has(Role::Postgres) && facts.is_primary();
-    is_primary.then(|| Danger::Disturbance("it is the primary: a switchover comes first".to_owned()))
+/// The unit that a plan item restarts through its supervisor, which is how PostgreSQL is restarted.
+pub(crate) fn managed_unit(item: &Item) -> Option<&'static str> {
+    let mut services = registry::services();
+    services.find(|service| service.managed.is_some_and(|restart| restart.id == item.id)).map(|service| service.unit)
 }
 
 fn restart_change(summary: &str, script: String, unit: &str) -> Change {
@@ -218,8 +204,10 @@ mod tests {
 
     fn summaries(maintenance: &Maintenance, cluster: &Cluster, updates: UpdateStatus) -> Vec<String> {
         let mut facts = Facts::default();
-        for unit in [units::AGENT, units::GUARD, units::POSTGRES, units::ZOOKEEPER, units::PGBACKREST] {
-            facts.units.insert(unit.to_owned(), UnitFact { active: "active".to_owned(), ..UnitFact::default() });
+        for service in registry::services() {
+            facts
+                .units
+                .insert(service.unit.to_owned(), UnitFact { active: "active".to_owned(), ..UnitFact::default() });
         }
         let all = cluster.hosts.iter().map(|host| (host.name.to_string(), facts.clone())).collect();
         let updates = [("a".to_owned(), updates)].into();
@@ -233,7 +221,7 @@ mod tests {
 
     #[test]
     fn a_host_is_not_skipped_if_an_update_needs_the_restart_again() {
-        let change = restart_change("restart", String::new(), units::HAPROXY);
+        let change = restart_change("restart", String::new(), "haproxy.service");
         let items = vec![Item { phase: Phase::Services, id: String::new(), change }];
         let plan = HostPlan { host: "a".to_owned(), items, manifest: None };
         let step = |kind, output: &str| {

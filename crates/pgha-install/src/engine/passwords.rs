@@ -8,10 +8,9 @@ use crate::engine::outcome::Outcome;
 use crate::engine::plan::DatabasePlan;
 use crate::host::facts::Facts;
 use crate::host::remote::Remote;
-use crate::inventory::Role;
 use crate::output::event::Failure;
-use crate::roles::paths::SECRETS;
-use crate::roles::units;
+use crate::roles::HealthCheck;
+use crate::roles::postgres::names::{AGENT_UNIT, SECRETS};
 
 impl Run<'_> {
     /// Runs before any step that needs a healthy cluster, because standbys cannot stream with outdated passwords.
@@ -21,7 +20,7 @@ impl Run<'_> {
             return Ok(());
         }
         self.stage("passwords");
-        let members = self.with(Role::Postgres).filter(|member| self.runs_member(&member.name()));
+        let members = self.with(HealthCheck::Member).filter(|member| self.runs_member(&member.name()));
         let members: Vec<&Remote<'_>> = members.collect();
         let id = format!("file {SECRETS}");
         let reloads = members.iter().map(|member| async {
@@ -29,7 +28,7 @@ impl Run<'_> {
             let item = plan.and_then(|plan| plan.items.iter().find(|item| item.id == id));
             if let Some(item) = item {
                 self.step(member, &item.change).await?;
-                member.order("reload the agent", &format!("systemctl reload {}", units::AGENT)).await?;
+                member.order("reload the agent", &format!("systemctl reload {}", AGENT_UNIT)).await?;
             }
             Ok(())
         });
@@ -50,7 +49,7 @@ impl Run<'_> {
         let item = self.plan.hosts.iter().flat_map(|plan| &plan.items).find(|item| item.id == id);
         if let Some(item) = item.filter(|_| is_leaving) {
             self.step(primary, &item.change).await.map_err(|failure| self.fail(failure))?;
-            let reload = format!("systemctl reload {}", units::AGENT);
+            let reload = format!("systemctl reload {}", AGENT_UNIT);
             primary.order("reload the agent", &reload).await.map_err(|failure| self.fail(failure))?;
         }
         let passwords = DatabasePlan { passwords: self.plan.database.passwords.clone(), ..DatabasePlan::default() };

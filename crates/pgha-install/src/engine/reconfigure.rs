@@ -4,8 +4,8 @@ use pgha_zookeeper::{reconfiguration, reconfigured};
 
 use crate::engine::apply::Run;
 use crate::host::ensemble::Progress;
-use crate::inventory::Role;
 use crate::output::event::Failure;
+use crate::roles::HealthCheck;
 
 const STEP: &str = "reconfigure the ZooKeeper ensemble";
 
@@ -17,7 +17,7 @@ impl Run<'_> {
         }
         let mut serving = Vec::new();
         let mut now = None;
-        for server in self.with(Role::Zookeeper) {
+        for server in self.with(HealthCheck::Quorum) {
             if let Some(ensemble) = server.ensemble().await? {
                 serving.push(server.host.cluster_address.as_str());
                 now = Some((server, ensemble));

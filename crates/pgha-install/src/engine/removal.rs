@@ -8,8 +8,9 @@ use crate::host::manifest::{self, Manifest};
 use crate::host::operation::Operation;
 use crate::inventory::model::Cluster;
 use crate::resource::{Change, ChangeKind, Danger};
-use crate::roles::paths::RUN;
-use crate::roles::{Phase, data, units};
+use crate::roles::base::firewall;
+use crate::roles::descriptor::{Interruption, StopOrder};
+use crate::roles::{Phase, registry};
 use crate::ssh::quote;
 
 /// The changes on a leaving host, in order, each with its phase and resource ID.
@@ -20,31 +21,27 @@ pub(crate) fn changes(cluster: &Cluster, facts: &Facts, with_data: bool) -> Vec<
         return changes;
     }
     let mut add = |phase, id: String, change| changes.push((phase, id, change));
-    let stop = |unit: &str| Change::new(ChangeKind::Remove, Operation::StopUnit { unit: unit.to_owned() });
+    let stop = |unit: &str| {
+        let impact = registry::ALL.iter().find_map(|role| role.impact(Interruption::Removal(unit), cluster, facts));
+        let change = Change::new(ChangeKind::Remove, Operation::StopUnit { unit: unit.to_owned() });
+        change.endangers(impact.map(Danger::Disturbance))
+    };
     let has = |unit: &str| manifests.iter().any(|it| it.has_unit(unit));
-    let member_units = [units::AGENT, units::POSTGRES, units::GUARD];
-    if has(units::AGENT) {
-        let switches_over = facts.is_primary() && !cluster.hosts.is_empty();
-        let first = if switches_over { "; it is the primary, so a switchover comes first" } else { "" };
-        let danger = Danger::Disturbance(format!("its member leaves the cluster{first}"));
-        for unit in member_units {
-            let danger = (unit == units::AGENT).then(|| danger.clone());
-            add(Phase::Agents, format!("unit {unit}"), stop(unit).endangers(danger));
-        }
-    }
+    let installed = || registry::ALL.iter().filter(|role| has(role.main_unit()));
+    let early = installed().flat_map(|role| role.services()).filter(|service| service.stop == StopOrder::First);
+    let mut early: Vec<&str> = early.map(|service| service.unit).collect();
     // The firewall would block the host that replaces this one.
-    if has(units::FIREWALL) {
-        add(Phase::Agents, format!("unit {}", units::FIREWALL), stop(units::FIREWALL));
+    early.extend(has(firewall::UNIT).then_some(firewall::UNIT));
+    for unit in &early {
+        add(Phase::Agents, format!("unit {unit}"), stop(unit));
     }
     let resources = |kind: &'static str| -> BTreeSet<(&str, &String)> {
         let all = manifests.iter().flat_map(|manifest| &manifest.resources);
         all.filter_map(|(id, sum)| Some((id.strip_prefix(kind)?.trim_start(), sum))).collect()
     };
     let others = resources("unit ").into_iter().map(|(unit, _)| unit).collect::<BTreeSet<_>>();
-    for unit in others.into_iter().filter(|unit| !member_units.contains(unit) && *unit != units::FIREWALL) {
-        let danger =
-            (unit == units::HAPROXY).then(|| Danger::Disturbance(format!("{unit} will be stopped and disabled")));
-        add(Phase::Cluster, format!("unit {unit}"), stop(unit).endangers(danger));
+    for unit in others.into_iter().filter(|unit| !early.contains(unit)) {
+        add(Phase::Cluster, format!("unit {unit}"), stop(unit));
     }
     for (path, sum) in resources("file ") {
         let remove = Operation::RemoveFile { path: path.to_owned(), sum: sum.clone() };
@@ -54,7 +51,7 @@ pub(crate) fn changes(cluster: &Cluster, facts: &Facts, with_data: bool) -> Vec<
         let paths: BTreeSet<String> = resources(kind).into_iter().map(|(path, _)| quote(path)).collect();
         paths.into_iter().collect::<Vec<_>>().join(" ")
     };
-    let data = data(cluster, facts, has);
+    let data: Vec<String> = installed().flat_map(|role| role.data_directories(cluster, facts)).collect();
     if with_data && !data.is_empty() {
         let danger = Danger::Loss(format!("its data will be deleted: {}", data.join(", ")));
         // The directory itself may be a mount point.
@@ -66,13 +63,15 @@ pub(crate) fn changes(cluster: &Cluster, facts: &Facts, with_data: bool) -> Vec<
         let remove = Change::new(ChangeKind::Remove, run_script("delete the data", script));
         add(Phase::Cluster, "data".to_owned(), remove.endangers(Some(danger)));
     }
+    let runtime: Vec<&str> = registry::ALL.iter().flat_map(|role| role.runtime_directories()).copied().collect();
     let script = format!(
         "for unit in {}; do systemctl unmask --quiet \"$unit\"; done; systemctl daemon-reload; \
          for file in {}; do if [ -e \"$file.before-pgha\" ] && [ ! -e \"$file\" ]; then mv \"$file.before-pgha\" \"$file\"; fi; done; \
-         rm -rf {} {RUN}; printf '%s\\n' {} | LC_ALL=C sort -r | while read -r path; do rmdir \"$path\" 2>/dev/null || true; done",
+         rm -rf {} {}; printf '%s\\n' {} | LC_ALL=C sort -r | while read -r path; do rmdir \"$path\" 2>/dev/null || true; done",
         paths("mask "),
         paths("file "),
         manifest::DIRECTORY,
+        runtime.join(" "),
         paths("directory ")
     );
     add(

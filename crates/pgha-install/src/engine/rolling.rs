@@ -8,7 +8,7 @@ use futures_util::future::try_join_all;
 
 use crate::engine::apply::{FIRST, GATE, Run, SETTLE};
 use crate::engine::gates::MemberRole;
-use crate::engine::maintenance::{Kind, Maintenance, PACKAGES, POSTGRES, REBOOT, SCRIPT, UpdateStatus};
+use crate::engine::maintenance::{Kind, Maintenance, PACKAGES, REBOOT, SCRIPT, UpdateStatus, managed_unit};
 use crate::engine::outcome::Outcome;
 use crate::engine::plan::{HostPlan, Item, Plan};
 use crate::engine::rollout::Rollout;
@@ -16,19 +16,16 @@ use crate::engine::workflow::{self, Schedule, Step, Store, Workflow};
 use crate::host::facts::Facts;
 use crate::host::operation::Operation;
 use crate::host::remote::Remote;
-use crate::inventory::Role;
 use crate::inventory::model::Cluster;
 use crate::output::event::Failure;
 use crate::resource::{Change, ChangeKind};
-use crate::roles::{Blueprint, Phase, units};
+use crate::roles::{Blueprint, HealthCheck, Phase, registry};
 use crate::ssh::{HostLock, quote};
 
 /// How long a reboot may take: some servers test all their memory first.
 const BOOT: Duration = Duration::from_secs(900);
 /// How long the first upgraded member is watched before the others are upgraded.
 const WATCH: Duration = Duration::from_secs(30);
-const UNITS: [&str; 6] =
-    [units::ZOOKEEPER, units::HAPROXY, units::PGBACKREST, units::GUARD, units::AGENT, units::POSTGRES];
 
 /// Checks the selected hosts for available upgrades, and for restarts and reboots that earlier updates require.
 pub(crate) async fn update_status(
@@ -41,7 +38,8 @@ pub(crate) async fn update_status(
         let probes = blueprint.probes(remote.host).map_err(|error| remote.failure(step, error.to_string()))?;
         let packages = probes.packages.into_iter().collect::<Vec<_>>().join(" ");
         let update = if maintenance.kind == Kind::Upgrade { "yes" } else { "" };
-        let (packages, units) = (quote(&packages), quote(&UNITS.join(" ")));
+        let units: Vec<&str> = registry::services().map(|service| service.unit).collect();
+        let (packages, units) = (quote(&packages), quote(&units.join(" ")));
         if maintenance.kind == Kind::Upgrade {
             remote.await_package_locks(step, |_| {}).await?;
         }
@@ -69,7 +67,7 @@ pub(crate) fn steps(
 }
 
 fn in_order<'a>(rollout: &Rollout<'a>) -> Vec<&'a HostPlan> {
-    rollout.calm.iter().chain(&rollout.turns).chain(&rollout.new).copied().collect()
+    rollout.undisturbed.iter().chain(&rollout.rolling).chain(&rollout.new).copied().collect()
 }
 
 /// The host under maintenance, and the hosts through which the cluster is watched in the meantime.
@@ -154,7 +152,7 @@ impl<'a> Run<'a> {
         let rollout = Rollout::of(self.plan, &self.blueprint.cluster, self.facts);
         let mut has_watched = false;
         for (index, (remote, plan)) in self.work(&in_order(&rollout)).into_iter().enumerate() {
-            let is_member = remote.host.has(Role::Postgres);
+            let is_member = HealthCheck::Member.applies_to(remote.host);
             let settle = if is_member && !has_watched { WATCH } else { SETTLE };
             let upgraded = self.upgrade_host(&self.target(remote, &rollout.agents, settle), plan).await;
             upgraded.map_err(|failure| self.stop_rolling(failure, index > 0))?;
@@ -170,7 +168,7 @@ impl<'a> Run<'a> {
     }
 
     fn target<'v>(&self, remote: &'a Remote<'a>, agents: &'v [String], settle: Duration) -> Target<'a, 'v> {
-        let member = self.with(Role::Postgres).find(|member| member.name() != remote.name());
+        let member = self.with(HealthCheck::Member).find(|member| member.name() != remote.name());
         Target { remote, member, agents, settle }
     }
 
@@ -198,7 +196,7 @@ impl<'a> Run<'a> {
     async fn gate_before(&self, target: &Target<'a, '_>, items: &[&Item]) -> Result<(), Failure> {
         let remote = target.remote;
         self.stage(format!("rolling change on {}", remote.name()));
-        if remote.host.has(Role::Zookeeper) && items.iter().any(|item| item.phase == Phase::Ensemble) {
+        if HealthCheck::Quorum.applies_to(remote.host) && items.iter().any(|item| item.phase == Phase::Ensemble) {
             self.spares_server(remote).await?;
         }
         target.observer().await_whole(target.agents, FIRST, SETTLE).await
@@ -209,8 +207,8 @@ impl<'a> Run<'a> {
         let Target { remote, member, .. } = *target;
         let mut lock = None;
         for item in items {
-            let stops_primary = [POSTGRES, REBOOT].contains(&item.id.as_str())
-                && remote.host.has(Role::Postgres)
+            let stops_primary = (item.id == REBOOT || managed_unit(item).is_some())
+                && HealthCheck::Member.applies_to(remote.host)
                 && self.member(remote, true).await? == MemberRole::Primary;
             if stops_primary && let Some(member) = member {
                 self.hand_over(member, remote).await?;
@@ -229,10 +227,10 @@ impl<'a> Run<'a> {
     /// Waits until the host's services are back and the cluster is healthy.
     async fn gate_after(&self, target: &Target<'a, '_>) -> Result<(), Failure> {
         let Target { remote, agents, settle, .. } = *target;
-        if remote.host.has(Role::Zookeeper) {
+        if HealthCheck::Quorum.applies_to(remote.host) {
             remote.await_zookeeper().await?;
         }
-        if remote.host.has(Role::Postgres) {
+        if HealthCheck::Member.applies_to(remote.host) {
             self.member(remote, false).await?;
         }
         target.observer().await_whole(agents, GATE + settle, settle).await
@@ -258,8 +256,8 @@ impl<'a> Run<'a> {
             // If the new version of PostgreSQL could not start, the agent starts the previous one without a restart.
             let restart = Maintenance { kind: Kind::Restart, hosts: Vec::new(), roles: BTreeSet::new() };
             let updates = update_status(&restart, self.blueprint, slice::from_ref(target.remote)).await?;
-            let runs_new_version = updates.values().any(|updates| updates.is_stale(units::POSTGRES));
-            let is_due = |item: &&&Item| item.id != POSTGRES || runs_new_version;
+            let runs_new_version = |unit| updates.values().any(|updates| updates.is_stale(unit));
+            let is_due = |item: &&&Item| managed_unit(item).is_none_or(runs_new_version);
             self.restart_and_wait(target, &items.iter().filter(is_due).copied().collect::<Vec<_>>()).await
         };
         let hint = match rollback.await {

@@ -1,72 +1,73 @@
-//! The order in which hosts get what is planned for them.
+//! The order in which hosts receive their changes.
 //!
-//! Where a cluster is alive, new files come with the restart that they need, one host after the other: what does harm has done it on one
-//! host alone.
+//! In a running cluster, new files and the restarts that they need reach one host at a time, so a bad change harms only one.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use crate::engine::legacy::{Order, is_format_1};
 use crate::engine::plan::{HostPlan, Plan};
 use crate::host::facts::Facts;
 use crate::host::manifest::Manifest;
-use crate::inventory::Role;
 use crate::inventory::model::{Cluster, Host, REST_PORT};
-use crate::roles::{Phase, units};
+use crate::roles::descriptor::Importance;
+use crate::roles::legacy::{Order, is_format_1};
+use crate::roles::{HealthCheck, Phase, registry};
 
-/// The hosts that have something to do, in three groups that follow each other.
+/// The hosts that have changes, in three consecutive groups.
 #[derive(Debug, Default)]
 pub struct Rollout<'a> {
-    /// Hosts of before on which nothing is interrupted, all at once: what stands still there is started first.
-    pub calm: Vec<&'a HostPlan>,
-    /// Hosts on which something that runs is interrupted, one at a time.
-    pub turns: Vec<&'a HostPlan>,
-    /// New hosts, all at once; and all of them where no cluster is alive.
+    /// Existing hosts on which no service is interrupted. They come first and in parallel, which starts any stopped service.
+    pub undisturbed: Vec<&'a HostPlan>,
+    /// Hosts on which a running service is interrupted, one at a time.
+    pub rolling: Vec<&'a HostPlan>,
+    /// New hosts, in parallel. If no cluster is running, all hosts count as new.
     pub new: Vec<&'a HostPlan>,
-    /// The agents that must answer before a host has its turn, and after it.
+    /// The agents that must respond before and after each host of the rolling change.
     pub agents: Vec<String>,
 }
 
 impl<'a> Rollout<'a> {
-    /// The order for a plan, by what is true of the hosts that answer.
-    pub fn of(plan: &'a Plan, cluster: &Cluster, facts: &BTreeMap<String, Facts>) -> Self {
+    /// Orders the hosts of `plan` by the facts of the reachable ones.
+    pub fn of(plan: &'a Plan, cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Self {
         let mut rollout = Self::default();
-        let alive = facts.values().any(Facts::is_in_use);
-        // The others do not talk to such a host any more: what runs there might as well stand still.
-        let ended = |host: &str| facts.get(host).is_some_and(|facts| facts.certificates_ended);
-        // A host that becomes a member is a new one: the others have to know it first.
-        let known = |host: &str| {
-            let manifest = facts.get(host).and_then(Manifest::of);
-            let becomes_member = |manifest: &Manifest| is_member(cluster, host) && !manifest.has_unit(units::AGENT);
-            manifest.is_some_and(|manifest| !becomes_member(&manifest)) || facts.get(host).is_some_and(is_format_1)
-        };
-        for host in plan.hosts.iter().filter(|host| host.items.iter().any(|item| item.phase < Phase::Cluster)) {
-            let group = match () {
-                () if alive && host.interrupts() && !ended(&host.host) => &mut rollout.turns,
-                () if alive && known(&host.host) => &mut rollout.calm,
-                () => &mut rollout.new,
-            };
-            group.push(host);
+        let is_running = all.values().any(Facts::is_in_use);
+        let find = |name: &str| cluster.hosts.iter().find(|host| host.name.as_str() == name).zip(all.get(name));
+        for plan in plan.hosts.iter().filter(|host| host.items.iter().any(|item| item.phase < Phase::Cluster)) {
+            let found = find(&plan.host);
+            // The other hosts already reject such a host, so restarting its services disturbs nothing.
+            let has_expired = found.is_some_and(|(_, facts)| facts.certificates_expired);
+            if is_running && plan.interrupts() && !has_expired {
+                rollout.rolling.push(plan);
+            } else if is_running && found.is_some_and(|(host, facts)| !is_new(cluster, host, facts)) {
+                rollout.undisturbed.push(plan);
+            } else {
+                rollout.new.push(plan);
+            }
         }
-        let last = Order::of(cluster, facts).last;
-        rollout.turns.sort_by_key(|host| {
-            (last.as_ref() == Some(&host.host), facts.get(&host.host).map(|facts| rank(cluster, &host.host, facts)))
+        let last = Order::of(cluster, all).last;
+        rollout.rolling.sort_by_key(|plan| {
+            (last.as_ref() == Some(&plan.host), find(&plan.host).map(|(host, facts)| importance(host, facts)))
         });
-        // A host that does not answer counts: without it no other may be interrupted.
-        let member = |host: &&Host| {
-            facts.get(host.name.as_str()).is_none_or(|facts| facts.runs(units::AGENT))
-                || rollout.calm.iter().any(|calm| calm.host == host.name.as_str())
+        // An unreachable member counts: while it is missing, no other may be interrupted.
+        let is_expected = |host: &&Host| {
+            all.get(host.name.as_str()).is_none_or(|facts| HealthCheck::Member.is_running(facts))
+                || rollout.undisturbed.iter().any(|plan| plan.host == host.name.as_str())
         };
-        rollout.agents = cluster.with(Role::Postgres).filter(member).map(|host| host.endpoint(REST_PORT)).collect();
+        rollout.agents =
+            HealthCheck::Member.hosts(cluster).filter(is_expected).map(|host| host.endpoint(REST_PORT)).collect();
         rollout
     }
 }
 
-/// Hosts without a member first, then members that nobody can use, which the others wait for; the leader of the ensemble late, the primary
-/// last.
-fn rank(cluster: &Cluster, host: &str, facts: &Facts) -> (bool, bool, bool, bool) {
-    (facts.is_primary(), facts.zookeeper_followers.is_some(), is_member(cluster, host), facts.is_in_use())
+/// Whether a host is not installed yet, or gains a role for which the other hosts must be reconfigured first.
+fn is_new(cluster: &Cluster, host: &Host, facts: &Facts) -> bool {
+    let Some(manifest) = Manifest::of(facts) else { return !is_format_1(facts) };
+    registry::on(cluster, host).iter().any(|role| role.joins_last() && !manifest.has_unit(role.main_unit()))
 }
 
-fn is_member(cluster: &Cluster, host: &str) -> bool {
-    cluster.with(Role::Postgres).any(|member| member.name.as_str() == host)
+/// The roles' reasons to change a host late, strongest first.
+fn importance(host: &Host, facts: &Facts) -> Vec<Importance> {
+    let mut reasons: Vec<Importance> = registry::ALL.iter().flat_map(|role| role.importance(host, facts)).collect();
+    reasons.sort_by_key(|reason| Reverse(*reason));
+    reasons
 }

@@ -6,15 +6,15 @@ use std::time::Duration;
 use pgha_client::Client;
 use pgha_core::wire::rest::Unlogged;
 
-use crate::engine::maintenance::{POSTGRES, REBOOT};
+use crate::engine::maintenance::{REBOOT, managed_unit};
 use crate::engine::plan::{Item, Plan};
 use crate::host::agent::{Agent, Reply};
 use crate::host::facts::Facts;
 use crate::host::operation::Operation;
 use crate::host::remote::Remote;
-use crate::inventory::Role;
 use crate::resource::{Change, Danger};
-use crate::roles::{Blueprint, units};
+use crate::roles::postgres::names::AGENT_UNIT;
+use crate::roles::{Blueprint, HealthCheck};
 
 /// Queries the primary's agent, and adds its warning to the step that causes the switchover.
 pub(crate) async fn warn(
@@ -25,7 +25,7 @@ pub(crate) async fn warn(
 ) {
     let leads = |remote: &&Remote<'_>| all.get(remote.host.name.as_str()).is_some_and(Facts::is_primary);
     let Some(primary) = remotes.iter().find(leads) else { return };
-    if blueprint.cluster.with(Role::Postgres).all(|member| member.name == primary.host.name) {
+    if HealthCheck::Member.hosts(&blueprint.cluster).all(|member| member.name == primary.host.name) {
         return;
     }
     let restarts = blueprint.awaiting_restart(primary.host, all).is_ok_and(|settings| !settings.is_empty());
@@ -41,9 +41,9 @@ pub(crate) async fn warn(
 /// `restarts`: the primary gets parameters that need a restart of PostgreSQL.
 fn switches_over(item: &Item, restarts: bool) -> bool {
     match &item.change.operation {
-        Operation::StopUnit { unit } => unit == units::AGENT,
-        Operation::RunUnit { unit, .. } => unit == units::AGENT && restarts,
-        _ => [POSTGRES, REBOOT].contains(&item.id.as_str()),
+        Operation::StopUnit { unit } => unit == AGENT_UNIT,
+        Operation::RunUnit { unit, .. } => unit == AGENT_UNIT && restarts,
+        _ => item.id == REBOOT || managed_unit(item).is_some(),
     }
 }
 
@@ -62,13 +62,14 @@ mod tests {
     use super::*;
     use crate::engine::maintenance::{Kind, Maintenance};
     use crate::host::facts::UnitFact;
+    use crate::roles::postgres::names::POSTGRES_UNIT;
 
     #[test]
     fn the_plan_and_the_prompt_show_the_warning() {
         let hosts = "hosts = [{ name = 'a', roles = ['postgres', 'zookeeper', 'archive'] }]";
         let cluster = crate::inventory::parse("t", hosts).unwrap();
         let running = UnitFact { active: "active".to_owned(), ..UnitFact::default() };
-        let units = [units::POSTGRES, units::AGENT].map(|unit| (unit.to_owned(), running.clone())).into();
+        let units = [POSTGRES_UNIT, AGENT_UNIT].map(|unit| (unit.to_owned(), running.clone())).into();
         let all = [("a".to_owned(), Facts { units, ..Facts::default() })].into();
         for kind in [Kind::Restart, Kind::Reboot { only_needed: false }] {
             let maintenance = Maintenance { kind, hosts: Vec::new(), roles: BTreeSet::new() };

@@ -1,34 +1,32 @@
-//! The manifest of a host: whose it is, and what was put there, so that a later run knows what may go.
+//! The manifest on each host: which installation manages it and what was installed, so that a later run knows what to remove.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 use crate::credentials::secrets::Secrets;
-use crate::engine::legacy::LegacyAccess;
 use crate::host::facts::Facts;
-use crate::host::operation::Operation;
+use crate::inventory::LegacyAccess;
 use crate::inventory::model::Cluster;
-use crate::resource::{Change, ChangeKind, Danger};
 
-/// What the installer keeps on a host, the manifest with it.
+/// The installer's state directory on a host.
 pub(crate) const DIRECTORY: &str = "/var/lib/pgha-install";
-/// What a run means to put there, written down before it begins.
+/// The manifest that a run intends to reach, written before its first change.
 pub(crate) const BEGUN: &str = "/var/lib/pgha-install/begun.json";
-/// Where it is kept.
+/// The manifest of the last completed run.
 pub const PATH: &str = "/var/lib/pgha-install/manifest.json";
 
-/// Says that the installer has paused the cluster, and not a person.
+/// Exists if the installer, and not an operator, has paused the cluster.
 pub(crate) const PAUSED: &str = "/var/lib/pgha-install/paused";
 
-/// What is written on a host.
+/// What the installer has put on a host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
-    /// The installation that manages the host: an id made once, with the cluster's passwords.
+    /// The installation that manages the host: an ID that is generated once, with the cluster's passwords.
     pub installation: String,
     /// Name of the cluster.
     pub cluster: String,
-    /// Every resource, with what tells its state from another: the checksum of a file.
+    /// The ID and digest of every resource; for a file, the digest is its checksum.
     pub resources: BTreeMap<String, String>,
     /// What the cluster has kept since its upgrade from format 1.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -51,7 +49,7 @@ impl Manifest {
         Self { installation, cluster, resources, legacy_access, defaults }
     }
 
-    /// With what stays on the host whether anybody wants it or not, for the day on which the host leaves the cluster.
+    /// Keeps the masks and directories of earlier manifests. They stay on the host until it leaves the cluster.
     #[must_use]
     pub fn remembering(mut self, before: &[Self]) -> Self {
         let lasts = |id: &str| id.starts_with("mask ") || id.starts_with("directory ");
@@ -61,67 +59,28 @@ impl Manifest {
         self
     }
 
-    /// The one that is on a host. What cannot be read is none: the next run writes it anew.
+    /// The manifest of a host. An unreadable one counts as missing, and the next run rewrites it.
     pub fn of(facts: &Facts) -> Option<Self> {
         serde_json::from_str(facts.files.get(PATH)?.text.as_ref()?).ok()
     }
 
-    /// Whether a run has left a unit of this name there.
+    /// Whether it lists this unit.
     pub(crate) fn has_unit(&self, unit: &str) -> bool {
         self.resources.contains_key(&format!("unit {unit}"))
     }
 
-    /// Everything that may be on a host: what runs have finished, and what one has begun.
+    /// The manifests of the last completed run and of an interrupted one.
     pub(crate) fn all_of(facts: &Facts) -> Vec<Self> {
         Self::of(facts).into_iter().chain(Self::begun(facts)).collect()
     }
 
-    /// What a run has begun that was broken off.
+    /// The manifest of an interrupted run.
     pub(crate) fn begun(facts: &Facts) -> Option<Self> {
         serde_json::from_str(facts.files.get(BEGUN)?.text.as_ref()?).ok()
     }
 
-    /// Its text.
+    /// The contents of the file.
     pub fn text(&self) -> String {
         serde_json::to_string_pretty(self).unwrap_or_default() + "\n"
-    }
-
-    /// What takes away that the host has and `wanted` has not: units first, then files. Data, packages and users stay.
-    pub fn leftovers(&self, wanted: &Self) -> Vec<(String, Change)> {
-        let gone = || self.resources.iter().filter(|(id, _)| !wanted.resources.contains_key(*id));
-        let units = gone().filter_map(|(id, _)| {
-            let unit = id.strip_prefix("unit ")?.to_owned();
-            let danger = Danger::Disturbance(format!(
-                "{unit} will be stopped and disabled: the inventory no longer needs it on this host"
-            ));
-            Some((id.clone(), Change::new(ChangeKind::Remove, Operation::StopUnit { unit }).endangers(Some(danger))))
-        });
-        let files = gone().filter_map(|(id, sum)| {
-            let path = id.strip_prefix("file ")?.to_owned();
-            Some((id.clone(), Change::new(ChangeKind::Remove, Operation::RemoveFile { path, sum: sum.clone() })))
-        });
-        units.chain(files).collect()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn what_nobody_wants_any_more_goes_and_data_stays() {
-        let manifest = |ids: &[&str]| Manifest {
-            installation: "x".to_owned(),
-            cluster: "main".to_owned(),
-            resources: ids.iter().map(|id| ((*id).to_owned(), "sum".to_owned())).collect(),
-            legacy_access: BTreeSet::new(),
-            defaults: 0,
-        };
-        let before =
-            manifest(&["directory /data", "file /etc/a", "file /etc/b", "packages", "unit a.service", "user u"]);
-        let leftovers = before.leftovers(&manifest(&["file /etc/b"]));
-        let summaries: Vec<&str> = leftovers.iter().map(|(_, change)| change.summary.as_str()).collect();
-        assert_eq!(summaries, ["stop and disable a.service", "remove /etc/a"]);
-        assert_eq!(serde_json::from_str::<Manifest>(&before.text()).unwrap(), before);
     }
 }

@@ -1,7 +1,6 @@
 //! The cluster that an inventory describes, validated and with all defaults filled in.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 use std::path::PathBuf;
 
 use pgha_core::config::{Clear, Tags, VerifyClient, WatchdogMode};
@@ -23,8 +22,6 @@ pub const ZOOKEEPER_PORT: u16 = 2181;
 pub const ZOOKEEPER_PEER_PORTS: (u16, u16) = (2888, 3888);
 /// Port of pgBackRest's TLS server.
 pub const PGBACKREST_PORT: u16 = 8432;
-/// The agent's configuration file.
-pub(crate) const AGENT_CONFIG: &str = "/etc/pgha/agent.toml";
 /// The default watchdog device, an alias of `/dev/watchdog0`.
 pub const WATCHDOG: &str = "/dev/watchdog";
 
@@ -227,18 +224,6 @@ impl Cluster {
     /// `PGDATA`.
     pub fn data_dir(&self) -> String {
         format!("/var/lib/postgresql/{}/pgha", self.version)
-    }
-
-    /// The networks from which members replicate: their exact addresses, or `samenet` if any has a host name.
-    pub fn replication_networks(&self) -> Vec<String> {
-        let exact: Option<Vec<String>> = self
-            .with(Role::Postgres)
-            .map(|host| {
-                let address: IpAddr = host.cluster_address.parse().ok()?;
-                Some(format!("{address}/{}", if address.is_ipv4() { 32 } else { 128 }))
-            })
-            .collect();
-        exact.unwrap_or_else(|| vec!["samenet".to_owned()])
     }
 
     /// Roles that own databases, each once.

@@ -17,6 +17,9 @@ pub enum Role {
 }
 
 impl Role {
+    /// Every role.
+    pub const ALL: [Self; 4] = [Self::Postgres, Self::Zookeeper, Self::Haproxy, Self::Archive];
+
     /// The name in the inventory.
     pub fn as_str(self) -> &'static str {
         match self {

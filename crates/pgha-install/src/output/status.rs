@@ -1,5 +1,7 @@
 //! The report of `pgha-install status`, as data and as text.
 
+use std::collections::BTreeMap;
+
 use pgha_core::wire::rest::FindingView;
 use serde::Serialize;
 
@@ -12,16 +14,19 @@ pub struct HostStatus {
     pub host: String,
     /// Whether the host is reachable. If not, the other fields are empty.
     pub answers: bool,
-    /// The state of its member, if it has one.
-    pub member: Option<&'static str>,
-    /// The state of its ZooKeeper server, if it has one.
-    pub zookeeper: Option<&'static str>,
+    /// The state of each role that has one, by column name; `None` if the host lacks the role.
+    #[serde(flatten)]
+    pub states: BTreeMap<&'static str, Option<&'static str>>,
+    /// Whether one of these states needs attention.
+    #[serde(skip)]
+    pub has_unhealthy_state: bool,
     /// Units that should be running but are not.
     pub stopped: Vec<&'static str>,
     /// The number of differences from the inventory.
     pub differences: usize,
-    /// The version of the PostgreSQL package, if the host has a member.
-    pub postgres: Option<String>,
+    /// The package version of each role that reports one, by column name.
+    #[serde(flatten)]
+    pub versions: BTreeMap<&'static str, Option<String>>,
     /// The date on which its first certificate expires.
     pub certified_until: Option<String>,
     /// Its agent's findings that endanger a recovery.
@@ -74,39 +79,10 @@ pub(super) fn render(
 
 /// The hosts as a table, followed by their findings.
 pub fn table(hosts: &[HostStatus]) -> String {
-    let mut rows =
-        vec![["HOST", "MEMBER", "ZOOKEEPER", "SERVICES", "INVENTORY", "CERTIFICATES", "POSTGRES"].map(str::to_owned)];
-    for host in hosts {
-        let or_none = |state: Option<&str>| state.unwrap_or("-").to_owned();
-        rows.push(if host.answers {
-            let services = if host.stopped.is_empty() {
-                "running".to_owned()
-            } else {
-                format!("stopped: {}", host.stopped.join(", "))
-            };
-            let differences = match host.differences {
-                0 => "up to date".to_owned(),
-                1 => "1 difference".to_owned(),
-                more => format!("{more} differences"),
-            };
-            let until = host.certified_until.as_ref().map(|day| format!("until {day}"));
-            let (certificates, postgres) = (or_none(until.as_deref()), or_none(host.postgres.as_deref()));
-            [
-                host.host.clone(),
-                or_none(host.member),
-                or_none(host.zookeeper),
-                services,
-                differences,
-                certificates,
-                postgres,
-            ]
-        } else {
-            [host.host.as_str(), "?", "?", "unreachable", "?", "?", "?"].map(str::to_owned)
-        });
-    }
-    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
-    let widths = [0, 1, 2, 3, 4, 5, 6].map(width);
-    let line = |row: &[String; 7]| {
+    let rows: Vec<Vec<String>> = hosts.first().map(headings).into_iter().chain(hosts.iter().map(row)).collect();
+    let width = |column: usize| rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.chars().count()).max();
+    let line = |row: &Vec<String>| {
+        let widths = (0..).map_while(width);
         let cells: Vec<String> = row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}")).collect();
         cells.join("  ").trim_end().to_owned()
     };
@@ -114,4 +90,30 @@ pub fn table(hosts: &[HostStatus]) -> String {
         findings.iter().map(move |it| format!("\n{host}: {}: {}\n  {}", it.code, it.text, it.advice))
     });
     rows.iter().map(line).chain(findings).collect::<Vec<_>>().join("\n")
+}
+
+fn headings(host: &HostStatus) -> Vec<String> {
+    let (states, versions) = (host.states.keys().copied(), host.versions.keys().copied());
+    let names = ["host"].into_iter().chain(states).chain(["services", "inventory", "certificates"]).chain(versions);
+    names.map(str::to_uppercase).collect()
+}
+
+fn row(host: &HostStatus) -> Vec<String> {
+    let cell = |text: Option<&str>| if host.answers { text.unwrap_or("-") } else { "?" }.to_owned();
+    let services = match host.stopped.as_slice() {
+        _ if !host.answers => "unreachable".to_owned(),
+        [] => "running".to_owned(),
+        stopped => format!("stopped: {}", stopped.join(", ")),
+    };
+    let differences = match host.differences {
+        0 => "up to date".to_owned(),
+        1 => "1 difference".to_owned(),
+        more => format!("{more} differences"),
+    };
+    let until = host.certified_until.as_ref().map(|day| format!("until {day}"));
+    let mut row = vec![host.host.clone()];
+    row.extend(host.states.values().map(|state| cell(*state)));
+    row.extend([services, cell(Some(&differences)), cell(until.as_deref())]);
+    row.extend(host.versions.values().map(|version| cell(version.as_deref())));
+    row
 }

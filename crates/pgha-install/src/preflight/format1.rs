@@ -1,14 +1,14 @@
-//! Refuses what cannot be combined with the upgrade from format 1.
+//! Refuses changes that cannot be combined with the upgrade from format 1.
 
 use std::collections::BTreeMap;
 
-use super::findings::Findings;
-use crate::engine::legacy::{is_format_1, recorded};
-use crate::engine::settings;
 use crate::host::facts::Facts;
 use crate::roles::Blueprint;
+use crate::roles::cluster_settings;
+use crate::roles::descriptor::Findings;
+use crate::roles::legacy::{is_format_1, recorded};
 
-pub(super) fn judge(blueprint: &Blueprint, all: &BTreeMap<String, Facts>, findings: &mut Findings) {
+pub(super) fn check(blueprint: &Blueprint, all: &BTreeMap<String, Facts>, findings: &mut Findings) {
     const FIRST: &str = "run `pgha-install` with the unchanged inventory first";
     let hosts = || blueprint.cluster.hosts.iter().chain(&blueprint.leaving.hosts);
     let mut known = hosts().filter_map(|host| Some((host, all.get(host.name.as_str())?)));
@@ -24,7 +24,7 @@ pub(super) fn judge(blueprint: &Blueprint, all: &BTreeMap<String, Facts>, findin
     }
     // That release applied `synchronous` and `failsafe` only when it created the cluster.
     let current = all.values().find_map(|facts| facts.settings.as_ref());
-    for change in current.iter().flat_map(|config| settings::changes(&blueprint.cluster, config)) {
+    for change in current.iter().flat_map(|config| cluster_settings::changes(&blueprint.cluster, config)) {
         findings.refuse(
             host,
             format!(

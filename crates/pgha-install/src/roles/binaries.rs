@@ -1,11 +1,11 @@
-//! Our own programs, which the installer carries to the database hosts.
+//! Loads pgha's own binaries, which the installer copies to the database hosts.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::host::content::Content;
 
-/// The programs.
+/// The binaries to install.
 #[derive(Debug, Clone)]
 pub struct Programs {
     /// `pgha-agent`.
@@ -14,37 +14,37 @@ pub struct Programs {
     pub guard: Content,
     /// `pghactl`.
     pub pghactl: Content,
-    /// What the kernel calls the machine that they are for (`uname -m`).
+    /// Their architecture, as `uname -m` prints it.
     pub machine: Option<&'static str>,
 }
 
-/// A program that cannot be used.
+/// Why the binaries cannot be installed.
 #[derive(Debug, thiserror::Error)]
 pub enum ProgramError {
-    /// It cannot be read.
+    /// A binary cannot be read.
     #[error("cannot read {}: {source}; put it next to pgha-install, or pass its directory with --programs", path.display())]
     Unreadable {
-        /// Where it was looked for.
+        /// The expected path.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: io::Error,
     },
-    /// It is no program for Linux.
+    /// A file is not a Linux binary.
     #[error("{} is not a Linux (ELF) binary", path.display())]
     Foreign {
         /// The file.
         path: PathBuf,
     },
-    /// They are for different machines.
+    /// The binaries have different architectures.
     #[error("the binaries in {} are built for different architectures", directory.display())]
     Mixed {
-        /// Where they are.
+        /// Their directory.
         directory: PathBuf,
     },
 }
 
 impl Programs {
-    /// Reads them from a directory; without one from where the installer is.
+    /// Reads them from `directory`, which defaults to that of pgha-install itself.
     pub fn load(directory: Option<&Path>) -> Result<Self, ProgramError> {
         let directory = match directory {
             Some(directory) => directory.to_owned(),

@@ -1,47 +1,59 @@
-//! What decides what is wanted on a host.
+//! The inputs from which the roles compute the desired state of a host.
 
 use std::collections::BTreeMap;
 
-use super::encryption::Stage;
+use super::binaries::Programs;
+use super::legacy;
+use super::tls_migration::TlsStage;
 use crate::credentials::pki::Pki;
 use crate::credentials::secrets::Secrets;
-use crate::engine::legacy::{self, LegacyAccess};
 use crate::host::facts::Facts;
+use crate::host::manifest::Manifest;
+use crate::inventory::LegacyAccess;
 use crate::inventory::model::{Cluster, Host, Leaving};
-use crate::roles::binaries::Programs;
-use crate::roles::templates::Templates;
 
-/// All that decides what is wanted on a host, besides the host itself.
+/// The inventory, credentials and binaries to install.
 #[derive(Debug)]
 pub struct Blueprint {
-    /// The cluster of the inventory.
+    /// The cluster that the inventory describes.
     pub cluster: Cluster,
-    /// Hosts that leave it.
+    /// The hosts that this run removes.
     pub leaving: Leaving,
-    /// Its passwords.
+    /// The passwords.
     pub secrets: Secrets,
-    /// Its certificates.
+    /// The CAs and certificates.
     pub pki: Pki,
-    /// Our own programs.
+    /// pgha's binaries.
     pub programs: Programs,
-    /// The templates.
-    pub templates: Templates,
 }
 
-/// One host, with all that decides what is wanted on it.
-pub(super) struct HostContext<'a> {
+impl Blueprint {
+    /// The inventory's hosts that have facts in `all`.
+    pub(crate) fn reachable<'a>(&'a self, all: &'a BTreeMap<String, Facts>) -> Vec<(&'a Host, &'a Facts)> {
+        self.cluster.hosts.iter().filter_map(|host| Some((host, all.get(host.name.as_str())?))).collect()
+    }
+
+    /// The name under which this installation has set up a host, if the inventory now has another one.
+    pub(crate) fn former_cluster_name(&self, facts: &Facts) -> Option<String> {
+        let manifest = Manifest::of(facts).filter(|manifest| manifest.installation == self.secrets.installation())?;
+        (manifest.cluster != self.cluster.name.as_str()).then_some(manifest.cluster)
+    }
+}
+
+/// The blueprint and the facts, from the viewpoint of one host.
+pub struct HostContext<'a> {
     pub(super) blueprint: &'a Blueprint,
     pub(super) cluster: &'a Cluster,
     pub(super) host: &'a Host,
     pub(super) facts: &'a Facts,
-    /// What is true of each host.
+    /// The facts of all reachable hosts, by name.
     pub(super) all: &'a BTreeMap<String, Facts>,
 }
 
 impl HostContext<'_> {
-    /// How far the cluster is to be on its way to certificates after this pass.
-    pub(super) fn stage(&self) -> Stage {
-        Stage::next(self.cluster, self.all)
+    /// The stage of the TLS migration after this pass.
+    pub(super) fn tls_stage(&self) -> TlsStage {
+        TlsStage::next(self.cluster, self.all)
     }
 
     pub(super) fn keeps(&self, access: LegacyAccess) -> bool {

@@ -1,18 +1,18 @@
-//! The steps of a host, as the roles add them, and in which part of a run each has its place.
+//! The phases of a run, and the builder in which roles collect the resources of a host.
 
 use std::collections::BTreeSet;
 
 use crate::resource::{Directory, File, Resource};
 
-/// The parts of a run, in order. All hosts finish one before any begins the next.
+/// The phases of a run, in order. All hosts finish one phase before any starts the next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Phase {
     /// Packages, users, files.
     Prepare,
-    /// The ZooKeeper ensemble; ends when it serves.
+    /// The ZooKeeper ensemble; ends when it has a quorum.
     Ensemble,
-    /// Services that need nobody else.
+    /// Services that depend on no other host.
     Services,
     /// The agents; ends when the cluster has a primary and all others follow it.
     Agents,
@@ -21,10 +21,10 @@ pub enum Phase {
 }
 
 impl Phase {
-    /// All of them, in order.
+    /// All phases, in order.
     pub const ALL: [Self; 5] = [Self::Prepare, Self::Ensemble, Self::Services, Self::Agents, Self::Cluster];
 
-    /// What it is about.
+    /// The heading in progress output.
     pub fn title(self) -> &'static str {
         match self {
             Self::Prepare => "packages and files",
@@ -36,18 +36,18 @@ impl Phase {
     }
 }
 
-/// A resource and when it is dealt with.
+/// A resource and the phase in which it is applied.
 #[derive(Debug)]
 pub struct Step {
-    /// When.
+    /// The phase.
     pub phase: Phase,
-    /// What.
+    /// The resource.
     pub resource: Box<dyn Resource>,
 }
 
-/// The steps of a host, as the roles add them.
+/// Collects the resources of a host.
 #[derive(Default)]
-pub(super) struct StepBuilder {
+pub struct StepBuilder {
     first: Vec<Box<dyn Resource>>,
     packages: BTreeSet<String>,
     users: Vec<Box<dyn Resource>>,
@@ -55,7 +55,7 @@ pub(super) struct StepBuilder {
 }
 
 impl StepBuilder {
-    /// Before the packages.
+    /// Adds a resource that must exist before packages are installed.
     pub(super) fn first(&mut self, resource: impl Resource + 'static) {
         self.first.push(Box::new(resource));
     }
@@ -64,7 +64,7 @@ impl StepBuilder {
         self.packages.extend(names.iter().map(|name| name.as_ref().to_owned()));
     }
 
-    /// After the packages, before any file.
+    /// Adds a resource after the packages and before any file.
     pub(super) fn user(&mut self, resource: impl Resource + 'static) {
         self.users.push(Box::new(resource));
     }

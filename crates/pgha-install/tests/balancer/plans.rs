@@ -14,8 +14,7 @@ use pgha_install::inventory;
 use pgha_install::inventory::model::Leaving;
 use pgha_install::resource::Danger;
 use pgha_install::roles::binaries::Programs;
-use pgha_install::roles::templates::Templates;
-use pgha_install::roles::{Blueprint, HAPROXY_DEFAULTS};
+use pgha_install::roles::{Blueprint, HAPROXY_DEFAULTS, registry};
 
 pub(crate) const HOSTS: &str = r#"hosts = [
     { name = "db1", address = "10.77.0.11", roles = ["postgres", "zookeeper"] },
@@ -45,9 +44,8 @@ impl Planned {
         let program = || Content::new(Vec::new());
         let blueprint = Blueprint {
             secrets: Secrets::load(&path, &cluster).unwrap(),
-            pki: Pki::load(&path, &cluster).unwrap(),
+            pki: Pki::load(&path, &cluster, &registry::certificates(&cluster)).unwrap(),
             programs: Programs { agent: program(), guard: program(), pghactl: program(), machine: None },
-            templates: Templates::new().unwrap(),
             leaving: Leaving::default(),
             cluster,
         };

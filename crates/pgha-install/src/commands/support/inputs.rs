@@ -11,9 +11,8 @@ use crate::credentials::pki::Pki;
 use crate::credentials::secrets::Secrets;
 use crate::inventory;
 use crate::inventory::model::{Cluster, Host, Leaving};
-use crate::roles::Blueprint;
 use crate::roles::binaries::Programs;
-use crate::roles::templates::Templates;
+use crate::roles::{Blueprint, registry};
 
 const FETCH_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -41,7 +40,6 @@ impl Context {
             programs: Programs::load(self.options.programs.as_deref()).map_err(CommandError::usage)?,
             secrets: self.secrets(&cluster)?,
             pki: self.pki(&cluster)?,
-            templates: Templates::new().map_err(CommandError::failed)?,
             cluster,
             leaving,
         })
@@ -58,7 +56,7 @@ impl Context {
             let output = session.run(&format!("cat {file}"), &[], FETCH_TIMEOUT).await.ok()?;
             output.ok().then_some(output.stdout)
         };
-        Pki::load_or_fetch(&self.options.inventory, cluster, |host, file| {
+        Pki::load_or_fetch(&self.options.inventory, cluster, &registry::certificates(cluster), |host, file| {
             tokio::task::block_in_place(|| Handle::current().block_on(fetch(host, file)))
         })
         .map_err(CommandError::failed)

@@ -3,9 +3,10 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use super::authority::Authority;
 use super::error::PkiError;
 use super::pair::{Pair, make_private};
-use super::subject::{Authority, RELOCATED, Use};
+use super::subject::RELOCATED;
 use crate::atomic_file;
 
 /// Exists while a CA's key is lost, because an earlier release has stored a host's certificate over the CA.
@@ -15,7 +16,7 @@ pub(super) fn lost(directory: &Path, authority: Authority) -> PathBuf {
 
 /// Whether the directory is of format 1, in which only pgBackRest has certificates.
 pub(super) fn is_format_1(directory: &Path) -> bool {
-    !directory.join(Use::Agent.directory()).exists()
+    !directory.join("agent").exists()
 }
 
 /// Moves the host certificates away that an earlier release has stored under the name of a CA.

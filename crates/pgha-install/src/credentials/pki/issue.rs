@@ -6,43 +6,49 @@ use std::path::Path;
 use jiff::Timestamp;
 use rcgen::{Issuer, KeyPair};
 
+use super::authority::{Authority, fingerprint};
 use super::error::PkiError;
 use super::pair::Pair;
 use super::request::Signed;
 use super::rotation::Rotation;
 use super::store::Pki;
-use super::subject::{Authority, RENEW, fingerprint, subjects};
+use super::subject::{RENEW, Subject};
 use super::{collision, lifetime};
-use crate::inventory::Role;
 use crate::inventory::model::{Cluster, Host};
 
 impl Pki {
-    /// Reads the directory next to `inventory` and issues what is missing or expires soon. New certificates are written
-    /// by [`Pki::save`].
-    pub fn load(inventory: &Path, cluster: &Cluster) -> Result<Self, PkiError> {
-        Self::load_at(inventory, cluster, Timestamp::now())
+    /// Reads the directory next to `inventory` and issues the `subjects` whose certificates are missing or expire soon.
+    /// New certificates are written by [`Pki::save`].
+    pub fn load(inventory: &Path, cluster: &Cluster, subjects: &[Subject]) -> Result<Self, PkiError> {
+        Self::load_at(inventory, cluster, subjects, Timestamp::now())
     }
 
-    /// Like [`Pki::load`], but gets an overwritten CA certificate back from the members; `fetch` reads a file on a host.
+    /// Like [`Pki::load`], but gets an overwritten CA certificate back from the hosts; `fetch` reads a file on a host.
     pub fn load_or_fetch(
         inventory: &Path,
         cluster: &Cluster,
+        subjects: &[Subject],
         fetch: impl Fn(&Host, &str) -> Option<String>,
     ) -> Result<Self, PkiError> {
         for _ in Authority::ALL {
-            let (path, on_hosts) = match Self::load(inventory, cluster) {
+            let (path, on_hosts) = match Self::load(inventory, cluster, subjects) {
                 Err(PkiError::Overwritten { path, on_hosts }) => (path, on_hosts),
                 loaded => return loaded,
             };
             // A later run of that release may have installed the host's certificate as the CA.
-            let mut fetched = cluster.with(Role::Postgres).filter_map(|host| fetch(host, &on_hosts));
+            let mut fetched = cluster.hosts.iter().filter_map(|host| fetch(host, &on_hosts));
             let Some(certificate) = fetched.find(|text| collision::is_ca(text)) else { break };
             std::fs::write(&path, certificate).map_err(|source| PkiError::Io { path, source })?;
         }
-        Self::load(inventory, cluster)
+        Self::load(inventory, cluster, subjects)
     }
 
-    pub(super) fn load_at(inventory: &Path, cluster: &Cluster, now: Timestamp) -> Result<Self, PkiError> {
+    pub(super) fn load_at(
+        inventory: &Path,
+        cluster: &Cluster,
+        subjects: &[Subject],
+        now: Timestamp,
+    ) -> Result<Self, PkiError> {
         let directory = inventory.with_extension("pki");
         let crypto = |source| PkiError::Crypto { path: directory.clone(), source };
         let io = |source| PkiError::Io { path: directory.clone(), source };
@@ -71,7 +77,7 @@ impl Pki {
                 ));
             }
             if ca.key.is_empty() {
-                pki.import_signed(authority, &ca.certificate, cluster, now)?;
+                pki.import_signed(authority, &ca.certificate, subjects, now)?;
                 continue;
             }
             let signed_by = fingerprint(&ca.certificate);
@@ -79,14 +85,14 @@ impl Pki {
                 .and_then(|key| Issuer::from_ca_cert_pem(&ca.certificate, key))
                 .map_err(crypto)?;
             let until = lifetime::of_host(&ca, now);
-            for subject in subjects(cluster).filter(|subject| subject.serves.authority() == authority) {
-                let label = format!("# {}, signed by {signed_by}\n", subject.names.join(" "));
+            for subject in subjects.iter().filter(|subject| subject.kind.authority == authority) {
+                let label = subject.label(&signed_by);
                 let good = |pair: &Pair| pair.certificate.starts_with(&label) && lifetime::suffices(pair, &ca, now);
                 let pair = match Pair::read(&directory, &subject.file)?.filter(good) {
                     Some(pair) => pair,
                     None => pki.issued(subject.certify(&label, &issuer, now, until).map_err(crypto)?),
                 };
-                pki.pairs.insert(subject.file, pair);
+                pki.pairs.insert(subject.file.clone(), pair);
             }
         }
         Ok(pki)
@@ -141,17 +147,17 @@ impl Pki {
         &mut self,
         authority: Authority,
         trusted: &str,
-        cluster: &Cluster,
+        subjects: &[Subject],
         now: Timestamp,
     ) -> Result<(), PkiError> {
         let mut missing = Vec::new();
-        for subject in subjects(cluster).filter(|subject| subject.serves.authority() == authority) {
+        for subject in subjects.iter().filter(|subject| subject.kind.authority == authority) {
             let request = format!("{}.csr", subject.file);
-            match Signed::of(&subject, trusted, &self.directory, now)? {
-                Signed::Yes(pair) => drop(self.pairs.insert(subject.file, pair)),
+            match Signed::of(subject, trusted, &self.directory, now)? {
+                Signed::Yes(pair) => drop(self.pairs.insert(subject.file.clone(), pair)),
                 Signed::Soon(pair) => {
                     self.requests.push(request);
-                    self.pairs.insert(subject.file, pair);
+                    self.pairs.insert(subject.file.clone(), pair);
                 }
                 Signed::No => missing.push(request),
             }

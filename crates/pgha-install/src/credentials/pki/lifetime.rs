@@ -4,8 +4,9 @@ use jiff::{SignedDuration, Timestamp};
 use rcgen::{KeyPair, date_time_ymd};
 use x509_parser::pem::parse_x509_pem;
 
+use super::authority::{fingerprint, self_signed};
 use super::pair::Pair;
-use super::subject::{RENEW, fingerprint, self_signed};
+use super::subject::RENEW;
 
 const YEAR: SignedDuration = SignedDuration::from_hours(365 * 24);
 

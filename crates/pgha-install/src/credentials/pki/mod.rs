@@ -1,5 +1,6 @@
 //! The cluster's CAs and the certificates of its services, stored in a directory next to the inventory.
 
+mod authority;
 mod collision;
 mod error;
 mod issue;
@@ -14,8 +15,9 @@ mod tests;
 #[cfg(test)]
 mod verification;
 
+pub use authority::Authority;
 pub use error::PkiError;
 pub use pair::Pair;
 pub use rotation::Rotation;
 pub use store::Pki;
-pub use subject::{Authority, Use};
+pub use subject::{AddressNames, CertificateKind, CommonName, Subject};

@@ -12,9 +12,9 @@
 use std::io;
 use std::path::Path;
 
+use super::authority::Authority;
 use super::error::PkiError;
 use super::pair::Pair;
-use super::subject::Authority;
 
 /// The stage of a CA rotation, in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

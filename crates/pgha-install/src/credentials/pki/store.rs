@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use super::authority::Authority;
 use super::collision;
 use super::error::PkiError;
 use super::pair::{Pair, make_private};
 use super::rotation::Rotation;
-use super::subject::{Authority, Use};
+use super::subject::CertificateKind;
 use crate::inventory::model::{Cluster, Host};
 
 /// The hosts' certificates, and the CAs that signed them.
@@ -93,7 +94,7 @@ impl Pki {
     }
 
     /// Certificate and key of a host.
-    pub fn of(&self, serves: Use, host: &Host) -> Option<&Pair> {
-        self.pairs.get(&serves.file(host))
+    pub fn of(&self, kind: CertificateKind, host: &Host) -> Option<&Pair> {
+        self.pairs.get(&kind.file(host))
     }
 }

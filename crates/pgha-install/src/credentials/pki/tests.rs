@@ -2,12 +2,15 @@
 
 use rcgen::{Issuer, KeyPair};
 
+use super::authority::{Authority, fingerprint};
 use super::error::PkiError;
 use super::rotation::Rotation;
 use super::store::Pki;
-use super::subject::{Authority, Use, fingerprint};
+use super::subject::CertificateKind;
 use crate::inventory;
 use crate::inventory::model::Cluster;
+use crate::roles::postgres::names::POSTGRES_CERTIFICATE;
+use crate::roles::registry::certificates;
 
 fn cluster(address: &str) -> Cluster {
     let text = format!(
@@ -21,17 +24,17 @@ fn cluster(address: &str) -> Cluster {
 fn certificates_are_reissued_only_for_a_new_address() {
     let directory = tempfile::tempdir().unwrap();
     let inventory = directory.path().join("lab.toml");
-    let first = Pki::load(&inventory, &cluster("10.0.0.1")).unwrap();
+    let first = Pki::load(&inventory, &cluster("10.0.0.1"), &certificates(&cluster("10.0.0.1"))).unwrap();
     first.save().unwrap();
-    let second = Pki::load(&inventory, &cluster("10.0.0.1")).unwrap();
+    let second = Pki::load(&inventory, &cluster("10.0.0.1"), &certificates(&cluster("10.0.0.1"))).unwrap();
     assert!(!second.unsaved);
-    let third = Pki::load(&inventory, &cluster("10.0.0.2")).unwrap();
+    let third = Pki::load(&inventory, &cluster("10.0.0.2"), &certificates(&cluster("10.0.0.2"))).unwrap();
     for authority in Authority::ALL {
         assert_eq!(first.authority(authority), third.authority(authority));
     }
     let host = &cluster("10.0.0.1").hosts[0];
-    for serves in Use::ALL {
-        let [first, second, third] = [&first, &second, &third].map(|pki| &pki.of(serves, host).unwrap().certificate);
+    for kind in kinds() {
+        let [first, second, third] = [&first, &second, &third].map(|pki| &pki.of(kind, host).unwrap().certificate);
         assert_eq!(first, second);
         assert_ne!(first, third);
     }
@@ -42,7 +45,7 @@ fn hosts_trust_each_other_at_every_step_of_a_rotation() {
     let directory = tempfile::tempdir().unwrap();
     let (inventory, cluster) = (directory.path().join("lab.toml"), cluster("10.0.0.1"));
     let load = || {
-        let pki = Pki::load(&inventory, &cluster).unwrap();
+        let pki = Pki::load(&inventory, &cluster, &certificates(&cluster)).unwrap();
         pki.save().unwrap();
         pki
     };
@@ -52,21 +55,21 @@ fn hosts_trust_each_other_at_every_step_of_a_rotation() {
         before.rotate(&cluster).unwrap();
         let now = load();
         assert_eq!(now.rotation(), rotation);
-        for serves in Use::ALL {
-            let authority = serves.authority();
+        for kind in kinds() {
+            let authority = kind.authority;
             // A host that has the previous step's files, and one that has the current ones.
             for (one, other) in [(&before, &now), (&now, &before)] {
-                let shown = &one.of(serves, &cluster.hosts[0]).unwrap().certificate;
+                let shown = &one.of(kind, &cluster.hosts[0]).unwrap().certificate;
                 let trusts = |ca: &str| shown.contains(&fingerprint(&ca.replace("\r\n", "\n")));
                 let end = "-----END CERTIFICATE-----\n";
                 let trusted = other.authority(authority).split_inclusive(end).any(trusts);
-                assert!(trusted, "{rotation:?}, {serves:?}");
+                assert!(trusted, "{rotation:?}, {kind:?}");
             }
         }
         before = now;
     }
-    for serves in Use::ALL {
-        let [old, new] = [&first, &before].map(|pki| &pki.of(serves, &cluster.hosts[0]).unwrap().certificate);
+    for kind in kinds() {
+        let [old, new] = [&first, &before].map(|pki| &pki.of(kind, &cluster.hosts[0]).unwrap().certificate);
         assert_ne!(old, new);
     }
 }
@@ -80,7 +83,7 @@ fn an_external_ca_gets_signing_requests() {
     let site = Authority::Cluster.certify("site").unwrap();
     std::fs::create_dir(&pki).unwrap();
     std::fs::write(pki.join("ca.crt"), &site.certificate).unwrap();
-    let Err(PkiError::Unsigned { missing, .. }) = Pki::load(&inventory, &cluster) else {
+    let Err(PkiError::Unsigned { missing, .. }) = Pki::load(&inventory, &cluster, &certificates(&cluster)) else {
         panic!("no signing requests")
     };
     assert_eq!(missing, ["a.csr", "postgres/a.csr", "agent/a.csr", "haproxy/a.csr"]);
@@ -91,13 +94,20 @@ fn an_external_ca_gets_signing_requests() {
         let signed = rcgen::CertificateSigningRequestParams::from_pem(&text).unwrap().signed_by(&issuer).unwrap();
         std::fs::write(pki.join(request).with_extension("crt"), signed.pem()).unwrap();
     }
-    let loaded = Pki::load(&inventory, &cluster).unwrap();
+    let loaded = Pki::load(&inventory, &cluster, &certificates(&cluster)).unwrap();
     loaded.save().unwrap();
     assert_eq!(loaded.authority(Authority::Cluster), site.certificate);
-    assert!(loaded.of(Use::Postgres, &cluster.hosts[0]).is_some() && loaded.warnings().is_empty());
+    assert!(loaded.of(POSTGRES_CERTIFICATE, &cluster.hosts[0]).is_some() && loaded.warnings().is_empty());
     assert!(matches!(loaded.rotate(&cluster), Err(PkiError::KeyElsewhere { .. })));
-    let Err(PkiError::Unsigned { missing, .. }) = Pki::load(&inventory, &self::cluster("10.0.0.2")) else {
+    let Err(PkiError::Unsigned { missing, .. }) =
+        Pki::load(&inventory, &self::cluster("10.0.0.2"), &certificates(&self::cluster("10.0.0.2")))
+    else {
         panic!("another address needs other certificates")
     };
     assert_eq!(missing.len(), 4);
+}
+
+/// Every kind of certificate that the roles declare.
+pub(super) fn kinds() -> Vec<CertificateKind> {
+    certificates(&cluster("10.0.0.1")).into_iter().map(|subject| subject.kind).collect()
 }

@@ -7,13 +7,16 @@ use std::process::Command;
 use jiff::{SignedDuration, Timestamp};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose, date_time_ymd};
 
+use super::authority::{self, Authority, fingerprint};
 use super::error::PkiError;
 use super::pair::{Pair, make_private};
 use super::rotation::Rotation;
 use super::store::Pki;
-use super::subject::{self, Authority, Use, fingerprint, subjects};
+use super::tests::kinds;
 use crate::inventory;
 use crate::inventory::model::Cluster;
+use crate::roles::registry::certificates;
+use crate::roles::{pgbackrest, postgres};
 
 fn cluster(name: &str) -> Cluster {
     let text = format!(
@@ -41,8 +44,8 @@ fn verifies(ca: &str, host: &Pair, at: Timestamp) -> bool {
 
 /// Whether a host with the CAs of `trusting` accepts every certificate of `showing`.
 fn accepts(trusting: &Pki, showing: &Pki, cluster: &Cluster, at: Timestamp) -> bool {
-    let shown = |serves| showing.of(serves, &cluster.hosts[0]).unwrap();
-    Use::ALL.into_iter().all(|serves| verifies(trusting.authority(serves.authority()), shown(serves), at))
+    let shown = |kind| showing.of(kind, &cluster.hosts[0]).unwrap();
+    kinds().into_iter().all(|kind| verifies(trusting.authority(kind.authority), shown(kind), at))
 }
 
 fn ca(name: &str, until: time::OffsetDateTime) -> Pair {
@@ -56,29 +59,29 @@ fn ca(name: &str, until: time::OffsetDateTime) -> Pair {
 }
 
 fn load(inventory: &Path, cluster: &Cluster) -> Pki {
-    let pki = Pki::load(inventory, cluster).unwrap();
+    let pki = Pki::load(inventory, cluster, &certificates(cluster)).unwrap();
     pki.save().unwrap();
     pki
 }
 
 /// Writes the directory as earlier releases did, and returns what the hosts got.
 fn released(inventory: &Path, cluster: &Cluster) -> Pki {
-    let mut pki = Pki::load(inventory, cluster).unwrap();
+    let mut pki = Pki::load(inventory, cluster, &certificates(cluster)).unwrap();
     let directory = pki.directory.clone();
-    for serves in Use::ALL {
-        make_private(&directory.join(serves.directory())).unwrap();
+    for kind in kinds() {
+        make_private(&directory.join(kind.directory)).unwrap();
     }
     let cas = Authority::ALL.map(|of| (of, ca(&format!("pgha main, {of:?}"), date_time_ymd(2050, 1, 1))));
     for (authority, ca) in &cas {
         ca.write(&directory, authority.file()).unwrap();
         pki.trusted.insert(*authority, ca.certificate.clone());
     }
-    for subject in subjects(cluster) {
-        let (_, ca) = cas.iter().find(|(of, _)| *of == subject.serves.authority()).unwrap();
+    for subject in certificates(cluster) {
+        let (_, ca) = cas.iter().find(|(of, _)| *of == subject.kind.authority).unwrap();
         let issuer = Issuer::from_ca_cert_pem(&ca.certificate, KeyPair::from_pem(&ca.key).unwrap()).unwrap();
-        let label = format!("# {}, signed by {}\n", subject.names.join(" "), fingerprint(&ca.certificate));
+        let label = subject.label(&fingerprint(&ca.certificate));
         let pair = subject.certify(&label, &issuer, Timestamp::now(), in_years(1)).unwrap();
-        pair.write(&directory, &format!("{}{}", subject.serves.directory(), cluster.hosts[0].name)).unwrap();
+        pair.write(&directory, &format!("{}{}", subject.kind.directory, cluster.hosts[0].name)).unwrap();
         pki.pairs.insert(subject.file, pair);
     }
     pki
@@ -91,7 +94,7 @@ fn a_new_cluster_needs_no_renewal_for_decades() {
     let pki = load(&inventory, &cluster);
     assert!(accepts(&pki, &pki, &cluster, in_years(0)) && accepts(&pki, &pki, &cluster, in_years(99)));
     assert!(!accepts(&pki, &pki, &cluster, in_years(101)));
-    let later = Pki::load_at(&inventory, &cluster, in_years(99)).unwrap();
+    let later = Pki::load_at(&inventory, &cluster, &certificates(&cluster), in_years(99)).unwrap();
     assert!(!later.unsaved && later.warnings().is_empty());
 }
 
@@ -106,21 +109,23 @@ fn a_released_cluster_gets_long_lived_certificates_that_its_old_ca_file_verifies
     assert!(accepts(&old, &new, &cluster, in_years(0)), "during the rolling change");
     assert!(accepts(&old, &new, &cluster, "2049-12-31T00:00:00Z".parse().unwrap()), "a client with the old file");
     assert!(accepts(&new, &new, &cluster, in_years(99)));
-    assert!(!Pki::load(&inventory, &cluster).unwrap().unsaved);
+    assert!(!Pki::load(&inventory, &cluster, &certificates(&cluster)).unwrap().unsaved);
 }
 
 #[test]
 fn an_operators_ca_stays_and_its_expiry_is_announced() {
     let directory = tempfile::tempdir().unwrap();
     let (inventory, cluster) = (directory.path().join("lab.toml"), cluster("a"));
-    let own = ca("Example Inc.", subject::day(in_years(5)));
+    let own = ca("Example Inc.", authority::day(in_years(5)));
     make_private(&inventory.with_extension("pki")).unwrap();
     own.write(&inventory.with_extension("pki"), "ca").unwrap();
     let pki = load(&inventory, &cluster);
     assert_eq!(pki.authority(Authority::Cluster), own.certificate);
     assert!(accepts(&pki, &pki, &cluster, in_years(4)) && pki.warnings().is_empty());
-    assert!(!Pki::load(&inventory, &cluster).unwrap().unsaved);
-    let late = Pki::load_at(&inventory, &cluster, in_years(5) - SignedDuration::from_hours(80 * 24)).unwrap();
+    assert!(!Pki::load(&inventory, &cluster, &certificates(&cluster)).unwrap().unsaved);
+    let late =
+        Pki::load_at(&inventory, &cluster, &certificates(&cluster), in_years(5) - SignedDuration::from_hours(80 * 24))
+            .unwrap();
     assert!(late.warnings()[0].contains("ca.crt expires on"), "{:?}", late.warnings());
 }
 
@@ -130,7 +135,7 @@ fn a_host_can_be_named_like_a_ca() {
         let directory = tempfile::tempdir().unwrap();
         let (inventory, cluster) = (directory.path().join("lab.toml"), cluster(name));
         let first = load(&inventory, &cluster);
-        let second = Pki::load(&inventory, &cluster).unwrap();
+        let second = Pki::load(&inventory, &cluster, &certificates(&cluster)).unwrap();
         assert!(!second.unsaved && second.rotation() == Rotation::Settled, "{name}");
         assert!(accepts(&first, &second, &cluster, in_years(0)), "{name}");
     }
@@ -143,10 +148,13 @@ fn a_released_cluster_whose_host_overwrote_the_ca_keeps_working_and_can_rotate()
         let (inventory, cluster) = (directory.path().join("lab.toml"), cluster(name));
         let mut before = released(&inventory, &cluster);
         let of_host = fs::read_to_string(before.path().join(format!("{name}.crt"))).unwrap();
-        let refused = Pki::load_or_fetch(&inventory, &cluster, |_, _| Some(of_host.clone()));
+        let refused = Pki::load_or_fetch(&inventory, &cluster, &certificates(&cluster), |_, _| Some(of_host.clone()));
         assert_eq!(matches!(refused, Err(PkiError::Overwritten { .. })), name != "next-ca");
         let authority = if name == "ca" { Authority::Cluster } else { Authority::Ensemble };
-        Pki::load_or_fetch(&inventory, &cluster, |_, _| Some(before.authority(authority).to_owned())).unwrap();
+        Pki::load_or_fetch(&inventory, &cluster, &certificates(&cluster), |_, _| {
+            Some(before.authority(authority).to_owned())
+        })
+        .unwrap();
         for step in [Rotation::Settled, Rotation::Announced, Rotation::Signing, Rotation::Ending, Rotation::Settled] {
             let now = load(&inventory, &cluster);
             assert_eq!(now.rotation(), step, "{name}");
@@ -163,9 +171,9 @@ fn a_released_cluster_whose_host_overwrote_the_ca_keeps_working_and_can_rotate()
 fn format_1_gets_a_new_ca_if_a_host_overwrote_the_old_one() {
     let directory = tempfile::tempdir().unwrap();
     let (inventory, cluster) = (directory.path().join("lab.toml"), cluster("ca"));
-    let old = Pki::load(&inventory, &cluster).unwrap();
+    let old = Pki::load(&inventory, &cluster, &certificates(&cluster)).unwrap();
     fs::create_dir(old.path()).unwrap();
-    old.of(Use::Archive, &cluster.hosts[0]).unwrap().write(old.path(), "ca").unwrap();
+    old.of(pgbackrest::names::CERTIFICATE, &cluster.hosts[0]).unwrap().write(old.path(), "ca").unwrap();
     let new = load(&inventory, &cluster);
     assert!(!new.has_made_up(Authority::Cluster) && new.warnings()[0].contains("a new CA"));
     let again = load(&inventory, &cluster);
@@ -176,9 +184,9 @@ fn format_1_gets_a_new_ca_if_a_host_overwrote_the_old_one() {
 #[test]
 fn a_host_can_be_named_by_its_address() {
     let cluster = cluster("10.0.0.1");
-    let pki = Pki::load(Path::new("/nowhere/lab.toml"), &cluster).unwrap();
+    let pki = Pki::load(Path::new("/nowhere/lab.toml"), &cluster, &certificates(&cluster)).unwrap();
     let file = tempfile::NamedTempFile::new().unwrap();
-    fs::write(&file, &pki.of(Use::Agent, &cluster.hosts[0]).unwrap().certificate).unwrap();
+    fs::write(&file, &pki.of(postgres::names::AGENT_CERTIFICATE, &cluster.hosts[0]).unwrap().certificate).unwrap();
     let names =
         Command::new("openssl").args(["x509", "-noout", "-ext", "subjectAltName", "-in"]).arg(file.path()).output();
     assert!(String::from_utf8(names.unwrap().stdout).unwrap().contains("DNS:10.0.0.1"));

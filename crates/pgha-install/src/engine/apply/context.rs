@@ -8,10 +8,9 @@ use crate::engine::outcome::Outcome;
 use crate::engine::plan::{HostPlan, Plan};
 use crate::host::facts::Facts;
 use crate::host::remote::Remote;
-use crate::inventory::Role;
 use crate::output::Reporter;
 use crate::output::event::{Event, Failure};
-use crate::roles::{Blueprint, units};
+use crate::roles::{Blueprint, HealthCheck};
 
 /// A run that has a plan.
 pub(crate) struct Run<'a> {
@@ -50,9 +49,9 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// The reachable hosts that have a role.
-    pub(crate) fn with(&self, role: Role) -> impl Iterator<Item = &'a Remote<'a>> {
-        self.remotes.iter().filter(move |remote| remote.host.has(role))
+    /// The reachable hosts whose roles declare `check`.
+    pub(crate) fn with(&self, check: HealthCheck) -> impl Iterator<Item = &'a Remote<'a>> {
+        self.remotes.iter().filter(move |remote| check.applies_to(remote.host))
     }
 
     /// Pairs plans with their hosts, and skips unreachable ones.
@@ -63,12 +62,22 @@ impl<'a> Run<'a> {
 
     /// Whether a host's agent was running when the run started.
     pub(crate) fn runs_member(&self, host: &str) -> bool {
-        self.facts.get(host).is_some_and(|facts| facts.runs(units::AGENT))
+        self.facts.get(host).is_some_and(|facts| HealthCheck::Member.is_running(facts))
     }
 
     /// Reports the start of a stage.
     pub(crate) fn stage(&self, stage: impl Into<String>) {
         self.reporter.say(&Event::StageStarted { stage: stage.into() });
+    }
+
+    /// Reports a check that has passed.
+    pub(crate) fn verified(&self, what: String) {
+        self.reporter.say(&Event::Verified { what });
+    }
+
+    /// Reports a warning or a note.
+    pub(crate) fn remark(&self, text: String) {
+        self.reporter.say(&Event::Remark { text });
     }
 
     /// Reports what a step is waiting for.

@@ -7,9 +7,8 @@ use crate::engine::gates::{MemberRole, await_primary};
 use crate::engine::outcome::Outcome;
 use crate::engine::plan::HostPlan;
 use crate::host::remote::Remote;
-use crate::inventory::Role;
 use crate::output::event::{Event, Failure};
-use crate::roles::Phase;
+use crate::roles::{HealthCheck, Phase};
 
 /// How long the cluster may take to be healthy before a host is changed.
 pub(crate) const FIRST: Duration = Duration::from_secs(30);
@@ -29,7 +28,7 @@ impl<'a> Run<'a> {
             self.reporter
                 .say(&Event::Waiting { what: "one primary, with the other members as its standbys".to_owned() });
         }
-        let members: Vec<&'a Remote<'a>> = self.with(Role::Postgres).collect();
+        let members: Vec<&'a Remote<'a>> = self.with(HealthCheck::Member).collect();
         let election_timeout = if changed { FIRST } else { Duration::ZERO };
         let primary = await_primary(&members, election_timeout, async |remote| self.member(remote, !changed).await);
         primary.await.map_err(|failure| self.fail(failure))
@@ -43,7 +42,7 @@ impl<'a> Run<'a> {
 
     /// Fails if the ensemble would lose its quorum while this host's server restarts.
     pub(crate) async fn spares_server(&self, remote: &Remote<'_>) -> Result<(), Failure> {
-        remote.check_quorum_without(&self.with(Role::Zookeeper).collect::<Vec<_>>(), self.facts).await
+        remote.check_quorum_without(&self.with(HealthCheck::Quorum).collect::<Vec<_>>(), self.facts).await
     }
 
     /// Has `remote` restart the members that have a pending restart.

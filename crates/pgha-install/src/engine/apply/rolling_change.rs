@@ -3,10 +3,9 @@
 use super::context::{Run, Work};
 use super::health::{FIRST, GATE, SETTLE};
 use super::steps::{mark_restarts, write_manifest};
-use crate::engine::legacy::is_format_1;
-use crate::inventory::Role;
 use crate::output::event::Failure;
-use crate::roles::Phase;
+use crate::roles::legacy::is_format_1;
+use crate::roles::{HealthCheck, Phase};
 
 /// The phases that set up a host. The remaining one needs a primary.
 pub(super) const HOST_PHASES: [Phase; 4] = [Phase::Prepare, Phase::Ensemble, Phase::Services, Phase::Agents];
@@ -15,7 +14,7 @@ impl<'a> Run<'a> {
     /// Writes a host's files and does the restarts that they need. After a failure, the next host stays unchanged.
     pub(super) async fn rolling_change(&self, (remote, plan): Work<'a>, agents: &[String]) -> Result<(), Failure> {
         self.stage(format!("rolling change on {}", plan.host));
-        let is_member = remote.host.has(Role::Postgres);
+        let is_member = HealthCheck::Member.applies_to(remote.host);
         let paused = self.plan.pause || self.facts.values().any(|facts| facts.paused);
         let changes_zookeeper = plan.in_phase(Phase::Ensemble).next().is_some();
         if changes_zookeeper {

@@ -11,11 +11,11 @@ use crate::engine::rollout::Rollout;
 use crate::host::ensemble::Progress;
 use crate::host::manifest::PAUSED;
 use crate::host::remote::Remote;
-use crate::inventory::Role;
 use crate::inventory::model::Host;
 use crate::output::event::{Event, Failure};
 use crate::resource::ChangeKind;
-use crate::roles::{Phase, firewall, units};
+use crate::roles::base::firewall;
+use crate::roles::{HealthCheck, Phase};
 
 impl<'a> Run<'a> {
     /// Applies the plan, and verifies the result.
@@ -28,11 +28,11 @@ impl<'a> Run<'a> {
         let rollout = Rollout::of(self.plan, &self.blueprint.cluster, self.facts);
         if self.blueprint.changes_port(self.facts) {
             let runs = |server: &&Remote<'_>| {
-                self.facts.get(server.host.name.as_str()).is_some_and(|facts| facts.runs(units::ZOOKEEPER))
+                self.facts.get(server.host.name.as_str()).is_some_and(|facts| HealthCheck::Quorum.is_running(facts))
             };
-            let servers: Vec<&Host> = self.with(Role::Zookeeper).filter(runs).map(|server| server.host).collect();
+            let servers: Vec<&Host> = self.with(HealthCheck::Quorum).filter(runs).map(|server| server.host).collect();
             self.judge(
-                &join_all(self.with(Role::Postgres).map(|member| member.check_zookeeper_tls_port(&servers))).await,
+                &join_all(self.with(HealthCheck::Member).map(|member| member.check_zookeeper_tls_port(&servers))).await,
             )?;
         }
         if self.plan.pause {
@@ -46,9 +46,9 @@ impl<'a> Run<'a> {
         }
         let mut primary = rolled?;
         if self.plan.pause || self.facts.values().any(|facts| facts.files.contains_key(PAUSED)) {
-            self.judge(&join_all(self.with(Role::Postgres).map(Remote::unmark_pause)).await)?;
+            self.judge(&join_all(self.with(HealthCheck::Member).map(Remote::unmark_pause)).await)?;
         }
-        if self.plan.pause && self.with(Role::Postgres).any(|member| self.needs_restart(member)) {
+        if self.plan.pause && self.with(HealthCheck::Member).any(|member| self.needs_restart(member)) {
             self.restart_pending(primary, &rollout.agents).await.map_err(|failure| self.fail(failure))?;
             // The restart included a switchover.
             primary = self.await_members().await?;
@@ -67,19 +67,19 @@ impl<'a> Run<'a> {
 
     /// Sets up all hosts, group by group, and resumes the cluster if the run has paused it. Returns the primary.
     async fn roll_out(&self, rollout: &Rollout<'a>) -> Result<&'a Remote<'a>, Outcome> {
-        self.in_parallel(&self.work(&rollout.calm), &HOST_PHASES).await?;
-        let turns = self.work(&rollout.turns);
+        self.in_parallel(&self.work(&rollout.undisturbed), &HOST_PHASES).await?;
+        let rolling = self.work(&rollout.rolling);
         // A new ZooKeeper server joins before any other restarts, because it may replace a lost one.
-        let joins = |(_, plan): &Work<'a>| !turns.is_empty() && plan.in_phase(Phase::Ensemble).next().is_some();
+        let joins = |(_, plan): &Work<'a>| !rolling.is_empty() && plan.in_phase(Phase::Ensemble).next().is_some();
         let (joining, new): (Vec<Work<'a>>, Vec<Work<'a>>) = self.work(&rollout.new).into_iter().partition(joins);
         let (join, rest) = HOST_PHASES.split_at(2);
-        self.judge(&join_all(turns.iter().map(|work| self.open_firewall(*work))).await)?;
+        self.judge(&join_all(rolling.iter().map(|work| self.open_firewall(*work))).await)?;
         self.in_parallel(&joining, join).await?;
         self.reconfigure(Progress::Underway).await.map_err(|failure| self.fail(failure))?;
-        for (index, work) in turns.into_iter().enumerate() {
-            let others = index > 0 || !rollout.calm.is_empty() || !joining.is_empty();
-            let turn = self.rolling_change(work, &rollout.agents).await.map_err(|failure| self.fail(failure));
-            turn.map_err(|end| if others { Outcome::SomeFailed } else { end })?;
+        for (index, work) in rolling.into_iter().enumerate() {
+            let others = index > 0 || !rollout.undisturbed.is_empty() || !joining.is_empty();
+            let changed = self.rolling_change(work, &rollout.agents).await.map_err(|failure| self.fail(failure));
+            changed.map_err(|end| if others { Outcome::SomeFailed } else { end })?;
             // The ensemble may still need the next host's server for its quorum.
             self.reconfigure(Progress::Underway).await.map_err(|failure| self.fail(failure))?;
         }
@@ -122,7 +122,7 @@ impl<'a> Run<'a> {
             return Ok(());
         }
         self.stage(phase.title());
-        let no_agent_runs = !self.facts.values().any(|facts| facts.runs(units::AGENT));
+        let no_agent_runs = !self.facts.values().any(|facts| HealthCheck::Member.is_running(facts));
         if phase == Phase::Agents && no_agent_runs {
             // The first database host starts alone, so that it is the one that initializes a new cluster.
             let (remote, plan) = others.remove(0);
@@ -144,7 +144,7 @@ impl<'a> Run<'a> {
         }
         self.stage("pause");
         let members: Vec<&Remote<'_>> =
-            self.with(Role::Postgres).filter(|member| self.runs_member(member.host.name.as_str())).collect();
+            self.with(HealthCheck::Member).filter(|member| self.runs_member(member.host.name.as_str())).collect();
         try_join_all(members.iter().map(|member| member.mark_pause())).await?;
         match members.first() {
             Some(member) => member.pause().await,

@@ -10,7 +10,8 @@ use crate::host::remote::Remote;
 use crate::host::shell::Shell;
 use crate::inventory::model::Cluster;
 use crate::output::event::Failure;
-use crate::roles::units;
+use crate::roles::pgbackrest;
+use crate::roles::postgres::names::POSTGRES_UNIT;
 use crate::ssh::quote;
 
 const STEP: &str = "check the archive";
@@ -27,14 +28,15 @@ impl Remote<'_> {
     /// Runs `pgbackrest check`, which follows a WAL segment into the repository on this host.
     pub(crate) async fn check_repository(&self, cluster: &Cluster) -> Result<(), Failure> {
         let command = format!(
-            "runuser -u postgres -- pgbackrest --config=/etc/pgbackrest/pgbackrest.conf --stanza={} check",
+            "runuser -u postgres -- pgbackrest --config={} --stanza={} check",
+            pgbackrest::names::CONFIG,
             cluster.name
         );
         let output = self.run(STEP, &command, &[], Duration::from_secs(150)).await?;
         if output.ok() {
             return Ok(());
         }
-        let cause = format!("{}{}", output.complaint(), self.journal(units::PGBACKREST).await);
+        let cause = format!("{}{}", output.complaint(), self.journal(pgbackrest::names::UNIT).await);
         Err(self.failure(STEP, cause))
     }
 
@@ -96,7 +98,7 @@ impl Remote<'_> {
         };
         let cause = format!(
             "the last WAL segment was not archived ({count} archived before it){}",
-            self.journal(units::POSTGRES).await
+            self.journal(POSTGRES_UNIT).await
         );
         Err(self.failure(STEP, cause))
     }

@@ -8,6 +8,7 @@ use crate::host::remote::Remote;
 use crate::host::shell::Shell;
 use crate::inventory::model::{Cluster, Host};
 use crate::output::event::Failure;
+use crate::roles::haproxy::names::CA_FILE;
 use crate::ssh::{Output, quote};
 
 /// HAProxy's health checks may be a second behind the members.
@@ -64,7 +65,7 @@ impl Remote<'_> {
         tls: bool,
     ) -> Result<(), Failure> {
         let step = "open the statistics page";
-        let scheme = if tls { "--cacert /etc/haproxy/pgha-ca.crt https" } else { "http" };
+        let scheme = if tls { format!("--cacert {CA_FILE} https") } else { "http".to_owned() };
         let command = format!("curl -sSf -m 5 -o /dev/null -K - {scheme}://127.0.0.1:{}/", cluster.haproxy.stats_port);
         let password = secrets.get("haproxy_stats_password").replace('\\', "\\\\").replace('"', "\\\"");
         let input = format!("user = \"admin:{password}\"\n");

@@ -12,7 +12,7 @@ use super::poll::{Schedule, Verdict, poll};
 use crate::host::agent::Agent;
 use crate::host::remote::Remote;
 use crate::output::event::Failure;
-use crate::roles::paths::PGHACTL;
+use crate::roles::postgres::names::PGHACTL;
 use crate::ssh::{Output, quote};
 
 const STEP: &str = "wait for a healthy cluster";

@@ -11,7 +11,7 @@ use super::poll::{Schedule, Verdict, poll};
 use crate::host::agent::{Agent, Reply};
 use crate::host::remote::Remote;
 use crate::output::event::Failure;
-use crate::roles::units;
+use crate::roles::postgres::names::{AGENT_UNIT, POSTGRES_UNIT};
 use crate::ssh::SshError;
 
 const STEP: &str = "wait for the member";
@@ -120,15 +120,15 @@ impl Remote<'_> {
             "neither primary nor replica after {} s: {}{}{}",
             unmet.waited.as_secs(),
             unmet.why,
-            self.journal(units::AGENT).await,
-            self.journal(units::POSTGRES).await
+            self.journal(AGENT_UNIT).await,
+            self.journal(POSTGRES_UNIT).await
         );
         Err(self.failure(STEP, cause))
     }
 
     /// What the agent last reported to systemd.
     async fn agent_unit_status(&self) -> Result<String, Failure> {
-        let command = format!("systemctl show -P StatusText {}", units::AGENT);
+        let command = format!("systemctl show -P StatusText {}", AGENT_UNIT);
         let output = self.run(STEP, &command, &[], Duration::from_secs(60)).await?;
         let text = output.stdout.trim();
         Ok(if text.is_empty() { "the agent reports no status" } else { text }.to_owned())

@@ -13,7 +13,7 @@ use crate::host::shell::Shell;
 use crate::host::zookeeper::four_letter_command;
 use crate::inventory::model::{Host, ZOOKEEPER_TLS_PORT};
 use crate::output::event::Failure;
-use crate::roles::units;
+use crate::roles::zookeeper;
 
 /// A server gets at least 90 s to join its ensemble.
 const QUORUM: Schedule = Schedule::attempts(360, Duration::from_millis(250));
@@ -32,7 +32,7 @@ impl Remote<'_> {
         }
         let cause = format!(
             "the server has no quorum; check that port 3888 is open between the ZooKeeper hosts{}",
-            self.journal(units::ZOOKEEPER).await
+            self.journal(zookeeper::names::UNIT).await
         );
         Err(self.failure(step, cause))
     }
@@ -62,7 +62,7 @@ impl Remote<'_> {
         let serving = try_join_all(others.map(|server| server.has_quorum())).await?;
         // The leader also counts servers on hosts that the installer cannot reach.
         let followers = facts.values().find_map(|facts| facts.zookeeper_followers);
-        let known = facts.values().filter(|facts| facts.runs(units::ZOOKEEPER)).count();
+        let known = facts.values().filter(|facts| facts.runs(zookeeper::names::UNIT)).count();
         let unreachable = followers.map_or(0, |followers| (followers + 1).saturating_sub(known));
         let running = serving.into_iter().filter(|serves| *serves).count() + unreachable;
         let all = voters.0.len();

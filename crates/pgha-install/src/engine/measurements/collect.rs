@@ -8,11 +8,10 @@ use futures_util::future::join_all;
 use crate::host::facts::Facts;
 use crate::host::remote::Remote;
 use crate::inventory::Role;
-use crate::inventory::model::{
-    Archive, Cluster, Host, PGBACKREST_PORT, REST_PORT, ZOOKEEPER_PEER_PORTS, ZOOKEEPER_TLS_PORT,
-};
+use crate::inventory::model::{Cluster, Host};
 use crate::output::event::Failure;
 use crate::output::measurements::Figures;
+use crate::roles::registry;
 use crate::ssh::{HostLock, quote};
 
 const SCRIPT: &str = include_str!("../../host/scripts/survey.sh");
@@ -24,20 +23,8 @@ const LISTENERS: &str = "exec perl -MIO::Socket::INET -e '$| = 1; my @open = map
 
 /// The ports on which a host accepts connections, each with the role of its clients.
 fn ports(cluster: &Cluster, host: &Host) -> Vec<(u16, Role)> {
-    let mut ports = Vec::new();
-    if host.has(Role::Postgres) {
-        ports.extend([Role::Postgres, Role::Haproxy].into_iter().flat_map(|of| [(cluster.port, of), (REST_PORT, of)]));
-    }
-    if host.has(Role::Zookeeper) {
-        ports.push((ZOOKEEPER_TLS_PORT, Role::Postgres));
-        ports.extend([ZOOKEEPER_PEER_PORTS.0, ZOOKEEPER_PEER_PORTS.1].map(|port| (port, Role::Zookeeper)));
-    }
-    if matches!(cluster.archive, Archive::Pgbackrest { .. }) {
-        let (is_archive, is_member) = (host.has(Role::Archive), host.has(Role::Postgres));
-        ports.extend(is_archive.then_some((PGBACKREST_PORT, Role::Postgres)));
-        ports.extend(is_member.then_some((PGBACKREST_PORT, Role::Archive)));
-    }
-    ports
+    let ports = registry::ports(cluster, host).into_iter();
+    ports.flat_map(|port| port.required_by.into_iter().map(move |role| (port.number, role))).collect()
 }
 
 /// Measures all hosts in parallel. Temporary listeners stand in for the services that are not running yet.
@@ -66,9 +53,8 @@ pub(crate) async fn measure(
             format!("{}:{}", peer.cluster_address, ports.join("/"))
         });
         let peers: Vec<String> = peers.collect();
-        let zookeeper = remote.host.has(Role::Zookeeper).then_some("/var/lib/pgha-zookeeper");
-        let postgres = remote.host.has(Role::Postgres).then_some("/var/lib/postgresql");
-        let disks: Vec<&str> = zookeeper.into_iter().chain(postgres).collect();
+        let roles = registry::on(cluster, remote.host);
+        let disks: Vec<&str> = roles.iter().filter_map(|role| role.fsync_directory()).collect();
         let script = format!("disks={}\npeers={}\n{SCRIPT}", quote(&disks.join(" ")), quote(&peers.join(" ")));
         let step = "measure";
         let output = remote.run(step, "exec bash -s", script.as_bytes(), TIMEOUT).await?;

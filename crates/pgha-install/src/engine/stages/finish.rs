@@ -6,9 +6,8 @@ use super::hosts::Hosts;
 use crate::credentials::secrets::owner_key;
 use crate::engine::outcome::Outcome;
 use crate::host::facts::Facts;
-use crate::inventory::Role;
 use crate::output::event::Event;
-use crate::roles::{Blueprint, has_stats_tls};
+use crate::roles::{Blueprint, registry};
 
 /// Reports the end of a run that has made `changes` in all its passes.
 pub(crate) fn finish(hosts: &Hosts<'_>, facts: &BTreeMap<String, Facts>, changes: usize) -> Outcome {
@@ -35,41 +34,14 @@ fn next_steps(blueprint: &Blueprint, facts: &BTreeMap<String, Facts>) -> Vec<Str
     if cluster.hosts.is_empty() {
         return Vec::new();
     }
-    let secrets = blueprint.secrets.path().display();
-    let mut lines = vec![String::new()];
-    let balancer = cluster.with(Role::Haproxy).next();
+    let roles = registry::in_start_order();
+    let mut lines = Vec::new();
     if let Some(database) = cluster.databases.first() {
-        let (owner, name) = (&database.owner, &database.name);
-        // A client with all addresses keeps working if one host fails.
-        let all = |role: Role, port: u16| -> String {
-            let endpoints: Vec<String> = cluster.with(role).map(|host| host.endpoint(port)).collect();
-            endpoints.join(",")
-        };
-        if balancer.is_some() {
-            let (write, read) = (cluster.haproxy.port, cluster.haproxy.read_port);
-            for (what, port) in [("Connect  ", write), ("Read only", read)] {
-                let endpoints = all(Role::Haproxy, port);
-                lines.push(format!("  {what}    postgresql://{owner}@{endpoints}/{name}"));
-            }
-        } else {
-            let endpoints = all(Role::Postgres, cluster.port);
-            lines.push(format!(
-                "  Connect      postgresql://{owner}@{endpoints}/{name}?target_session_attrs=read-write"
-            ));
-        }
-        lines.push(format!("  Password     {} in {secrets}", owner_key(owner)));
+        let mut uris = roles.iter().map(|role| role.connection_uris(cluster, &database.owner, &database.name));
+        lines.extend(uris.find(|uris| !uris.is_empty()).unwrap_or_default());
+        lines.push(("Password", format!("{} in {}", owner_key(&database.owner), blueprint.secrets.path().display())));
     }
-    if let Some(balancer) = balancer {
-        lines.push(format!(
-            "  Statistics   {}://{}/ (user admin, haproxy_stats_password in {secrets})",
-            if has_stats_tls(cluster, facts) { "https" } else { "http" },
-            balancer.endpoint(cluster.haproxy.stats_port)
-        ));
-    }
-    if let Some(member) = cluster.with(Role::Postgres).next() {
-        let login = format!("ssh {}@{}", member.ssh.user, member.address);
-        lines.push(format!("  Members      {login} sudo pghactl list"));
-        lines.push(format!("  Agent        {login} systemctl status pgha-agent"));
-    }
-    lines
+    lines.extend(roles.iter().flat_map(|role| role.next_steps(blueprint, facts)));
+    let lines = lines.into_iter().map(|(label, text)| format!("  {label:12} {text}"));
+    [String::new()].into_iter().chain(lines).collect()
 }

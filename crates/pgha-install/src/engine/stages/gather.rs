@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use futures_util::future::join_all;
 
 use super::hosts::Hosts;
-use crate::engine::legacy;
 use crate::engine::outcome::Outcome;
 use crate::host::facts::{self, Facts, FactsError};
 use crate::host::manifest::Manifest;
 use crate::output::event::Event;
+use crate::roles::legacy;
 use crate::ssh::SshError;
 
 /// The first facts of a run that changes the hosts. The first installation needs all hosts; later runs do without an

@@ -14,7 +14,7 @@ pub(crate) fn preflight(hosts: &Hosts<'_>, facts: &BTreeMap<String, Facts>) -> R
 
 /// Reports the warnings, and returns the failed checks for the caller to report.
 pub(crate) fn preflight_failures(hosts: &Hosts<'_>, facts: &BTreeMap<String, Facts>) -> Vec<Failure> {
-    let findings = crate::preflight::judge(hosts.blueprint, facts);
+    let findings = crate::preflight::check(hosts.blueprint, facts);
     for remark in findings.remarks {
         hosts.remark(remark);
     }

@@ -1,5 +1,6 @@
 # Prints what is true of this host, one fact per line, fields parted by tabs. Changes nothing. The installer puts
-# `files`, `shown`, `units`, `packages`, `users`, `parameters`, `port`, `data` and `conffiles` in front.
+# `files`, `shown`, `units`, `packages`, `users`, `parameters`, `port`, `data`, `conffiles`, `disks`, `certificates` and
+# `peer_certificates` in front.
 export LC_ALL=C TZ=UTC PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 tab=$(printf '\t')
 say() { first=$1; shift; printf '%s' "$first"; for field; do printf '\t%s' "$field"; done; printf '\n'; }
@@ -14,7 +15,7 @@ while read -r key value _; do [ "$key" = MemTotal: ] && say memory "$value"; don
 for limit in /sys/fs/cgroup/memory.max /sys/fs/cgroup/memory/memory.limit_in_bytes; do
     [ -r "$limit" ] && say memory_limit "$(cat "$limit")"
 done
-for place in /var /var/lib/postgresql /var/lib/pgbackrest; do
+for place in /var $disks; do
     [ -d "$place" ] && df -kP "$place" | { read -r _; read -r _ _ _ free _ target; say disk "$place" "$free" "$target"; }
 done
 if [ -n "$data" ]; then
@@ -117,12 +118,12 @@ ask conf | while IFS= read -r line; do
     case $line in server.*|version=*) say ensemble "$line" ;; esac
 done
 
-command -v openssl >/dev/null && for file in /etc/pgha/zookeeper/server.pem /etc/pgha/tls/zookeeper.pem /etc/pgha/tls/postgres.pem; do
+command -v openssl >/dev/null && for file in $peer_certificates; do
     [ -s "$file" ] || continue
     openssl x509 -noout -checkend 0 -in "$file" >/dev/null 2>&1 || say ended "$file"
     say until "$(openssl x509 -noout -enddate -dateopt iso_8601 -in "$file" 2>/dev/null | cut -d= -f2)"
 done
-command -v openssl >/dev/null && for file in /etc/haproxy/pgha.pem /etc/pgbackrest/tls/host.crt /etc/pgha/tls/ca.crt; do
+command -v openssl >/dev/null && for file in $certificates; do
     [ -s "$file" ] && say until "$(openssl x509 -noout -enddate -dateopt iso_8601 -in "$file" 2>/dev/null | cut -d= -f2)"
 done
 

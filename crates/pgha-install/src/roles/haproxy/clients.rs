@@ -4,11 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::inventory::Role;
 use crate::inventory::network::Network;
-use crate::resource::File;
+use crate::resource::{File, MARK};
 use crate::roles::addresses::Addresses;
 use crate::roles::blueprint::HostContext;
 use crate::roles::postgres::hba;
-use crate::roles::templates::MARK;
 
 /// Networks with `allow` or `deny`; the longest prefix wins. It exists even if it allows everyone, because removing a file that
 /// HAProxy reads would restart it.
@@ -25,7 +24,7 @@ pub(super) fn file(context: &HostContext<'_>, installed: bool) -> File {
     let file = File::public(PATH, format!("# {MARK}: changes made here are undone by its next run.\n{lines}"));
     let before = context.facts.files.get(PATH).and_then(|file| file.text.as_deref());
     let before = before.map_or_else(|| Map::from([(Network::ALL, true)]), parse);
-    file.disturbs(shut_out(&before, &map).filter(|_| installed))
+    file.disturbs(newly_rejected(&before, &map).filter(|_| installed))
 }
 
 fn wanted(context: &HostContext<'_>) -> Map {
@@ -70,8 +69,8 @@ fn allows(map: &Map, network: Network) -> bool {
     map.iter().rfind(|(entry, _)| entry.contains(network)).is_some_and(|(_, allowed)| *allowed)
 }
 
-/// Whom `after` refuses that `before` accepted.
-fn shut_out(before: &Map, after: &Map) -> Option<String> {
+/// Describes the clients that `before` accepted and `after` rejects.
+fn newly_rejected(before: &Map, after: &Map) -> Option<String> {
     let list = |networks: Vec<&Network>| networks.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
     let entries: BTreeSet<&Network> = before.keys().chain(after.keys()).collect();
     let lost: Vec<&Network> = entries.into_iter().filter(|it| allows(before, **it) && !allows(after, **it)).collect();

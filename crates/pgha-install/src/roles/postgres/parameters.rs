@@ -1,4 +1,4 @@
-//! Checks parameters that only a host's own Postgres can know, on a host that had none during the preflight checks.
+//! Checks parameters that only a host's own PostgreSQL can know, on a host that had none during the preflight checks.
 
 use pgha_core::postgres::parameters::Catalog;
 
@@ -8,7 +8,7 @@ use crate::roles::steps::StepBuilder;
 use crate::ssh::quote;
 
 /// The check runs after the packages are installed, and before any configuration is written.
-pub(crate) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) {
+pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) {
     let catalog = Catalog::built_in();
     let names: Vec<&str> =
         context.cluster.parameters.keys().map(String::as_str).filter(|name| catalog.lacks(name)).collect();

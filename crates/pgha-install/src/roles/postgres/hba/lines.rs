@@ -5,14 +5,15 @@ use std::collections::BTreeMap;
 use pgha_core::config::Config;
 
 use super::rule::Rule;
-use crate::engine::legacy::{self, LegacyAccess};
 use crate::host::facts::Facts;
+use crate::inventory::LegacyAccess;
 use crate::inventory::model::{Cluster, Database};
 use crate::inventory::network::Network;
 use crate::inventory::{Role, Tls};
 use crate::roles::blueprint::HostContext;
-use crate::roles::certificates::postgres_tls;
-use crate::roles::installed::had;
+use crate::roles::legacy;
+use crate::roles::postgres::installed::installed_config;
+use crate::roles::postgres::tls::postgres_tls;
 
 /// Precedes the operator's rules, so that one for `all` users does not admit the superuser.
 const NO_SUPERUSER: &str = "host all postgres all reject";
@@ -80,9 +81,9 @@ fn rules(cluster: &Cluster) -> Vec<Rule> {
     cluster.hba.iter().filter_map(|line| Rule::parse(line)).collect()
 }
 
-/// Whom the new lines shut out, as clauses that each begin with a semicolon.
+/// The clients that the new lines reject, as clauses that each begin with a semicolon.
 pub(crate) fn changes(context: &HostContext<'_>) -> String {
-    let Some(Config { postgres, .. }) = had(context.facts) else { return String::new() };
+    let Some(Config { postgres, .. }) = installed_config(context.facts) else { return String::new() };
     let (before, after) = (postgres.hba, lines(context));
     let mut text = String::new();
     let allowed_plaintext = |line: &String| line.starts_with("host all all ") && !context.cluster.hba.contains(line);

@@ -4,6 +4,4 @@ mod lines;
 mod rule;
 mod warnings;
 
-pub(crate) use lines::obstacle;
-pub(crate) use lines::{admitted, blocked, changes, lines};
-pub(crate) use warnings::warnings;
+pub(crate) use lines::{admitted, blocked, changes, lines, obstacle};

@@ -1,4 +1,4 @@
-//! Access rules of the inventory that do not do what they seem to.
+//! Warns of inventory rules that have no effect, or an unexpected one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,11 +11,19 @@ use crate::inventory::Role;
 use crate::inventory::model::Cluster;
 use crate::inventory::network::Network;
 use crate::roles::addresses::Addresses;
+use crate::roles::blueprint::Blueprint;
 
 /// The first line that the agent writes.
 const LOCAL_SUPERUSER: &str = "local all postgres peer";
 
-pub(crate) fn warnings(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Vec<String> {
+impl Blueprint {
+    /// One warning for each rule in `postgres.hba` or `postgres.superuser` that will not work as it appears to.
+    pub fn access_warnings(&self, all: &BTreeMap<String, Facts>) -> Vec<String> {
+        warnings(&self.cluster, all)
+    }
+}
+
+fn warnings(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Vec<String> {
     let addresses = Addresses { cluster, all };
     let mut warnings = Vec::new();
     let covered = balancers_in(addresses, &addresses.networks(&cluster.superuser));

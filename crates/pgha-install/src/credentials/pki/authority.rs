@@ -1,0 +1,78 @@
+//! The cluster's two CAs, and how their certificates are created.
+
+use jiff::{SignedDuration, Timestamp};
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair, KeyUsagePurpose, SerialNumber, date_time_ymd};
+use sha2::{Digest as _, Sha256};
+
+use super::pair::Pair;
+
+/// The lifetime of a CA.
+const CENTURY: SignedDuration = SignedDuration::from_hours(100 * 365 * 24);
+
+/// A certificate authority.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Authority {
+    /// The CA that the cluster's clients trust.
+    Cluster,
+    /// The CA that ZooKeeper trusts, which signs only for agents and ZooKeeper servers. Any client of a server can close other
+    /// sessions, including the leader's: `exists` reveals a znode's session ID, and the session's password is derived from that
+    /// (`ZooKeeperServer.generatePasswd`). Any client of the election port can vote.
+    Ensemble,
+}
+
+impl Authority {
+    pub(super) const ALL: [Self; 2] = [Self::Cluster, Self::Ensemble];
+
+    /// The name of its files, without the extension.
+    pub(super) fn file(self) -> &'static str {
+        match self {
+            Self::Cluster => "ca",
+            Self::Ensemble => "zookeeper-ca",
+        }
+    }
+
+    /// The files of its successor during a rotation.
+    pub(super) fn next_file(self) -> String {
+        format!("next-{}", self.file())
+    }
+
+    /// Creates a new CA.
+    pub(super) fn certify(self, cluster: &str) -> Result<Pair, rcgen::Error> {
+        let key = KeyPair::generate()?;
+        // The name must be unique: Java looks up an issuer by name and takes the first match.
+        let number = fingerprint(&key.public_key_pem());
+        let name = match self {
+            Self::Cluster => format!("pgha {cluster} {number}"),
+            Self::Ensemble => format!("pgha {cluster}, ZooKeeper {number}"),
+        };
+        Ok(Pair { certificate: self_signed(&name, &key, None, Timestamp::now())?, key: key.serialize_pem() })
+    }
+}
+
+/// The certificate of a CA.
+pub(super) fn self_signed(
+    name: &str,
+    key: &KeyPair,
+    serial: Option<SerialNumber>,
+    now: Timestamp,
+) -> Result<String, rcgen::Error> {
+    let mut params = CertificateParams::new(Vec::new())?;
+    params.serial_number = serial;
+    params.distinguished_name.push(DnType::CommonName, name);
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    (params.not_before, params.not_after) = (date_time_ymd(2020, 1, 1), day(now + CENTURY));
+    Ok(params.self_signed(key)?.pem())
+}
+
+/// A short digest that distinguishes one CA from another.
+pub(super) fn fingerprint(pem: &str) -> String {
+    Sha256::digest(pem).iter().take(8).map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// Midnight (UTC) at the start of that day.
+pub(super) fn day(moment: Timestamp) -> time::OffsetDateTime {
+    let date = moment.to_zoned(jiff::tz::TimeZone::UTC).date();
+    let [month, day] = [date.month(), date.day()].map(i8::unsigned_abs);
+    date_time_ymd(i32::from(date.year()), month, day)
+}

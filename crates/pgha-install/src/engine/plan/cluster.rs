@@ -1,0 +1,114 @@
+//! Combines the changes of all hosts, the ensemble, the settings and the databases into one plan.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+use super::database::DatabasePlan;
+use super::ensemble::EnsembleChange;
+use super::error::PlanError;
+use super::host::{HostPlan, Item};
+use crate::credentials::secrets::ROLES;
+use crate::engine::removal;
+use crate::host::facts::Facts;
+use crate::host::manifest;
+use crate::roles::cluster_settings::defaults;
+use crate::roles::cluster_settings::{self, SettingChange};
+use crate::roles::legacy::Order;
+use crate::roles::{Blueprint, HealthCheck};
+
+/// All changes of one pass.
+#[derive(Debug, Clone, Serialize)]
+pub struct Plan {
+    /// On each host, in the order of the inventory.
+    pub hosts: Vec<HostPlan>,
+    /// On each host that leaves the cluster.
+    pub leaving: Vec<HostPlan>,
+    /// Whether to pause the cluster while members have different timings, in which one could consider a valid lease expired.
+    pub pause: bool,
+    /// The reconfiguration of ZooKeeper.
+    pub ensemble: Option<EnsembleChange>,
+    /// In the cluster's settings.
+    pub settings: Vec<SettingChange>,
+    /// During the upgrade from format 1, the primary is without a synchronous standby for a time.
+    pub synchronous_gap: bool,
+    /// Inside the database, whichever host is the primary by then.
+    pub database: DatabasePlan,
+}
+
+impl Plan {
+    /// Compares the desired state with the facts of the reachable hosts.
+    pub fn make(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> Result<Self, PlanError> {
+        let cluster = &blueprint.cluster;
+        let reachable = cluster.hosts.iter().filter(|host| all.contains_key(host.name.as_str()));
+        let hosts: Vec<HostPlan> = reachable
+            .map(|host| {
+                HostPlan::make(blueprint, host, all)
+                    .map_err(|source| PlanError::Render { host: host.name.to_string(), source })
+            })
+            .collect::<Result<_, _>>()?;
+        let leaving = blueprint.leaving.hosts.iter().filter_map(|host| {
+            let changes = removal::changes(cluster, all.get(host.name.as_str())?, blueprint.leaving.with_data);
+            let items = changes.into_iter().map(|(phase, id, change)| Item { phase, id, change }).collect();
+            Some(HostPlan { host: host.name.to_string(), items, manifest: None })
+        });
+        let current = all.values().find_map(|facts| facts.settings.as_ref());
+        let named = current.into_iter().flat_map(|config| cluster_settings::changes(cluster, config));
+        let (alive, paused) = (all.values().any(Facts::is_in_use), all.values().any(|facts| facts.paused));
+        let differs = all.values().any(|facts| blueprint.changes_timing(facts));
+        let unreachable = HealthCheck::Member.hosts(cluster).find(|member| !all.contains_key(member.name.as_str()));
+        if let Some(unreachable) = unreachable.filter(|_| alive && differs) {
+            return Err(PlanError::TimingNeedsAll { host: unreachable.name.to_string() });
+        }
+        let database = DatabasePlan::make(blueprint, all.values(), &hosts);
+        let own = |role: &String| ROLES.iter().any(|(own, _)| role == own);
+        if let Some(unreachable) = unreachable.filter(|_| alive && database.passwords.iter().any(own)) {
+            return Err(PlanError::PasswordsNeedAll { host: unreachable.name.to_string() });
+        }
+        // This run ends a pause that an interrupted run has left, but not an operator's pause.
+        let left = all.values().any(|facts| facts.files.contains_key(manifest::PAUSED));
+        Ok(Self {
+            hosts,
+            leaving: leaving.collect(),
+            pause: (left && paused) || (alive && differs && !paused),
+            ensemble: EnsembleChange::make(blueprint, all).filter(|_| !cluster.hosts.is_empty()),
+            settings: named.chain(defaults::changes(cluster, all)).collect(),
+            synchronous_gap: Order::of(cluster, all).has_gap,
+            database,
+        })
+    }
+
+    /// A plan that changes only hosts.
+    pub(crate) fn of_hosts(hosts: Vec<HostPlan>) -> Self {
+        let database = DatabasePlan::default();
+        Self {
+            hosts,
+            leaving: Vec::new(),
+            pause: false,
+            ensemble: None,
+            settings: Vec::new(),
+            synchronous_gap: false,
+            database,
+        }
+    }
+
+    /// The plans of all hosts, including those that leave.
+    pub(super) fn all(&self) -> impl Iterator<Item = &HostPlan> {
+        self.hosts.iter().chain(&self.leaving)
+    }
+
+    /// The number of changes.
+    pub fn changes(&self) -> usize {
+        self.all().map(|host| host.items.len()).sum::<usize>()
+            + usize::from(self.ensemble.is_some())
+            + self.settings.len()
+            + self.database.owners.len()
+            + self.database.passwords.len()
+            + self.database.databases.len()
+    }
+
+    /// The number of changes on one host.
+    pub(crate) fn changes_on(&self, host: &str) -> usize {
+        self.all().filter(|plan| plan.host == host).map(|plan| plan.items.len()).sum()
+    }
+}

@@ -1,0 +1,83 @@
+//! Formats a plan as the text that `--plan` prints.
+
+use std::fmt::{self, Write as _};
+
+use super::cluster::Plan;
+use super::ensemble::EnsembleChange;
+use crate::inventory::model::ZOOKEEPER_PORT;
+use crate::resource::ChangeKind;
+use crate::roles::cluster_settings::SettingChange;
+
+impl fmt::Display for Plan {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for host in self.all().filter(|host| !host.items.is_empty()) {
+            writeln!(f, "{}:", host.host)?;
+            for item in &host.items {
+                let sign = match item.change.kind {
+                    ChangeKind::Create => '+',
+                    ChangeKind::Update => '~',
+                    ChangeKind::Remove => '-',
+                    ChangeKind::Restart => '!',
+                };
+                writeln!(f, "  {sign} {}", item.change.summary)?;
+                for line in &item.change.detail {
+                    writeln!(f, "      {line}")?;
+                }
+            }
+        }
+        if self.pause {
+            writeln!(
+                f,
+                "The cluster is paused until all members have the new timing: there is no automatic failover during that time."
+            )?;
+        }
+        if let Some(EnsembleChange { before, after, unlists_clients }) = &self.ensemble {
+            writeln!(f, "ensemble:")?;
+            if before != after {
+                writeln!(f, "  ~ reconfigure the ZooKeeper ensemble")?;
+                writeln!(f, "      -{}\n      +{}", before.join(", "), after.join(", "))?;
+            }
+            if *unlists_clients {
+                writeln!(f, "  ~ move port {ZOOKEEPER_PORT} from the ensemble configuration to each server's own")?;
+            }
+        }
+        if !self.settings.is_empty() {
+            writeln!(f, "cluster:")?;
+            for SettingChange { name, before, after, former_default } in &self.settings {
+                let why = if *former_default {
+                    " (a former default of pgha; set it in the inventory to keep it)"
+                } else {
+                    ""
+                };
+                writeln!(f, "  ~ change {name}{why}\n      -{before}\n      +{after}")?;
+            }
+        }
+        if !self.database.is_empty() {
+            writeln!(f, "database:")?;
+            for owner in &self.database.owners {
+                writeln!(f, "  + create role {owner}")?;
+            }
+            for role in &self.database.passwords {
+                writeln!(f, "  ~ set the password of {role}; the old one stops working")?;
+            }
+            for database in &self.database.databases {
+                writeln!(f, "  + create database {} owned by {}", database.name, database.owner)?;
+            }
+        }
+        let hosts = self.all().filter(|host| !host.items.is_empty()).count();
+        let mut total = String::new();
+        match self.changes() {
+            0 => total.push_str("Nothing to change."),
+            changes => {
+                let word =
+                    |count: usize, one: &str| if count == 1 { format!("1 {one}") } else { format!("{count} {one}s") };
+                total.push_str(&word(changes, "change"));
+                if hosts > 0 {
+                    write!(total, " on {}", word(hosts, "host"))?;
+                }
+                total.push('.');
+            }
+        }
+        writeln!(f, "{total}")
+    }
+}

@@ -1,0 +1,36 @@
+//! Plans the reconfiguration of the ZooKeeper ensemble.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+use crate::host::ensemble::{Ensemble, Voters};
+use crate::host::facts::Facts;
+use crate::roles::Blueprint;
+
+/// A change of the ensemble's voters. Each is a host name, or an address if the inventory has no such host.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct EnsembleChange {
+    /// The current voters.
+    pub before: Vec<String>,
+    /// The voters after the change.
+    pub after: Vec<String>,
+    /// Whether the plaintext client port moves from the dynamic configuration to each server's own settings.
+    pub unlists_clients: bool,
+}
+
+impl EnsembleChange {
+    /// Compares the ensemble with the inventory; `None` if they agree, or if there is no ensemble.
+    pub fn make(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> Option<Self> {
+        let Ensemble { voters: before, lists_clients, .. } = all.values().find_map(|facts| facts.ensemble.as_ref())?;
+        let after = blueprint.voters(all);
+        let name = |address: &String| {
+            let host = blueprint.cluster.hosts.iter().find(|host| Voters::is_same(&host.cluster_address, address));
+            host.map_or_else(|| address.clone(), |host| host.name.to_string())
+        };
+        let names = |voters: &Voters| voters.0.values().map(name).collect();
+        let unlists_clients = *lists_clients;
+        let differs = unlists_clients || *before != after;
+        differs.then(|| Self { before: names(before), after: names(&after), unlists_clients })
+    }
+}

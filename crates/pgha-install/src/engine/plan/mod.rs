@@ -1,0 +1,15 @@
+//! The plan: every difference between the actual and the desired state, in the order in which a run applies it.
+
+mod cluster;
+mod dangers;
+mod database;
+mod display;
+mod ensemble;
+mod error;
+mod host;
+
+pub use cluster::Plan;
+pub use database::DatabasePlan;
+pub use ensemble::EnsembleChange;
+pub use error::PlanError;
+pub use host::{HostPlan, Item};

@@ -1,0 +1,10 @@
+//! Facts: the actual state of a host, collected by one script in one round trip.
+
+mod gather;
+mod model;
+mod parse;
+mod probes;
+
+pub use gather::{FactsError, gather};
+pub use model::{ClockAhead, DataDir, DiskFact, Facts, FileFact, ListenerFact, PgbackrestVersions, UnitFact};
+pub use probes::Probes;

@@ -1,0 +1,217 @@
+//! The facts of a host, as typed values.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use pgha_core::wire::ClusterConfig;
+use pgha_core::wire::rest::FindingView;
+
+use crate::host::ensemble::Ensemble;
+
+/// The actual state of a host. Files, units, packages and users appear only if a probe has requested them.
+#[derive(Debug, Clone, Default)]
+pub struct Facts {
+    /// `ID` of os-release.
+    pub os: String,
+    /// `VERSION_ID` of os-release.
+    pub os_version: String,
+    /// `PRETTY_NAME` of os-release.
+    pub os_name: String,
+    /// `uname -m`.
+    pub machine: String,
+    /// `uname -n`.
+    pub hostname: String,
+    /// `/etc/machine-id`.
+    pub machine_id: String,
+    /// Whether the commands run as root.
+    pub root: bool,
+    /// Whether systemd runs the host.
+    pub systemd: bool,
+    /// Kind of container, if it is one.
+    pub container: Option<String>,
+    /// Memory available to PostgreSQL, in KiB.
+    pub memory: u64,
+    /// Whether a limit of the control group bounds `memory`.
+    pub memory_limited: bool,
+    /// Free space for /var and the roles' data.
+    pub disks: Vec<DiskFact>,
+    /// How far the host's clock is ahead of ours.
+    pub clock: ClockAhead,
+    /// The resolved data directory of a member.
+    pub data_dir: Option<DataDir>,
+    /// Version of the C library.
+    pub glibc: String,
+    /// Versions of pgBackRest.
+    pub pgbackrest: PgbackrestVersions,
+    /// Parameters that the installed PostgreSQL does not know.
+    pub unknown_parameters: BTreeSet<String>,
+    /// Locales that exist.
+    pub locales: BTreeSet<String>,
+    /// Watchdog devices, each with its group.
+    pub watchdogs: BTreeMap<String, String>,
+    /// Watchdog devices that cannot be disarmed.
+    pub nowayout: BTreeSet<String>,
+    /// Open watchdog devices, each with the program that holds it.
+    pub holders: Vec<(String, String)>,
+    /// The watchdog that systemd is set to feed, and its timeout.
+    pub systemd_watchdog: Option<(String, String)>,
+    /// Whether the kernel has the module `softdog`.
+    pub softdog: bool,
+    /// Users that exist.
+    pub users: BTreeSet<String>,
+    /// Files that exist.
+    pub files: BTreeMap<String, FileFact>,
+    /// Configuration files that are unmodified since their package installed them.
+    pub pristine: BTreeSet<String>,
+    /// systemd units.
+    pub units: BTreeMap<String, UnitFact>,
+    /// Versions of the packages that are installed.
+    pub packages: BTreeMap<String, String>,
+    /// Packages that are not installed.
+    pub missing: BTreeSet<String>,
+    /// The versions that apt offers for missing packages; empty on a host without package lists.
+    pub candidates: BTreeMap<String, String>,
+    /// IPv4 addresses of the interfaces, each with its prefix length.
+    pub interfaces: Vec<String>,
+    /// TCP listeners.
+    pub listeners: Vec<ListenerFact>,
+    /// Status codes of the agent's REST API.
+    pub agent: BTreeMap<String, u16>,
+    /// What the agent reports.
+    pub findings: Vec<FindingView>,
+    /// The units of running PostgreSQL clusters that pgha does not manage.
+    pub clusters: BTreeSet<String>,
+    /// The number of synced followers, if this host's ZooKeeper server is the leader.
+    pub zookeeper_followers: Option<usize>,
+    /// Whether a certificate that it presents to other hosts has expired.
+    pub certificates_expired: bool,
+    /// The earliest expiry of its certificates: `2027-01-31 12:00:00Z`.
+    pub certified_until: Option<String>,
+    /// The ensemble of ZooKeeper that this host's server is part of.
+    pub ensemble: Option<Ensemble>,
+    /// Whether the cluster is paused.
+    pub paused: bool,
+    /// The members that the cluster has, each with its address, as this host's agent knows them.
+    pub members: BTreeMap<String, String>,
+    /// The leader's name.
+    pub leader: Option<String>,
+    /// The names of the synchronous standbys.
+    pub synchronous: BTreeSet<String>,
+    /// Whether PostgreSQL runs with `ssl = on`; known on the primary.
+    pub postgres_ssl: bool,
+    /// The cluster's settings, on the primary.
+    pub settings: Option<ClusterConfig>,
+    /// PostgreSQL roles, on the primary.
+    pub roles: BTreeSet<String>,
+    /// Databases, on the primary.
+    pub databases: BTreeSet<String>,
+}
+
+impl Facts {
+    /// Whether this host's member is the primary.
+    pub fn is_primary(&self) -> bool {
+        self.agent.get("primary") == Some(&200)
+    }
+
+    /// Whether this host's member is the primary or a working standby, so that clients may be using the cluster.
+    pub fn is_in_use(&self) -> bool {
+        // A standby that accepts no readers fails `/replica`, but passes `/readiness`.
+        self.is_primary() || ["replica", "readiness"].iter().any(|path| self.agent.get(*path) == Some(&200))
+    }
+
+    /// Whether a unit runs.
+    pub fn runs(&self, unit: &str) -> bool {
+        self.units.get(unit).is_some_and(|unit| matches!(unit.active.as_str(), "active" | "reloading"))
+    }
+}
+
+/// Versions of pgBackRest on a host.
+#[derive(Debug, Clone, Default)]
+pub struct PgbackrestVersions {
+    /// The version of the binary.
+    pub installed: Option<String>,
+    /// The version of the TLS server, which a package upgrade does not restart.
+    pub running: Option<String>,
+}
+
+impl PgbackrestVersions {
+    /// Whether the server rejects clients of the installed version.
+    pub fn is_server_outdated(&self) -> bool {
+        self.installed.is_some() && self.running.is_some() && self.installed != self.running
+    }
+}
+
+/// The resolved location of a data directory (`pgha_host::data_dir`).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DataDir {
+    /// The path without symbolic links. Under a mount point or a link's target, the data is in a subdirectory.
+    pub path: String,
+    /// The owner of the mount point; empty if it is not a mount point.
+    pub mount_owner: String,
+}
+
+/// The file system of a directory, and its free space.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DiskFact {
+    /// The directory.
+    pub path: String,
+    /// Free space, in KiB.
+    pub free: u64,
+    /// The mount point that holds it.
+    pub target: String,
+}
+
+/// A file, directory or link.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct FileFact {
+    /// As `stat` names it.
+    pub kind: String,
+    /// Permission bits.
+    pub mode: u32,
+    /// Name of the owner.
+    pub owner: String,
+    /// Name of the group.
+    pub group: String,
+    /// SHA-256 of a regular file.
+    pub sum: String,
+    /// The text, if it was requested.
+    pub text: Option<String>,
+    /// The target of a symbolic link.
+    pub target: Option<String>,
+}
+
+/// A systemd unit.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct UnitFact {
+    /// `LoadState`.
+    pub load: String,
+    /// `ActiveState`.
+    pub active: String,
+    /// `SubState`.
+    pub sub: String,
+    /// `UnitFileState`.
+    pub file: String,
+    /// Whether systemd has not read its files since they changed.
+    pub stale: bool,
+}
+
+/// A listening TCP socket.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ListenerFact {
+    /// Its address.
+    pub address: String,
+    /// Its port.
+    pub port: u16,
+    /// Name of the process.
+    pub process: String,
+    /// Unit of the process; empty when unknown.
+    pub unit: String,
+}
+
+/// Bounds on how far a host's clock is ahead of the installer's, in milliseconds. They differ by the round-trip time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct ClockAhead {
+    /// The lower bound.
+    pub min: i64,
+    /// The upper bound.
+    pub max: i64,
+}

@@ -1,0 +1,226 @@
+//! Parses the output of the facts script.
+
+use std::ops::RangeInclusive;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use pgha_core::wire::ClusterConfig;
+use pgha_core::wire::rest::{ClusterView, MemberView, PghaStatus, ViewRole};
+
+use super::model::{ClockAhead, DataDir, DiskFact, Facts, FileFact, ListenerFact, PgbackrestVersions, UnitFact};
+use crate::host::ensemble::Ensemble;
+
+impl Facts {
+    /// Parses the output of a script that ran during `asked`; `None` if its last line is missing.
+    pub(super) fn parse(text: &str, asked: RangeInclusive<SystemTime>) -> Option<Self> {
+        let mut facts = Self::default();
+        let mut unit = UnitFact::default();
+        let mut unit_name = String::new();
+        let mut policy = String::new();
+        let mut ensemble = String::new();
+        let mut complete = false;
+        for line in text.lines() {
+            let fields: Vec<&str> = line.split('\t').collect();
+            match fields.as_slice() {
+                ["clock", nanos] => facts.clock = ClockAhead::seen(nanos, &asked),
+                ["uid", uid] => facts.root = *uid == "0",
+                ["os", id, version, name] => {
+                    (facts.os, facts.os_version) = ((*id).to_owned(), (*version).to_owned());
+                    (*name).clone_into(&mut facts.os_name);
+                }
+                ["machine", machine, name, id] => {
+                    (facts.machine, facts.hostname) = ((*machine).to_owned(), (*name).to_owned());
+                    (*id).clone_into(&mut facts.machine_id);
+                }
+                ["container", kind] if !kind.is_empty() && *kind != "none" => {
+                    facts.container = Some((*kind).to_owned());
+                }
+                ["systemd", _] => facts.systemd = true,
+                ["memory", kib] => facts.memory = kib.parse().unwrap_or(0),
+                ["memory_limit", bytes] => {
+                    if let Ok(limit) = bytes.parse::<u64>().map(|bytes| bytes / 1024)
+                        && limit < facts.memory
+                    {
+                        (facts.memory, facts.memory_limited) = (limit, true);
+                    }
+                }
+                ["disk", path, free, target] => facts.disks.push(DiskFact {
+                    path: (*path).to_owned(),
+                    free: free.parse().unwrap_or(0),
+                    target: (*target).to_owned(),
+                }),
+                ["data", path, owner] => {
+                    facts.data_dir = Some(DataDir { path: (*path).to_owned(), mount_owner: (*owner).to_owned() });
+                }
+                ["glibc", version] => (*version).clone_into(&mut facts.glibc),
+                ["pgbackrest", installed, running] => {
+                    let version = |text: &str| text.strip_prefix("pgBackRest ").map(str::to_owned);
+                    facts.pgbackrest = PgbackrestVersions { installed: version(installed), running: version(running) };
+                }
+                ["interface", address] => facts.interfaces.push((*address).to_owned()),
+                ["unknown_parameter", name] => _ = facts.unknown_parameters.insert((*name).to_owned()),
+                ["locale", name] => _ = facts.locales.insert(name.to_ascii_lowercase().replace('-', "")),
+                ["watchdog", device, group] => {
+                    facts.watchdogs.insert((*device).to_owned(), (*group).to_owned());
+                }
+                ["nowayout", device] => _ = facts.nowayout.insert((*device).to_owned()),
+                ["holder", device, program] => facts.holders.push(((*device).to_owned(), (*program).to_owned())),
+                ["fed", device, every] => facts.systemd_watchdog = Some(((*device).to_owned(), (*every).to_owned())),
+                ["softdog", _] => facts.softdog = true,
+                ["user", name] => _ = facts.users.insert((*name).to_owned()),
+                ["link", path, target] => facts.file(path).target = Some((*target).to_owned()),
+                ["file", path, kind, mode, owner, group] => {
+                    let file = facts.file(path);
+                    (*kind).clone_into(&mut file.kind);
+                    file.mode = u32::from_str_radix(mode, 8).unwrap_or(0);
+                    (file.owner, file.group) = ((*owner).to_owned(), (*group).to_owned());
+                }
+                ["sum", path, sum] => (*sum).clone_into(&mut facts.file(path).sum),
+                ["text", path, encoded] => {
+                    facts.file(path).text =
+                        STANDARD.decode(encoded).ok().and_then(|bytes| String::from_utf8(bytes).ok());
+                }
+                ["pristine", path] => _ = facts.pristine.insert((*path).to_owned()),
+                ["unit", line] => match line.split_once('=') {
+                    Some(("Id", id)) => {
+                        facts.finish_unit(&mut unit_name, &mut unit);
+                        id.clone_into(&mut unit_name);
+                    }
+                    Some((key, value)) => unit.set(key, value),
+                    None => {}
+                },
+                ["package", name, version] => {
+                    facts.packages.insert((*name).to_owned(), (*version).to_owned());
+                }
+                ["missing", name] => _ = facts.missing.insert((*name).to_owned()),
+                ["policy", line] => match (line.strip_suffix(':'), line.trim().strip_prefix("Candidate: ")) {
+                    (Some(name), _) if !line.starts_with(' ') => name.clone_into(&mut policy),
+                    (_, Some(version)) if version != "(none)" => {
+                        facts.candidates.insert(policy.clone(), version.to_owned());
+                    }
+                    _ => {}
+                },
+                ["listen", local, process, unit] => {
+                    if let Some((address, port)) = local.rsplit_once(':')
+                        && let Ok(port) = port.parse()
+                    {
+                        facts.listeners.push(ListenerFact {
+                            address: address.to_owned(),
+                            port,
+                            process: (*process).to_owned(),
+                            unit: (*unit).to_owned(),
+                        });
+                    }
+                }
+                ["agent", path, code] => {
+                    facts.agent.insert((*path).to_owned(), code.parse().unwrap_or(0));
+                }
+                ["cluster", unit] => _ = facts.clusters.insert((*unit).to_owned()),
+                ["followers", count] => facts.zookeeper_followers = count.parse().ok(),
+                ["ensemble", line] => {
+                    ensemble.push_str(line);
+                    ensemble.push('\n');
+                }
+                ["paused", _] => facts.paused = true,
+                ["ended", _] => facts.certificates_expired = true,
+                ["until", end] if !end.is_empty() => {
+                    let first = facts.certified_until.take().filter(|known| known.as_str() < *end);
+                    facts.certified_until = Some(first.unwrap_or_else(|| (*end).to_owned()));
+                }
+                ["findings", encoded] => {
+                    let text = STANDARD.decode(encoded).unwrap_or_default();
+                    facts.findings = PghaStatus::parse(&text).map(|status| status.findings).unwrap_or_default();
+                }
+                ["members", encoded] => {
+                    let text = STANDARD.decode(encoded).unwrap_or_default();
+                    let Ok(view) = ClusterView::parse(&text) else { continue };
+                    let place = |member: MemberView| (member.name, member.host.unwrap_or_default());
+                    facts.leader = view.leader().map(|leader| leader.name.clone());
+                    let waits = |it: &&MemberView| matches!(it.role, ViewRole::SyncStandby | ViewRole::QuorumStandby);
+                    facts.synchronous = view.members.iter().filter(waits).map(|it| it.name.clone()).collect();
+                    facts.members = view.members.into_iter().map(place).collect();
+                }
+                ["settings", encoded] => {
+                    let text = STANDARD.decode(encoded).ok();
+                    facts.settings = text.and_then(|text| ClusterConfig::parse(&text).ok());
+                }
+                ["role", name] => _ = facts.roles.insert((*name).to_owned()),
+                ["database", name] => _ = facts.databases.insert((*name).to_owned()),
+                ["ssl", state] => facts.postgres_ssl = *state == "on",
+                ["done"] => complete = true,
+                _ => {}
+            }
+        }
+        facts.finish_unit(&mut unit_name, &mut unit);
+        facts.ensemble = Ensemble::read(&ensemble);
+        complete.then_some(facts)
+    }
+
+    fn file(&mut self, path: &str) -> &mut FileFact {
+        self.files.entry(path.to_owned()).or_default()
+    }
+
+    fn finish_unit(&mut self, name: &mut String, unit: &mut UnitFact) {
+        let (name, unit) = (std::mem::take(name), std::mem::take(unit));
+        if !name.is_empty() {
+            self.units.insert(name, unit);
+        }
+    }
+}
+
+impl ClockAhead {
+    /// The host's clock showed `nanos` at some time in `asked`.
+    fn seen(nanos: &str, asked: &RangeInclusive<SystemTime>) -> Self {
+        let theirs = nanos.parse::<i128>().unwrap_or(0) / 1_000_000;
+        let ahead = |ours: &SystemTime| {
+            let ours = ours.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
+            i64::try_from(theirs - i128::try_from(ours).unwrap_or(0)).unwrap_or(i64::MAX)
+        };
+        Self { min: ahead(asked.end()), max: ahead(asked.start()) }
+    }
+}
+
+impl UnitFact {
+    fn set(&mut self, key: &str, value: &str) {
+        match key {
+            "LoadState" => value.clone_into(&mut self.load),
+            "ActiveState" => value.clone_into(&mut self.active),
+            "SubState" => value.clone_into(&mut self.sub),
+            "UnitFileState" => value.clone_into(&mut self.file),
+            "NeedDaemonReload" => self.stale = value == "yes",
+            _ => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn the_output_of_the_script_is_parsed() {
+        let text = "clock\t1000000000\nuid\t0\nos\tdebian\t12\tDebian GNU/Linux 12 (bookworm)\nmemory\t2048\n\
+                    memory_limit\t1048576\nfile\t/etc/a\tregular file\t640\troot\tpostgres\nsum\t/etc/a\tabc\n\
+                    text\t/etc/a\taGk=\nunit\tId=a.service\nunit\tActiveState=active\nunit\t\nunit\tId=b.service\n\
+                    unit\tLoadState=not-found\npolicy\tpostgresql-15:\npolicy\t  Installed: (none)\n\
+                    policy\t  Candidate: 15.18\nlisten\t[::]:22\tsshd\tssh.service\nrole\tapp\ndone\n";
+        let facts = Facts::parse(text, UNIX_EPOCH..=UNIX_EPOCH + Duration::from_millis(400)).unwrap();
+        assert!(facts.root);
+        assert_eq!(facts.clock, ClockAhead { min: 600, max: 1000 });
+        assert_eq!((facts.memory, facts.memory_limited), (1024, true));
+        let file = &facts.files["/etc/a"];
+        assert_eq!((file.mode, file.text.as_deref()), (0o640, Some("hi")));
+        assert!(facts.runs("a.service") && !facts.runs("b.service"));
+        assert_eq!(facts.candidates["postgresql-15"], "15.18");
+        assert_eq!(facts.listeners[0].port, 22);
+        assert!(facts.roles.contains("app"));
+    }
+
+    #[test]
+    fn truncated_output_is_rejected() {
+        assert!(Facts::parse("uid\t0\n", UNIX_EPOCH..=UNIX_EPOCH).is_none());
+    }
+}

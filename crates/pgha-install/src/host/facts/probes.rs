@@ -1,0 +1,80 @@
+//! Which facts to collect from a host. Resources and role descriptors add to the list.
+
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+
+use crate::ssh::quote;
+
+const SCRIPT: &str = concat!(include_str!("../scripts/zookeeper.sh"), include_str!("../scripts/facts.sh"));
+
+/// The facts to collect in addition to those of every host.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Probes {
+    /// Files and directories: kind, mode, owner, checksum.
+    pub files: BTreeSet<String>,
+    /// Files whose text may be shown in a plan.
+    pub shown: BTreeSet<String>,
+    /// systemd units.
+    pub units: BTreeSet<String>,
+    /// Packages.
+    pub packages: BTreeSet<String>,
+    /// Users.
+    pub users: BTreeSet<String>,
+    /// `package:path` of configuration files that may be replaced if they are unmodified.
+    pub conffiles: BTreeSet<String>,
+    /// Parameters to look up in the installed PostgreSQL.
+    pub parameters: BTreeSet<String>,
+    /// Directories besides /var whose free space matters.
+    pub disks: BTreeSet<String>,
+    /// Certificates whose expiry `status` shows.
+    pub certificates: BTreeSet<String>,
+    /// Likewise, but if one of these has expired, the other hosts reject this one.
+    pub peer_certificates: BTreeSet<String>,
+    /// PostgreSQL's port, on hosts with a member.
+    pub port: Option<u16>,
+    /// Data directory, on hosts with a member.
+    pub data_dir: Option<String>,
+}
+
+impl Probes {
+    /// Requests a file with its text.
+    pub fn read(&mut self, path: &str) {
+        self.files.insert(path.to_owned());
+        self.shown.insert(path.to_owned());
+    }
+
+    /// The script that prints the facts.
+    pub(super) fn script(&self) -> String {
+        let mut script = String::new();
+        let mut list = |name: &str, words: &BTreeSet<String>| {
+            let words: Vec<&str> = words.iter().map(String::as_str).collect();
+            let _infallible = writeln!(script, "{name}={}", quote(&words.join(" ")));
+        };
+        list("files", &self.files);
+        list("shown", &self.shown);
+        list("units", &self.units);
+        list("packages", &self.packages);
+        list("users", &self.users);
+        list("parameters", &self.parameters);
+        list("conffiles", &self.conffiles);
+        list("disks", &self.disks);
+        list("certificates", &self.certificates);
+        list("peer_certificates", &self.peer_certificates);
+        let _infallible = writeln!(script, "port={}", self.port.map(|port| port.to_string()).unwrap_or_default());
+        let _infallible = writeln!(script, "data={}", quote(self.data_dir.as_deref().unwrap_or_default()));
+        script + SCRIPT
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_script_is_a_shell_script() {
+        let mut probes = Probes::default();
+        probes.files.insert("/etc/hostname".to_owned());
+        let status = std::process::Command::new("sh").args(["-n", "-c", &probes.script()]).status().unwrap();
+        assert!(status.success());
+    }
+}

@@ -1,0 +1,34 @@
+//! Checks that no other program listens on the ports that a host's roles declare.
+
+use crate::host::facts::Facts;
+use crate::inventory::model::{Cluster, Host};
+use crate::roles::descriptor::{Findings, Port};
+use crate::roles::registry;
+
+pub(super) fn check(cluster: &Cluster, host: &Host, facts: &Facts, findings: &mut Findings) {
+    for Port { number: port, unit, .. } in registry::ports(cluster, host).into_iter().filter(|port| !port.is_legacy) {
+        let other = facts
+            .listeners
+            .iter()
+            .find(|listener| listener.port == port && !listener.unit.is_empty() && listener.unit != unit);
+        let without_unit = facts
+            .listeners
+            .iter()
+            .find(|listener| listener.port == port && listener.unit.is_empty() && !facts.runs(unit))
+            // systemd holds the socket of an agent that is restarting.
+            .filter(|listener| {
+                listener.process != "systemd" || facts.units.get(unit).is_none_or(|it| it.load != "loaded")
+            });
+        if let Some(listener) = other.or(without_unit) {
+            findings.refuse(
+                host,
+                format!(
+                    "port {port} is in use by {} ({})",
+                    listener.process,
+                    if listener.unit.is_empty() { &listener.address } else { &listener.unit }
+                ),
+                format!("{unit} needs this port: stop the other process, or choose another port in the inventory"),
+            );
+        }
+    }
+}

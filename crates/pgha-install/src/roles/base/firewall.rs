@@ -1,0 +1,64 @@
+//! An nftables table that opens each port of a host's roles only to the hosts and networks that the role declares.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use crate::inventory::model::Cluster;
+use crate::resource::{File, Unit};
+use crate::roles::blueprint::HostContext;
+use crate::roles::descriptor::Port;
+use crate::roles::registry;
+use crate::roles::steps::{Phase, StepBuilder};
+
+const RULES: &str = "/etc/pgha/firewall.nft";
+
+pub(crate) const UNIT: &str = "pgha-firewall.service";
+/// The resource IDs of the rules and of the unit that loads them.
+pub(crate) const RESOURCES: [&str; 2] = ["file /etc/pgha/firewall.nft", "unit pgha-firewall.service"];
+
+pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) {
+    if !context.cluster.firewall {
+        return;
+    }
+    steps.packages(&["nftables"]);
+    let ports = registry::ports(context.cluster, context.host);
+    steps.file(File::public(RULES, rules(context.cluster, &ports)).checked_by("nft --check --file \"$new\""));
+    steps.file(File::public(
+        format!("/etc/systemd/system/{UNIT}"),
+        include_str!("../../../../../units/systemd/system/pgha-firewall.service"),
+    ));
+    steps.add(Phase::Services, Unit::new(UNIT).reload_on([RULES]));
+}
+
+/// The addresses and networks that may connect to a port.
+fn sources<'a>(cluster: &'a Cluster, port: &'a Port) -> BTreeSet<&'a String> {
+    let hosts = port.allowed_roles.iter().flat_map(|role| cluster.with(*role));
+    hosts.map(|host| &host.cluster_address).chain(&port.allowed_networks).collect()
+}
+
+/// A script that replaces the whole table atomically.
+fn rules(cluster: &Cluster, ports: &[Port]) -> String {
+    let mut text = "# Managed by pgha-install: changes made here are undone by its next run.\n\
+                    table inet pgha\ndelete table inet pgha\ntable inet pgha {\n    chain input {\n        \
+                    type filter hook input priority filter; policy accept;\n        \
+                    ct state established,related accept\n        iifname \"lo\" accept\n"
+        .to_owned();
+    for port in ports {
+        let (sources, port) = (sources(cluster, port), port.number);
+        let is_v6 = |from: &&String| {
+            from.split('/').next().and_then(|ip| ip.parse().ok()).is_some_and(|ip: IpAddr| ip.is_ipv6())
+        };
+        // Only PostgreSQL can resolve `samenet`, so the port is left to `pg_hba.conf`.
+        if sources.iter().any(|source| *source == "samenet") {
+            continue;
+        }
+        let (v6, v4): (Vec<&String>, Vec<&String>) = sources.into_iter().partition(is_v6);
+        for (family, list) in [("ip", v4), ("ip6", v6)] {
+            for from in list {
+                text.push_str(&format!("        tcp dport {port} {family} saddr {from} accept\n"));
+            }
+        }
+        text.push_str(&format!("        tcp dport {port} drop\n"));
+    }
+    text + "    }\n}\n"
+}

@@ -1,0 +1,21 @@
+//! What every host gets, regardless of its roles: pgha's directories, sudo rules for operators, and the firewall.
+
+pub(crate) mod firewall;
+mod sudoers;
+
+use super::blueprint::HostContext;
+use super::steps::StepBuilder;
+use crate::resource::{Directory, File};
+
+pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) {
+    steps.packages(&["curl"]);
+    steps.first(Directory::new("/etc/pgha", 0o755, "root", "root"));
+    steps.first(Directory::new("/var/lib/pgha-install", 0o755, "root", "root"));
+    steps.first(Directory::new("/etc/needrestart/conf.d", 0o755, "root", "root"));
+    steps.file(File::public(
+        "/etc/needrestart/conf.d/50-pgha.conf",
+        include_str!("../../../../../units/needrestart/conf.d/50-pgha.conf"),
+    ));
+    sudoers::add(context.cluster, steps);
+    firewall::add(context, steps);
+}

@@ -1,0 +1,6 @@
+//! The cluster settings that the installer manages. They are stored in ZooKeeper, and not on any one host.
+
+mod changes;
+pub(crate) mod defaults;
+
+pub use changes::{SettingChange, changes};

@@ -1,0 +1,15 @@
+//! The [`Descriptor`] trait that every role implements, and the values that it declares.
+
+mod findings;
+mod port;
+mod role;
+mod rollout;
+mod service;
+mod status;
+
+pub use findings::{Findings, Refusal};
+pub use port::Port;
+pub use role::{Credential, Descriptor};
+pub use rollout::{HealthCheck, Importance};
+pub use service::{Interruption, ManagedRestart, Service, StopOrder};
+pub use status::{State, StatusColumn};

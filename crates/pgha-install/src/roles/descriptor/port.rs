@@ -1,0 +1,49 @@
+//! A TCP port of a role, and who may connect to it.
+
+use crate::inventory::Role;
+
+/// A port on which a unit listens.
+#[derive(Debug, Clone)]
+pub struct Port {
+    /// The port number.
+    pub number: u16,
+    /// The unit that listens.
+    pub unit: &'static str,
+    /// Hosts with these roles may connect.
+    pub allowed_roles: Vec<Role>,
+    /// These networks may connect.
+    pub allowed_networks: Vec<String>,
+    /// Hosts with these roles cannot work without it; `check` tests the connection from them.
+    pub required_by: Vec<Role>,
+    /// Only upgraded clusters listen on it, so it need not be free.
+    pub is_legacy: bool,
+}
+
+impl Port {
+    /// A port that is closed to other hosts.
+    pub fn new(number: u16, unit: &'static str) -> Self {
+        let (allowed_roles, allowed_networks, required_by) = (Vec::new(), Vec::new(), Vec::new());
+        Self { number, unit, allowed_roles, allowed_networks, required_by, is_legacy: false }
+    }
+
+    /// Opens it to hosts with these roles.
+    #[must_use]
+    pub fn allow(mut self, roles: &[Role]) -> Self {
+        self.allowed_roles.extend(roles);
+        self
+    }
+
+    /// Opens it to these networks.
+    #[must_use]
+    pub fn allow_networks(mut self, networks: &[String]) -> Self {
+        self.allowed_networks.extend_from_slice(networks);
+        self
+    }
+
+    /// Opens it to hosts with these roles, and declares that they depend on it.
+    #[must_use]
+    pub fn required_by(mut self, roles: &[Role]) -> Self {
+        self.required_by.extend(roles);
+        self.allow(roles)
+    }
+}

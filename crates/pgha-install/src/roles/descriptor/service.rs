@@ -1,0 +1,63 @@
+//! A long-running systemd unit of a role, and how maintenance and removal treat it.
+
+use crate::inventory::model::Host;
+use crate::roles::steps::Phase;
+
+/// A long-running systemd unit.
+#[derive(Debug, Clone, Copy)]
+pub struct Service {
+    /// The unit's name.
+    pub unit: &'static str,
+    /// The phase in which maintenance restarts it.
+    pub phase: Phase,
+    /// `upgrade` restarts it if one of these packages changes.
+    pub restart_for: &'static [&'static str],
+    /// How to restart it if another program controls it. If `None`, the installer and operators use `systemctl`.
+    pub managed: Option<ManagedRestart>,
+    /// Whether `status` reports that it is stopped.
+    pub in_status: bool,
+    /// When it stops on a host that no longer needs it.
+    pub stop: StopOrder,
+}
+
+impl Service {
+    /// A unit that `systemctl` restarts in `phase`, and that `status` expects to run.
+    pub const fn new(unit: &'static str, phase: Phase) -> Self {
+        Self { unit, phase, restart_for: &[], managed: None, in_status: true, stop: StopOrder::Any }
+    }
+}
+
+/// The restart of a unit that only its supervisor may start and stop.
+#[derive(Debug, Clone, Copy)]
+pub struct ManagedRestart {
+    /// The ID of the plan item.
+    pub id: &'static str,
+    /// The summary of the plan item.
+    pub summary: &'static str,
+    /// The shell command for a host.
+    pub command: fn(&Host) -> String,
+}
+
+/// When a unit stops on a host that no longer needs it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StopOrder {
+    /// Before the remaining hosts change.
+    First,
+    /// No other host depends on the timing.
+    Any,
+    /// Only after the remaining hosts have been reconfigured to work without it.
+    Last,
+}
+
+/// An operation that interrupts a role on one host.
+#[derive(Debug, Clone, Copy)]
+pub enum Interruption<'a> {
+    /// The host reboots.
+    Reboot,
+    /// This package is upgraded.
+    Upgrade(&'a str),
+    /// This unit restarts.
+    Restart(&'a str),
+    /// This unit stops because the host leaves the cluster.
+    Removal(&'a str),
+}

@@ -1,0 +1,31 @@
+//! What a role contributes to `pgha-install status`.
+
+use crate::host::facts::Facts;
+use crate::inventory::model::Host;
+
+/// A column of the status table. The name is its JSON key and, in capitals, its heading.
+#[derive(Debug, Clone, Copy)]
+pub enum StatusColumn {
+    /// The role's state on a host.
+    State(&'static str, fn(&Host, &Facts) -> State),
+    /// The installed version of this package.
+    Version(&'static str, &'static str),
+}
+
+/// The state of a role on one host.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum State {
+    /// No action is needed.
+    Healthy(&'static str),
+    /// `status` exits with an error.
+    Unhealthy(&'static str),
+}
+
+impl State {
+    /// The text to show.
+    pub fn text(self) -> &'static str {
+        match self {
+            Self::Healthy(text) | Self::Unhealthy(text) => text,
+        }
+    }
+}

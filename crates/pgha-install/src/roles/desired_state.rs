@@ -1,0 +1,59 @@
+//! Combines the roles of a host into its ordered resources, and into the facts that they need.
+
+use std::collections::BTreeMap;
+
+use super::blueprint::{Blueprint, HostContext};
+use super::postgres::tls;
+use super::steps::{Step, StepBuilder};
+use super::template::RenderError;
+use super::tls_migration::TlsStage;
+use super::{base, registry};
+use crate::host::facts::{Facts, Probes};
+use crate::host::{manifest, run_log};
+use crate::inventory::model::Host;
+
+impl Blueprint {
+    /// The resources of a host, in order.
+    pub fn steps(&self, host: &Host, all: &BTreeMap<String, Facts>) -> Result<Vec<Step>, RenderError> {
+        let mut steps = StepBuilder::default();
+        let unknown = Facts::default();
+        let facts = all.get(host.name.as_str()).unwrap_or(&unknown);
+        let context = HostContext { blueprint: self, cluster: &self.cluster, host, facts, all };
+        base::add(&context, &mut steps);
+        for role in registry::on(&self.cluster, host) {
+            steps.packages(&role.packages(&self.cluster));
+            role.resources(&context, &mut steps)?;
+        }
+        Ok(steps.finish())
+    }
+
+    /// The facts to collect from a host.
+    pub fn probes(&self, host: &Host) -> Result<Probes, RenderError> {
+        let mut probes = Probes::default();
+        if !self.leaving.has(host) {
+            for step in self.steps(host, &BTreeMap::new())? {
+                step.resource.probe(&mut probes);
+            }
+        }
+        for role in registry::ALL {
+            role.probe(self, host, &mut probes);
+        }
+        probes.files.insert(manifest::PAUSED.to_owned());
+        for path in [manifest::PATH, manifest::BEGUN, &run_log::path()] {
+            probes.read(path);
+        }
+        Ok(probes)
+    }
+
+    /// Whether this pass moves the agents to ZooKeeper's TLS port.
+    pub(crate) fn changes_port(&self, all: &BTreeMap<String, Facts>) -> bool {
+        TlsStage::next(&self.cluster, all) == TlsStage::Used
+    }
+
+    /// Describes a change that this pass starts and another pass must complete.
+    pub fn left_for_later(&self, all: &BTreeMap<String, Facts>) -> Option<&'static str> {
+        let is_migrating = TlsStage::next(&self.cluster, all) < TlsStage::Required;
+        let servers = is_migrating.then_some("ZooKeeper and its clients switch to mutual TLS, one step per pass");
+        servers.or_else(|| tls::left_for_later(&self.cluster, all))
+    }
+}

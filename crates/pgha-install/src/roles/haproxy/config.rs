@@ -1,0 +1,150 @@
+//! Renders `haproxy.cfg`.
+
+use std::collections::BTreeMap;
+
+use pgha_core::lease::timing::Profile;
+use serde::Serialize;
+
+use super::clients;
+use super::names::{CA_FILE, CERTIFICATE_FILE, SCRIPT};
+use crate::host::facts::Facts;
+use crate::inventory::model::{Cluster, REST_PORT};
+use crate::inventory::network::Network;
+use crate::inventory::{LegacyAccess, ReadBalance, Role};
+use crate::roles::blueprint::HostContext;
+use crate::roles::legacy;
+use crate::roles::template::{RenderError, Template};
+use crate::roles::tls_migration::TlsStage;
+
+static HAPROXY_CFG: Template = Template::new("haproxy.cfg", include_str!("../../../templates/haproxy.cfg.tera"));
+
+/// `as` is the client as PostgreSQL's `%r` prints it.
+const LOG_FORMAT: &str = "client %ci:%cp port %f server %b/%s as %bi(%bp) state %ts";
+
+/// The first bytes of a `CancelRequest`: its length and its code.
+const CANCEL_REQUEST: &str = "0000001004d2162e";
+/// The port of the relays to the agents. They listen on loopback addresses (`127.0.0.0/8`), which only this host can reach.
+const RELAY_PORT: u16 = 18_008;
+
+#[derive(Serialize)]
+struct Values<'a> {
+    script: &'a str,
+    port: u16,
+    read_port: u16,
+    stats_port: u16,
+    rest_port: u16,
+    stats_networks: Vec<String>,
+    stats_password: String,
+    clients: &'a str,
+    log_format: &'a str,
+    cancel_request: &'a str,
+    idle_timeout: Option<String>,
+    max_read_lag: Option<String>,
+    read_balance: ReadBalance,
+    timeout_connect: &'a str,
+    retries: u32,
+    /// How long a client waits for a primary, in seconds.
+    primary_wait: u32,
+    timeout_check: &'a str,
+    inter: &'a str,
+    fastinter: &'a str,
+    downinter: &'a str,
+    fall: u32,
+    primary_fall: u32,
+    certificate: &'a str,
+    authority: &'a str,
+    /// Whether agents are checked over TLS.
+    encrypted: bool,
+    stats_tls: bool,
+    relay_port: u16,
+    servers: Vec<Server>,
+}
+
+#[derive(Serialize)]
+struct Server {
+    name: String,
+    address: String,
+    /// The address of its agent.
+    agent: String,
+    /// The loopback address on which the balancer relays connections to that agent.
+    relay: String,
+}
+
+/// Escapes a string as one word of `haproxy.cfg`.
+fn escaped(text: &str) -> String {
+    let escape =
+        |byte: u8| if byte.is_ascii_alphanumeric() { char::from(byte).to_string() } else { format!("\\x{byte:02x}") };
+    text.bytes().map(escape).collect()
+}
+
+/// `encrypted`: agents are checked over TLS.
+pub(super) fn render(context: &HostContext<'_>, encrypted: bool) -> Result<String, RenderError> {
+    // `inter` and `fall` set how soon a dead primary is detected. A new primary announces itself (`send-state`): `downinter` is
+    // the pause between two checks that each wait for that, and how soon a returning agent is checked.
+    //
+    // More checks of the primary may fail, because PostgreSQL serves until its lease expires even if its agent hangs. A failed
+    // connection or a new primary ends that grace period.
+    let (timeout_check, inter, fastinter, downinter, fall) = match context.cluster.profile {
+        Profile::Fast => ("1s", "250ms", "100ms", "50ms", 2),
+        Profile::Balanced => ("1s", "500ms", "100ms", "50ms", 2),
+        Profile::Wide => ("3s", "2s", "500ms", "500ms", 3),
+    };
+    // For an unresponsive server; one that refuses connections is marked down at once.
+    let (timeout_connect, retries) = match context.cluster.profile {
+        Profile::Fast => ("250ms", 12),
+        Profile::Balanced => ("250ms", 20),
+        Profile::Wide => ("2s", 5),
+    };
+    // One lease, plus the time that the promotion takes.
+    let primary_wait = if context.cluster.profile == Profile::Wide { 30 } else { 10 };
+    let ports = &context.cluster.haproxy;
+    let seconds = |seconds: u32| format!("{seconds}s");
+    // HAProxy would match IPv4 clients against an IPv6 network such as `::/0`.
+    let stats_networks = ports.stats_networks.iter().filter_map(|network| Network::parse(network));
+    HAPROXY_CFG.render(&Values {
+        script: SCRIPT,
+        port: ports.port,
+        read_port: ports.read_port,
+        stats_port: ports.stats_port,
+        rest_port: REST_PORT,
+        stats_networks: stats_networks.map(|network| network.to_string()).collect(),
+        stats_password: escaped(context.blueprint.secrets.get("haproxy_stats_password")),
+        clients: clients::PATH,
+        log_format: LOG_FORMAT,
+        cancel_request: CANCEL_REQUEST,
+        idle_timeout: ports.idle_timeout.map(seconds),
+        max_read_lag: ports.max_read_lag.map(seconds),
+        read_balance: ports.read_balance,
+        timeout_connect,
+        retries,
+        primary_wait,
+        timeout_check,
+        inter,
+        fastinter,
+        downinter,
+        fall,
+        primary_fall: 5,
+        certificate: CERTIFICATE_FILE,
+        authority: CA_FILE,
+        encrypted,
+        stats_tls: has_stats_tls(context.cluster, context.all),
+        relay_port: RELAY_PORT,
+        servers: context
+            .cluster
+            .with(Role::Postgres)
+            .zip(1..)
+            .map(|(host, number)| Server {
+                name: host.name.to_string(),
+                address: host.endpoint(context.cluster.port),
+                agent: host.endpoint(REST_PORT),
+                relay: format!("127.0.8.{number}"),
+            })
+            .collect(),
+    })
+}
+
+/// Whether the statistics page is served over HTTPS after this pass. A balancer gets its certificate with the last stage.
+pub(crate) fn has_stats_tls(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> bool {
+    let stays_plaintext = legacy::kept(cluster, all).contains(&LegacyAccess::StatsPlaintext);
+    cluster.haproxy.stats_tls && !stays_plaintext && TlsStage::next(cluster, all) == TlsStage::Required
+}

@@ -1,0 +1,60 @@
+//! The files and units of a balancer.
+
+use super::names::{CA_FILE, CERTIFICATE, CERTIFICATE_FILE, PACKAGE, SCRIPT, UNIT};
+use super::{clients, config};
+use crate::credentials::pki::{Authority, Pair};
+use crate::inventory::Role;
+use crate::inventory::network::Network;
+use crate::resource::{File, Unit};
+use crate::roles::blueprint::HostContext;
+use crate::roles::steps::{Phase, StepBuilder};
+use crate::roles::template::RenderError;
+use crate::roles::tls_migration::TlsStage;
+const CONFIG: &str = "/etc/haproxy/haproxy.cfg";
+const DROP_IN: &str = "/etc/systemd/system/haproxy.service.d/pgha.conf";
+const RESOLVER: &str = "pgha-resolve.service";
+const RESOLVER_SCRIPT: &str = "/usr/local/lib/pgha/resolve";
+
+pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(), RenderError> {
+    let encrypted = context.tls_stage() == TlsStage::Required;
+    let config = config::render(context, encrypted)?;
+    steps.directory("/etc/systemd/system/haproxy.service.d", 0o755, "root", "root");
+    steps.file(File::public(DROP_IN, include_str!("../../../../../units/systemd/system/haproxy.service.d/pgha.conf")));
+    if encrypted {
+        let pki = &context.blueprint.pki;
+        let certificate = pki.of(CERTIFICATE, context.host).map(Pair::joined).unwrap_or_default();
+        steps.file(File::public(CERTIFICATE_FILE, certificate).unshown().owned(0o640, "root", "haproxy"));
+        steps.file(File::public(CA_FILE, pki.authority(Authority::Cluster)).unshown());
+    }
+    steps.file(clients::file(context, context.facts.files.contains_key(DROP_IN)));
+    steps.file(File::public(SCRIPT, include_str!("../../../../../units/haproxy/pgha.lua")));
+    steps.file(
+        File::public(CONFIG, config)
+            .unshown()
+            .owned(0o640, "root", "haproxy")
+            .replaces_conffile_of(PACKAGE)
+            .checked_by("haproxy -c -q -f \"$new\""),
+    );
+    let unit = Unit::new(UNIT)
+        .restart_on([DROP_IN])
+        .reload_on([CONFIG, SCRIPT, clients::PATH, CERTIFICATE_FILE, CA_FILE])
+        .restart_hurts("a restart of haproxy.service closes every connection that runs through it");
+    steps.add(Phase::Services, unit);
+    if context.cluster.with(Role::Postgres).any(|host| Network::parse(&host.cluster_address).is_none()) {
+        resolver(steps);
+    }
+    Ok(())
+}
+
+/// Follows the members' host names while HAProxy runs.
+fn resolver(steps: &mut StepBuilder) {
+    steps.directory("/usr/local/lib/pgha", 0o755, "root", "root");
+    steps.file(
+        File::public(RESOLVER_SCRIPT, include_str!("../../../../../units/lib/resolve")).owned(0o755, "root", "root"),
+    );
+    steps.file(File::public(
+        format!("/etc/systemd/system/{RESOLVER}"),
+        include_str!("../../../../../units/systemd/system/pgha-resolve.service"),
+    ));
+    steps.add(Phase::Services, Unit::new(RESOLVER).restart_on([RESOLVER_SCRIPT]));
+}

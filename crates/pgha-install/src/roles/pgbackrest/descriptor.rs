@@ -1,0 +1,99 @@
+//! What pgBackRest declares to the rest of the installer.
+
+use std::collections::BTreeMap;
+
+use super::names::{BACKUP_TIMER, CA_FILE, CERTIFICATE, CERTIFICATE_FILE, PACKAGE, REPOSITORY, UNIT};
+use super::version_skew::version_skew;
+use super::{preflight, repository, resources};
+use crate::credentials::pki::{Authority, Subject};
+use crate::host::facts::{Facts, Probes};
+use crate::inventory::Role;
+use crate::inventory::model::{Archive, Cluster, Host, PGBACKREST_PORT};
+use crate::roles::blueprint::{Blueprint, HostContext};
+use crate::roles::descriptor::{Credential, Descriptor, Findings, Port, Service};
+use crate::roles::steps::{Phase, StepBuilder};
+use crate::roles::template::RenderError;
+
+/// The server must run the same version as its clients.
+const SERVICES: &[Service] = &[Service { restart_for: &[PACKAGE], ..Service::new(UNIT, Phase::Services) }];
+
+pub(crate) struct Pgbackrest;
+
+impl Descriptor for Pgbackrest {
+    fn inventory_roles(&self) -> &'static [Role] {
+        &[Role::Archive, Role::Postgres]
+    }
+
+    fn start_order(&self) -> u8 {
+        30
+    }
+
+    /// Only the repository host has the timer, and only it has data.
+    fn main_unit(&self) -> &'static str {
+        BACKUP_TIMER
+    }
+
+    fn services(&self) -> &'static [Service] {
+        SERVICES
+    }
+
+    fn packages(&self, _cluster: &Cluster) -> Vec<String> {
+        vec![PACKAGE.to_owned()]
+    }
+
+    fn resources(&self, context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(), RenderError> {
+        resources::add(context, steps)
+    }
+
+    fn runs_on(&self, cluster: &Cluster, host: &Host) -> bool {
+        matches!(cluster.archive, Archive::Pgbackrest { .. }) && self.is_assigned_to(host)
+    }
+
+    fn ports(&self, _cluster: &Cluster, host: &Host) -> Vec<Port> {
+        let mut port = Port::new(PGBACKREST_PORT, UNIT).allow(self.inventory_roles());
+        // Members push WAL to the repository host, which reads backups from them.
+        if host.has(Role::Archive) {
+            port = port.required_by(&[Role::Postgres]);
+        }
+        if host.has(Role::Postgres) {
+            port = port.required_by(&[Role::Archive]);
+        }
+        vec![port]
+    }
+
+    fn certificates(&self, cluster: &Cluster) -> Vec<Subject> {
+        cluster.hosts.iter().map(|host| Subject::new(CERTIFICATE, cluster, host)).collect()
+    }
+
+    fn credential_files(&self) -> &'static [(Credential, &'static str)] {
+        &[(Credential::Ca(Authority::Cluster), CA_FILE)]
+    }
+
+    fn probe(&self, _blueprint: &Blueprint, _host: &Host, probes: &mut Probes) {
+        probes.disks.insert(REPOSITORY.to_owned());
+        probes.certificates.insert(CERTIFICATE_FILE.to_owned());
+    }
+
+    fn check_cluster(&self, blueprint: &Blueprint, all: &BTreeMap<String, Facts>, findings: &mut Findings) {
+        let reachable = blueprint.reachable(all);
+        preflight::check_encryption(blueprint, &reachable, findings);
+        preflight::announce_restore(&blueprint.cluster, &reachable, findings);
+    }
+
+    fn warnings(&self, cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Vec<String> {
+        version_skew(cluster, all)
+    }
+
+    fn last_backup(&self, cluster: &Cluster, facts: &Facts) -> Option<String> {
+        repository::last_backup(cluster, facts)
+    }
+
+    fn data_directories(&self, cluster: &Cluster, _facts: &Facts) -> Vec<String> {
+        repository::directories(cluster.name.as_str()).into()
+    }
+
+    fn replacement_notice(&self, old: &Host, new: &str) -> Option<String> {
+        old.has(Role::Archive)
+            .then(|| format!("{new} starts with a full backup; earlier backups stay in {REPOSITORY} on {}", old.name))
+    }
+}

@@ -1,0 +1,12 @@
+//! The role `archive`: a pgBackRest repository for WAL and backups, and a TLS server on it and on every member.
+
+mod backup_schedule;
+mod config;
+mod descriptor;
+pub(crate) mod names;
+mod preflight;
+mod repository;
+mod resources;
+mod version_skew;
+
+pub(super) use descriptor::Pgbackrest;

@@ -1,0 +1,187 @@
+//! Renders `agent.toml`.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use pgha_core::config::{Clear, VerifyClient, WatchdogMode};
+use pgha_core::lease::timing::Profile;
+use pgha_core::wire::MemberTags;
+use serde::Serialize;
+
+use super::installed::installed_config;
+use super::names::{AGENT_CERTIFICATE, ZOOKEEPER_CLIENT_CERTIFICATE};
+use super::tls::{TlsFiles, accepts_plaintext, agent_files, postgres_files};
+use super::{hba, memory};
+use crate::inventory::model::{Archive, Cluster, REST_PORT, ZOOKEEPER_PORT, ZOOKEEPER_TLS_PORT};
+use crate::inventory::{LegacyAccess, Role, Synchronous};
+use crate::roles::blueprint::HostContext;
+use crate::roles::cluster_settings::defaults;
+use crate::roles::template::{RenderError, Template};
+
+static AGENT_TOML: Template = Template::new("agent.toml", include_str!("../../../templates/agent.toml.tera"));
+
+#[derive(Serialize)]
+struct Values<'a> {
+    cluster: &'a str,
+    name: &'a str,
+    zookeeper: Vec<String>,
+    profile: Profile,
+    rest_listen: String,
+    rest_advertise: String,
+    clear: Clear,
+    verify_client: VerifyClient,
+    allowlist: Vec<String>,
+    bin_dir: String,
+    data_dir: String,
+    wal_dir: Option<&'a str>,
+    tablespaces: &'a [String],
+    listen: &'a str,
+    port: u16,
+    advertise: String,
+    replication_networks: Vec<String>,
+    hba: Vec<String>,
+    /// For the agent's REST API.
+    own_tls: Option<TlsFiles>,
+    /// For the agent's connections to ZooKeeper.
+    ensemble_tls: Option<TlsFiles>,
+    /// For PostgreSQL.
+    tls: Option<TlsFiles>,
+    defaults: Vec<Setting>,
+    parameters: Vec<Setting>,
+    stanza: Option<&'a str>,
+    archive_path: Option<String>,
+    watchdog: WatchdogMode,
+    watchdog_device: &'a str,
+    tags: Vec<Setting>,
+    bootstrap: Bootstrap,
+}
+
+/// The initial cluster settings. An installed host keeps its values: they no longer take effect, and changing them would restart
+/// the agent for nothing.
+#[derive(Serialize)]
+struct Bootstrap {
+    synchronous: String,
+    synchronous_strict: bool,
+    failsafe: bool,
+    parameters: Vec<Setting>,
+}
+
+#[derive(Serialize)]
+struct Setting {
+    name: String,
+    value: String,
+}
+
+pub(super) fn render(context: &HostContext<'_>) -> Result<String, RenderError> {
+    AGENT_TOML.render(&values(context))
+}
+
+fn values<'a>(context: &'a HostContext<'_>) -> Values<'a> {
+    let (cluster, host) = (context.cluster, context.host);
+    let (stanza, archive_path) = match &cluster.archive {
+        Archive::Pgbackrest { .. } => (Some(cluster.name.as_str()), None),
+        Archive::Directory { path } => (None, Some(path.display().to_string())),
+    };
+    let [own_tls, ensemble_tls] =
+        [AGENT_CERTIFICATE, ZOOKEEPER_CLIENT_CERTIFICATE].map(|kind| agent_files(context, kind));
+    let ensemble = if ensemble_tls.is_some() { ZOOKEEPER_TLS_PORT } else { ZOOKEEPER_PORT };
+    Values {
+        own_tls,
+        ensemble_tls,
+        cluster: cluster.name.as_str(),
+        name: host.name.as_str(),
+        zookeeper: cluster.with(Role::Zookeeper).map(|host| host.endpoint(ensemble)).collect(),
+        profile: cluster.profile,
+        rest_listen: format!("0.0.0.0:{REST_PORT}"),
+        rest_advertise: host.endpoint(REST_PORT),
+        clear: if context.keeps(LegacyAccess::RestPlaintext)
+            || accepts_plaintext(cluster, context.all, context.tls_stage())
+        {
+            Clear::Everything
+        } else {
+            cluster.rest.clear
+        },
+        verify_client: cluster.rest.verify_client,
+        allowlist: allowlist(cluster),
+        bin_dir: format!("/usr/lib/postgresql/{}/bin", cluster.version),
+        data_dir: cluster.data_dir(),
+        wal_dir: cluster.wal_dir.as_deref(),
+        tablespaces: &cluster.tablespaces,
+        listen: "0.0.0.0",
+        port: cluster.port,
+        advertise: host.endpoint(cluster.port),
+        replication_networks: replication_networks(cluster),
+        hba: hba::lines(context),
+        tls: postgres_files(context),
+        defaults: settings(memory::settings(context.facts)),
+        parameters: settings(cluster.parameters.clone()),
+        stanza,
+        archive_path,
+        watchdog: cluster.watchdog,
+        watchdog_device: &cluster.watchdog_device,
+        // JSON is also TOML here, except that it leaves DEL unescaped.
+        tags: MemberTags::from(&host.tags)
+            .0
+            .into_iter()
+            .map(|(name, value)| Setting { name, value: value.to_string().replace('\x7f', "\\u007f") })
+            .collect(),
+        bootstrap: bootstrap(context),
+    }
+}
+
+/// `rest.allowlist` plus the members, because not all of them can be identified by a certificate.
+fn allowlist(cluster: &Cluster) -> Vec<String> {
+    let mut list = cluster.rest.allowlist.clone();
+    if !list.is_empty() {
+        let addresses = cluster.with(Role::Postgres).filter_map(|host| host.cluster_address.parse::<IpAddr>().ok());
+        list.extend(addresses.map(|address| format!("{address}/{}", if address.is_ipv4() { 32 } else { 128 })));
+    }
+    list
+}
+
+fn bootstrap(context: &HostContext<'_>) -> Bootstrap {
+    let cluster = context.cluster;
+    if let Some(installed) = installed_config(context.facts).map(|config| config.bootstrap) {
+        return Bootstrap {
+            // Booleans and strings are written alike in JSON and TOML.
+            synchronous: serde_json::to_string(&installed.synchronous_mode).unwrap_or_else(|_| "true".to_owned()),
+            synchronous_strict: installed.synchronous_mode_strict,
+            failsafe: installed.failsafe_mode,
+            parameters: settings(defaults::migrated(&cluster.parameters, installed.parameters)),
+        };
+    }
+    let synchronous = cluster.synchronous.unwrap_or_default();
+    Bootstrap {
+        synchronous: match synchronous {
+            Synchronous::Off => "false",
+            Synchronous::On | Synchronous::Strict => "true",
+            Synchronous::Quorum => "\"quorum\"",
+        }
+        .to_owned(),
+        synchronous_strict: synchronous == Synchronous::Strict,
+        failsafe: cluster.failsafe.unwrap_or_default(),
+        parameters: settings(defaults::initial(&cluster.parameters)),
+    }
+}
+
+fn settings(map: BTreeMap<String, String>) -> Vec<Setting> {
+    map.into_iter()
+        .map(|(name, value)| Setting {
+            // A dot in a bare key would create a table.
+            name: if name.contains('.') { format!("\"{name}\"") } else { name },
+            value,
+        })
+        .collect()
+}
+
+/// The networks from which members replicate: their exact addresses, or `samenet` if any has a host name.
+fn replication_networks(cluster: &Cluster) -> Vec<String> {
+    let exact: Option<Vec<String>> = cluster
+        .with(Role::Postgres)
+        .map(|host| {
+            let address: IpAddr = host.cluster_address.parse().ok()?;
+            Some(format!("{address}/{}", if address.is_ipv4() { 32 } else { 128 }))
+        })
+        .collect();
+    exact.unwrap_or_else(|| vec!["samenet".to_owned()])
+}

@@ -1,0 +1,198 @@
+//! What the role `postgres` declares to the rest of the installer.
+
+use std::collections::BTreeMap;
+
+use super::names::{
+    AGENT_CERTIFICATE, AGENT_UNIT, CA_FILE, GUARD_UNIT, PACKAGE, PGHACTL, POSTGRES_CERTIFICATE, POSTGRES_HOME,
+    POSTGRES_UNIT, RUN, SECRETS, STATE, ZOOKEEPER_CLIENT_CERTIFICATE,
+};
+use super::{directories, files, packages, parameters, preflight, services, tls, watchdog};
+use crate::credentials::pki::{Authority, Subject};
+use crate::host::facts::{Facts, Probes};
+use crate::inventory::Role;
+use crate::inventory::model::{Cluster, Host, REST_PORT};
+use crate::roles::blueprint::{Blueprint, HostContext};
+use crate::roles::descriptor::{
+    Credential, Descriptor, Findings, HealthCheck, Importance, Interruption, ManagedRestart, Port, Service, State,
+    StatusColumn, StopOrder,
+};
+use crate::roles::steps::{Phase, StepBuilder};
+use crate::roles::template::RenderError;
+
+/// In the order in which they stop.
+const SERVICES: &[Service] = &[
+    Service { stop: StopOrder::First, ..Service::new(AGENT_UNIT, Phase::Agents) },
+    Service {
+        restart_for: &[PACKAGE],
+        managed: Some(ManagedRestart {
+            id: "postgres",
+            summary: "restart PostgreSQL",
+            command: |host| format!("{PGHACTL} restart {} --yes", host.name),
+        }),
+        stop: StopOrder::First,
+        ..Service::new(POSTGRES_UNIT, Phase::Agents)
+    },
+    Service { in_status: false, stop: StopOrder::First, ..Service::new(GUARD_UNIT, Phase::Services) },
+];
+
+pub(crate) struct Postgres;
+
+impl Descriptor for Postgres {
+    fn inventory_roles(&self) -> &'static [Role] {
+        &[Role::Postgres]
+    }
+
+    fn start_order(&self) -> u8 {
+        40
+    }
+
+    fn main_unit(&self) -> &'static str {
+        AGENT_UNIT
+    }
+
+    fn services(&self) -> &'static [Service] {
+        SERVICES
+    }
+
+    fn packages(&self, cluster: &Cluster) -> Vec<String> {
+        [PACKAGE, "locales", "polkitd"].map(str::to_owned).into_iter().chain(cluster.packages.iter().cloned()).collect()
+    }
+
+    fn resources(&self, context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(), RenderError> {
+        packages::add(context, steps);
+        parameters::add(context, steps);
+        directories::add(context, steps);
+        watchdog::add(context, steps);
+        files::add(context, steps)?;
+        services::add(context, steps)
+    }
+
+    fn ports(&self, cluster: &Cluster, _host: &Host) -> Vec<Port> {
+        let port = |number, unit| Port::new(number, unit).required_by(&[Role::Postgres, Role::Haproxy]);
+        vec![
+            port(cluster.port, POSTGRES_UNIT).allow_networks(&cluster.clients).allow_networks(&cluster.superuser),
+            port(REST_PORT, AGENT_UNIT)
+                .allow_networks(&cluster.haproxy.stats_networks)
+                .allow_networks(&cluster.rest.allowlist),
+        ]
+    }
+
+    fn certificates(&self, cluster: &Cluster) -> Vec<Subject> {
+        let on_members = |kind| cluster.with(Role::Postgres).map(move |host| Subject::new(kind, cluster, host));
+        // Clients also reach PostgreSQL under the name of a balancer.
+        let postgres = on_members(POSTGRES_CERTIFICATE).map(|subject| subject.also_for(cluster.with(Role::Haproxy)));
+        postgres.chain(on_members(AGENT_CERTIFICATE)).chain(on_members(ZOOKEEPER_CLIENT_CERTIFICATE)).collect()
+    }
+
+    fn credential_files(&self) -> &'static [(Credential, &'static str)] {
+        &[(Credential::Passwords, SECRETS), (Credential::Ca(Authority::Cluster), CA_FILE)]
+    }
+
+    fn probe(&self, blueprint: &Blueprint, host: &Host, probes: &mut Probes) {
+        let cluster = &blueprint.cluster;
+        if host.has(Role::Postgres) || blueprint.leaving.has(host) {
+            (probes.port, probes.data_dir) = (Some(cluster.port), Some(cluster.data_dir()));
+        }
+        if host.has(Role::Postgres) {
+            // A name with a dot belongs to an extension.
+            probes.parameters.extend(cluster.parameters.keys().filter(|name| !name.contains('.')).cloned());
+        }
+        probes.units.extend([AGENT_UNIT, POSTGRES_UNIT].map(str::to_owned));
+        probes.disks.insert(POSTGRES_HOME.to_owned());
+        let file = |kind| tls::TlsFiles::of(kind, false).file;
+        probes.peer_certificates.extend([ZOOKEEPER_CLIENT_CERTIFICATE, POSTGRES_CERTIFICATE].map(file));
+        probes.certificates.insert(CA_FILE.to_owned());
+    }
+
+    fn check_host(&self, blueprint: &Blueprint, host: &Host, facts: &Facts, findings: &mut Findings) {
+        preflight::check_host(blueprint, host, facts, findings);
+    }
+
+    fn check_cluster(&self, blueprint: &Blueprint, all: &BTreeMap<String, Facts>, findings: &mut Findings) {
+        preflight::check_cluster(blueprint, all, findings);
+    }
+
+    fn fsync_directory(&self) -> Option<&'static str> {
+        Some(POSTGRES_HOME)
+    }
+
+    fn health_check(&self) -> Option<HealthCheck> {
+        Some(HealthCheck::Member)
+    }
+
+    fn importance(&self, host: &Host, facts: &Facts) -> Vec<Importance> {
+        let reasons = [
+            (facts.is_primary(), Importance::Primary),
+            (host.has(Role::Postgres), Importance::Member),
+            (facts.is_in_use(), Importance::Serving),
+        ];
+        reasons.into_iter().filter_map(|(applies, reason)| applies.then_some(reason)).collect()
+    }
+
+    /// The other members must admit its address for replication.
+    fn joins_last(&self) -> bool {
+        true
+    }
+
+    fn status_columns(&self) -> &'static [StatusColumn] {
+        &[StatusColumn::State("member", state), StatusColumn::Version("postgres", PACKAGE)]
+    }
+
+    fn impact(&self, of: Interruption<'_>, cluster: &Cluster, facts: &Facts) -> Option<String> {
+        match of {
+            Interruption::Reboot | Interruption::Restart(POSTGRES_UNIT) if facts.is_primary() => {
+                Some("it is the primary: a switchover comes first".to_owned())
+            }
+            Interruption::Removal(AGENT_UNIT) if facts.is_primary() && !cluster.hosts.is_empty() => {
+                Some("its member leaves the cluster; it is the primary, so a switchover comes first".to_owned())
+            }
+            Interruption::Removal(AGENT_UNIT) => Some("its member leaves the cluster".to_owned()),
+            _ => None,
+        }
+    }
+
+    fn data_directories(&self, cluster: &Cluster, facts: &Facts) -> Vec<String> {
+        let data_dir = cluster.data_dir();
+        // The data directory may be a symbolic link.
+        let target = facts.data_dir.as_ref().map(|dir| dir.path.clone()).filter(|path| !path.starts_with(&data_dir));
+        let external = cluster.wal_dir.iter().chain(&cluster.tablespaces).cloned();
+        [data_dir].into_iter().chain(target).chain(external).chain([STATE.to_owned()]).collect()
+    }
+
+    fn runtime_directories(&self) -> &'static [&'static str] {
+        &[RUN]
+    }
+
+    fn overlaps_during_replacement(&self) -> bool {
+        true
+    }
+
+    fn connection_uris(&self, cluster: &Cluster, user: &str, database: &str) -> Vec<(&'static str, String)> {
+        let members: Vec<String> = cluster.with(Role::Postgres).map(|host| host.endpoint(cluster.port)).collect();
+        vec![(
+            "Connect",
+            format!("postgresql://{user}@{}/{database}?target_session_attrs=read-write", members.join(",")),
+        )]
+    }
+
+    fn next_steps(&self, blueprint: &Blueprint, _all: &BTreeMap<String, Facts>) -> Vec<(&'static str, String)> {
+        let Some(member) = blueprint.cluster.with(Role::Postgres).next() else { return Vec::new() };
+        let login = format!("ssh {}@{}", member.ssh.user, member.address);
+        vec![
+            ("Members", format!("{login} sudo pghactl list")),
+            ("Agent", format!("{login} systemctl status pgha-agent")),
+        ]
+    }
+}
+
+fn state(host: &Host, facts: &Facts) -> State {
+    if facts.is_primary() {
+        State::Healthy("primary")
+    } else if facts.agent.get("replica") == Some(&200) {
+        State::Healthy("standby")
+    } else if host.tags.noloadbalance {
+        State::Healthy("no reads")
+    } else {
+        State::Unhealthy("not ready")
+    }
+}

@@ -1,0 +1,81 @@
+//! The binaries, certificates and configuration files of a member.
+
+use pgha_core::config::{Config, Secrets};
+use serde::Serialize;
+
+use super::agent_config;
+use super::names::{
+    AGENT_BINARY, AGENT_CERTIFICATE, CA_FILE, CONFIG, GUARD_BINARY, PGHACTL, POSTGRES_CERTIFICATE, SECRETS, TLS,
+    ZOOKEEPER_CA_FILE, ZOOKEEPER_CLIENT_CERTIFICATE,
+};
+use super::tls::{TlsFiles, agent_files, postgres_files};
+use crate::credentials::pki::{Authority, Pair};
+use crate::inventory::Role;
+use crate::inventory::model::REST_PORT;
+use crate::resource::File;
+use crate::roles::blueprint::HostContext;
+use crate::roles::steps::StepBuilder;
+use crate::roles::template::{RenderError, Template};
+
+static SECRETS_TOML: Template = Template::new("secrets.toml", include_str!("../../../templates/secrets.toml.tera"));
+static PGHACTL_TOML: Template = Template::new("pghactl.toml", include_str!("../../../templates/pghactl.toml.tera"));
+
+#[derive(Serialize)]
+struct SecretValues<'a> {
+    superuser_password: &'a str,
+    replication_password: &'a str,
+    rewind_password: &'a str,
+    rest_username: &'a str,
+    rest_password: &'a str,
+}
+
+pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(), RenderError> {
+    // The guard comes first, so that an interrupted run never leaves an agent without one. A binary that cannot run on this host
+    // replaces nothing.
+    let programs = &context.blueprint.programs;
+    for (path, program) in
+        [(GUARD_BINARY, &programs.guard), (AGENT_BINARY, &programs.agent), (PGHACTL, &programs.pghactl)]
+    {
+        steps.file(File::program(path, program.clone()).checked_by("\"$new\" --version >/dev/null"));
+    }
+    configuration(context, steps)
+}
+
+fn configuration(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(), RenderError> {
+    let passwords = &context.blueprint.secrets;
+    let secrets = SECRETS_TOML.render(&SecretValues {
+        superuser_password: passwords.get("superuser_password"),
+        replication_password: passwords.get("replication_password"),
+        rewind_password: passwords.get("rewind_password"),
+        rest_username: passwords.get("rest_username"),
+        rest_password: passwords.get("rest_password"),
+    })?;
+    let config = agent_config::render(context)?;
+    let wrong = |name, why: pgha_core::config::ConfigError| RenderError { name, why: why.to_string() };
+    Secrets::parse(&secrets).map_err(|error| wrong("secrets.toml", error))?;
+    Config::parse(&config).map_err(|error| wrong("agent.toml", error))?;
+    let agents: Vec<String> = context.cluster.with(Role::Postgres).map(|host| host.endpoint(REST_PORT)).collect();
+    let own = agent_files(context, AGENT_CERTIFICATE);
+    let pghactl = PGHACTL_TOML.render(&serde_json::json!({
+        "cluster": context.cluster.name.as_str(),
+        "agents": agents,
+        "authority": own.as_ref().map(|own| own.authority),
+        "certificate": own.as_ref().map(|own| &own.file),
+        "encrypted": own.is_some_and(|own| own.required),
+    }))?;
+    let pki = &context.blueprint.pki;
+    steps.directory(TLS, 0o755, "root", "root");
+    steps.file(File::public(CA_FILE, pki.authority(Authority::Cluster)).unshown());
+    steps.file(File::public(ZOOKEEPER_CA_FILE, pki.authority(Authority::Ensemble)).unshown());
+    let postgres = postgres_files(context).map(|_| POSTGRES_CERTIFICATE);
+    for kind in [AGENT_CERTIFICATE, ZOOKEEPER_CLIENT_CERTIFICATE].into_iter().chain(postgres) {
+        let file = TlsFiles::of(kind, false).file;
+        let text = pki.of(kind, context.host).map(Pair::joined).unwrap_or_default();
+        // PostgreSQL and libpq refuse a key that others may read.
+        steps.file(File::public(file, text).unshown().owned(0o600, "postgres", "postgres"));
+    }
+    steps.file(File::public(SECRETS, secrets).unshown().owned(0o640, "root", "postgres"));
+    steps.file(File::public(CONFIG, config).owned(0o640, "root", "postgres"));
+    steps.file(File::public("/etc/pgha/pghactl.toml", pghactl));
+    Ok(())
+}

@@ -1,0 +1,28 @@
+//! The `agent.toml` that earlier runs have installed on the members.
+
+use std::collections::BTreeMap;
+
+use pgha_core::config::Config;
+
+use super::names::{AGENT_UNIT, CONFIG};
+use crate::host::facts::Facts;
+use crate::host::script;
+use crate::inventory::Role;
+use crate::inventory::model::Cluster;
+
+/// The host's current configuration, if it has a valid one.
+pub(crate) fn installed_config(facts: &Facts) -> Option<Config> {
+    Config::parse(facts.files.get(CONFIG)?.text.as_ref()?).ok()
+}
+
+/// Whether the agent was started with the current configuration.
+pub(crate) fn runs_with_installed_config(facts: &Facts) -> bool {
+    let started = facts.files.get(&script::started(AGENT_UNIT)).and_then(|file| file.text.as_deref());
+    let with = started.and_then(|text| script::read_inputs(text).remove(CONFIG));
+    with.is_some_and(|with| facts.files.get(CONFIG).is_some_and(|now| now.sum == with))
+}
+
+/// The current configurations of the reachable members.
+pub(super) fn installed_configs(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> impl Iterator<Item = Config> {
+    cluster.with(Role::Postgres).filter_map(|host| installed_config(all.get(host.name.as_str())?))
+}

@@ -1,0 +1,54 @@
+//! The package, units, files and certificates of a member.
+
+use crate::credentials::pki::{AddressNames, Authority, CertificateKind, CommonName};
+
+pub(super) const PACKAGE: &str = "postgresql-15";
+
+pub(crate) const AGENT_UNIT: &str = "pgha-agent.service";
+pub(super) const GUARD_UNIT: &str = "pgha-guard.service";
+/// Only the agent starts this unit.
+pub(crate) const POSTGRES_UNIT: &str = "pgha-postgres.service";
+
+pub(super) const AGENT_BINARY: &str = "/usr/local/bin/pgha-agent";
+pub(super) const GUARD_BINARY: &str = "/usr/local/bin/pgha-guard";
+pub(crate) const PGHACTL: &str = "/usr/local/bin/pghactl";
+
+pub(crate) const CONFIG: &str = "/etc/pgha/agent.toml";
+pub(crate) const SECRETS: &str = "/etc/pgha/secrets.toml";
+/// Holds the lease and the WAL receiver's passwords until the host shuts down.
+pub(super) const RUN: &str = "/run/pgha";
+/// Holds the agent's journal and the diverged WAL that it has saved.
+pub(super) const STATE: &str = "/var/lib/pgha";
+/// The parent of the data directories of all versions.
+pub(super) const POSTGRES_HOME: &str = "/var/lib/postgresql";
+
+pub(super) const TLS: &str = "/etc/pgha/tls";
+pub(super) const CA_FILE: &str = "/etc/pgha/tls/ca.crt";
+pub(super) const ZOOKEEPER_CA_FILE: &str = "/etc/pgha/tls/zookeeper-ca.crt";
+
+/// PostgreSQL's certificate, for its clients and for other members.
+pub(crate) const POSTGRES_CERTIFICATE: CertificateKind = CertificateKind {
+    directory: "postgres/",
+    authority: Authority::Cluster,
+    common_name: CommonName::ServiceOnHost("Postgres"),
+    for_localhost: false,
+    address_names: AddressNames::Never,
+};
+
+/// The agent's certificate, for its REST API and for other agents. HAProxy compares a member's name with DNS names only.
+pub(crate) const AGENT_CERTIFICATE: CertificateKind = CertificateKind {
+    directory: "agent/",
+    authority: Authority::Cluster,
+    common_name: CommonName::Shared("pgha-agent"),
+    for_localhost: true,
+    address_names: AddressNames::IfHostIsNamedByAddress,
+};
+
+/// The agent's certificate for ZooKeeper, whose ACLs name the subject that all agents share.
+pub(super) const ZOOKEEPER_CLIENT_CERTIFICATE: CertificateKind = CertificateKind {
+    directory: "member/",
+    authority: Authority::Ensemble,
+    common_name: CommonName::Shared("pgha-agent"),
+    for_localhost: false,
+    address_names: AddressNames::Never,
+};

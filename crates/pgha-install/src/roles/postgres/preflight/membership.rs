@@ -1,0 +1,60 @@
+//! Checks that a change of the inventory neither abandons a member nor removes the last one that has the data.
+
+use std::collections::BTreeMap;
+
+use crate::host::facts::Facts;
+use crate::host::manifest::Manifest;
+use crate::inventory::Role;
+use crate::inventory::model::Host;
+use crate::roles::blueprint::Blueprint;
+use crate::roles::descriptor::Findings;
+use crate::roles::postgres::names::AGENT_UNIT;
+
+/// Deleting the role from a host's entry does not remove a running member.
+pub(super) fn check_roles(reachable: &[(&Host, &Facts)], findings: &mut Findings) {
+    for (host, facts) in reachable.iter().filter(|(host, _)| !host.has(Role::Postgres)) {
+        if facts.runs(AGENT_UNIT) && Manifest::of(facts).is_some_and(|manifest| manifest.has_unit(AGENT_UNIT)) {
+            findings.refuse(
+                host,
+                "the host runs a cluster member, but does not have the role `postgres` in the inventory",
+                "restore the role; `pgha-install remove` removes an entire host from the cluster",
+            );
+        }
+    }
+}
+
+/// Refuses to remove a primary that has no successor.
+pub(super) fn check_leaving(blueprint: &Blueprint, all: &BTreeMap<String, Facts>, findings: &mut Findings) {
+    let cluster = &blueprint.cluster;
+    let facts = |host: &Host| all.get(host.name.as_str());
+    let others = cluster.with(Role::Postgres).any(|host| facts(host).is_some_and(Facts::is_in_use));
+    let known = blueprint.leaving.hosts.iter().filter_map(|host| Some((host, facts(host)?)));
+    for (host, facts) in known {
+        if facts.is_primary() && !others && !cluster.hosts.is_empty() {
+            findings.refuse(
+                host,
+                "it is the primary, and no other member could take over",
+                "add a host with the role `postgres` to the inventory first, and run `pgha-install`",
+            );
+        }
+    }
+}
+
+/// Reports members that are missing from the inventory, and so keep running unmanaged. If one is the leader, the run is refused.
+pub(super) fn check_unlisted(blueprint: &Blueprint, all: &BTreeMap<String, Facts>, findings: &mut Findings) {
+    let cluster = &blueprint.cluster;
+    let known =
+        |name: &str| cluster.hosts.iter().chain(&blueprint.leaving.hosts).any(|host| host.name.as_str() == name);
+    let Some((host, facts)) = blueprint.reachable(all).into_iter().find(|(_, facts)| !facts.members.is_empty()) else {
+        return;
+    };
+    for (name, address) in facts.members.iter().filter(|(name, _)| !known(name)) {
+        let what = format!("{name} ({address}) is a member of the cluster but is not in the inventory");
+        let help = format!("add it to the inventory again, then run `pgha-install remove {name}` to remove it cleanly");
+        if facts.leader.as_ref() == Some(name) {
+            findings.refuse(host, format!("{what}; it is the leader"), help);
+        } else {
+            findings.remarks.push(format!("{what}: {help}"));
+        }
+    }
+}

@@ -1,0 +1,33 @@
+//! The preflight checks of the role `postgres`.
+
+mod directories;
+mod identity;
+mod membership;
+mod parameters;
+mod platform;
+mod watchdog;
+
+use std::collections::BTreeMap;
+
+use crate::host::facts::Facts;
+use crate::inventory::model::Host;
+use crate::roles::blueprint::Blueprint;
+use crate::roles::descriptor::Findings;
+
+pub(super) fn check_host(blueprint: &Blueprint, host: &Host, facts: &Facts, findings: &mut Findings) {
+    platform::check_package(host, facts, findings);
+    platform::check_architecture(host, facts, &blueprint.programs, findings);
+    watchdog::check(&blueprint.cluster, host, facts, findings);
+    parameters::check(host, facts, findings);
+    identity::check(blueprint, host, facts, findings);
+}
+
+pub(super) fn check_cluster(blueprint: &Blueprint, all: &BTreeMap<String, Facts>, findings: &mut Findings) {
+    let reachable = blueprint.reachable(all);
+    platform::check_glibc(&blueprint.cluster, &reachable, findings);
+    directories::check(&blueprint.cluster, &reachable, findings);
+    membership::check_roles(&reachable, findings);
+    membership::check_leaving(blueprint, all, findings);
+    membership::check_unlisted(blueprint, all, findings);
+    findings.remarks.extend(blueprint.access_warnings(all));
+}

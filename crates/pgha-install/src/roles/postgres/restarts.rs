@@ -1,0 +1,61 @@
+//! Which changes of `agent.toml` need a restart of the agent, a restart of PostgreSQL, or a paused cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use pgha_core::config::{Config, Postgres};
+use pgha_core::postgres::parameters::Catalog;
+
+use super::agent_config;
+use super::installed::installed_config;
+use crate::host::content::Content;
+use crate::host::facts::Facts;
+use crate::inventory::Role;
+use crate::inventory::model::Host;
+use crate::roles::blueprint::{Blueprint, HostContext};
+use crate::roles::template::RenderError;
+
+/// The name under which hosts record the digest of [`fixed_part`].
+pub(super) const FIXED: &str = "/etc/pgha/agent.toml (but for its networks)";
+
+/// A digest of a configuration without the members' addresses, which a reload applies when a member is added or removed. Other
+/// reloadable settings cause a restart on purpose: it makes the change roll through the hosts one at a time, between health gates.
+pub(super) fn fixed_part(text: &str) -> String {
+    let config = Config::parse(text).map(|config| {
+        let postgres = Postgres { replication_networks: Vec::new(), ..config.postgres };
+        serde_json::to_vec(&Config { postgres, ..config }).unwrap_or_default()
+    });
+    Content::new(config.unwrap_or_default()).sum().to_owned()
+}
+
+/// The changed parameters that need a restart of PostgreSQL.
+pub(super) fn awaiting_restart(context: &HostContext<'_>) -> Result<Vec<String>, RenderError> {
+    let (Some(before), Ok(after)) = (installed_config(context.facts), Config::parse(&agent_config::render(context)?))
+    else {
+        return Ok(Vec::new());
+    };
+    let settings = |config: Config| {
+        let mut settings = config.postgres.defaults;
+        settings.extend(config.postgres.parameters);
+        settings
+    };
+    let (before, after) = (settings(before), settings(after));
+    let catalog = Catalog::built_in();
+    let names: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
+    let differs = |name: &&String| before.get(*name) != after.get(*name) && catalog.awaits_restart(name);
+    Ok(names.into_iter().filter(differs).cloned().collect())
+}
+
+impl Blueprint {
+    /// The changed parameters of `host` that need a restart of PostgreSQL.
+    pub fn awaiting_restart(&self, host: &Host, all: &BTreeMap<String, Facts>) -> Result<Vec<String>, RenderError> {
+        let Some(facts) = all.get(host.name.as_str()).filter(|_| host.has(Role::Postgres)) else {
+            return Ok(Vec::new());
+        };
+        awaiting_restart(&HostContext { blueprint: self, cluster: &self.cluster, host, facts, all })
+    }
+
+    /// Whether a member's lease timing differs from the inventory's.
+    pub fn changes_timing(&self, facts: &Facts) -> bool {
+        installed_config(facts).is_some_and(|config| config.timing() != self.cluster.timing())
+    }
+}

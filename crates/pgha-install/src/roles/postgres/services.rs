@@ -1,0 +1,106 @@
+//! The systemd units of a member, and the changes that restart or reload them.
+
+use std::path::Path;
+use std::time::Duration;
+
+use super::names::{
+    AGENT_BINARY, AGENT_CERTIFICATE, AGENT_UNIT, CONFIG, GUARD_BINARY, GUARD_UNIT, POSTGRES_HOME, POSTGRES_UNIT,
+    SECRETS, ZOOKEEPER_CLIENT_CERTIFICATE,
+};
+use super::restarts::{FIXED, awaiting_restart, fixed_part};
+use super::tls::{TlsFiles, agent_files, postgres_files};
+use super::{agent_config, hba};
+use crate::inventory::model::{Archive, REST_PORT};
+use crate::resource::{Command, File, Unit};
+use crate::roles::blueprint::HostContext;
+use crate::roles::legacy::is_format_1;
+use crate::roles::steps::{Phase, StepBuilder};
+use crate::roles::template::{RenderError, Template};
+
+static AGENT_ARCHIVE_CONF: Template =
+    Template::new("pgha-agent-archive.conf", include_str!("../../../templates/pgha-agent-archive.conf.tera"));
+static PLACES_CONF: Template =
+    Template::new("pgha-places.conf", include_str!("../../../templates/pgha-places.conf.tera"));
+
+/// Lets the agent write to a directory archive.
+const DROP_IN: &str = "/etc/systemd/system/pgha-agent.service.d/archive.conf";
+/// Lets the agent write to directories outside the data directory.
+const PLACES: &str = "/etc/systemd/system/pgha-agent.service.d/places.conf";
+
+pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(), RenderError> {
+    for (name, text) in [
+        (AGENT_UNIT, include_str!("../../../../../units/systemd/system/pgha-agent.service")),
+        (GUARD_UNIT, include_str!("../../../../../units/systemd/system/pgha-guard.service")),
+        (POSTGRES_UNIT, include_str!("../../../../../units/systemd/system/pgha-postgres.service")),
+    ] {
+        steps.file(File::public(format!("/etc/systemd/system/{name}"), text));
+    }
+    let mut inputs = vec![AGENT_BINARY];
+    if let Archive::Directory { path } = &context.cluster.archive {
+        let path = path.display().to_string();
+        steps.directory("/etc/systemd/system/pgha-agent.service.d", 0o755, "root", "root");
+        steps.file(File::public(DROP_IN, AGENT_ARCHIVE_CONF.render(&serde_json::json!({ "archive_path": path }))?));
+        steps.directory(&path, 0o700, "postgres", "postgres");
+        inputs.push(DROP_IN);
+    }
+    // A clone is created next to the real data directory. The drop-in exists even if it is empty, in case it had entries before.
+    let data_dir = context.facts.data_dir.as_ref().and_then(|dir| Path::new(&dir.path).parent()?.to_str());
+    let elsewhere = data_dir.filter(|dir| !Path::new(dir).starts_with(POSTGRES_HOME));
+    let named = context.cluster.tablespaces.iter().chain(&context.cluster.wal_dir).map(String::as_str);
+    let places: Vec<&str> = named.chain(elsewhere).collect();
+    let text = PLACES_CONF.render(&serde_json::json!({ "places": places }))?;
+    for unit in [AGENT_UNIT, POSTGRES_UNIT] {
+        steps.directory(&format!("/etc/systemd/system/{unit}.d"), 0o755, "root", "root");
+        steps.file(File::public(format!("/etc/systemd/system/{unit}.d/places.conf"), text.clone()));
+    }
+    inputs.push(PLACES);
+    let fixed = fixed_part(&agent_config::render(context)?);
+    // An operator has edited the file, and may have restarted the units with it.
+    let has = context.facts.files.get(CONFIG).and_then(|file| file.text.as_ref()).map(|text| fixed_part(text));
+    let edited =
+        has.is_some_and(|has| has != fixed).then_some("/etc/pgha/agent.toml differs from the expected configuration");
+    let guard = Unit::new(GUARD_UNIT).restart_on([GUARD_BINARY]).restart_on_part(FIXED, &fixed).restart_because(edited);
+    steps.add(Phase::Services, guard);
+    let mut unit = Unit::new(AGENT_UNIT)
+        .restart_on(inputs)
+        .restart_on_part(FIXED, fixed)
+        .restart_because(edited)
+        .reload_on([CONFIG, SECRETS]);
+    let own = [AGENT_CERTIFICATE, ZOOKEEPER_CLIENT_CERTIFICATE].map(|kind| agent_files(context, kind));
+    for TlsFiles { authority, file, .. } in own.into_iter().chain([postgres_files(context)]).flatten() {
+        unit = unit.reload_on([authority.to_owned(), file]);
+    }
+    if context.facts.is_primary() {
+        let waiting = awaiting_restart(context)?;
+        let how = if waiting.is_empty() {
+            "PostgreSQL keeps running while its agent restarts; the cluster fails over if the agent is not back before its lease expires"
+                .to_owned()
+        } else {
+            format!(
+                "a standby takes over, and PostgreSQL is restarted on every member, one at a time, for {}",
+                waiting.join(", ")
+            )
+        };
+        unit = unit.restart_hurts(format!("it is the primary: {how}{}", hba::changes(context)));
+    }
+    if is_format_1(context.facts) && !context.facts.is_primary() && context.facts.runs(POSTGRES_UNIT) {
+        unit = restart_standby(unit, steps);
+    }
+    steps.add(Phase::Agents, unit);
+    Ok(())
+}
+
+/// A standby of format 1 cannot stream under the new agent: it lacks `PGSERVICEFILE`, by which it finds its `application_name`.
+/// The primary needs that only as a standby, and is restarted then.
+fn restart_standby(agent: Unit, steps: &mut StepBuilder) -> Unit {
+    let script = format!(
+        "set -eu; if curl -sf -m 5 -o /dev/null http://127.0.0.1:{REST_PORT}/primary; then \
+         echo 'it has become the primary since the plan was made; run pgha-install again' >&2; exit 1; fi; \
+         systemctl stop {AGENT_UNIT}; systemctl stop {POSTGRES_UNIT}"
+    );
+    let stop = Command::new("stop-standby", "stop the standby; the new agent starts it", script, |_, _| true);
+    steps.add(Phase::Agents, stop.patience(Duration::from_secs(300)));
+    agent
+        .restart_because(Some("the standby is stopped for the upgrade"))
+        .restart_hurts("its standby is restarted, which closes its read-only sessions")
+}

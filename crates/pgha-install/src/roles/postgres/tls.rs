@@ -1,0 +1,106 @@
+//! Which certificates a member uses and requires while TLS is turned on or off in a running cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use pgha_core::config::{Clear, Config};
+use serde::Serialize;
+
+use super::installed::{installed_config, installed_configs};
+use super::names::{CA_FILE, POSTGRES_CERTIFICATE, TLS, ZOOKEEPER_CA_FILE, ZOOKEEPER_CLIENT_CERTIFICATE};
+use crate::credentials::pki::CertificateKind;
+use crate::host::facts::Facts;
+use crate::inventory::model::Cluster;
+use crate::inventory::{LegacyAccess, Role, Tls};
+use crate::roles::blueprint::HostContext;
+use crate::roles::haproxy::installed::checks_encrypted;
+use crate::roles::legacy;
+use crate::roles::tls_migration::TlsStage;
+
+/// A TLS section of `agent.toml`.
+#[derive(Serialize)]
+pub(super) struct TlsFiles {
+    pub(super) authority: &'static str,
+    /// The certificate and its key in one file, so that an interrupted run cannot leave a mismatched pair.
+    pub(super) file: String,
+    pub(super) required: bool,
+}
+
+impl TlsFiles {
+    pub(super) fn of(kind: CertificateKind, required: bool) -> Self {
+        let (authority, name) = match kind {
+            ZOOKEEPER_CLIENT_CERTIFICATE => (ZOOKEEPER_CA_FILE, "zookeeper"),
+            POSTGRES_CERTIFICATE => (CA_FILE, "postgres"),
+            _ => (CA_FILE, "agent"),
+        };
+        Self { authority, file: format!("{TLS}/{name}.pem"), required }
+    }
+}
+
+/// `postgres.tls` of the inventory, or what an upgraded cluster has kept instead.
+pub(super) fn postgres_tls(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Tls {
+    let kept = legacy::kept(cluster, all);
+    match () {
+        () if kept.contains(&LegacyAccess::PostgresOwnCertificates) => Tls::Off,
+        () if kept.contains(&LegacyAccess::PostgresPlaintext) => Tls::Allow,
+        () => cluster.tls,
+    }
+}
+
+/// PostgreSQL's TLS files, if it uses TLS. Members receive certificates before they require them from each other, and stop
+/// requiring them before they lose them, so either change takes two passes.
+pub(super) fn postgres_files(context: &HostContext<'_>) -> Option<TlsFiles> {
+    let wanted = postgres_tls(context.cluster, context.all) != Tls::Off;
+    (wanted || any_requires_certificates(context.cluster, context.all))
+        .then(|| TlsFiles::of(POSTGRES_CERTIFICATE, wanted && all_certified(context)))
+}
+
+/// The agent's TLS files for REST or for ZooKeeper, once it uses them.
+pub(super) fn agent_files(context: &HostContext<'_>, kind: CertificateKind) -> Option<TlsFiles> {
+    let stage = context.tls_stage();
+    // With `required`, an agent restricts the znodes to agents.
+    let stays_open = kind == ZOOKEEPER_CLIENT_CERTIFICATE && context.keeps(LegacyAccess::ZookeeperPlaintext);
+    (stage >= TlsStage::Used).then(|| TlsFiles::of(kind, stage == TlsStage::Required && !stays_open))
+}
+
+/// Whether every member has a certificate, or gets its first one with its first configuration.
+fn all_certified(context: &HostContext<'_>) -> bool {
+    let own = installed_config(context.facts);
+    if own.as_ref().is_some_and(requires_certificates) {
+        return true;
+    }
+    context.cluster.with(Role::Postgres).all(|host| match context.all.get(host.name.as_str()) {
+        Some(facts) => installed_config(facts).is_none_or(|config| config.postgres.tls.is_some()),
+        None => own.is_none(),
+    })
+}
+
+/// Whether a member requires certificates from the others.
+fn requires_certificates(config: &Config) -> bool {
+    config.postgres.tls.as_ref().is_some_and(|tls| tls.required)
+}
+
+fn any_requires_certificates(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> bool {
+    installed_configs(cluster, all).any(|config| requires_certificates(&config))
+}
+
+/// Whether agents must still accept plaintext, because a member or balancer has not yet switched to TLS.
+pub(super) fn accepts_plaintext(cluster: &Cluster, all: &BTreeMap<String, Facts>, stage: TlsStage) -> bool {
+    let clear: BTreeSet<Clear> = installed_configs(cluster, all).map(|config| config.rest.clear).collect();
+    // If one member already rejects plaintext, an earlier pass has seen every balancer check over TLS.
+    let all_open = clear.iter().eq([&Clear::Everything]);
+    stage < TlsStage::Required || (all_open && !checks_encrypted(cluster, all))
+}
+
+/// Describes the TLS change that needs another pass.
+pub(crate) fn left_for_later(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Option<&'static str> {
+    let plain = || installed_configs(cluster, all).any(|config| config.postgres.tls.is_none());
+    if accepts_plaintext(cluster, all, TlsStage::next(cluster, all)) {
+        return Some("HAProxy switches its health checks to TLS; agents stop accepting plaintext in the next pass");
+    }
+    match postgres_tls(cluster, all) {
+        Tls::Off => any_requires_certificates(cluster, all).then_some(
+            "members stop requiring certificates from each other; the certificates are removed in the next pass",
+        ),
+        _ => plain().then_some("members receive certificates, and require them from each other in the next pass"),
+    }
+}

@@ -1,0 +1,70 @@
+//! The list of all roles, and lookups in it.
+
+use super::descriptor::{Descriptor, HealthCheck, Port, Service};
+use super::{haproxy, pgbackrest, postgres, zookeeper};
+use crate::credentials::pki::Subject;
+use crate::host::facts::Facts;
+use crate::inventory::Role;
+use crate::inventory::model::{Cluster, Host};
+
+/// Every role. Firewall rules and sudoers list them in this order, so add a new one at the end.
+#[rustfmt::skip]
+pub static ALL: &[&dyn Descriptor] = &[
+    &postgres::Postgres,
+    &zookeeper::Zookeeper,
+    &pgbackrest::Pgbackrest,
+    &haproxy::Haproxy,
+];
+
+/// Every role, in the order in which a host installs and starts them.
+pub fn in_start_order() -> Vec<&'static dyn Descriptor> {
+    let mut roles = ALL.to_vec();
+    roles.sort_by_key(|role| role.start_order());
+    roles
+}
+
+/// The roles that run on `host`, in start order.
+pub fn on(cluster: &Cluster, host: &Host) -> Vec<&'static dyn Descriptor> {
+    in_start_order().into_iter().filter(|role| role.runs_on(cluster, host)).collect()
+}
+
+/// The ports on which `host` listens.
+pub fn ports(cluster: &Cluster, host: &Host) -> Vec<Port> {
+    ALL.iter().filter(|role| role.runs_on(cluster, host)).flat_map(|role| role.ports(cluster, host)).collect()
+}
+
+/// Every certificate that the cluster needs.
+pub fn certificates(cluster: &Cluster) -> Vec<Subject> {
+    ALL.iter().flat_map(|role| role.certificates(cluster)).collect()
+}
+
+/// Every service of every role.
+pub fn services() -> impl Iterator<Item = &'static Service> {
+    ALL.iter().flat_map(|role| role.services())
+}
+
+/// Whether `replace` gives the new host this inventory role before the old host loses it.
+pub fn overlaps_during_replacement(inventory_role: Role) -> bool {
+    ALL.iter().any(|role| role.own_role() == Some(inventory_role) && role.overlaps_during_replacement())
+}
+
+impl HealthCheck {
+    fn roles(self) -> impl Iterator<Item = &'static dyn Descriptor> {
+        ALL.iter().copied().filter(move |role| role.health_check() == Some(self))
+    }
+
+    /// Whether a role of `host` declares this check.
+    pub fn applies_to(self, host: &Host) -> bool {
+        self.roles().any(|role| role.is_assigned_to(host))
+    }
+
+    /// The hosts that must pass this check, in the order of the inventory.
+    pub fn hosts(self, cluster: &Cluster) -> impl Iterator<Item = &Host> {
+        cluster.hosts.iter().filter(move |host| self.applies_to(host))
+    }
+
+    /// Whether the service that this check examines is running, regardless of the inventory.
+    pub fn is_running(self, facts: &Facts) -> bool {
+        self.roles().any(|role| facts.runs(role.main_unit()))
+    }
+}

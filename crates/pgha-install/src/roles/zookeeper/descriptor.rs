@@ -1,0 +1,115 @@
+//! What the role `zookeeper` declares to the rest of the installer.
+
+use std::collections::BTreeMap;
+
+use super::names::{CA_FILE, CERTIFICATE, CERTIFICATE_FILE, DATA, RUNNING_CONFIG, UNIT};
+use super::{preflight, resources};
+use crate::credentials::pki::{Authority, Subject};
+use crate::host::facts::{Facts, Probes};
+use crate::inventory::Role;
+use crate::inventory::model::{Cluster, Host, ZOOKEEPER_PEER_PORTS, ZOOKEEPER_PORT, ZOOKEEPER_TLS_PORT};
+use crate::roles::blueprint::{Blueprint, HostContext};
+use crate::roles::descriptor::{
+    Credential, Descriptor, Findings, HealthCheck, Importance, Interruption, Port, Service, State, StatusColumn,
+    StopOrder,
+};
+use crate::roles::steps::{Phase, StepBuilder};
+use crate::roles::template::RenderError;
+
+const SERVICES: &[Service] = &[Service {
+    restart_for: &["zookeeper", "libzookeeper-java"],
+    stop: StopOrder::Last,
+    ..Service::new(UNIT, Phase::Ensemble)
+}];
+
+pub(crate) struct Zookeeper;
+
+impl Descriptor for Zookeeper {
+    fn inventory_roles(&self) -> &'static [Role] {
+        &[Role::Zookeeper]
+    }
+
+    fn start_order(&self) -> u8 {
+        10
+    }
+
+    fn main_unit(&self) -> &'static str {
+        UNIT
+    }
+
+    fn services(&self) -> &'static [Service] {
+        SERVICES
+    }
+
+    fn packages(&self, _cluster: &Cluster) -> Vec<String> {
+        // A server needs only the library; the package `zookeeper` would pull in a desktop Java runtime.
+        ["libzookeeper-java", "libslf4j-java", "default-jre-headless"].map(str::to_owned).into()
+    }
+
+    fn resources(&self, context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(), RenderError> {
+        resources::add(context, steps)
+    }
+
+    fn ports(&self, _cluster: &Cluster, _host: &Host) -> Vec<Port> {
+        vec![
+            Port { is_legacy: true, ..Port::new(ZOOKEEPER_PORT, UNIT).allow(&[Role::Postgres]) },
+            Port::new(ZOOKEEPER_TLS_PORT, UNIT).required_by(&[Role::Postgres]),
+            Port::new(ZOOKEEPER_PEER_PORTS.0, UNIT).required_by(&[Role::Zookeeper]),
+            Port::new(ZOOKEEPER_PEER_PORTS.1, UNIT).required_by(&[Role::Zookeeper]),
+        ]
+    }
+
+    fn certificates(&self, cluster: &Cluster) -> Vec<Subject> {
+        cluster.with(Role::Zookeeper).map(|host| Subject::new(CERTIFICATE, cluster, host)).collect()
+    }
+
+    fn credential_files(&self) -> &'static [(Credential, &'static str)] {
+        &[(Credential::Ca(Authority::Ensemble), CA_FILE)]
+    }
+
+    fn probe(&self, _blueprint: &Blueprint, _host: &Host, probes: &mut Probes) {
+        probes.read(RUNNING_CONFIG);
+        probes.units.insert(UNIT.to_owned());
+        probes.peer_certificates.insert(CERTIFICATE_FILE.to_owned());
+    }
+
+    fn check_cluster(&self, blueprint: &Blueprint, all: &BTreeMap<String, Facts>, findings: &mut Findings) {
+        preflight::check_quorum(&blueprint.cluster, &blueprint.reachable(all), findings);
+    }
+
+    fn fsync_directory(&self) -> Option<&'static str> {
+        Some(DATA)
+    }
+
+    fn health_check(&self) -> Option<HealthCheck> {
+        Some(HealthCheck::Quorum)
+    }
+
+    fn importance(&self, _host: &Host, facts: &Facts) -> Vec<Importance> {
+        facts.zookeeper_followers.map(|_| Importance::QuorumLeader).into_iter().collect()
+    }
+
+    fn status_columns(&self) -> &'static [StatusColumn] {
+        &[StatusColumn::State("zookeeper", state)]
+    }
+
+    fn impact(&self, of: Interruption<'_>, cluster: &Cluster, _facts: &Facts) -> Option<String> {
+        (matches!(of, Interruption::Reboot) && cluster.with(Role::Zookeeper).count() == 1)
+            .then(|| "it runs the only ZooKeeper server: the database is unavailable until it is back".to_owned())
+    }
+
+    fn data_directories(&self, _cluster: &Cluster, _facts: &Facts) -> Vec<String> {
+        vec![DATA.to_owned()]
+    }
+}
+
+fn state(host: &Host, facts: &Facts) -> State {
+    match (&facts.ensemble, facts.zookeeper_followers) {
+        (None, _) => State::Unhealthy("no quorum"),
+        (Some(_), Some(_)) => State::Healthy("leader"),
+        (Some(ensemble), None) if ensemble.voters.number_at(&host.cluster_address).is_some() => {
+            State::Healthy("follower")
+        }
+        (Some(_), None) => State::Unhealthy("no vote"),
+    }
+}

@@ -1,0 +1,9 @@
+//! The role `zookeeper`: a server of the ZooKeeper ensemble.
+
+mod descriptor;
+mod membership;
+pub(crate) mod names;
+mod preflight;
+mod resources;
+
+pub(super) use descriptor::Zookeeper;

@@ -1,0 +1,73 @@
+//! Refuses to add ZooKeeper servers while the existing ones have no quorum.
+
+use super::membership::has_joined_ensemble;
+use super::names::UNIT;
+use crate::host::facts::Facts;
+use crate::host::manifest::Manifest;
+use crate::inventory::Role;
+use crate::inventory::model::{Cluster, Host};
+use crate::roles::descriptor::Findings;
+
+/// New servers are empty, and would form an ensemble without the cluster's state. A host whose server was moved elsewhere still
+/// has its data, but does not count as an existing server.
+pub(super) fn check_quorum(cluster: &Cluster, known: &[(&Host, &Facts)], findings: &mut Findings) {
+    if known.iter().any(|(_, facts)| facts.ensemble.is_some()) {
+        return;
+    }
+    let has_server = |host: &Host, facts: &Facts| {
+        let manifests = Manifest::all_of(facts);
+        host.has(Role::Zookeeper) || manifests.is_empty() || manifests.iter().any(|it| it.has_unit(UNIT))
+    };
+    let (old, new): (Vec<_>, Vec<_>) =
+        known.iter().partition(|(host, facts)| has_joined_ensemble(facts) && has_server(host, facts));
+    let new = new.iter().find(|(host, _)| cluster.with(Role::Zookeeper).any(|server| server.name == host.name));
+    if let (Some((old, _)), Some((host, _))) = (old.first(), new) {
+        findings.refuse(
+            host,
+            format!("cannot add its ZooKeeper server: the existing servers ({}, ...) have no quorum", old.name),
+            "start them first with `systemctl start pgha-zookeeper` on their hosts; a new cluster needs clean hosts",
+        );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::host::ensemble::Ensemble;
+    use crate::host::facts::FileFact;
+    use crate::host::manifest;
+    use crate::roles::zookeeper::names::RUNNING_CONFIG;
+
+    #[test]
+    fn new_servers_do_not_start_without_the_old_ones() {
+        let hosts = "{ name = \"a\", roles = [\"postgres\", \"zookeeper\", \"archive\"] }, \
+                     { name = \"b\", roles = [\"zookeeper\"] }, { name = \"c\", roles = [\"zookeeper\"] }, \
+                     { name = \"d\", roles = [\"haproxy\"] }";
+        let cluster = crate::inventory::parse("t", &format!("hosts = [{hosts}]")).unwrap();
+        let mut old = Facts::default();
+        let text = Some("dynamicConfigFile=/var/lib/pgha-zookeeper/conf/zoo.cfg.dynamic.100000000\n".to_owned());
+        old.files.insert(RUNNING_CONFIG.to_owned(), FileFact { text, ..FileFact::default() });
+        let refuses = |facts: [&Facts; 4]| {
+            let known: Vec<(&Host, &Facts)> = cluster.hosts.iter().zip(facts).collect();
+            let mut findings = Findings::default();
+            check_quorum(&cluster, &known, &mut findings);
+            !findings.refusals.is_empty()
+        };
+        let new = Facts::default();
+        assert!(!refuses([&new; 4]), "a first run");
+        assert!(!refuses([&old, &old, &old, &new]), "all were off");
+        assert!(refuses([&old, &new, &new, &new]));
+        let manifest = |resources: &str| {
+            let text = format!(r#"{{ "installation": "i", "cluster": "t", "resources": {{ {resources} }} }}"#);
+            let mut facts = old.clone();
+            facts.files.insert(manifest::PATH.to_owned(), FileFact { text: Some(text), ..FileFact::default() });
+            facts
+        };
+        assert!(refuses([&new, &new, &new, &manifest(r#""unit pgha-zookeeper.service": """#)]));
+        assert!(!refuses([&new, &new, &new, &manifest("")]), "the server was moved to other hosts, which are lost");
+        assert!(refuses([&manifest(""), &new, &new, &new]), "it would find its old data");
+        let serving =
+            Facts { ensemble: Ensemble::read("server.1=a:2888:3888:participant\nversion=1\n"), ..old.clone() };
+        assert!(!refuses([&serving, &new, &new, &new]));
+    }
+}

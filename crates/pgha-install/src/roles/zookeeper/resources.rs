@@ -1,0 +1,111 @@
+//! The user, configuration, scripts and unit of a ZooKeeper server.
+
+use std::net::IpAddr;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde::Serialize;
+use sha1::{Digest as _, Sha1};
+
+use super::membership::{initial_servers, voters};
+use super::names::{CA_FILE, CERTIFICATE, CERTIFICATE_FILE, CONFIG, DATA, ID, SERVERS, UNIT};
+use crate::credentials::pki::{Authority, Pair};
+use crate::credentials::secrets::Secrets;
+use crate::inventory::LegacyAccess;
+use crate::inventory::model::{ZOOKEEPER_PORT, ZOOKEEPER_TLS_PORT};
+use crate::resource::{Directory, File, Mask, SystemUser, Unit};
+use crate::roles::blueprint::HostContext;
+use crate::roles::steps::{Phase, StepBuilder};
+use crate::roles::template::{RenderError, Template};
+use crate::roles::tls_migration::TlsStage;
+
+static ZOO_CFG: Template = Template::new("zoo.cfg", include_str!("../../../templates/zoo.cfg.tera"));
+
+/// Assembles the running configuration before each start.
+const PREPARE: &str = "/usr/local/lib/pgha/zookeeper-config";
+/// Repairs the server's data after a power loss; [`PREPARE`] runs it.
+const REPAIR: &str = "/usr/local/lib/pgha/zookeeper-repair";
+
+/// Starts Java.
+const JAVA: &str = "/usr/local/lib/pgha/zookeeper-java";
+
+#[derive(Serialize)]
+struct Values {
+    tick: u64,
+    session_min: u64,
+    session_max: u64,
+    /// The plaintext port, while any client needs it.
+    client_port: Option<u16>,
+    tls_port: u16,
+    certificate: &'static str,
+    authority: &'static str,
+    /// The TLS settings for connections between servers.
+    quorum_tls: &'static str,
+    /// Whether this host's address is a host name.
+    named: bool,
+    administrator: String,
+}
+
+pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(), RenderError> {
+    let timing = context.cluster.timing();
+    let (min, max) = timing.session_bounds();
+    let has_plaintext_port =
+        context.tls_stage() < TlsStage::Required || context.keeps(LegacyAccess::ZookeeperPlaintext);
+    let config = ZOO_CFG.render(&Values {
+        tick: timing.tick.0,
+        session_min: min.0,
+        session_max: max.0,
+        client_port: has_plaintext_port.then_some(ZOOKEEPER_PORT),
+        tls_port: ZOOKEEPER_TLS_PORT,
+        certificate: CERTIFICATE_FILE,
+        authority: CA_FILE,
+        quorum_tls: context.tls_stage().quorum_settings(),
+        named: context.host.cluster_address.parse::<IpAddr>().is_err(),
+        administrator: administrator(&context.blueprint.secrets),
+    })?;
+    let voters = voters(context.cluster, context.all);
+    let own = voters.number_at(&context.host.cluster_address).unwrap_or_default();
+    steps.first(Mask("zookeeper.service"));
+    // Images without manual pages lack it, and the Java package cannot be configured then (Debian bug 863199).
+    steps.first(Directory::new("/usr/share/man/man1", 0o755, "root", "root"));
+    steps.user(SystemUser { name: "zookeeper", home: DATA });
+    steps.directory("/etc/pgha/zookeeper", 0o755, "root", "root");
+    steps.directory("/usr/local/lib/pgha", 0o755, "root", "root");
+    steps.directory(DATA, 0o750, "zookeeper", "zookeeper");
+    steps.directory(&format!("{DATA}/conf"), 0o750, "zookeeper", "zookeeper");
+    certificates(context, steps);
+    let config = File::public(CONFIG, config).hides("DigestAuthenticationProvider.superDigest=");
+    steps.file(config.owned(0o640, "root", "zookeeper"));
+    steps.file(File::public(SERVERS, initial_servers(context, &voters, own)));
+    steps.file(File::public(ID, format!("{own}\n")).owned(0o644, "zookeeper", "zookeeper"));
+    steps.file(
+        File::public(REPAIR, include_str!("../../../../../units/lib/zookeeper-repair")).owned(0o755, "root", "root"),
+    );
+    steps.file(
+        File::public(PREPARE, include_str!("../../../../../units/lib/zookeeper-config")).owned(0o755, "root", "root"),
+    );
+    steps
+        .file(File::public(JAVA, include_str!("../../../../../units/lib/zookeeper-java")).owned(0o755, "root", "root"));
+    steps.file(File::public(
+        format!("/etc/systemd/system/{UNIT}"),
+        include_str!("../../../../../units/systemd/system/pgha-zookeeper.service"),
+    ));
+    // ZooKeeper 3.8.0 reads its certificates once.
+    let unit = Unit::new(UNIT).restart_on([CONFIG, SERVERS, ID, PREPARE, JAVA]).restart_on([CERTIFICATE_FILE, CA_FILE]);
+    steps.add(Phase::Ensemble, unit);
+    Ok(())
+}
+
+fn certificates(context: &HostContext<'_>, steps: &mut StepBuilder) {
+    let pki = &context.blueprint.pki;
+    let own = pki.of(CERTIFICATE, context.host).map(Pair::joined).unwrap_or_default();
+    for (path, text) in [(CERTIFICATE_FILE, own), (CA_FILE, pki.authority(Authority::Ensemble).to_owned())] {
+        steps.file(File::public(path, text).unshown().owned(0o640, "root", "zookeeper"));
+    }
+}
+
+/// The digest of the super user, as `DigestAuthenticationProvider.generateDigest` computes it.
+fn administrator(secrets: &Secrets) -> String {
+    let digest = Sha1::digest(format!("super:{}", secrets.get("zookeeper_password")));
+    format!("super:{}", STANDARD.encode(digest))
+}

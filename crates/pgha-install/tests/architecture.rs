@@ -1,0 +1,139 @@
+//! Scans the installer's sources: folders import in one direction, and only `roles/` knows the individual roles.
+
+#![expect(clippy::unwrap_used, reason = "a test may panic")]
+
+use std::fs;
+use std::path::Path;
+
+use pgha_install::inventory::{self, Role};
+use pgha_install::roles::registry;
+
+/// Each folder may import only those after it.
+const LAYERS: [&str; 11] = [
+    "cli",
+    "commands",
+    "engine",
+    "preflight",
+    "roles",
+    "resource",
+    "host",
+    "credentials",
+    "inventory",
+    "ssh",
+    "output",
+];
+
+/// Where roles are defined and validated.
+const DEFINITIONS: [&str; 3] = ["roles/", "inventory/role.rs", "inventory/validate/"];
+
+/// Files whose subject is one role, with the reason. All others must read descriptors.
+const SUBJECTS: &[(&str, &str)] = &[
+    ("engine/gates/", "each gate implements the health check of one role"),
+    ("engine/verify/balancer.rs", "logs in through HAProxy"),
+    ("engine/control.rs", "runs pghactl: pause, switchover, cluster settings"),
+    ("engine/passwords.rs", "changes PostgreSQL's passwords and reloads the agents"),
+    ("engine/unlogged.rs", "warns of the unlogged tables that a switchover empties"),
+    ("engine/plan/database.rs", "plans PostgreSQL's roles and passwords"),
+];
+
+/// Every source file with its code, without comments and tests.
+fn sources() -> Vec<(String, String)> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let (mut pending, mut sources, mut test_modules) = (vec![root.clone()], Vec::new(), Vec::new());
+    while let Some(path) = pending.pop() {
+        if path.is_dir() {
+            pending.extend(fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path()));
+        } else if path.extension().is_some_and(|extension| extension == "rs") {
+            let (text, name) = (fs::read_to_string(&path).unwrap(), path.strip_prefix(&root).unwrap());
+            let declarations = text.split("#[cfg(test)]\n").skip(1).filter_map(|rest| rest.lines().next());
+            let modules = declarations.filter_map(|line| line.split_once("mod ")?.1.strip_suffix(';'));
+            test_modules.extend(modules.map(|module| name.with_file_name(format!("{module}.rs"))));
+            let lines = text.lines().take_while(|line| !line.ends_with("mod tests {"));
+            let code: Vec<&str> = lines.filter(|line| !line.trim_start().starts_with("//")).collect();
+            sources.push((name.to_str().unwrap().to_owned(), code.join("\n")));
+        }
+    }
+    sources.retain(|(name, _)| !test_modules.iter().any(|module| module == Path::new(name)));
+    sources
+}
+
+/// The words and paths of some code, such as `Role::Postgres` and `haproxy.service`.
+fn words(code: &str) -> impl Iterator<Item = &str> {
+    code.split(|c: char| !c.is_alphanumeric() && !"_:.-".contains(c))
+}
+
+/// The places at which `code` names a particular role: its variant, its module, one of its units, or one of its packages.
+fn role_references(code: &str) -> Vec<String> {
+    let cluster =
+        inventory::parse("t", "hosts = [{ name = 'a', roles = ['postgres', 'zookeeper', 'archive'] }]").unwrap();
+    let variants = Role::ALL.map(|role| format!("Role::{role:?}"));
+    let modules = ["postgres", "zookeeper", "haproxy", "pgbackrest"];
+    let units: Vec<&str> =
+        registry::services().map(|it| it.unit).chain(registry::ALL.iter().map(|it| it.main_unit())).collect();
+    let is_reference = |word: &&str| variants.iter().any(|variant| word.ends_with(variant)) || units.contains(word);
+    let mut found: Vec<String> = words(code).filter(is_reference).map(str::to_owned).collect();
+    for path in code.split("roles::").skip(1).filter_map(|rest| rest.split(';').next()) {
+        let mut items = words(path).filter(|word| !word.is_empty());
+        let names_module = items.any(|item| modules.iter().any(|module| item.split("::").next() == Some(*module)));
+        found.extend(names_module.then(|| format!("roles::{path}")));
+    }
+    let packages = registry::ALL.iter().flat_map(|role| role.packages(&cluster));
+    // `["NAME", ...]` is a record of the facts script, and `("NAME", ...)` a label.
+    let is_named = |package: &String| {
+        code.match_indices(&format!("\"{package}\""))
+            .any(|(at, text)| !(code[..at].ends_with(['[', '(']) && code[at + text.len()..].starts_with(',')))
+    };
+    found.extend(packages.filter(is_named));
+    found
+}
+
+#[test]
+fn the_scanner_finds_each_way_to_name_a_role() {
+    for code in [
+        "host.has(Role::Haproxy)",
+        "cluster.with(inventory::Role::Archive)",
+        "use crate::roles::postgres::names::AGENT_UNIT;",
+        "use crate::roles::{Phase, zookeeper};",
+        "facts.runs(\"pgha-agent.service\")",
+        "facts.packages.get(\"postgresql-15\")",
+        "name == \"haproxy\"",
+    ] {
+        assert_eq!(role_references(code).len(), 1, "{code}");
+    }
+    assert_eq!(role_references("use crate::roles::{Phase, registry}; MemberRole::Primary; host.has(*role)"), [""; 0]);
+}
+
+#[test]
+fn only_subject_files_name_a_particular_role() {
+    let mut unused: Vec<&str> = SUBJECTS.iter().map(|(path, _)| *path).collect();
+    let mut violations = Vec::new();
+    for (name, code) in sources().iter().filter(|(name, _)| !DEFINITIONS.iter().any(|path| name.starts_with(path))) {
+        let found = role_references(code);
+        if found.is_empty() {
+            continue;
+        }
+        if SUBJECTS.iter().any(|(path, _)| name.starts_with(path)) {
+            unused.retain(|path| !name.starts_with(path));
+        } else {
+            violations.push(format!("{name}: {}", found.join(", ")));
+        }
+    }
+    assert!(violations.is_empty(), "declare this in the role's descriptor instead:\n{}", violations.join("\n"));
+    assert!(unused.is_empty(), "remove these from SUBJECTS: {unused:?}");
+}
+
+#[test]
+fn folders_import_only_downwards() {
+    let layer = |folder: Option<&str>| LAYERS.iter().position(|layer| Some(*layer) == folder);
+    let mut violations = Vec::new();
+    for (name, code) in sources() {
+        let Some(own) = layer(name.split('/').next()) else { continue };
+        for path in words(&code).filter_map(|word| word.strip_prefix("crate::")) {
+            // A group such as `crate::{a, b}` would hide its folders.
+            if path.is_empty() || layer(path.split("::").next()).is_some_and(|other| other < own) {
+                violations.push(format!("{name}: crate::{path}"));
+            }
+        }
+    }
+    assert!(violations.is_empty(), "these imports point upwards:\n{}", violations.join("\n"));
+}
