@@ -45,9 +45,18 @@ fn released_installer_events() {
     let schema = Schema::output(&[INSTALLER, CORE]);
     let mut entries = schema.keys("pgha-install/src/output/json.rs", "Line");
     // The event carries the plan as a JSON value.
-    let plan = schema.keys("pgha-install/src/engine/plan.rs", "Plan");
+    let plan = schema.keys("pgha-install/src/engine/plan/cluster.rs", "Plan");
     entries.extend(plan.iter().map(|key| format!("{{event=planned}}.plan.{key}")));
+    entries.extend(status_columns().iter().map(|key| format!("{{event=status}}.hosts[].{key}")));
     check("pgha-install-events", entries);
+}
+
+/// The keys that the roles' descriptors add to the status of a host.
+fn status_columns() -> Vec<String> {
+    let roles = std::fs::read_dir(format!("{}/../{INSTALLER}/roles", env!("CARGO_MANIFEST_DIR")));
+    let descriptors = roles.into_iter().flatten().flatten().map(|role| role.path().join("descriptor.rs"));
+    let source: String = descriptors.filter_map(|file| std::fs::read_to_string(file).ok()).collect();
+    source.split("StatusColumn::").skip(1).filter_map(|rest| Some(rest.split('"').nth(1)?.to_owned())).collect()
 }
 
 /// The keys of each request's body, prefixed with the request.

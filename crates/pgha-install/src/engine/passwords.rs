@@ -28,7 +28,7 @@ impl Run<'_> {
             let item = plan.and_then(|plan| plan.items.iter().find(|item| item.id == id));
             if let Some(item) = item {
                 self.step(member, &item.change).await?;
-                member.order("reload the agent", &format!("systemctl reload {}", AGENT_UNIT)).await?;
+                member.order("reload the agent", &format!("systemctl reload {AGENT_UNIT}")).await?;
             }
             Ok(())
         });
@@ -49,7 +49,7 @@ impl Run<'_> {
         let item = self.plan.hosts.iter().flat_map(|plan| &plan.items).find(|item| item.id == id);
         if let Some(item) = item.filter(|_| is_leaving) {
             self.step(primary, &item.change).await.map_err(|failure| self.fail(failure))?;
-            let reload = format!("systemctl reload {}", AGENT_UNIT);
+            let reload = format!("systemctl reload {AGENT_UNIT}");
             primary.order("reload the agent", &reload).await.map_err(|failure| self.fail(failure))?;
         }
         let passwords = DatabasePlan { passwords: self.plan.database.passwords.clone(), ..DatabasePlan::default() };

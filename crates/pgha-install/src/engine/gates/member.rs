@@ -128,7 +128,7 @@ impl Remote<'_> {
 
     /// What the agent last reported to systemd.
     async fn agent_unit_status(&self) -> Result<String, Failure> {
-        let command = format!("systemctl show -P StatusText {}", AGENT_UNIT);
+        let command = format!("systemctl show -P StatusText {AGENT_UNIT}");
         let output = self.run(STEP, &command, &[], Duration::from_secs(60)).await?;
         let text = output.stdout.trim();
         Ok(if text.is_empty() { "the agent reports no status" } else { text }.to_owned())

@@ -65,7 +65,7 @@ impl HostPlan {
         let unfinished = begun.iter().flat_map(|begun| leftovers(begun, &wanted)).filter(|(id, _)| !known(id));
         let leftovers = installed.iter().flat_map(|installed| leftovers(installed, &wanted)).chain(unfinished);
         if installed.as_ref().is_some_and(|installed| loses_late_service(installed, &wanted)) {
-            // The host keeps everything until the last phase.
+            // Such a service keeps running, with its files, until the last phase.
             let reload = ("systemd".to_owned(), Change::new(ChangeKind::Update, Operation::ReloadSystemd));
             for (id, change) in leftovers.chain([reload]) {
                 plan(Phase::Cluster, id, change, &mut Before::default());

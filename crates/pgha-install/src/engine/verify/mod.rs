@@ -16,12 +16,9 @@ impl Run<'_> {
     pub(crate) async fn verify(&self, primary: &Remote<'_>) -> Result<(), Outcome> {
         let standbys = self.with(HealthCheck::Member).count() - 1;
         self.verified(format!("{} is the primary; standbys: {standbys}", primary.name()));
+        let balancers = self.with(HealthCheck::Routing);
         let (mut results, members, archive) = tokio::join!(
-            join_all(self.with(HealthCheck::Routing).map(|balancer| self.verify_balancer(
-                balancer,
-                primary,
-                standbys > 0
-            ))),
+            join_all(balancers.map(|balancer| self.verify_balancer(balancer, primary, standbys > 0))),
             join_all(self.with(HealthCheck::Member).map(|member| self.report_warnings(member))),
             Box::pin(self.verify_archive(primary))
         );

@@ -6,7 +6,6 @@ pub(super) const PACKAGE: &str = "haproxy";
 pub(super) const UNIT: &str = "haproxy.service";
 /// Closes sessions to a former primary or a lost host, and delivers cancel requests.
 pub(super) const SCRIPT: &str = "/etc/haproxy/pgha.lua";
-
 /// The CA of the agents' certificates.
 pub(crate) const CA_FILE: &str = "/etc/haproxy/pgha-ca.crt";
 /// The balancer's certificate and key, for its health checks and its statistics page.

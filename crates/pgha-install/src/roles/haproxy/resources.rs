@@ -10,6 +10,7 @@ use crate::roles::blueprint::HostContext;
 use crate::roles::steps::{Phase, StepBuilder};
 use crate::roles::template::RenderError;
 use crate::roles::tls_migration::TlsStage;
+
 const CONFIG: &str = "/etc/haproxy/haproxy.cfg";
 const DROP_IN: &str = "/etc/systemd/system/haproxy.service.d/pgha.conf";
 const RESOLVER: &str = "pgha-resolve.service";

@@ -25,7 +25,6 @@ static ZOO_CFG: Template = Template::new("zoo.cfg", include_str!("../../../templ
 const PREPARE: &str = "/usr/local/lib/pgha/zookeeper-config";
 /// Repairs the server's data after a power loss; [`PREPARE`] runs it.
 const REPAIR: &str = "/usr/local/lib/pgha/zookeeper-repair";
-
 /// Starts Java.
 const JAVA: &str = "/usr/local/lib/pgha/zookeeper-java";
 
