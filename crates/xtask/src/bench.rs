@@ -109,7 +109,7 @@ struct Bench<'a> {
 impl Bench<'_> {
     fn against_patroni(&self, peer: Result<Programs>) -> Result<Report> {
         let mut report = Report { peer: Some(Programs::version()), ..Report::default() };
-        let model = self.ours(&mut report, PGHA.name, self.programs)?;
+        let model = self.ours(&mut report, PGHA.name, self.programs, |cluster| Ok(Model::of(cluster)?))?;
         let missing = match peer {
             Ok(programs) => self
                 .theirs(&mut report, &programs, &model)
@@ -128,19 +128,25 @@ impl Bench<'_> {
     /// The baseline comes first, so that a ratio above 1 means that this build is slower.
     fn against_baseline(&self, baseline: &Path) -> Result<Report> {
         let mut report = Report::default();
-        self.ours(&mut report, "baseline", baseline)?;
-        self.ours(&mut report, PGHA.name, self.programs)?;
+        self.ours(&mut report, "baseline", baseline, |_| Ok(()))?;
+        self.ours(&mut report, PGHA.name, self.programs, |_| Ok(()))?;
         Ok(report)
     }
 
-    /// Measures pgha on new hosts, and returns the configuration that Patroni's cluster copies.
-    fn ours(&self, report: &mut Report, name: &'static str, programs: &Path) -> Result<Model> {
+    /// Measures pgha on new hosts, and returns what `read` takes from the cluster before it is removed.
+    fn ours<T>(
+        &self,
+        report: &mut Report,
+        name: &'static str,
+        programs: &Path,
+        read: fn(&Cluster<'_>) -> Result<T>,
+    ) -> Result<T> {
         let lab = Lab::up(&cluster::HOSTS)?;
         let cluster = stage::install(&lab, programs)?;
         self.side(report, name, &cluster, &PGHA, self.times)?;
-        let model = Model::of(&cluster)?;
+        let taken = read(&cluster)?;
         lab.down()?;
-        Ok(model)
+        Ok(taken)
     }
 
     /// Measures Patroni on new hosts, with its defaults and then with its shortest timeouts.

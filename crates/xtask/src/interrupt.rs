@@ -1,4 +1,4 @@
-//! `cargo xtask interrupt`: the installer is killed in the midst of a verb, at random, while clients write. The next run has to finish it.
+//! `cargo xtask interrupt`: kills the installer at a random point of each command, under load. The next run must complete it.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -20,13 +20,13 @@ const HOSTS: [&str; 4] = ["db1", "db2", "db3", SPARE];
 /// How often.
 #[derive(Args)]
 pub(crate) struct Options {
-    /// How often each verb is broken off
+    /// How often each command is interrupted
     #[arg(long, default_value_t = 10)]
     rounds: usize,
-    /// Break off nothing but `upgrade`
+    /// Interrupt only `upgrade`
     #[arg(long)]
     upgrades: bool,
-    /// What chooses the moments [default: another one each time; it is printed]
+    /// Seed for the points of interruption [default: random, and printed]
     #[arg(long)]
     seed: Option<u64>,
     #[command(flatten)]
@@ -59,7 +59,7 @@ struct Report {
 impl Report {
     fn markdown(&self) -> String {
         let mut text = format!(
-            "# Verbs broken off\n\nSeed {}.\n\n| verb | broken off | the next run took, s |\n|---|---:|---|\n",
+            "# Interrupted commands\n\nSeed {}.\n\n| Command | Interruptions | Duration of the next run, s |\n|---|---:|---|\n",
             self.seed
         );
         for Tally { verb, broken_off, finished_after, .. } in &self.verbs {
@@ -140,11 +140,11 @@ impl Rounds<'_> {
             self.operator.inventory(),
             format!("{}{host}\n# The lab's clients{rest}", hosts.trim_end().to_owned() + "\n"),
         )?;
-        self.break_off("add", "", &[], |_| false)?;
-        self.break_off("remove", "remove", &[free], |text| !names(text, free))?;
+        self.interrupt("add", "", &[], |_| false)?;
+        self.interrupt("remove", "remove", &[free], |text| !names(text, free))?;
         let others: Vec<&str> = HOSTS.into_iter().filter(|name| *name != free).collect();
         let old = self.random.choice(others).context("no other host")?;
-        self.break_off("replace", "replace", &[old, free, "--address", &address], |text| !names(text, old))
+        self.interrupt("replace", "replace", &[old, free, "--address", &address], |text| !names(text, old))
     }
 
     fn upgrade(&mut self, round: usize) -> Result<()> {
@@ -152,7 +152,7 @@ impl Rounds<'_> {
         for name in HOSTS.into_iter().filter(|name| *name != free) {
             upkeep::offer_newer(&self.operator.lab.host(name)?, "postgresql-15", round)?;
         }
-        self.break_off("upgrade", "upgrade", &[], |_| false)
+        self.interrupt("upgrade", "upgrade", &[], |_| false)
     }
 
     /// The host that has no place in the inventory.
@@ -162,7 +162,7 @@ impl Rounds<'_> {
     }
 
     /// Kills the installer after a while, and has the next run finish; `is_done` where the inventory says that only little was left.
-    fn break_off(
+    fn interrupt(
         &mut self,
         title: &'static str,
         verb: &str,
@@ -186,7 +186,7 @@ impl Rounds<'_> {
         let done = is_done(&fs::read_to_string(self.operator.inventory())?);
         let (verb, words) = if done { ("", &[][..]) } else { (verb, words) };
         let took = finish(&self.operator, verb, words)?;
-        let what = if killed { "killed" } else { "ended" };
+        let what = if killed { "killed" } else { "finished" };
         println!("{title}: {what} after {:.1} s; the next run took {:.1} s", after.as_secs_f64(), took.as_secs_f64());
         tally.finished_after.push(took.as_secs_f64());
         // Nothing is left to do.
