@@ -120,14 +120,11 @@ impl<'a> Handover<'a> {
     ) -> Result<Outcome, CommandError> {
         let Replacement { context, original, new, .. } = replacement;
         let (cluster, removal) = (context.parse(both)?, Removal::new(context, original, both, old, false)?);
-        let (in_cluster, in_inventory) = if is_listed {
-            (Evidence::Complete, Evidence::Complete)
-        } else {
-            (Evidence::Unknown, Evidence::Incomplete)
-        };
+        // Stored progress is no proof that the new host still exists, and the old one must not leave without it.
+        let added = if is_listed { Evidence::Complete } else { Evidence::Incomplete };
         let mut steps = vec![
-            Step::new(format!("add {} to the cluster", new.name), HandoverTask::AddToCluster, in_cluster),
-            Step::new(format!("add {} to the inventory", new.name), HandoverTask::AddToInventory, in_inventory),
+            Step::new(format!("add {} to the cluster", new.name), HandoverTask::AddToCluster, added),
+            Step::new(format!("add {} to the inventory", new.name), HandoverTask::AddToInventory, added),
         ];
         steps.extend(removal.steps().into_iter().map(|step| step.map(HandoverTask::Remove)));
         let (identity, remaining) = (replacement.identity(), removal.remaining.clone());

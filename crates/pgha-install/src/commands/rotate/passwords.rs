@@ -4,7 +4,7 @@ use crate::commands::support::context::Context;
 use crate::commands::support::converge::converge;
 use crate::commands::support::error::CommandError;
 use crate::commands::support::workflow_run::WorkflowRun;
-use crate::credentials::secrets::{ROLES, Renewal, Secrets};
+use crate::credentials::secrets::Renewal;
 use crate::engine::outcome::Outcome;
 use crate::engine::workflow::{Evidence, Identity, Step, Workflow};
 use crate::inventory::model::Cluster;
@@ -13,22 +13,22 @@ use crate::inventory::model::Cluster;
 pub(crate) async fn run(context: &Context, internal: bool, owners: &[String]) -> Result<Outcome, CommandError> {
     let cluster = context.cluster()?;
     require_owners(&cluster, owners)?;
-    // The first step always runs: it distributes the passwords that an interrupted run has generated.
+    // The first step distributes the passwords that an interrupted run has generated. No step is ever skipped: a repeated
+    // command may be the response to a leak.
     let mut steps = vec![Step::new("bring the hosts up to date", None, Evidence::Incomplete)];
     let mut arguments = Vec::new();
     if internal {
         arguments.push("--passwords".to_owned());
-        steps.push(Step::new("rotate the internal passwords", Some(Renewal::Members), Evidence::Unknown));
-        steps.push(Step::new("rotate the ZooKeeper password", Some(Renewal::Ensemble), Evidence::Unknown));
+        steps.push(Step::new("rotate the internal passwords", Some(Renewal::Members), Evidence::Incomplete));
+        steps.push(Step::new("rotate the ZooKeeper password", Some(Renewal::Ensemble), Evidence::Incomplete));
     }
     if !owners.is_empty() {
         arguments.extend(owners.iter().map(|owner| format!("--role {owner}")));
         let name = format!("rotate the password of {}", owners.join(", "));
-        steps.push(Step::new(name, Some(Renewal::Owners(owners.to_vec())), Evidence::Unknown));
+        steps.push(Step::new(name, Some(Renewal::Owners(owners.to_vec())), Evidence::Incomplete));
     }
-    let inputs = role_passwords(&context.secrets(&cluster)?);
-    let identity = Identity::new(context.options.verb, arguments).with_inputs(&inputs);
-    let mut rotation = PasswordRotation { context, inputs, outcome: Outcome::Done(0) };
+    let identity = Identity::new(context.options.verb, arguments);
+    let mut rotation = PasswordRotation { context, outcome: Outcome::Done(0) };
     WorkflowRun::open(context, &cluster, identity, steps).await?.execute(&mut rotation).await?;
     Ok(rotation.outcome)
 }
@@ -40,15 +40,8 @@ fn require_owners(cluster: &Cluster, names: &[String]) -> Result<(), CommandErro
     Err(CommandError::Usage(format!("{unknown} does not own a database in the inventory; the owners are: {known}")))
 }
 
-/// Progress is valid only for the secrets file that it was made with. An outdated copy would restore the old passwords in
-/// the first step and then skip their rotation.
-fn role_passwords(secrets: &Secrets) -> String {
-    ROLES.map(|(role, _)| secrets.of_role(role)).join("\n")
-}
-
 struct PasswordRotation<'a> {
     context: &'a Context,
-    inputs: String,
     /// The result of the latest run.
     outcome: Outcome,
 }
@@ -64,7 +57,6 @@ impl Workflow for PasswordRotation<'_> {
         if let Some(renewal) = renewal {
             blueprint.secrets = blueprint.secrets.renewed(renewal);
         }
-        self.inputs = role_passwords(&blueprint.secrets);
         self.outcome = converge(self.context, &blueprint).await?;
         Ok(())
     }
@@ -75,9 +67,5 @@ impl Workflow for PasswordRotation<'_> {
             Outcome::Done(_) | Outcome::Planned(_) => Ok(()),
             outcome => Err(CommandError::Stopped(outcome)),
         }
-    }
-
-    fn changed_inputs(&self) -> Option<&str> {
-        Some(&self.inputs)
     }
 }

@@ -65,9 +65,6 @@ pub(crate) async fn execute<W: Workflow>(
         }
         workflow.postcondition(&step.task).await?;
         progress.done.insert(step.name.clone());
-        if let Some(inputs) = workflow.changed_inputs() {
-            progress.workflow.set_inputs(inputs);
-        }
         if steps.iter().all(|(step, _)| progress.is_done(&step.name)) {
             finish(&mut progress, store, reporter).await;
         } else {

@@ -54,6 +54,12 @@ impl<T> Schedule<T> {
             finished: false,
         };
         let mut schedule = Self { steps: Vec::new(), previous, progress };
+        // An unreachable host has no step in this run. Its progress must survive for the next one.
+        if let Some(resumed) = schedule.resumed().cloned() {
+            let is_absent = |name: &String| steps.iter().all(|step| step.name != *name);
+            schedule.progress.done.extend(resumed.done.into_iter().filter(is_absent));
+            schedule.progress.markers.extend(resumed.markers.into_iter().filter(|(name, _)| is_absent(name)));
+        }
         for step in steps {
             schedule.add(step);
         }
@@ -148,6 +154,13 @@ mod tests {
         assert_eq!(states(&second), [Done, Unverified, Pending]);
         assert_eq!(second.pending().collect::<String>(), "c");
         assert_eq!(states(&schedule("reboot", &steps, Some(second.progress))), [Done, Unverified, Pending]);
+    }
+
+    #[test]
+    fn a_run_without_a_step_keeps_that_step_s_progress() {
+        let without_hosts = schedule("reboot", &[], Some(interrupted()));
+        let steps = [(Unknown, "2"), (Unknown, "2"), (Unknown, "1")];
+        assert_eq!(states(&schedule("reboot", &steps, Some(without_hosts.progress))), [Done, Unverified, Pending]);
     }
 
     #[test]

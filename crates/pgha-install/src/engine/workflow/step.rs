@@ -45,9 +45,4 @@ pub(crate) trait Workflow {
 
     /// Checks, or waits for, the action's result. Only then is the step recorded as done.
     async fn postcondition(&mut self, task: &Self::Task) -> Result<(), Self::Error>;
-
-    /// The inputs of the workflow's identity as they are now, if its own steps change them.
-    fn changed_inputs(&self) -> Option<&str> {
-        None
-    }
 }
