@@ -16,6 +16,8 @@ use crate::ssh::{Session, SshError};
 const RELAY_TIMEOUT: Duration = Duration::from_secs(60);
 /// The relay's exit status if the connection is refused.
 const REFUSED: u32 = 7;
+/// Its exit status if the connection is not accepted in time.
+const TIMED_OUT: u32 = 28;
 /// The exit status on a host without bash. It has no agent either, and preflight rejects its distribution.
 const NO_BASH: u32 = 127;
 
@@ -70,7 +72,11 @@ impl<'a> Agent<'a> {
                 result => return Ok(self.reply(client, result)),
             }
         }
-        let Some(client) = Box::pin(self.connect()).await? else { return Ok(Reply::NotListening) };
+        let client = match Box::pin(self.connect()).await? {
+            Reply::Answer(client) => client,
+            Reply::NotListening => return Ok(Reply::NotListening),
+            Reply::Failed => return Ok(Reply::Failed),
+        };
         let result = request(&client).await;
         Ok(self.reply(client, result))
     }
@@ -83,22 +89,23 @@ impl<'a> Agent<'a> {
         result.map_or(Reply::Failed, Reply::Answer)
     }
 
-    async fn connect(&self) -> Result<Option<Client>, SshError> {
+    async fn connect(&self) -> Result<Reply<Client>, SshError> {
         let stream = match self.session.open_stream(&RELAY.command([self.port.to_string()]), RELAY_TIMEOUT).await? {
             Ok(stream) => stream,
-            Err(output) if [REFUSED, NO_BASH].contains(&output.status) => return Ok(None),
+            Err(output) if [REFUSED, NO_BASH].contains(&output.status) => return Ok(Reply::NotListening),
+            Err(output) if output.status == TIMED_OUT => return Ok(Reply::Failed),
             Err(output) => return Err(SshError::Broken(format!("cannot reach the agent: {}", output.complaint()))),
         };
         let client = Client::over(&format!("127.0.0.1:{}", self.port), stream).await;
         let client = client.map_err(|error| SshError::Broken(error.to_string()))?;
-        Ok(Some(client.with_deadlines(Deadlines { read: self.timeout, ..Deadlines::default() })))
+        Ok(Reply::Answer(client.with_deadlines(Deadlines { read: self.timeout, ..Deadlines::default() })))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
-    use tokio::net::{TcpListener, TcpStream};
+    use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
     use super::*;
     use crate::host::test_server;
@@ -146,5 +153,17 @@ mod tests {
         assert_eq!(agent.probe("/primary").await.unwrap(), Reply::Failed);
         let (mut stream, mut request) = (listener.accept().await.unwrap().0, Vec::new());
         tokio::time::timeout(Duration::from_secs(60), stream.read_to_end(&mut request)).await.unwrap().unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_full_backlog_is_a_failed_request() {
+        let session = test_server::connect().await;
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let listener = socket.listen(0).unwrap();
+        let address = listener.local_addr().unwrap();
+        let _queued = TcpStream::connect(address).await.unwrap();
+        let mut agent = Agent { port: address.port(), ..Agent::new(&session, Duration::from_secs(60)) };
+        assert_eq!(agent.probe("/primary").await.unwrap(), Reply::Failed);
     }
 }

@@ -29,12 +29,8 @@ impl Identity {
 
     #[must_use]
     pub(crate) fn with_inputs(mut self, inputs: &str) -> Self {
-        self.set_inputs(inputs);
-        self
-    }
-
-    pub(super) fn set_inputs(&mut self, inputs: &str) {
         Content::new(inputs.as_bytes()).sum().clone_into(&mut self.fingerprint);
+        self
     }
 }
 
