@@ -12,12 +12,13 @@ use super::support::inputs::find_host;
 use super::support::workflow_run::WorkflowRun;
 use crate::engine::outcome::Outcome;
 use crate::engine::workflow::{Evidence, Identity, Step, Workflow};
+use crate::host::agent::{Agent, Reply};
 use crate::inventory::edit::{self, Successor};
-use crate::inventory::model::{Cluster, Host, Leaving, REST_PORT};
+use crate::inventory::model::{Cluster, Host, Leaving};
 use crate::roles::registry;
 use crate::ssh::SshError;
 
-const PROBE_TIMEOUT: Duration = Duration::from_secs(20);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(crate) async fn run(context: &Context, old: &str, new: &Successor) -> Result<Outcome, CommandError> {
     let text = context.inventory_text()?;
@@ -244,7 +245,6 @@ async fn probe(context: &Context, cluster: &Cluster, host: &Host) -> Result<Host
         Err(SshError::Unreachable { .. }) => return Ok(HostState::Unreachable),
         Err(error) => return Err(failed(error)),
     };
-    let script = format!("curl -sf -m 3 -o /dev/null http://127.0.0.1:{REST_PORT}/readiness");
-    let output = session.run(&script, &[], PROBE_TIMEOUT).await.map_err(failed)?;
-    Ok(if output.ok() { HostState::InUse } else { HostState::Idle })
+    let readiness = Agent::new(&session, PROBE_TIMEOUT).probe("/readiness").await.map_err(failed)?;
+    Ok(if readiness == Reply::Answer(200) { HostState::InUse } else { HostState::Idle })
 }

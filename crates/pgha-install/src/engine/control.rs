@@ -12,31 +12,31 @@ impl Remote<'_> {
     pub(crate) async fn change_settings(&self, changes: &[SettingChange]) -> Result<(), Failure> {
         let arguments = changes.iter().map(|change| quote(&format!("{}={}", change.name, change.after)));
         let command = arguments.fold(format!("{PGHACTL} config set"), |command, it| format!("{command} {it}"));
-        self.order("change the cluster settings", &command).await
+        self.run_checked("change the cluster settings", &command).await
     }
 
     /// Records that the installer is pausing the cluster, so that the next run resumes it if this one is interrupted.
     pub(crate) async fn mark_pause(&self) -> Result<(), Failure> {
-        self.order("pause the cluster", &format!("touch {PAUSED}")).await
+        self.run_checked("pause the cluster", &format!("touch {PAUSED}")).await
     }
 
     /// Suspends automatic failover.
     pub(crate) async fn pause(&self) -> Result<(), Failure> {
-        self.order("pause the cluster", &format!("{PGHACTL} pause")).await
+        self.run_checked("pause the cluster", &format!("{PGHACTL} pause")).await
     }
 
     /// Resumes automatic failover.
     pub(crate) async fn resume(&self) -> Result<(), Failure> {
-        self.order("resume automatic failover", &format!("{PGHACTL} resume")).await
+        self.run_checked("resume automatic failover", &format!("{PGHACTL} resume")).await
     }
 
     /// Removes the record of [`Self::mark_pause`].
     pub(crate) async fn unmark_pause(&self) -> Result<(), Failure> {
-        self.order("resume automatic failover", &format!("rm -f {PAUSED}")).await
+        self.run_checked("resume automatic failover", &format!("rm -f {PAUSED}")).await
     }
 
     /// Switches over to a standby that the cluster chooses.
     pub(crate) async fn switch_over(&self) -> Result<(), Failure> {
-        self.order("switch over", &format!("{PGHACTL} switchover --yes")).await
+        self.run_checked("switch over", &format!("{PGHACTL} switchover --yes")).await
     }
 }

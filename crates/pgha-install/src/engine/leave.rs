@@ -2,7 +2,7 @@
 
 use futures_util::future::join_all;
 
-use crate::engine::apply::{FIRST, Run, SETTLE};
+use crate::engine::apply::{HEALTH_BEFORE, Run, SETTLE};
 use crate::engine::outcome::Outcome;
 use crate::host::facts::Facts;
 use crate::host::remote::Remote;
@@ -31,7 +31,7 @@ impl Run<'_> {
             // The cluster may depend on a member that is in use, unless the remaining ones are healthy.
             let in_use = !paused && self.facts.get(&plan.host).is_some_and(Facts::is_in_use);
             if let Some(member) = members.first().filter(|_| in_use) {
-                let healthy = member.await_whole(&agents, FIRST, SETTLE).await;
+                let healthy = member.await_healthy(&agents, HEALTH_BEFORE, SETTLE).await;
                 healthy.map_err(|failure| self.fail(failure))?;
             }
             if let Some(member) = members.first().filter(|_| is_primary(&plan.host)) {
@@ -44,7 +44,7 @@ impl Run<'_> {
 
     /// Switches over from `primary` to a standby. The request goes through `member`.
     pub(crate) async fn hand_over(&self, member: &Remote<'_>, primary: &Remote<'_>) -> Result<(), Failure> {
-        self.told(primary, "switch over", member.switch_over()).await
+        self.timed_step(primary, "switch over", member.switch_over()).await
     }
 
     /// Uninstalls the remaining services and files from the leaving hosts.

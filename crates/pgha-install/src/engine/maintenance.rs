@@ -194,7 +194,7 @@ pub(crate) fn managed_unit(item: &Item) -> Option<&'static str> {
 
 fn restart_change(summary: &str, script: String, unit: &str) -> Change {
     let (summary, unit) = (summary.to_owned(), Some(unit.to_owned()));
-    Change::new(ChangeKind::Restart, Operation::RunScript { summary, script, unit, patience: RESTART_TIMEOUT })
+    Change::new(ChangeKind::Restart, Operation::RunScript { summary, script, unit, timeout: RESTART_TIMEOUT })
 }
 
 #[cfg(test)]

@@ -28,7 +28,7 @@ impl Run<'_> {
             let item = plan.and_then(|plan| plan.items.iter().find(|item| item.id == id));
             if let Some(item) = item {
                 self.step(member, &item.change).await?;
-                member.order("reload the agent", &format!("systemctl reload {AGENT_UNIT}")).await?;
+                member.run_checked("reload the agent", &format!("systemctl reload {AGENT_UNIT}")).await?;
             }
             Ok(())
         });
@@ -50,7 +50,7 @@ impl Run<'_> {
         if let Some(item) = item.filter(|_| is_leaving) {
             self.step(primary, &item.change).await.map_err(|failure| self.fail(failure))?;
             let reload = format!("systemctl reload {AGENT_UNIT}");
-            primary.order("reload the agent", &reload).await.map_err(|failure| self.fail(failure))?;
+            primary.run_checked("reload the agent", &reload).await.map_err(|failure| self.fail(failure))?;
         }
         let passwords = DatabasePlan { passwords: self.plan.database.passwords.clone(), ..DatabasePlan::default() };
         let blueprint = self.blueprint;

@@ -6,12 +6,12 @@ use std::time::Duration;
 use crate::host::facts::Facts;
 use crate::host::manifest::{self, Manifest};
 use crate::host::operation::Operation;
+use crate::host::scripts::{DELETE_DATA, REMOVE_STATE};
 use crate::inventory::model::Cluster;
 use crate::resource::{Change, ChangeKind, Danger};
 use crate::roles::base::firewall;
 use crate::roles::descriptor::{Interruption, StopOrder};
 use crate::roles::{Phase, registry};
-use crate::ssh::quote;
 
 /// The changes on a leaving host, in order, each with its phase and resource ID.
 pub(crate) fn changes(cluster: &Cluster, facts: &Facts, with_data: bool) -> Vec<(Phase, String, Change)> {
@@ -47,33 +47,21 @@ pub(crate) fn changes(cluster: &Cluster, facts: &Facts, with_data: bool) -> Vec<
         let remove = Operation::RemoveFile { path: path.to_owned(), sum: sum.clone() };
         add(Phase::Cluster, format!("file {path}"), Change::new(ChangeKind::Remove, remove));
     }
-    let paths = |kind| {
-        let paths: BTreeSet<String> = resources(kind).into_iter().map(|(path, _)| quote(path)).collect();
-        paths.into_iter().collect::<Vec<_>>().join(" ")
-    };
     let data: Vec<String> = installed().flat_map(|role| role.data_directories(cluster, facts)).collect();
     if with_data && !data.is_empty() {
         let danger = Danger::Loss(format!("its data will be deleted: {}", data.join(", ")));
-        // The directory itself may be a mount point.
-        let quoted: Vec<String> = data.iter().map(|path| quote(path)).collect();
-        let script = format!(
-            "for path in {}; do if [ -d \"$path\" ]; then find -H \"$path\" -xdev -mindepth 1 -delete; rmdir \"$path\" 2>/dev/null || true; fi; done",
-            quoted.join(" ")
-        );
-        let remove = Change::new(ChangeKind::Remove, run_script("delete the data", script));
+        let remove = Change::new(ChangeKind::Remove, run_script("delete the data", DELETE_DATA.command(&data)));
         add(Phase::Cluster, "data".to_owned(), remove.endangers(Some(danger)));
     }
-    let runtime: Vec<&str> = registry::ALL.iter().flat_map(|role| role.runtime_directories()).copied().collect();
-    let script = format!(
-        "for unit in {}; do systemctl unmask --quiet \"$unit\"; done; systemctl daemon-reload; \
-         for file in {}; do if [ -e \"$file.before-pgha\" ] && [ ! -e \"$file\" ]; then mv \"$file.before-pgha\" \"$file\"; fi; done; \
-         rm -rf {} {}; printf '%s\\n' {} | LC_ALL=C sort -r | while read -r path; do rmdir \"$path\" 2>/dev/null || true; done",
-        paths("mask "),
-        paths("file "),
-        manifest::DIRECTORY,
-        runtime.join(" "),
-        paths("directory ")
-    );
+    let paths = |kind| resources(kind).into_iter().map(|(path, _)| path).collect::<BTreeSet<&str>>().into_iter();
+    let runtime = registry::ALL.iter().flat_map(|role| role.runtime_directories()).copied();
+    let mut actions: Vec<String> = paths("mask ").map(|unit| format!("unmask:{unit}")).collect();
+    actions.push("daemon-reload:".to_owned());
+    actions.extend(paths("file ").map(|path| format!("restore:{path}")));
+    actions.extend(runtime.chain([manifest::DIRECTORY]).map(|path| format!("delete:{path}")));
+    // In reverse, so that a directory comes after its subdirectories.
+    actions.extend(paths("directory ").rev().map(|path| format!("delete-if-empty:{path}")));
+    let script = REMOVE_STATE.command(actions);
     add(
         Phase::Cluster,
         "manifest".to_owned(),
@@ -83,5 +71,5 @@ pub(crate) fn changes(cluster: &Cluster, facts: &Facts, with_data: bool) -> Vec<
 }
 
 fn run_script(summary: &str, script: String) -> Operation {
-    Operation::RunScript { summary: summary.to_owned(), script, unit: None, patience: Duration::from_secs(600) }
+    Operation::RunScript { summary: summary.to_owned(), script, unit: None, timeout: Duration::from_secs(600) }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 
-use crate::engine::apply::{FIRST, GATE, Run, SETTLE};
+use crate::engine::apply::{HEALTH_AFTER, HEALTH_BEFORE, Run, SETTLE};
 use crate::engine::gates::MemberRole;
 use crate::engine::maintenance::{Kind, Maintenance, PACKAGES, REBOOT, SCRIPT, UpdateStatus, managed_unit};
 use crate::engine::outcome::Outcome;
@@ -44,7 +44,7 @@ pub(crate) async fn update_status(
             remote.await_package_locks(step, |_| {}).await?;
         }
         let script = format!("packages={packages} units={units} update={update}\n{SCRIPT}");
-        let output = remote.run_aloud(step, &script, Duration::from_secs(330), |_| {}).await?;
+        let output = remote.run_streaming(step, &script, Duration::from_secs(330), |_| {}).await?;
         if output.ok() {
             Ok((remote.name(), UpdateStatus::parse(&output.stdout)))
         } else {
@@ -197,9 +197,9 @@ impl<'a> Run<'a> {
         let remote = target.remote;
         self.stage(format!("rolling change on {}", remote.name()));
         if HealthCheck::Quorum.applies_to(remote.host) && items.iter().any(|item| item.phase == Phase::Ensemble) {
-            self.spares_server(remote).await?;
+            self.check_quorum_without(remote).await?;
         }
-        target.observer().await_whole(target.agents, FIRST, SETTLE).await
+        target.observer().await_healthy(target.agents, HEALTH_BEFORE, SETTLE).await
     }
 
     /// Restarts services or reboots, after a switchover if that stops the primary. Returns the new lock after a reboot.
@@ -215,7 +215,7 @@ impl<'a> Run<'a> {
                 self.member(remote, false).await?;
             }
             if item.id == REBOOT {
-                self.uninterrupted(remote, &item.change.summary)?;
+                self.check_interrupt(remote, &item.change.summary)?;
                 lock = Some(self.reboot(remote).await?);
             } else {
                 self.step(remote, &item.change).await?;
@@ -233,7 +233,7 @@ impl<'a> Run<'a> {
         if HealthCheck::Member.applies_to(remote.host) {
             self.member(remote, false).await?;
         }
-        target.observer().await_whole(agents, GATE + settle, settle).await
+        target.observer().await_healthy(agents, HEALTH_AFTER + settle, settle).await
     }
 
     async fn restart_and_wait(&self, target: &Target<'a, '_>, items: &[&Item]) -> Result<(), Failure> {
@@ -275,7 +275,7 @@ impl<'a> Run<'a> {
     }
 
     async fn reboot(&self, remote: &Remote<'_>) -> Result<HostLock, Failure> {
-        self.told(remote, REBOOT, remote.reboot(BOOT, |why| self.waits(remote, REBOOT, why))).await?;
-        remote.lock(self.owner, |why| self.waits(remote, REBOOT, why)).await
+        self.timed_step(remote, REBOOT, remote.reboot(BOOT, |why| self.report_wait(remote, REBOOT, why))).await?;
+        remote.lock(self.owner, |why| self.report_wait(remote, REBOOT, why)).await
     }
 }

@@ -95,7 +95,7 @@ impl Voters {
 }
 
 /// The configuration line of an observer, which follows the ensemble without voting.
-pub fn watcher(number: usize, address: &str) -> String {
+pub fn observer_line(number: usize, address: &str) -> String {
     line(number, &canonical(address), "observer")
 }
 
@@ -134,7 +134,7 @@ mod tests {
         );
         assert_eq!(Voters::read(&ensemble.voters.lines().join("\n")), ensemble.voters);
         assert_eq!(Ensemble::read("This ZooKeeper instance is not currently serving requests\n"), None);
-        assert_eq!(watcher(4, "db4"), "server.4=db4:2888:3888:observer");
+        assert_eq!(observer_line(4, "db4"), "server.4=db4:2888:3888:observer");
         let without = conf.replace(";0.0.0.0:2181", "");
         assert!(ensemble.lists_clients && !Ensemble::read(&without).unwrap().lists_clients);
     }

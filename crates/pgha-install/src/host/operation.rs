@@ -80,7 +80,7 @@ pub enum Operation {
         unit: Option<String>,
         /// How long it may run without progress.
         #[serde(skip)]
-        patience: Duration,
+        timeout: Duration,
     },
 }
 

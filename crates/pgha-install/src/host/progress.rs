@@ -13,7 +13,7 @@ const TICK: Duration = Duration::from_millis(10);
 /// Replaces the session's own timeout, which only knows about output.
 const UNLIMITED: Duration = Duration::from_secs(365 * 24 * 3600);
 
-/// Like [`Session::run_aloud`], but gives up only if the command's processes also do no I/O and use next to no CPU for `timeout`.
+/// Like [`Session::run_streaming`], but gives up only if the command's processes also do no I/O and use next to no CPU for `timeout`.
 pub(crate) async fn run(
     session: &Session,
     script: &str,
@@ -30,7 +30,7 @@ pub(crate) async fn run(
     };
     let sample = async || session.run(&sampler, &[], timeout).await.ok().map(|output| output.stdout);
     tokio::select! {
-        output = session.run_aloud(&script, input, UNLIMITED, on_line) => output,
+        output = session.run_streaming(&script, input, UNLIMITED, on_line) => output,
         () = stalls(timeout, &progressed, sample) => Err(SshError::Silent(timeout)),
     }
 }

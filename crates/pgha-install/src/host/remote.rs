@@ -50,7 +50,7 @@ impl Remote<'_> {
     }
 
     /// Runs a script without input, and passes each line of its output to `on_line`. `timeout` counts from its last progress.
-    pub(crate) async fn run_aloud(
+    pub(crate) async fn run_streaming(
         &self,
         step: &str,
         script: &str,
@@ -63,8 +63,8 @@ impl Remote<'_> {
     }
 
     /// Runs a command that must succeed.
-    pub(crate) async fn order(&self, step: &str, script: &str) -> Result<(), Failure> {
-        let output = self.run_aloud(step, script, Duration::from_secs(60), |_| {}).await?;
+    pub(crate) async fn run_checked(&self, step: &str, script: &str) -> Result<(), Failure> {
+        let output = self.run_streaming(step, script, Duration::from_secs(60), |_| {}).await?;
         if output.ok() { Ok(()) } else { Err(self.failure(step, output.complaint())) }
     }
 

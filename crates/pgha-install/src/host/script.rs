@@ -93,7 +93,7 @@ impl From<&Operation> for Script {
                     format!("if systemctl cat {unit} >/dev/null 2>&1; then systemctl disable --quiet --now {unit}; fi");
                 timed(format!("set -eu; {stop}; rm -f {}", quote(&started(unit))), UNIT_TIMEOUT)
             }
-            Operation::RunScript { script, patience, .. } => timed(script.clone(), *patience),
+            Operation::RunScript { script, timeout, .. } => timed(script.clone(), *timeout),
         }
     }
 }

@@ -19,7 +19,7 @@ pub struct Command {
     units: Vec<String>,
     needed: Guard,
     script: String,
-    patience: Duration,
+    timeout: Duration,
 }
 
 impl std::fmt::Debug for Command {
@@ -43,7 +43,7 @@ impl Command {
             units: Vec::new(),
             needed: Arc::new(needed),
             script: script.into(),
-            patience: Duration::from_secs(60),
+            timeout: Duration::from_secs(60),
         }
     }
 
@@ -63,8 +63,8 @@ impl Command {
 
     /// How long the script may be unresponsive.
     #[must_use]
-    pub fn patience(mut self, patience: Duration) -> Self {
-        self.patience = patience;
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = timeout;
         self
     }
 }
@@ -85,7 +85,7 @@ impl Resource for Command {
                 summary: self.summary.clone(),
                 script: self.script.clone(),
                 unit: self.units.first().cloned(),
-                patience: self.patience,
+                timeout: self.timeout,
             };
             Change::new(ChangeKind::Create, script)
         })

@@ -86,11 +86,11 @@ impl Session {
     ///
     /// Fails if the command neither reads input nor prints anything for `timeout`.
     pub async fn run(&self, script: &str, input: &[u8], timeout: Duration) -> Result<Output, SshError> {
-        self.run_aloud(script, input, timeout, |_line| {}).await
+        self.run_streaming(script, input, timeout, |_line| {}).await
     }
 
     /// Like [`Self::run`], and passes each line of standard output to `on_line` as it arrives.
-    pub async fn run_aloud(
+    pub async fn run_streaming(
         &self,
         script: &str,
         input: &[u8],

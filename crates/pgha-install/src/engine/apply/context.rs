@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::engine::gates::Copying;
+use crate::engine::gates::CopyProgress;
 use crate::engine::interrupt::Interrupt;
 use crate::engine::outcome::Outcome;
 use crate::engine::plan::{HostPlan, Plan};
@@ -23,7 +23,7 @@ pub(crate) struct Run<'a> {
     pub(crate) interrupt: &'a Interrupt,
     /// The user who started the run.
     pub(crate) owner: &'a str,
-    pub(crate) copying: Copying,
+    pub(crate) copy_progress: CopyProgress,
 }
 
 /// A host with its part of the plan.
@@ -81,7 +81,7 @@ impl<'a> Run<'a> {
     }
 
     /// Reports what a step is waiting for.
-    pub(crate) fn waits(&self, remote: &Remote<'_>, step: &str, why: &str) {
+    pub(crate) fn report_wait(&self, remote: &Remote<'_>, step: &str, why: &str) {
         let (host, step, why) = (remote.name(), step.to_owned(), why.to_owned());
         self.reporter.say(&Event::StepWaits { host, step, why });
     }

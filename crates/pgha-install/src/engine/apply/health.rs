@@ -11,9 +11,9 @@ use crate::output::event::{Event, Failure};
 use crate::roles::{HealthCheck, Phase};
 
 /// How long the cluster may take to be healthy before a host is changed.
-pub(crate) const FIRST: Duration = Duration::from_secs(30);
+pub(crate) const HEALTH_BEFORE: Duration = Duration::from_secs(30);
 /// The same, after a host was changed.
-pub(crate) const GATE: Duration = Duration::from_secs(120);
+pub(crate) const HEALTH_AFTER: Duration = Duration::from_secs(120);
 /// How long it must then stay healthy.
 pub(crate) const SETTLE: Duration = Duration::from_secs(1);
 
@@ -29,25 +29,25 @@ impl<'a> Run<'a> {
                 .say(&Event::Waiting { what: "one primary, with the other members as its standbys".to_owned() });
         }
         let members: Vec<&'a Remote<'a>> = self.with(HealthCheck::Member).collect();
-        let election_timeout = if changed { FIRST } else { Duration::ZERO };
+        let election_timeout = if changed { HEALTH_BEFORE } else { Duration::ZERO };
         let primary = await_primary(&members, election_timeout, async |remote| self.member(remote, !changed).await);
         primary.await.map_err(|failure| self.fail(failure))
     }
 
     /// Waits until a member is the primary or a standby. One that `is_unchanged` gets only a few seconds.
     pub(crate) async fn member(&self, remote: &Remote<'_>, is_unchanged: bool) -> Result<MemberRole, Failure> {
-        let report = |why: &str| self.waits(remote, "wait for the member", why);
-        remote.await_member(self.blueprint.cluster.port, is_unchanged, &self.copying, report).await
+        let report = |why: &str| self.report_wait(remote, "wait for the member", why);
+        remote.await_member(self.blueprint.cluster.port, is_unchanged, &self.copy_progress, report).await
     }
 
     /// Fails if the ensemble would lose its quorum while this host's server restarts.
-    pub(crate) async fn spares_server(&self, remote: &Remote<'_>) -> Result<(), Failure> {
+    pub(crate) async fn check_quorum_without(&self, remote: &Remote<'_>) -> Result<(), Failure> {
         remote.check_quorum_without(&self.with(HealthCheck::Quorum).collect::<Vec<_>>(), self.facts).await
     }
 
     /// Has `remote` restart the members that have a pending restart.
     pub(super) async fn restart_pending(&self, remote: &Remote<'_>, agents: &[String]) -> Result<(), Failure> {
-        remote.restart_pending(agents, |why| self.waits(remote, "wait for a healthy cluster", why)).await
+        remote.restart_pending(agents, |why| self.report_wait(remote, "wait for a healthy cluster", why)).await
     }
 
     /// Whether the plan gives a member settings that need a restart of PostgreSQL.

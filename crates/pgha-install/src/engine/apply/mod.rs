@@ -7,4 +7,4 @@ mod sequence;
 mod steps;
 
 pub(crate) use context::Run;
-pub(crate) use health::{FIRST, GATE, SETTLE};
+pub(crate) use health::{HEALTH_AFTER, HEALTH_BEFORE, SETTLE};

@@ -1,7 +1,7 @@
 //! Changes one host of a running cluster, with health gates before and after.
 
 use super::context::{Run, Work};
-use super::health::{FIRST, GATE, SETTLE};
+use super::health::{HEALTH_AFTER, HEALTH_BEFORE, SETTLE};
 use super::steps::{mark_restarts, write_manifest};
 use crate::output::event::Failure;
 use crate::roles::legacy::is_format_1;
@@ -18,7 +18,7 @@ impl<'a> Run<'a> {
         let paused = self.plan.pause || self.facts.values().any(|facts| facts.paused);
         let changes_zookeeper = plan.in_phase(Phase::Ensemble).next().is_some();
         if changes_zookeeper {
-            self.spares_server(remote).await?;
+            self.check_quorum_without(remote).await?;
         }
         let was_running = is_member && self.runs_member(&plan.host);
         let expects_health = is_member && !paused && !self.plan.synchronous_gap;
@@ -26,7 +26,7 @@ impl<'a> Run<'a> {
         let is_legacy = self.facts.get(&plan.host).is_some_and(is_format_1);
         // If the member is out of service, this change may be the fix, or may revert the change that broke it.
         if expects_health && was_running && !is_legacy && !remote.is_out_of_service().await? {
-            remote.await_whole(agents, FIRST, SETTLE).await?;
+            remote.await_healthy(agents, HEALTH_BEFORE, SETTLE).await?;
         }
         let findings = if was_running { remote.findings().await? } else { Vec::new() };
         mark_restarts((remote, plan), &HOST_PHASES).await?;
@@ -45,7 +45,7 @@ impl<'a> Run<'a> {
                 self.restart_pending(remote, agents).await?;
             } else {
                 // A restart that an operator has postponed stays pending.
-                remote.await_whole(agents, GATE, SETTLE).await?;
+                remote.await_healthy(agents, HEALTH_AFTER, SETTLE).await?;
             }
             if !is_legacy {
                 remote.check_settings_applied(&findings).await?;

@@ -27,12 +27,12 @@ impl Run<'_> {
     /// Applies one change, unless the run has been interrupted.
     pub(crate) async fn step(&self, remote: &Remote<'_>, change: &Change) -> Result<(), Failure> {
         let step = &change.summary;
-        self.uninterrupted(remote, step)?;
-        self.told(remote, step, remote.apply(change, |why| self.waits(remote, step, why))).await
+        self.check_interrupt(remote, step)?;
+        self.timed_step(remote, step, remote.apply(change, |why| self.report_wait(remote, step, why))).await
     }
 
     /// Runs `work`, and reports its start and its duration as a step.
-    pub(crate) async fn told<T>(
+    pub(crate) async fn timed_step<T>(
         &self,
         remote: &Remote<'_>,
         step: &str,
@@ -47,7 +47,7 @@ impl Run<'_> {
     }
 
     /// Fails if the operator has pressed Ctrl-C.
-    pub(crate) fn uninterrupted(&self, remote: &Remote<'_>, step: &str) -> Result<(), Failure> {
+    pub(crate) fn check_interrupt(&self, remote: &Remote<'_>, step: &str) -> Result<(), Failure> {
         if !self.interrupt.is_requested() {
             return Ok(());
         }
@@ -60,7 +60,7 @@ impl Run<'_> {
 pub(super) async fn write_manifest((remote, plan): Work<'_>) -> Result<(), Failure> {
     let Some(manifest) = &plan.manifest else { return Ok(()) };
     remote.apply(manifest, |_| {}).await?;
-    remote.order("clear the unfinished-run marker", &format!("rm -f {BEGUN}")).await
+    remote.run_checked("clear the unfinished-run marker", &format!("rm -f {BEGUN}")).await
 }
 
 /// Marks the units that `phases` will start or restart, so that the next run does it if this one is interrupted.

@@ -23,7 +23,7 @@ const USAGE: u32 = 2;
 
 impl Remote<'_> {
     /// Waits until the members of `agents` have been healthy for `settle`. `timeout` starts again if a standby catches up.
-    pub(crate) async fn await_whole(
+    pub(crate) async fn await_healthy(
         &self,
         agents: &[String],
         timeout: Duration,
@@ -50,7 +50,7 @@ impl Remote<'_> {
                 report(step);
             }
         };
-        let output = self.run_aloud(STEP, &command, RESTART_TIMEOUT, show).await?;
+        let output = self.run_streaming(STEP, &command, RESTART_TIMEOUT, show).await?;
         if output.ok() { Ok(()) } else { Err(failure(output.complaint())) }
     }
 

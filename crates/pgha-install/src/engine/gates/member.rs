@@ -6,7 +6,7 @@ use pgha_client::Client;
 use pgha_core::diagnostics::reason::Reason;
 use pgha_core::wire::{PatroniStatus, PghaStatus};
 
-use super::copying::{Copying, Recovery};
+use super::copy_progress::{CopyProgress, Recovery};
 use super::poll::{Schedule, Verdict, poll};
 use crate::host::agent::{Agent, Reply};
 use crate::host::remote::Remote;
@@ -61,14 +61,14 @@ impl RoleStatus {
 }
 
 /// Whether the agent's last decision is part of a copy on this or another member, which is awaited without a limit.
-fn is_part_of_copy(decision: &PghaStatus, copying: &Copying) -> bool {
+fn is_part_of_copy(decision: &PghaStatus, progress: &CopyProgress) -> bool {
     let is = |reason: Reason| decision.code == reason.code();
     // A new clone replays WAL before it accepts connections.
-    if is(Reason::ReplayingArchive) || (is(Reason::Starting) && copying.copy.is_recent()) {
-        copying.copy.note();
+    if is(Reason::ReplayingArchive) || (is(Reason::Starting) && progress.copy.is_recent()) {
+        progress.copy.note();
         return true;
     }
-    is(Reason::WaitingForCluster) && copying.copy.is_recent()
+    is(Reason::WaitingForCluster) && progress.copy.is_recent()
 }
 
 /// Whether a health check has certainly failed. An agent that is slow to answer may be healthy.
@@ -82,7 +82,7 @@ impl Remote<'_> {
         &self,
         postgres_port: u16,
         is_unchanged: bool,
-        copying: &Copying,
+        progress: &CopyProgress,
         report: impl Fn(&str),
     ) -> Result<MemberRole, Failure> {
         let lost = |error| self.broken(STEP, &error);
@@ -93,7 +93,7 @@ impl Remote<'_> {
                 return Ok(Verdict::Passed(role));
             }
             if self.is_copying(STEP).await? {
-                copying.copy.note();
+                progress.copy.note();
                 report("cloning or rewinding");
                 return Ok(Verdict::Suspended);
             }
@@ -103,13 +103,13 @@ impl Remote<'_> {
                 None => self.agent_unit_status().await?,
             };
             report(&reason);
-            if decision.is_some_and(|decision| is_part_of_copy(&decision, copying)) {
+            if decision.is_some_and(|decision| is_part_of_copy(&decision, progress)) {
                 return Ok(Verdict::Suspended);
             }
             if recovery.advances(self.recovering_segment(STEP, postgres_port).await?) {
-                copying.recovery.note();
+                progress.recovery.note();
             }
-            Ok(if copying.recovery.is_recent() { Verdict::Advanced } else { Verdict::Pending(reason) })
+            Ok(if progress.recovery.is_recent() { Verdict::Advanced } else { Verdict::Pending(reason) })
         };
         let timeout = if is_unchanged { UNCHANGED_TIMEOUT } else { TIMEOUT };
         let unmet = match Box::pin(poll(Schedule::timeout(timeout, Duration::ZERO), check)).await? {
@@ -178,11 +178,11 @@ mod tests {
     #[test]
     fn the_code_of_a_reason_decides_and_not_its_sentence() {
         for (version, Responses { pgha: waiting, .. }) in recorded::in_state("no_leader") {
-            let copying = Copying::default();
+            let progress = CopyProgress::default();
             let reworded = PghaStatus { reason: Reason::ReplayingArchive.to_string(), ..waiting.clone() };
-            assert!(!is_part_of_copy(&reworded, &copying), "{version}");
+            assert!(!is_part_of_copy(&reworded, &progress), "{version}");
             let is_part =
-                |code: &str| is_part_of_copy(&PghaStatus { code: code.to_owned(), ..waiting.clone() }, &copying);
+                |code: &str| is_part_of_copy(&PghaStatus { code: code.to_owned(), ..waiting.clone() }, &progress);
             let codes =
                 ["starting", "waiting_for_cluster", "replaying_archive", "starting", "waiting_for_cluster", "busy"];
             assert_eq!(codes.map(is_part), [false, false, true, true, true, false], "{version}");

@@ -6,7 +6,7 @@
 mod archive;
 mod balancer;
 mod catch_up;
-mod copying;
+mod copy_progress;
 mod health;
 mod member;
 mod poll;
@@ -16,6 +16,6 @@ mod recorded;
 mod settings;
 mod zookeeper;
 
-pub(crate) use copying::Copying;
+pub(crate) use copy_progress::CopyProgress;
 pub(crate) use member::MemberRole;
 pub(crate) use primary::await_primary;

@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 
 use super::hosts::Hosts;
 use crate::engine::apply::Run;
-use crate::engine::gates::Copying;
+use crate::engine::gates::CopyProgress;
 use crate::engine::outcome::Outcome;
 use crate::engine::plan::{HostPlan, Plan};
 use crate::host::facts::Facts;
@@ -29,7 +29,7 @@ pub(crate) async fn begin_apply<'a>(
     let entry = run_log::entry(options.operator, options.verb);
     hosts.require_all(join_all(remotes.iter().map(|remote| record_start(remote, blueprint, plan, &entry))).await)?;
     let (interrupt, owner) = (options.interrupt, options.operator);
-    Ok(Run { blueprint, reporter, remotes, facts, plan, interrupt, owner, copying: Copying::default() })
+    Ok(Run { blueprint, reporter, remotes, facts, plan, interrupt, owner, copy_progress: CopyProgress::default() })
 }
 
 fn save_credentials(blueprint: &Blueprint, plan: &Plan) -> Result<(), String> {
@@ -49,7 +49,7 @@ async fn record_start(
     if changes == 0 {
         return Ok(());
     }
-    let logged = remote.order("record the start of the run", &run_log::append_command(entry, changes)).await;
+    let logged = remote.run_checked("record the start of the run", &run_log::append_command(entry, changes)).await;
     // A host may be leaving because its disk has failed.
     if blueprint.leaving.has(remote.host) {
         return Ok(());

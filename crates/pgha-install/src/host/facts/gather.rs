@@ -1,7 +1,8 @@
-//! Runs the facts script on a host.
+//! Queries the agent of a host, and runs the facts script there.
 
 use std::time::{Duration, SystemTime};
 
+use super::agent_report::AgentReport;
 use super::model::Facts;
 use super::probes::Probes;
 use crate::ssh::{Session, SshError};
@@ -27,8 +28,13 @@ pub enum FactsError {
 
 /// Collects the facts of a host.
 pub async fn gather(session: &Session, probes: &Probes) -> Result<Facts, FactsError> {
+    let report = if probes.port.is_some() { AgentReport::collect(session).await? } else { AgentReport::default() };
+    // The script queries PostgreSQL only if it gets a port, and only the primary is queried.
+    let script = Probes { port: probes.port.filter(|_| report.is_primary()), ..probes.clone() }.script();
     let asked_at = SystemTime::now();
-    let output = session.run("exec /bin/sh -s", probes.script().as_bytes(), TIMEOUT).await?;
-    Facts::parse(&output.stdout, asked_at..=SystemTime::now())
-        .ok_or_else(|| FactsError::Cut { status: output.status, said: output.complaint() })
+    let output = session.run("exec /bin/sh -s", script.as_bytes(), TIMEOUT).await?;
+    let mut facts = Facts::parse(&output.stdout, asked_at..=SystemTime::now())
+        .ok_or_else(|| FactsError::Cut { status: output.status, said: output.complaint() })?;
+    report.add_to(&mut facts);
+    Ok(facts)
 }

@@ -1,5 +1,6 @@
-//! Facts: the actual state of a host, collected by one script in one round trip.
+//! Facts: the actual state of a host, collected by one script and from its agent.
 
+mod agent_report;
 mod gather;
 mod model;
 mod parse;

@@ -5,8 +5,6 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use pgha_core::wire::ClusterConfig;
-use pgha_core::wire::rest::{ClusterView, MemberView, PghaStatus, ViewRole};
 
 use super::model::{ClockAhead, DataDir, DiskFact, Facts, FileFact, ListenerFact, PgbackrestVersions, UnitFact};
 use crate::host::ensemble::Ensemble;
@@ -113,37 +111,16 @@ impl Facts {
                         });
                     }
                 }
-                ["agent", path, code] => {
-                    facts.agent.insert((*path).to_owned(), code.parse().unwrap_or(0));
-                }
                 ["cluster", unit] => _ = facts.clusters.insert((*unit).to_owned()),
                 ["followers", count] => facts.zookeeper_followers = count.parse().ok(),
                 ["ensemble", line] => {
                     ensemble.push_str(line);
                     ensemble.push('\n');
                 }
-                ["paused", _] => facts.paused = true,
                 ["ended", _] => facts.certificates_expired = true,
                 ["until", end] if !end.is_empty() => {
                     let first = facts.certified_until.take().filter(|known| known.as_str() < *end);
                     facts.certified_until = Some(first.unwrap_or_else(|| (*end).to_owned()));
-                }
-                ["findings", encoded] => {
-                    let text = STANDARD.decode(encoded).unwrap_or_default();
-                    facts.findings = PghaStatus::parse(&text).map(|status| status.findings).unwrap_or_default();
-                }
-                ["members", encoded] => {
-                    let text = STANDARD.decode(encoded).unwrap_or_default();
-                    let Ok(view) = ClusterView::parse(&text) else { continue };
-                    let place = |member: MemberView| (member.name, member.host.unwrap_or_default());
-                    facts.leader = view.leader().map(|leader| leader.name.clone());
-                    let waits = |it: &&MemberView| matches!(it.role, ViewRole::SyncStandby | ViewRole::QuorumStandby);
-                    facts.synchronous = view.members.iter().filter(waits).map(|it| it.name.clone()).collect();
-                    facts.members = view.members.into_iter().map(place).collect();
-                }
-                ["settings", encoded] => {
-                    let text = STANDARD.decode(encoded).ok();
-                    facts.settings = text.and_then(|text| ClusterConfig::parse(&text).ok());
                 }
                 ["role", name] => _ = facts.roles.insert((*name).to_owned()),
                 ["database", name] => _ = facts.databases.insert((*name).to_owned()),

@@ -70,7 +70,9 @@ form="file${tab}%n${tab}%F${tab}%a${tab}%U${tab}%G"
 for file in $files; do if [ -L "$file" ] && [ -d "$file" ]; then stat -L -c "$form" -- "$file"; fi; done
 set --
 for file in $files; do if [ -f "$file" ]; then set -- "$@" "$file"; fi; done
-[ $# -gt 0 ] && sha256sum -- "$@" | while read -r sum name; do say sum "$name" "$sum"; done
+# openssl uses the CPU's SHA instructions, which makes it several times faster on the binaries. It prints `*` before a name.
+[ $# -gt 0 ] && { openssl dgst -sha256 -r "$@" 2>/dev/null || sha256sum -- "$@"; } |
+    while read -r sum name; do say sum "${name#\*}" "$sum"; done
 for file in $shown; do
     if [ -f "$file" ]; then printf 'text\t%s\t' "$file"; base64 -w0 "$file"; printf '\n'; fi
 done
@@ -118,29 +120,21 @@ ask conf | while IFS= read -r line; do
     case $line in server.*|version=*) say ensemble "$line" ;; esac
 done
 
-command -v openssl >/dev/null && for file in $peer_certificates; do
-    [ -s "$file" ] || continue
-    openssl x509 -noout -checkend 0 -in "$file" >/dev/null 2>&1 || say ended "$file"
-    say until "$(openssl x509 -noout -enddate -dateopt iso_8601 -in "$file" 2>/dev/null | cut -d= -f2)"
-done
-command -v openssl >/dev/null && for file in $certificates; do
-    [ -s "$file" ] && say until "$(openssl x509 -noout -enddate -dateopt iso_8601 -in "$file" 2>/dev/null | cut -d= -f2)"
-done
-
-if command -v curl >/dev/null && [ -n "$port" ]; then
-    for path in primary replica readiness; do
-        say agent "$path" "$(curl -s -m 3 -o /dev/null -w '%{http_code}' "http://127.0.0.1:8008/$path")"
-    done
-    curl -s -m 3 http://127.0.0.1:8008/patroni | grep -Eq '"pause": ?true' && say paused yes
-    say findings "$(curl -sf -m 3 http://127.0.0.1:8008/pgha | base64 -w0)"
-    say members "$(curl -sf -m 3 http://127.0.0.1:8008/cluster | base64 -w0)"
-    if curl -sf -m 3 -o /dev/null http://127.0.0.1:8008/primary; then
-        say settings "$(curl -sf -m 3 http://127.0.0.1:8008/config | base64 -w0)"
-        runuser -u postgres -- psql -XAtq -h /var/run/postgresql -p "$port" -d postgres \
-            -c "select 'role', rolname from pg_roles where rolname !~ '[[:cntrl:]]'
-                union all select 'database', datname from pg_database where datname !~ '[[:cntrl:]]'
-                union all select 'ssl', current_setting('ssl')::name" \
-            -F "$tab" 2>/dev/null
-    fi
+# Prints when a certificate expires, and fails if it has. Loading the system's CAs would take openssl longer than all the rest.
+expiry() {
+    dates=$(SSL_CERT_FILE=/dev/null openssl x509 -noout -enddate -dateopt iso_8601 -checkend 0 -in "$1" 2>/dev/null)
+    valid=$?
+    printf '%s\n' "$dates" | { IFS='=' read -r _ end; say until "$end"; }
+    return $valid
+}
+if command -v openssl >/dev/null; then
+    for file in $peer_certificates; do [ ! -s "$file" ] || expiry "$file" || say ended "$file"; done
+    for file in $certificates; do [ -s "$file" ] && expiry "$file"; done
 fi
+
+[ -n "$port" ] && runuser -u postgres -- /usr/lib/postgresql/15/bin/psql -XAtq -h /var/run/postgresql -p "$port" -d postgres \
+    -c "select 'role', rolname from pg_roles where rolname !~ '[[:cntrl:]]'
+        union all select 'database', datname from pg_database where datname !~ '[[:cntrl:]]'
+        union all select 'ssl', current_setting('ssl')::name" \
+    -F "$tab" 2>/dev/null
 say done

@@ -2,11 +2,14 @@
 
 use crate::ssh::quote;
 
+pub(crate) const CHECK_PARAMETERS: ScriptFile = ScriptFile(include_str!("check-parameters.sh"));
+pub(crate) const DELETE_DATA: ScriptFile = ScriptFile(include_str!("delete-data.sh"));
 pub(crate) const LOCK: ScriptFile = ScriptFile(include_str!("lock.sh"));
 pub(crate) const PACKAGE_LOCK_HOLDER: ScriptFile = ScriptFile(include_str!("package-lock-holder.sh"));
 pub(crate) const PACKAGES: ScriptFile = ScriptFile(include_str!("packages.sh"));
 pub(crate) const PROCESS_ACTIVITY: ScriptFile = ScriptFile(include_str!("process-activity.sh"));
 pub(crate) const RELAY: ScriptFile = ScriptFile(include_str!("relay.sh"));
+pub(crate) const REMOVE_STATE: ScriptFile = ScriptFile(include_str!("remove-state.sh"));
 pub(crate) const RUN_UNIT: ScriptFile = ScriptFile(include_str!("run-unit.sh"));
 pub(crate) const WRITE_FILE: ScriptFile = ScriptFile(include_str!("write-file.sh"));
 

@@ -67,6 +67,6 @@ fn create_stanza(stanza: &str, steps: &mut StepBuilder) {
         )
         .looks_at([looked_at])
         .unit(UNIT)
-        .patience(Duration::from_secs(120)),
+        .timeout(Duration::from_secs(120)),
     );
 }

@@ -99,7 +99,7 @@ fn restart_standby(agent: Unit, steps: &mut StepBuilder) -> Unit {
          systemctl stop {AGENT_UNIT}; systemctl stop {POSTGRES_UNIT}"
     );
     let stop = Command::new("stop-standby", "stop the standby; the new agent starts it", script, |_, _| true);
-    steps.add(Phase::Agents, stop.patience(Duration::from_secs(300)));
+    steps.add(Phase::Agents, stop.timeout(Duration::from_secs(300)));
     agent
         .restart_because(Some("the standby is stopped for the upgrade"))
         .restart_hurts("its standby is restarted, which closes its read-only sessions")

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::names::{ID, RUNNING_CONFIG, SERVERS};
-use crate::host::ensemble::{Ensemble, Voters, watcher};
+use crate::host::ensemble::{Ensemble, Voters, observer_line};
 use crate::host::facts::Facts;
 use crate::inventory::Role;
 use crate::inventory::model::{Cluster, Host};
@@ -27,7 +27,7 @@ pub(super) fn initial_servers(context: &HostContext<'_>, wanted: &Voters, own: u
         Some(ensemble) if ensemble.voters.0.contains_key(&own) => ensemble.voters.lines(),
         Some(ensemble) => {
             let mut lines = ensemble.voters.lines();
-            lines.push(watcher(own, &context.host.cluster_address));
+            lines.push(observer_line(own, &context.host.cluster_address));
             lines
         }
         None => wanted.lines(),

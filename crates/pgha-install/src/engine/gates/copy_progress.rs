@@ -25,7 +25,7 @@ impl LastSeen {
 
 /// Shared by the gates of all members, because the others may be waiting for the one that copies or recovers.
 #[derive(Debug, Default)]
-pub(crate) struct Copying {
+pub(crate) struct CopyProgress {
     /// A member was cloning, rewinding, or replaying what it had copied.
     pub(super) copy: LastSeen,
     /// A member's recovery reached a later WAL segment.

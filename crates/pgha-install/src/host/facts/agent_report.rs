@@ -1,0 +1,62 @@
+//! The part of a host's facts that its agent reports.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use pgha_client::Client;
+use pgha_core::wire::rest::{MemberView, ViewRole};
+use pgha_core::wire::{ClusterConfig, ClusterView, PatroniStatus, PghaStatus};
+
+use super::model::Facts;
+use crate::host::agent::{Agent, Reply};
+use crate::ssh::{Session, SshError};
+
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// An agent's answers. What it has not answered is absent.
+#[derive(Debug, Default)]
+pub(super) struct AgentReport {
+    /// Status codes of the health checks, by path without the slash.
+    checks: BTreeMap<String, u16>,
+    status: Option<PatroniStatus>,
+    pgha: Option<PghaStatus>,
+    cluster: Option<ClusterView>,
+    /// Read only on the primary.
+    config: Option<ClusterConfig>,
+}
+
+impl AgentReport {
+    pub(super) async fn collect(session: &Session) -> Result<Self, SshError> {
+        let (mut agent, mut report) = (Agent::new(session, TIMEOUT), Self::default());
+        for check in ["primary", "replica", "readiness"] {
+            match agent.probe(&format!("/{check}")).await? {
+                Reply::Answer(code) => _ = report.checks.insert(check.to_owned(), code),
+                Reply::NotListening => return Ok(report),
+                Reply::Failed => {}
+            }
+        }
+        report.status = agent.query(Client::status).await?.answer();
+        report.pgha = agent.query(Client::pgha).await?.answer();
+        report.cluster = agent.query(Client::cluster).await?.answer();
+        if report.is_primary() {
+            report.config = agent.query(Client::config).await?.answer();
+        }
+        Ok(report)
+    }
+
+    pub(super) fn is_primary(&self) -> bool {
+        self.checks.get("primary") == Some(&200)
+    }
+
+    pub(super) fn add_to(self, facts: &mut Facts) {
+        facts.agent = self.checks;
+        facts.paused = self.status.is_some_and(|status| status.pause);
+        facts.findings = self.pgha.map(|status| status.findings).unwrap_or_default();
+        facts.settings = self.config;
+        let Some(view) = self.cluster else { return };
+        facts.leader = view.leader().map(|leader| leader.name.clone());
+        let is_synchronous = |it: &&MemberView| matches!(it.role, ViewRole::SyncStandby | ViewRole::QuorumStandby);
+        facts.synchronous = view.members.iter().filter(is_synchronous).map(|it| it.name.clone()).collect();
+        facts.members = view.members.into_iter().map(|it| (it.name, it.host.unwrap_or_default())).collect();
+    }
+}
