@@ -35,15 +35,23 @@ impl Remote<'_> {
 
 #[cfg(test)]
 mod tests {
+    use std::io::Read as _;
+    use std::process::{Command, Stdio};
+
     use super::*;
 
     #[test]
     fn the_process_that_has_a_lock_file_open_is_named() {
-        let (file, path) = tempfile::NamedTempFile::new().unwrap().into_parts();
-        let command = PACKAGE_LOCK_HOLDER.command(["/nonexistent", path.to_str().unwrap()]);
-        let holder = || std::process::Command::new("sh").args(["-c", &command]).output().unwrap().stdout;
-        assert!(holder().ends_with(format!(" (process {})\n", std::process::id()).as_bytes()));
-        drop(file);
-        assert_eq!(holder(), b"");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().canonicalize().unwrap().join("lock").display().to_string();
+        let find = PACKAGE_LOCK_HOLDER.command(["/nonexistent", &path]);
+        let holder = || String::from_utf8(Command::new("sh").args(["-c", &find]).output().unwrap().stdout).unwrap();
+        let mut shell = Command::new("sh");
+        shell.args(["-c", "exec 9>\"$0\"; echo; read -r _", &path]).stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut child = shell.spawn().unwrap();
+        child.stdout.take().unwrap().read_exact(&mut [0]).unwrap();
+        assert_eq!(holder(), format!("sh (process {})\n", child.id()));
+        child.wait().unwrap();
+        assert_eq!(holder(), "");
     }
 }

@@ -59,7 +59,8 @@ pub(super) async fn poll<T, W>(
     let (mut attempts, mut waited, mut last) = (0, Duration::ZERO, Instant::now());
     loop {
         let verdict = check().await?;
-        let elapsed = std::mem::replace(&mut last, Instant::now()).elapsed();
+        let now = Instant::now();
+        let elapsed = now - std::mem::replace(&mut last, now);
         match verdict {
             Verdict::Passed(value) => return Ok(Ok(value)),
             Verdict::Failed(why) => return Ok(Err(Unmet { why, waited: waited + elapsed })),
