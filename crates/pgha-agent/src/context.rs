@@ -69,7 +69,7 @@ impl Context {
         config.postgres.data_dir = data_dir::effective(&named_data_dir);
         let secrets = read_secrets(&config)?;
         for dir in [&config.state_dir, &config.run_dir] {
-            std::fs::create_dir_all(dir).with_context(|| format!("cannot make {}", dir.display()))?;
+            std::fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
         }
         let certificates = Certificates::read(&config)?;
         let live = Live::new(Current { settings: config.reloadable(), secrets: secrets.clone(), certificates });
@@ -78,7 +78,7 @@ impl Context {
         let data_dir_history = HistoryFile::open(&config.state_dir)
             .with_context(|| format!("cannot read the record of past leaderships in {}", config.state_dir.display()))?;
         let promises = Promises::open(&config.run_dir)
-            .with_context(|| format!("cannot read what was promised, in {}", config.run_dir.display()))?;
+            .with_context(|| format!("cannot read the failsafe promise in {}", config.run_dir.display()))?;
         let quarantined = Arc::new(QuarantineIndex::new(config.state_dir.clone()));
         Ok(Self {
             config,

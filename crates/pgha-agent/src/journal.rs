@@ -81,7 +81,7 @@ impl Journal {
             });
             match spawned {
                 Ok(_) => journal.thread = Some(Thread { entries, ended }),
-                Err(error) => tracing::warn!(%error, "no journal is kept"),
+                Err(error) => tracing::warn!(%error, "cannot start the journal thread; the journal is disabled"),
             }
         }
         journal
@@ -180,14 +180,14 @@ impl Writer {
         match self.write(turn.at, &turn.render()) {
             Ok(()) => {
                 if self.retry_at.take().is_some() {
-                    tracing::info!(dir = %self.dir.display(), lost = self.lost, "the journal is written again");
+                    tracing::info!(dir = %self.dir.display(), lost = self.lost, "resumed writing the journal");
                 }
                 self.lost = 0;
                 self.last = Some(turn);
             }
             Err(error) => {
                 if self.retry_at.replace(now + RETRY).is_none() {
-                    tracing::warn!(dir = %self.dir.display(), %error, "cannot write the journal; trying each minute");
+                    tracing::warn!(dir = %self.dir.display(), %error, "cannot write the journal; retrying every minute");
                 }
                 self.lost += 1;
             }

@@ -29,10 +29,10 @@ use pgha_host::{clock, heartbeat, program};
 
 use crate::context::Context;
 
-/// Keeps one member of a highly available PostgreSQL cluster.
+/// Manages one member of a highly available PostgreSQL cluster.
 ///
-/// Runs as the system service pgha-agent. It holds the leader lock in ZooKeeper, starts, promotes, fences and rejoins
-/// the local PostgreSQL, and answers HAProxy and people over HTTP. See also: pghactl.
+/// Runs as the systemd service pgha-agent. It holds the leader lock in ZooKeeper, starts, promotes, fences and rejoins
+/// the local PostgreSQL, and serves health checks and the REST API. See also: pghactl.
 #[derive(Debug, Parser)]
 #[command(version)]
 struct Cli {
@@ -42,29 +42,29 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run the agent (the service pgha-agent does this).
+    /// Run the agent (used by the service pgha-agent).
     Run {
         /// Configuration file.
         #[arg(long, default_value = "/etc/pgha/agent.toml")]
         config: PathBuf,
     },
-    /// Check a configuration file: exit code 0, or 2 and which key is wrong and why.
+    /// Validate a configuration file; if it is invalid, print the cause and exit with status 2.
     CheckConfig {
         /// Configuration file.
         #[arg(long, default_value = "/etc/pgha/agent.toml")]
         config: PathBuf,
     },
-    /// Make ZooKeeper forget the cluster, so that restored data begin a new one; no agent may be at work.
+    /// Delete the cluster's state from ZooKeeper, for example before a point-in-time recovery.
     ///
-    /// No data are touched: what members have on their disks stays.
+    /// All agents must be stopped. The data directories of the members are not changed.
     Forget {
-        /// The cluster's name, so that it is the one that is meant.
+        /// Name of the cluster, as confirmation.
         cluster: String,
         /// Configuration file.
         #[arg(long, default_value = "/etc/pgha/agent.toml")]
         config: PathBuf,
     },
-    /// A WAL archive in a directory; for `archive_command` and `restore_command`.
+    /// Access a WAL archive in a directory (used as `archive_command` and `restore_command`).
     Archive {
         #[command(subcommand)]
         command: ArchiveCommand,
@@ -73,18 +73,18 @@ enum Command {
 
 #[derive(Debug, Subcommand)]
 enum ArchiveCommand {
-    /// Put a segment into the archive; never replaces a different one.
+    /// Archive a WAL file; fails if the archive has a different file of that name.
     Put {
-        /// The archive's directory.
+        /// Archive directory.
         archive: PathBuf,
-        /// The segment.
+        /// Path of the WAL file.
         segment: PathBuf,
     },
-    /// Fetch a segment.
+    /// Restore a WAL file from the archive.
     Get {
-        /// The segment in the archive.
+        /// Path of the file in the archive.
         archived: PathBuf,
-        /// Where to put it.
+        /// Destination path.
         target: PathBuf,
     },
 }
@@ -103,7 +103,7 @@ fn main() -> ExitCode {
 
 fn forget(config: &Config, cluster: &str) -> anyhow::Result<()> {
     if config.cluster.as_str() != cluster {
-        anyhow::bail!("this is a member of the cluster {}, not of {cluster}", config.cluster);
+        anyhow::bail!("this host belongs to the cluster {}, not to {cluster}", config.cluster);
     }
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(dcs::forget(config))
 }
@@ -130,7 +130,7 @@ fn run(config: Config, path: &std::path::Path) -> anyhow::Result<()> {
         version = env!("CARGO_PKG_VERSION"),
         cluster = %context.config.cluster,
         name = %context.config.name,
-        "pgha-agent runs"
+        "pgha-agent started"
     );
     let ended = runtime.block_on(agent.run(inbox));
     if ended.is_ok() && direct {

@@ -20,9 +20,9 @@ use pgha_host::{clock, heartbeat, program};
 
 use crate::strays::{Look, Strays};
 
-/// Kills PostgreSQL when its lease is over and the agent has not.
+/// Fences PostgreSQL if the leader lease expires and the agent has not stopped it.
 ///
-/// Runs as the system service pgha-guard, beside pgha-agent, whose configuration it reads.
+/// Runs as the systemd service pgha-guard and reads the configuration of pgha-agent.
 #[derive(Debug, Parser)]
 #[command(version)]
 struct Cli {
@@ -63,7 +63,7 @@ fn watch(config: &Config) -> anyhow::Result<()> {
     let strays = Strays::begin(lease_file.clone(), config.postgres.data_dir.clone(), patience)
         .context("cannot start a thread")?;
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
-    tracing::info!(lease_file = %config.run_dir.display(), "guarding the lease");
+    tracing::info!(lease_file = %config.run_dir.display(), "pgha-guard started");
     let mut beat = Instant(0);
     let mut known = None;
     // One may have ended just before.
@@ -79,12 +79,12 @@ fn watch(config: &Config) -> anyhow::Result<()> {
             Verdict::Holds(end, true) => end.min(now + heartbeat::INTERVAL),
             Verdict::Holds(end, false) => end.min(now + ALERT),
             Verdict::NoLease => {
-                strays.look(Look { judged: Ok(None), why: "it accepts writes and there is no lease".to_owned() });
+                strays.look(Look { judged: Ok(None), why: "it accepts writes without a lease".to_owned() });
                 now + if strays.is_standby() && now.since(leased) > LATE { QUIET } else { ALERT }
             }
             Verdict::Over(why, recorded) => {
                 if let Some(postmaster) = recorded.filter(|postmaster| postmaster.is_alive()) {
-                    tracing::error!(%why, "killing Postgres");
+                    tracing::error!(%why, "killing PostgreSQL");
                     postmaster.kill_for_certain(patience);
                 }
                 strays.look(Look { judged: read.map_err(drop), why });
@@ -94,7 +94,7 @@ fn watch(config: &Config) -> anyhow::Result<()> {
         // A look that hangs is none.
         if now.since(beat) >= heartbeat::INTERVAL && !strays.hangs(now) {
             if let Err(error) = heartbeat::give(&config.run_dir, now) {
-                tracing::error!(%error, "cannot tell the agent that the lease is guarded; guarding it all the same");
+                tracing::error!(%error, "cannot write the heartbeat file for the agent; still watching the lease");
             }
             beat = now;
         }
@@ -115,7 +115,7 @@ fn judge(file: &io::Result<Option<Vec<u8>>>, known: &mut Option<Guarded>, now: I
     match read.or_else(|error| known.filter(|lease| now < lease.fence_at).ok_or(error)) {
         Err(error) => Verdict::Over(format!("the lease file cannot be read: {error}"), None),
         Ok(lease) if is_of_another_boot(lease.sent, now) => {
-            Verdict::Over("the lease is of a time before this host was started".to_owned(), lease.postmaster)
+            Verdict::Over("the lease dates from before the last reboot".to_owned(), lease.postmaster)
         }
         Ok(lease) if now < lease.fence_at => {
             Verdict::Holds(lease.fence_at, lease.postmaster.is_some_and(Postmaster::is_alive))

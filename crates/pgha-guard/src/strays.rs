@@ -117,13 +117,13 @@ impl Searcher {
             && unchanged()
             && let Err(error) = self.lease_file.forget()
         {
-            tracing::error!(%error, "cannot remove a lease that is over");
+            tracing::error!(%error, "cannot remove the expired lease file");
         }
         false
     }
 
     fn kill(&self, postmaster: Postmaster, why: &str) {
-        tracing::error!(%why, "killing Postgres");
+        tracing::error!(%why, "killing PostgreSQL");
         postmaster.kill_for_certain(self.patience);
     }
 }

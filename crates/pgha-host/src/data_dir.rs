@@ -27,7 +27,7 @@ pub fn moved(configured: &Path, used: &Path) -> Option<String> {
     if leads_nowhere {
         let target = std::fs::read_link(configured).unwrap_or_default();
         return Some(format!(
-            "{} leads to {}, which is not there: is its disk mounted?",
+            "{} links to {}, which does not exist: is its disk mounted?",
             configured.display(),
             target.display()
         ));
@@ -35,14 +35,14 @@ pub fn moved(configured: &Path, used: &Path) -> Option<String> {
     let now = effective(configured);
     if now != used {
         return Some(format!(
-            "the data directory is {} by now, and was {}: restart the agent",
+            "the data directory is now {} instead of {}: restart the agent",
             now.display(),
             used.display()
         ));
     }
     is_mount_point(used).then(|| {
         format!(
-            "{used} is a mount point with data right in it, which no copy can replace: stop the agent, move that data into \
+            "{used} is a mount point that holds the data directly, so a clone cannot replace it: stop the agent, move that data into \
              {used}/{INSIDE}, and start the agent",
             used = used.display()
         )

@@ -34,7 +34,7 @@ impl Guarded {
         let record: Value = serde_json::from_slice(bytes)?;
         let number = |at: &str| record.pointer(at).and_then(Value::as_u64);
         let time = |at: &str| {
-            let missing = || io::Error::new(io::ErrorKind::InvalidData, format!("it has no number at {at}"));
+            let missing = || io::Error::new(io::ErrorKind::InvalidData, format!("{at} is missing or not a number"));
             number(at).map(Instant).ok_or_else(missing)
         };
         Ok(Self {

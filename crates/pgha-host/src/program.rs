@@ -24,7 +24,7 @@ pub fn check_config(path: &Path) -> ExitCode {
             postgres.parameters.keys().chain(postgres.defaults.keys()).chain(config.bootstrap.parameters.keys());
         let refused = config.refused_by(&crate::parameters::catalog(&postgres.bin_dir, names));
         let lines: Vec<String> = refused.iter().map(|refused| format!("\n  {refused}")).collect();
-        let problem = format!("{}: Postgres would refuse:{}", path.display(), lines.concat());
+        let problem = format!("{}: PostgreSQL would reject:{}", path.display(), lines.concat());
         if lines.is_empty() { Ok(()) } else { Err(anyhow::anyhow!(problem)) }
     };
     read(path).and_then(left_out).map_or_else(|error| refused(&error, 2), |()| ExitCode::SUCCESS)
@@ -59,7 +59,7 @@ pub fn lock_memory() {
     let locked =
         mlockall(MlockAllFlags::CURRENT).and_then(|()| mlockall(MlockAllFlags::FUTURE | MlockAllFlags::ONFAULT));
     if let Err(error) = locked {
-        tracing::warn!(%error, "cannot lock this program's memory, it may be late when the machine swaps; set LimitMEMLOCK=infinity");
+        tracing::warn!(%error, "cannot lock the process memory, so swapping can delay lease renewal and fencing; set LimitMEMLOCK=infinity");
     }
 }
 

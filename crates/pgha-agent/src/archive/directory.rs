@@ -28,7 +28,7 @@ pub(crate) fn put(archive: &Path, segment: &Path) -> anyhow::Result<()> {
             return Ok(());
         }
         if !begins_with(segment, &target)? {
-            anyhow::bail!("{} is already there with other content; refusing to replace it", target.display());
+            anyhow::bail!("{} already exists with different content; refusing to overwrite it", target.display());
         }
         files::remove(&target)?;
     }

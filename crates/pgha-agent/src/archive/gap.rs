@@ -66,12 +66,12 @@ impl ArchiveGaps {
         let known = match std::fs::read(&path).map(|bytes| parse(&bytes)) {
             Ok(Ok(gaps)) => gaps,
             Ok(Err(error)) => {
-                tracing::warn!(path = %path.display(), %error, "not a list of gaps in the archive: leaving it out");
+                tracing::warn!(path = %path.display(), %error, "ignoring the invalid list of WAL archive gaps");
                 BTreeSet::new()
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => BTreeSet::new(),
             Err(error) => {
-                tracing::warn!(path = %path.display(), %error, "cannot read which WAL is missing in the archive");
+                tracing::warn!(path = %path.display(), %error, "cannot read the list of WAL archive gaps");
                 BTreeSet::new()
             }
         };
@@ -100,7 +100,7 @@ impl ArchiveGaps {
         let gaps = self.clone();
         tokio::spawn(async move {
             if let Err(error) = gaps.archive_again(size, doubtful).await {
-                tracing::error!(%error, %from, %to, "cannot archive again what was not archived");
+                tracing::error!(%error, %from, %to, "cannot requeue WAL that was not archived");
             }
         });
     }
@@ -129,9 +129,9 @@ impl ArchiveGaps {
         let waited = archive_status::waiting(data_dir)?;
         let again = archive_status::archive_again(data_dir, size, doubtful)?;
         wake_archiver(data_dir)?;
-        tracing::info!(again, from = %doubtful.from, to = %doubtful.to, "archiving again what was not archived");
+        tracing::info!(again, from = %doubtful.from, to = %doubtful.to, "requeued WAL that was not archived");
         if let Some(gap) = Gap::between(data_dir, size, doubtful) {
-            tracing::error!(first = gap.first, last = gap.last, "WAL is missing in the archive");
+            tracing::error!(first = gap.first, last = gap.last, "WAL is missing from the archive");
             self.remember(&mut self.keeping(), |known| known.extend([gap]));
             // Another member may have archived it. An archive that does not answer takes its time.
             let gaps = self.clone();
@@ -162,7 +162,7 @@ impl ArchiveGaps {
             serde_json::to_vec(&gaps).map_err(io::Error::from).and_then(|bytes| files::replace(&path, &bytes))
         };
         if let Err(error) = &written {
-            tracing::warn!(path = %path.display(), %error, "cannot keep which WAL is missing in the archive");
+            tracing::warn!(path = %path.display(), %error, "cannot save the list of WAL archive gaps");
         }
         *kept = written.is_ok();
     }
@@ -183,7 +183,7 @@ impl ArchiveGaps {
     fn look(&self) {
         let mut kept = self.keeping();
         if *kept && matches!(file(&self.context).try_exists(), Ok(false)) {
-            tracing::info!("somebody has removed the list of gaps in the archive: forgetting them");
+            tracing::info!("the list of WAL archive gaps was deleted; no longer reporting them");
             self.known().clear();
             return;
         }
@@ -208,7 +208,7 @@ impl ArchiveGaps {
                 }
                 self.remember(&mut kept, |known| known.retain(|gap| !closed.contains(gap)));
             }
-            Err(error) => tracing::debug!(%error, "cannot see whether a gap in the archive is closed"),
+            Err(error) => tracing::debug!(%error, "cannot check whether a gap in the archive is closed"),
         }
     }
 }

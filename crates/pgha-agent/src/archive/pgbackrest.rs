@@ -103,7 +103,7 @@ pub(crate) async fn look(stanza: &str, config: &Path) -> anyhow::Result<Contents
         .stdin(Stdio::null())
         .kill_on_drop(true)
         .output();
-    let answer = tokio::time::timeout(PATIENCE, asked).await.context("pgbackrest info does not come to its end")?;
+    let answer = tokio::time::timeout(PATIENCE, asked).await.context("pgbackrest info timed out")?;
     let output = answer.context("cannot run pgbackrest")?;
     if !output.status.success() {
         bail!("pgbackrest info: {}", String::from_utf8_lossy(&output.stderr).trim());
@@ -116,7 +116,7 @@ fn read(info: &[u8]) -> anyhow::Result<Contents> {
     let stanzas = Vec::<Stanza>::deserialize(&whole).context("pgbackrest info")?;
     if stanzas.iter().any(|stanza| stanza.status.code == UNREADABLE) {
         let why = whole.pointer("/0/repo/0/status/message").and_then(serde_json::Value::as_str);
-        bail!("the archive cannot be read: {}", why.unwrap_or("pgbackrest info does not say why"));
+        bail!("the archive cannot be read: {}", why.unwrap_or("pgbackrest info reports no cause"));
     }
     let backup = |it: Entry| Backup {
         label: it.label,

@@ -67,14 +67,14 @@ impl Identity {
     ) -> Result<Self, TlsError> {
         let chain = tls::certificates(&own.certificate)?;
         let wrong = TlsError::of(&own.certificate);
-        let first = chain.first().ok_or_else(|| wrong(&"no certificate in it"))?;
+        let first = chain.first().ok_or_else(|| wrong(&"the file contains no certificate"))?;
         Ok(Self {
             client: Arc::new(client(own)?),
             subject: subject(first).ok_or_else(|| wrong(&"its subject cannot be read"))?,
             server: Arc::new(server(own, chain, verify)?),
             required: own.required,
             ends: first_end([own.certificate.as_path()].into_iter().chain(others))
-                .ok_or_else(|| wrong(&"nobody knows until when it is good"))?,
+                .ok_or_else(|| wrong(&"its expiry date cannot be read"))?,
         })
     }
 

@@ -25,13 +25,13 @@ pub(crate) async fn forget(config: &Config) -> anyhow::Result<()> {
         tls: config.zookeeper.tls.as_ref().map(tls::client).transpose()?.map(std::sync::Arc::new),
     });
     let found = tokio::time::timeout(PATIENCE, client.links().next()).await;
-    let link = found.ok().flatten().context("no ZooKeeper server answers")?;
+    let link = found.ok().flatten().context("cannot connect to any ZooKeeper server")?;
     link.sync().await?;
     let paths = Paths::new(&config.namespace, &config.cluster);
     let begun = Instant::now();
     while let Some(members) = at_work(&link, &paths).await? {
         if begun.elapsed() > session + PATIENCE {
-            bail!("agents are at work: stop pgha-agent and pgha-guard on {}", members.join(", "));
+            bail!("agents are still running: stop pgha-agent and pgha-guard on {}", members.join(", "));
         }
         tokio::time::sleep(LOOK).await;
     }
@@ -45,7 +45,7 @@ pub(crate) async fn forget(config: &Config) -> anyhow::Result<()> {
     let steps: Vec<Step> = tree.into_iter().rev().map(|path| Step::Delete { path }).collect();
     match link.write(&steps).await {
         Err(pgha_zookeeper::Error::RefusedStep { refusal: Refusal::NoNode, .. }) => {
-            bail!("ZooKeeper does not know the cluster {}", config.cluster)
+            bail!("the cluster {} does not exist in ZooKeeper", config.cluster)
         }
         done => Ok(done?),
     }
@@ -69,6 +69,6 @@ async fn children(link: &Link, path: &str) -> anyhow::Result<Vec<String>> {
         Some(Answer::Children(names)) => Ok(names),
         Some(Answer::Refused(Refusal::NoNode)) | None => Ok(Vec::new()),
         Some(Answer::Refused(refusal)) => Err(refusal.into()),
-        Some(Answer::Data(..)) => bail!("ZooKeeper has answered another question"),
+        Some(Answer::Data(..)) => bail!("ZooKeeper returned data instead of a list of child znodes"),
     }
 }

@@ -18,13 +18,13 @@ pub(crate) enum DcsError {
     #[error("not connected to ZooKeeper")]
     Disconnected,
     /// The request was sent and may have been done, or may still be.
-    #[error("ZooKeeper did not answer within {0:?}")]
+    #[error("ZooKeeper did not respond within {0:?}")]
     Timeout(std::time::Duration),
     /// So it was, and its server was lost or left before it answered.
-    #[error("the connection to ZooKeeper was lost before the answer came")]
+    #[error("the connection to ZooKeeper was lost before the response arrived")]
     Lost,
     /// An earlier write was not answered yet; nothing was sent.
-    #[error("an earlier write to ZooKeeper is still unanswered")]
+    #[error("an earlier write to ZooKeeper is still pending")]
     InFlight,
     /// The world has changed since the decision; nothing was done.
     #[error("the znode {0} has changed since it was read")]

@@ -108,7 +108,7 @@ impl ZooKeeper {
     pub(crate) async fn leave(&self) {
         if let Some(link) = &self.current {
             let ended = tokio::time::timeout(LEAVING, link.end_session()).await;
-            tracing::debug!(?ended, "left ZooKeeper");
+            tracing::debug!(?ended, "closed the ZooKeeper session");
         }
     }
 
@@ -211,8 +211,8 @@ impl ZooKeeper {
         let granted = link.session_timeout();
         if granted != self.session_timeout {
             return Err(DcsError::Other(format!(
-                "asked for a session of {:?}, got {granted:?}: make tickTime, minSessionTimeout and maxSessionTimeout \
-                 of the ensemble fit timing.ttl",
+                "requested a session timeout of {:?} and got {granted:?}: adjust tickTime, minSessionTimeout and maxSessionTimeout \
+                 of the ensemble to allow timing.ttl",
                 self.session_timeout
             )));
         }
@@ -347,7 +347,9 @@ async fn close(mut links: Links, paths: Arc<Paths>) {
     while let Some(link) = links.next().await {
         match close_tree(&link, &paths).await {
             Ok(()) | Err(Error::Lost) => {}
-            Err(error) => tracing::warn!(%error, "some of this cluster's znodes are not its members' alone"),
+            Err(error) => {
+                tracing::warn!(%error, "cannot restrict the ACLs of all znodes of this cluster to its members")
+            }
         }
         tokio::select! {
             () = link.gone() => {}

@@ -29,7 +29,7 @@ pub(crate) enum Refusal {
     #[error(transparent)]
     Engaged(#[from] candidacy::Refusal),
     /// What is not kept is not promised.
-    #[error("the promise cannot be kept across a restart of the agent")]
+    #[error("the agent cannot persist the failsafe promise")]
     Unkept,
 }
 
@@ -49,7 +49,7 @@ impl Promises {
             return Ok(Self { path, boot, state });
         }
         if let Err(error) = promise {
-            tracing::warn!(path = %path.display(), %error, "not a promise; taking this for the host's start");
+            tracing::warn!(path = %path.display(), %error, "the failsafe promise file is invalid; proceeding as after a reboot");
         }
         // What was promised is not known: as after a start of the host, when it is all forgotten.
         let boot = Boot::begin(run_dir)?;
@@ -73,7 +73,7 @@ impl Promises {
         let promise = state.offer(to, epoch, now, length)?;
         let kept = serde_json::to_vec(&promise).map_err(io::Error::from).and_then(|it| files::replace(&self.path, &it));
         kept.map_err(|error| {
-            tracing::error!(path = %self.path.display(), %error, "cannot keep a promise; giving none");
+            tracing::error!(path = %self.path.display(), %error, "cannot persist the failsafe promise; rejecting the primary's failsafe request");
             Refusal::Unkept
         })?;
         state.give(promise);

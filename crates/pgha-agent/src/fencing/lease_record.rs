@@ -65,7 +65,7 @@ impl Inherited {
 fn part<T: DeserializeOwned + Default>(record: &Value, name: &str) -> T {
     let Some(value) = record.get(name) else { return T::default() };
     T::deserialize(value).unwrap_or_else(|error| {
-        tracing::warn!(part = name, %error, "the lease file of another version: this part of it is not understood");
+        tracing::warn!(part = name, %error, "ignoring a part of the lease file that another agent version wrote");
         T::default()
     })
 }

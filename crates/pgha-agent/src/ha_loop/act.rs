@@ -59,7 +59,7 @@ impl Agent {
                 self.begin(JobKind::Stop, false, |_| jobs::stop(context, how))?;
             }
             Action::Promote { epoch, not_after, timeline } => {
-                let own = seen.heartbeat.as_ref().context("Postgres has not said on which timeline it is")?.timeline;
+                let own = seen.heartbeat.as_ref().context("the timeline of PostgreSQL is not known yet")?.timeline;
                 let context = self.context.clone();
                 let connection = self.probe.connection().lend(Duration::from_secs(2));
                 let promotion = Promotion { epoch, not_after, own, timeline };
@@ -74,7 +74,7 @@ impl Agent {
             }
             Action::LeaveArchive => {
                 if let Err(error) = Mark::Leaving.set(&self.context.config) {
-                    tracing::warn!(%error, "cannot keep Postgres from asking the archive; a promotion may take longer");
+                    tracing::warn!(%error, "cannot suspend restore_command; a promotion may take longer");
                 }
             }
             Action::EndConflict => recovery_conflict::end(self.probe.connection()).await?,
@@ -132,7 +132,7 @@ impl Agent {
                 }
             }
             Action::DisarmWatchdog => self.watchdog.disarm(),
-            Action::Exit | Action::Write(_) => anyhow::bail!("this is nothing that is done on a host"),
+            Action::Exit | Action::Write(_) => anyhow::bail!("internal error: this action is not a local one"),
         }
         Ok(Came::Done)
     }
@@ -142,12 +142,12 @@ impl Agent {
         W: Future<Output = Result<(), jobs::JobError>> + Send + 'static,
     {
         if let Some(job) = &self.job {
-            anyhow::bail!("not beginning {kind}: {} has not ended", job.view().kind);
+            anyhow::bail!("cannot start the job {kind}: the job {} is still running", job.view().kind);
         }
         // These write no file that an order could write late.
         let apart = matches!(kind, JobKind::Stop | JobKind::Prepare);
         if self.orders.are_under_way() && !apart {
-            anyhow::bail!("not beginning {kind}: an earlier change of Postgres' settings waits for the disk");
+            anyhow::bail!("cannot start the job {kind}: an earlier configuration change is waiting for the disk");
         }
         self.orders.forget();
         self.job = Some(Job::begin(kind, writes, &self.wake, work));
@@ -157,7 +157,7 @@ impl Agent {
     /// Gives an order to the data directory's disk. While a job works on the directory its files are the job's.
     pub(super) async fn order(&mut self, order: Order) -> anyhow::Result<Answer> {
         if let Some(job) = &self.job {
-            anyhow::bail!("{} has not ended, and the data directory is its own", job.view().kind);
+            anyhow::bail!("the job {} is still using the data directory", job.view().kind);
         }
         let patience = self.member.acting().disk(clock::now()).duration();
         self.orders.give(order, patience).await
@@ -168,7 +168,7 @@ impl Agent {
         let patience = fence_within(&self.member.settings().timing) / 2;
         for postmaster in self.probe.postmasters() {
             if !tokio::task::spawn_blocking(move || postmaster.kill_for_certain(patience)).await? {
-                anyhow::bail!("Postgres was killed, but a process of it is still there");
+                anyhow::bail!("PostgreSQL was killed, but one of its processes has not exited yet");
             }
             self.show_life();
         }
@@ -250,10 +250,12 @@ impl Agent {
                     self.settings_care.changed();
                 }
             }
-            Err(error) if error.is::<Late>() => self.complain_once("Postgres' settings are not up to date yet", &error),
+            Err(error) if error.is::<Late>() => {
+                self.complain_once("the update of the PostgreSQL configuration is delayed", &error)
+            }
             Err(error) => {
                 self.reload = false;
-                tracing::error!(%error, "cannot bring Postgres' settings up to date");
+                tracing::error!(%error, "cannot update the PostgreSQL configuration");
             }
         }
     }
@@ -328,7 +330,7 @@ impl Agent {
 }
 
 fn source(seen: &Seen, name: &NodeName) -> anyhow::Result<Upstream> {
-    upstream(&seen.documents, name).ok_or_else(|| anyhow::anyhow!("{name} does not say where its Postgres is"))
+    upstream(&seen.documents, name).ok_or_else(|| anyhow::anyhow!("{name} has not published its PostgreSQL address"))
 }
 
 /// Removes data directories that nobody needs any more.
@@ -343,7 +345,7 @@ async fn remove_leftovers(context: Arc<Context>) {
     let removed = removed.await;
     drop(alone);
     if let Ok(Err(error)) = removed {
-        tracing::warn!(%error, "cannot remove a data directory that nobody needs any more");
+        tracing::warn!(%error, "cannot remove an obsolete data directory");
         tokio::time::sleep(REMOVED_AGAIN).await;
     }
 }

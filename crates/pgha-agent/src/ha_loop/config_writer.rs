@@ -63,7 +63,7 @@ impl Answer {
     pub(super) fn history(self) -> anyhow::Result<TimelineHistory> {
         match self {
             Self::Text(text) => Ok(TimelineHistory::parse(&text)?),
-            Self::Done | Self::Floors(_) => anyhow::bail!("there is no history"),
+            Self::Done | Self::Floors(_) => anyhow::bail!("the timeline history was not read"),
         }
     }
 }

@@ -51,16 +51,16 @@ impl Agent {
                 }
                 Effect::ReadHistory(timeline) => {
                     let history = self.order(Order::History(timeline)).await.and_then(Answer::history);
-                    self.outcome("cannot read the history of the timeline", history.map(Came::History))
+                    self.outcome("cannot read the timeline history file", history.map(Came::History))
                 }
                 Effect::Act(Action::Exit) => {
                     self.zookeeper.leave().await;
                     return Turn::Exit;
                 }
                 Effect::Act(action) => {
-                    tracing::debug!(?action, "doing");
+                    tracing::debug!(?action, "running an action");
                     let done = self.act(action, &seen).await;
-                    self.outcome("an action failed; looking again", done)
+                    self.outcome("an action failed; retrying in the next iteration", done)
                 }
                 Effect::Announce => {
                     self.take_acknowledgements();
@@ -144,7 +144,8 @@ impl Agent {
         self.take_acknowledgements();
         // Nothing was done, or nothing was even sent.
         let refused = matches!(&done, Err(DcsError::Changed(_) | DcsError::Disconnected | DcsError::InFlight));
-        let came = self.outcome("a write to ZooKeeper failed; looking again", done.map(|()| Came::Done));
+        let came =
+            self.outcome("a write to ZooKeeper failed; retrying in the next iteration", done.map(|()| Came::Done));
         if refused { Came::Refused } else { came }
     }
 
@@ -179,9 +180,9 @@ impl Agent {
             return self.archive_wait.ends(standby.streaming);
         }
         if let Some(waited) = self.archive_wait.goes_on(standby.replayed, seen.observation.now) {
-            tracing::warn!(%waited, replayed = %standby.replayed, "the archive does not answer: trying to stream instead");
+            tracing::warn!(%waited, replayed = %standby.replayed, "the archive does not respond; switching to streaming replication");
             if let Err(error) = self.order(Order::SkipArchive).await {
-                self.complain_once("cannot end a question to the archive", &error);
+                self.complain_once("cannot cancel restore_command", &error);
             }
         }
     }
@@ -239,10 +240,10 @@ impl Agent {
         let borrowers = seen.heartbeat.as_ref().map_or(&[][..], |heartbeat| &heartbeat.borrowers);
         let patience = self.member.acting().patience(clock::now()).duration();
         for pid in borrowers {
-            tracing::error!(pid, "ending a receiver of WAL that has copied the name of a member's standby");
+            tracing::error!(pid, "terminating a replication client that uses the application_name of a member");
             let end = format!("SELECT pg_terminate_backend({pid})");
             if let Err(error) = self.probe.connection().execute(&end, patience).await {
-                self.complain_once("cannot end a receiver of WAL that has copied a standby's name", &error.into());
+                self.complain_once("cannot terminate a replication client that uses a member's name", &error.into());
             }
         }
     }
@@ -262,7 +263,7 @@ impl Agent {
         }
         let now = jiff::Timestamp::now();
         for gone in self.findings.keys().filter(|known| !found.contains(*known)) {
-            tracing::info!(finding = gone.code(), "no longer so: {gone}");
+            tracing::info!(finding = gone.code(), "resolved: {gone}");
         }
         let since = |finding: &Finding| {
             self.findings.get(finding).copied().unwrap_or_else(|| {

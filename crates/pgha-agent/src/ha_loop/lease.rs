@@ -26,7 +26,7 @@ impl Agent {
     fn extend(&mut self, lease: Lease) {
         // A lease that the guard does not know of is none.
         if let Err(error) = self.record(lease) {
-            tracing::error!(%error, "cannot write the lease file; not counting the renewal");
+            tracing::error!(%error, "cannot write the lease file; ignoring the renewal");
             return;
         }
         self.member.hold(lease);
@@ -67,14 +67,14 @@ impl Agent {
             let address = addresses.get(name).ok_or_else(|| "its address is not known".to_owned())?;
             let client = agent_at(address, current).map_err(|error| error.to_string())?;
             let answer = tokio::time::timeout(patience, client.failsafe(body)).await;
-            answer.map_err(|_| format!("no answer within {patience:?}"))?.map(drop).map_err(|error| error.to_string())
+            answer.map_err(|_| format!("no response within {patience:?}"))?.map(drop).map_err(|error| error.to_string())
         });
         let refused: Vec<String> = (members.iter().zip(join_all(answers).await))
             .filter_map(|(name, answer)| Some(format!("{name}: {}", answer.err()?)))
             .collect();
         match self.member.promised(epoch, asked) {
             Some(lease) if refused.is_empty() => self.extend(lease),
-            _ => tracing::warn!(?refused, "failsafe mode: not every member promises not to lead"),
+            _ => tracing::warn!(?refused, "failsafe mode: not all members accepted the failsafe request"),
         }
     }
 }

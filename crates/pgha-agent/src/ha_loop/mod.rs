@@ -295,7 +295,7 @@ impl Agent {
                 break;
             }
         }
-        tracing::info!("the agent ends");
+        tracing::info!("pgha-agent stopped");
         Ok(())
     }
 
@@ -330,7 +330,7 @@ impl Agent {
         let supervised = self.context.config.postgres.supervisor == Supervisor::Systemd;
         let begins = supervised && self.job.is_none() && self.probe.has_moved();
         if begins {
-            tracing::warn!("the data directory is on another disk by now: beginning anew");
+            tracing::warn!("the data directory has moved to another disk; restarting the agent");
         }
         begins
     }
@@ -377,14 +377,14 @@ impl Agent {
         if self.context.config.postgres.supervisor == pgha_core::config::Supervisor::Systemd {
             match systemd::is_restarting_us().await {
                 Ok(true) => {
-                    tracing::info!("being restarted: leaving Postgres as it is");
+                    tracing::info!("the agent is restarting; PostgreSQL keeps running");
                     return true;
                 }
                 Ok(false) => {}
-                Err(error) => tracing::debug!(%error, "cannot ask systemd why; taking it for a stop"),
+                Err(error) => tracing::debug!(%error, "cannot query systemd for a pending restart; assuming a stop"),
             }
         }
-        tracing::info!("asked to stop");
+        tracing::info!("received SIGTERM; shutting down");
         self.shut_down();
         false
     }
@@ -401,7 +401,7 @@ fn inherited(lease_file: &LeaseFile) -> Inherited {
         bytes.map_or_else(|| Ok(Inherited::default()), |bytes| Inherited::parse(&bytes, clock::now()))
     });
     read.unwrap_or_else(|error| {
-        tracing::warn!(%error, "the lease file cannot be read: taking over no lease");
+        tracing::warn!(%error, "cannot read the lease file; starting without a lease");
         Inherited::default()
     })
 }

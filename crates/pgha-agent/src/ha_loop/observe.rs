@@ -143,14 +143,16 @@ impl Agent {
         };
         match self.schedule.due(Timestamp::now(), &heartbeat.started, &member) {
             None => {}
-            Some(Due::Superseded) => tracing::info!("Postgres was started anew since: dropping the scheduled restart"),
-            Some(Due::Unmet(at, why)) => tracing::warn!(%at, why, "not restarting Postgres as scheduled"),
+            Some(Due::Superseded) => {
+                tracing::info!("canceling the scheduled restart: PostgreSQL has restarted since it was requested")
+            }
+            Some(Due::Unmet(at, why)) => tracing::warn!(%at, why, "not restarting PostgreSQL as scheduled"),
             Some(Due::Now(at)) if self.member.request().is_none() => {
-                tracing::info!(%at, "restarting Postgres as scheduled");
+                tracing::info!(%at, "restarting PostgreSQL as scheduled");
                 let _ = self.member.ask(Request::Restart);
             }
             Some(Due::Now(at)) => {
-                tracing::warn!(%at, "not restarting Postgres as scheduled: busy with another request");
+                tracing::warn!(%at, "not restarting PostgreSQL as scheduled: another request is in progress");
             }
         }
     }
@@ -208,7 +210,7 @@ impl Agent {
                 let by_guard = || Failure::new(Class::Other, "pgha-guard has killed it: its lease was over");
                 let end = end.or_else(|| (lapsed && was_primary).then(by_guard));
                 if let Some(Failure { class, why }) = &end {
-                    tracing::error!(?class, %why, "Postgres has ended");
+                    tracing::error!(?class, %why, "PostgreSQL has ended");
                 }
                 wake.notify_one();
                 end
@@ -251,7 +253,7 @@ impl Agent {
         if let Some(config) = documents.config.as_ref().filter(|_| is_news) {
             self.notes.keep(config.clone());
             for setting in config.unused() {
-                tracing::warn!(setting, "a cluster-wide setting has no effect: only Patroni has a use for it");
+                tracing::warn!(setting, "a cluster-wide setting has no effect: only Patroni uses it");
             }
             self.settings_care.changed();
         }
@@ -288,7 +290,7 @@ impl Agent {
             if standby.streaming
                 && let Err(error) = Mark::Streaming.set(&self.context.config)
             {
-                tracing::debug!(%error, "cannot tell restore_command of the stream; a failover may take longer");
+                tracing::debug!(%error, "cannot write the streaming marker for restore_command; a failover may take longer");
             }
             if self.orders.may_attach() {
                 // An order that a disk holds up may bind it at any time.

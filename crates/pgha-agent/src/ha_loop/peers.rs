@@ -71,9 +71,9 @@ impl Agent {
         let mute = leader.filter(|_| is_mute).cloned().into_iter().collect();
         // A renewal that is a little late is no event.
         if leader.is_some() && names.len() == 1 && !is_mute {
-            tracing::debug!(?leader, "the leader lives");
+            tracing::debug!(?leader, "the leader is reachable");
         } else {
-            tracing::info!(?positions, ?silent, ?mute, "asked the other members");
+            tracing::info!(?positions, ?silent, ?mute, "queried the other members");
         }
         PeerAnswers { asked, positions, silent, mute }
     }

@@ -208,15 +208,18 @@ impl PostgresProbe {
                         return Err(self.orphaned());
                     }
                     // Its directory or pid file is gone, it is not: it may serve clients for up to a minute more.
-                    tracing::error!(?lost, "Postgres runs, but its data directory does not say so");
-                    let why = "its data directory does not say that it runs";
+                    tracing::error!(
+                        ?lost,
+                        "PostgreSQL is running, but its postmaster.pid or data directory is missing"
+                    );
+                    let why = "its postmaster.pid or data directory is missing";
                     return Err(self.mute(Failure::new(Class::Other, why), false));
                 }
                 self.forget_postmaster();
                 return Err(at_rest);
             }
             Err(late) => {
-                tracing::debug!(%late, "cannot look at the data directory");
+                tracing::debug!(%late, "cannot read the data directory");
                 let Some(postmaster) = self.postmasters().first().copied() else {
                     self.forget_postmaster();
                     let data_dir = self.context.config.postgres.data_dir.display();
@@ -256,7 +259,7 @@ impl PostgresProbe {
 
     /// A server whose postmaster has died during the look. Its death wakes the loop for the next one.
     fn orphaned(&self) -> Postgres {
-        self.mute(Failure::new(Class::Other, "its postmaster is gone"), false)
+        self.mute(Failure::new(Class::Other, "the postmaster has exited"), false)
     }
 
     fn mute(&self, failure: Failure, works: bool) -> Postgres {
@@ -286,14 +289,14 @@ impl PostgresProbe {
     /// Why a login has not come to its end, where it is that nobody's does.
     async fn held_up(&mut self, postmaster: Postmaster) -> Option<Refusal> {
         let waits = self.titles.run(self.looks, BRIEF, move || postmaster.holds_up_logins()).await == Ok(true);
-        let message = "logins wait for a lock, on pg_authid or pg_database";
+        let message = "logins wait for a lock on pg_authid or pg_database";
         waits.then(|| Refusal { code: String::new(), message: message.to_owned() })
     }
 
     /// A postmaster that does not answer, or refuses the agent.
     fn unanswered(&mut self, error: &QueryError, refusal: Option<Refusal>, served: &Served) -> Postgres {
         if let Some(refusal) = refusal {
-            tracing::debug!(%refusal, "Postgres refuses the agent");
+            tracing::debug!(%refusal, "PostgreSQL rejects the agent's connection");
             self.memory.answered = Some(clock::now());
             self.memory.was_primary |= !served.standby;
             return Postgres::Refusing { as_primary: self.memory.was_primary, refusal };
@@ -315,7 +318,7 @@ impl PostgresProbe {
         }
         // How long this server may need for a login nobody knows yet.
         let works = is_new || self.works(served.postmaster);
-        tracing::debug!(%error, works, "Postgres does not answer");
+        tracing::debug!(%error, works, "PostgreSQL does not respond");
         self.mute(failure, works)
     }
 
@@ -332,14 +335,14 @@ impl PostgresProbe {
             let floors = control::floors(&postgres.bin_dir, &postgres.data_dir);
             tokio::runtime::Handle::current()
                 .block_on(floors)
-                .inspect_err(|error| tracing::debug!(%error, "cannot tell why replay is paused"))
+                .inspect_err(|error| tracing::debug!(%error, "cannot determine why WAL replay is paused"))
                 .ok()
         };
         match self.floors.run(self.looks, left, read).await {
             Ok(floors) => {
                 standby.shortage = floors.and_then(|floors| control::shortage(&heartbeat.capacity, &floors));
             }
-            Err(late) => tracing::debug!(%late, "cannot tell why replay is paused"),
+            Err(late) => tracing::debug!(%late, "cannot determine why WAL replay is paused"),
         }
     }
 
@@ -376,7 +379,7 @@ impl PostgresProbe {
                 });
             }
             Err(error) => {
-                tracing::warn!(%error, "cannot watch the postmaster; its death is seen at the next heartbeat");
+                tracing::warn!(%error, "cannot watch the postmaster; its exit will be noticed only at the next heartbeat");
             }
         }
     }

@@ -53,7 +53,7 @@ impl Way {
             let way = std::mem::take(&mut self.steps).into_iter().chain([("serving", now)]);
             let steps: Vec<_> = way.map(|(code, at)| (code.to_owned(), at.since(begun).0)).collect();
             let told = steps.iter().map(|(code, at)| format!("{code} {at} ms")).collect::<Vec<_>>().join(", ");
-            tracing::info!(%epoch, "this member is the primary; since the last renewal of the lease before: {told}");
+            tracing::info!(%epoch, "this member is now the primary; time since the previous leader's last renewal: {told}");
             self.last = Some(Arc::new(Takeover { epoch, at: IsoTime::utc(jiff::Timestamp::now()), steps }));
         }
         self.serves = serves;

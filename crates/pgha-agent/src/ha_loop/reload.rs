@@ -76,7 +76,7 @@ impl Configuration {
                 self.take_up(context, files)
             });
             if let Err(why) = &outcome {
-                tracing::error!(%why, "the configuration cannot be used: going on with what was read before");
+                tracing::error!(%why, "the configuration is invalid; keeping the previous one");
                 self.finding = Some(Finding::ConfigurationRefused { why: why.clone() });
             }
             for waiting in asked.into_iter().flatten() {
@@ -106,14 +106,14 @@ impl Configuration {
         context.live.replace(Current { settings: config.reloadable(), secrets, certificates });
         let (taken, left) = (taken.join(", "), left.join(", "));
         self.finding = (!left.is_empty()).then(|| Finding::ConfigurationWaits { keys: left.clone() });
-        tracing::info!(taken, left, "read the configuration again");
+        tracing::info!(applied = taken, needs_restart = left, "reloaded the configuration");
         let mut outcome =
-            if taken.is_empty() { "nothing new in agent.toml".to_owned() } else { format!("taken up: {taken}") };
+            if taken.is_empty() { "no changes in agent.toml".to_owned() } else { format!("applied: {taken}") };
         if !left.is_empty() {
             outcome.push_str(&format!("; needs a restart of the agent: {left}"));
         }
         if !refused.is_empty() {
-            outcome.push_str(&format!("; not used, because Postgres would refuse it: {}", refused.join("; ")));
+            outcome.push_str(&format!("; ignored because PostgreSQL would reject it: {}", refused.join("; ")));
         }
         outcome
     }

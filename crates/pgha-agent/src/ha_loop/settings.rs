@@ -192,7 +192,7 @@ impl SettingsCare {
                 self.recheck = seen.observation.now + RECHECK;
             }
             Some(Ok(Err(error))) => {
-                tracing::debug!(%error, "Postgres does not say which settings it knows and refuses; asking again");
+                tracing::debug!(%error, "cannot query the parameters and configuration errors of PostgreSQL; retrying");
                 self.not_before = seen.observation.now + AGAIN;
             }
             // It panicked, and has said so itself.

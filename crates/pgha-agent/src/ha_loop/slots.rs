@@ -90,7 +90,7 @@ impl SlotWork {
                 if done.is_ok() {
                     tracing::info!(slot = %name, database, plugin, "created a permanent logical slot");
                 }
-                outcomes.insert(name, told("cannot be made here", done));
+                outcomes.insert(name, told("cannot be created on this member", done));
             }
             outcomes
         });
@@ -112,7 +112,7 @@ impl SlotWork {
                 let sql =
                     format!("SET statement_timeout = 0; SELECT pg_replication_slot_advance('{name}', '{position}')");
                 let done = connection.execute(&sql, PATIENCE).await;
-                outcomes.insert(name, told("cannot be moved on here", done));
+                outcomes.insert(name, told("cannot be advanced on this member", done));
             }
             outcomes
         });

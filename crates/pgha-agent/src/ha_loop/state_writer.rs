@@ -34,7 +34,7 @@ pub(super) fn known_cluster(state_dir: &Path) -> Option<KnownCluster> {
     };
     let known = bytes.and_then(|bytes| serde_json::from_slice(&bytes).map_err(io::Error::from));
     Some(known.unwrap_or_else(|error| {
-        tracing::warn!(path = %path.display(), %error, "cannot read who led last: ZooKeeper has to tell, or an operator");
+        tracing::warn!(path = %path.display(), %error, "cannot read the last known leader; if ZooKeeper has lost its data too, a manual failover is needed");
         KnownCluster::default()
     }))
 }
@@ -74,7 +74,7 @@ impl Notes {
         let (context, config, known) = (context.clone(), self.config.take(), self.known.take());
         self.writing = Some(tokio::task::spawn_blocking(move || {
             if unflushed && let Err(error) = context.data_dir_history.flush() {
-                tracing::error!(%error, "cannot record which leadership Postgres serves under");
+                tracing::error!(%error, "cannot record the epoch in which PostgreSQL accepts writes");
             }
             if let Some(timeline) = promoted
                 && let Err(error) = jobs::note_promotion(&context, timeline)
@@ -87,14 +87,14 @@ impl Notes {
             let keep = |name: &str, bytes: &[u8], what: &str| {
                 let path = context.config.state_dir.join(name);
                 if let Err(error) = files::replace(&path, bytes) {
-                    tracing::warn!(path = %path.display(), %error, "cannot keep {what}");
+                    tracing::warn!(path = %path.display(), %error, "cannot save {what}");
                 }
             };
             if let Some(config) = config {
                 keep(CONFIG, &config.render(), "a copy of the cluster's settings");
             }
             if let Some(known) = known.and_then(|known| serde_json::to_vec(&known).ok()) {
-                keep(CLUSTER, &known, "a note of the cluster's members and its leader");
+                keep(CLUSTER, &known, "the list of members and the last leader");
             }
         }));
     }

@@ -24,7 +24,7 @@ pub(crate) async fn bootstrap(context: Arc<Context>) -> Result<(), JobError> {
     }
     step(|| external::remove(&new, &[data_dir])).await.map_err(JobError::file(&new))?;
     let recorded = step(|| context.data_dir_history.record(DataDirHistory::makes_cluster)).await;
-    recorded.map_err(JobError::failed("recording that a cluster is being made"))?;
+    recorded.map_err(JobError::failed("recording the bootstrap"))?;
     let state_dir = &context.config.state_dir;
     step(|| context.lineage.forget(state_dir)).await.map_err(JobError::file(state_dir))?;
     let disk = step(|| FileSystems::around(&new)).await.map_err(JobError::file(&new))?;
@@ -56,7 +56,7 @@ async fn newest_backup(context: &Context) -> Result<Option<NewestBackup<'_>>, Jo
     let Some(Archive::Pgbackrest { stanza, config }) = &context.config.archive else { return Ok(None) };
     let contents = pgbackrest::look(stanza, config).await.map_err(|error| {
         JobError::environment(format!(
-            "{error:#}; it may have backups of this cluster, which has no data: make it answer"
+            "{error:#}; no member has data, and the repository may hold backups of this cluster: restore access to it"
         ))
     })?;
     Ok(contents.backups.into_iter().next_back().map(|Backup { label, .. }| NewestBackup { label, stanza, config }))
@@ -65,7 +65,7 @@ async fn newest_backup(context: &Context) -> Result<Option<NewestBackup<'_>>, Jo
 impl NewestBackup<'_> {
     /// Makes a standby of it, which replays all that the archive has, and is promoted.
     async fn restore(&self, context: &Context, new: &Path) -> Result<(), JobError> {
-        tracing::warn!(backup = self.label, "no member has data: the cluster comes back from its archive");
+        tracing::warn!(backup = self.label, "no member has data; restoring the cluster from its newest backup");
         let mut args = vec![
             format!("--config={}", self.config.display()),
             format!("--stanza={}", self.stanza),

@@ -71,7 +71,7 @@ pub(crate) async fn copy(
         && let Err(error) = quarantine::keep(&context, divergence).await
     {
         // It may be the reason for the copy; the old data stays until that streams.
-        tracing::warn!(%error, "cannot put WAL into quarantine");
+        tracing::warn!(%error, "cannot save the diverged WAL in quarantine");
     }
     // Each step leaves something that the next start understands: no data, then a whole standby.
     if data_dir.exists() {
@@ -85,13 +85,13 @@ pub(crate) async fn copy(
     }
     step(|| context.data_dir_history.record(DataDirHistory::rebased))
         .await
-        .map_err(JobError::failed("recording the copy"))?;
+        .map_err(JobError::failed("recording the clone"))?;
     step(|| files::replace(&new.join("standby.signal"), b"")).await.map_err(JobError::file(&new))?;
     step(|| tablespaces::swap(&new, &old)).await.map_err(|error| unfit(&error))?;
     step(|| std::fs::rename(&new, data_dir)).await.map_err(JobError::file(data_dir))?;
     step(|| files::sync_parent(data_dir)).await.map_err(JobError::file(data_dir))?;
     step(|| own_files::put_back(data_dir)).await.map_err(JobError::file(data_dir))?;
-    tracing::info!(source = %from.name, bytes, "copied");
+    tracing::info!(source = %from.name, bytes, "cloned");
     Ok(())
 }
 
@@ -105,16 +105,17 @@ fn failed(context: &Context, from: &Upstream, error: &RunError) -> JobError {
     let data_dir = &context.config.postgres.data_dir;
     let Failure { class, why } = error.failure(Class::Other);
     if error.printed().contains("checksum error occurred") {
-        let advice = "make an index anew (REINDEX), restore a table, or let a member lead that has the page whole";
+        let advice =
+            "rebuild the index (REINDEX), restore the table, or switch over to a member on which the page is intact";
         let source = format!("{} ({}:{})", from.name, from.host, from.port);
-        return Failure { class, why: format!("the data of {source} is damaged: {why}; {advice}") }.into();
+        return Failure { class, why: format!("the data of {source} is corrupt: {why}; {advice}") }.into();
     }
     if !error.printed().contains("No space left on device") || !data_dir.exists() {
         return Failure { class, why }.into();
     }
     let useless = context.data_dir_history.read().rewind_unfinished;
-    let old = if useless { "the old data, which an unfinished rewind has left useless" } else { "the old data" };
-    let advice = format!("if it is this disk that has no room for a copy beside {old}: make room, or move that away");
+    let old = if useless { "the old data, which an interrupted rewind has left unusable" } else { "the old data" };
+    let advice = format!("if this disk has no space for a clone next to {old}, free some space or move that data away");
     Failure { class, why: format!("{why}; {advice} ({})", data_dir.display()) }.into()
 }
 

@@ -37,13 +37,13 @@ pub(crate) async fn copy_slots(
     slots: BTreeSet<SlotName>,
 ) -> Result<(), JobError> {
     if has_logical_wal(&context).await != Some(true) {
-        return Err(JobError::other("wal_level is not logical here: set it for the whole cluster"));
+        return Err(JobError::other("wal_level is not logical on this member: set it for the whole cluster"));
     }
     let replayed = replayed(&context).await?;
     let read = read(&context, &source, &slots);
     let rows = tokio::time::timeout(PATIENCE, read)
         .await
-        .map_err(|_| JobError::other(format!("{} did not hand the slots over within {PATIENCE:?}", source.name)))?
+        .map_err(|_| JobError::other(format!("{} did not return its slots within {PATIENCE:?}", source.name)))?
         .map_err(JobError::failed(format!("reading the slots of {}", source.name)))?;
     let mut copies = Vec::new();
     for row in &rows {
@@ -53,7 +53,7 @@ pub(crate) async fn copy_slots(
         }
     }
     if copies.is_empty() {
-        return Err(JobError::other(format!("{} has no slot that could be used here", source.name)));
+        return Err(JobError::other(format!("{} has no slot that this standby can use", source.name)));
     }
     stop(context.clone(), Stop::OF_STANDBY).await?;
     let data_dir = &context.config.postgres.data_dir;
@@ -74,8 +74,8 @@ pub(super) async fn has_logical_wal(context: &Context) -> Option<bool> {
 async fn replayed(context: &Context) -> Result<Lsn, JobError> {
     let mut connection = Connection::new(&context.config, Duration::from_secs(2));
     let text = connection.text("SELECT pg_last_wal_replay_lsn()::text").await;
-    let text = text.map_err(JobError::failed("asking how far Postgres has replayed"))?;
-    text.and_then(|text| text.parse().ok()).ok_or_else(|| JobError::other("Postgres has replayed nothing"))
+    let text = text.map_err(JobError::failed("querying the replay position"))?;
+    text.and_then(|text| text.parse().ok()).ok_or_else(|| JobError::other("PostgreSQL has not replayed any WAL"))
 }
 
 /// The slots and their state files, through the rights that `pg_rewind` needs.
@@ -99,21 +99,23 @@ fn usable(context: &Context, row: &tokio_postgres::Row, replayed: Lsn) -> Result
     let name: String = row.try_get(0).map_err(broken)?;
     let lsn = |column: usize| -> Result<Lsn, String> {
         let text: String = row.try_get(column).map_err(broken)?;
-        text.parse().map_err(|_| format!("{name}: {text} is no position"))
+        text.parse().map_err(|_| format!("{name}: {text} is not a valid LSN"))
     };
     let (restart, confirmed) = (lsn(1)?, lsn(2)?);
     let bytes: Option<Vec<u8>> = row.try_get(3).map_err(broken)?;
-    let state = bytes.and_then(State::parse).ok_or_else(|| format!("{name}: its state is not whole"))?;
+    let state = bytes.and_then(State::parse).ok_or_else(|| format!("{name}: its state file is incomplete"))?;
     if !state.is_logical() || !state.is_persistent() {
-        return Err(format!("{name}: it is still being made"));
+        return Err(format!("{name}: it is still being created"));
     }
     if confirmed > replayed {
-        return Err(format!("{name}: its consumer is at {confirmed}, and {replayed} is replayed here"));
+        return Err(format!(
+            "{name}: its consumer is at {confirmed}, but this standby has replayed only up to {replayed}"
+        ));
     }
     if !has_wal(context, restart) {
-        return Err(format!("{name}: it needs WAL from {restart}, which is not here any more"));
+        return Err(format!("{name}: it needs WAL from {restart}, which this standby no longer has"));
     }
-    let name = SlotName::parse(&name).ok_or_else(|| format!("{name} is no name of a slot"))?;
+    let name = SlotName::parse(&name).ok_or_else(|| format!("{name} is not a valid slot name"))?;
     Ok(Copied { name, state })
 }
 

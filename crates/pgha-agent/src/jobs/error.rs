@@ -12,7 +12,7 @@ pub(crate) struct JobError(pub(super) Failure);
 impl JobError {
     /// The loop has given it up.
     pub(super) fn given_up() -> Self {
-        Self::other("given up")
+        Self::other("canceled")
     }
 
     /// For a reason that is none of the kinds that count.

@@ -147,9 +147,9 @@ impl Job {
         };
         let millis = clock::now().since(self.since).0;
         match &outcome {
-            Outcome::Done => tracing::info!(job = %self.kind, millis, "done"),
+            Outcome::Done => tracing::info!(job = %self.kind, millis, "job done"),
             Outcome::Failed(Failure { class, why }) => {
-                tracing::error!(job = %self.kind, millis, ?class, %why, "failed");
+                tracing::error!(job = %self.kind, millis, ?class, %why, "job failed");
             }
         }
         EndedJob { kind: self.kind, outcome }

@@ -60,7 +60,7 @@ pub(crate) async fn promote(
     serves: Arc<Notify>,
 ) -> Result<(), JobError> {
     let Promotion { epoch, not_after, own, timeline } = promotion;
-    let asking = || JobError::failed("asking Postgres");
+    let asking = || JobError::failed("querying PostgreSQL");
     let data_dir = &context.config.postgres.data_dir;
     while let Err(error) = connection.ready().await {
         // A place may become free at any time, and until then nothing has been done.
@@ -74,7 +74,7 @@ pub(crate) async fn promote(
     let reserved = step(|| timeline_reservation::take(data_dir, own, timeline))
         .await
         .and_then(|()| timeline_reservation::order(run_dir, timeline));
-    reserved.map_err(JobError::failed("reserving timeline numbers in pg_wal"))?;
+    reserved.map_err(JobError::failed("reserving timeline IDs in pg_wal"))?;
     let recorded = step(|| context.data_dir_history.record(|it| it.promotes(epoch, timeline))).await;
     recorded.map_err(JobError::failed("recording the promotion"))?;
     let postmaster = step(|| Postmaster::find(data_dir)).await;
@@ -83,8 +83,8 @@ pub(crate) async fn promote(
     let permitted = permit.act();
     if permitted.is_err() || clock::now() >= not_after {
         let undone = step(|| context.data_dir_history.record(DataDirHistory::promotes_not)).await;
-        undone.map_err(JobError::failed("recording that there is no promotion"))?;
-        return permitted.and(Err(JobError::other("the lease is too short by now")));
+        undone.map_err(JobError::failed("recording the canceled promotion"))?;
+        return permitted.and(Err(JobError::other("too little of the lease is left to promote")));
     }
     connection.execute("SELECT pg_promote(wait => false)", ANSWER).await.map_err(asking())?;
     let promoted = promoted(&context.config, &mut connection);
@@ -93,12 +93,12 @@ pub(crate) async fn promote(
     serves.notify_one();
     let heartbeat = connection.heartbeat(ANSWER).await.map_err(asking())?;
     if !matches!(heartbeat.role, RoleSeen::Primary(_)) {
-        return Err(JobError::other("Postgres says that it is still a standby"));
+        return Err(JobError::other("PostgreSQL is still in recovery"));
     }
     timeline_reservation::forget_order(run_dir).map_err(JobError::file(run_dir))?;
     if heartbeat.timeline != timeline {
         // Somebody wrote nonsense into ZooKeeper: see there.
-        tracing::warn!(expected = %timeline, got = %heartbeat.timeline, "Postgres has chosen another timeline");
+        tracing::warn!(expected = %timeline, got = %heartbeat.timeline, "PostgreSQL chose an unexpected timeline ID");
     }
     step(|| note(&context, heartbeat.timeline)).await.map_err(JobError::failed("recording the timeline"))
 }
@@ -122,17 +122,17 @@ async fn promoted(config: &Config, connection: &mut Connection) -> Result<(), Jo
             Some("done") => return Ok(()),
             // A promotion ends a pause that somebody has asked for, but not one for want of a setting.
             Some("paused") if stands_still => {
-                return Err(JobError::other("replay is paused, and Postgres cannot be promoted so"));
+                return Err(JobError::other("cannot promote while WAL replay is paused"));
             }
             Some("conflict") if stands_still => {
                 if let Err(error) = recovery_conflict::end(connection).await {
-                    tracing::warn!(%error, "cannot end the client sessions that replay waits for; trying again");
+                    tracing::warn!(%error, "cannot terminate the sessions that block WAL replay; retrying");
                 }
                 known = None;
             }
             Some(state) if state.starts_with("fetching") && since.elapsed() > for_archive => {
                 if for_archive == FETCH {
-                    tracing::warn!(state, "the archive does not answer: promoting without what it may have");
+                    tracing::warn!(state, "the archive does not respond; promoting without any further WAL from it");
                 }
                 step(|| restore_gate::close(config, Mark::Leaving)).await.map_err(JobError::file(&config.run_dir))?;
                 known = None;
@@ -149,12 +149,13 @@ pub(crate) fn note(context: &Context, timeline: Timeline) -> io::Result<()> {
         return Ok(());
     }
     if context.config.archive.is_some() {
-        let size =
-            context.segment_size().ok_or_else(|| io::Error::other("the data directory was not looked at yet"))?;
+        let size = context.segment_size().ok_or_else(|| io::Error::other("the WAL segment size is not known yet"))?;
         match archive_again(&context.config.postgres.data_dir, timeline, size) {
-            Ok(files) => tracing::info!(files, "archiving again what the old primary may not have archived"),
+            Ok(files) => tracing::info!(files, "requeued WAL that the former primary may not have archived"),
             // The promotion stands; a gap in the archive is worth a complaint, not a failover.
-            Err(error) => tracing::error!(%error, "cannot archive the old timeline's WAL again; take a backup"),
+            Err(error) => {
+                tracing::error!(%error, "cannot requeue the previous timeline's WAL for archiving; take a backup")
+            }
         }
     }
     context.data_dir_history.record(|it| it.promoted(timeline))

@@ -52,7 +52,7 @@ pub(crate) async fn rewind(
     let slots = step(|| slots::logical(data_dir)).await;
     super::consumers::record(&context, divergence).await;
     let disks = step(|| FileSystems::of(data_dir)).await.map_err(JobError::file(data_dir))?;
-    quarantine::keep(&context, divergence).await.map_err(JobError::failed("putting WAL into quarantine"))?;
+    quarantine::keep(&context, divergence).await.map_err(JobError::failed("saving the diverged WAL in quarantine"))?;
     step(|| context.data_dir_history.record(|it| it.rewinds(true)))
         .await
         .map_err(JobError::failed("recording the rewind"))?;
@@ -98,7 +98,9 @@ pub(crate) async fn rewind(
     if said.contains("on the same timeline") {
         // Only a history that has parted is rewound, and a timeline that two members began looks like one to pg_rewind. It
         // stays on record that this has to be copied: the control file does not show it any more.
-        return Err(JobError::data("pg_rewind sees one timeline where there are two"));
+        return Err(JobError::data(
+            "pg_rewind cannot detect the divergence because two members used the same timeline ID",
+        ));
     }
     step(|| context.conf.set_standby(true)).await.map_err(JobError::file(data_dir))?;
     step(|| context.data_dir_history.record(DataDirHistory::rebased))

@@ -22,7 +22,7 @@ pub(super) struct Printed {
 pub(super) enum RunError {
     #[error("cannot run {program}: {source}")]
     Start { program: String, source: std::io::Error },
-    #[error("{program} ended with {status}: {stderr}")]
+    #[error("{program} failed with {status}: {stderr}")]
     Status { program: String, status: ExitStatus, stderr: String },
 }
 
@@ -32,7 +32,7 @@ impl RunError {
         match self {
             Self::Start { .. } => Failure::new(Class::Environment, self.to_string()),
             Self::Status { program, status, stderr } if stderr.is_empty() || was_killed(*status) => {
-                Failure::new(Class::Other, format!("{program} ended with {status}"))
+                Failure::new(Class::Other, format!("{program} failed with {status}"))
             }
             Self::Status { stderr, .. } => failure::of_run(stderr, unknown),
         }

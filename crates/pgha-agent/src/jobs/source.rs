@@ -72,11 +72,11 @@ pub(super) async fn tablespaces(context: &Context, source: &Upstream) -> Result<
         let rows = source.client.query(sql, &[]).await?;
         Ok(rows.iter().map(|row| row.try_get::<_, String>(0)).collect::<Result<Vec<_>, _>>()?)
     };
-    let what = format!("asking {} for its tablespaces", source.name);
+    let what = format!("querying the tablespaces of {}", source.name);
     match tokio::time::timeout(PATIENCE, asked).await {
         Ok(Ok(paths)) => Ok(paths.into_iter().map(PathBuf::from).filter(|path| path.is_absolute()).collect()),
         Ok(Err(error)) => Err(Failure::new(class(&error), format!("{what}: {error}")).into()),
-        Err(_) => Err(Failure::new(Class::Unreachable, format!("{what}: no answer within {PATIENCE:?}")).into()),
+        Err(_) => Err(Failure::new(Class::Unreachable, format!("{what}: no response within {PATIENCE:?}")).into()),
     }
 }
 
@@ -92,7 +92,7 @@ pub(super) async fn write_wal(context: &Context, source: &Upstream) {
     let why = match tokio::time::timeout(PATIENCE, commit).await {
         Ok(Ok(())) => return,
         Ok(Err(error)) => error.to_string(),
-        Err(_) => format!("no answer within {PATIENCE:?}"),
+        Err(_) => format!("no response within {PATIENCE:?}"),
     };
     tracing::warn!(source = %source.name, why, "cannot commit on the primary; this member may start only after its next write");
 }

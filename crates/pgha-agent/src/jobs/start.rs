@@ -83,7 +83,7 @@ pub(crate) async fn start(
             step(|| conf.write_upstream(None)).await.map_err(writing())?;
             step(|| conf.set_standby(false)).await.map_err(writing())?;
             let recorded = step(|| context.data_dir_history.record(|it| it.leads(*epoch))).await;
-            recorded.map_err(JobError::failed("recording the leadership"))?;
+            recorded.map_err(JobError::failed("recording the epoch"))?;
         }
         Mode::Standby(upstream) => {
             let control = control::read(&context.config.postgres.bin_dir, data_dir, APPEARANCE).await;
@@ -109,7 +109,7 @@ pub(crate) async fn start(
             let logical_wal = has_logical_wal(&context).await.unwrap_or(true);
             let removed = step(|| slots::remove_unusable(data_dir, logical_wal)).await.map_err(writing())?;
             if !removed.is_empty() {
-                tracing::warn!(slots = ?removed, logical_wal, "removed replication slots that would keep Postgres from starting");
+                tracing::warn!(slots = ?removed, logical_wal, "removed replication slots that would prevent PostgreSQL from starting");
             }
         }
     }
@@ -153,7 +153,7 @@ async fn ready(context: &Context, ordered: &Ordered, position: u64, standby: boo
         }
         if !appeared && begun.elapsed() > APPEARANCE {
             return Err(JobError::other(format!(
-                "Postgres did not appear within {APPEARANCE:?}; {}",
+                "PostgreSQL did not start within {APPEARANCE:?}; {}",
                 log::hint(config)
             )));
         }
@@ -170,12 +170,12 @@ async fn ready(context: &Context, ordered: &Ordered, position: u64, standby: boo
         }
         tokio::time::sleep(if recovered { LOOK } else { FIRST_LOOK }).await;
     }
-    let why = format!("Postgres is not ready, and has made no progress for {READINESS:?}: {}", last.why);
+    let why = format!("PostgreSQL is not ready, and has made no progress for {READINESS:?}: {}", last.why);
     Err(JobError::from(Failure { why, ..last }))
 }
 
 /// In its own words.
 async fn ended(config: &Config, position: u64, recovered: bool) -> JobError {
     let end = Log::newest(config, Some(position)).await.end(config, recovered).await;
-    end.map_or_else(|| JobError::other("somebody has told Postgres to stop"), JobError::from)
+    end.map_or_else(|| JobError::other("PostgreSQL received a shutdown request during startup"), JobError::from)
 }

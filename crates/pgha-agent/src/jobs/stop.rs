@@ -83,7 +83,7 @@ pub(crate) async fn stop(context: Arc<Context>, how: Stop) -> Result<(), JobErro
     {
         archiver.begin_no_more();
     }
-    postmaster.stop_fast().map_err(JobError::failed("signalling Postgres"))?;
+    postmaster.stop_fast().map_err(JobError::failed("signalling PostgreSQL"))?;
     let death = exit::of(postmaster);
     let died = async {
         match death {
@@ -118,9 +118,9 @@ pub(crate) async fn stop(context: Arc<Context>, how: Stop) -> Result<(), JobErro
         how.last_wal == LastWal::Archived && before.is_some() && before != file
     };
     if unless_stalled(Some(postmaster), PATIENCE, archives, stopped).await.is_none() {
-        tracing::error!(seconds = PATIENCE.as_secs(), "Postgres does not stop; killing it");
+        tracing::error!(seconds = PATIENCE.as_secs(), "the shutdown of PostgreSQL makes no progress; killing it");
         let kill = move || postmaster.kill_for_certain(Duration::from_secs(1));
-        tokio::task::spawn_blocking(kill).await.map_err(JobError::failed("killing Postgres"))?;
+        tokio::task::spawn_blocking(kill).await.map_err(JobError::failed("killing PostgreSQL"))?;
     }
     Ok(())
 }
@@ -139,7 +139,7 @@ async fn prepare(context: &Context, connection: &mut Connection, how: Stop, post
     if let Some(size) = context.segment_size().filter(|_| has_archive)
         && let Err(error) = last_segment::fill(connection, size, FILLING.min(left())).await
     {
-        tracing::debug!(%error, "the last segment is not filled; the stop will take longer");
+        tracing::debug!(%error, "cannot fill the last WAL segment; the shutdown will take longer");
     }
 }
 
@@ -155,7 +155,7 @@ async fn checkpoint(connection: &mut Connection, postmaster: Postmaster) {
     let done = unless_stalled(Some(postmaster), PATIENCE, advances, checkpoint).await;
     if let Err(error) = done.unwrap_or(Err(QueryError::Timeout(PATIENCE))) {
         connection.close();
-        tracing::warn!(%error, "no checkpoint before the stop; the stop will take longer");
+        tracing::warn!(%error, "the checkpoint before the shutdown failed; the shutdown will take longer");
     }
 }
 

@@ -106,13 +106,16 @@ fn resolve(context: &Context, name: &str, fetched: Fetched, scratch: &Path) -> a
     }
     // The next timeline's first segment repeats what a partial segment has, and a backup history file is only for people.
     if ours.extension().is_some_and(|extension| extension == "partial" || extension == "backup") {
-        tracing::info!(file = name, "skipping a file that the archive has with other content; no recovery reads it");
+        tracing::info!(
+            file = name,
+            "skipping a file that the archive has with different content; recovery does not need it"
+        );
     } else {
         let directory = directory(context);
         let count = saved(&directory).len();
         ensure!(count < MAX_SAVED, "{} has {count} files already: move them away", directory.display());
         save(&ours, scratch, &directory.join(name))?;
-        tracing::error!(file = name, saved_in = %directory.display(), "the archive has this file with other content");
+        tracing::error!(file = name, saved_in = %directory.display(), "the archive has this file with different content");
     }
     std::fs::rename(&ready, ready.with_extension("done"))?;
     // A reload wakes the archiver, which would otherwise sleep for a minute.

@@ -54,7 +54,7 @@ impl BackupWatch {
                 match contents {
                     Ok(contents) => self.found = judge(&contents, Timestamp::now()),
                     // WAL does not get there either, which is told in the words of the archive command.
-                    Err(error) => tracing::debug!(%error, "cannot look at the backups"),
+                    Err(error) => tracing::debug!(%error, "cannot list the backups"),
                 }
                 self.found.retain(|finding| *finding != Finding::ArchiveBehind);
                 self.found.extend((waiting >= BEHIND).then_some(Finding::ArchiveBehind));

@@ -62,7 +62,7 @@ impl Balancers {
         };
         if tokio::time::timeout(PATIENCE.min(patience), all_know).await.is_err() {
             tracing::info!(
-                "a balancer may send clients here until it finds Postgres stopped: it has not asked in time"
+                "a load balancer sent no health check in time; it may route clients here until PostgreSQL has stopped"
             );
         }
     }

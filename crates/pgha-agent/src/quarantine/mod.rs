@@ -95,14 +95,12 @@ pub(crate) async fn keep(context: &Context, divergence: Option<DivergencePoint>)
     let bytes = |segments: &[String]| segments.iter().filter_map(|segment| length(wal.join(segment))).sum::<u64>();
     make_room(context, &dir, bytes(&segments)).await;
     if bytes(&segments) > room(&dir)? {
-        tracing::warn!(dir = %dir.display(), bytes = bytes(&segments), "no room for WAL that was not archived: it is not kept");
+        tracing::warn!(dir = %dir.display(), bytes = bytes(&segments), "not enough disk space to keep the unarchived WAL in quarantine");
         segments.retain(|segment| first.is_some_and(|first| Segment::parse(segment).is_some_and(|it| it >= first)));
     }
     if bytes(&segments) > room(&dir)? {
         let (bytes, dir) = (bytes(&segments), dir.display());
-        return Err(io::Error::other(format!(
-            "there is no room in {dir} for {bytes} bytes of WAL that the leader lacks"
-        )));
+        return Err(io::Error::other(format!("there is no room in {dir} for {bytes} bytes of diverged WAL")));
     }
     for segment in &segments {
         let partial = dir.join(format!(".{segment}"));
@@ -121,7 +119,7 @@ pub(crate) async fn keep(context: &Context, divergence: Option<DivergencePoint>)
     files::sync_parent(&dir)?;
     step(|| context.quarantined.refresh()).await;
     if !segments.is_empty() {
-        tracing::warn!(segments = segments.len(), dir = %dir.display(), "WAL that the leader may lack is kept in quarantine");
+        tracing::warn!(segments = segments.len(), dir = %dir.display(), "saved WAL that the leader may lack in quarantine");
     }
     Ok(())
 }
@@ -138,7 +136,7 @@ async fn make_room(context: &Context, newest: &Path, bytes: u64) {
     let limit = context.live.now().settings.quarantine.max_bytes;
     let total = bytes + wal_of(newest).iter().map(|(_, bytes)| bytes).sum::<u64>();
     if let Err(error) = delete_oldest(&context.config.state_dir, newest, limit.saturating_sub(total)).await {
-        tracing::warn!(%error, limit, "cannot delete the oldest WAL in quarantine, and there is too much of it");
+        tracing::warn!(%error, limit, "the quarantine exceeds its size limit, and its oldest WAL cannot be deleted");
     }
 }
 
@@ -161,7 +159,7 @@ async fn delete_oldest(state_dir: &Path, newest: &Path, limit: u64) -> io::Resul
         if total <= limit || bytes == 0 || unread && recent {
             continue;
         }
-        tracing::warn!(dir = %dir.display(), bytes, "deleting the oldest WAL in quarantine: there is too much of it");
+        tracing::warn!(dir = %dir.display(), bytes, "the quarantine exceeds its size limit; deleting its oldest WAL");
         for (segment, _) in wal {
             step(|| files::remove(&segment)).await?;
         }
@@ -187,14 +185,14 @@ pub(crate) fn begin_reading(context: &Arc<Context>) -> JoinHandle<()> {
             {
                 tried.insert(dir.clone());
                 if let Err(error) = read(&context, &dir, divergence).await {
-                    tracing::warn!(dir = %dir.display(), "cannot tell what was discarded: {error:#}");
+                    tracing::warn!(dir = %dir.display(), "cannot list the discarded transactions: {error:#}");
                 }
                 context.quarantined.refresh();
             }
         };
         match tokio::runtime::Builder::new_current_thread().enable_all().build() {
             Ok(runtime) => runtime.block_on(read),
-            Err(error) => tracing::warn!(%error, "cannot tell what was discarded"),
+            Err(error) => tracing::warn!(%error, "cannot list the discarded transactions"),
         }
     })
 }
@@ -239,7 +237,7 @@ async fn read(context: &Context, dir: &Path, divergence: DivergencePoint) -> any
     files::replace(&dir.join("discarded.json"), &discarded.render())?;
     if discarded.committed + discarded.unfinished == 0 {
         // Its WAL stays all the same: that one program finds nothing in it is no reason to delete the only copy.
-        tracing::info!(dir = %dir.display(), "nothing was discarded that changed any row");
+        tracing::info!(dir = %dir.display(), "the discarded WAL contains no row changes");
         return Ok(());
     }
     let tables: Vec<&str> = discarded.tables.keys().map(String::as_str).collect();
@@ -248,7 +246,7 @@ async fn read(context: &Context, dir: &Path, divergence: DivergencePoint) -> any
         unfinished = discarded.unfinished,
         tables = tables.join(", "),
         dir = %dir.display(),
-        "transactions were discarded that nobody else has; `pghactl discarded` lists them"
+        "discarded transactions that were never replicated; `pghactl discarded` lists them"
     );
     Ok(())
 }

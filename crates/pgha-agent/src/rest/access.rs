@@ -23,7 +23,7 @@ pub(super) async fn private(
 
 /// What somebody hears that has asked in clear for something that must not travel so.
 pub(super) fn in_clear() -> Response {
-    (StatusCode::FORBIDDEN, "this agent answers that by TLS only: ask with https://").into_response()
+    (StatusCode::FORBIDDEN, "this request requires TLS: use https://").into_response()
 }
 
 /// Lets a call through, or asks for the password.

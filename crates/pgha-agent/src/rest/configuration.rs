@@ -29,7 +29,7 @@ pub(super) async fn reload(State(api): State<Api>) -> Answer {
         Ok(Ok(Err(why))) => Err(Refusal::unusable(why)),
         Ok(Err(_)) => Err(Refusal::unavailable(Stopping)),
         Err(_) => Err(Refusal::unavailable(format_args!(
-            "agent.toml has not been read within {READING:?}; it will be taken up then"
+            "reading agent.toml takes longer than {READING:?}; it will be applied once it has been read"
         ))),
     }
 }

@@ -43,7 +43,7 @@ impl Crowd {
             return Some(Place { crowd: self.clone(), client });
         }
         if !std::mem::replace(&mut known.told, true) {
-            tracing::warn!(%client, connections = known.connections, all, "too many connections to REST: refusing more");
+            tracing::warn!(%client, connections = known.connections, all, "too many REST connections; rejecting new ones");
         }
         None
     }

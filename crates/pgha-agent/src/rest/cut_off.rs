@@ -45,7 +45,7 @@ pub(super) async fn watch(api: Api) {
             _ => (found, now),
         });
         if let Some((successor, _)) = better.take_if(|(_, since)| now.since(*since).0 >= ttl / 4) {
-            tracing::warn!(%successor, "no balancer reaches this primary, and one reaches a standby: asking for a switchover");
+            tracing::warn!(%successor, "no load balancer reaches this primary, but one reaches a standby; requesting a switchover");
             asked = Some(now);
             ask(&api, &published, successor).await;
         }
@@ -56,7 +56,7 @@ async fn ask(api: &Api, published: &Published, successor: NodeName) {
     let request = FailoverRequest { leader: Some(published.name.clone()), member: Some(successor), scheduled_at: None };
     let seen = published.documents.failover.version;
     if let Err(refusal) = write(api, Znode::Failover, request.render(), seen).await {
-        tracing::warn!(why = refusal.1, "the switchover cannot be asked for");
+        tracing::warn!(why = refusal.1, "cannot request the switchover");
     }
 }
 

@@ -13,16 +13,16 @@ use super::api::{Answer, Api, Now, Refusal};
 pub(super) async fn promise(State(api): State<Api>, Now(published): Now, body: Bytes) -> Answer {
     let asked = FailsafeBody::parse(&body).map_err(Refusal::bad)?;
     let Some(epoch) = asked.epoch else {
-        return Err(Refusal::bad("without `epoch`, the number of the leadership, nothing is promised"));
+        return Err(Refusal::bad("a failsafe request must contain the leader's `epoch`"));
     };
     match api.context.promises.give(asked.name.clone(), epoch, clock::now(), published.timing.ttl) {
         Ok(()) => {
-            tracing::debug!(to = %asked.name, %epoch, "promised not to lead");
+            tracing::debug!(to = %asked.name, %epoch, "accepted a failsafe request");
             let lsn = published.position.map_or(0, |position| position.at.lsn.0);
             Ok(([("lsn", lsn.to_string())], "Accepted").into_response())
         }
         Err(refusal) => {
-            tracing::warn!(to = %asked.name, %epoch, %refusal, "gave no promise not to lead");
+            tracing::warn!(to = %asked.name, %epoch, %refusal, "rejected a failsafe request");
             Err(Refusal(StatusCode::INTERNAL_SERVER_ERROR, refusal.to_string()))
         }
     }

@@ -41,7 +41,7 @@ fn fresh(address: &str) -> io::Result<TcpListener> {
         }
     };
     if let Err(error) = fd_store::store(fd_store::REST, listener.as_fd()) {
-        tracing::warn!(%error, "systemd does not keep the REST port; a restart of the agent will look like a failure");
+        tracing::warn!(%error, "cannot store the REST socket in systemd; a restart of the agent will look like a failure");
     }
     Ok(listener)
 }

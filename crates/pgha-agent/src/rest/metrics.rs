@@ -38,76 +38,91 @@ pub(super) fn render(context: &Context, published: &Published) -> String {
     let lease_left = lease.map_or(0, |lease| lease.fence_at(&published.timing).since(now).0);
     let mut text = String::new();
     for (name, help, value) in [
-        ("patroni_postgres_running", "Postgres answers.", flag(published.running)),
+        ("patroni_postgres_running", "1 if PostgreSQL responds to the agent.", flag(published.running)),
         (
             "patroni_postmaster_start_time",
-            "When Postgres was started (Unix time).",
+            "Start time of the postmaster (Unix time).",
             unix_time(status.postmaster_start_time.as_deref()),
         ),
-        ("patroni_primary", "Postgres accepts writes.", is(MemberRole::Primary)),
-        ("patroni_replica", "Postgres is a standby.", is(MemberRole::Replica)),
-        ("patroni_sync_standby", "Commits wait for this standby.", flag(!quorum && status.sync_standby)),
-        ("patroni_xlog_location", "Write position of a primary.", location),
-        ("patroni_xlog_received_location", "Received position of a standby.", received),
-        ("patroni_xlog_replayed_location", "Replayed position of a standby.", replayed),
+        ("patroni_primary", "1 if PostgreSQL runs as a primary.", is(MemberRole::Primary)),
+        ("patroni_replica", "1 if PostgreSQL runs as a standby.", is(MemberRole::Replica)),
+        ("patroni_sync_standby", "1 if this member is a synchronous standby.", flag(!quorum && status.sync_standby)),
+        ("patroni_xlog_location", "WAL position of the primary, in bytes.", location),
+        ("patroni_xlog_received_location", "WAL position that the standby has received, in bytes.", received),
+        ("patroni_xlog_replayed_location", "WAL position that the standby has replayed, in bytes.", replayed),
         (
             "patroni_xlog_replayed_timestamp",
-            "When the newest transaction that a standby has replayed was committed (Unix time).",
+            "Commit time of the last replayed transaction (Unix time).",
             unix_time(replayed_at),
         ),
-        ("patroni_xlog_paused", "Replay is paused.", flag(paused)),
-        ("patroni_postgres_streaming", "The standby streams.", flag(streams)),
-        ("patroni_postgres_in_archive_recovery", "The standby replays from the archive.", flag(replays)),
-        ("patroni_postgres_server_version", "Version of Postgres.", u64::from(status.server_version.unwrap_or(0))),
-        ("patroni_cluster_unlocked", "Nobody leads.", flag(status.cluster_unlocked)),
+        ("patroni_xlog_paused", "1 if WAL replay is paused.", flag(paused)),
+        ("patroni_postgres_streaming", "1 if the standby is streaming.", flag(streams)),
+        ("patroni_postgres_in_archive_recovery", "1 if the standby runs without streaming.", flag(replays)),
+        (
+            "patroni_postgres_server_version",
+            "PostgreSQL version, as in server_version_num.",
+            u64::from(status.server_version.unwrap_or(0)),
+        ),
+        ("patroni_cluster_unlocked", "1 if no member holds the leader lock.", flag(status.cluster_unlocked)),
         (
             "patroni_failsafe_mode_is_active",
-            "ZooKeeper is silent, and failsafe mode bridges that.",
+            "1 if failsafe mode is in use because ZooKeeper is unreachable.",
             flag(status.failsafe_mode_is_active),
         ),
-        ("patroni_failsafe_mode_enabled", "Failsafe mode is on.", flag(failsafe)),
+        ("patroni_failsafe_mode_enabled", "1 if failsafe mode is enabled.", flag(failsafe)),
         (
             "patroni_failsafe_member",
-            "A primary in failsafe mode counts on this member.",
+            "1 if this member is on the failsafe list.",
             flag(documents.failsafe.members.contains_key(&config.name)),
         ),
-        ("patroni_quorum_standby", "This standby has a vote (quorum commit).", flag(quorum && status.sync_standby)),
+        ("patroni_quorum_standby", "1 if this member is a quorum standby.", flag(quorum && status.sync_standby)),
         (
             "pgha_quarantine_bytes",
-            "WAL in quarantine, which the cluster does not have.",
+            "Size of the discarded WAL that this member keeps.",
             context.quarantined.last().bytes,
         ),
-        ("pgha_archive_time", "When a primary last archived WAL (Unix time).", published.archiver.archived),
-        ("pgha_archive_failed_time", "When that last failed (Unix time).", published.archiver.failed),
-        ("pgha_can_lead", "Nothing about this member itself keeps it from leading.", flag(published.can_lead)),
-        ("patroni_postgres_timeline", "Timeline.", u64::from(status.timeline.map_or(0, |timeline| timeline.0))),
-        ("patroni_dcs_last_seen", "When ZooKeeper was last seen (Unix time).", status.dcs_last_seen.unwrap_or(0)),
-        ("patroni_pending_restart", "A changed setting waits for a restart.", flag(status.pending_restart)),
-        ("patroni_is_paused", "Automatic failover is paused.", flag(status.pause)),
-        ("pgha_leader", "This member leads and its lease holds.", flag(published.is_primary(now))),
-        ("pgha_lease_milliseconds", "How long the lease still holds.", lease_left),
+        ("pgha_archive_time", "Time of the last archived WAL file (Unix time).", published.archiver.archived),
+        ("pgha_archive_failed_time", "Time of the last archiving failure (Unix time).", published.archiver.failed),
+        ("pgha_can_lead", "1 if this member's own state allows promotion.", flag(published.can_lead)),
+        (
+            "patroni_postgres_timeline",
+            "Timeline ID of PostgreSQL.",
+            u64::from(status.timeline.map_or(0, |timeline| timeline.0)),
+        ),
+        (
+            "patroni_dcs_last_seen",
+            "Time of the last response from ZooKeeper (Unix time).",
+            status.dcs_last_seen.unwrap_or(0),
+        ),
+        ("patroni_pending_restart", "1 if a changed parameter needs a restart.", flag(status.pending_restart)),
+        ("patroni_is_paused", "1 if automatic failover is paused.", flag(status.pause)),
+        ("pgha_leader", "1 if this member is the primary and its lease is valid.", flag(published.is_primary(now))),
+        ("pgha_lease_milliseconds", "Time until the primary is fenced unless it renews its lease.", lease_left),
         (
             "pgha_patience_milliseconds",
-            "How long after a renewal of the leader's lease this standby takes it for lost; 0 where it waits for the lease.",
+            "Early failover timeout of this standby; 0 if it waits for the lease to expire.",
             published.patience.map_or(0, |patience| patience.0),
         ),
-        ("pgha_epoch", "Number of the newest leadership.", published.epoch.map_or(0, |epoch| epoch.0)),
-        ("pgha_watchdog_armed", "The kernel watchdog is armed.", flag(published.watchdog == "armed")),
+        ("pgha_epoch", "Number of the latest leader term.", published.epoch.map_or(0, |epoch| epoch.0)),
+        ("pgha_watchdog_armed", "1 if the kernel watchdog is armed.", flag(published.watchdog == "armed")),
         (
             "pgha_zookeeper_slowest_milliseconds",
-            "How long the slowest answer of ZooKeeper in the last minute took.",
+            "Slowest ZooKeeper response in the last minute.",
             published.zookeeper.slowest.0,
         ),
         (
             "pgha_zookeeper_margin_milliseconds",
-            "How long a renewal may take, each time, before a lease ends.",
+            "Renewal latency above which the primary loses its lease.",
             published.timing.renewal_margin().0,
         ),
-        ("pgha_loop_age_milliseconds", "Time since the agent's loop went round.", loop_age(published, now).0),
+        ("pgha_loop_age_milliseconds", "Time since the last iteration of the HA loop.", loop_age(published, now).0),
     ] {
         let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} gauge\n{name}{labels} {value}");
     }
-    for (metric, help) in [("pgha_places", "Places of the server."), ("pgha_places_taken", "Those that are taken.")] {
+    for (metric, help) in [
+        ("pgha_places", "Maximum number of connections, walsenders or replication slots."),
+        ("pgha_places_taken", "Connections, walsenders or replication slots in use."),
+    ] {
         let _ = writeln!(text, "# HELP {metric} {help}\n# TYPE {metric} gauge");
         for (of, places, taken) in published.places {
             let value = if metric == "pgha_places" { places } else { taken };
@@ -118,7 +133,8 @@ pub(super) fn render(context: &Context, published: &Published) -> String {
     text.push_str(&servers(config, published));
     text.push_str(&super::slot_metrics::render(config, published));
     if !published.findings.is_empty() {
-        let _ = writeln!(text, "# HELP pgha_finding What an operator should know.\n# TYPE pgha_finding gauge");
+        let _ =
+            writeln!(text, "# HELP pgha_finding Number of current findings with this code.\n# TYPE pgha_finding gauge");
         let mut counts = BTreeMap::<&str, usize>::new();
         for finding in published.findings.keys() {
             *counts.entry(finding.code()).or_default() += 1;
@@ -131,7 +147,7 @@ pub(super) fn render(context: &Context, published: &Published) -> String {
     if let Some((reason, _)) = &published.reason {
         let _ = writeln!(
             text,
-            "# HELP pgha_reason Why this member is what it is.\n# TYPE pgha_reason gauge\n\
+            "# HELP pgha_reason 1 for the reason code of the agent's last decision.\n# TYPE pgha_reason gauge\n\
              pgha_reason{{scope=\"{}\",name=\"{}\",code=\"{}\"}} 1",
             config.cluster,
             config.name,
@@ -154,14 +170,20 @@ fn servers(config: &Config, published: &Published) -> String {
             }
         }
     };
-    metric("pgha_zookeeper_serving", "This server of ZooKeeper serves this member.", &|server| {
+    metric("pgha_zookeeper_serving", "1 if this ZooKeeper server is reachable and serving.", &|server| {
         Some(u64::from(server.state == ServerWord::Serving))
     });
-    metric("pgha_zookeeper_leader", "It leads the others.", &|server| {
+    metric("pgha_zookeeper_leader", "1 if this server is the leader of the ZooKeeper ensemble.", &|server| {
         Some(u64::from(matches!(server.mode.as_deref(), Some("leader" | "standalone"))))
     });
-    metric("pgha_zookeeper_connected", "This member's session is on it.", &|server| Some(server.connected.into()));
-    metric("pgha_zookeeper_latency_milliseconds", "How long it took to say how it is.", &|server| server.latency_ms);
+    metric("pgha_zookeeper_connected", "1 if this ZooKeeper server holds the member's session.", &|server| {
+        Some(server.connected.into())
+    });
+    metric(
+        "pgha_zookeeper_latency_milliseconds",
+        "Response time of this ZooKeeper server to a status request.",
+        &|server| server.latency_ms,
+    );
     text
 }
 

@@ -87,7 +87,7 @@ async fn answer(listener: TcpListener, router: Router, api: Api) {
         let (stream, client) = match listener.accept().await {
             Ok(accepted) => accepted,
             Err(error) => {
-                tracing::warn!(%error, "cannot accept a connection to REST");
+                tracing::warn!(%error, "cannot accept a REST connection");
                 tokio::time::sleep(AGAIN).await;
                 continue;
             }
@@ -111,10 +111,10 @@ async fn answer(listener: TcpListener, router: Router, api: Api) {
                         }
                     });
                     if let Err(error) = http.serve_connection(TokioIo::new(stream), service).await {
-                        tracing::debug!(%error, %client, "a connection to REST ended");
+                        tracing::debug!(%error, %client, "a REST connection failed");
                     }
                 }
-                Ok(Err(error)) => tracing::debug!(%error, %client, "no connection to REST comes about"),
+                Ok(Err(error)) => tracing::debug!(%error, %client, "cannot establish a REST connection"),
                 Err(_) => {}
             }
             drop(place);

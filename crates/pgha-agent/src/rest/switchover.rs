@@ -91,7 +91,7 @@ fn possible(published: &Published, asked: &SwitchoverBody, planned: bool) -> Res
     match &asked.candidate {
         None if !planned => Err("failover is not possible: it needs a candidate".into()),
         None if published.status.pause && asked.scheduled_at.is_none() => {
-            Err("switchover is not possible: the cluster is paused, and it needs a candidate then".into())
+            Err("switchover is not possible: a paused cluster needs a candidate".into())
         }
         None => Ok(()),
         Some(candidate) if documents.leader.as_ref() == Some(candidate) => {
@@ -156,7 +156,7 @@ impl Change<'_> {
         }
         let why = match documents.refusal.as_ref() {
             Some(refusal) if documents.failover.version == Some(self.version.wrapping_add(1)) => refusal.why.clone(),
-            _ if !documents.failover.is_empty() => "another request has taken the place of this one".to_owned(),
+            _ if !documents.failover.is_empty() => "another request has replaced this one".to_owned(),
             _ => "the request was withdrawn".to_owned(),
         };
         Some((StatusCode::PRECONDITION_FAILED, format!("not done: {why}")))

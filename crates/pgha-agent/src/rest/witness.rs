@@ -14,11 +14,11 @@ use crate::ha_loop::peers;
 pub(super) async fn witness(State(api): State<Api>, Now(published): Now, body: Bytes) -> Answer {
     let WitnessBody { member: name } = WitnessBody::parse(&body).map_err(Refusal::bad)?;
     let Some(member) = published.documents.members.get(&name) else {
-        return Err(Refusal(StatusCode::NOT_FOUND, format!("{name} is no member that is known here")));
+        return Err(Refusal(StatusCode::NOT_FOUND, format!("{name} is not a known member")));
     };
     if peers::lives(member, &api.context.live.now(), PEERS.duration()).await {
-        Ok(format!("{name} answers").into_response())
+        Ok(format!("{name} is reachable").into_response())
     } else {
-        Err(Refusal(StatusCode::GATEWAY_TIMEOUT, format!("{name} does not answer within {PEERS}")))
+        Err(Refusal(StatusCode::GATEWAY_TIMEOUT, format!("{name} did not respond within {PEERS}")))
     }
 }

@@ -14,7 +14,9 @@ pub(crate) async fn output(mut command: Command, within: Duration) -> io::Result
     let runtime = Handle::current();
     let run = move || runtime.block_on(async { tokio::time::timeout(within, command.output()).await });
     let ended = tokio::task::spawn_blocking(run).await?;
-    ended.unwrap_or_else(|_| Err(io::Error::new(io::ErrorKind::TimedOut, format!("no end within {within:?}"))))
+    ended.unwrap_or_else(|_| {
+        Err(io::Error::new(io::ErrorKind::TimedOut, format!("the command did not finish within {within:?}")))
+    })
 }
 
 #[cfg(test)]

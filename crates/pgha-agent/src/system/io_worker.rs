@@ -28,7 +28,7 @@ struct Work<K, T> {
 
 /// Work that has not ended in time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the disk does not answer")]
+#[error("the disk does not respond")]
 pub(crate) struct Late;
 
 impl<K: PartialEq, T: Send + 'static> Lane<K, T> {

@@ -101,7 +101,7 @@ impl Manager {
             socket.send_to_addr(text.as_bytes(), &address)
         });
         if let Err(error) = &sent {
-            tracing::debug!(%error, "systemd does not hear");
+            tracing::debug!(%error, "cannot notify systemd");
         }
         sent.is_ok()
     }

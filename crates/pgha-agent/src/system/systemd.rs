@@ -12,7 +12,7 @@ use zbus::{Connection, OwnedObjectPath};
 pub(crate) enum SystemdError {
     #[error("D-Bus: {0}")]
     Bus(#[from] zbus::Error),
-    #[error("systemd did not answer within {0:?}")]
+    #[error("systemd did not respond within {0:?}")]
     Timeout(Duration),
 }
 
@@ -95,7 +95,7 @@ pub(crate) async fn settle(unit: &str) -> Result<(), SystemdError> {
                 return Ok(());
             }
             if !ordered && state != "deactivating" {
-                tracing::info!(unit, state, "ending what is left of an earlier start");
+                tracing::info!(unit, state, "stopping the unit to cancel an earlier start");
                 manager.stop_unit(unit, "replace").await?;
                 ordered = true;
             }

@@ -37,7 +37,7 @@ async fn an_archive_that_hangs_keeps_no_standby_from_taking_over() {
         world.member(&first).power_off();
         assert_eq!(world.await_primary(&[&first], 2 * SOON).await, second);
         assert_eq!(count(&mut world, &second).await, 5);
-        let has_waited = world.member(&second).log().contains("the archive does not answer");
+        let has_waited = world.member(&second).log().contains("the archive does not respond");
         assert_eq!(has_waited, !synchronous, "only a standby that may lack commits waits for it\n{}", world.logs());
     }
 }
@@ -54,7 +54,7 @@ async fn an_archive_that_hangs_keeps_no_standby_from_streaming() {
     client.batch_execute("SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_replication").await.unwrap();
     let streams = "SELECT count(*)::text FROM pg_stat_replication WHERE state = 'streaming'";
     await_answer(&mut world, &first, streams, "1").await;
-    assert!(world.member(&second).log().contains("the archive does not answer"), "{}", world.logs());
+    assert!(world.member(&second).log().contains("the archive does not respond"), "{}", world.logs());
 }
 
 #[tokio::test]

@@ -55,7 +55,7 @@ async fn what_fails_is_told_in_its_own_words() {
     });
     world.configure(&primary, slot).await;
     let told = await_finding(&mut world, &primary, "permanent_slot_fails").await;
-    assert!(told.contains("cdc cannot be made here: logical decoding requires wal_level"), "{told}");
+    assert!(told.contains("cdc cannot be created on this member: logical decoding requires wal_level"), "{told}");
     let back = serde_json::json!({"slots": null, "postgresql": {"parameters": {"wal_level": null}}});
     world.configure(&primary, back).await;
 

@@ -94,7 +94,7 @@ async fn a_namesake_does_not_count(settings: serde_json::Value) {
     let told = await_finding(&mut world, "one", "namesake").await;
     assert!(told.contains(&format!("application_name of {sync}")), "{told}");
     let begun = Instant::now();
-    while !world.member("one").log().contains("has copied the name of a member's standby") {
+    while !world.member("one").log().contains("uses the application_name of a member") {
         assert!(begun.elapsed() < SOON, "a copied name counts\n{}", world.logs());
         tokio::time::sleep(Duration::from_millis(50)).await;
     }

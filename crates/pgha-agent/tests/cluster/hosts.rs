@@ -130,8 +130,8 @@ async fn tablespaces_are_copied_beside_the_old_ones_and_rewound() {
     // A copy needs a place for replication alone.
     run(&mut world, "one", "ALTER DATABASE postgres CONNECTION LIMIT 0").await;
     reinit(&mut world, "two").await;
-    let copies = world.member("two").log().matches("copied source=one").count();
-    await_log(&mut world, "two", "copied source=one", copies + 1).await;
+    let copies = world.member("two").log().matches("cloned source=one").count();
+    await_log(&mut world, "two", "cloned source=one", copies + 1).await;
     world.await_standbys(&["two"], SOON).await;
     run(&mut world, "one", "ALTER DATABASE postgres CONNECTION LIMIT -1").await;
     await_tidy(&mut world, "two", &own, 1).await;
@@ -170,7 +170,7 @@ async fn a_primary_waits_for_the_disk_of_its_tablespace() {
             world.member("one").make("ts");
         }
         world.member("one").kill_postmaster();
-        let how = if mount_point { "ts is empty" } else { "ts is not there" };
+        let how = if mount_point { "ts is empty" } else { "ts does not exist" };
         await_log(&mut world, "one", how, 1).await;
         if mount_point {
             std::fs::remove_dir(&disk).unwrap();
@@ -211,7 +211,7 @@ async fn wal_on_a_disk_of_its_own_stays_there() {
     };
     assert_eq!(["one", "two"].map(|name| place(&mut world, name)), ["pg_wal.1", "pg_wal.1"]);
     reinit(&mut world, "two").await;
-    await_log(&mut world, "two", "copied source=one", 2).await;
+    await_log(&mut world, "two", "cloned source=one", 2).await;
     world.await_standbys(&["two"], SOON).await;
     assert_eq!(place(&mut world, "two"), "pg_wal.2");
     let own = [world.member("two").srv().join("wal")];
@@ -316,7 +316,7 @@ async fn the_data_directory_may_be_a_mount_point_or_a_link() {
     world.member("two").start();
     world.await_reason("two", "data_unusable", SOON).await;
     let why = world.member("two").why().await.unwrap().reason;
-    assert!(why.contains("disk/pg, which is not there: is its disk mounted?"), "{why}");
+    assert!(why.contains("disk/pg, which does not exist: is its disk mounted?"), "{why}");
     // It is, and the directory is there as well.
     world.member("two").make("disk/pg");
     world.member("two").stop();
@@ -324,7 +324,7 @@ async fn the_data_directory_may_be_a_mount_point_or_a_link() {
     world.await_standbys(&["two"], SOON).await;
     make_worms(&mut world, "one", 3).await;
     reinit(&mut world, "two").await;
-    await_log(&mut world, "two", "copied source=one", 2).await;
+    await_log(&mut world, "two", "cloned source=one", 2).await;
     world.await_standbys(&["two"], SOON).await;
     world.await_heir("one", "two", SOON).await;
     let body = SwitchoverBody { leader: None, candidate: Some("two".try_into().unwrap()), scheduled_at: None };
@@ -332,7 +332,7 @@ async fn the_data_directory_may_be_a_mount_point_or_a_link() {
     assert_eq!(answer.status, 200, "{}", answer.text);
     world.await_standbys(&["one"], SOON).await;
     reinit(&mut world, "one").await;
-    await_log(&mut world, "one", "copied source=two", 1).await;
+    await_log(&mut world, "one", "cloned source=two", 1).await;
     world.await_standbys(&["one"], SOON).await;
     assert_eq!(rows(&mut world, "one", "worms").await, 3);
     for name in ["one", "two"] {

@@ -172,7 +172,7 @@ async fn a_reload_takes_up_agent_toml() {
         .member(&standby)
         .edit(|text| text.replace("\"7MB\"", "\"8mb\"").replace("127.0.0.9/32 reject", "127.0.0.9/32 rejct"));
     let told = agent.reload().await.unwrap().text;
-    assert!(told.contains("would refuse it: work_mem: `8mb`") && told.contains("rejct` of hba: "), "{told}");
+    assert!(told.contains("would reject it: work_mem: `8mb`") && told.contains("rejct` of hba: "), "{told}");
 
     world.member(&standby).edit(|text| text.replace("nofailover = true", "nofailover = maybe"));
     let refused = agent.reload().await.unwrap_err();

@@ -141,7 +141,7 @@ async fn a_rewind_or_clone_that_cannot_finish_waits_until_the_files_are_fixed() 
     assert_eq!(fs::read(target.join("global/pg_control")).unwrap(), control, "the data was touched");
     give_to_postgres(&unreadable);
     world.await_standbys(&[&primary], SOON).await;
-    assert!(!world.member(&primary).log().rsplit("pgha-agent runs").next().unwrap().contains("rejoin_clone"));
+    assert!(!world.member(&primary).log().rsplit("pgha-agent started").next().unwrap().contains("rejoin_clone"));
 
     create_as_root(&source.join("base/stray"), 0o600);
     world.member(&primary).authorized().reinitialize().await.unwrap();
@@ -175,7 +175,7 @@ async fn a_member_keeps_its_own_settings_and_logs_through_a_rewind_and_a_clone()
     world.await_primary(&[&primary], SOON).await;
     world.member(&primary).start();
     let data = world.member(&primary).dir.join("data");
-    for job in ["rewound source=", "copied source="] {
+    for job in ["rewound source=", "cloned source="] {
         if job.starts_with("copied") {
             // Only the log of this clone counts.
             fs::write(world.member(&primary).dir.join("agent.log"), "").unwrap();

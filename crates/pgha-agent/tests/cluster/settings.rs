@@ -74,8 +74,8 @@ async fn a_typing_error_is_refused_by_name_and_a_unit_is_taken() {
         (json!({"unix_socket_group": "nogroupx"}), "group `nogroupx` does not exist"),
         (json!({"unix_socket_permissions": "0000"}), "expected at least 0700"),
         // What no host has.
-        (json!({"max_locks_per_transaction": 200_000_000}), "max_locks_per_transaction: Postgres would take"),
-        (json!({"min_dynamic_shared_memory": "900GB"}), "min_dynamic_shared_memory: Postgres would take"),
+        (json!({"max_locks_per_transaction": 200_000_000}), "max_locks_per_transaction: PostgreSQL would need"),
+        (json!({"min_dynamic_shared_memory": "900GB"}), "min_dynamic_shared_memory: PostgreSQL would need"),
         (json!({"huge_pages": "on", "huge_page_size": "1GB"}), "huge pages, and this host has 0"),
     ] {
         let said = refused(&mut world, &standby, parameters).await;
@@ -196,7 +196,7 @@ async fn what_alter_system_has_set_keeps_no_member_down() {
     }
     let (mut world, primary, standby) = two_members().await;
     let altered = [
-        (&primary, "shared_buffers", "7TB", "Postgres would take"),
+        (&primary, "shared_buffers", "7TB", "PostgreSQL would need"),
         (&primary, "shared_preload_libraries", "nope", "library `nope` is not installed"),
         (&standby, "max_connections", "20", "`20` is less than the 40"),
         (&standby, "wal_level", "minimal", "expected replica or logical"),

@@ -198,7 +198,7 @@ impl std::fmt::Display for Way {
 
 /// The dearest way that the agent tells of.
 fn way(log: &str) -> Way {
-    if log.contains("copied source=") {
+    if log.contains("cloned source=") {
         Way::Copied
     } else if log.contains("rewound source=") {
         Way::Rewound
@@ -244,7 +244,7 @@ mod tests {
     #[test]
     fn the_agents_log_tells_the_way_back() {
         assert_eq!((way(LOG), moved(LOG)), (Way::Rewound, Some(161)));
-        assert_eq!(way(&format!("{LOG} INFO copied source=db2 bytes=1\n")), Way::Copied);
+        assert_eq!(way(&format!("{LOG} INFO cloned source=db2 bytes=1\n")), Way::Copied);
         assert_eq!((way(" INFO started\n"), moved(" INFO started\n")), (Way::Started, None));
         assert_eq!(moved(" INFO rewound source=db2 moved=\"pg_rewind: no rewind required\"\n"), None);
     }

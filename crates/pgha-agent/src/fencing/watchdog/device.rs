@@ -12,21 +12,21 @@ use nix::sys::stat::{major, minor};
 /// A watchdog that does not do as it is told.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum DeviceError {
-    #[error("there is no {path}")]
+    #[error("{path} does not exist")]
     Missing { path: PathBuf },
-    #[error(
-        "{path} cannot be stopped once it runs (its driver has nowayout set): its host would be reset after each switchover"
-    )]
+    #[error("{path} cannot be disarmed (its driver has nowayout set), so every switchover would reset the host")]
     NoWayOut { path: PathBuf },
     #[error("cannot open {path}: {source}")]
     Open { path: PathBuf, source: Errno },
     /// A watchdog has one owner at a time (kernel documentation, watchdog-kernel-api: `WDOG_DEV_OPEN`).
     #[error(
-        "{path} is held by another program: a watchdog daemon, or systemd with RuntimeWatchdogSec= (which, says as root: \
+        "{path} is held by another program: a watchdog daemon, or systemd with RuntimeWatchdogSec= (to find it, run as root: \
          find /proc/*/fd -lname '/dev/watchdog*')"
     )]
     Held { path: PathBuf },
-    #[error("{path} cannot be set to {wanted} s (it says {got} s): the host would reset after its lease, or never")]
+    #[error(
+        "{path} cannot be set to {wanted} s (the driver reports {got} s): the host would reset after the lease has expired, or never"
+    )]
     Timeout { path: PathBuf, wanted: u32, got: i32 },
     #[error("{path} cannot be set to {wanted} s: {source}")]
     Set { path: PathBuf, wanted: u32, source: Errno },
@@ -161,7 +161,7 @@ impl Device {
         if self.stop().is_err()
             && let Err(error) = self.file.write_all(b"V")
         {
-            tracing::error!(device = %self.path.display(), %error, "cannot stop the watchdog; the host will reset");
+            tracing::error!(device = %self.path.display(), %error, "cannot disarm the watchdog; the host will reset");
         }
     }
 

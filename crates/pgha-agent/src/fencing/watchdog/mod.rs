@@ -106,7 +106,7 @@ impl Watchdog {
         }
         set?;
         if let Err(error) = fd_store::store(fd_store::WATCHDOG, device.as_fd()) {
-            tracing::warn!(%error, "systemd does not keep the watchdog; an agent that dies while it is armed costs a reset");
+            tracing::warn!(%error, "cannot store the watchdog descriptor in systemd; if the agent crashes while it is armed, the host will reset");
         }
         Ok(device)
     }
@@ -117,7 +117,9 @@ impl Watchdog {
         match refusal {
             Some(missing @ DeviceError::Missing { .. }) if known != refusal => tracing::info!("{missing}"),
             Some(error) if known != refusal => tracing::warn!(%error, "no kernel watchdog"),
-            None if known.is_some() => tracing::info!(device = %self.path.display(), "there is a kernel watchdog now"),
+            None if known.is_some() => {
+                tracing::info!(device = %self.path.display(), "the kernel watchdog is now available")
+            }
             _ => {}
         }
         if matches!(refusal, Some(DeviceError::Held { .. })) {
@@ -179,7 +181,7 @@ impl Watchdog {
                 Ok(()) => self.seconds = seconds,
                 // Drivers round; what is in force is what counts.
                 Err(error) => {
-                    tracing::debug!(%error, "the watchdog keeps its timeout");
+                    tracing::debug!(%error, "cannot change the watchdog timeout");
                     self.seconds = device.timeout().unwrap_or(u32::MAX);
                 }
             }
@@ -188,10 +190,10 @@ impl Watchdog {
             tracing::warn!(
                 wanted = seconds,
                 in_force = self.seconds,
-                "not petting the watchdog: it outlives the lease"
+                "skipping the watchdog keepalive: its timeout exceeds the lease"
             );
         } else if let Err(error) = device.pet() {
-            tracing::error!(%error, "cannot pet the watchdog; the host may reset");
+            tracing::error!(%error, "cannot send the watchdog keepalive; the host may reset");
         }
     }
 
@@ -233,7 +235,7 @@ async fn name_holder(path: PathBuf, holder: watch::Sender<Option<String>>) {
     let Ok(fed) = systemd::runtime_watchdog().await else { return };
     let why = fed.filter(|(fed, _)| device::is_same(fed, &path)).map(|(_, every)| {
         format!(
-            "systemd holds {} (RuntimeWatchdogSec={every}): to give it up, set RuntimeWatchdogSec=off in a file of \
+            "systemd holds {} (RuntimeWatchdogSec={every}): to release it, set RuntimeWatchdogSec=off in a file in \
              /etc/systemd/system.conf.d and run `systemctl daemon-reexec`",
             path.display()
         )

@@ -72,7 +72,7 @@ SELECT coalesce(f.name || ' in ', '') || f.sourcefile || ', line ' || f.sourceli
   FROM pg_file_settings f LEFT JOIN pg_settings s ON lower(s.name) = lower(f.name)
  WHERE f.error IS NOT NULL AND NOT coalesce(s.pending_restart, false)
 UNION ALL
-SELECT current_setting('hba_file') || ', line ' || line_number, coalesce(error, 'its options are wrong')
+SELECT current_setting('hba_file') || ', line ' || line_number, coalesce(error, 'its options are invalid')
   FROM pg_hba_file_rules WHERE type IS NULL
 UNION ALL
 SELECT current_setting('ident_file') || ', line ' || line_number, error FROM pg_ident_file_mappings

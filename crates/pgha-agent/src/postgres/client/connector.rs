@@ -19,7 +19,7 @@ use crate::postgres::client::session;
 /// Why there is no answer.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum QueryError {
-    #[error("no answer within {0:?}")]
+    #[error("no response within {0:?}")]
     Timeout(Duration),
     #[error("{}", describe(.0))]
     Postgres(#[from] tokio_postgres::Error),
@@ -27,7 +27,7 @@ pub(crate) enum QueryError {
     Connect { path: String, source: io::Error },
     #[error("{0}")]
     NoProcess(String),
-    #[error("`{0}` is not what Postgres 15 answers")]
+    #[error("unexpected response from PostgreSQL for `{0}`")]
     Strange(&'static str),
 }
 
@@ -80,7 +80,7 @@ impl QueryError {
     /// What there is in place of an answer, in words that do not change from one question to the next.
     pub(crate) fn failure(&self) -> Failure {
         let why = match self {
-            Self::Timeout(_) => "no answer in time".to_owned(),
+            Self::Timeout(_) => "no response in time".to_owned(),
             _ => self.to_string(),
         };
         let code = if let Self::Postgres(error) = self { error.as_db_error().map(DbError::code) } else { None };
@@ -221,14 +221,14 @@ impl Door {
         let lost = self.lost.clone();
         tokio::spawn(async move {
             if let Err(error) = connection.await {
-                tracing::debug!(%error, "the connection to Postgres ended");
+                tracing::debug!(%error, "the connection to PostgreSQL was closed");
                 if let Some(lost) = lost {
                     lost.notify_one();
                 }
             }
         });
         if kind == Kind::Walsender {
-            tracing::debug!("clients have taken all places: using one of a walsender");
+            tracing::debug!("max_connections is reached; connecting as a walsender");
         }
         Ok(client)
     }
@@ -252,7 +252,7 @@ impl Door {
                 let _ = stream.take(LONGEST).read_to_end(&mut text).await;
                 Err(QueryError::NoProcess(String::from_utf8_lossy(&text).trim_end_matches(['\n', '\0']).to_owned()))
             }
-            _ => Err(QueryError::Strange("answer to a request for TLS")),
+            _ => Err(QueryError::Strange("SSLRequest")),
         }
     }
 }

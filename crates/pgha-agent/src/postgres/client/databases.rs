@@ -57,7 +57,7 @@ impl Survey {
         let names = match names(config).await {
             Ok(names) => names,
             Err(error) => {
-                tracing::debug!(%error, "cannot tell which databases there are");
+                tracing::debug!(%error, "cannot list the databases");
                 return self;
             }
         };
@@ -69,7 +69,9 @@ impl Survey {
             }
             match look(config, &name).await {
                 Ok(found) => drop(self.found.insert(name.clone(), found)),
-                Err(error) => tracing::debug!(database = name, %error, "cannot tell what a database needs"),
+                Err(error) => {
+                    tracing::debug!(database = name, %error, "cannot check the libraries and collations of a database")
+                }
             }
             self.last = name;
         }

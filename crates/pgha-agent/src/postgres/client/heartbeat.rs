@@ -318,7 +318,7 @@ impl Connection {
             let door = self.door.clone();
             self.opening_spare = Some(Opening::begin(async move {
                 let opened = door.open_as_client().await;
-                opened.inspect_err(|error| tracing::debug!(%error, "no second connection to Postgres"))
+                opened.inspect_err(|error| tracing::debug!(%error, "cannot open the spare connection to PostgreSQL"))
             }));
         }
     }

@@ -12,7 +12,7 @@ pub(crate) async fn end(connection: &mut Connection) -> Result<(), QueryError> {
     let sessions = connection.text(END).await?.unwrap_or_default();
     tracing::warn!(
         sessions,
-        "a failover waits for the replay, and that for client sessions: ended all that were in a transaction"
+        "a recovery conflict delays the failover; terminated all sessions with an open transaction"
     );
     Ok(())
 }

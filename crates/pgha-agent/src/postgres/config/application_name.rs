@@ -46,7 +46,8 @@ fn draw(run_dir: &Path, member: &NodeName) -> io::Result<StreamName> {
     let mut rng = rand::rng();
     let token: String =
         (0..StreamName::TOKEN).map(|_| char::from(CHARACTERS[rng.random_range(0..CHARACTERS.len())])).collect();
-    let stream = StreamName::new(member.clone(), &token).ok_or_else(|| io::Error::other("not a token"))?;
+    let stream = StreamName::new(member.clone(), &token)
+        .ok_or_else(|| io::Error::other("the generated application_name is invalid"))?;
     files::replace(&file(run_dir), format!("[{SERVICE}]\n{KEY}{stream}\n").as_bytes())?;
     Ok(stream)
 }

@@ -37,12 +37,14 @@ impl Bounds {
     /// Why a start would fail with this value.
     pub(crate) fn refuse(&self, name: &str, value: &str) -> Option<Refusal> {
         if name == "wal_level" && !self.logical.is_empty() && !value.eq_ignore_ascii_case(LOGICAL) {
-            let why = format!("`{value}` is not enough for the logical slots that are here: {}", listed(&self.logical));
+            let why = format!("`{value}` is too low for the logical slots on this member: {}", listed(&self.logical));
             return Some(Refusal::Start(why));
         }
         let least = *self.least.get(name)?;
         let is_less = parse_int(value, None).is_ok_and(|value| u64::try_from(value).is_ok_and(|value| value < least));
-        is_less.then(|| Refusal::Start(format!("`{value}` is less than the {least} that the data here needs")))
+        is_less.then(|| {
+            Refusal::Start(format!("`{value}` is less than the {least} that this member's data directory requires"))
+        })
     }
 }
 

@@ -56,16 +56,17 @@ impl Drop for ArchiveEnd {
 async fn look(context: &Context) -> Result<(), String> {
     let Some(Archive::Pgbackrest { stanza, config }) = &context.config.archive else { return Ok(()) };
     let Some(awaited) = awaited(&context.config.postgres.data_dir).await else {
-        return Err("Postgres replays WAL from the archive".to_owned());
+        return Err("PostgreSQL is replaying WAL from the archive".to_owned());
     };
-    let contents =
-        pgbackrest::look(stanza, config).await.map_err(|error| format!("{error:#}; it may have more WAL"))?;
+    let contents = pgbackrest::look(stanza, config)
+        .await
+        .map_err(|error| format!("{error:#}; waiting, because the archive may have more WAL"))?;
     // One whose disk is not mounted has nothing.
     let newest = contents.newest.ok_or("the archive has no WAL: is its disk mounted?")?;
     if is_behind(&awaited, &newest) {
         Ok(())
     } else {
-        Err(format!("Postgres waits for {awaited}, which the archive does not give, and it has WAL up to {newest}"))
+        Err(format!("PostgreSQL cannot restore {awaited}, although the archive has WAL up to {newest}"))
     }
 }
 

@@ -15,11 +15,11 @@ use tokio::process::Command;
 pub(crate) enum ControlError {
     #[error("cannot run pg_controldata: {0}")]
     Run(#[from] std::io::Error),
-    #[error("pg_controldata has not answered within {0:?}: the disk may hang")]
+    #[error("pg_controldata did not finish within {0:?}: the disk may be hung")]
     Late(Duration),
     #[error("pg_controldata: {0}")]
     Failed(String),
-    #[error("pg_controldata does not say `{0}`")]
+    #[error("the output of pg_controldata has no valid `{0}`")]
     Missing(&'static str),
 }
 

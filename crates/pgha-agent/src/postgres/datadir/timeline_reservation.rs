@@ -38,7 +38,7 @@ pub(crate) fn is_taken(path: &Path) -> bool {
 /// Makes every number between `own` and `next` look used.
 pub(crate) fn take(data_dir: &Path, own: Timeline, next: Timeline) -> io::Result<()> {
     if next.0.saturating_sub(own.0) > MANY {
-        tracing::error!(%own, %next, "not skipping so many timelines; Postgres takes the next one");
+        tracing::error!(%own, %next, "too many timeline IDs to skip; PostgreSQL will use the next free one");
         return Ok(());
     }
     for path in (own.0.saturating_add(1)..next.0).map(|number| file(data_dir, number)) {

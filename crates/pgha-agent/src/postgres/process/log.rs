@@ -57,7 +57,7 @@ impl Log {
             Supervisor::Systemd => match systemd::invocation(unit).await {
                 Ok(number) => Self::Journal(number),
                 Err(error) => {
-                    tracing::debug!(unit, %error, "systemd does not say which start of the unit is the newest");
+                    tracing::debug!(unit, %error, "cannot query the unit's invocation ID");
                     Self::Unknown
                 }
             },
@@ -122,7 +122,7 @@ async fn journal(number: &str) -> Option<String> {
         Ok(output) if output.status.success() => Some(String::from_utf8_lossy(&output.stdout).into_owned()),
         Ok(output) => {
             let said = String::from_utf8_lossy(&output.stderr);
-            tracing::debug!(said = said.trim(), "journalctl cannot tell what Postgres has said");
+            tracing::debug!(stderr = said.trim(), "journalctl cannot read the PostgreSQL log");
             None
         }
         Err(error) => {

@@ -20,13 +20,13 @@ use crate::system::systemd;
 pub(crate) enum StartError {
     #[error("cannot start {unit}: {source}")]
     Systemd { unit: String, source: systemd::SystemdError },
-    #[error("{unit} may still be about to start: {source}")]
+    #[error("cannot cancel a pending start of {unit}: {source}")]
     Settle { unit: String, source: systemd::SystemdError },
     #[error("cannot write {file}: {source}")]
     Environment { file: String, source: io::Error },
     #[error("cannot run {program}: {source}")]
     Spawn { program: String, source: io::Error },
-    #[error("the start is not wanted any more, or the lease is too short by now")]
+    #[error("the start was canceled, or too little of the lease is left")]
     TooLate,
 }
 
@@ -114,11 +114,11 @@ pub(crate) async fn settle(config: &Config) -> Result<(), StartError> {
     }
     match step(|| Postmaster::forget_dead(data_dir)).await {
         Ok(true) => {
-            tracing::info!(data_dir = %data_dir.display(), "removed the postmaster.pid of a postmaster that is dead");
+            tracing::info!(data_dir = %data_dir.display(), "removed a stale postmaster.pid");
         }
         Ok(false) => {}
         // Whether that matters shows in what comes next; a fresh copy does without.
-        Err(error) => tracing::warn!(data_dir = %data_dir.display(), %error, "cannot look after postmaster.pid"),
+        Err(error) => tracing::warn!(data_dir = %data_dir.display(), %error, "cannot check for a stale postmaster.pid"),
     }
     Ok(())
 }

@@ -100,7 +100,7 @@ impl Keeper<'_> {
         }
         checked.unwrap_or_else(|error| {
             tracing::debug!(%error, "cannot check pgha's roles");
-            let (role, why) = (config.postgres.superuser.clone(), format!("the agent cannot use it: {error}"));
+            let (role, why) = (config.postgres.superuser.clone(), format!("the agent cannot log in with it: {error}"));
             Vec::from_iter(is_one_of(&error, &LOCKED_OUT).then_some(Finding::RoleBroken { role, why }))
         })
     }

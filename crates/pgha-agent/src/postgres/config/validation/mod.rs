@@ -130,7 +130,7 @@ fn without_wal(context: &Context, config: &ClusterConfig) -> BTreeSet<Refused> {
     if level.eq_ignore_ascii_case("logical") {
         return BTreeSet::new();
     }
-    let why = format!("a logical slot needs wal_level = logical, and it is {level}");
+    let why = format!("a logical slot needs wal_level = logical, but it is {level}");
     let declared = settings.logical_slots().map(|slot| Refused::slot(slot, &why));
     let here = Bounds::of_primary(BTreeMap::new(), &context.config.postgres.data_dir).refuse("wal_level", level);
     declared.chain(here.map(|why| Refused::parameter("wal_level", &why))).collect()
@@ -259,7 +259,7 @@ impl<'a> Examiner<'a> {
             Err(words) => return Some(Err(Refusal::Postgres(words))),
         };
         let Some(most) = host::most_memory().filter(|most| needed > *most) else { return Some(Ok(())) };
-        let why = format!("Postgres would take {needed} MB of shared memory, and this host has {most} MB for it");
+        let why = format!("PostgreSQL would need {needed} MB of shared memory, but this host allows only {most} MB");
         Some(Err(Refusal::Start(why)))
     }
 
@@ -281,7 +281,7 @@ impl<'a> Examiner<'a> {
         let needed: u64 = self.started(settings, "shared_memory_size_in_huge_pages")?.ok()?.parse().ok()?;
         let size = effective.get("huge_page_size").map_or(Ok(0), |text| parse_int(text, Some(Unit::Bytes(1024))));
         let has = host::huge_pages(size.ok()?.try_into().ok()?);
-        let why = format!("Postgres would take {needed} huge pages, and this host has {has} (vm.nr_hugepages)");
+        let why = format!("PostgreSQL would need {needed} huge pages, but this host has {has} (vm.nr_hugepages)");
         let instead = Some("try".to_owned());
         (needed > has).then(|| Misfit { name: name.to_owned(), refusal: Refusal::Start(why), instead })
     }
@@ -289,7 +289,7 @@ impl<'a> Examiner<'a> {
     /// What `ALTER SYSTEM` has set over these settings, and the next start would fail with.
     fn unfit(&mut self, settings: &Settings, bounds: &Bounds, reader: Reader) -> Vec<Unfit> {
         let read = auto_conf::read(&self.context.config.postgres.data_dir);
-        let all = read.inspect_err(|error| tracing::debug!(%error, "cannot read what ALTER SYSTEM has set"));
+        let all = read.inspect_err(|error| tracing::debug!(%error, "cannot read postgresql.auto.conf"));
         // What pgha owns is removed there at once.
         let all: Settings = all.unwrap_or_default().into_iter().filter(|(name, _)| owned(name).is_none()).collect();
         if all.is_empty() {

@@ -72,7 +72,7 @@ impl Program {
         match self.furnish(needed).and_then(|()| self.said_of(text, shown)) {
             Ok(verdict) => Some(verdict),
             Err(error) => {
-                tracing::warn!(%error, program = %self.postgres.display(), "cannot try out settings with Postgres' program");
+                tracing::warn!(%error, program = %self.postgres.display(), "cannot validate the settings with postgres -C");
                 self.state = State::Silent;
                 None
             }
@@ -119,7 +119,7 @@ impl Program {
                 None if begun.elapsed() > PATIENCE => {
                     child.kill()?;
                     child.wait()?;
-                    return Err(io::Error::new(io::ErrorKind::TimedOut, format!("no answer within {PATIENCE:?}")));
+                    return Err(io::Error::new(io::ErrorKind::TimedOut, format!("no response within {PATIENCE:?}")));
                 }
                 None => std::thread::sleep(Duration::from_millis(2)),
             }
@@ -135,7 +135,7 @@ impl Program {
 impl Drop for Program {
     fn drop(&mut self) {
         if let Err(error) = files::remove(&self.scratch) {
-            tracing::debug!(%error, path = %self.scratch.display(), "cannot remove a directory for trials");
+            tracing::debug!(%error, path = %self.scratch.display(), "cannot remove the scratch directory of the validation");
         }
     }
 }

@@ -88,9 +88,9 @@ fn what_a_start_would_fail_with_is_refused_by_name() {
     for (parameters, expected) in [
         (json!({"work_mem": "8MB", "ssl": "off", "huge_pages": "try"}), ""),
         (json!({"shared_preload_libraries": "pg_stat_statements,auto_explain"}), ""),
-        (json!({"min_dynamic_shared_memory": "900GB"}), "min_dynamic_shared_memory: Postgres would take 9"),
-        (json!({"max_locks_per_transaction": 200_000_000}), "max_locks_per_transaction: Postgres would take 9"),
-        (json!({"huge_pages": "on", "huge_page_size": "1GB"}), "huge_pages: Postgres would take 1 huge pages"),
+        (json!({"min_dynamic_shared_memory": "900GB"}), "min_dynamic_shared_memory: PostgreSQL would need 9"),
+        (json!({"max_locks_per_transaction": 200_000_000}), "max_locks_per_transaction: PostgreSQL would need 9"),
+        (json!({"huge_pages": "on", "huge_page_size": "1GB"}), "huge_pages: PostgreSQL would need 1 huge pages"),
         (
             json!({"ssl": "on", "ssl_cert_file": "odd.pem", "ssl_key_file": "odd.pem"}),
             "ssl: PostgreSQL reports: could not load",
@@ -109,7 +109,10 @@ fn what_a_start_would_fail_with_is_refused_by_name() {
         assert!(said.len() == usize::from(!expected.is_empty()) && said.concat().starts_with(&expected), "{said:?}");
     }
     let said = newly_refused(&context, &config(&json!({})), &before);
-    assert!(said[0].to_string().starts_with("postgresql.parameters.shared_buffers: Postgres would take 7"), "{said:?}");
+    assert!(
+        said[0].to_string().starts_with("postgresql.parameters.shared_buffers: PostgreSQL would need 7"),
+        "{said:?}"
+    );
 }
 
 #[test]

@@ -31,18 +31,18 @@ pub(crate) enum TablespaceError {
     #[error("{path}: {source}")]
     Io { path: PathBuf, source: io::Error },
     #[error(
-        "the tablespace directory {} is not there: make it, owned by postgres with mode 0700 (`tablespaces` in the inventory \
-         does that on every host), or is its disk not mounted?",
+        "the tablespace directory {} does not exist: mount its disk, or create it, owned by postgres with mode 0700 (`tablespaces` in the inventory \
+         does that on every host)",
         .0.display()
     )]
     Missing(PathBuf),
     #[error(
-        "the tablespace directory {} is empty, though there is a tablespace in it: is its disk not mounted? If what was in it \
-         may be lost, make a fresh copy (`pghactl reinit`), or, where no other member has it, the directory {EMPTY} in it",
+        "the tablespace directory {} is empty, but should contain a tablespace: is its disk mounted? If the contents are \
+         lost, reclone the member (`pghactl reinit`); if no other member has them, create the directory {EMPTY} in it",
         .0.display()
     )]
     Empty(PathBuf),
-    #[error("{} holds a tablespace that is not this member's: move it away", .0.display())]
+    #[error("{} contains a tablespace that does not belong to this member: move it away", .0.display())]
     Foreign(PathBuf),
 }
 
@@ -339,17 +339,22 @@ mod tests {
         let other = member.dir("other");
         let own = [member.dir("data")];
         let own = own.each_ref().map(PathBuf::as_path);
-        assert!(wrong(prepare(std::slice::from_ref(&other), &own).unwrap_err()).contains("other is not there"));
-        assert!(wrong(check_new(std::slice::from_ref(&other), own[0]).unwrap_err()).contains("other is not there"));
+        assert!(wrong(prepare(std::slice::from_ref(&other), &own).unwrap_err()).contains("other does not exist"));
+        assert!(wrong(check_new(std::slice::from_ref(&other), own[0]).unwrap_err()).contains("other does not exist"));
         std::fs::create_dir_all(other.join("PG_14_1")).unwrap();
         check_new(std::slice::from_ref(&other), own[0]).unwrap();
         std::fs::create_dir_all(other.join("PG_15_1")).unwrap();
-        assert!(wrong(prepare(std::slice::from_ref(&other), &own).unwrap_err()).contains("not this member's"));
-        assert!(wrong(check_new(std::slice::from_ref(&other), own[0]).unwrap_err()).contains("not this member's"));
+        assert!(
+            wrong(prepare(std::slice::from_ref(&other), &own).unwrap_err()).contains("does not belong to this member")
+        );
+        assert!(
+            wrong(check_new(std::slice::from_ref(&other), own[0]).unwrap_err())
+                .contains("does not belong to this member")
+        );
         // Its disk is not mounted.
         std::fs::remove_dir_all(member.space().join("PG_15_202209061")).unwrap();
         assert!(wrong(check(own[0]).unwrap_err()).contains("is empty"));
         std::fs::remove_dir_all(member.space()).unwrap();
-        assert!(wrong(check(own[0]).unwrap_err()).contains("is not there"));
+        assert!(wrong(check(own[0]).unwrap_err()).contains("does not exist"));
     }
 }

@@ -29,13 +29,13 @@ pub(crate) fn fresh(wal_dir: Option<&Path>, data_dirs: &[&Path]) -> Option<PathB
 /// Whether `pg_wal` leads nowhere, or to a directory without any WAL, such as a mount point without its disk.
 pub(super) fn missing(data_dir: &Path) -> Option<String> {
     let place = place(data_dir)?;
-    let ask = |how: &str| format!("pg_wal leads to {}, which {how}: is its disk mounted?", place.display());
+    let ask = |how: &str| format!("pg_wal links to {}, which {how}: is its disk mounted?", place.display());
     match place.read_dir().map(|mut entries| entries.next().is_some()) {
         Ok(true) => None,
         Ok(false) => {
-            Some(format!("{} If what was in it is lost, make a fresh copy (`pghactl reinit`)", ask("is empty")))
+            Some(format!("{} If the contents are lost, reclone the member (`pghactl reinit`)", ask("is empty")))
         }
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Some(ask("is not there")),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Some(ask("does not exist")),
         Err(error) => Some(ask(&format!("cannot be read ({error})"))),
     }
 }
@@ -65,7 +65,7 @@ mod tests {
         let first = fresh(Some(&disk), &[&data]).unwrap();
         assert_eq!(first, disk.join("pg_wal.1"));
         symlink(&first, data.join("pg_wal")).unwrap();
-        assert!(missing(&data).unwrap().contains("which is not there: is its disk mounted?"));
+        assert!(missing(&data).unwrap().contains("which does not exist: is its disk mounted?"));
         std::fs::create_dir(&first).unwrap();
         assert!(missing(&data).unwrap().contains("which is empty"));
         std::fs::create_dir(first.join("archive_status")).unwrap();
