@@ -1,4 +1,4 @@
-//! What the loop and the slow actions share: configuration, files, and the record of the past.
+//! The state that the HA loop, jobs, monitors and the REST API share: the configuration, paths and state files.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -6,61 +6,54 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use anyhow::Context as _;
-use pgha_core::config::{Config, Secrets};
+use pgha_core::config::Config;
 use pgha_core::diagnostics::consumers::Consumers;
 use pgha_core::postgres::parameters::Catalog;
 use pgha_core::types::lsn::SegmentSize;
 use pgha_core::types::name::SlotName;
 use pgha_host::data_dir;
 
-use crate::config::reloadable::{Current, Live};
+use crate::config::reloadable::{LoadedConfig, ReloadableConfig};
+use crate::config::secrets::read_secrets;
 use crate::config::tls::Certificates;
 use crate::fencing::failsafe_promise::Promises;
 use crate::monitors::balancers::Balancers;
 use crate::monitors::staleness::StalenessTracker;
-use crate::postgres::config::Conf;
+use crate::postgres::config::files::ConfigFiles;
 use crate::postgres::datadir::history::HistoryFile;
 use crate::postgres::datadir::lineage::LineageFile;
-use crate::quarantine::QuarantineIndex;
+use crate::quarantine::index::QuarantineIndex;
 
-/// One per agent.
+/// The shared state of one agent.
 #[derive(Debug)]
 pub(crate) struct Context {
-    /// What the agent was started with, and the data directory where it really is; what of it a reload has changed since is
-    /// in [`Self::live`].
+    /// The configuration at startup, with the real path of the data directory. [`Self::reloadable`] has the current
+    /// values of what a reload can change.
     pub(crate) config: Config,
-    /// The data directory as the configuration names it.
+    /// The data directory as configured, which may be a symbolic link or a mount point.
     named_data_dir: PathBuf,
-    /// Where that was read from.
+    /// The path of `agent.toml`.
     pub(crate) file: PathBuf,
-    pub(crate) live: Live,
-    pub(crate) conf: Conf,
-    /// What the data directory has been through.
+    pub(crate) reloadable: ReloadableConfig,
+    pub(crate) conf: ConfigFiles,
+    /// Rewinds, promotions and epochs of the data directory.
     pub(crate) data_dir_history: HistoryFile,
-    /// The timelines that Postgres may follow.
+    /// The timelines that PostgreSQL may follow.
     pub(crate) lineage: LineageFile,
-    /// What this member has promised to a primary in failsafe mode.
+    /// This member's failsafe promise.
     pub(crate) promises: Promises,
-    /// Postgres is about to stop, or has been told to: new clients are not to come. REST knows it at once.
+    /// PostgreSQL is stopping or about to stop, so health checks must turn new clients away at once.
     pub(crate) stopping: Arc<AtomicBool>,
     pub(crate) balancers: Balancers,
     pub(crate) staleness: Mutex<StalenessTracker>,
-    /// Held by who makes, or removes, the directories of [`Self::leftovers`].
+    /// Held while the directories of [`Self::leftovers`] are created or removed.
     pub(crate) copying: tokio::sync::Mutex<()>,
-    /// What is in quarantine.
+    /// The cached contents of the quarantine.
     pub(crate) quarantined: Arc<QuarantineIndex>,
-    /// The settings that the local Postgres knows.
     catalog: Mutex<Arc<Catalog>>,
-    /// Logical slots that were here, and are not since the data was brought in line with a primary.
+    /// Logical slots that a rewind or a clone has removed.
     lost_slots: Mutex<BTreeSet<SlotName>>,
     consumers: Mutex<Consumers>,
-}
-
-/// The passwords, from their file.
-pub(crate) fn read_secrets(config: &Config) -> anyhow::Result<Secrets> {
-    let path = &config.secrets_file;
-    let text = std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
-    Secrets::parse(&text).with_context(|| format!("{}", path.display()))
 }
 
 impl Context {
@@ -72,11 +65,14 @@ impl Context {
             std::fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
         }
         let certificates = Certificates::read(&config)?;
-        let live = Live::new(Current { settings: config.reloadable(), secrets: secrets.clone(), certificates });
-        let conf = Conf::new(config.clone(), live.clone())?;
+        let reloadable = ReloadableConfig::new(LoadedConfig {
+            settings: config.reloadable(),
+            secrets: secrets.clone(),
+            certificates,
+        });
+        let conf = ConfigFiles::new(config.clone(), reloadable.clone())?;
         conf.write_passfile(&secrets).with_context(|| format!("cannot write {}", conf.passfile().display()))?;
-        let data_dir_history = HistoryFile::open(&config.state_dir)
-            .with_context(|| format!("cannot read the record of past leaderships in {}", config.state_dir.display()))?;
+        let data_dir_history = HistoryFile::open(&config.state_dir)?;
         let promises = Promises::open(&config.run_dir)
             .with_context(|| format!("cannot read the failsafe promise in {}", config.run_dir.display()))?;
         let quarantined = Arc::new(QuarantineIndex::new(config.state_dir.clone()));
@@ -84,7 +80,7 @@ impl Context {
             config,
             named_data_dir,
             file: file.to_owned(),
-            live,
+            reloadable,
             conf,
             data_dir_history,
             lineage: LineageFile::default(),
@@ -100,12 +96,12 @@ impl Context {
         })
     }
 
-    /// The settings that the local Postgres knows; until it has said so, those of any PostgreSQL 15.
+    /// The parameters of the local server; the built-in list for PostgreSQL 15 until the server has been queried.
     pub(crate) fn catalog(&self) -> Arc<Catalog> {
         self.catalog.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Logical slots that this member has lost since this agent began.
+    /// Logical slots that this member has lost since the agent started.
     pub(crate) fn lost_slots(&self) -> BTreeSet<SlotName> {
         self.lost_slots.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -115,47 +111,47 @@ impl Context {
         self.consumers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// These are gone.
+    /// Records that these slots were removed.
     pub(crate) fn lose_slots(&self, slots: BTreeSet<SlotName>) {
         self.lost_slots.lock().unwrap_or_else(PoisonError::into_inner).extend(slots);
     }
 
-    /// The local Postgres has said which settings it knows.
+    /// Stores the parameter catalog of the local server.
     pub(crate) fn learn_catalog(&self, catalog: Catalog) {
         *self.catalog.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(catalog);
     }
 
-    /// How long segments of WAL are; `None` before the data directory was looked at.
+    /// The WAL segment size; `None` until the control file has been read.
     pub(crate) fn segment_size(&self) -> Option<SegmentSize> {
         self.conf.segment_size()
     }
 
-    /// A program of Postgres.
+    /// The path of a PostgreSQL binary.
     pub(crate) fn program(&self, name: &str) -> PathBuf {
         self.config.postgres.bin_dir.join(name)
     }
 
-    /// Why no data can be put where the data directory is.
+    /// Why no data directory can be created at its path, for example because its disk is not mounted.
     pub(crate) fn moved(&self) -> Option<String> {
         data_dir::moved(&self.named_data_dir, &self.config.postgres.data_dir)
     }
 
-    /// Whether the data directory is another one by now: a disk was mounted over it, or a link changed.
+    /// Whether the data directory has moved: a disk was mounted over it, or a symbolic link has changed.
     pub(crate) fn has_moved(&self) -> bool {
         data_dir::effective(&self.named_data_dir) != self.config.postgres.data_dir
     }
 
-    /// Where a new data directory is made.
+    /// Where a clone or a bootstrap creates the new data directory.
     pub(crate) fn new_data_dir(&self) -> PathBuf {
         self.config.postgres.data_dir.with_added_extension("new")
     }
 
-    /// Where the data directory is kept that a fresh copy replaced.
+    /// Where a clone keeps the data directory that it replaced.
     pub(crate) fn old_data_dir(&self) -> PathBuf {
         self.config.postgres.data_dir.with_added_extension("old")
     }
 
-    /// What a copy leaves behind: the data that it replaced, or its own beginning, where it was given up.
+    /// What a clone can leave behind: the replaced data, or its own incomplete copy.
     pub(crate) fn leftovers(&self) -> [PathBuf; 2] {
         [self.old_data_dir(), self.new_data_dir()]
     }

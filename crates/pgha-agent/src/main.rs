@@ -1,4 +1,4 @@
-//! `pgha-agent`: keeps one member of a highly available PostgreSQL cluster.
+//! `pgha-agent`: the daemon that manages one member of a highly available PostgreSQL cluster.
 
 mod archive;
 mod config;
@@ -9,6 +9,7 @@ mod ha_loop;
 mod jobs;
 mod journal;
 mod monitors;
+mod peer_client;
 mod postgres;
 mod quarantine;
 #[cfg(test)]
@@ -16,8 +17,6 @@ mod released;
 mod rest;
 mod system;
 
-use crate::archive::directory;
-use crate::system::fd_store;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -27,7 +26,10 @@ use clap::{Parser, Subcommand};
 use pgha_core::config::{Config, Supervisor};
 use pgha_host::{clock, heartbeat, program};
 
+use crate::archive::directory;
 use crate::context::Context;
+use crate::system::fd_store;
+use crate::system::runtime;
 
 /// Manages one member of a highly available PostgreSQL cluster.
 ///
@@ -105,7 +107,7 @@ fn forget(config: &Config, cluster: &str) -> anyhow::Result<()> {
     if config.cluster.as_str() != cluster {
         anyhow::bail!("this host belongs to the cluster {}, not to {cluster}", config.cluster);
     }
-    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(dcs::forget(config))
+    runtime::new()?.block_on(dcs::forget(config))
 }
 
 fn run(config: Config, path: &std::path::Path) -> anyhow::Result<()> {
@@ -118,8 +120,9 @@ fn run(config: Config, path: &std::path::Path) -> anyhow::Result<()> {
     if direct && !heartbeat::is_alive(&context.config.run_dir, clock::now()) {
         heartbeat::spawn(path).context("cannot start the guard")?;
     }
-    // One thread for the loop and all that it waits for: handing answers from thread to thread costs more than they do.
-    let runtime = tokio::runtime::Builder::new_current_thread().thread_stack_size(512 << 10).enable_all().build()?;
+    // The loop and its I/O share one thread, because handing results between threads would cost more than the work
+    // itself.
+    let runtime = runtime::new()?;
     let (agent, published) = {
         let _within = runtime.enter();
         ha_loop::Agent::new(context.clone(), kept.watchdog).context("cannot start a thread")?
@@ -136,7 +139,7 @@ fn run(config: Config, path: &std::path::Path) -> anyhow::Result<()> {
     if ended.is_ok() && direct {
         heartbeat::end(&context.config.run_dir);
     }
-    // A read of a dead disk may never come back; the process does not wait for it.
+    // A read from a failed disk may never return, so the process does not wait for it.
     runtime.shutdown_background();
     ended
 }

@@ -1,4 +1,4 @@
-//! The program itself, and a process that has the looks of a postmaster: whom it kills, when, and whom it leaves alone.
+//! Runs the guard against processes that look like a postmaster, and checks which of them it kills, and when.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on says where")]
 
@@ -11,6 +11,7 @@ use pgha_core::lease::Lease;
 use pgha_core::lease::timing::Timing;
 use pgha_core::types::name::Epoch;
 use pgha_core::types::time::{Instant, Millis};
+use pgha_host::fence_record::FenceRecord;
 use pgha_host::lease_file::LeaseFile;
 use pgha_host::postmaster::Postmaster;
 use pgha_host::{clock, heartbeat};
@@ -131,6 +132,16 @@ fn a_lease_that_holds_is_left_alone_and_one_that_ends_is_not() {
     assert!(member.dies_within(SOON));
     let late = clock::now().since(record.fence_at);
     assert!(clock::now() >= record.fence_at && late < IN_TIME, "{late:?}");
+
+    // The guard writes its record after the kill.
+    let fence = loop {
+        if let Some(fence) = FenceRecord::read(&member.run_dir(), clock::now()) {
+            break fence;
+        }
+        assert!(clock::now().since(record.fence_at).duration() < SOON, "the guard did not record the fence");
+        std::thread::sleep(Duration::from_millis(10));
+    };
+    assert_eq!(fence.why, "the lease of epoch 7 was not renewed in time");
 }
 
 /// SIGQUIT is not enough for one that is stopped, or that takes it for something else.

@@ -1,5 +1,5 @@
 //! Whether recovery or a checkpoint makes progress, judged by the kernel's I/O counters (`proc(5)`). This also works while
-//! Postgres accepts no connections.
+//! PostgreSQL accepts no connections.
 
 use std::collections::BTreeMap;
 

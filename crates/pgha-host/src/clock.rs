@@ -1,4 +1,4 @@
-//! The clock of leases: `CLOCK_BOOTTIME`, which does not stand still while the machine is suspended.
+//! The lease clock: `CLOCK_BOOTTIME`, which keeps running while the machine is suspended.
 
 use nix::sys::time::TimeSpec;
 use nix::time::{ClockId, ClockNanosleepFlags, clock_gettime, clock_nanosleep};

@@ -1,8 +1,9 @@
-//! Where the data directory really is: in a mount point, and where a link leads, it is a directory of its own.
+//! Resolves the real path of the data directory. If the configured path is a mount point or a symbolic link, the data
+//! is in a subdirectory.
 //!
-//! A data directory that is a mount point could not be replaced by a fresh copy, and the file system's `lost+found` in it could
-//! not be read by `pg_basebackup`, which then fails (the manual's section "Creating a Database Cluster" advises against it). Nor
-//! could the directory that a link leads to: what is above that belongs to others.
+//! A clone could not replace a mount point, and `pg_basebackup` would fail on its `lost+found` (see "Creating a
+//! Database Cluster" in the PostgreSQL manual). It could not replace a link's target either, whose parent directory
+//! belongs to another user.
 
 use std::io;
 use std::os::unix::fs::MetadataExt as _;

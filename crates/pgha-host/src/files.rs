@@ -1,4 +1,4 @@
-//! Small files written so that a reader, or a crash, never sees half of one.
+//! Atomic, durable writes of small files.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};

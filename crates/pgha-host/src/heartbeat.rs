@@ -1,4 +1,4 @@
-//! The guard's sign of life, for the agent: no promotion without a guard.
+//! The guard's heartbeat file. The agent does not promote unless a guard is running.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -8,7 +8,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use pgha_core::types::time::{Instant, Millis};
 
-use crate::{clock, files};
+use crate::{clock, files, threads};
 
 /// How often the guard gives one.
 pub const INTERVAL: Millis = Millis(1000);
@@ -58,11 +58,11 @@ pub fn spawn(config: &Path) -> io::Result<()> {
         .process_group(0)
         .spawn()
         .map_err(named)?;
-    std::thread::spawn(move || child.wait());
+    threads::spawn("guard-reaper", move || drop(child.wait()))?;
     Ok(())
 }
 
-/// Ends the guard after a clean shutdown: there is no Postgres left to kill.
+/// Ends the guard after a clean shutdown: there is no PostgreSQL left to kill.
 pub fn end(run_dir: &Path) {
     if let Some(pid) = alive(run_dir, clock::now()) {
         let _ = kill(pid, Signal::SIGTERM);

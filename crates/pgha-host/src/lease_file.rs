@@ -1,8 +1,8 @@
-//! The lease as the guard sees it: one small file under `/run`, which the agent writes and both read.
+//! The lease file under `/run`, which the agent writes and the guard enforces.
 //!
-//! The guard goes by a few numbers and ignores everything else. While a member is upgraded, the file may be of an older or a
-//! newer agent than the guard is, and a guard that did not understand it would kill a healthy Postgres. So the names
-//! `fence_at`, `lease.sent`, `lease.epoch` and `postmaster` keep their meaning for ever; the agent may change all the rest.
+//! The guard reads a few fields and ignores the rest. During an upgrade the file may come from an older or a newer
+//! agent, and a guard that could not parse it would kill a healthy server. So `fence_at`, `lease.sent`, `lease.epoch`
+//! and `postmaster` must keep their meaning permanently; the agent may change all other fields.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -15,21 +15,21 @@ use serde_json::Value;
 use crate::files;
 use crate::postmaster::Postmaster;
 
-/// What the guard goes by.
+/// The fields that the guard reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Guarded {
-    /// From here on Postgres must be stopped.
+pub struct GuardedLease {
+    /// From here on PostgreSQL must be stopped.
     pub fence_at: Instant,
     /// When the newest acknowledged renewal was sent.
     pub sent: Instant,
-    /// The leadership, for a message.
+    /// The leader term, for log messages.
     pub epoch: Option<Epoch>,
-    /// Which process Postgres is, should its data directory not say so any more.
+    /// The postmaster, in case its PID file is lost.
     pub postmaster: Option<Postmaster>,
 }
 
-impl Guarded {
-    /// Reads the numbers, and nothing else. Without both times there is no lease to go by.
+impl GuardedLease {
+    /// Reads only these fields. Both times are required.
     pub fn parse(bytes: &[u8]) -> io::Result<Self> {
         let record: Value = serde_json::from_slice(bytes)?;
         let number = |at: &str| record.pointer(at).and_then(Value::as_u64);
@@ -64,7 +64,7 @@ impl LeaseFile {
         Self { path: run_dir.join("lease.json") }
     }
 
-    /// Replaces what is there; the guard sees it at its next look. [`Guarded::parse`] must understand it.
+    /// Replaces what is there; the guard sees it at its next look. [`GuardedLease::parse`] must understand it.
     ///
     /// A full `/run` is no reason to lose a lease: a guard that sees half a record goes by the one before it.
     pub fn write(&self, record: &impl Serialize) -> io::Result<()> {
@@ -84,7 +84,7 @@ impl LeaseFile {
         }
     }
 
-    /// Postgres accepts no writes any more: nothing is left to guard.
+    /// PostgreSQL accepts no writes any more: nothing is left to guard.
     pub fn forget(&self) -> io::Result<()> {
         files::remove(&self.path)
     }
@@ -98,22 +98,22 @@ mod tests {
     fn the_numbers_are_found_among_whatever_else_there_is() {
         let numbers =
             r#""lease":{"epoch":7,"sent":10,"counted_from":9},"fence_at":20,"postmaster":{"pid":5,"started":6}"#;
-        let plain = Guarded::parse(format!("{{{numbers}}}").as_bytes()).unwrap();
+        let plain = GuardedLease::parse(format!("{{{numbers}}}").as_bytes()).unwrap();
         assert_eq!((plain.fence_at, plain.sent, plain.epoch), (Instant(20), Instant(10), Some(Epoch(7))));
         assert!(plain.postmaster.is_some());
         for foreign in [r#""electorate":[1,2],"addresses":null"#, r#""electorate":{"on":"yes"},"later":{"a":[{}]}"#] {
-            assert_eq!(Guarded::parse(format!("{{{numbers},{foreign}}}").as_bytes()).unwrap(), plain, "{foreign}");
+            assert_eq!(GuardedLease::parse(format!("{{{numbers},{foreign}}}").as_bytes()).unwrap(), plain, "{foreign}");
         }
         let ill = r#"{"lease":{"epoch":"seven","sent":10,"counted_from":{}},"fence_at":20,"postmaster":[5]}"#;
-        let bare = Guarded { epoch: None, postmaster: None, ..plain };
-        assert_eq!(Guarded::parse(ill.as_bytes()).unwrap(), bare);
+        let bare = GuardedLease { epoch: None, postmaster: None, ..plain };
+        assert_eq!(GuardedLease::parse(ill.as_bytes()).unwrap(), bare);
     }
 
     #[test]
     fn without_its_times_there_is_no_lease() {
         for text in ["", "[]", "{}", r#"{"fence_at":20}"#, r#"{"lease":{"sent":-1},"fence_at":20}"#, r#"{"fence_at":2"#]
         {
-            assert!(Guarded::parse(text.as_bytes()).is_err(), "{text} was taken");
+            assert!(GuardedLease::parse(text.as_bytes()).is_err(), "{text} was taken");
         }
     }
 }

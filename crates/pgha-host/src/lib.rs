@@ -1,12 +1,14 @@
-//! What agent and guard share of a host: the lease file, the clock that it is written in, the postmaster's process, and where its
-//! data directory is.
+//! What the agent and the guard share: the lease file and its clock, the postmaster process, the location of the data
+//! directory, and process setup.
 
 pub mod activity;
 pub mod clock;
 pub mod data_dir;
+pub mod fence_record;
 pub mod files;
 pub mod heartbeat;
 pub mod lease_file;
 pub mod parameters;
 pub mod postmaster;
 pub mod program;
+pub mod threads;

@@ -1,4 +1,4 @@
-//! The parameters of the installed Postgres, for when no server runs that could list them.
+//! The parameters of the installed PostgreSQL, for when no server runs that could list them.
 
 use std::path::Path;
 use std::process::{Command, Stdio};

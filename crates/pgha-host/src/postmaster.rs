@@ -1,4 +1,4 @@
-//! The postmaster as a process: find it, signal it, kill it for certain, and hear of its death.
+//! The postmaster as a Linux process: finds it, inspects its children, signals it, kills it and waits for its exit.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -72,9 +72,9 @@ impl Postmaster {
 
     /// Removes a `postmaster.pid` that a power cut has left, where nothing works in `data_dir`, and says whether it did.
     ///
-    /// Postgres removes it by itself, unless some process of its user has the number by now (`CreateLockFile`): after a boot
-    /// that may be the guard or a thread of the agent, and Postgres would refuse to start for as long as that lives. All
-    /// processes of Postgres work in the data directory, those included whose postmaster is gone.
+    /// PostgreSQL removes it by itself, unless some process of its user has the number by now (`CreateLockFile`): after a boot
+    /// that may be the guard or a thread of the agent, and PostgreSQL would refuse to start for as long as that lives. All
+    /// processes of PostgreSQL work in the data directory, those included whose postmaster is gone.
     pub fn forget_dead(data_dir: &Path) -> io::Result<bool> {
         let file = data_dir.join("postmaster.pid");
         if !file.exists() {
@@ -83,7 +83,7 @@ impl Postmaster {
         let data_dir = std::fs::canonicalize(data_dir)?;
         for entry in std::fs::read_dir("/proc")? {
             let process = entry?.path();
-            // Those of others cannot be asked, and are no Postgres of ours.
+            // Those of others cannot be asked, and are no PostgreSQL of ours.
             if std::fs::read_link(process.join("cwd")).is_ok_and(|cwd| cwd == data_dir) {
                 return Ok(false);
             }
@@ -108,7 +108,7 @@ impl Postmaster {
 
     /// Whether somebody who wants to log in waits for a lock, as the title of his process says (`WaitOnLock`): as long as
     /// `pg_authid` or `pg_database` is locked nobody gets in, and who is in works on.
-    pub fn holds_up_logins(self) -> bool {
+    pub fn has_blocked_logins(self) -> bool {
         let waits =
             |title: &String| [" authentication waiting", " startup waiting"].iter().any(|it| title.ends_with(it));
         self.titles().iter().any(waits)
@@ -140,7 +140,7 @@ impl Postmaster {
     }
 
     /// How long it and its children have used the processor, those included that have ended.
-    pub fn processor_time(self) -> Duration {
+    pub fn cpu_time(self) -> Duration {
         let children: u64 = self.children().iter().filter_map(|child| Some(stat(child.pid)?.used)).sum();
         let own = stat(self.pid).map_or(0, |stat| stat.used + stat.used_by_dead_children);
         Duration::from_millis((children + own) * 1000 / TICKS)
@@ -228,10 +228,10 @@ impl Postmaster {
     }
 
     /// Its death, to be waited for.
-    pub fn death(self) -> io::Result<Death> {
+    pub fn exit_watch(self) -> io::Result<ExitWatch> {
         let pid = rustix::process::Pid::from_raw(self.pid)
             .ok_or_else(|| io::Error::from_raw_os_error(Errno::ESRCH as i32))?;
-        Ok(Death(rustix::process::pidfd_open(pid, rustix::process::PidfdFlags::empty())?))
+        Ok(ExitWatch(rustix::process::pidfd_open(pid, rustix::process::PidfdFlags::empty())?))
     }
 
     /// Makes it read its configuration again.
@@ -246,10 +246,10 @@ impl Postmaster {
 
     /// Stops it without shutdown checkpoint, and for certain: SIGQUIT, then SIGKILL to it and its children.
     ///
-    /// Returns once no process is left, at the latest after twice `patience`, and says whether none is: one that waits for
+    /// Returns once no process is left, at the latest after twice `timeout`, and says whether none is: one that waits for
     /// a disk that hangs cannot die, though it cannot answer a client any more either. Needs nobody's help: no D-Bus, no
     /// systemd, no lock.
-    pub fn kill_for_certain(self, patience: Duration) -> bool {
+    pub fn kill_and_wait(self, timeout: Duration) -> bool {
         let begun = Instant::now();
         let children = self.children();
         let _ = kill(Pid::from_raw(self.pid), Signal::SIGQUIT);
@@ -268,7 +268,7 @@ impl Postmaster {
                 std::thread::sleep(Duration::from_millis(5));
             }
         };
-        if gone(patience) {
+        if gone(timeout) {
             return true;
         }
         // The postmaster first: it would start new children. Once it is gone its number may be another's.
@@ -282,10 +282,10 @@ impl Postmaster {
                 let _ = kill(Pid::from_raw(child.pid), Signal::SIGKILL);
             }
         }
-        gone(2 * patience)
+        gone(2 * timeout)
     }
 
-    /// Its direct children; Postgres has no others.
+    /// Its direct children; PostgreSQL has no others.
     fn children(self) -> Vec<Self> {
         let child = |pid| {
             let stat = stat(pid).filter(|stat| stat.parent == self.pid)?;
@@ -307,13 +307,13 @@ pub struct Archiver {
 impl Archiver {
     /// It finishes the file that it is at, and begins no other (`pgarch_ArchiverCopyLoop`). Where the server does not stop after all, the
     /// next archiver goes on a minute later (`pgarch_MainLoop`).
-    pub fn begin_no_more(&self) {
+    pub fn finish_current_file(&self) {
         let _ = kill(Pid::from_raw(self.process.pid), Signal::SIGTERM);
     }
 
     /// Ends what it does where nothing else is left to be done. It gives up when its command is killed, and the server ends in order
     /// (`shell_archive_file`).
-    pub fn cut_short(&self) {
+    pub fn abort_command(&self) {
         if self.before.iter().any(|process| process.is_alive()) {
             return;
         }
@@ -353,11 +353,11 @@ impl Walsender {
     }
 }
 
-/// The end of a process; see [`Postmaster::death`].
+/// The end of a process; see [`Postmaster::exit_watch`].
 #[derive(Debug)]
-pub struct Death(OwnedFd);
+pub struct ExitWatch(OwnedFd);
 
-impl Death {
+impl ExitWatch {
     /// Returns when it comes, or has come: the kernel wakes who waits at once.
     pub fn wait(self) {
         let mut fds = [rustix::event::PollFd::new(&self.0, rustix::event::PollFlags::IN)];
@@ -441,7 +441,7 @@ mod tests {
         let found = Postmaster::working_in(&real);
         assert_eq!(found.iter().map(|it| it.pid).collect::<Vec<_>>(), [postgres.id().cast_signed()]);
         assert!(Postmaster::working_in(Path::new("/elsewhere")).is_empty());
-        assert!(found[0].kill_for_certain(Duration::from_secs(5)) || postgres.try_wait().unwrap().is_some());
+        assert!(found[0].kill_and_wait(Duration::from_secs(5)) || postgres.try_wait().unwrap().is_some());
         postgres.wait().unwrap();
         assert!(other.try_wait().unwrap().is_none());
         assert!(Postmaster::working_in(&real).is_empty());
@@ -482,7 +482,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         assert!(!Postmaster::forget_dead(dir.path()).unwrap());
         let file = dir.path().join("postmaster.pid");
-        // The number is taken, by a process that is no Postgres.
+        // The number is taken, by a process that is no PostgreSQL.
         std::fs::write(&file, format!("{}\n{}\n", std::process::id(), dir.path().display())).unwrap();
         assert_eq!(Postmaster::find(dir.path()), None);
         let mut backend = std::process::Command::new("sleep").arg("60").current_dir(dir.path()).spawn().unwrap();

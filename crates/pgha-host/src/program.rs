@@ -1,4 +1,4 @@
-//! How the services of a member begin and end: configuration, log, exit codes.
+//! Process setup for the agent and the guard: configuration, logging, memory locking and exit codes.
 
 use std::io::IsTerminal;
 use std::path::Path;
@@ -16,7 +16,7 @@ pub fn with_config(path: &Path, run: impl FnOnce(Config) -> anyhow::Result<()>) 
     }
 }
 
-/// Checks the configuration of `path`, with what Postgres would refuse and the agent would leave out: exit code 0, or 2.
+/// Checks the configuration of `path`, with what PostgreSQL would refuse and the agent would leave out: exit code 0, or 2.
 pub fn check_config(path: &Path) -> ExitCode {
     let left_out = |config: Config| {
         let postgres = &config.postgres;

@@ -1,7 +1,8 @@
-//! WAL archive of kind `directory`: what `archive_command` and `restore_command` run.
+//! A WAL archive in a directory: the implementation of `archive_command` and `restore_command`.
 //!
-//! `cp` is not enough: an archived segment must be on disk before Postgres recycles its own, must never be seen half
-//! written, and must never be replaced by a different one (the manual's section "Setting Up WAL Archiving").
+//! `cp` is not enough. An archived segment must be durable before PostgreSQL recycles the original, must never be
+//! visible half written, and must never be overwritten with different content (see "Setting Up WAL Archiving" in the
+//! PostgreSQL manual).
 
 use std::fs::{DirEntry, File};
 use std::io::{self, Read};
@@ -64,7 +65,7 @@ fn remove_leftovers(incoming: &Path) {
     }
 }
 
-/// Fetches `archived` to `target`. Postgres takes a failure for "not there".
+/// Fetches `archived` to `target`. PostgreSQL takes a failure for "not there".
 pub(crate) fn get(archived: &Path, target: &Path) -> anyhow::Result<()> {
     std::fs::copy(archived, target).map_err(|error| anyhow::anyhow!("{}: {error}", archived.display()))?;
     Ok(())

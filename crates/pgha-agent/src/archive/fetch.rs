@@ -1,4 +1,4 @@
-//! Fetches one file from the WAL archive for the agent's own checks. Unlike Postgres, they tell a missing file from an archive
+//! Fetches one file from the WAL archive for the agent's own checks. Unlike PostgreSQL, they tell a missing file from an archive
 //! that fails.
 
 use std::fs::File;

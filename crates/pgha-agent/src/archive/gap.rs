@@ -1,8 +1,8 @@
-//! WAL that was not archived although it should have been: archived again where it is still there, else told until a backup
-//! that began later makes it needless.
+//! Gaps in the WAL archive. WAL that was not archived is requeued if it still exists; otherwise the gap is reported
+//! until a later backup makes it irrelevant.
 //!
-//! The host of a pgBackRest archive looks for missing segments as well, and begins such a backup by itself
-//! (`pgha-archive-check`). For a directory people take backups, as often as they need them.
+//! The host of a pgBackRest repository also looks for missing segments, and starts such a backup itself
+//! (`pgha-archive-check`). With a directory archive, operators take the backups.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -19,10 +19,10 @@ use pgha_host::{clock, files};
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
 
-use crate::archive::pgbackrest::{self, Backup};
+use super::pgbackrest::{self, Backup};
 use crate::context::Context;
-use crate::postgres::config::COPY;
-use crate::postgres::datadir::archive_status::{self, Doubtful};
+use crate::postgres::config::upstream::COPY;
+use crate::postgres::datadir::archive_status::{self, SuspectRange};
 
 /// Segments of one timeline that are neither in the archive nor in `pg_wal`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -51,12 +51,12 @@ enum File {
 }
 
 /// Between two looks for what closes a gap.
-const LOOK: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Between the first two looks whether Postgres is done with a file.
-const A_MOMENT: Duration = Duration::from_millis(100);
+/// Between the first two looks whether PostgreSQL is done with a file.
+const FIRST_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The clock of the files, and what Postgres was asked, are as exact as this.
+/// The clock of the files, and what PostgreSQL was asked, are as exact as this.
 const MARGIN: Duration = Duration::from_secs(1);
 
 impl ArchiveGaps {
@@ -92,30 +92,30 @@ impl ArchiveGaps {
         let Some(size) = self.context.segment_size() else { return };
         let Unarchived { since, from, to } = unarchived;
         let ago = |since| clock::now().since(since).duration() + MARGIN;
-        let doubtful = Doubtful {
+        let suspect = SuspectRange {
             from: Segment::of(timeline, from, size),
             to: Segment::of(timeline, to, size),
             since: since.map_or(SystemTime::UNIX_EPOCH, |since| SystemTime::now() - ago(since)),
         };
         let gaps = self.clone();
         tokio::spawn(async move {
-            if let Err(error) = gaps.archive_again(size, doubtful).await {
+            if let Err(error) = gaps.requeue(size, suspect).await {
                 tracing::error!(%error, %from, %to, "cannot requeue WAL that was not archived");
             }
         });
     }
 
-    async fn archive_again(self, size: SegmentSize, doubtful: Doubtful) -> io::Result<()> {
+    async fn requeue(self, size: SegmentSize, suspect: SuspectRange) -> io::Result<()> {
         let data_dir = self.context.config.postgres.data_dir.clone();
-        let waited = Arc::new(apart(move || self.archive_now(size, &doubtful)).await?);
-        let mut pause = A_MOMENT;
+        let waited = Arc::new(apart(move || self.archive_now(size, &suspect)).await?);
+        let mut pause = FIRST_INTERVAL;
         let mut done = waited.is_empty();
         while !done {
             tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(LOOK);
+            pause = (pause * 2).min(POLL_INTERVAL);
             let (data_dir, waited) = (data_dir.clone(), waited.clone());
             done = apart(move || {
-                let done = archive_status::archive_first_again(&data_dir, &waited)?;
+                let done = archive_status::requeue_first(&data_dir, &waited)?;
                 if done { wake_archiver(&data_dir).map(|()| true) } else { Ok(false) }
             })
             .await?;
@@ -123,14 +123,14 @@ impl ArchiveGaps {
         Ok(())
     }
 
-    /// Gives what waited for the archive before: Postgres may be at one of these files still, with somebody else's command.
-    fn archive_now(&self, size: SegmentSize, doubtful: &Doubtful) -> io::Result<BTreeSet<String>> {
+    /// Gives what waited for the archive before: PostgreSQL may be at one of these files still, with somebody else's command.
+    fn archive_now(&self, size: SegmentSize, suspect: &SuspectRange) -> io::Result<BTreeSet<String>> {
         let data_dir = &self.context.config.postgres.data_dir;
         let waited = archive_status::waiting(data_dir)?;
-        let again = archive_status::archive_again(data_dir, size, doubtful)?;
+        let again = archive_status::requeue(data_dir, size, suspect)?;
         wake_archiver(data_dir)?;
-        tracing::info!(again, from = %doubtful.from, to = %doubtful.to, "requeued WAL that was not archived");
-        if let Some(gap) = Gap::between(data_dir, size, doubtful) {
+        tracing::info!(again, from = %suspect.from, to = %suspect.to, "requeued WAL that was not archived");
+        if let Some(gap) = Gap::between(data_dir, size, suspect) {
             tracing::error!(first = gap.first, last = gap.last, "WAL is missing from the archive");
             self.remember(&mut self.keeping(), |known| known.extend([gap]));
             // Another member may have archived it. An archive that does not answer takes its time.
@@ -170,7 +170,7 @@ impl ArchiveGaps {
     /// Looks now and then, for as long as there are gaps.
     async fn watch(self) {
         loop {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             if !self.known().is_empty() {
                 let gaps = self.clone();
                 // It panicked, and has said so itself: the next look may do better.
@@ -215,9 +215,9 @@ impl ArchiveGaps {
 
 impl Gap {
     /// What is not there any more of WAL that may have been thrown away.
-    fn between(data_dir: &Path, size: SegmentSize, doubtful: &Doubtful) -> Option<Self> {
+    fn between(data_dir: &Path, size: SegmentSize, suspect: &SuspectRange) -> Option<Self> {
         let next = |it: &Segment| Some(Segment::of(it.timeline, it.end(size), size));
-        let segments = std::iter::successors(Some(doubtful.from), next).take_while(|it| *it < doubtful.to);
+        let segments = std::iter::successors(Some(suspect.from), next).take_while(|it| *it < suspect.to);
         let is_gone = |name: &String| !data_dir.join("pg_wal").join(name).exists();
         let mut gone = segments.map(|it| it.to_string()).filter(is_gone);
         let first = gone.next()?;
@@ -260,7 +260,7 @@ async fn apart<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 
 }
 
 /// Gaps that are closed in an archive that is a directory: another member has archived that WAL, or a base backup has begun
-/// behind it. Postgres archives a history file of each backup that is taken from a primary (`do_pg_backup_stop`).
+/// behind it. PostgreSQL archives a history file of each backup that is taken from a primary (`do_pg_backup_stop`).
 fn closed_in(archive: &Path, size: Option<SegmentSize>, gaps: BTreeSet<Gap>) -> io::Result<BTreeSet<Gap>> {
     let names = std::fs::read_dir(archive)?.map(|entry| Ok(entry?.file_name().into_string().unwrap_or_default()));
     let names: BTreeSet<String> = names.collect::<io::Result<_>>()?;
@@ -294,8 +294,8 @@ mod tests {
         }
         let between = |from, to| {
             let segment = |number| Segment::parse(&gap(number, number).first).unwrap();
-            let doubtful = Doubtful { from: segment(from), to: segment(to), since: SystemTime::UNIX_EPOCH };
-            Gap::between(dir.path(), SegmentSize::USUAL, &doubtful)
+            let suspect = SuspectRange { from: segment(from), to: segment(to), since: SystemTime::UNIX_EPOCH };
+            Gap::between(dir.path(), SegmentSize::USUAL, &suspect)
         };
         assert_eq!(between(5, 7), None, "what is being written is missing nowhere");
         assert_eq!(between(3, 7), Some(gap(3, 4)));

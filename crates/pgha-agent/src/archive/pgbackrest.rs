@@ -1,4 +1,4 @@
-//! What is in an archive that is a repository of pgBackRest.
+//! Lists the backups and the WAL range of a pgBackRest repository (`pgbackrest info`).
 
 use std::path::Path;
 use std::process::Stdio;
@@ -10,7 +10,7 @@ use serde::Deserialize;
 use tokio::process::Command;
 
 /// `pgbackrest info` may take so long. A host that does not answer it gives up after two minutes.
-const PATIENCE: Duration = Duration::from_secs(150);
+const TIMEOUT: Duration = Duration::from_secs(150);
 
 /// Of one cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -58,7 +58,7 @@ struct Entry {
     label: String,
     archive: Wal,
     timestamp: Times,
-    /// Nothing is known where Postgres has no checksums.
+    /// Nothing is known where PostgreSQL has no checksums.
     error: Option<bool>,
 }
 
@@ -103,7 +103,7 @@ pub(crate) async fn look(stanza: &str, config: &Path) -> anyhow::Result<Contents
         .stdin(Stdio::null())
         .kill_on_drop(true)
         .output();
-    let answer = tokio::time::timeout(PATIENCE, asked).await.context("pgbackrest info timed out")?;
+    let answer = tokio::time::timeout(TIMEOUT, asked).await.context("pgbackrest info timed out")?;
     let output = answer.context("cannot run pgbackrest")?;
     if !output.status.success() {
         bail!("pgbackrest info: {}", String::from_utf8_lossy(&output.stderr).trim());

@@ -1,23 +1,23 @@
-//! What a reload changes under a running agent: the part of `agent.toml` that can change, passwords and certificates.
+//! The configuration that a reload can change: a part of `agent.toml`, the passwords and the certificates.
 //!
-//! The rest of the configuration is in [`Context`](crate::context::Context) and stays what the agent was started with.
+//! The rest is in [`Context`](crate::context::Context) and is fixed when the agent starts.
 
 use std::sync::{Arc, PoisonError, RwLock};
 
 use pgha_client::Encryption;
 use pgha_core::config::{Reloadable, Secrets};
 
-use crate::config::tls::Certificates;
+use super::tls::Certificates;
 
 /// As it was last read.
 #[derive(Debug)]
-pub(crate) struct Current {
+pub(crate) struct LoadedConfig {
     pub(crate) settings: Reloadable,
     pub(crate) secrets: Secrets,
     pub(crate) certificates: Certificates,
 }
 
-impl Current {
+impl LoadedConfig {
     /// How to speak with other agents; `None`: in clear.
     pub(crate) fn encryption(&self) -> Option<Encryption> {
         self.certificates.identity.as_ref().map(|identity| identity.encryption())
@@ -26,20 +26,20 @@ impl Current {
 
 /// A handle on that; its copies see the same.
 #[derive(Debug, Clone)]
-pub(crate) struct Live(Arc<RwLock<Arc<Current>>>);
+pub(crate) struct ReloadableConfig(Arc<RwLock<Arc<LoadedConfig>>>);
 
-impl Live {
-    pub(crate) fn new(current: Current) -> Self {
+impl ReloadableConfig {
+    pub(crate) fn new(current: LoadedConfig) -> Self {
         Self(Arc::new(RwLock::new(Arc::new(current))))
     }
 
     /// What holds at this moment. A piece of work takes it once, so that it does not change in the middle.
-    pub(crate) fn now(&self) -> Arc<Current> {
+    pub(crate) fn current(&self) -> Arc<LoadedConfig> {
         self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// From here on this holds.
-    pub(crate) fn replace(&self, current: Current) {
+    pub(crate) fn replace(&self, current: LoadedConfig) {
         *self.0.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(current);
     }
 }

@@ -1,5 +1,5 @@
-//! TLS as the agent itself speaks it: with ZooKeeper, with other agents and whoever asks this one, and with another member's Postgres.
-//! All other connections between members are libpq's.
+//! The agent's TLS configuration for ZooKeeper, the REST API, other agents and their PostgreSQL servers. All other
+//! connections between members are made by libpq.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

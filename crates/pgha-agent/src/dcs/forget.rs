@@ -1,4 +1,4 @@
-//! A cluster is forgotten: all that ZooKeeper knows of it goes, so that data that were restored begin a new one.
+//! `pgha-agent forget`: deletes all znodes of a cluster, so that restored data can start a new one.
 
 use std::time::{Duration, Instant};
 
@@ -10,9 +10,9 @@ use pgha_zookeeper::{Answer, Client, Link, Options, Query, Refusal, Step};
 use crate::config::tls;
 
 /// How long a server may take to be found.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// Between two looks at what is left of the agents.
-const LOOK: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Deletes the znodes of the configured cluster. Its agents have to be stopped: their sessions are waited for.
 pub(crate) async fn forget(config: &Config) -> anyhow::Result<()> {
@@ -21,19 +21,19 @@ pub(crate) async fn forget(config: &Config) -> anyhow::Result<()> {
         servers: config.zookeeper.hosts.clone(),
         session_timeout: session,
         patience: config.timing().late().duration(),
-        survey: PATIENCE,
+        survey: TIMEOUT,
         tls: config.zookeeper.tls.as_ref().map(tls::client).transpose()?.map(std::sync::Arc::new),
     });
-    let found = tokio::time::timeout(PATIENCE, client.links().next()).await;
+    let found = tokio::time::timeout(TIMEOUT, client.links().next()).await;
     let link = found.ok().flatten().context("cannot connect to any ZooKeeper server")?;
     link.sync().await?;
     let paths = Paths::new(&config.namespace, &config.cluster);
     let begun = Instant::now();
     while let Some(members) = at_work(&link, &paths).await? {
-        if begun.elapsed() > session + PATIENCE {
+        if begun.elapsed() > session + TIMEOUT {
             bail!("agents are still running: stop pgha-agent and pgha-guard on {}", members.join(", "));
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     let mut tree = vec![paths.root().to_owned()];
     let mut next = 0;

@@ -1,4 +1,4 @@
-//! How ZooKeeper is: which servers serve this member, and how long answers take.
+//! ZooKeeper's health as this member sees it: which servers are serving, and their latency.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,47 +1,43 @@
-//! The ZooKeeper session behind rules of its own.
+//! The agent's ZooKeeper session: reads, conditional writes and watches.
 //!
-//! A write that was sent may be done at any time, whatever its sender hears. Therefore: nothing is written while the
-//! connection is not known to be well; one write is in flight at a time, and no other is begun before it is answered or its
-//! connection is gone; its outcome is awaited even after the caller's deadline; every write of a leader checks the epoch; the
-//! session is left to itself, so that no accident of this process gives a leadership away. It is ended by an agent that has
-//! stopped its Postgres and leaves.
+//! A write that was sent can be applied at any later time, whatever its sender observes. So nothing is written unless
+//! the connection is known to be healthy, only one write is in flight, its outcome is awaited even after the caller's
+//! deadline, and every write of a leader checks the epoch. The session is closed only by an agent that has stopped
+//! PostgreSQL, so that no accident of this process releases the leader lock.
 //!
-//! The session moves to another server when its own is late with an answer (`pgha-zookeeper`). Before anything is read there
-//! the server has caught up with what was written through the last one.
-//!
-//! Where members have certificates, the znodes are theirs: whoever could delete the leader's would make another member the primary.
+//! The session moves to another server if its own responds late (`pgha-zookeeper`). Before the first read there, that
+//! server catches up with everything written through the previous one.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use pgha_core::config::Config;
 use pgha_core::lease::renewal::{LastRenewal, Renewal, RenewalTracker};
-use pgha_core::types::name::NodeName;
 use pgha_core::types::time::Millis;
 use pgha_core::wire::{Paths, Znode};
 use pgha_host::clock;
 use pgha_member::acknowledgement::Acknowledgement;
-use pgha_member::snapshot::{Snapshot, Stored};
+use pgha_member::snapshot::Snapshot;
 use pgha_member::transaction::{Step, Transaction};
-use pgha_zookeeper::{Access, Answer, Client, Error, Lifetime, Link, Links, Options, Query, Refusal, Stat};
+use pgha_zookeeper::{Access, Client, Error, Lifetime, Link, Links, Options, Refusal, Stat};
 use rustls::ClientConfig;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::timeout_at;
 
-use super::DcsError;
+use super::acl::restrict;
+use super::error::DcsError;
 use super::health::{Health, Latency};
+use super::tree::{make_base, read_tree};
 
-/// How long a server is waited for where there was none the last time.
+/// How long a read waits for a server if the previous read found none.
 const BRIEF: Duration = Duration::from_millis(100);
 
-/// A watch that a server refuses to set is tried again after this.
+/// Delay before a rejected watch is set again.
 const REFUSED: Duration = Duration::from_millis(200);
 
-/// A server may take this long to end a session: a host that is shut down does not wait for it.
+/// Timeout for closing the session, which must not delay the shutdown of a host.
 const LEAVING: Duration = Duration::from_secs(1);
-/// Znodes that other programs make are looked for this often.
-const CLOSE: Duration = Duration::from_secs(600);
 
 /// The connection to the ensemble.
 pub(crate) struct ZooKeeper {
@@ -49,7 +45,7 @@ pub(crate) struct ZooKeeper {
     links: Links,
     session_timeout: Duration,
     paths: Arc<Paths>,
-    /// Who may use the znodes that this member makes.
+    /// The ACL of the znodes that this member creates.
     access: Access,
     /// The link whose server is known to have caught up.
     current: Option<Link>,
@@ -58,9 +54,9 @@ pub(crate) struct ZooKeeper {
     changed: Arc<Notify>,
     renewals: Arc<Mutex<RenewalTracker>>,
     latency: Arc<Mutex<Latency>>,
-    /// Whose znodes the last look found.
+    /// The members that the last read found.
     members: Vec<String>,
-    /// The last look found no server.
+    /// The last read found no server.
     unserved: bool,
 }
 
@@ -71,7 +67,7 @@ struct InFlight {
 }
 
 impl ZooKeeper {
-    /// Begins to connect. To be called within a runtime of tokio.
+    /// Starts to connect. Needs a Tokio runtime.
     pub(crate) fn new(config: &Config, tls: Option<Arc<ClientConfig>>, changed: Arc<Notify>) -> Self {
         let timing = config.timing();
         let client = Client::start(&Options {
@@ -99,12 +95,12 @@ impl ZooKeeper {
         };
         zookeeper.watch();
         if closed {
-            tokio::spawn(close(zookeeper.links.clone(), zookeeper.paths.clone()));
+            tokio::spawn(restrict(zookeeper.links.clone(), zookeeper.paths.clone()));
         }
         zookeeper
     }
 
-    /// Leaves: the others need not wait until the session ends by itself.
+    /// Closes the session, so that the other members need not wait for it to expire.
     pub(crate) async fn leave(&self) {
         if let Some(link) = &self.current {
             let ended = tokio::time::timeout(LEAVING, link.end_session()).await;
@@ -112,13 +108,13 @@ impl ZooKeeper {
         }
     }
 
-    /// Connections to servers that begin from now on have other certificates.
+    /// Uses these certificates for future connections.
     pub(crate) fn renew(&self, tls: Option<Arc<ClientConfig>>) {
         self.client.renew(tls);
     }
 
-    /// Watches are one-shot, and only wake the loop: what is there is read, not concluded from an event. Renewals do not
-    /// even do that; they are taken note of. A server that is found wakes the loop, too.
+    /// Watches are one-shot and only wake the loop, which then reads the state instead of inferring it from events.
+    /// Lease renewals are recorded without waking it. A new connection wakes it, too.
     fn watch(&self) {
         for znode in [Znode::Leader, Znode::Failover, Znode::Config, Znode::Initialize] {
             let path = self.paths.of(&znode);
@@ -142,29 +138,29 @@ impl ZooKeeper {
         });
     }
 
-    /// The newest sign of life of a leader.
+    /// The latest lease renewal of any leader.
     pub(crate) fn last_renewal(&self) -> Option<LastRenewal> {
         lock(&self.renewals).last_renewal()
     }
 
-    /// How it is.
+    /// The state and the latency of the servers.
     pub(crate) fn health(&self) -> Health {
         let slowest = Millis(u64::try_from(lock(&self.latency).slowest().as_millis()).unwrap_or(u64::MAX));
         Health { servers: self.client.servers(), slowest }
     }
 
-    /// Reads everything, on another server where one does not answer.
+    /// Reads all znodes, from another server if the current one does not respond.
     pub(crate) async fn read(&mut self, deadline: Duration) -> Result<Snapshot, DcsError> {
         let now = tokio::time::Instant::now();
         let until = now + deadline;
-        // Where no server was found the last time the loop is told as soon as one is.
+        // The loop is woken as soon as a server is found, so it need not wait here again.
         let find_until = if self.unserved { until.min(now + BRIEF) } else { until };
         loop {
             let found = timeout_at(find_until, self.links.next()).await.ok().flatten();
             self.unserved = found.is_none();
             let link = found.ok_or(DcsError::Disconnected)?;
             match timeout_at(until, self.look_through(&link)).await {
-                // What was read is lost, and nothing else.
+                // A read can simply be repeated.
                 Ok(Err(DcsError::Lost)) => {}
                 Ok(seen) => return seen,
                 Err(_) => {
@@ -179,7 +175,7 @@ impl ZooKeeper {
         self.take_up(link).await?;
         let begun = std::time::Instant::now();
         let tree = match read_tree(link, &self.paths, &mut self.members).await {
-            // It is a new cluster, or somebody has deleted the tree.
+            // The cluster is new, or its znodes were deleted.
             Err(Error::Refused(Refusal::NoNode)) => {
                 tokio::select! {
                     biased;
@@ -202,12 +198,12 @@ impl ZooKeeper {
         Ok(tree)
     }
 
-    /// Before anything else is done through a link, its server has caught up with all that this member has written.
+    /// Before a connection is used, its server must catch up with everything that this member has written.
     async fn take_up(&mut self, link: &Link) -> Result<(), DcsError> {
         if self.current.as_ref().is_some_and(|current| current.is(link)) {
             return Ok(());
         }
-        // ZooKeeper clamps the timeout silently, and a leadership must not end with a shorter one.
+        // ZooKeeper silently clamps the timeout, and the session must not expire before the lease does.
         let granted = link.session_timeout();
         if granted != self.session_timeout {
             return Err(DcsError::Other(format!(
@@ -224,8 +220,8 @@ impl ZooKeeper {
         Ok(())
     }
 
-    /// Does one write. After [`DcsError::Timeout`] it may still happen; until it is answered, or the session has left the
-    /// server that it was sent to, no other is begun.
+    /// Sends one transaction. After [`DcsError::Timeout`] it may still be applied, so no other is sent until it is
+    /// answered or the session has left that server.
     pub(crate) async fn write(&mut self, transaction: Transaction, deadline: Duration) -> Result<(), DcsError> {
         if self.is_writing() {
             return Err(DcsError::InFlight);
@@ -251,7 +247,7 @@ impl ZooKeeper {
         };
         self.in_flight = None;
         if matches!(&answer, Err(DcsError::Changed(Znode::Status))) {
-            // The ensemble may be back at an earlier state, whose renewals are older than what was seen.
+            // The ensemble may have been restored to an earlier state, with older renewals than those already seen.
             lock(&self.renewals).session_began();
         }
         answer
@@ -268,12 +264,12 @@ impl ZooKeeper {
     }
 }
 
-/// What is kept is whole at every moment, whoever panicked.
+/// The values are consistent at all times, so a panic elsewhere does not matter.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// All that a write needs while nobody waits for it any more.
+/// Everything that a write needs to complete after its caller has timed out.
 struct Sending {
     link: Link,
     paths: Arc<Paths>,
@@ -296,12 +292,12 @@ async fn send(Sending { link, paths, access, transaction, acks, latency, changed
         let _ = acks.send(Acknowledgement { proves: transaction.proves, sent, late });
     }
     if answer.send(done).is_err() {
-        // The caller has given up; what has become of it shows at the next look.
+        // The caller has timed out; the next read shows the outcome.
         changed.notify_one();
     }
 }
 
-/// Does it, or nothing of it.
+/// Applies the transaction atomically.
 async fn perform(transaction: &Transaction, link: &Link, paths: &Paths, access: Access) -> Result<(), DcsError> {
     let steps: Vec<_> = transaction.steps.iter().map(|step| request(step, paths, access)).collect();
     link.write(&steps).await.map_err(|error| match error {
@@ -313,7 +309,7 @@ async fn perform(transaction: &Transaction, link: &Link, paths: &Paths, access: 
     })
 }
 
-/// A step as ZooKeeper is asked for it.
+/// Converts a step into a ZooKeeper operation.
 fn request(step: &Step, paths: &Paths, access: Access) -> pgha_zookeeper::Step {
     let path = paths.of(step.znode());
     match step {
@@ -327,7 +323,8 @@ fn request(step: &Step, paths: &Paths, access: Access) -> pgha_zookeeper::Step {
     }
 }
 
-/// Tells of a znode's state at first and after each change; and that there was one. As long as there is a client.
+/// Calls `state` with a znode's metadata at first and after each change, and `changed` after each change. Runs as long
+/// as the client.
 async fn watch(mut links: Links, path: String, state: impl Fn(Option<Stat>), changed: impl Fn()) {
     while let Some(link) = links.next().await {
         match link.watch(&path).await {
@@ -339,98 +336,5 @@ async fn watch(mut links: Links, path: String, state: impl Fn(Option<Stat>), cha
             Err(Error::Lost) => {}
             Err(_) => tokio::time::sleep(REFUSED).await,
         }
-    }
-}
-
-/// Takes from all others what somebody has made for anybody, or what is from before members had certificates.
-async fn close(mut links: Links, paths: Arc<Paths>) {
-    while let Some(link) = links.next().await {
-        match close_tree(&link, &paths).await {
-            Ok(()) | Err(Error::Lost) => {}
-            Err(error) => {
-                tracing::warn!(%error, "cannot restrict the ACLs of all znodes of this cluster to its members")
-            }
-        }
-        tokio::select! {
-            () = link.gone() => {}
-            () = tokio::time::sleep(CLOSE) => {}
-        }
-    }
-}
-
-async fn close_tree(link: &Link, paths: &Paths) -> Result<(), Error> {
-    let (own, members) = (paths.own(), paths.members());
-    let announced = match &link.read(&[Query::Children(members.clone())]).await?[..] {
-        [Answer::Children(names)] => names.iter().map(|name| format!("{members}/{name}")).collect(),
-        _ => Vec::new(),
-    };
-    let shared = Znode::SHARED.iter().map(|znode| paths.of(znode));
-    for path in above(&own).chain(["/".to_owned(), own.clone(), members]).chain(shared).chain(announced) {
-        link.close(&path).await?;
-    }
-    Ok(())
-}
-
-/// The znodes that a path is under, but for the root.
-fn above(path: &str) -> impl Iterator<Item = String> {
-    path.match_indices('/').skip(1).map(|(end, _)| path[..end].to_owned())
-}
-
-/// Makes the znodes that others are under.
-async fn make_base(link: &Link, paths: &Paths, access: Access) -> Result<(), Error> {
-    for path in [paths.members(), paths.own()] {
-        for path in above(&path).chain([path.clone()]) {
-            let data = Vec::new();
-            let above = pgha_zookeeper::Step::Create { path, data, lifetime: Lifetime::Persistent, access };
-            match link.write(&[above]).await {
-                Ok(()) | Err(Error::RefusedStep { refusal: Refusal::NodeExists, .. }) => {}
-                Err(error) => return Err(error),
-            }
-        }
-    }
-    Ok(())
-}
-
-/// Reads everything in one request, which a server answers from one state (`FinalRequestProcessor`, since ZooKeeper 3.6);
-/// in two where other members are there than `known`. It is refused where a znode is missing that others are under.
-async fn read_tree(link: &Link, paths: &Paths, known: &mut Vec<String>) -> Result<Snapshot, Error> {
-    let members = paths.members();
-    loop {
-        let fixed = [paths.own()].into_iter().chain(Znode::SHARED.iter().map(|znode| paths.of(znode)));
-        let announced = known.iter().map(|name| format!("{members}/{name}"));
-        let queries: Vec<Query> =
-            [Query::Children(members.clone())].into_iter().chain(fixed.chain(announced).map(Query::Data)).collect();
-        let mut answers = link.read(&queries).await?.into_iter();
-        let mut names = answers.next().map(Answer::children).transpose()?.unwrap_or_default();
-        names.sort_unstable();
-        if names != *known {
-            *known = names;
-            continue;
-        }
-        let mut next = || -> Result<Option<Stored>, Error> {
-            let data = answers.next().map(Answer::data).transpose()?.flatten();
-            let stored = |(data, stat): (Vec<u8>, Stat)| Stored {
-                data: data.into(),
-                version: stat.version,
-                modified: stat.modified,
-                owner: stat.owner,
-            };
-            Ok(data.map(stored))
-        };
-        if next()?.is_none() {
-            return Err(Error::Refused(Refusal::NoNode));
-        }
-        let mut snapshot = Snapshot { session: link.session(), ..Snapshot::default() };
-        for znode in Znode::SHARED {
-            snapshot.znodes.extend(next()?.map(|stored| (znode, stored)));
-        }
-        for name in names {
-            let Some(stored) = next()? else { continue };
-            match NodeName::try_from(name.as_str()) {
-                Ok(member) => drop(snapshot.znodes.insert(Znode::Member(member), stored)),
-                Err(_) => snapshot.strangers.push(name),
-            }
-        }
-        return Ok(snapshot);
     }
 }

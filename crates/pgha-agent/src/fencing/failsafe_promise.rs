@@ -1,8 +1,8 @@
-//! Failsafe mode, the side that is asked: this member's word not to lead.
+//! A standby's side of failsafe mode: its persistent promise not to become the leader.
 //!
-//! A primary that cannot reach ZooKeeper goes on for as long as every member that might lead promises not to. The word
-//! is given by the REST interface at once, without waiting for the loop; so before the loop reaches for the leadership it
-//! says so here, and from then on until it knows what has become of that no word is given ([`candidacy`]).
+//! A primary that cannot reach ZooKeeper keeps running while every failover candidate makes that promise. The REST API
+//! grants it without waiting for the HA loop. So the loop registers here before it tries to take the leader lock, and
+//! no promise is granted until it knows the outcome ([`candidacy`]).
 
 use std::io;
 use std::path::PathBuf;

@@ -1,6 +1,6 @@
-//! What the agent writes into the lease file: the lease for the guard, and beside it what the next agent of this member needs.
+//! The agent's record in the lease file: the lease for the guard, and what a restarted agent needs to continue.
 //!
-//! All of it is one file, so that what belongs together is written together.
+//! Both are in one file so that they are written atomically.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -35,7 +35,7 @@ pub(crate) struct LeaseRecord {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Inherited {
     pub(crate) lease: Option<Lease>,
-    /// The Postgres that ran under it.
+    /// The PostgreSQL that ran under it.
     pub(crate) postmaster: Option<Postmaster>,
     pub(crate) electorate: Electorate,
     pub(crate) addresses: BTreeMap<NodeName, String>,
@@ -54,8 +54,8 @@ impl Inherited {
         Ok(Self { lease: Some(lease), postmaster, electorate, addresses: part(&record, "addresses") })
     }
 
-    /// Whether the Postgres of the lease is dead, with all its processes, and no other works in the data directory. A lease that
-    /// names no Postgres may be that of a start that is under way.
+    /// Whether the PostgreSQL of the lease is dead, with all its processes, and no other works in the data directory. A lease that
+    /// names no PostgreSQL may be that of a start that is under way.
     pub(crate) fn has_lost_postgres(&self, real_data_dir: &Path) -> bool {
         self.postmaster.is_some_and(|postmaster| !postmaster.is_alive())
             && Postmaster::working_in(real_data_dir).is_empty()
@@ -73,7 +73,7 @@ fn part<T: DeserializeOwned + Default>(record: &Value, name: &str) -> T {
 #[cfg(test)]
 mod tests {
     use pgha_core::types::name::Epoch;
-    use pgha_host::lease_file::Guarded;
+    use pgha_host::lease_file::GuardedLease;
 
     use super::*;
 
@@ -92,7 +92,7 @@ mod tests {
     fn the_guard_and_the_next_agent_read_what_the_agent_writes() {
         let written = record();
         let bytes = serde_json::to_vec(&written).unwrap();
-        let guarded = Guarded::parse(&bytes).unwrap();
+        let guarded = GuardedLease::parse(&bytes).unwrap();
         assert_eq!((guarded.fence_at, guarded.sent, guarded.epoch), (Instant(20), Instant(10), Some(Epoch(7))));
         let inherited = Inherited::parse(&bytes, Instant(11)).unwrap();
         assert_eq!(inherited.lease, Some(written.lease));

@@ -1,4 +1,4 @@
-//! What keeps a member from accepting writes or leading when it must not: lease file, kernel watchdog, failsafe promise.
+//! Fencing: the lease file, the kernel watchdog and the failsafe promise, which together prevent split brain.
 
 pub(crate) mod failsafe_promise;
 pub(crate) mod lease_record;

@@ -1,8 +1,8 @@
-//! What the loop orders of the data directory's disk: the small files of Postgres' configuration, and a reload.
+//! Writes PostgreSQL's configuration files and reloads the server on behalf of the HA loop, on an I/O worker.
 //!
-//! Each order is carried out whole, one after the other, on a thread that may hang with the disk. The loop waits for a part of a
-//! turn; an order that has not been carried out by then has failed, and may come late. So nothing else is begun in the data
-//! directory before it has ended, and a standby that it may bind to somebody counts as bound.
+//! Tasks run one at a time, each to its end. The loop waits only for a part of an iteration; a task that takes longer
+//! counts as failed, but may still complete. So no job starts in the data directory until it has, and a standby that it
+//! may attach to an upstream counts as attached.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -15,31 +15,32 @@ use pgha_host::postmaster::Postmaster;
 use tokio::sync::Notify;
 
 use crate::context::Context;
+use crate::postgres::config::bounds::Bounds;
 use crate::postgres::config::restore_gate::{self, Mark};
-use crate::postgres::config::validation::Vetted;
-use crate::postgres::config::{Bounds, Upstream};
+use crate::postgres::config::upstream::Upstream;
+use crate::postgres::config::validation::validated::ValidatedSettings;
 use crate::postgres::datadir::{control, own_timeline};
-use crate::system::io_worker::Lane;
+use crate::system::io_worker::IoWorker;
 
-/// What is to be done.
+/// A task for the worker.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Order {
-    /// Stream from there, or from nobody.
+pub(super) enum ConfigTask {
+    /// Sets or clears the upstream.
     Follow(Option<Upstream>),
-    /// End the question to the archive, so that recovery turns to its upstream.
+    /// Cancels `restore_command`, so that recovery switches to streaming.
     SkipArchive,
     /// Set `synchronous_standby_names`.
     SyncNames(String),
-    /// Bring `postgresql.conf` up to date, where a Postgres runs.
+    /// Updates `postgresql.conf` if PostgreSQL is running.
     Settings {
-        /// Those of cluster and member.
-        vetted: Arc<Vetted>,
-        /// What a primary may run with at most.
+        /// The settings of the cluster and the member.
+        validated: Arc<ValidatedSettings>,
+        /// Upper bounds for a primary.
         ceilings: BTreeMap<String, u64>,
-        /// What a standby has to run with at least, as it was last read.
+        /// Lower bounds for a standby, as last read.
         floors: Floors,
-        /// Postgres is made to load its files also where ours have not changed.
-        loads_anyway: bool,
+        /// Reloads even if the agent's files have not changed.
+        force_reload: bool,
     },
     /// Read the history of this timeline.
     History(Timeline),
@@ -48,9 +49,9 @@ pub(super) enum Order {
 /// Lower bounds of settings.
 pub(super) type Floors = BTreeMap<&'static str, u64>;
 
-/// What comes of an order.
+/// The result of a task.
 #[derive(Debug)]
-pub(super) enum Answer {
+pub(super) enum TaskOutput {
     Done,
     /// The content of a file.
     Text(String),
@@ -58,7 +59,7 @@ pub(super) enum Answer {
     Floors(Floors),
 }
 
-impl Answer {
+impl TaskOutput {
     /// The history of a timeline.
     pub(super) fn history(self) -> anyhow::Result<TimelineHistory> {
         match self {
@@ -68,44 +69,44 @@ impl Answer {
     }
 }
 
-/// Orders, and the one that is under way.
+/// The worker, and the task that it is running.
 #[derive(Debug)]
-pub(super) struct Orders {
+pub(super) struct ConfigWriter {
     context: Arc<Context>,
-    lane: Lane<Order, anyhow::Result<Answer>>,
+    worker: IoWorker<ConfigTask, anyhow::Result<TaskOutput>>,
 }
 
-impl Orders {
+impl ConfigWriter {
     pub(super) fn new(context: &Arc<Context>, wake: &Arc<Notify>) -> Self {
-        Self { context: context.clone(), lane: Lane::new(wake.clone()) }
+        Self { context: context.clone(), worker: IoWorker::new(wake.clone()) }
     }
 
-    /// Has it carried out. An error where the disk does not do that within `patience`.
-    pub(super) async fn give(&mut self, order: Order, patience: Duration) -> anyhow::Result<Answer> {
-        let (context, this) = (self.context.clone(), order.clone());
-        self.lane.run(order, patience, move || carry_out(&context, this)).await?
+    /// Runs a task. Fails if it takes longer than `timeout`.
+    pub(super) async fn run(&mut self, task: ConfigTask, timeout: Duration) -> anyhow::Result<TaskOutput> {
+        let (context, this) = (self.context.clone(), task.clone());
+        self.worker.run(task, timeout, move || carry_out(&context, this)).await?
     }
 
-    /// Whether an order is under way, however long ago it was given.
+    /// Whether a task is still running, however old it is.
     pub(super) fn are_under_way(&self) -> bool {
-        self.lane.is_busy()
+        self.worker.is_busy()
     }
 
-    /// Whether a standby may be bound to somebody by an order that was not seen carried out.
+    /// Whether a task that timed out may yet attach the standby to an upstream.
     pub(super) fn may_attach(&self) -> bool {
-        matches!(self.lane.overdue(), Some(Order::Follow(Some(_))))
+        matches!(self.worker.overdue(), Some(ConfigTask::Follow(Some(_))))
     }
 
-    /// Somebody else writes the files from here on: what was done before counts for nothing.
+    /// Discards the result of a late task, because a job writes the files from now on.
     pub(super) fn forget(&mut self) {
-        self.lane.forget();
+        self.worker.forget();
     }
 }
 
-fn carry_out(context: &Context, order: Order) -> anyhow::Result<Answer> {
+fn carry_out(context: &Context, task: ConfigTask) -> anyhow::Result<TaskOutput> {
     let data_dir = &context.config.postgres.data_dir;
-    match order {
-        Order::Follow(upstream) => {
+    match task {
+        ConfigTask::Follow(upstream) => {
             context.conf.write_upstream(upstream.as_ref())?;
             if upstream.is_some() {
                 if Mark::Streaming.is_fresh(&context.config) {
@@ -117,25 +118,25 @@ fn carry_out(context: &Context, order: Order) -> anyhow::Result<Answer> {
                 restore_gate::close(&context.config, Mark::Leaving)?;
             }
         }
-        Order::SkipArchive => {
+        ConfigTask::SkipArchive => {
             restore_gate::close(&context.config, Mark::Redirected)?;
-            return Ok(Answer::Done);
+            return Ok(TaskOutput::Done);
         }
-        Order::SyncNames(names) => context.conf.write_sync_names(&names)?,
-        Order::Settings { vetted, ceilings, floors, loads_anyway } => {
+        ConfigTask::SyncNames(names) => context.conf.write_sync_names(&names)?,
+        ConfigTask::Settings { validated, ceilings, floors, force_reload } => {
             if Postmaster::find(data_dir).is_none() {
-                return Ok(Answer::Done);
+                return Ok(TaskOutput::Done);
             }
-            return write_settings(context, &vetted, ceilings, floors, loads_anyway);
+            return write_settings(context, &validated, ceilings, floors, force_reload);
         }
-        Order::History(timeline) => {
+        ConfigTask::History(timeline) => {
             let path = data_dir.join(format!("pg_wal/{:08X}.history", timeline.0));
             let text = std::fs::read_to_string(&path).with_context(|| path.display().to_string())?;
-            return Ok(Answer::Text(text));
+            return Ok(TaskOutput::Text(text));
         }
     }
     reload(data_dir)?;
-    Ok(Answer::Done)
+    Ok(TaskOutput::Done)
 }
 
 fn reload(data_dir: &Path) -> std::io::Result<()> {
@@ -144,23 +145,23 @@ fn reload(data_dir: &Path) -> std::io::Result<()> {
 
 fn write_settings(
     context: &Context,
-    vetted: &Vetted,
+    validated: &ValidatedSettings,
     ceilings: BTreeMap<String, u64>,
     floors: Floors,
-    loads_anyway: bool,
-) -> anyhow::Result<Answer> {
+    force_reload: bool,
+) -> anyhow::Result<TaskOutput> {
     let postgres = &context.config.postgres;
     let bounds = if postgres.data_dir.join("standby.signal").exists() {
-        // What a standby was started with, its next start will need as well; a host that cannot tell must not write less than it
-        // wrote before.
+        // The next start needs the same minimums. If they cannot be read, keep the previous ones instead of writing
+        // less.
         let read = control::floors(&postgres.bin_dir, &postgres.data_dir);
         let least = tokio::runtime::Handle::current().block_on(read).unwrap_or(floors);
         Bounds::of_standby(least, &postgres.data_dir)
     } else {
         Bounds::of_primary(ceilings, &postgres.data_dir)
     };
-    if context.conf.write_settings(vetted, &bounds)? || loads_anyway {
+    if context.conf.write_settings(validated, &bounds)? || force_reload {
         reload(&postgres.data_dir)?;
     }
-    Ok(Answer::Floors(bounds.least))
+    Ok(TaskOutput::Floors(bounds.least))
 }

@@ -1,13 +1,15 @@
-//! How long the loop may give no sign of life, beside what a turn may take ([`pgha_member::deadlines`]).
+//! The deadlines that keep the HA loop within systemd's watchdog timeout. Those of one iteration are in
+//! [`pgha_member::deadlines`].
 
 use std::time::Duration;
 
 use pgha_core::lease::timing::Timing;
 
-/// systemd's patience is [`Timing::hung_after`], 3 s at least; turns may be further apart than that.
+/// The keepalive interval between iterations. systemd's timeout is [`Timing::hung_after`], at least 3 s, and iterations
+/// can be further apart.
 pub(super) const PING: Duration = Duration::from_secs(1);
 
-/// A fence ends within this, for each postmaster: see `Postmaster::kill_for_certain`.
+/// A fence ends within this, for each postmaster: see `Postmaster::kill_and_wait`.
 pub(super) fn fence_within(timing: &Timing) -> Duration {
     timing.stop_budget.duration()
 }

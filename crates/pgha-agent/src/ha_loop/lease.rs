@@ -1,4 +1,5 @@
-//! The lease of this member: what prolongs it, and who hears of that.
+//! Extends the leader lease after a ZooKeeper write or a round of failsafe promises, and passes it to the guard and the
+//! watchdog.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,12 +9,12 @@ use pgha_core::types::name::{Epoch, NodeName};
 use pgha_core::wire::rest::FailsafeBody;
 use pgha_host::clock;
 
-use super::Agent;
-use super::peers::agent_at;
+use super::agent::Agent;
 use crate::fencing::lease_record::LeaseRecord;
+use crate::peer_client::agent_at;
 
 impl Agent {
-    /// Acknowledged writes make the lease.
+    /// Extends the lease for each write that ZooKeeper has acknowledged.
     pub(super) fn take_acknowledgements(&mut self) {
         for told in self.zookeeper.acknowledged() {
             if let Some(lease) = self.member.acknowledged(&told) {
@@ -22,9 +23,9 @@ impl Agent {
         }
     }
 
-    /// A lease that holds longer than the last one did: the guard and the kernel watchdog hear of it at once.
+    /// Passes an extended lease to the guard and the kernel watchdog.
     fn extend(&mut self, lease: Lease) {
-        // A lease that the guard does not know of is none.
+        // A renewal counts only if the guard knows it.
         if let Err(error) = self.record(lease) {
             tracing::error!(%error, "cannot write the lease file; ignoring the renewal");
             return;
@@ -33,10 +34,10 @@ impl Agent {
         if let Some(seconds) = lease.watchdog_seconds(clock::now(), &self.member.settings().timing) {
             self.watchdog.pet(seconds);
         }
-        self.show_life();
+        self.send_keepalive();
     }
 
-    /// For the guard, and for the agent that comes after this one.
+    /// Writes the lease file, for the guard and for the next agent.
     pub(super) fn record(&self, lease: Lease) -> std::io::Result<()> {
         let electorate = self.member.memory().leading.electorate.clone();
         let addresses = if electorate.is_empty() { BTreeMap::new() } else { self.known.addresses.clone() };
@@ -49,12 +50,12 @@ impl Agent {
         })
     }
 
-    /// Failsafe mode: asks all these members for their word not to lead. The addresses are those of the last look at ZooKeeper.
+    /// Failsafe mode: requests a promise not to lead from each of these members, at their last known addresses.
     pub(super) async fn ask_for_promises(&mut self, epoch: Epoch, members: &BTreeSet<NodeName>) {
         let asked = clock::now();
-        let patience = self.member.acting().peers(asked).duration();
+        let timeout = self.member.acting().peers(asked).duration();
         let config = &self.context.config;
-        let current = &self.context.live.now();
+        let current = &self.context.reloadable.current();
         let body = FailsafeBody {
             name: config.name.clone(),
             conn_url: format!("postgres://{}/postgres", config.postgres.advertise),
@@ -66,8 +67,8 @@ impl Agent {
         let answers = members.iter().map(|name| async move {
             let address = addresses.get(name).ok_or_else(|| "its address is not known".to_owned())?;
             let client = agent_at(address, current).map_err(|error| error.to_string())?;
-            let answer = tokio::time::timeout(patience, client.failsafe(body)).await;
-            answer.map_err(|_| format!("no response within {patience:?}"))?.map(drop).map_err(|error| error.to_string())
+            let answer = tokio::time::timeout(timeout, client.failsafe(body)).await;
+            answer.map_err(|_| format!("no response within {timeout:?}"))?.map(drop).map_err(|error| error.to_string())
         });
         let refused: Vec<String> = (members.iter().zip(join_all(answers).await))
             .filter_map(|(name, answer)| Some(format!("{name}: {}", answer.err()?)))

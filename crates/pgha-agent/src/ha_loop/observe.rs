@@ -1,4 +1,4 @@
-//! Gathers one [`Observation`], within deadlines.
+//! Collects one [`Observation`] of ZooKeeper, PostgreSQL and the host, within deadlines.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,37 +8,32 @@ use jiff::Timestamp;
 use pgha_client::Client;
 use pgha_core::config::join_host_port;
 use pgha_core::decide::scheduled_restart;
-use pgha_core::diagnostics::failure::{Class, Failure};
+use pgha_core::diagnostics::failure::Failure;
 use pgha_core::observation::{
-    Attachment, DataDirHistory, Dcs, Death, EndedJob, JobKind, LoginFailure, Observation, Outcome, Postgres, Request,
-    Role, Running, Watchdog,
+    Attachment, DataDirHistory, Dcs, EndedJob, JobKind, LoginFailure, Observation, Outcome, Postgres, Request, Role,
+    Running, Watchdog,
 };
 use pgha_core::postgres::capacity;
 use pgha_core::types::lsn::Timeline;
-use pgha_core::types::time::Millis;
-use pgha_core::wire::{self};
+use pgha_core::wire;
 use pgha_host::{clock, heartbeat};
 use pgha_member::deadlines::look_within;
 use pgha_member::decode::Documents;
 use pgha_member::schedule::Due;
 
-use super::Agent;
-use super::observed::{Seen, upstream};
-use super::probe::{BRIEF, Dying, Gone};
+use super::agent::Agent;
+use super::observed::{LoopInput, upstream};
+use super::probe::BRIEF;
 use crate::jobs;
 use crate::monitors::logins::Hints;
-use crate::postgres::client::heartbeat::{Heartbeat, RoleSeen};
-use crate::postgres::config;
+use crate::postgres::client::heartbeat::{Heartbeat, ServerRole};
+use crate::postgres::config::member_timeouts::without_timeout;
 use crate::postgres::config::restore_gate::Mark;
-use crate::postgres::process::log::Log;
-
-/// How long its last death is told of.
-const MOURNED: Millis = Millis::from_secs(3600);
 
 impl Agent {
-    pub(super) async fn observe(&mut self) -> Seen {
-        // A leader does not wait for an answer beyond the end of its lease; and when that is over, whatever the answer, a
-        // watchdog has to be disarmed before it fires, which it does soon after.
+    pub(super) async fn observe(&mut self) -> LoopInput {
+        // A leader does not wait for a response beyond the end of its lease. After that, an armed watchdog is about to
+        // fire and must be disarmed first.
         let timing = self.member.settings().timing;
         self.watchdog.look();
         let idle = self.job.as_ref().is_none_or(|job| job.view().is_spent());
@@ -50,13 +45,13 @@ impl Agent {
         };
         let whole = look_within(&timing).duration();
         let deadline = whole.min(left);
-        // Postgres gets a moment also then.
+        // Even then, PostgreSQL gets a short time to respond.
         let asking = whole.min(self.member.lease().map_or(whole, |_| left.max(BRIEF)));
         let looked = clock::now();
-        // At once: neither may make the other late.
+        // Concurrently, so that neither delays the other.
         let (read, (mut postgres, heartbeat)) =
             futures_util::future::join(self.zookeeper.read(deadline), Box::pin(self.probe.look(asking))).await;
-        self.show_life();
+        self.send_keepalive();
         let now = clock::now();
         self.take_acknowledgements();
         let (dcs, documents, snapshot) = match read {
@@ -67,8 +62,8 @@ impl Agent {
                 if let Some(lineage) = cluster.lineage() {
                     self.context.lineage.learn(lineage);
                 }
-                // A server that runs has them after its next restart.
-                self.reload |= self.context.conf.keep_places(capacity::needed(&cluster));
+                // A running server gets the new values at its next restart.
+                self.reload |= self.context.conf.reserve_capacity(capacity::needed(&cluster));
                 (Dcs::Seen(Arc::new(cluster)), documents, Some(Arc::new(snapshot)))
             }
             Err(error) => {
@@ -80,12 +75,12 @@ impl Agent {
             (Some(heartbeat), Postgres::Running(running)) => self.learn_running(heartbeat, running, &documents),
             _ => None,
         };
-        self.notes.write(&self.context, promoted);
+        self.state_writer.write(&self.context, promoted);
         self.learn_ceilings(heartbeat.as_ref(), &documents);
         self.learn_floors(heartbeat.as_ref(), &documents);
-        let death = self.last_words().await;
-        self.last_death.take_if(|(_, seen)| clock::now().since(*seen) >= MOURNED);
-        let failing = self.ear.listen(&self.context, &self.wake, (&postgres, heartbeat.as_ref()), clock::now());
+        let death = self.unexpected_exit().await;
+        let failing =
+            self.monitors.replication.poll(&self.context, &self.wake, (&postgres, heartbeat.as_ref()), clock::now());
         let logins = self.failing_logins(&dcs, &postgres, heartbeat.as_ref());
         let namesake = self.namesake(&documents).await;
         let data_dir_history =
@@ -97,13 +92,13 @@ impl Agent {
             data_dir_history,
             job: self.job.as_ref().map(jobs::Job::view),
             death,
-            last_death: self.last_death.as_ref().map(|(death, _)| death.clone()),
+            last_death: self.exits.last(&self.context.config.run_dir, now),
             failing,
-            archived_timeline: self.timeline_watch.poll(&self.context, &dcs, &postgres, now),
+            archived_timeline: self.monitors.stray_timelines.poll(&self.context, &dcs, &postgres, now),
             logins,
             watchdog: self.watchdog.state(),
             guard_alive: heartbeat::is_alive(&self.context.config.run_dir, now),
-            disk: self.disk.state(now),
+            disk: self.monitors.disk.state(now),
             up_since: self.context.promises.boot().since(),
             namesake,
             last_renewal: self.zookeeper.last_renewal(),
@@ -115,7 +110,7 @@ impl Agent {
             ensemble: self.zookeeper.health().observed(),
             ..self.member.observation(now, dcs, postgres, &self.context.promises.lock())
         };
-        Seen { observation: Arc::new(observation), documents: Arc::new(documents), snapshot, heartbeat, looked }
+        LoopInput { observation: Arc::new(observation), documents: Arc::new(documents), snapshot, heartbeat, looked }
     }
 
     fn failing_logins(
@@ -127,10 +122,10 @@ impl Agent {
         // The last connection slots are left to operators, and one login that waits for a lock is enough.
         let is_crowded = heartbeat.is_some_and(|it| it.places.is_full()) || self.probe.connection().is_opening();
         let hints = Hints { hold: is_crowded || self.job.is_some(), leader_unfit: Hints::is_leader_unfit(dcs) };
-        self.logins.look((&self.context, &self.wake), (self.probe.postmaster(), postgres), hints)
+        self.monitors.logins.look((&self.context, &self.wake), (self.probe.postmaster(), postgres), hints)
     }
 
-    /// Takes up what an earlier process has scheduled, and asks for the restart whose time has come.
+    /// Adopts a restart that the previous agent had scheduled, and requests it when it is due.
     fn keep_schedule(&mut self, documents: &Documents, heartbeat: Option<&Heartbeat>, has_namesake: bool) {
         if !has_namesake {
             self.schedule.take_up(documents.own_member.as_ref());
@@ -144,7 +139,7 @@ impl Agent {
         match self.schedule.due(Timestamp::now(), &heartbeat.started, &member) {
             None => {}
             Some(Due::Superseded) => {
-                tracing::info!("canceling the scheduled restart: PostgreSQL has restarted since it was requested")
+                tracing::info!("canceling the scheduled restart: PostgreSQL has restarted since it was requested");
             }
             Some(Due::Unmet(at, why)) => tracing::warn!(%at, why, "not restarting PostgreSQL as scheduled"),
             Some(Due::Now(at)) if self.member.request().is_none() => {
@@ -157,10 +152,10 @@ impl Agent {
         }
     }
 
-    /// What a primary may run with at most, lest the replay of its standbys pauses: the file of one that has just been raised
-    /// is written anew when its standbys have as much.
+    /// Tracks the upper bounds of a primary's capacity settings. A higher value would pause replay on its standbys, so
+    /// it is written only after they have it.
     fn learn_ceilings(&mut self, heartbeat: Option<&Heartbeat>, documents: &Documents) {
-        let Some(heartbeat) = heartbeat.filter(|heartbeat| matches!(heartbeat.role, RoleSeen::Primary(_))) else {
+        let Some(heartbeat) = heartbeat.filter(|heartbeat| matches!(heartbeat.role, ServerRole::Primary(_))) else {
             return;
         };
         let others = documents.members.iter().filter(|(name, _)| **name != self.member.settings().me);
@@ -176,10 +171,10 @@ impl Agent {
         }
     }
 
-    /// What a standby has to run with at least: its file is written anew when its primary runs with something else. The bound is
-    /// in the control file, and replay may bring it there later than the primary announces it.
+    /// Rewrites a standby's settings if its primary's capacity settings differ. The lower bounds are in the control
+    /// file, which replay may update later than the primary publishes them.
     fn learn_floors(&mut self, heartbeat: Option<&Heartbeat>, documents: &Documents) {
-        let is_standby = heartbeat.is_some_and(|heartbeat| matches!(heartbeat.role, RoleSeen::Standby { .. }));
+        let is_standby = heartbeat.is_some_and(|heartbeat| matches!(heartbeat.role, ServerRole::Standby { .. }));
         let primary = documents.leader.as_ref().and_then(|leader| documents.members.get(leader));
         let Some(primary) = primary.filter(|primary| is_standby && !primary.pgha_capacity.is_empty()) else { return };
         let known = |(name, value): (&String, &u64)| self.known.floors.get(name.as_str()) == Some(value);
@@ -188,46 +183,24 @@ impl Agent {
         }
     }
 
-    /// How a standby's Postgres has ended, where nobody told it to, once its words are read: that takes a moment, which nobody
-    /// waits for.
-    async fn last_words(&mut self) -> Option<Failure> {
-        // A job that fails has words of its own, and one that stops Postgres needs none.
+    /// Starts to read the log of a PostgreSQL that has exited unexpectedly. Returns the cause for a standby, once it is known.
+    async fn unexpected_exit(&mut self) -> Option<Failure> {
+        // A failed job reports its own cause, and a stop needs none.
         let started = |ended: &EndedJob| ended.kind == JobKind::Start && ended.outcome == Outcome::Done;
-        let unasked = self.job.is_none() && self.member.ended().is_none_or(started);
-        if let Some(Gone { was_primary, at, log }) = self.probe.gone.take().filter(|_| unasked) {
-            let log = match log {
-                Some(log) => log,
-                // Now: the next start has words of its own.
-                None => {
-                    tokio::time::timeout(BRIEF, Log::newest(&self.context.config, None)).await.unwrap_or(Log::Unknown)
-                }
-            };
-            let (context, wake) = (self.context.clone(), self.wake.clone());
-            let lapsed =
-                self.member.lease().is_some_and(|lease| !lease.holds(clock::now(), &self.member.settings().timing));
-            let words = tokio::spawn(async move {
-                let end = log.end(&context.config, !was_primary).await;
-                let by_guard = || Failure::new(Class::Other, "pgha-guard has killed it: its lease was over");
-                let end = end.or_else(|| (lapsed && was_primary).then(by_guard));
-                if let Some(Failure { class, why }) = &end {
-                    tracing::error!(?class, %why, "PostgreSQL has ended");
-                }
-                wake.notify_one();
-                end
-            });
-            self.dying = Some(Dying { was_primary, at, words });
+        let is_unexpected = self.job.is_none() && self.member.ended().is_none_or(started);
+        if let Some(exited) = self.probe.gone.take().filter(|_| is_unexpected) {
+            let timing = &self.member.settings().timing;
+            let lease_expired = self.member.lease().is_some_and(|lease| !lease.holds(clock::now(), timing));
+            self.exits.examine(exited, lease_expired, (&self.context, &self.wake)).await;
         }
-        let Dying { was_primary, at, words } = self.dying.take_if(|dying| dying.words.is_finished())?;
-        let failure = words.await.ok().flatten()?;
-        self.last_death = Some((Death { at, failure: failure.clone() }, clock::now()));
-        (!was_primary).then_some(failure)
+        self.exits.standby_failure()
     }
 
-    /// Another host that has announced itself under this member's name. Whether it answers does not matter: one that stands
-    /// still may be the primary, and what is left of one that is gone goes with its session.
+    /// The address of another host that has registered under this member's name. It need not respond: a hung host may
+    /// be the primary, and the znode of a dead one expires with its session.
     ///
-    /// A clone of a host announces the same address, and has booted by itself. So has this host after a start, until its former
-    /// session has ended; then the address leads here.
+    /// A cloned host has the same address and a different boot ID. So does this host after a reboot, until its old
+    /// session expires; but then the address leads to this agent.
     async fn namesake(&self, documents: &Documents) -> Option<String> {
         let other = documents.own_member.as_ref().filter(|own| !own.is_my_session)?;
         let other = wire::Member::parse(&other.data).ok()?;
@@ -238,24 +211,24 @@ impl Agent {
         (!is_mine).then_some(address)
     }
 
-    /// Whether the agent that answers there is this one.
+    /// Whether this agent is the one at `address`.
     async fn is_at(&self, address: &str) -> bool {
         let Ok(client) = Client::new(address) else { return false };
-        let client = client.encrypted(self.context.live.now().encryption());
+        let client = client.encrypted(self.context.reloadable.current().encryption());
         let answer = tokio::time::timeout(look_within(&self.member.settings().timing).duration(), client.pgha()).await;
         matches!(answer, Ok(Ok(status)) if status.boot == self.boot)
     }
 
-    /// Remembers what stands in for a document that becomes garbage, and reports garbage once.
+    /// Saves the values that replace an unparsable znode, and logs each such znode once.
     fn learn_documents(&mut self, documents: &Documents) {
         let known = std::mem::replace(&mut self.known.config, documents.config.content.clone());
         let is_news = !Arc::ptr_eq(&known, &self.known.config) && known != self.known.config;
         if let Some(config) = documents.config.as_ref().filter(|_| is_news) {
-            self.notes.keep(config.clone());
+            self.state_writer.keep(config.clone());
             for setting in config.unused() {
                 tracing::warn!(setting, "a cluster-wide setting has no effect: only Patroni uses it");
             }
-            self.settings_care.changed();
+            self.settings_tracker.changed();
         }
         for (name, address) in documents.addresses() {
             if self.known.addresses.get(name) != Some(&address) {
@@ -274,7 +247,7 @@ impl Agent {
         }
     }
 
-    /// Gives the timeline of a promotion that is not on record.
+    /// Completes the observation of a running server. Returns the timeline of a promotion that is not recorded yet.
     fn learn_running(
         &mut self,
         heartbeat: &Heartbeat,
@@ -282,23 +255,23 @@ impl Agent {
         documents: &Documents,
     ) -> Option<Timeline> {
         self.decoder.learn_system_id(heartbeat.system_id);
-        if let (RoleSeen::Standby { conninfo, .. }, Role::Standby(standby)) = (&heartbeat.role, &mut running.role) {
+        if let (ServerRole::Standby { conninfo, .. }, Role::Standby(standby)) = (&heartbeat.role, &mut running.role) {
             standby.upstream = documents.members.keys().find_map(|name| {
                 let upstream = upstream(documents, name)?;
-                (self.context.conf.conninfo(&upstream) == config::without_timeout(conninfo)).then_some(upstream.name)
+                (self.context.conf.conninfo(&upstream) == without_timeout(conninfo)).then_some(upstream.name)
             });
             if standby.streaming
                 && let Err(error) = Mark::Streaming.set(&self.context.config)
             {
                 tracing::debug!(%error, "cannot write the streaming marker for restore_command; a failover may take longer");
             }
-            if self.orders.may_attach() {
-                // An order that a disk holds up may bind it at any time.
+            if self.config_writer.may_attach() {
+                // A task that is waiting for the disk may attach the standby at any time.
                 standby.attachment = Attachment::Attached;
             }
         }
         if let Role::Primary(primary) = &mut running.role {
-            primary.synchronous_commit = primary.synchronous_commit.max(self.settings_care.synchronous_commit());
+            primary.synchronous_commit = primary.synchronous_commit.max(self.settings_tracker.synchronous_commit());
         }
         let history = &self.context.data_dir_history;
         history.note(|it| it.runs(running, self.member.lease(), documents.system_id));

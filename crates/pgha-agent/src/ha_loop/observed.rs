@@ -1,4 +1,4 @@
-//! One look at the world, and what is remembered of the ones before.
+//! The input of one loop iteration, and the cluster state that is cached between iterations.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,21 +13,21 @@ use pgha_member::member::Look;
 use pgha_member::snapshot::Snapshot;
 
 use crate::postgres::client::heartbeat::Heartbeat;
-use crate::postgres::config::Upstream;
+use crate::postgres::config::upstream::Upstream;
 
-/// An observation and what it was made of.
-pub(crate) struct Seen {
+/// An observation, and the data from which it was built.
+pub(crate) struct LoopInput {
     pub(crate) observation: Arc<Observation>,
     pub(crate) documents: Arc<Documents>,
     /// What ZooKeeper has answered.
     pub(crate) snapshot: Option<Arc<Snapshot>>,
     pub(crate) heartbeat: Option<Heartbeat>,
-    /// Just before Postgres was looked at.
+    /// The time just before PostgreSQL was queried.
     pub(crate) looked: Instant,
 }
 
-impl Seen {
-    /// For the member. `writing`: an earlier write to ZooKeeper is not answered yet.
+impl LoopInput {
+    /// The input of the state machine. `writing`: an earlier write to ZooKeeper is still pending.
     pub(crate) fn look(&self, writing: bool) -> Look {
         Look {
             observation: self.observation.clone(),
@@ -41,23 +41,23 @@ impl Seen {
 
 /// What is remembered of the cluster and the other members.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Known {
-    /// The settings of the whole cluster that were last taken up.
+pub(crate) struct ClusterCache {
+    /// The cluster settings that were last applied.
     pub(crate) config: Arc<Option<ClusterConfig>>,
-    /// Where members' agents are, or were.
+    /// The last known addresses of the agents.
     pub(crate) addresses: BTreeMap<NodeName, String>,
-    /// What a primary may run with at most of the settings of which its standbys must have as much.
+    /// Upper bounds of a primary's capacity settings, which its standbys must match.
     pub(crate) ceilings: BTreeMap<String, u64>,
-    /// What a standby has to run with at least of them, as its file was last written.
+    /// Lower bounds of a standby's capacity settings, as last written.
     pub(crate) floors: BTreeMap<&'static str, u64>,
 }
 
-/// As exact as people need it.
+/// The current time, rounded down to the second.
 pub(crate) fn this_second() -> Timestamp {
     Timestamp::from_second(Timestamp::now().as_second()).unwrap_or_default()
 }
 
-/// Where a member's Postgres is, from its own znode.
+/// Where a member's PostgreSQL is, from its own znode.
 pub(crate) fn upstream(documents: &Documents, name: &NodeName) -> Option<Upstream> {
     let member = documents.members.get(name)?;
     let (host, port) = member.postgres_address()?;

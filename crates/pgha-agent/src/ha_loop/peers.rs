@@ -1,49 +1,41 @@
-//! Asks other members how far they are, and whether a leader lives.
+//! Queries the other members for their WAL positions, and checks whether the leader is reachable.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
-use std::pin::pin;
-use std::time::Duration;
 
-use futures_util::future::{Either, join, join_all, select};
-use pgha_client::{Client, ClientError};
-use pgha_core::config::join_host_port;
+use futures_util::future::{join, join_all};
+use pgha_client::Client;
 use pgha_core::observation::{Dcs, PeerAnswers, PeerPosition};
 use pgha_core::types::name::NodeName;
 use pgha_core::types::time::Millis;
-use pgha_core::wire::Member;
-use pgha_core::wire::rest::PghaStatus;
 use pgha_host::clock;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::Agent;
-use super::observed::Seen;
-use crate::config::reloadable::Current;
+use super::agent::Agent;
+use super::observed::LoopInput;
+use crate::peer_client::{client, lives, status};
 
 impl Agent {
     /// A client for another member's agent.
-    pub(super) fn agent_of(&self, seen: &Seen, name: &NodeName) -> Option<Client> {
-        client(seen.documents.members.get(name)?, &self.context.live.now())
+    pub(super) fn agent_of(&self, input: &LoopInput, name: &NodeName) -> Option<Client> {
+        client(input.documents.members.get(name)?, &self.context.reloadable.current())
     }
 
-    /// Asks members how far they are. Where the leader is one of them its agent or its Postgres may answer; or another member hears of
-    /// it, from which this one is cut off.
-    pub(super) async fn ask_peers(&self, names: &BTreeSet<NodeName>, seen: &Seen) -> PeerAnswers {
+    /// Queries the positions of these members. If the leader is among them, it counts as reachable if its agent or its
+    /// PostgreSQL responds to this member or to any other.
+    pub(super) async fn ask_peers(&self, names: &BTreeSet<NodeName>, input: &LoopInput) -> PeerAnswers {
         let asked = clock::now();
         let patience = self.member.acting().peers(asked).duration();
         let me = &self.member.settings().me;
-        let live = self.context.live.now();
-        // While ZooKeeper is silent, as it last showed them.
-        let documents = match &seen.observation.dcs {
-            Dcs::Seen(_) => seen.documents.clone(),
+        let live = self.context.reloadable.current();
+        // While ZooKeeper is unreachable, use the members that it last listed.
+        let documents = match &input.observation.dcs {
+            Dcs::Seen(_) => input.documents.clone(),
             Dcs::Silent { .. } => self.publisher.borrow().documents.clone(),
         };
         let members = &documents.members;
         let answers = names.iter().map(|name| async {
             let status = status(members.get(name)?, &live, patience).await?;
-            // It looked so long before it answered, and it answered after it was asked.
+            // The position is at least this recent, because the response came after the request.
             let looked = asked - Millis(status.looked_ms_ago?);
             let (timeline, position) = (status.timeline?, status.position?);
             let (complete, detached, can_lead) = (status.position_complete, status.detached, status.can_lead);
@@ -54,7 +46,7 @@ impl Agent {
             ))
         });
         let leader = documents.leader.as_ref().filter(|name| names.contains(*name));
-        // Of the leader alone: nobody else need wait for a Postgres that hangs.
+        // Only the leader's PostgreSQL is probed, so that a hung standby delays nothing.
         let is_mute = async {
             let Some((name, member)) = leader.and_then(|name| Some((name, members.get(name)?))) else { return false };
             let others = members.iter().filter(|(other, _)| *other != me && *other != name);
@@ -69,7 +61,7 @@ impl Agent {
         let positions: BTreeMap<_, _> = answers.into_iter().flatten().collect();
         let silent: BTreeSet<_> = names.iter().filter(|name| !positions.contains_key(*name)).cloned().collect();
         let mute = leader.filter(|_| is_mute).cloned().into_iter().collect();
-        // A renewal that is a little late is no event.
+        // A slightly late renewal is not worth a log line.
         if leader.is_some() && names.len() == 1 && !is_mute {
             tracing::debug!(?leader, "the leader is reachable");
         } else {
@@ -77,44 +69,4 @@ impl Agent {
         }
         PeerAnswers { asked, positions, silent, mute }
     }
-}
-
-/// Whether anything of a member answers within `patience`: its agent or its Postgres.
-pub(crate) async fn lives(member: &Member, live: &Current, patience: Duration) -> bool {
-    let agent = async { status(member, live, patience).await.is_some() };
-    match select(pin!(greets(member, patience)), pin!(agent)).await {
-        Either::Left((false, other)) => other.await,
-        Either::Right((false, other)) => other.await,
-        Either::Left((true, _)) | Either::Right((true, _)) => true,
-    }
-}
-
-/// What a member's agent says of itself.
-pub(crate) async fn status(member: &Member, live: &Current, patience: Duration) -> Option<PghaStatus> {
-    timeout(patience, client(member, live)?.pgha()).await.ok()?.ok()
-}
-
-/// Speaks to a member's agent.
-fn client(member: &Member, live: &Current) -> Option<Client> {
-    let (host, port) = member.api_address()?;
-    agent_at(&join_host_port(&host, port), live).ok()
-}
-
-/// Speaks to the agent at `host:port`, as one agent to another.
-pub(super) fn agent_at(address: &str, live: &Current) -> Result<Client, ClientError> {
-    let (client, secrets) = (Client::new(address)?, &live.secrets);
-    Ok(client.with_credentials(&secrets.rest_username, &secrets.rest_password).encrypted(live.encryption()))
-}
-
-/// Whether a member's Postgres answers who connects: it says in a byte whether it speaks TLS (`SSLRequest`, the manual's section
-/// "Message Flow").
-async fn greets(member: &Member, patience: Duration) -> bool {
-    const SSL_REQUEST: [u8; 8] = [0, 0, 0, 8, 4, 210, 22, 47];
-    let Some(address) = member.postgres_address() else { return false };
-    let greeting = async {
-        let mut stream = TcpStream::connect(address).await?;
-        stream.write_all(&SSL_REQUEST).await?;
-        stream.read_u8().await.map(drop)
-    };
-    timeout(patience, greeting).await.is_ok_and(|answer: io::Result<()>| answer.is_ok())
 }

@@ -1,4 +1,4 @@
-//! The local Postgres, looked at: its files, its process, and what it says.
+//! Determines the state of the local PostgreSQL from its files, its processes and the heartbeat query.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -20,47 +20,50 @@ use tokio::task::JoinHandle;
 
 use super::observed::this_second;
 use crate::context::Context;
-use crate::postgres::client::heartbeat::{Connection, Heartbeat, QueryError, RoleSeen};
-use crate::postgres::datadir::archive_end::ArchiveEnd;
+use crate::monitors::archive_end::ArchiveEnd;
+use crate::postgres::client::connection::Connection;
+use crate::postgres::client::error::QueryError;
+use crate::postgres::client::heartbeat::{Heartbeat, ServerRole};
 use crate::postgres::datadir::control;
-use crate::postgres::datadir::state::{self, Content, DataDir, Served};
+use crate::postgres::datadir::state::{self, Content, DataDir, RunningServer};
 use crate::postgres::process::exit;
 use crate::postgres::process::log::Log;
-use crate::system::io_worker::{Lane, Late};
+use crate::system::io_worker::{IoTimeout, IoWorker};
 
-/// How long an ensemble that is well takes to answer, at most.
+/// The longest response time of a healthy ZooKeeper ensemble.
 pub(super) const BRIEF: Duration = Duration::from_millis(100);
 
-/// The view on the local Postgres: a connection, and what is remembered of its postmaster.
+/// The connection to the local PostgreSQL, and what is known about its postmaster.
 #[derive(Debug)]
 pub(super) struct PostgresProbe {
     context: Arc<Context>,
     connection: Connection,
     wake: Arc<Notify>,
     memory: PostmasterMemory,
-    files: Lane<u64, DataDir>,
-    floors: Lane<u64, Option<BTreeMap<&'static str, u64>>>,
-    titles: Lane<u64, bool>,
-    /// Counts looks: an answer to an earlier one is no news.
+    files: IoWorker<u64, DataDir>,
+    floors: IoWorker<u64, Option<BTreeMap<&'static str, u64>>>,
+    titles: IoWorker<u64, bool>,
+    /// Numbers the probes, so that a late result of an earlier one is ignored.
     looks: u64,
     /// The path of the data directory as the kernel has it, as last seen.
     pub(super) real_data_dir: PathBuf,
     /// The directories of tablespaces, as last seen.
     tablespaces: BTreeSet<String>,
-    /// What a copy leaves behind was there when last seen.
+    /// Directories left behind by a clone existed at the last probe.
     pub(super) leftovers: bool,
-    /// The data directory is another one by now.
+    /// The data directory has moved.
     moved: bool,
-    /// Since the last look.
-    pub(super) gone: Option<Gone>,
+    /// A server that has exited since the last probe.
+    pub(super) gone: Option<ExitedServer>,
 }
 
-/// A Postgres that is gone.
+/// A server that has exited.
 #[derive(Debug)]
-pub(super) struct Gone {
+pub(super) struct ExitedServer {
+    pub(super) postmaster: Postmaster,
     pub(super) was_primary: bool,
     pub(super) at: Timestamp,
-    /// Where its words are, if that was found while it ran.
+    /// Its log, if that was located while it ran.
     pub(super) log: Option<Log>,
 }
 
@@ -72,23 +75,24 @@ struct PostmasterMemory {
     was_primary: bool,
     /// It was started as a standby, when its files last said so.
     standby: bool,
-    /// Postgres shows its newest timeline in different places at different times; it never goes back.
+    /// The highest timeline seen. PostgreSQL shows it in different places at different times, and it never decreases.
     timeline: Option<Timeline>,
-    /// How long it had used the processor when it did not answer, and when that was.
+    /// Its CPU time at the last failed query, and when that was.
     used: Option<(Duration, Instant)>,
-    /// Of a cluster that comes back from it.
+    /// For a cluster that is being restored from its archive.
     archive_end: ArchiveEnd,
-    /// Where its words are. systemd is asked early: it is busy when Postgres dies, and a failover would wait for its answer.
+    /// Locates its log. systemd is queried early, because it is busy when PostgreSQL exits, which would delay a
+    /// failover.
     log: Option<JoinHandle<Log>>,
 }
 
-/// Of the time since the last question: a server that uses so much of a processor is at work.
+/// An unresponsive server counts as busy if its CPU time is at least the elapsed time divided by this.
 const AT_WORK: u32 = 20;
 
 impl PostgresProbe {
     pub(super) fn new(context: &Arc<Context>, wake: &Arc<Notify>) -> Self {
         Self {
-            connection: Connection::of_the_loop(
+            connection: Connection::for_ha_loop(
                 &context.config,
                 look_within(&context.config.timing()).duration(),
                 wake.clone(),
@@ -96,10 +100,10 @@ impl PostgresProbe {
             context: context.clone(),
             wake: wake.clone(),
             memory: PostmasterMemory::default(),
-            // The next look asks again; nobody is woken for what comes late.
-            files: Lane::new(Arc::default()),
-            floors: Lane::new(Arc::default()),
-            titles: Lane::new(Arc::default()),
+            // A late result does not wake the loop; the next probe repeats the work.
+            files: IoWorker::new(Arc::default()),
+            floors: IoWorker::new(Arc::default()),
+            titles: IoWorker::new(Arc::default()),
             looks: 0,
             real_data_dir: context.config.postgres.data_dir.clone(),
             tablespaces: BTreeSet::new(),
@@ -124,20 +128,19 @@ impl PostgresProbe {
         &self.tablespaces
     }
 
-    /// Whether no Postgres works in the data directory, and that is another one by now: a disk was mounted over it, or a link
-    /// changed.
+    /// Whether the data directory has moved while no server is running in it.
     pub(super) fn has_moved(&self) -> bool {
         self.moved && self.postmaster().is_none()
     }
 
-    /// Every postmaster of this data directory, whether the disk answers or not.
+    /// All postmasters of this data directory. Needs no disk I/O.
     pub(super) fn postmasters(&self) -> Vec<Postmaster> {
         let found = Postmaster::working_in(&self.real_data_dir);
         self.postmaster().into_iter().chain(found).collect()
     }
 
-    /// Looks at the files and asks Postgres, all within `deadline`. Neither waits for the other where a Postgres is known that
-    /// has answered: its disk may hang, and it answers all the same.
+    /// Reads the files and queries PostgreSQL within `deadline`. For a server that has responded before, both run
+    /// concurrently: it may still respond while its disk hangs.
     pub(super) async fn look(&mut self, deadline: Duration) -> (Postgres, Option<Heartbeat>) {
         let ends = tokio::time::Instant::now() + deadline;
         let left = || ends.saturating_duration_since(tokio::time::Instant::now());
@@ -152,8 +155,8 @@ impl PostgresProbe {
             tokio::pin!(answer);
             match futures_util::future::select(&mut answer, &mut files).await {
                 Either::Left((answer, _)) => {
-                    let patience = if answer.is_ok() { left().min(BRIEF) } else { left() };
-                    (tokio::time::timeout(patience, files).await.unwrap_or(Err(Late)), Some(answer))
+                    let timeout = if answer.is_ok() { left().min(BRIEF) } else { left() };
+                    (tokio::time::timeout(timeout, files).await.unwrap_or(Err(IoTimeout)), Some(answer))
                 }
                 Either::Right((files, _)) => (files, Some(answer.await)),
             }
@@ -167,13 +170,13 @@ impl PostgresProbe {
         };
         let answer = match answer {
             Some(answer) if known == Some(served.postmaster) => answer,
-            // A server that has answered does not say any more that it starts.
+            // A server that has responded once is no longer starting.
             _ if self.memory.answered.is_none() && served.starting => return (self.starting(&served), None),
             _ => self.connection.heartbeat(left()).await,
         };
         match answer {
-            // Its other processes end with a postmaster, walsenders at once. A session that ends later shows a primary without standbys: they
-            // would be struck off, and could not take over.
+            // Walsenders exit at once with the postmaster, and a session can outlive them. It would show a primary
+            // without standbys, which would then be removed from `sync` and could not take over.
             Ok(_) if !served.postmaster.is_alive() => (self.orphaned(), None),
             Ok(mut heartbeat) => {
                 self.connection.keep_spare();
@@ -191,9 +194,9 @@ impl PostgresProbe {
         }
     }
 
-    /// What the files say of a postmaster; else all there is to say of Postgres. Where the disk does not answer, what is known
-    /// goes on to count for a postmaster that lives. `receives`: it has a walreceiver, as no primary has.
-    fn learn_files(&mut self, files: Result<DataDir, Late>, receives: bool) -> Result<Served, Postgres> {
+    /// The running server according to the files, or else the final state of PostgreSQL. If the disk does not respond,
+    /// the last known state of a live postmaster applies. `receives`: it has a walreceiver, so it is no primary.
+    fn learn_files(&mut self, files: Result<DataDir, IoTimeout>, receives: bool) -> Result<RunningServer, Postgres> {
         let files = files.inspect(|files| {
             self.real_data_dir.clone_from(files.real.as_ref().unwrap_or(&self.context.config.postgres.data_dir));
             self.tablespaces.clone_from(&files.tablespaces);
@@ -201,13 +204,13 @@ impl PostgresProbe {
             self.moved = files.moved;
         });
         let served = match files {
-            Ok(DataDir { content: Content::Served(served), .. }) => served,
+            Ok(DataDir { content: Content::RunningServer(served), .. }) => served,
             Ok(DataDir { content: Content::AtRest(at_rest), .. }) => {
                 if let Some(lost) = self.postmaster() {
                     if lost.is_exiting() {
                         return Err(self.orphaned());
                     }
-                    // Its directory or pid file is gone, it is not: it may serve clients for up to a minute more.
+                    // Its directory or PID file is gone, but it may serve clients for up to another minute.
                     tracing::error!(
                         ?lost,
                         "PostgreSQL is running, but its postmaster.pid or data directory is missing"
@@ -227,7 +230,7 @@ impl PostgresProbe {
                 };
                 // It may be a primary, unless its files have said otherwise.
                 let standby = receives || self.memory.standby && self.memory.postmaster == Some(postmaster);
-                Served { postmaster, starting: false, standby, awaits: None }
+                RunningServer { postmaster, starting: false, standby, awaits: None }
             }
         };
         if self.memory.postmaster != Some(served.postmaster) {
@@ -244,20 +247,26 @@ impl PostgresProbe {
 
     fn forget_postmaster(&mut self) {
         let memory = std::mem::take(&mut self.memory);
-        if memory.postmaster.is_some() {
+        if let Some(postmaster) = memory.postmaster {
             let log = memory.log.and_then(|log| log.now_or_never()?.ok()).filter(|log| !matches!(log, Log::Unknown));
-            self.gone = Some(Gone { was_primary: memory.was_primary || !memory.standby, at: this_second(), log });
+            self.gone = Some(ExitedServer {
+                postmaster,
+                was_primary: memory.was_primary || !memory.standby,
+                at: this_second(),
+                log,
+            });
         }
         self.connection.close();
     }
 
-    /// This agent has killed it, or its guard has a moment before: its log does not matter. Whether there was one.
-    pub(super) fn forget_killed(&mut self) -> bool {
+    /// Forgets a server that this agent, or the guard just before it, has killed; its log does not matter. Returns its
+    /// postmaster.
+    pub(super) fn forget_killed(&mut self) -> Option<Postmaster> {
         self.connection.close();
-        std::mem::take(&mut self.memory).postmaster.is_some()
+        std::mem::take(&mut self.memory).postmaster
     }
 
-    /// A server whose postmaster has died during the look. Its death wakes the loop for the next one.
+    /// The state of a server whose postmaster exited during the probe. The exit wakes the loop for the next probe.
     fn orphaned(&self) -> Postgres {
         self.mute(Failure::new(Class::Other, "the postmaster has exited"), false)
     }
@@ -267,65 +276,65 @@ impl PostgresProbe {
         Postgres::Unresponsive { since, was_primary: self.memory.was_primary, failure, works }
     }
 
-    /// Whether a server that does not answer has used the processor since it did not answer before. At first nobody knows: then it has.
+    /// Whether an unresponsive server has used CPU time since the last failed query. True at the first failure.
     fn works(&mut self, postmaster: Postmaster) -> bool {
-        let (used, now) = (postmaster.processor_time(), clock::now());
+        let (used, now) = (postmaster.cpu_time(), clock::now());
         let last = self.memory.used.replace((used, now)).filter(|(_, at)| Some(*at) > self.memory.answered);
         last.is_none_or(|(before, at)| used.saturating_sub(before) * AT_WORK >= now.since(at).duration())
     }
 
-    fn starting(&self, served: &Served) -> Postgres {
+    fn starting(&self, served: &RunningServer) -> Postgres {
         let as_primary = self.memory.was_primary || !served.standby;
         Postgres::Starting { since: self.memory.since, as_primary, awaits: served.awaits }
     }
 
-    /// Whether Postgres receives WAL, by the titles of its processes. Reading one may wait for a disk, where memory is swapped out.
+    /// Whether PostgreSQL receives WAL, by the titles of its processes. Reading one may wait for a disk, where memory is swapped out.
     async fn receives(&mut self) -> bool {
         let postmasters = self.postmasters();
         let receives = move || postmasters.iter().any(|postmaster| postmaster.receives());
         self.titles.run(self.looks, BRIEF, receives).await == Ok(true)
     }
 
-    /// Why a login has not come to its end, where it is that nobody's does.
+    /// Explains a pending login if a lock blocks all logins.
     async fn held_up(&mut self, postmaster: Postmaster) -> Option<Refusal> {
-        let waits = self.titles.run(self.looks, BRIEF, move || postmaster.holds_up_logins()).await == Ok(true);
+        let waits = self.titles.run(self.looks, BRIEF, move || postmaster.has_blocked_logins()).await == Ok(true);
         let message = "logins wait for a lock on pg_authid or pg_database";
         waits.then(|| Refusal { code: String::new(), message: message.to_owned() })
     }
 
-    /// A postmaster that does not answer, or refuses the agent.
-    fn unanswered(&mut self, error: &QueryError, refusal: Option<Refusal>, served: &Served) -> Postgres {
+    /// The state of a server that does not respond, or rejects the agent.
+    fn unanswered(&mut self, error: &QueryError, refusal: Option<Refusal>, served: &RunningServer) -> Postgres {
         if let Some(refusal) = refusal {
             tracing::debug!(%refusal, "PostgreSQL rejects the agent's connection");
             self.memory.answered = Some(clock::now());
             self.memory.was_primary |= !served.standby;
             return Postgres::Refusing { as_primary: self.memory.was_primary, refusal };
         }
-        // Shutting down looks the same as starting up, and is as able to accept a write: not at all.
+        // A server that is shutting down looks like one that is starting, and accepts no writes either.
         let is_new = self.memory.answered.is_none();
         if error.is_starting() || is_new && error.is_absent() {
             return self.starting(served);
         }
         let failure = error.failure();
         if is_new {
-            // Its files say that it takes connections. This agent has started later, and knows nothing else of it.
+            // The server was ready before this agent started, so only its files show its role.
             self.memory.was_primary |= !served.standby;
             if failure.class == Class::Data {
-                // It has nothing for them but this.
+                // It accepts connections, but reports only corruption.
                 self.memory.answered = Some(clock::now());
                 return self.mute(failure, false);
             }
         }
-        // How long this server may need for a login nobody knows yet.
+        // It is not known yet how long a login takes on this server.
         let works = is_new || self.works(served.postmaster);
         tracing::debug!(%error, works, "PostgreSQL does not respond");
         self.mute(failure, works)
     }
 
-    /// A replay that is paused: by somebody, or for want of a setting. What the primary had is in the control file, which replay
-    /// brings up to date before it pauses (`xlog_redo`, `XLOG_PARAMETER_CHANGE`).
+    /// Determines whether replay is paused because a setting is lower than on the primary. Replay writes the primary's
+    /// values to the control file before it pauses (`xlog_redo`, `XLOG_PARAMETER_CHANGE`).
     async fn explain_pause(&mut self, heartbeat: &mut Heartbeat, left: Duration) {
-        let RoleSeen::Standby { standby, .. } = &mut heartbeat.role else { return };
+        let ServerRole::Standby { standby, .. } = &mut heartbeat.role else { return };
         if !standby.paused {
             return;
         }
@@ -346,12 +355,12 @@ impl PostgresProbe {
         }
     }
 
-    /// Data that this member made itself, and that is a standby's, is from a backup.
+    /// A standby whose data this member created itself was restored from a backup.
     fn await_archive(&mut self, heartbeat: &mut Heartbeat) {
-        if let RoleSeen::Standby { standby, .. } = &mut heartbeat.role
+        if let ServerRole::Standby { standby, .. } = &mut heartbeat.role
             && self.context.data_dir_history.read().unrecorded
         {
-            // That it waits for WAL says little: an archive that does not answer has none for it, either.
+            // Waiting for WAL proves nothing: recovery also waits if the archive is unreachable.
             standby.complete = self.memory.archive_end.is_reached(&self.context);
         }
     }
@@ -360,10 +369,10 @@ impl PostgresProbe {
         let timeline = self.memory.timeline.max(Some(heartbeat.timeline)).unwrap_or(heartbeat.timeline);
         self.memory.timeline = Some(timeline);
         self.memory.answered = Some(clock::now());
-        self.memory.was_primary = matches!(heartbeat.role, RoleSeen::Primary(_));
+        self.memory.was_primary = matches!(heartbeat.role, ServerRole::Primary(_));
         let role = match &heartbeat.role {
-            RoleSeen::Primary(primary) => Role::Primary(primary.clone()),
-            RoleSeen::Standby { standby, .. } => Role::Standby(standby.clone()),
+            ServerRole::Primary(primary) => Role::Primary(primary.clone()),
+            ServerRole::Standby { standby, .. } => Role::Standby(standby.clone()),
         };
         let running = Running { system_id: heartbeat.system_id, timeline, role };
         (Postgres::Running(Box::new(running)), Some(heartbeat))
@@ -383,12 +392,4 @@ impl PostgresProbe {
             }
         }
     }
-}
-
-/// The words of a Postgres that is gone are being read.
-#[derive(Debug)]
-pub(super) struct Dying {
-    pub(super) was_primary: bool,
-    pub(super) at: Timestamp,
-    pub(super) words: JoinHandle<Option<Failure>>,
 }

@@ -1,4 +1,4 @@
-//! How this member has become the primary, and where the time went.
+//! Measures how long each step took on this member's way to becoming the primary.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use pgha_core::wire::rest::Takeover;
 
 /// The way to a leadership, as far as it has come.
 #[derive(Debug, Default)]
-pub(super) struct Way {
+pub(super) struct PromotionTimer {
     /// The last renewal of another's lease.
     renewed: Option<Instant>,
     /// Each reason, and when it became one.
@@ -24,7 +24,7 @@ pub(super) struct Way {
 /// A member that cannot make up its mind takes no more memory than this.
 const MOST: usize = 50;
 
-impl Way {
+impl PromotionTimer {
     /// The last one that has come to its end.
     pub(super) fn last(&self) -> Option<Arc<Takeover>> {
         self.last.clone()
@@ -70,7 +70,7 @@ mod tests {
     #[test]
     fn a_takeover_is_told_from_the_last_renewal_on() {
         let leader = || NodeName::try_from("db1").unwrap();
-        let mut way = Way::default();
+        let mut way = PromotionTimer::default();
         let following = Reason::Following { leader: leader() };
         way.decided(Instant(500), &Reason::Detaching, Some(Instant(400)));
         way.decided(Instant(1000), &following, Some(Instant(900)));
@@ -90,7 +90,7 @@ mod tests {
         way.decided(Instant(5000), &Reason::Detaching, Some(Instant(4900)));
         way.serves(Instant(6000), true, Some(Epoch(7)));
         assert_eq!(way.last(), Some(takeover), "it serves on");
-        let mut restarted = Way::default();
+        let mut restarted = PromotionTimer::default();
         restarted.serves(Instant(5000), true, Some(Epoch(7)));
         assert_eq!(restarted.last(), None);
     }

@@ -1,14 +1,13 @@
-//! Keeps the settings of the local Postgres fit to be read: asks it what it knows and refuses, and vets what is to be written.
+//! Tracks the settings of the local PostgreSQL: queries its parameters and configuration errors, and validates changes.
 //!
-//! Both happen in the background. A change of the settings is written once it has been vetted.
+//! Both run in the background. A change is written only after it has been validated.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use pgha_core::diagnostics::finding::Finding;
-use pgha_core::observation::Postgres;
-use pgha_core::observation::SynchronousCommit;
+use pgha_core::observation::{Postgres, SynchronousCommit};
 use pgha_core::types::name::SlotName;
 use pgha_core::types::time::{Instant, Millis};
 use pgha_core::wire::{ClusterConfig, SynchronousMode};
@@ -16,14 +15,17 @@ use pgha_member::decode::Documents;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
-use super::observed::{Known, Seen};
+use super::observed::{ClusterCache, LoopInput};
 use crate::context::Context;
-use crate::postgres::client::catalog::{self, Altered, Answers, Given};
-use crate::postgres::client::heartbeat::{QueryError, RoleSeen};
-use crate::postgres::config::Bounds;
-use crate::postgres::config::validation::{Reader, Vetted, vet};
+use crate::postgres::client::catalog::{self, AlterSystemSetting, CatalogReport, SessionDefault};
+use crate::postgres::client::error::QueryError;
+use crate::postgres::client::heartbeat::ServerRole;
+use crate::postgres::config::bounds::Bounds;
+use crate::postgres::config::validation::member::validate;
+use crate::postgres::config::validation::validated::ValidatedSettings;
+use crate::postgres::config::validation::validator::Reader;
 
-/// A start and a reload of Postgres: what it knows follows from the one, what it refuses from the other.
+/// A start and a reload of PostgreSQL: what it knows follows from the one, what it refuses from the other.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Version {
     started: String,
@@ -32,35 +34,35 @@ struct Version {
 
 /// What is known of the settings, and what is being found out.
 #[derive(Debug, Default)]
-pub(super) struct SettingsCare {
-    inquiry: Option<(Version, JoinHandle<Result<Answers, QueryError>>)>,
+pub(super) struct SettingsTracker {
+    inquiry: Option<(Version, JoinHandle<Result<CatalogReport, QueryError>>)>,
     /// The last one that was asked.
     asked: Option<Version>,
-    /// When it is asked again, whatever happens: a reload of files in which Postgres refuses something leaves no trace.
+    /// When it is asked again, whatever happens: a reload of files in which PostgreSQL refuses something leaves no trace.
     recheck: Instant,
     /// After a question that was not answered.
     not_before: Instant,
     found: Vec<Finding>,
     /// What `ALTER SYSTEM` has set.
-    altered: BTreeSet<Altered>,
-    given: Vec<Given>,
+    altered: BTreeSet<AlterSystemSetting>,
+    given: Vec<SessionDefault>,
     /// The names of those that may receive WAL, by their numbers.
     roles: BTreeMap<i64, String>,
     /// The server was a standby at the last answer.
     was_standby: bool,
     /// The settings have changed since they were last vetted.
     changed: bool,
-    vetting: Option<JoinHandle<Vetted>>,
-    vetted: Option<Arc<Vetted>>,
+    validation: Option<JoinHandle<ValidatedSettings>>,
+    validated: Option<Arc<ValidatedSettings>>,
 }
 
-/// Between two questions to a Postgres that was neither started nor reloaded.
+/// Between two questions to a PostgreSQL that was neither started nor reloaded.
 const RECHECK: Millis = Millis::from_secs(15);
 
 /// Between two questions where the first was not answered.
-const AGAIN: Millis = Millis::from_secs(5);
+const RETRY_INTERVAL: Millis = Millis::from_secs(5);
 
-impl SettingsCare {
+impl SettingsTracker {
     /// Nothing has been vetted yet: this agent's own configuration may be another than that of the one before it.
     pub(super) fn new() -> Self {
         Self { changed: true, ..Self::default() }
@@ -77,53 +79,53 @@ impl SettingsCare {
     }
 
     /// What may be written.
-    pub(super) fn vetted(&self) -> Option<Arc<Vetted>> {
-        self.vetted.clone()
+    pub(super) fn validated(&self) -> Option<Arc<ValidatedSettings>> {
+        self.validated.clone()
     }
 
     /// The most that commits of a role or a database wait for.
     pub(super) fn synchronous_commit(&self) -> SynchronousCommit {
-        self.given.iter().filter_map(Given::synchronous_commit).max().unwrap_or(SynchronousCommit::Off)
+        self.given.iter().filter_map(SessionDefault::synchronous_commit).max().unwrap_or(SynchronousCommit::Off)
     }
 }
 
-impl SettingsCare {
+impl SettingsTracker {
     /// Takes what was found out, and begins what is due. Says whether there is something new to be written. As long as the
-    /// cluster's settings are not known (`config`), what Postgres has stays.
-    pub(super) fn care(
+    /// cluster's settings are not known (`config`), what PostgreSQL has stays.
+    pub(super) fn poll(
         &mut self,
         (context, wake): (&Arc<Context>, &Arc<Notify>),
-        seen: &Seen,
-        known: &Known,
+        input: &LoopInput,
+        known: &ClusterCache,
         config: Option<&ClusterConfig>,
     ) -> bool {
-        self.take_answers(context, seen);
-        let is_new = self.take_vetted();
-        if let Some(heartbeat) = &seen.heartbeat {
+        self.take_answers(context, input);
+        let is_new = self.take_validated();
+        if let Some(heartbeat) = &input.heartbeat {
             let version = Version { started: heartbeat.started.clone(), loaded: heartbeat.loaded.clone() };
-            self.inquire((context, wake), version, seen.observation.now);
+            self.inquire((context, wake), version, input.observation.now);
         }
-        let reader = match &seen.observation.postgres {
+        let reader = match &input.observation.postgres {
             // Until it has said what it knows, nothing is held against it.
             Postgres::Running(_) => self.asked.as_ref().map(|_| Reader::Running),
             Postgres::Stopped(_) => Some(Reader::NextStart),
             _ => None,
         };
-        let due = self.changed && self.vetting.is_none() && config.is_some();
+        let due = self.changed && self.validation.is_none() && config.is_some();
         if let Some(reader) = reader.filter(|_| due) {
             self.changed = false;
             let (context, parameters, wake) = (context.clone(), cluster_parameters(context, config), wake.clone());
-            let floors = matches!(seen.heartbeat.as_ref().map(|it| &it.role), Some(RoleSeen::Standby { .. }))
+            let floors = matches!(input.heartbeat.as_ref().map(|it| &it.role), Some(ServerRole::Standby { .. }))
                 .then(|| known.floors.clone());
-            self.vetting = Some(tokio::task::spawn_blocking(move || {
+            self.validation = Some(tokio::task::spawn_blocking(move || {
                 let data_dir = &context.config.postgres.data_dir;
                 let bounds = match floors {
                     Some(least) => Bounds::of_standby(least, data_dir),
                     None => Bounds::of_primary(BTreeMap::new(), data_dir),
                 };
-                let vetted = vet(&context, &parameters, &bounds, reader);
+                let validated = validate(&context, &parameters, &bounds, reader);
                 wake.notify_one();
-                vetted
+                validated
             }));
         }
         is_new
@@ -133,7 +135,7 @@ impl SettingsCare {
     pub(super) fn findings(
         &self,
         context: &Context,
-        seen: &Seen,
+        input: &LoopInput,
         config: Option<&ClusterConfig>,
         documents: &Documents,
     ) -> Vec<Finding> {
@@ -142,12 +144,13 @@ impl SettingsCare {
             let why = format!("{}; {}", refused.why, refused.meanwhile());
             Finding::ClusterSettingUnusable { key: refused.key, why }
         });
-        let left_out = self.vetted.iter().flat_map(|vetted| vetted.findings());
+        let left_out = self.validated.iter().flat_map(|validated| validated.findings());
         // What is in force is seen at each heartbeat.
-        let refused = |name: &str| self.vetted.iter().any(|vetted| vetted.unfit.iter().any(|it| it.name == name));
+        let refused =
+            |name: &str| self.validated.iter().any(|validated| validated.unfit.iter().any(|it| it.name == name));
         let waits = self.altered.iter().filter(|it| it.waits && !refused(&it.name));
         let waits = waits.map(|it| Finding::AlterSystem { setting: it.name.clone(), value: it.value.clone() });
-        let found = self.found.iter().cloned().chain(waits).chain(unmade_slots(seen, config));
+        let found = self.found.iter().cloned().chain(waits).chain(unmade_slots(input, config));
         let synchronous = config.is_some_and(|config| config.settings().synchronous_mode != SynchronousMode::Off);
         let weak = self.given.iter().filter_map(|given| given.finding(synchronous));
         unusable.chain(weak).chain(left_out).chain(found).chain(context.conf.refused_lines()).collect()
@@ -168,7 +171,7 @@ impl SettingsCare {
         self.inquiry = Some((version, asking));
     }
 
-    fn take_answers(&mut self, context: &Context, seen: &Seen) {
+    fn take_answers(&mut self, context: &Context, input: &LoopInput) {
         let Some((version, asking)) = self.inquiry.take_if(|(_, asking)| asking.is_finished()) else {
             return;
         };
@@ -183,35 +186,35 @@ impl SettingsCare {
                     self.changed = true;
                 }
                 // A primary has other timeouts. They are written here, and not while clients wait for the promotion.
-                let is_standby = seen.observation.postgres.standby().is_some();
+                let is_standby = input.observation.postgres.standby().is_some();
                 self.changed |= std::mem::replace(&mut self.was_standby, is_standby) != is_standby;
                 self.found = answers.found;
                 self.given = answers.given;
                 self.roles = answers.roles;
                 self.asked = Some(version);
-                self.recheck = seen.observation.now + RECHECK;
+                self.recheck = input.observation.now + RECHECK;
             }
             Some(Ok(Err(error))) => {
                 tracing::debug!(%error, "cannot query the parameters and configuration errors of PostgreSQL; retrying");
-                self.not_before = seen.observation.now + AGAIN;
+                self.not_before = input.observation.now + RETRY_INTERVAL;
             }
             // It panicked, and has said so itself.
-            _ => self.not_before = seen.observation.now + AGAIN,
+            _ => self.not_before = input.observation.now + RETRY_INTERVAL,
         }
     }
 
-    fn take_vetted(&mut self) -> bool {
-        let Some(vetting) = self.vetting.take_if(|vetting| vetting.is_finished()) else { return false };
-        let vetted = vetting.now_or_never().and_then(Result::ok);
-        let is_new = vetted.is_some();
-        self.vetted = vetted.map(Arc::new).or(self.vetted.take());
+    fn take_validated(&mut self) -> bool {
+        let Some(validation) = self.validation.take_if(|validation| validation.is_finished()) else { return false };
+        let validated = validation.now_or_never().and_then(Result::ok);
+        let is_new = validated.is_some();
+        self.validated = validated.map(Arc::new).or(self.validated.take());
         is_new
     }
 }
 
 /// Logical slots that somebody has declared, and that a server without their WAL cannot make.
-fn unmade_slots(seen: &Seen, config: Option<&ClusterConfig>) -> Option<Finding> {
-    let running = seen.heartbeat.as_ref()?.settings.iter().find(|setting| setting.name == "wal_level")?;
+fn unmade_slots(input: &LoopInput, config: Option<&ClusterConfig>) -> Option<Finding> {
+    let running = input.heartbeat.as_ref()?.settings.iter().find(|setting| setting.name == "wal_level")?;
     let slots = config?.settings().logical_slots().map(SlotName::as_str).collect::<Vec<_>>();
     let unmade = running.value != "logical" && !slots.is_empty();
     unmade.then(|| Finding::LogicalSlotsUnmade { slots: slots.join(", "), value: running.value.clone() })
@@ -220,7 +223,7 @@ fn unmade_slots(seen: &Seen, config: Option<&ClusterConfig>) -> Option<Finding> 
 /// `postgresql.conf` settings of the whole cluster.
 pub(super) fn cluster_parameters(context: &Context, config: Option<&ClusterConfig>) -> BTreeMap<String, String> {
     let Some(config) = config else {
-        return context.live.now().settings.bootstrap.parameters.clone();
+        return context.reloadable.current().settings.bootstrap.parameters.clone();
     };
     let mut parameters = config.settings().parameters.clone();
     if config.settings().logical_slots().next().is_some() {

@@ -1,4 +1,4 @@
-//! Work on permanent slots that may take long: in the background, one piece at a time; and what did not come of it.
+//! Creates and advances permanent replication slots in the background, and reports failures.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,20 +13,21 @@ use pgha_core::wire::ClusterConfig;
 use postgres_protocol::escape::escape_literal;
 use tokio::task::JoinHandle;
 
-use super::observed::Seen;
+use super::observed::LoopInput;
 use crate::context::Context;
-use crate::postgres::client::heartbeat::{Connection, QueryError};
+use crate::postgres::client::connection::Connection;
+use crate::postgres::client::error::QueryError;
 
 /// How long work on a slot may take.
-const PATIENCE: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// What is done to a slot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Deed {
+enum SlotOperation {
     /// By a primary, where the slot is missing.
-    Make,
+    Create,
     /// By a standby, where the slot is behind.
-    Move,
+    Advance,
 }
 
 /// What became of each slot.
@@ -35,39 +36,39 @@ type Outcomes = BTreeMap<SlotName, Result<(), String>>;
 /// What is under way, and what has failed.
 #[derive(Debug, Default)]
 pub(super) struct SlotWork {
-    at_work: Option<(Deed, JoinHandle<Outcomes>)>,
-    failed: BTreeMap<SlotName, (Deed, String)>,
+    at_work: Option<(SlotOperation, JoinHandle<Outcomes>)>,
+    failed: BTreeMap<SlotName, (SlotOperation, String)>,
 }
 
 impl SlotWork {
     /// Begins, unless something is under way: the next look will find what is left.
-    fn begin(&mut self, deed: Deed, work: impl Future<Output = Outcomes> + Send + 'static) {
+    fn begin(&mut self, operation: SlotOperation, work: impl Future<Output = Outcomes> + Send + 'static) {
         self.take_outcomes();
         if self.at_work.is_none() {
-            self.at_work = Some((deed, tokio::spawn(work)));
+            self.at_work = Some((operation, tokio::spawn(work)));
         }
     }
 
     fn take_outcomes(&mut self) {
-        let Some((deed, work)) = self.at_work.take_if(|(_, work)| work.is_finished()) else { return };
+        let Some((operation, work)) = self.at_work.take_if(|(_, work)| work.is_finished()) else { return };
         // It panicked, and has said so itself.
         let Some(Ok(outcomes)) = work.now_or_never() else { return };
         for (slot, outcome) in outcomes {
             match outcome {
                 Ok(()) => self.failed.remove(&slot),
-                Err(why) => self.failed.insert(slot, (deed, why)),
+                Err(why) => self.failed.insert(slot, (operation, why)),
             };
         }
     }
 
-    /// What is still so, by the role of Postgres and the slots that it has.
+    /// What is still so, by the role of PostgreSQL and the slots that it has.
     fn findings(&mut self, role: &Role, is_permanent: impl Fn(&SlotName) -> bool) -> Vec<Finding> {
         self.take_outcomes();
-        let lasts = |slot: &SlotName, deed: Deed| match role {
-            Role::Primary(primary) => deed == Deed::Make && !primary.slots.has(slot),
-            Role::Standby(standby) => deed == Deed::Move && standby.slots.has(slot),
+        let lasts = |slot: &SlotName, operation: SlotOperation| match role {
+            Role::Primary(primary) => operation == SlotOperation::Create && !primary.slots.has(slot),
+            Role::Standby(standby) => operation == SlotOperation::Advance && standby.slots.has(slot),
         };
-        self.failed.retain(|slot, (deed, _)| is_permanent(slot) && lasts(slot, *deed));
+        self.failed.retain(|slot, (operation, _)| is_permanent(slot) && lasts(slot, *operation));
         let failed = self.failed.iter();
         failed.map(|(slot, (_, why))| Finding::PermanentSlotFails { slot: slot.clone(), why: why.clone() }).collect()
     }
@@ -77,7 +78,7 @@ impl SlotWork {
     /// The making of a logical slot waits for every transaction that runs.
     pub(super) fn create_logical(&mut self, context: &Arc<Context>, slots: BTreeMap<SlotName, PermanentSlot>) {
         let context = context.clone();
-        self.begin(Deed::Make, async move {
+        self.begin(SlotOperation::Create, async move {
             let mut outcomes = Outcomes::new();
             for (name, kind) in slots {
                 let PermanentSlot::Logical { database, plugin } = kind else { continue };
@@ -86,7 +87,7 @@ impl SlotWork {
                     "SET statement_timeout = 0; SELECT pg_create_logical_replication_slot('{name}', {})",
                     escape_literal(&plugin)
                 );
-                let done = connection.execute(&sql, PATIENCE).await;
+                let done = connection.execute(&sql, TIMEOUT).await;
                 if done.is_ok() {
                     tracing::info!(slot = %name, database, plugin, "created a permanent logical slot");
                 }
@@ -97,11 +98,11 @@ impl SlotWork {
     }
 
     /// A logical slot reads all the WAL in between. Only in its own database can one be moved.
-    pub(super) fn advance(&mut self, context: &Arc<Context>, slots: BTreeMap<SlotName, Lsn>, seen: &Seen) {
-        let Dcs::Seen(cluster) = &seen.observation.dcs else { return };
+    pub(super) fn advance(&mut self, context: &Arc<Context>, slots: BTreeMap<SlotName, Lsn>, input: &LoopInput) {
+        let Dcs::Seen(cluster) = &input.observation.dcs else { return };
         let cluster = cluster.clone();
         let context = context.clone();
-        self.begin(Deed::Move, async move {
+        self.begin(SlotOperation::Advance, async move {
             let mut outcomes = Outcomes::new();
             for (name, position) in slots {
                 let database = match cluster.settings().slots.get(&name) {
@@ -111,7 +112,7 @@ impl SlotWork {
                 let mut connection = Connection::to(&context.config, database, Duration::from_secs(5));
                 let sql =
                     format!("SET statement_timeout = 0; SELECT pg_replication_slot_advance('{name}', '{position}')");
-                let done = connection.execute(&sql, PATIENCE).await;
+                let done = connection.execute(&sql, TIMEOUT).await;
                 outcomes.insert(name, told("cannot be advanced on this member", done));
             }
             outcomes
@@ -119,8 +120,8 @@ impl SlotWork {
     }
 
     /// Permanent slots with which something is wrong.
-    pub(super) fn care(&mut self, seen: &Seen, config: Option<&ClusterConfig>) -> Vec<Finding> {
-        let Postgres::Running(running) = &seen.observation.postgres else { return Vec::new() };
+    pub(super) fn poll(&mut self, input: &LoopInput, config: Option<&ClusterConfig>) -> Vec<Finding> {
+        let Postgres::Running(running) = &input.observation.postgres else { return Vec::new() };
         let settings = config.map(ClusterConfig::settings);
         let is_permanent = |slot: &SlotName| settings.is_some_and(|settings| settings.slots.contains_key(slot));
         self.findings(&running.role, is_permanent)
@@ -145,7 +146,7 @@ mod tests {
         let mut role = Role::Primary(Primary::default());
         let found = async |work: &mut SlotWork, outcome: Result<(), &str>, role: &Role| {
             let outcomes = outcomes(outcome);
-            work.begin(Deed::Make, async { outcomes });
+            work.begin(SlotOperation::Create, async { outcomes });
             tokio::task::yield_now().await;
             work.findings(role, |_| true)
         };

@@ -1,4 +1,4 @@
-//! One turn of the loop as REST sees it.
+//! The snapshot of the agent's state from which the REST API responds.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,81 +26,81 @@ use crate::dcs::Health;
 use crate::monitors::staleness::Staleness;
 use crate::postgres::client::heartbeat::{Archiver, Heartbeat};
 
-/// One turn of the loop, for REST. Answers are made from it alone; they never wait for the loop.
+/// The state after one iteration. Responses are built from it alone, so they never wait for the loop.
 #[derive(Debug, Clone)]
-pub(crate) struct Published {
+pub(crate) struct StatusSnapshot {
     /// When it was made.
     pub(crate) at: Instant,
     pub(crate) name: NodeName,
     pub(crate) timing: Timing,
     /// Whether clients may be sent here to write,
     pub(crate) service: Service,
-    /// unless Postgres is about to stop.
+    /// unless PostgreSQL is about to stop.
     pub(crate) stopping: Arc<AtomicBool>,
     pub(crate) epoch: Option<Epoch>,
-    /// Postgres answers.
+    /// PostgreSQL answers.
     pub(crate) running: bool,
     pub(crate) staleness: Staleness,
     pub(crate) reason: Option<(Reason, jiff::Timestamp)>,
-    /// What an operator should know beside that, and since when it has been so.
+    /// The findings, each with the time at which it appeared.
     pub(crate) findings: Arc<BTreeMap<Finding, jiff::Timestamp>>,
     pub(crate) watchdog: Cow<'static, str>,
     pub(crate) archiver: Archiver,
     pub(crate) status: PatroniStatus,
-    /// The same as it is sent: balancers ask for it many times a second.
+    /// `status` as JSON, rendered once because load balancers request it many times per second.
     pub(crate) status_text: Bytes,
     pub(crate) documents: Arc<Documents>,
     pub(crate) job: Option<JobKind>,
-    /// The last slow action that failed, unless it has succeeded since.
-    pub(crate) failed_job: Option<Arc<Failed>>,
-    /// How far this member is, and when it looked.
-    pub(crate) position: Option<Told>,
-    /// Members that stream from this one and have no place here.
+    /// The last job that failed, unless a job of that kind has succeeded since.
+    pub(crate) failed_job: Option<Arc<FailedJob>>,
+    /// The WAL position, and when it was read.
+    pub(crate) position: Option<ReportedPosition>,
+    /// Members for which this server has no free slot, walsender or connection.
     pub(crate) without_place: BTreeSet<NodeName>,
-    /// Places of the server by name: how many there are, and how many are taken.
+    /// The capacity and the usage of connections, walsenders and slots.
     pub(crate) places: [(&'static str, u32, u32); 3],
     /// The server's replication slots, each with its `safe_wal_size`.
     pub(crate) slots: BTreeMap<SlotName, Option<i64>>,
-    /// Nothing about this member itself keeps it from leading.
+    /// The member's own state allows promotion.
     pub(crate) can_lead: bool,
-    /// How long a renewal of the leader's lease may be missing.
+    /// The early failover timeout.
     pub(crate) patience: Option<Millis>,
-    /// How it has last become the primary.
+    /// The timing of its last promotion.
     pub(crate) takeover: Option<Arc<Takeover>>,
-    /// What it has promised.
+    /// Its failsafe promise.
     pub(crate) promise: Option<Promise>,
-    /// What Postgres runs with of the settings of which a standby must have as much as its primary.
+    /// The running values of the settings that a standby must have at least as high as its primary.
     pub(crate) capacity: BTreeMap<String, u64>,
-    /// What is asked for of them.
+    /// The configured values of those settings.
     pub(crate) wanted_capacity: BTreeMap<&'static str, u64>,
     /// Settings of `postgresql.conf` that this member has for itself.
     pub(crate) own_settings: BTreeSet<String>,
-    /// How ZooKeeper is.
+    /// The state of the ZooKeeper servers.
     pub(crate) zookeeper: Health,
 }
 
-/// A slow action that failed.
+/// A job that failed.
 #[derive(Debug)]
-pub(crate) struct Failed {
+pub(crate) struct FailedJob {
     pub(crate) job: JobKind,
     pub(crate) why: String,
     pub(crate) at: Instant,
 }
 
-/// How far this member is.
+/// The WAL position that this member reports to the others.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Told {
+pub(crate) struct ReportedPosition {
     pub(crate) at: Position,
-    /// It has left whom it streamed from.
+    /// It has disconnected from its upstream.
     pub(crate) detached: bool,
-    /// After which renewal it has left a leader that may live.
+    /// The renewal after which it disconnected from a leader that may still be alive.
     pub(crate) left_after: Option<RenewalId>,
-    /// Just before it looked.
+    /// The time just before the position was read.
     pub(crate) looked: Instant,
 }
 
-impl Published {
-    /// Before the first look; with the lease that the agent before this one has left.
+impl StatusSnapshot {
+    /// The snapshot before the first iteration, with the lease of the previous agent.
     pub(crate) fn new(config: &Config, lease: Option<Lease>) -> Self {
         let status = PatroniStatus::bare(MemberState::Starting, MemberRole::Uninitialized);
         Self {
@@ -141,13 +141,13 @@ impl Published {
         self.service.is_primary(now, &self.timing) && !self.is_stopping()
     }
 
-    /// Whether new clients are not to come, because Postgres is about to stop.
+    /// Whether new clients are not to come, because PostgreSQL is about to stop.
     pub(crate) fn is_stopping(&self) -> bool {
         self.stopping.load(Ordering::Relaxed)
     }
 }
 
-/// What the places of a server are called, how many it has, and how many are taken.
+/// The name, the capacity and the usage of each limited resource.
 pub(super) fn places(heartbeat: Option<&Heartbeat>) -> [(&'static str, u32, u32); 3] {
     let places = heartbeat.map(|it| it.places).unwrap_or_default();
     let senders = heartbeat.map_or(0, |it| it.replication.len());

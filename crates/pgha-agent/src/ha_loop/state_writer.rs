@@ -1,4 +1,4 @@
-//! What the loop writes down without waiting for the disk: nothing that it decides depends on when it is there.
+//! Writes the agent's state files in the background. No decision waits for them.
 
 use std::io;
 use std::path::Path;
@@ -41,7 +41,7 @@ pub(super) fn known_cluster(state_dir: &Path) -> Option<KnownCluster> {
 
 /// What is to be written, and the thread that writes.
 #[derive(Debug, Default)]
-pub(super) struct Notes {
+pub(super) struct StateWriter {
     /// The cluster's settings, in case ZooKeeper holds garbage when the next agent starts.
     config: Option<ClusterConfig>,
     /// The cluster as ZooKeeper shows it, in case that loses the records.
@@ -49,7 +49,7 @@ pub(super) struct Notes {
     writing: Option<JoinHandle<()>>,
 }
 
-impl Notes {
+impl StateWriter {
     /// These are the cluster's settings now.
     pub(super) fn keep(&mut self, config: ClusterConfig) {
         self.config = Some(config);
@@ -77,7 +77,7 @@ impl Notes {
                 tracing::error!(%error, "cannot record the epoch in which PostgreSQL accepts writes");
             }
             if let Some(timeline) = promoted
-                && let Err(error) = jobs::note_promotion(&context, timeline)
+                && let Err(error) = jobs::record_promotion(&context, timeline)
             {
                 tracing::error!(%error, "cannot record the timeline of this promotion");
             }

@@ -1,5 +1,5 @@
-//! The first data of a cluster: what its archive has of it, where every data directory is lost, else that of `initdb`. The data directory appears
-//! under its name only when it is whole.
+//! Creates the first data directory of a cluster: from the newest backup if there is one, or else with `initdb`. The
+//! directory gets its final name only when it is complete.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -8,14 +8,14 @@ use pgha_core::config::Archive;
 use pgha_core::observation::DataDirHistory;
 use pgha_host::files;
 
+use super::error::JobError;
 use super::run::run;
-use super::{JobError, step};
 use crate::archive::pgbackrest::{self, Backup};
 use crate::context::Context;
 use crate::postgres::datadir::external;
+use crate::system::cancellation::step;
 use crate::system::syncfs::FileSystems;
 
-/// See the module.
 pub(crate) async fn bootstrap(context: Arc<Context>) -> Result<(), JobError> {
     let data_dir = &context.config.postgres.data_dir;
     let new = context.new_data_dir();
@@ -87,7 +87,7 @@ async fn initdb(context: &Context, new: &Path) -> Result<(), JobError> {
     let postgres = &context.config.postgres;
     // In a file, because arguments are for everybody to read.
     let password = context.config.run_dir.join("initdb.password");
-    files::replace(&password, context.live.now().secrets.superuser_password.as_bytes())
+    files::replace(&password, context.reloadable.current().secrets.superuser_password.as_bytes())
         .map_err(JobError::file(&password))?;
     let mut args = vec![
         format!("--pgdata={}", new.display()),

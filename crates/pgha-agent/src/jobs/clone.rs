@@ -1,4 +1,5 @@
-//! A fresh copy of the leader, made beside the old data and put in its place only when it is whole.
+//! Clones the leader with `pg_basebackup`. The clone is created next to the old data directory, and replaces it only
+//! when it is complete.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -8,20 +9,23 @@ use pgha_core::diagnostics::failure::{Class, Failure};
 use pgha_core::observation::DataDirHistory;
 use pgha_host::files;
 
+use super::error::JobError;
 use super::run::{RunError, run};
-use super::{JobError, check_open, step};
+use super::writable::check_writable;
 use crate::context::Context;
-use crate::monitors::readiness::{own_files, preflight};
-use crate::postgres::config::{COPY, Upstream};
+use crate::monitors::readiness::preflight;
+use crate::postgres::config::upstream::{COPY, Upstream};
 use crate::postgres::datadir::external::{self, tablespaces};
-use crate::postgres::datadir::slots;
+use crate::postgres::datadir::{own_files, slots};
 use crate::postgres::process::supervisor;
-use crate::quarantine::{self, DivergencePoint};
+use crate::quarantine::divergence::DivergencePoint;
+use crate::quarantine::save::save_wal;
+use crate::system::cancellation::step;
 use crate::system::syncfs::FileSystems;
 
-/// See the module. `wanted` are the tablespaces of the source, as that has announced them: a copy needs a connection for
+/// `wanted` are the tablespaces of the source, as that has announced them: a copy needs a connection for
 /// replication and no other, which clients cannot take away. `rate`: the most that it may take of the source (kB/s).
-pub(crate) async fn copy(
+pub(crate) async fn clone(
     context: Arc<Context>,
     from: Upstream,
     its_agent: Option<Client>,
@@ -41,7 +45,7 @@ pub(crate) async fn copy(
     let places = step(|| tablespaces::prepare(&wanted, &[data_dir, &old])).await.map_err(|error| unfit(&error))?;
     let wal_dir = context.config.postgres.wal_dir.as_deref();
     let above = new.parent().map(Path::to_path_buf).into_iter().chain(external::wal::home(wal_dir, &[data_dir, &old]));
-    check_open(wanted.into_iter().chain(above)).await?;
+    check_writable(wanted.into_iter().chain(above)).await?;
     preflight::clone(&context, from.name.as_str(), its_agent.as_ref()).await.map_err(JobError::environment)?;
     let disk = step(|| FileSystems::around(&new)).await.map_err(JobError::file(&new))?;
     let mut args = vec![
@@ -68,7 +72,7 @@ pub(crate) async fn copy(
     synced.map_err(JobError::file(&new))?;
     let bytes = step(|| size(&new)).await;
     if data_dir.join("pg_wal").exists()
-        && let Err(error) = quarantine::keep(&context, divergence).await
+        && let Err(error) = save_wal(&context, divergence).await
     {
         // It may be the reason for the copy; the old data stays until that streams.
         tracing::warn!(%error, "cannot save the diverged WAL in quarantine");

@@ -1,9 +1,9 @@
 //! Reads the logical slots of a diverged data directory before a rewind or a clone removes them.
 
-use super::step;
 use crate::context::Context;
 use crate::postgres::datadir::slots;
-use crate::quarantine::DivergencePoint;
+use crate::quarantine::divergence::DivergencePoint;
+use crate::system::cancellation::step;
 
 /// Records how far their consumers got, which may be beyond the fork point.
 pub(super) async fn record(context: &Context, divergence: Option<DivergencePoint>) {

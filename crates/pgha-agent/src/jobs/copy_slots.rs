@@ -1,8 +1,8 @@
-//! Permanent logical slots of a standby: copied from the leader, file by file, while Postgres is stopped.
+//! Copies permanent logical slots from the leader to a standby, as files, while PostgreSQL is stopped.
 //!
-//! A standby of Postgres 15 cannot make a logical slot. It takes one that lies in `pg_replslot` when it is started, and moves
-//! it on with `pg_replication_slot_advance`; so does Patroni. Consumers go on where they were after a failover, and may
-//! be given again what they confirmed since the slot was last moved on.
+//! A PostgreSQL 15 standby cannot create a logical slot. It does load one from `pg_replslot` at startup, and can
+//! advance it with `pg_replication_slot_advance`; Patroni does the same. After a failover, consumers may receive again
+//! what they confirmed since the slot was last advanced.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,18 +11,21 @@ use std::time::Duration;
 use pgha_core::types::lsn::{Lsn, Segment};
 use pgha_core::types::name::SlotName;
 
+use super::error::JobError;
 use super::run::run;
-use super::{JobError, Stop, source, step, stop};
+use super::source;
+use super::stop::{Stop, stop};
 use crate::context::Context;
-use crate::postgres::client::heartbeat::Connection;
-use crate::postgres::config::Upstream;
+use crate::postgres::client::connection::Connection;
+use crate::postgres::config::upstream::Upstream;
 use crate::postgres::datadir::slots::State;
+use crate::system::cancellation::step;
 
 /// What a state file cannot be longer than (`ReplicationSlotOnDisk` has some 200 bytes).
 const LONGEST: i64 = 65_536;
 
 /// How long the leader may take.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A slot as the leader has it.
 struct Copied {
@@ -30,7 +33,7 @@ struct Copied {
     state: State,
 }
 
-/// See the module. Leaves Postgres stopped; stops it only for slots that it will start with and can use.
+/// Leaves PostgreSQL stopped; stops it only for slots that it will start with and can use.
 pub(crate) async fn copy_slots(
     context: Arc<Context>,
     source: Upstream,
@@ -41,9 +44,9 @@ pub(crate) async fn copy_slots(
     }
     let replayed = replayed(&context).await?;
     let read = read(&context, &source, &slots);
-    let rows = tokio::time::timeout(PATIENCE, read)
+    let rows = tokio::time::timeout(TIMEOUT, read)
         .await
-        .map_err(|_| JobError::other(format!("{} did not return its slots within {PATIENCE:?}", source.name)))?
+        .map_err(|_| JobError::other(format!("{} did not return its slots within {TIMEOUT:?}", source.name)))?
         .map_err(JobError::failed(format!("reading the slots of {}", source.name)))?;
     let mut copies = Vec::new();
     for row in &rows {
@@ -64,7 +67,7 @@ pub(crate) async fn copy_slots(
     Ok(())
 }
 
-/// What Postgres would be started with; `None` where that cannot be told.
+/// What PostgreSQL would be started with; `None` where that cannot be told.
 pub(super) async fn has_logical_wal(context: &Context) -> Option<bool> {
     let data_dir = context.config.postgres.data_dir.to_string_lossy().into_owned();
     let shown = run(&context.program("postgres"), &["-C", "wal_level", "-D", &data_dir]).await.ok()?;

@@ -1,17 +1,16 @@
-//! Why a slow action did not succeed.
+//! Why a job failed, and whether the cause lies in the host, the data or elsewhere.
 
 use std::path::Path;
 
 use pgha_core::diagnostics::failure::{Class, Failure};
 
-/// See the module.
 #[derive(Debug, thiserror::Error)]
 #[error("{}", .0.why)]
 pub(crate) struct JobError(pub(super) Failure);
 
 impl JobError {
     /// The loop has given it up.
-    pub(super) fn given_up() -> Self {
+    pub(super) fn canceled() -> Self {
         Self::other("canceled")
     }
 

@@ -1,7 +1,7 @@
-//! A job's permission to give an order that can bring up a Postgres, or make one writable.
+//! A job's permission to start PostgreSQL or to make it writable.
 //!
-//! The loop takes it back when it gives the job up, and knows from then on whether that order may have been given: using it and
-//! taking it back are one word, so that only one of them can come first.
+//! The HA loop revokes it when it cancels the job, and then knows whether the job may already have acted: use and
+//! revocation change one atomic value, so only one of them can come first.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -12,7 +12,6 @@ const UNUSED: u8 = 0;
 const USED: u8 = 1;
 const REVOKED: u8 = 2;
 
-/// See the module.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Permit(Arc<AtomicU8>);
 
@@ -21,7 +20,7 @@ impl Permit {
     pub(super) fn act(&self) -> Result<(), JobError> {
         match self.0.compare_exchange(UNUSED, USED, Ordering::AcqRel, Ordering::Acquire) {
             Ok(_) | Err(USED) => Ok(()),
-            Err(_) => Err(JobError::given_up()),
+            Err(_) => Err(JobError::canceled()),
         }
     }
 

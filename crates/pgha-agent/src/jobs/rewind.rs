@@ -1,4 +1,4 @@
-//! `pg_rewind`: back onto the leader's history, copying only what differs.
+//! Rewinds a diverged data directory to the leader's timeline with `pg_rewind`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,19 +7,25 @@ use pgha_client::Client;
 use pgha_core::diagnostics::failure::Class;
 use pgha_core::observation::DataDirHistory;
 
+use super::error::JobError;
 use super::run::run;
-use super::{JobError, check_open, source, step};
+use super::source;
+use super::writable::check_writable;
 use crate::context::Context;
-use crate::monitors::readiness::{own_files, preflight};
-use crate::postgres::config::validation::{Reader, vet};
-use crate::postgres::config::{Bounds, Upstream};
+use crate::monitors::readiness::preflight;
+use crate::postgres::config::bounds::Bounds;
+use crate::postgres::config::upstream::Upstream;
+use crate::postgres::config::validation::member::validate;
+use crate::postgres::config::validation::validator::Reader;
 use crate::postgres::datadir::external::{self, tablespaces};
-use crate::postgres::datadir::slots;
+use crate::postgres::datadir::{own_files, slots};
 use crate::postgres::process::supervisor;
-use crate::quarantine::{self, DivergencePoint};
+use crate::quarantine::divergence::DivergencePoint;
+use crate::quarantine::save::save_wal;
+use crate::system::cancellation::step;
 use crate::system::syncfs::FileSystems;
 
-/// See the module. WAL that the leader does not have is put into quarantine first: it may hold commits that were never
+/// WAL that the leader does not have is put into quarantine first: it may hold commits that were never
 /// acknowledged, and `pg_rewind` deletes it.
 pub(crate) async fn rewind(
     context: Arc<Context>,
@@ -42,7 +48,7 @@ pub(crate) async fn rewind(
     let fit = step(|| tablespaces::check_new(&wanted, data_dir)).await;
     fit.map_err(|error| JobError::environment(error.to_string()))?;
     let parts = step(|| external::parts(data_dir)).await.map_err(JobError::file(data_dir))?;
-    check_open(parts.into_iter().chain(wanted)).await?;
+    check_writable(parts.into_iter().chain(wanted)).await?;
     step(|| own_files::put_back(data_dir)).await.map_err(JobError::file(data_dir))?;
     preflight::rewind(&context, from.name.as_str(), its_agent.as_ref()).await.map_err(|blocked| match blocked {
         preflight::Blocked::UntilFixed(why) => JobError::environment(why),
@@ -52,7 +58,7 @@ pub(crate) async fn rewind(
     let slots = step(|| slots::logical(data_dir)).await;
     super::consumers::record(&context, divergence).await;
     let disks = step(|| FileSystems::of(data_dir)).await.map_err(JobError::file(data_dir))?;
-    quarantine::keep(&context, divergence).await.map_err(JobError::failed("saving the diverged WAL in quarantine"))?;
+    save_wal(&context, divergence).await.map_err(JobError::failed("saving the diverged WAL in quarantine"))?;
     step(|| context.data_dir_history.record(|it| it.rewinds(true)))
         .await
         .map_err(JobError::failed("recording the rewind"))?;
@@ -60,8 +66,8 @@ pub(crate) async fn rewind(
     // reads restore_command from the configuration.
     step(|| context.conf.set_standby(false)).await.map_err(JobError::file(data_dir))?;
     let bounds = step(|| Bounds::of_primary(BTreeMap::new(), data_dir)).await;
-    let vetted = step(|| vet(&context, &parameters, &bounds, Reader::NextStart)).await;
-    step(|| context.conf.write_for_start(&vetted, &bounds)).await.map_err(JobError::file(data_dir))?;
+    let validated = step(|| validate(&context, &parameters, &bounds, Reader::NextStart)).await;
+    step(|| context.conf.write_for_start(&validated, &bounds)).await.map_err(JobError::file(data_dir))?;
     let mut args = vec![
         format!("--target-pgdata={}", data_dir.display()),
         format!("--source-server={}", context.conf.rewind_source(&from)),
@@ -77,7 +83,7 @@ pub(crate) async fn rewind(
         step(|| own_files::drop_sources(data_dir, data_dir)).await.map_err(JobError::file(data_dir))?;
     }
     step(|| own_files::put_back(data_dir)).await.map_err(JobError::file(data_dir))?;
-    // Also where it changed nothing: before it compares, it has an unclean data directory recovered by a Postgres that
+    // Also where it changed nothing: before it compares, it has an unclean data directory recovered by a PostgreSQL that
     // does not sync (`ensureCleanShutdown` in pg_rewind.c), and ends without a sync of its own where it fails.
     // The source may have had tablespaces that were not here before.
     let synced = step(|| disks.sync().and_then(|()| FileSystems::of(data_dir)?.sync())).await;

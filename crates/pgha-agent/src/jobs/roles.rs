@@ -1,4 +1,4 @@
-//! The roles that members need: created, or brought up to date.
+//! Creates or updates the replication and rewind roles on a new primary.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,12 +6,12 @@ use std::time::Duration;
 use postgres_protocol::escape::escape_identifier;
 use postgres_protocol::password::scram_sha_256;
 
-use super::JobError;
+use super::error::JobError;
 use crate::context::Context;
 use crate::monitors::readiness::roles::REWIND_FUNCTIONS;
-use crate::postgres::client::heartbeat::Connection;
+use crate::postgres::client::connection::Connection;
 
-/// See the module. Doing it twice is harmless.
+/// Doing it twice is harmless.
 pub(crate) async fn prepare(context: Arc<Context>) -> Result<(), JobError> {
     let mut connection = Connection::to(&context.config, "postgres", Duration::from_secs(10));
     let sql = format!("SET statement_timeout = 0;\n{}", roles(&context));
@@ -20,7 +20,7 @@ pub(crate) async fn prepare(context: Arc<Context>) -> Result<(), JobError> {
 
 /// Passwords go as SCRAM verifiers: a statement may end up in a log.
 fn roles(context: &Context) -> String {
-    let (postgres, current) = (&context.config.postgres, context.live.now());
+    let (postgres, current) = (&context.config.postgres, context.reloadable.current());
     let role = |name: &str, rights: &str, password: &str| {
         let name = escape_identifier(name);
         let verifier = scram_sha_256(password.as_bytes());

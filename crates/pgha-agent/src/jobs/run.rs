@@ -1,4 +1,4 @@
-//! Postgres' own programs, run to their end.
+//! Runs PostgreSQL's command-line programs, and classifies their failures.
 
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::Path;
@@ -8,11 +8,11 @@ use nix::libc::{SIGHUP, SIGINT, SIGKILL, SIGTERM};
 use pgha_core::diagnostics::failure::{self, Class, Failure};
 use tokio::process::Command;
 
-use super::JobError;
+use super::error::JobError;
 
 /// What a program printed.
 #[derive(Debug)]
-pub(super) struct Printed {
+pub(super) struct ProgramOutput {
     pub(super) stdout: String,
     pub(super) stderr: String,
 }
@@ -59,7 +59,7 @@ impl From<RunError> for JobError {
 }
 
 /// Runs it; given up, it is killed.
-pub(super) async fn run(program: &Path, args: &[&str]) -> Result<Printed, RunError> {
+pub(super) async fn run(program: &Path, args: &[&str]) -> Result<ProgramOutput, RunError> {
     let name = program.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let output = Command::new(program)
         .args(args)
@@ -74,7 +74,7 @@ pub(super) async fn run(program: &Path, args: &[&str]) -> Result<Printed, RunErr
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
     let (stdout, stderr) = (text(&output.stdout), text(&output.stderr));
     if output.status.success() {
-        Ok(Printed { stdout, stderr })
+        Ok(ProgramOutput { stdout, stderr })
     } else {
         Err(RunError::Status { program: name, status: output.status, stderr })
     }

@@ -1,4 +1,4 @@
-//! Questions to the member that a job takes data from, by the role that `pg_rewind` has there.
+//! Queries the source server of a rewind or a slot copy, as the rewind role.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -11,14 +11,15 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, NoTls};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use super::{JobError, step};
+use super::error::JobError;
 use crate::config::tls;
 use crate::context::Context;
 use crate::postgres::client::session;
-use crate::postgres::config::Upstream;
+use crate::postgres::config::upstream::Upstream;
+use crate::system::cancellation::step;
 
 /// How long it may take to answer.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A connection that ends with it.
 pub(super) struct Source {
@@ -38,7 +39,7 @@ pub(super) enum SourceError {
     /// Our own certificates cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// The connection, or the other Postgres.
+    /// The connection, or the other PostgreSQL.
     #[error("{}", describe(.0))]
     Postgres(#[from] tokio_postgres::Error),
 }
@@ -50,7 +51,7 @@ pub(super) async fn connect(context: &Context, source: &Upstream) -> Result<Sour
         .host(&source.host)
         .port(source.port)
         .user(&context.config.postgres.rewind_user)
-        .password(&context.live.now().secrets.rewind_password)
+        .password(&context.reloadable.current().secrets.rewind_password)
         .dbname("postgres")
         .application_name("pgha")
         .options(session::options());
@@ -73,10 +74,10 @@ pub(super) async fn tablespaces(context: &Context, source: &Upstream) -> Result<
         Ok(rows.iter().map(|row| row.try_get::<_, String>(0)).collect::<Result<Vec<_>, _>>()?)
     };
     let what = format!("querying the tablespaces of {}", source.name);
-    match tokio::time::timeout(PATIENCE, asked).await {
+    match tokio::time::timeout(TIMEOUT, asked).await {
         Ok(Ok(paths)) => Ok(paths.into_iter().map(PathBuf::from).filter(|path| path.is_absolute()).collect()),
         Ok(Err(error)) => Err(Failure::new(class(&error), format!("{what}: {error}")).into()),
-        Err(_) => Err(Failure::new(Class::Unreachable, format!("{what}: no response within {PATIENCE:?}")).into()),
+        Err(_) => Err(Failure::new(Class::Unreachable, format!("{what}: no response within {TIMEOUT:?}")).into()),
     }
 }
 
@@ -89,10 +90,10 @@ pub(super) async fn write_wal(context: &Context, source: &Upstream) {
         source.client.batch_execute("SET synchronous_commit = off; SELECT pg_catalog.pg_current_xact_id()").await?;
         Ok::<(), SourceError>(())
     };
-    let why = match tokio::time::timeout(PATIENCE, commit).await {
+    let why = match tokio::time::timeout(TIMEOUT, commit).await {
         Ok(Ok(())) => return,
         Ok(Err(error)) => error.to_string(),
-        Err(_) => format!("no response within {PATIENCE:?}"),
+        Err(_) => format!("no response within {TIMEOUT:?}"),
     };
     tracing::warn!(source = %source.name, why, "cannot commit on the primary; this member may start only after its next write");
 }

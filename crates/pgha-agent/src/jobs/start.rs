@@ -1,4 +1,4 @@
-//! Start the postmaster, as a primary or as a standby, and wait until it answers.
+//! Starts PostgreSQL as a primary or as a standby, and waits until it accepts connections.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,21 +12,20 @@ use pgha_host::clock;
 use pgha_host::postmaster::{Postmaster, Startup};
 
 use super::copy_slots::has_logical_wal;
+use super::error::JobError;
+use super::permit::Permit;
 use super::progress::Progress;
-use super::{JobError, Permit, step};
 use crate::context::Context;
-use crate::monitors::readiness::own_files;
-use crate::postgres::client::heartbeat::Connection;
+use crate::postgres::client::connection::Connection;
 use crate::postgres::config::application_name;
-use crate::postgres::config::validation::{Reader, vet};
-use crate::postgres::config::{Bounds, Upstream};
-use crate::postgres::datadir::control;
-use crate::postgres::datadir::external;
-use crate::postgres::datadir::own_timeline;
-use crate::postgres::datadir::slots;
-use crate::postgres::datadir::timeline_reservation;
+use crate::postgres::config::bounds::Bounds;
+use crate::postgres::config::upstream::Upstream;
+use crate::postgres::config::validation::member::validate;
+use crate::postgres::config::validation::validator::Reader;
+use crate::postgres::datadir::{control, external, own_files, own_timeline, slots, timeline_reservation};
 use crate::postgres::process::log::{self, Log};
-use crate::postgres::process::supervisor::{self, Ordered};
+use crate::postgres::process::supervisor::{self, PendingStart};
+use crate::system::cancellation::step;
 
 /// How to start.
 #[derive(Debug, Clone)]
@@ -47,12 +46,11 @@ const CONSISTENCY: Duration = Duration::from_secs(5);
 const READINESS: Duration = Duration::from_secs(300);
 
 /// Between two looks at a postmaster that starts.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// What ends its recovery at once must not be missed.
-const FIRST_LOOK: Duration = Duration::from_millis(5);
+const FIRST_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// See the module.
 pub(crate) async fn start(
     context: Arc<Context>,
     permit: Permit,
@@ -76,8 +74,8 @@ pub(crate) async fn start(
             step(|| Bounds::of_standby(least, data_dir)).await
         }
     };
-    let vetted = step(|| vet(&context, &parameters, &bounds, Reader::NextStart)).await;
-    step(|| conf.write_for_start(&vetted, &bounds)).await.map_err(writing())?;
+    let validated = step(|| validate(&context, &parameters, &bounds, Reader::NextStart)).await;
+    step(|| conf.write_for_start(&validated, &bounds)).await.map_err(writing())?;
     match &mode {
         Mode::Primary { epoch, .. } => {
             step(|| conf.write_upstream(None)).await.map_err(writing())?;
@@ -126,9 +124,9 @@ pub(crate) async fn start(
     ready(&context, &ordered, position, matches!(mode, Mode::Standby(_))).await
 }
 
-/// Waits until Postgres answers queries, or is seen to have died. A standby that is not consistent yet may need WAL from
+/// Waits until PostgreSQL answers queries, or is seen to have died. A standby that is not consistent yet may need WAL from
 /// a leader that is not there; it is left alone after a while, so that it can be told of another.
-async fn ready(context: &Context, ordered: &Ordered, position: u64, standby: bool) -> Result<(), JobError> {
+async fn ready(context: &Context, ordered: &PendingStart, position: u64, standby: bool) -> Result<(), JobError> {
     let config = &context.config;
     let data_dir = &config.postgres.data_dir;
     let mut connection = Connection::new(config, Duration::from_secs(2));
@@ -168,7 +166,7 @@ async fn ready(context: &Context, ordered: &Ordered, position: u64, standby: boo
         if standby && appeared && begun.elapsed() > CONSISTENCY {
             return Ok(());
         }
-        tokio::time::sleep(if recovered { LOOK } else { FIRST_LOOK }).await;
+        tokio::time::sleep(if recovered { POLL_INTERVAL } else { FIRST_POLL_INTERVAL }).await;
     }
     let why = format!("PostgreSQL is not ready, and has made no progress for {READINESS:?}: {}", last.why);
     Err(JobError::from(Failure { why, ..last }))

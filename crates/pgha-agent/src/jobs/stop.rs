@@ -1,4 +1,4 @@
-//! Stop the postmaster cleanly, so that its last WAL reaches the standbys.
+//! Shuts PostgreSQL down cleanly, so that the standbys receive all of its WAL.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -7,23 +7,25 @@ use std::time::{Duration, Instant};
 
 use pgha_host::postmaster::Postmaster;
 
+use super::error::JobError;
 use super::progress::unless_stalled;
-use super::{JobError, step};
 use crate::context::Context;
+use crate::postgres::client::connection::Connection;
+use crate::postgres::client::error::QueryError;
 use crate::postgres::client::foreign_senders::Members;
-use crate::postgres::client::heartbeat::{Connection, QueryError};
 use crate::postgres::client::last_segment;
 use crate::postgres::datadir::archive_status;
 use crate::postgres::process::exit;
+use crate::system::cancellation::step;
 use crate::system::keepalive;
 
 /// A clean stop that makes no progress for this long is ended by force; a walsender that waits for a dead receiver can hold it forever.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// For a statement whose progress is watched instead.
 const UNLIMITED: Duration = Duration::from_hours(24 * 365);
 
-/// Between two looks at what is left of Postgres.
+/// Between two looks at what is left of PostgreSQL.
 const PAUSE: Duration = Duration::from_millis(10);
 
 /// WAL files of which the others certainly have the content: their own `wal_keep_size` is four.
@@ -35,23 +37,23 @@ const STALL: Duration = Duration::from_secs(3);
 /// New clients wait in the balancer while the last segment is filled.
 const FILLING: Duration = Duration::from_secs(1);
 
-/// How Postgres is stopped.
+/// How PostgreSQL is stopped.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Stop {
     /// Most of the shutdown checkpoint's work is done while clients are still served, and balancers keep new ones waiting before the
     /// others lose their sessions.
     pub(crate) prepared: bool,
     pub(crate) last_wal: LastWal,
-    /// So long at most does Postgres wait for balancers, and for the archive, before it is told to stop.
-    pub(crate) patience: Duration,
+    /// So long at most does PostgreSQL wait for balancers, and for the archive, before it is told to stop.
+    pub(crate) timeout: Duration,
 }
 
 /// What becomes of WAL that is not in the archive yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum LastWal {
-    /// Postgres archives it before it ends, however long that takes.
+    /// PostgreSQL archives it before it ends, however long that takes.
     Archived,
-    /// Others have it, and archive it when they lead ([`super::note_promotion`]): nobody waits for an archive that does not work.
+    /// Others have it, and archive it when they lead ([`super::record_promotion`]): nobody waits for an archive that does not work.
     LeftToOthers,
     /// The same, and one of them is about to lead: the last segment is not even begun here.
     LeftToSuccessor,
@@ -60,10 +62,9 @@ pub(crate) enum LastWal {
 impl Stop {
     /// Of a standby, whose readers can go elsewhere.
     pub(super) const OF_STANDBY: Self =
-        Self { prepared: true, last_wal: LastWal::LeftToOthers, patience: Duration::from_secs(3) };
+        Self { prepared: true, last_wal: LastWal::LeftToOthers, timeout: Duration::from_secs(3) };
 }
 
-/// See the module.
 pub(crate) async fn stop(context: Arc<Context>, how: Stop) -> Result<(), JobError> {
     let data_dir = &context.config.postgres.data_dir;
     let Some(postmaster) = step(|| Postmaster::find(data_dir)).await else {
@@ -81,7 +82,7 @@ pub(crate) async fn stop(context: Arc<Context>, how: Stop) -> Result<(), JobErro
         && how.last_wal == LastWal::LeftToSuccessor
         && unarchived(data_dir).await <= FEW
     {
-        archiver.begin_no_more();
+        archiver.finish_current_file();
     }
     postmaster.stop_fast().map_err(JobError::failed("signalling PostgreSQL"))?;
     let death = exit::of(postmaster);
@@ -100,7 +101,7 @@ pub(crate) async fn stop(context: Arc<Context>, how: Stop) -> Result<(), JobErro
         loop {
             tokio::time::sleep(PAUSE).await;
             if let Some(archiver) = &archiver {
-                archiver.cut_short();
+                archiver.abort_command();
             }
         }
     };
@@ -117,9 +118,9 @@ pub(crate) async fn stop(context: Arc<Context>, how: Stop) -> Result<(), JobErro
         let before = std::mem::replace(&mut file, postmaster.file_of_archiver());
         how.last_wal == LastWal::Archived && before.is_some() && before != file
     };
-    if unless_stalled(Some(postmaster), PATIENCE, archives, stopped).await.is_none() {
-        tracing::error!(seconds = PATIENCE.as_secs(), "the shutdown of PostgreSQL makes no progress; killing it");
-        let kill = move || postmaster.kill_for_certain(Duration::from_secs(1));
+    if unless_stalled(Some(postmaster), TIMEOUT, archives, stopped).await.is_none() {
+        tracing::error!(seconds = TIMEOUT.as_secs(), "the shutdown of PostgreSQL makes no progress; killing it");
+        let kill = move || postmaster.kill_and_wait(Duration::from_secs(1));
         tokio::task::spawn_blocking(kill).await.map_err(JobError::failed("killing PostgreSQL"))?;
     }
     Ok(())
@@ -128,7 +129,7 @@ pub(crate) async fn stop(context: Arc<Context>, how: Stop) -> Result<(), JobErro
 /// Does what can be done of a stop while clients are served.
 async fn prepare(context: &Context, connection: &mut Connection, how: Stop, postmaster: Postmaster) {
     let begun = Instant::now();
-    let left = || how.patience.saturating_sub(begun.elapsed());
+    let left = || how.timeout.saturating_sub(begun.elapsed());
     let has_archive = context.config.archive.is_some();
     checkpoint(connection, postmaster).await;
     if has_archive && how.last_wal != LastWal::Archived {
@@ -152,8 +153,8 @@ async fn checkpoint(connection: &mut Connection, postmaster: Postmaster) {
         extend_service_timeout(idle);
         false
     };
-    let done = unless_stalled(Some(postmaster), PATIENCE, advances, checkpoint).await;
-    if let Err(error) = done.unwrap_or(Err(QueryError::Timeout(PATIENCE))) {
+    let done = unless_stalled(Some(postmaster), TIMEOUT, advances, checkpoint).await;
+    if let Err(error) = done.unwrap_or(Err(QueryError::Timeout(TIMEOUT))) {
         connection.close();
         tracing::warn!(%error, "the checkpoint before the shutdown failed; the shutdown will take longer");
     }
@@ -161,11 +162,11 @@ async fn checkpoint(connection: &mut Connection, postmaster: Postmaster) {
 
 /// If systemd is stopping the agent, it must wait for as long as this job does.
 fn extend_service_timeout(idle: Duration) {
-    keepalive::extend_timeout((2 * PATIENCE).saturating_sub(idle));
+    keepalive::extend_timeout((2 * TIMEOUT).saturating_sub(idle));
 }
 
 /// Lets the archive catch up for as long as it gets on: what has waited for long the others may have no more.
-async fn archive_backlog(data_dir: &Path, patience: Duration) {
+async fn archive_backlog(data_dir: &Path, timeout: Duration) {
     let begun = Instant::now();
     let (mut least, mut since) = (usize::MAX, begun);
     loop {
@@ -173,7 +174,7 @@ async fn archive_backlog(data_dir: &Path, patience: Duration) {
         if left < least {
             (least, since) = (left, Instant::now());
         }
-        if left <= FEW || since.elapsed() >= STALL || begun.elapsed() >= patience {
+        if left <= FEW || since.elapsed() >= STALL || begun.elapsed() >= timeout {
             return;
         }
         tokio::time::sleep(Duration::from_millis(100)).await;

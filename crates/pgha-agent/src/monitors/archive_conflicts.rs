@@ -1,6 +1,6 @@
 //! Unblocks the archiver if the archive already has a file under the same name with other content.
 //!
-//! Postgres retries such a file forever and archives nothing after it, until the disk is full. The archive's file is never
+//! PostgreSQL retries such a file forever and archives nothing after it, until the disk is full. The archive's file is never
 //! replaced. Ours is skipped if no recovery reads it; otherwise it is saved in the state directory and reported.
 
 use std::fs::File;
@@ -12,6 +12,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use futures_util::FutureExt as _;
 use pgha_core::diagnostics::finding::Finding;
+use pgha_core::observation::Observation;
 use pgha_core::types::time::{Instant, Millis};
 use pgha_host::files;
 use pgha_host::postmaster::Postmaster;
@@ -20,8 +21,8 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use crate::archive::directory;
 use crate::archive::fetch::{Fetched, fetch};
 use crate::context::Context;
-use crate::ha_loop::observed::Seen;
-use crate::postgres::client::heartbeat::Connection;
+use crate::postgres::client::connection::Connection;
+use crate::postgres::client::heartbeat::Heartbeat;
 
 /// How soon the finding clears after an operator has removed the saved files.
 const INTERVAL: Millis = Millis::from_secs(30);
@@ -41,12 +42,17 @@ pub(crate) struct ArchiveConflicts {
 
 impl ArchiveConflicts {
     /// Examines each new failure of the archiver in the background.
-    pub(crate) fn care(&mut self, context: &Arc<Context>, seen: &Seen) -> Option<Finding> {
+    pub(crate) fn poll(
+        &mut self,
+        context: &Arc<Context>,
+        observation: &Observation,
+        heartbeat: Option<&Heartbeat>,
+    ) -> Option<Finding> {
         if let Some(saved) = self.check.take_if(|it| it.is_finished()).and_then(|it| it.now_or_never()?.ok()) {
             self.saved = saved;
         }
-        let now = seen.observation.now;
-        let archiver = seen.observation.postgres.primary().and(seen.heartbeat.as_ref()).map(|it| it.archiver);
+        let now = observation.now;
+        let archiver = observation.postgres.primary().and(heartbeat).map(|it| it.archiver);
         let failed = archiver.filter(|it| it.failed >= it.archived && it.failed != self.examined).map(|it| it.failed);
         let is_due = self.started.is_none_or(|started| !self.saved.is_empty() && now.since(started) >= INTERVAL);
         if self.check.is_none() && (is_due || failed.is_some()) {
@@ -122,7 +128,7 @@ fn resolve(context: &Context, name: &str, fetched: Fetched, scratch: &Path) -> a
     Ok(Postmaster::find(data_dir).map_or(Ok(()), Postmaster::reload)?)
 }
 
-/// The copy is durable before Postgres may recycle the original.
+/// The copy is durable before PostgreSQL may recycle the original.
 fn save(file: &Path, scratch: &Path, target: &Path) -> io::Result<()> {
     std::fs::copy(file, scratch)?;
     File::open(scratch)?.sync_all()?;

@@ -1,25 +1,26 @@
-//! An archive that says nothing keeps no standby from a leader that could send it WAL.
+//! Detects a `restore_command` that hangs while the standby could stream from the leader instead.
 //!
-//! Recovery asks the archive whenever a stream or a timeline ends, and connects to nobody until that answers
-//! ([`crate::postgres::config::restore_gate`]). The gate spares it the usual questions, for some seconds. Any other one is ended here.
+//! Recovery tries the archive whenever a stream or a timeline ends, and does not reconnect until it responds.
+//! [`crate::postgres::config::restore_gate`] skips the usual requests for a few seconds; any other request times out
+//! here.
 
 use pgha_core::types::lsn::Lsn;
 use pgha_core::types::time::{Instant, Millis};
 
 /// An archive that is well hands out a segment within this.
-const PATIENCE: Millis = Millis::from_secs(3);
+const TIMEOUT: Millis = Millis::from_secs(3);
 
 /// How long recovery has waited for the archive, and how long it may.
 #[derive(Debug)]
 pub(crate) struct ArchiveWait {
     /// Where replay stands, and when it was first seen waiting there.
     began: Option<(Lsn, Instant)>,
-    patience: Millis,
+    timeout: Millis,
 }
 
 impl ArchiveWait {
     pub(crate) fn new() -> Self {
-        Self { began: None, patience: PATIENCE }
+        Self { began: None, timeout: TIMEOUT }
     }
 
     /// Recovery waits for the archive, with replay at this position. Gives the patience that is over, if it is.
@@ -27,18 +28,18 @@ impl ArchiveWait {
     /// The patience doubles each time: the leader may lack the WAL, and then the archive is needed, however slow it is.
     pub(crate) fn goes_on(&mut self, replayed: Lsn, now: Instant) -> Option<Millis> {
         let since = self.began.filter(|(position, _)| *position == replayed).map_or(now, |(_, since)| since);
-        let patience = self.patience;
-        if now.since(since) < patience {
+        let timeout = self.timeout;
+        if now.since(since) < timeout {
             self.began = Some((replayed, since));
             return None;
         }
-        *self = Self { began: None, patience: patience + patience };
-        Some(patience)
+        *self = Self { began: None, timeout: timeout + timeout };
+        Some(timeout)
     }
 
     /// Recovery does something else.
     pub(crate) fn ends(&mut self, is_streaming: bool) {
-        *self = Self { began: None, patience: if is_streaming { PATIENCE } else { self.patience } };
+        *self = Self { began: None, timeout: if is_streaming { TIMEOUT } else { self.timeout } };
     }
 }
 

@@ -1,4 +1,4 @@
-//! Looks now and then whether the cluster is backed up, and its WAL archived in time. The primary does that for all: a backup takes its data.
+//! Checks on the primary that backups are recent and undamaged, and that WAL archiving keeps up.
 
 use std::sync::Arc;
 
@@ -30,7 +30,7 @@ type Look = (anyhow::Result<Contents>, usize);
 const PAUSE: Millis = Millis::from_secs(600);
 
 /// The same while there is a finding: `pgha-install status` fails until it has cleared.
-const PAUSE_IN_TROUBLE: Millis = Millis::from_secs(60);
+const RECHECK_INTERVAL: Millis = Millis::from_secs(60);
 
 /// A backup is begun each day, and may take more than one.
 const LATE: SignedDuration = SignedDuration::from_hours(72);
@@ -40,7 +40,7 @@ const BEHIND: usize = 64;
 
 impl BackupWatch {
     /// What is wrong with the backups.
-    pub(crate) fn care(&mut self, context: &Arc<Context>, observation: &Observation) -> Vec<Finding> {
+    pub(crate) fn poll(&mut self, context: &Arc<Context>, observation: &Observation) -> Vec<Finding> {
         // A primary that does not answer for a moment is still one.
         let (Some(Archive::Pgbackrest { stanza, config }), true) =
             (&context.config.archive, observation.may_accept_writes())
@@ -59,7 +59,7 @@ impl BackupWatch {
                 self.found.retain(|finding| *finding != Finding::ArchiveBehind);
                 self.found.extend((waiting >= BEHIND).then_some(Finding::ArchiveBehind));
                 if !self.found.is_empty() {
-                    self.again = Some(observation.now + PAUSE_IN_TROUBLE);
+                    self.again = Some(observation.now + RECHECK_INTERVAL);
                 }
             }
         }

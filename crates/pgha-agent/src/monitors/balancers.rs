@@ -1,4 +1,5 @@
-//! Balancers that check this member: whether each still sends clients here, and whether any still asks.
+//! Tracks the health checks of load balancers: whether each still routes clients to this member, and whether any still
+//! reaches it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -13,9 +14,8 @@ const LATELY: Millis = Millis::from_secs(3);
 /// A balancer that has not asked for so long will not come back.
 const FORGOTTEN: Millis = Millis::from_secs(600);
 /// For so long at most a member that is about to stop waits until all know. Its clients are served meanwhile.
-const PATIENCE: Duration = Duration::from_millis(2500);
+const TIMEOUT: Duration = Duration::from_millis(2500);
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct Balancers(Mutex<BTreeMap<(IpAddr, Clients), Answer>>);
 
@@ -53,14 +53,14 @@ impl Balancers {
         }
     }
 
-    /// Waits until no balancer sends new clients here, if they are told so from now on; `patience` at most.
-    pub(crate) async fn turn_away(&self, patience: Duration) {
+    /// Waits until no balancer sends new clients here, if they are told so from now on; `timeout` at most.
+    pub(crate) async fn turn_away(&self, timeout: Duration) {
         let all_know = async {
             while self.send_clients(clock::now()) {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
-        if tokio::time::timeout(PATIENCE.min(patience), all_know).await.is_err() {
+        if tokio::time::timeout(TIMEOUT.min(timeout), all_know).await.is_err() {
             tracing::info!(
                 "a load balancer sent no health check in time; it may route clients here until PostgreSQL has stopped"
             );

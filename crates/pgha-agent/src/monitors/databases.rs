@@ -1,27 +1,26 @@
-//! Looks now and then whether this host has what the databases need, before it leads.
+//! Checks periodically that this host has the libraries and collations that the databases need, before a failover
+//! depends on it.
 
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use pgha_core::diagnostics::finding::Finding;
-use pgha_core::observation::Places;
-use pgha_core::observation::Postgres;
+use pgha_core::observation::{Observation, Places, Postgres};
 use pgha_core::types::time::{Instant, Millis};
 use tokio::task::JoinHandle;
 
 use crate::context::Context;
-use crate::ha_loop::observed::Seen;
-use crate::postgres::client::databases::Survey;
+use crate::postgres::client::databases::DatabaseScan;
 
 /// What is known of them, and the look that is under way.
 #[derive(Debug, Default)]
 pub(crate) struct Databases {
-    looking: Option<JoinHandle<Survey>>,
+    looking: Option<JoinHandle<DatabaseScan>>,
     /// When the next ones are looked at.
     again: Instant,
     found: Vec<Finding>,
     /// `None` while it is at work.
-    survey: Option<Survey>,
+    survey: Option<DatabaseScan>,
 }
 
 /// Between two looks. An extension that is new on the primary is not urgent here.
@@ -29,8 +28,8 @@ const PAUSE: Millis = Millis::from_secs(300);
 
 impl Databases {
     /// What the databases need, and this host has not.
-    pub(crate) fn care(&mut self, context: &Arc<Context>, seen: &Seen) -> Vec<Finding> {
-        let now = seen.observation.now;
+    pub(crate) fn poll(&mut self, context: &Arc<Context>, observation: &Observation) -> Vec<Finding> {
+        let now = observation.now;
         if let Some(looked) = self.looking.take_if(|looking| looking.is_finished()) {
             // A look that panicked has said so itself, and begins anew.
             let survey = looked.now_or_never().and_then(Result::ok).unwrap_or_default();
@@ -38,12 +37,12 @@ impl Databases {
             self.survey = Some(survey);
             self.again = now + PAUSE;
         }
-        let runs = matches!(seen.observation.postgres, Postgres::Running(_));
+        let runs = matches!(observation.postgres, Postgres::Running(_));
         // The last places are for what cannot wait.
-        let has_place = seen.observation.places.as_ref().is_some_and(|places| !Places::is_full(places));
+        let has_place = observation.places.as_ref().is_some_and(|places| !Places::is_full(places));
         if self.looking.is_none() && runs && has_place && now >= self.again {
             let (context, survey) = (context.clone(), self.survey.take().unwrap_or_default());
-            self.looking = Some(tokio::spawn(async move { survey.go_on(&context.config).await }));
+            self.looking = Some(tokio::spawn(async move { survey.advance(&context.config).await }));
         }
         self.found.clone()
     }

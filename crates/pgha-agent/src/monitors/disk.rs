@@ -1,4 +1,5 @@
-//! Whether the disk under the data directory takes writes: tried from a thread of its own, which may hang with it.
+//! Checks that the disk of the data directory accepts writes. It runs on a thread of its own, which may hang with the
+//! disk.
 
 use std::fs::OpenOptions;
 use std::io::{self, Write as _};
@@ -11,19 +12,20 @@ use nix::sys::statvfs::statvfs;
 use pgha_core::observation::Disk;
 use pgha_core::types::time::{Instant, Millis};
 use pgha_host::clock;
+use pgha_host::threads;
 
 /// Between two tries while all is well: each is a write that the disk has to take.
-const CALM: Duration = Duration::from_secs(5);
+const NORMAL_INTERVAL: Duration = Duration::from_secs(5);
 /// While it is not. Whether there is room is looked at as often all the time: no disk is needed for that.
-const ANXIOUS: Duration = Duration::from_millis(500);
+const FAST_INTERVAL: Duration = Duration::from_millis(500);
 /// What is written: as much as a file system cannot keep beside its inode.
 static CONTENT: [u8; 64 << 10] = [0x5A; 64 << 10];
 
 /// The probe.
 #[derive(Debug, Clone)]
-pub(crate) struct Probe {
+pub(crate) struct DiskProbe {
     state: Arc<Mutex<State>>,
-    patience: Millis,
+    timeout: Millis,
 }
 
 #[derive(Debug, Default)]
@@ -33,13 +35,13 @@ struct State {
     found: Disk,
 }
 
-impl Probe {
-    /// Begins to probe; a write that does not come back within `patience` counts as a disk that hangs.
-    pub(crate) fn begin(data_dir: &Path, patience: Millis) -> io::Result<Self> {
+impl DiskProbe {
+    /// Begins to probe; a write that does not come back within `timeout` counts as a disk that hangs.
+    pub(crate) fn begin(data_dir: &Path, timeout: Millis) -> io::Result<Self> {
         let state = Arc::new(Mutex::new(State::default()));
-        let probe = Self { state: state.clone(), patience };
+        let probe = Self { state: state.clone(), timeout };
         let data_dir = data_dir.to_path_buf();
-        std::thread::Builder::new().name("disk".to_owned()).stack_size(64 << 10).spawn(move || {
+        threads::spawn("disk", move || {
             let set = |pending, found: Option<Disk>| {
                 let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
                 state.pending = pending;
@@ -52,9 +54,9 @@ impl Probe {
                 // One failure is none: a query that fills the disk with temporary files fails, and they are gone.
                 set(None, Some(if found == last { found } else { Disk::Sound }));
                 last = found;
-                std::thread::sleep(ANXIOUS);
+                std::thread::sleep(FAST_INTERVAL);
                 let tried = std::time::Instant::now();
-                while found == Disk::Sound && tried.elapsed() < CALM {
+                while found == Disk::Sound && tried.elapsed() < NORMAL_INTERVAL {
                     // A file system on the network may not answer this, either.
                     set(Some(clock::now()), None);
                     let has_room = has_room(&data_dir);
@@ -62,7 +64,7 @@ impl Probe {
                     if !has_room {
                         break;
                     }
-                    std::thread::sleep(ANXIOUS);
+                    std::thread::sleep(FAST_INTERVAL);
                 }
             }
         })?;
@@ -73,7 +75,7 @@ impl Probe {
     pub(crate) fn state(&self, now: Instant) -> Disk {
         let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         match state.pending {
-            Some(since) if now.since(since) >= self.patience => Disk::Hung,
+            Some(since) if now.since(since) >= self.timeout => Disk::Hung,
             _ => state.found,
         }
     }
@@ -159,7 +161,7 @@ mod tests {
     #[test]
     fn a_write_that_does_not_come_back_is_a_disk_that_hangs() {
         let state = Arc::new(Mutex::new(State { pending: Some(Instant(100)), found: Disk::Sound }));
-        let probe = Probe { state, patience: Millis(6000) };
+        let probe = DiskProbe { state, timeout: Millis(6000) };
         assert_eq!(probe.state(Instant(6099)), Disk::Sound);
         assert_eq!(probe.state(Instant(6100)), Disk::Hung);
     }

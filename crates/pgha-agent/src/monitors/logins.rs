@@ -1,6 +1,6 @@
 //! Tests in the background whether a new client can log in. The loop's own session works on when none can.
 //!
-//! Postgres logs every login (`log_connections`), and no option of a session prevents that. So an idle server is tested rarely, and
+//! PostgreSQL logs every login (`log_connections`), and no option of a session prevents that. So an idle server is tested rarely, and
 //! sooner only if `/proc` shows a reason, such as another client's attempt to connect.
 
 use std::sync::Arc;
@@ -14,6 +14,7 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{sleep, timeout};
 
 use crate::context::Context;
+use crate::postgres::client::connector;
 use crate::postgres::client::login::{self, Login};
 
 /// Between two tests of a server that no client connects to.
@@ -79,7 +80,7 @@ impl Logins {
 
 /// What can be seen without a login. Any change is a reason for one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Signs {
+struct Indicators {
     wakeups: Option<u64>,
     looks_broken: bool,
     leader_unfit: bool,
@@ -98,17 +99,17 @@ struct Tester {
 impl Tester {
     async fn run(mut self, hints: watch::Receiver<Hints>) {
         let timing = self.context.config.timing();
-        let mut last: Option<(Instant, Signs)> = None;
+        let mut last: Option<(Instant, Indicators)> = None;
         loop {
             let Hints { hold, leader_unfit } = *hints.borrow();
-            let Some(signs) = self.signs(leader_unfit).await else { return };
+            let Some(indicators) = self.indicators(leader_unfit).await else { return };
             let failure = self.found.borrow().clone();
             // A failure that is not tested again would never end.
             let hold = hold && failure.is_none();
             let pause = match failure {
                 Some(failure) if failure.lasted < timing.ttl => Millis(0),
                 Some(failure) if failure.cause.is_local() => Millis(timing.heartbeat.0 * BUSY),
-                _ if last.is_some_and(|(_, before)| before == signs) => IDLE,
+                _ if last.is_some_and(|(_, before)| before == indicators) => IDLE,
                 _ => Millis(timing.heartbeat.0 * BUSY),
             };
             let is_due = !hold && last.is_none_or(|(at, _)| clock::now().since(at) >= pause);
@@ -117,18 +118,18 @@ impl Tester {
                 let at = clock::now();
                 // The start and the exit of the test's own backend wake the postmaster, and are no reason for another test.
                 sleep(timing.heartbeat.duration() / 2).await;
-                let wakeups = self.signs(leader_unfit).await.and_then(|after| after.wakeups);
-                last = Some((at, Signs { wakeups, ..signs }));
+                let wakeups = self.indicators(leader_unfit).await.and_then(|after| after.wakeups);
+                last = Some((at, Indicators { wakeups, ..indicators }));
             }
             sleep(timing.heartbeat.duration() / if is_due { 2 } else { 1 }).await;
         }
     }
 
-    async fn signs(&self, leader_unfit: bool) -> Option<Signs> {
-        let (postmaster, socket) = (self.postmaster, login::socket(&self.context.config));
+    async fn indicators(&self, leader_unfit: bool) -> Option<Indicators> {
+        let (postmaster, socket) = (self.postmaster, connector::socket(&self.context.config));
         let read = move || {
             let looks_broken = postmaster.is_suspended() || postmaster.has_lost_shared_memory() || !socket.exists();
-            Signs { wakeups: postmaster.wakeups(), looks_broken, leader_unfit }
+            Indicators { wakeups: postmaster.wakeups(), looks_broken, leader_unfit }
         };
         spawn_blocking(read).await.ok()
     }

@@ -1,6 +1,8 @@
-//! Background checks. Each runs beside the HA loop, never blocks it, and contributes findings or a part of the observation.
+//! Background checks. Each runs beside the HA loop, never blocks it, and contributes findings or a part of the
+//! observation. [`registry`] lists them.
 
 pub(crate) mod archive_conflicts;
+pub(crate) mod archive_end;
 pub(crate) mod archive_timeout;
 pub(crate) mod backups;
 pub(crate) mod balancers;
@@ -8,6 +10,7 @@ pub(crate) mod databases;
 pub(crate) mod disk;
 pub(crate) mod logins;
 pub(crate) mod readiness;
+pub(crate) mod registry;
 pub(crate) mod replication;
 pub(crate) mod slot_consumers;
 pub(crate) mod staleness;

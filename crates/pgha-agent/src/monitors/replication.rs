@@ -1,6 +1,6 @@
-//! What a Postgres that runs does not get done: a standby its streaming, a primary the archiving of its WAL.
+//! Finds the cause in the server log if a standby does not stream, or a primary cannot archive its WAL.
 //!
-//! Only its log has the cause. That is read in the background, now and then, and only for as long as something fails.
+//! The log is read periodically in the background, and only while the failure lasts.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::postgres::client::heartbeat::Heartbeat;
 use crate::postgres::datadir::archive_status;
 use crate::postgres::process::log::{self, Log};
 
-/// What fails.
+/// The activity that fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Task {
     Streaming,
@@ -28,42 +28,42 @@ enum Task {
     },
 }
 
-/// What the log has said of it.
+/// An error from the server log.
 #[derive(Debug)]
-struct Said {
+struct LoggedError {
     failing: Failing,
-    /// Tells it from its repetitions; `None`: it counts however old it is.
+    /// Distinguishes repetitions of the error; `None` if it never becomes stale.
     mark: Option<String>,
 }
 
-/// Listens to a Postgres in which something fails.
+/// Watches the log of a server in which streaming or archiving fails.
 #[derive(Debug, Default)]
-pub(crate) struct Ear {
-    /// Since when.
+pub(crate) struct LogWatcher {
+    /// What fails, and since when.
     task: Option<(Task, Instant)>,
-    reading: Option<JoinHandle<Option<Said>>>,
+    reading: Option<JoinHandle<Option<LoggedError>>>,
     /// When the log is read again.
     again: Instant,
-    /// The last words, and when they were new.
-    said: Option<(Said, Instant)>,
+    /// The last error, and when it first appeared.
+    logged: Option<(LoggedError, Instant)>,
 }
 
-/// A standby that was just started, or sent elsewhere, streams within this, and a failed archive command has been tried again.
-const PATIENCE: Millis = Millis::from_secs(5);
+/// Within this time, a started or redirected standby streams, and a failed archive command has been retried.
+const TIMEOUT: Millis = Millis::from_secs(5);
 
-/// Between two looks into the log.
+/// Between two reads of the log.
 const PAUSE: Millis = Millis::from_secs(10);
 
-/// A walreceiver that cannot connect says so again within this, whatever the network does (`tcp_syn_retries`, tcp(7)). Where it
-/// does not, something else keeps the standby from streaming.
+/// A walreceiver that cannot connect logs that again within this time, whatever the network does (`tcp_syn_retries`,
+/// tcp(7)). If it does not, the cause is a different one.
 const STALE: Millis = Millis::from_secs(300);
 
-/// Longer than a disk that is well takes.
+/// Timeout for reading the log.
 const READING: Duration = Duration::from_secs(10);
 
-impl Ear {
-    /// What fails by this look at Postgres, as soon as its log has said why.
-    pub(crate) fn listen(
+impl LogWatcher {
+    /// The current failure, once the log has shown its cause.
+    pub(crate) fn poll(
         &mut self,
         context: &Arc<Context>,
         wake: &Arc<Notify>,
@@ -77,31 +77,31 @@ impl Ear {
         let (task, since) = self.task?;
         if let Some(read) = self.reading.take_if(|reading| reading.is_finished()).and_then(FutureExt::now_or_never) {
             self.again = now + PAUSE;
-            self.hear(read.ok().flatten(), now);
+            self.record(read.ok().flatten(), now);
         }
-        if self.reading.is_none() && now >= self.again && now.since(since) >= PATIENCE {
+        if self.reading.is_none() && now >= self.again && now.since(since) >= TIMEOUT {
             let (context, wake) = (context.clone(), wake.clone());
             self.reading = Some(tokio::spawn(async move {
-                let said = tokio::time::timeout(READING, read(&context, task)).await;
+                let logged = tokio::time::timeout(READING, read(&context, task)).await;
                 wake.notify_one();
-                said.ok().flatten()
+                logged.ok().flatten()
             }));
         }
-        self.heard(now)
+        self.current(now)
     }
 
-    fn hear(&mut self, said: Option<Said>, now: Instant) {
-        let last = self.said.take();
-        self.said = said.map(|said| {
-            let repeats = |(last, _): &(Said, Instant)| said.mark.is_some() && last.mark == said.mark;
+    fn record(&mut self, logged: Option<LoggedError>, now: Instant) {
+        let last = self.logged.take();
+        self.logged = logged.map(|logged| {
+            let repeats = |(last, _): &(LoggedError, Instant)| logged.mark.is_some() && last.mark == logged.mark;
             let new = last.filter(repeats).map_or(now, |(_, new)| new);
-            (said, new)
+            (logged, new)
         });
     }
 
-    fn heard(&self, now: Instant) -> Option<Failing> {
-        let (said, _) = self.said.as_ref().filter(|(_, new)| now.since(*new) < STALE)?;
-        Some(said.failing.clone())
+    fn current(&self, now: Instant) -> Option<Failing> {
+        let (logged, _) = self.logged.as_ref().filter(|(_, new)| now.since(*new) < STALE)?;
+        Some(logged.failing.clone())
     }
 }
 
@@ -120,20 +120,21 @@ fn task(postgres: &Postgres, heartbeat: Option<&Heartbeat>) -> Option<Task> {
     }
 }
 
-async fn read(context: &Context, task: Task) -> Option<Said> {
+async fn read(context: &Context, task: Task) -> Option<LoggedError> {
     let (config, data_dir) = (&context.config, &context.config.postgres.data_dir);
     let log = async { Log::newest(config, None).await.read(data_dir).await };
     match task {
         Task::Streaming => {
             let complaint = of_walreceiver(&log.await?)?;
-            Some(Said { failing: Failing::Streaming(complaint.failure), mark: Some(complaint.prefix) })
+            Some(LoggedError { failing: Failing::Streaming(complaint.failure), mark: Some(complaint.prefix) })
         }
         Task::Archiving { archived } => {
             let waits = tokio::task::spawn_blocking({
                 let data_dir = data_dir.clone();
                 move || archive_status::waiting(&data_dir).is_ok_and(|waiting| !waiting.is_empty())
             });
-            // Another member may have archived since what failed here as that of an earlier primary.
+            // The failure may date from an earlier term as the primary, and another member may have archived the file
+            // since.
             if !waits.await.ok()? {
                 return None;
             }
@@ -141,7 +142,7 @@ async fn read(context: &Context, task: Task) -> Option<Said> {
             let why = why.unwrap_or_else(|| format!("the archive command fails; {}", log::hint(config)));
             let last = i64::try_from(archived).ok().filter(|seconds| *seconds > 0);
             let last = last.and_then(|seconds| Timestamp::from_second(seconds).ok());
-            Some(Said { failing: Failing::Archiving { why, last }, mark: None })
+            Some(LoggedError { failing: Failing::Archiving { why, last }, mark: None })
         }
     }
 }
@@ -155,20 +156,20 @@ mod tests {
     #[test]
     fn words_that_are_not_repeated_are_believed_for_a_while() {
         let failing = Failing::Streaming(Failure::new(Class::Unreachable, "Connection refused"));
-        let said = |mark: Option<&str>| Some(Said { failing: failing.clone(), mark: mark.map(str::to_owned) });
+        let logged = |mark: Option<&str>| Some(LoggedError { failing: failing.clone(), mark: mark.map(str::to_owned) });
         let (begun, over) = (Instant(1000), Instant(1000) + STALE);
-        for (first, second, heard) in [
+        for (first, second, current) in [
             (Some("10:00 [7]"), Some("10:00 [7]"), None),
             (Some("10:00 [7]"), Some("10:05 [8]"), Some(&failing)),
             (None, None, Some(&failing)),
         ] {
-            let mut ear = Ear::default();
-            ear.hear(said(first), begun);
-            assert_eq!(ear.heard(begun), Some(failing.clone()));
-            ear.hear(said(second), over);
-            assert_eq!(ear.heard(over).as_ref(), heard, "{first:?} {second:?}");
-            ear.hear(None, over);
-            assert_eq!(ear.heard(over), None);
+            let mut watcher = LogWatcher::default();
+            watcher.record(logged(first), begun);
+            assert_eq!(watcher.current(begun), Some(failing.clone()));
+            watcher.record(logged(second), over);
+            assert_eq!(watcher.current(over).as_ref(), current, "{first:?} {second:?}");
+            watcher.record(None, over);
+            assert_eq!(watcher.current(over), None);
         }
     }
 }

@@ -4,14 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use pgha_core::diagnostics::finding::Finding;
-use pgha_core::observation::PermanentSlot;
+use pgha_core::observation::{Observation, PermanentSlot};
 use pgha_core::types::name::SlotName;
 use pgha_core::wire::ClusterConfig;
 use tokio::task::JoinHandle;
 
 use crate::context::Context;
-use crate::ha_loop::observed::Seen;
-use crate::postgres::client::heartbeat::Connection;
+use crate::postgres::client::connection::Connection;
+use crate::postgres::client::heartbeat::Heartbeat;
 
 /// A checkpoint terminates the walsender of a slot that it invalidates, once, and waits for its exit
 /// (`InvalidatePossiblyObsoleteSlot`). If the client does not read, the walsender exits only when it is terminated again.
@@ -23,7 +23,6 @@ SELECT pg_terminate_backend(active_pid) FROM pg_get_replication_slots()
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct ConsumerWatch {
     unblocking: Option<JoinHandle<()>>,
@@ -31,16 +30,22 @@ pub(crate) struct ConsumerWatch {
 
 impl ConsumerWatch {
     /// Called once per loop iteration.
-    pub(crate) fn care(&mut self, context: &Arc<Context>, seen: &Seen, config: Option<&ClusterConfig>) -> Vec<Finding> {
-        let is_blocked = seen.heartbeat.as_ref().is_some_and(|heartbeat| heartbeat.invalidation_waits);
+    pub(crate) fn poll(
+        &mut self,
+        context: &Arc<Context>,
+        observation: &Observation,
+        heartbeat: Option<&Heartbeat>,
+        config: Option<&ClusterConfig>,
+    ) -> Vec<Finding> {
+        let is_blocked = heartbeat.is_some_and(|heartbeat| heartbeat.invalidation_waits);
         if is_blocked && self.unblocking.as_ref().is_none_or(JoinHandle::is_finished) {
             self.unblocking = Some(tokio::spawn(unblock(context.clone())));
         }
         let mut consumers = context.consumers();
-        consumers.learn(&seen.observation);
-        let is_primary = seen.observation.postgres.primary().is_some();
+        consumers.learn(observation);
+        let is_primary = observation.postgres.primary().is_some();
         let mut found = consumers.findings(is_primary, &context.quarantined.last().discarded.0);
-        found.extend(of_primary(seen, config));
+        found.extend(of_primary(observation, heartbeat, config));
         found
     }
 }
@@ -52,8 +57,12 @@ async fn unblock(context: Arc<Context>) {
 }
 
 /// Logical and permanent slots that are close to invalidation, or that differ from their declaration.
-fn of_primary(seen: &Seen, config: Option<&ClusterConfig>) -> Vec<Finding> {
-    let (Some(primary), Some(heartbeat)) = (seen.observation.postgres.primary(), &seen.heartbeat) else {
+fn of_primary(
+    observation: &Observation,
+    heartbeat: Option<&Heartbeat>,
+    config: Option<&ClusterConfig>,
+) -> Vec<Finding> {
+    let (Some(primary), Some(heartbeat)) = (observation.postgres.primary(), heartbeat) else {
         return Vec::new();
     };
     let declaration = |slot: &SlotName| config?.settings().slots.get(slot);

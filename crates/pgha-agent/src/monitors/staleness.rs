@@ -18,7 +18,7 @@ const UNKNOWN: Millis = Millis(u64::MAX);
 pub(crate) struct Sample {
     /// The furthest position that the primary is known to have flushed.
     pub(crate) written: Lsn,
-    /// `None` while Postgres does not answer.
+    /// `None` while PostgreSQL does not answer.
     pub(crate) replayed: Option<Lsn>,
     /// ZooKeeper or a WAL stream keeps `written` current.
     pub(crate) informed: bool,

@@ -1,4 +1,4 @@
-//! Whether a rewind or a copy could write wherever data of this member lies: better known before the failover that needs one.
+//! Checks that a rewind or a clone could write to all of this member's directories, before a failover needs one.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::postgres::datadir::external;
 
 /// Looked at in the background: the disks may hang.
 #[derive(Debug, Default)]
-pub(crate) struct Reach {
+pub(crate) struct WritablePaths {
     looking: Option<JoinHandle<Vec<Finding>>>,
     due: Instant,
     found: Vec<Finding>,
@@ -21,9 +21,9 @@ pub(crate) struct Reach {
 /// Between two looks.
 const PAUSE: Millis = Millis::from_secs(15);
 
-impl Reach {
+impl WritablePaths {
     /// What the last look has found. Begins the next one where it is due.
-    pub(crate) fn look(&mut self, context: &Arc<Context>, now: Instant) -> Vec<Finding> {
+    pub(crate) fn poll(&mut self, context: &Arc<Context>, now: Instant) -> Vec<Finding> {
         if let Some(looked) = self.looking.take_if(|looking| looking.is_finished()) {
             self.found = looked.now_or_never().and_then(Result::ok).unwrap_or_default();
             self.due = now + PAUSE;

@@ -1,4 +1,4 @@
-//! The local Postgres: its files, its words, its end; its process is in `pgha_host::postmaster`.
+//! The local PostgreSQL: SQL connections, configuration files, the data directory and the server process.
 
 pub(crate) mod client;
 pub(crate) mod config;

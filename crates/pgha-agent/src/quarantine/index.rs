@@ -1,4 +1,4 @@
-//! What is in quarantine, as it was last read: for REST and metrics, which must not wait for a disk.
+//! A cached listing of the quarantine, for the REST API and the metrics, which must not wait for a disk.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,4 +1,4 @@
-//! Where WAL in quarantine lies: a directory for each divergence.
+//! The directory layout of the quarantine: one directory for each divergence.
 
 use std::path::{Path, PathBuf};
 

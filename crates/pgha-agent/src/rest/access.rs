@@ -1,4 +1,5 @@
-//! Who may ask, and who may change something: an agent, by its certificate, and whoever knows the name and the password of `secrets.toml`.
+//! Authorization of REST requests: the TLS requirement, the allowlist, and either an agent's certificate or the
+//! password from `secrets.toml`.
 
 use axum::Extension;
 use axum::extract::{Request, State};
@@ -9,35 +10,35 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 use super::api::Api;
-use super::peer_identity::{Approach, Origin};
+use super::peer_identity::{Origin, PeerIdentity};
 
 /// Lets a call through that may travel as it has come, or says how else.
 pub(super) async fn private(
     State(api): State<Api>,
-    Extension(approach): Extension<Approach>,
+    Extension(peer): Extension<PeerIdentity>,
     request: Request,
     next: Next,
 ) -> Response {
-    if approach.may(api.context.config.rest.clear, false) { next.run(request).await } else { in_clear() }
+    if peer.may(api.context.config.rest.clear, false) { next.run(request).await } else { tls_required() }
 }
 
 /// What somebody hears that has asked in clear for something that must not travel so.
-pub(super) fn in_clear() -> Response {
+pub(super) fn tls_required() -> Response {
     (StatusCode::FORBIDDEN, "this request requires TLS: use https://").into_response()
 }
 
 /// Lets a call through, or asks for the password.
 pub(super) async fn check(
     State(api): State<Api>,
-    Extension(approach): Extension<Approach>,
+    Extension(peer): Extension<PeerIdentity>,
     Extension(origin): Extension<Origin>,
     request: Request,
     next: Next,
 ) -> Response {
-    if !approach.may_change(origin, &api.context.config.rest.allowlist) {
+    if !peer.may_change(origin, &api.context.config.rest.allowlist) {
         return (StatusCode::FORBIDDEN, format!("{} is not in rest.allowlist", origin.0)).into_response();
     }
-    if approach == Approach::Agent || is_authorized(&api, request.headers()) {
+    if peer == PeerIdentity::Agent || is_authorized(&api, request.headers()) {
         return next.run(request).await;
     }
     let challenge = [(header::WWW_AUTHENTICATE, "Basic realm=\"pgha\"")];
@@ -45,7 +46,7 @@ pub(super) async fn check(
 }
 
 fn is_authorized(api: &Api, headers: &HeaderMap) -> bool {
-    let secrets = &api.context.live.now().secrets;
+    let secrets = &api.context.reloadable.current().secrets;
     let expected = format!("{}:{}", secrets.rest_username, secrets.rest_password);
     let given = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok()?.strip_prefix("Basic "));
     given.and_then(|given| STANDARD.decode(given.trim()).ok()).is_some_and(|given| same(&given, expected.as_bytes()))

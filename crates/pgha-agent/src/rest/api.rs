@@ -1,4 +1,4 @@
-//! What every handler sees, and how it answers.
+//! The state that all REST handlers share, and their response types.
 
 use std::convert::Infallible;
 use std::fmt::Display;
@@ -13,18 +13,18 @@ use serde::Serialize;
 use tokio::sync::{mpsc, watch};
 
 use crate::context::Context;
-use crate::ha_loop::{Command, Published};
+use crate::ha_loop::{Command, StatusSnapshot};
 
 /// What every handler may use.
 #[derive(Clone)]
 pub(super) struct Api {
     pub(super) context: Arc<Context>,
-    pub(super) published: watch::Receiver<Arc<Published>>,
+    pub(super) published: watch::Receiver<Arc<StatusSnapshot>>,
     pub(super) commands: mpsc::Sender<Command>,
 }
 
 /// What the loop published last.
-pub(super) struct Now(pub(super) Arc<Published>);
+pub(super) struct Now(pub(super) Arc<StatusSnapshot>);
 
 impl FromRequestParts<Api> for Now {
     type Rejection = Infallible;

@@ -1,4 +1,4 @@
-//! Changes of the settings of the whole cluster, and of this member's file.
+//! `PATCH` and `PUT /config`, which change the cluster settings, and `POST /reload`.
 
 use std::time::Duration;
 
@@ -14,8 +14,8 @@ use tokio::sync::oneshot;
 
 use super::api::{Answer, Api, Now, Refusal, json};
 use super::requests::{file, write};
-use crate::ha_loop::{Command, Published};
-use crate::postgres::config::validation::newly_refused;
+use crate::ha_loop::{Command, StatusSnapshot};
+use crate::postgres::config::validation::cluster_change::newly_refused;
 
 /// The files of the configuration are read within this, unless their disk hangs.
 const READING: Duration = Duration::from_secs(10);
@@ -53,22 +53,22 @@ fn object(body: &[u8]) -> Result<Map<String, Value>, Refusal> {
 
 /// Stores settings, unless there are some among them that would not be used and that were not there before: what is stored
 /// wrong already must not keep anybody from pausing the cluster.
-async fn save(api: &Api, published: &Published, config: &ClusterConfig) -> Answer {
+async fn save(api: &Api, published: &StatusSnapshot, config: &ClusterConfig) -> Answer {
     let before = Option::clone(&published.documents.config).unwrap_or_else(|| ClusterConfig::new(Map::new()));
     let without_effect = config.without_effect(&before, &published.documents.members);
     // Accepted with a warning, as Patroni accepts them: the member keeps its slot.
     let ignored = &published.documents.ignored_slots(config) - &published.documents.ignored_slots(&before);
     let ignored: Vec<String> = ignored.iter().map(|slot| format!("{slot}; the entry is ignored")).collect();
     let (context, after) = (api.context.clone(), config.clone());
-    // Postgres' own program is asked.
-    let vetting = tokio::task::spawn_blocking(move || {
+    // PostgreSQL's own program is asked.
+    let validation = tokio::task::spawn_blocking(move || {
         let catalog = context.catalog();
         let (known, remarks) = (before.remarks(&catalog), after.remarks(&catalog));
         let remarks: Vec<String> = remarks.into_iter().filter(|remark| !known.contains(remark)).collect();
         (newly_refused(&context, &before, &after), remarks)
     });
     let (refused, remarks) =
-        vetting.await.map_err(|error| Refusal(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
+        validation.await.map_err(|error| Refusal(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
     if !refused.is_empty() {
         let lines: Vec<String> = refused.iter().map(ToString::to_string).collect();
         return Err(Refusal::bad(lines.join("\n")));

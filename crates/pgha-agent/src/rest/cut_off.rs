@@ -1,6 +1,7 @@
-//! A primary that no balancer reaches any more asks for a switchover to a standby that one reaches.
+//! Requests a switchover if no load balancer reaches the primary, but one reaches a standby.
 //!
-//! To the cluster all is well then, and to its clients nothing is: hosts often have one network for clients and one for each other.
+//! Hosts often have separate networks for clients and for replication, so the cluster can look healthy while no client
+//! can connect.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -16,14 +17,15 @@ use pgha_member::deadlines::PEERS;
 
 use super::api::Api;
 use super::requests::write;
-use crate::ha_loop::{Published, peers};
+use crate::ha_loop::StatusSnapshot;
+use crate::peer_client;
 
 /// Between two looks.
 const PAUSE: Duration = Duration::from_millis(500);
 /// A switchover that was refused, or that did not help, is asked for again after this.
-const AGAIN: Millis = Millis::from_secs(60);
+const RETRY_INTERVAL: Millis = Millis::from_secs(60);
 
-/// See the module. Runs for ever.
+/// Runs for ever.
 pub(super) async fn watch(api: Api) {
     // An agent that stood still has heard nobody meanwhile.
     let mut awake_since = clock::now();
@@ -37,7 +39,7 @@ pub(super) async fn watch(api: Api) {
         }
         let published = api.published.borrow().clone();
         let ttl = published.timing.ttl.0;
-        let waits = asked.is_some_and(|asked| now.since(asked) < AGAIN) || now.since(awake_since).0 < ttl / 3;
+        let waits = asked.is_some_and(|asked| now.since(asked) < RETRY_INTERVAL) || now.since(awake_since).0 < ttl / 3;
         let found = if waits { None } else { successor(&api, &published, Millis(ttl / 3)).await };
         // Balancers that come back reach one server a moment before the other.
         better = found.map(|found| match better.take() {
@@ -52,7 +54,7 @@ pub(super) async fn watch(api: Api) {
     }
 }
 
-async fn ask(api: &Api, published: &Published, successor: NodeName) {
+async fn ask(api: &Api, published: &StatusSnapshot, successor: NodeName) {
     let request = FailoverRequest { leader: Some(published.name.clone()), member: Some(successor), scheduled_at: None };
     let seen = published.documents.failover.version;
     if let Err(refusal) = write(api, Znode::Failover, request.render(), seen).await {
@@ -61,7 +63,7 @@ async fn ask(api: &Api, published: &Published, successor: NodeName) {
 }
 
 /// The standby that clients would get through to, where they do not get through to this primary.
-async fn successor(api: &Api, published: &Published, patience: Millis) -> Option<NodeName> {
+async fn successor(api: &Api, published: &StatusSnapshot, patience: Millis) -> Option<NodeName> {
     let settled = !published.status.pause && published.documents.failover.is_empty();
     let lost = || api.context.balancers.lost(clock::now(), patience);
     if !settled || !published.is_primary(clock::now()) || lost().is_empty() {
@@ -72,16 +74,16 @@ async fn successor(api: &Api, published: &Published, patience: Millis) -> Option
 }
 
 /// A standby that may take over, and that one of these balancers asks.
-async fn reached(api: &Api, published: &Published, balancers: &BTreeSet<IpAddr>) -> Option<NodeName> {
+async fn reached(api: &Api, published: &StatusSnapshot, balancers: &BTreeSet<IpAddr>) -> Option<NodeName> {
     let documents = &published.documents;
     let synchronous = documents.config.as_ref().is_some_and(|config| config.settings().is_synchronous());
     let standbys = documents.members.iter().filter(|(name, member)| {
         let runs = **name != published.name && member.state == MemberState::Running;
         runs && !member.tags.nofailover() && (!synchronous || documents.sync.has_standby(name))
     });
-    let live = api.context.live.now();
+    let live = api.context.reloadable.current();
     let answers = join_all(standbys.map(|(name, member)| async {
-        let status = peers::status(member, &live, PEERS.duration()).await?;
+        let status = peer_client::status(member, &live, PEERS.duration()).await?;
         (status.can_lead && !status.balancers.is_disjoint(balancers))
             .then(|| (Reverse(member.tags.failover_priority()), name.clone()))
     }));

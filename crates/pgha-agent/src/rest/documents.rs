@@ -1,4 +1,4 @@
-//! Documents that are read; none of them changes anything or needs a password.
+//! The read-only status endpoints. None of them needs a password.
 
 use axum::extract::State;
 use axum::http::{StatusCode, header};
@@ -7,7 +7,7 @@ use pgha_core::wire::rest::{ClusterDocs, ClusterView};
 
 use super::api::{Api, Now, json, text_of};
 use super::metrics;
-use crate::ha_loop::pgha_status;
+use super::pgha_status::pgha_status;
 
 pub(super) async fn patroni(Now(published): Now) -> Response {
     text_of(StatusCode::OK, published.status_text.clone())

@@ -1,4 +1,4 @@
-//! A primary without ZooKeeper asks for this member's word not to lead.
+//! `POST /failsafe`: a primary that cannot reach ZooKeeper requests this member's promise not to become the leader.
 
 use axum::body::Bytes;
 use axum::extract::State;

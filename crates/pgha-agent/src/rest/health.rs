@@ -1,4 +1,4 @@
-//! Health checks: which path answers 200 when (Patroni's paths; see docs/reference/rest.md).
+//! The health checks for load balancers, under Patroni's paths (see docs/reference/rest.md).
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -14,10 +14,10 @@ use pgha_core::wire::rest::Xlog;
 use pgha_core::wire::{MemberRole, MemberState, SynchronousMode};
 use pgha_host::clock;
 
-use super::access::in_clear;
+use super::access::tls_required;
 use super::api::{Api, text_of};
-use super::peer_identity::Approach;
-use crate::ha_loop::Published;
+use super::peer_identity::PeerIdentity;
+use crate::ha_loop::StatusSnapshot;
 use crate::monitors::balancers::Clients;
 
 /// For so long a check that fails is kept waiting for the moment when it does not, or the agent has looked. Less than the `timeout check` of any
@@ -69,13 +69,13 @@ impl Check {
 /// (`http-check disable-on-404`).
 pub(super) async fn answer<B>(
     api: &Api,
-    approach: Approach,
+    peer: PeerIdentity,
     from: IpAddr,
     check: Check,
     request: &Request<B>,
 ) -> Response {
-    if !approach.may(api.context.config.rest.clear, true) {
-        return in_clear();
+    if !peer.may(api.context.config.rest.clear, true) {
+        return tls_required();
     }
     if !matches!(*request.method(), Method::GET | Method::HEAD | Method::OPTIONS) {
         return nowhere().await;
@@ -83,8 +83,8 @@ pub(super) async fn answer<B>(
     let query: Vec<Parameter> = Query::try_from_uri(request.uri()).map(|Query(query)| query).unwrap_or_default();
     let balancer = Balancer::of(request.headers());
     let waits = balancer.is_some_and(|balancer| balancer != Balancer::SendsClients);
-    let passes = |now: &Published| succeeds(now, clock::now(), check, &query) && is_current(now, &query, waits);
-    let told = |now: &Published| now.reason.is_some() && (!waits || passes(now));
+    let passes = |now: &StatusSnapshot| succeeds(now, clock::now(), check, &query) && is_current(now, &query, waits);
+    let told = |now: &StatusSnapshot| now.reason.is_some() && (!waits || passes(now));
     // An answer that tells a balancer nothing new may come late.
     if !told(&api.published.borrow()) {
         // What comes of it is asked below.
@@ -94,7 +94,7 @@ pub(super) async fn answer<B>(
     let healthy = passes(&published);
     if balancer.is_some() {
         let clients = if check == Check::Primary { Clients::Writers } else { Clients::Readers };
-        let certified = matches!(approach, Approach::Agent | Approach::Certified);
+        let certified = matches!(peer, PeerIdentity::Agent | PeerIdentity::Certified);
         api.context.balancers.told(from.to_canonical(), clients, healthy, certified);
     }
     let status = match balancer {
@@ -141,7 +141,7 @@ impl Balancer {
 /// A part of a query, decoded: its name and its value.
 type Parameter = (String, String);
 
-fn succeeds(published: &Published, now: Instant, check: Check, query: &[Parameter]) -> bool {
+fn succeeds(published: &StatusSnapshot, now: Instant, check: Check, query: &[Parameter]) -> bool {
     let primary = || published.is_primary(now);
     let replica = || is_replica(published, query) && !published.is_stopping();
     let settings = published.documents.config.as_ref().map(pgha_core::wire::ClusterConfig::settings);
@@ -166,13 +166,13 @@ fn succeeds(published: &Published, now: Instant, check: Check, query: &[Paramete
 }
 
 /// A peer's life is the age of its loop, not of the thread that answers.
-fn is_alive(published: &Published, now: Instant) -> bool {
+fn is_alive(published: &StatusSnapshot, now: Instant) -> bool {
     let ttl = published.timing.ttl;
     let limit = if published.service.leads { ttl } else { ttl + ttl };
     now.since(published.at) < limit
 }
 
-fn is_replica(published: &Published, query: &[Parameter]) -> bool {
+fn is_replica(published: &StatusSnapshot, query: &[Parameter]) -> bool {
     let status = &published.status;
     let runs = status.role == MemberRole::Replica && status.state == MemberState::Running && published.running;
     let runs = runs && !published.findings.keys().any(|finding| matches!(finding, Finding::LoginsFail { .. }));
@@ -188,7 +188,7 @@ fn is_replica(published: &Published, query: &[Parameter]) -> bool {
 
 /// Whether a standby is within `max_staleness` and `max_isolation`; a primary always is. One that the balancer has `excluded` must
 /// get within half of each, so that it does not flap at the limit.
-fn is_current(published: &Published, query: &[Parameter], excluded: bool) -> bool {
+fn is_current(published: &StatusSnapshot, query: &[Parameter], excluded: bool) -> bool {
     let within = |name: &str, age: Millis| {
         let limit = value(query, name).and_then(|limit| parse_long(limit, Some(Unit::MILLISECOND)).ok());
         limit.is_none_or(|limit| age <= Millis(u64::try_from(limit).unwrap_or(0) / if excluded { 2 } else { 1 }))
@@ -198,7 +198,7 @@ fn is_current(published: &Published, query: &[Parameter], excluded: bool) -> boo
         || (within("max_staleness", staleness.behind) && within("max_isolation", staleness.isolated))
 }
 
-fn is_ready(published: &Published, query: &[Parameter]) -> bool {
+fn is_ready(published: &StatusSnapshot, query: &[Parameter]) -> bool {
     let settings = published.documents.config.as_ref().map(pgha_core::wire::ClusterConfig::settings);
     let default = settings.map_or(1 << 20, |settings| settings.maximum_lag_on_failover);
     let limit = limit(query).unwrap_or(default);
@@ -209,7 +209,7 @@ fn is_ready(published: &Published, query: &[Parameter]) -> bool {
 }
 
 /// Bytes that the leader has written and this standby has not replayed.
-fn lag(published: &Published) -> u64 {
+fn lag(published: &StatusSnapshot) -> u64 {
     let leader = published.documents.status.optime;
     match &published.status.xlog {
         Some(Xlog::Standby { replayed_location: Some(replayed), .. }) => leader.ahead_of(*replayed),
@@ -218,7 +218,7 @@ fn lag(published: &Published) -> u64 {
     }
 }
 
-fn tags_match(published: &Published, query: &[Parameter]) -> bool {
+fn tags_match(published: &StatusSnapshot, query: &[Parameter]) -> bool {
     query.iter().filter_map(|(key, wanted)| Some((key.strip_prefix("tag_")?, wanted))).all(|(tag, wanted)| {
         published.status.tags.0.get(tag).is_some_and(|value| match value {
             serde_json::Value::String(text) => text == wanted,
@@ -239,7 +239,7 @@ fn limit(query: &[Parameter]) -> Option<u64> {
 }
 
 /// For `/metrics`: seconds since the loop went round.
-pub(super) fn loop_age(published: &Published, now: Instant) -> Millis {
+pub(super) fn loop_age(published: &StatusSnapshot, now: Instant) -> Millis {
     now.since(published.at)
 }
 

@@ -1,6 +1,7 @@
-//! The port: systemd keeps it while no agent runs, so that a check which comes then waits for the next one.
+//! The listening socket. systemd keeps it open while the agent restarts, so that health checks wait for the next agent.
 //!
-//! To a balancer an agent that is killed, upgraded or restarted is a slow one, not one that is gone, and sessions go on.
+//! To a load balancer, an agent that is killed, upgraded or restarted then looks slow instead of down, and client
+//! sessions survive.
 
 use std::io;
 use std::net::{TcpListener, ToSocketAddrs as _};

@@ -1,4 +1,4 @@
-//! How somebody comes to ask: by TLS or in clear, from this host or from afar, with an agent's certificate or without.
+//! Identifies a REST client: TLS or plaintext, local or remote, and which certificate it presented.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -12,18 +12,18 @@ use tokio_util::either::Either;
 
 use crate::config::tls::Identity;
 
-/// The way that a request has taken.
+/// How a client has connected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Approach {
-    /// By TLS, with the certificate of an agent of this cluster.
+pub(super) enum PeerIdentity {
+    /// With TLS and the certificate of an agent of this cluster.
     Agent,
-    /// By TLS, with another certificate of this cluster's: a balancer's, say.
+    /// With TLS and another certificate from the cluster CA, such as a load balancer's.
     Certified,
-    /// By TLS.
+    /// With TLS and no client certificate.
     Encrypted,
-    /// In clear, from this host: nobody else could have read it.
+    /// In plaintext from this host, where the traffic cannot be intercepted.
     Local,
-    /// In clear.
+    /// In plaintext from another host.
     Clear,
 }
 
@@ -31,8 +31,8 @@ pub(super) enum Approach {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Origin(pub(super) IpAddr);
 
-impl Approach {
-    /// Whether something may be changed by whoever comes from there, with the password if need be.
+impl PeerIdentity {
+    /// Whether this client may send requests that change something, subject to the password check.
     pub(super) fn may_change(self, Origin(from): Origin, allowlist: &[IpNet]) -> bool {
         let listed = || allowlist.is_empty() || allowlist.iter().any(|network| network.contains(&from.to_canonical()));
         matches!(self, Self::Agent | Self::Local) || listed()
@@ -44,21 +44,21 @@ impl Approach {
     }
 }
 
-/// A connection, in clear or by TLS.
+/// A plaintext or TLS connection.
 pub(super) type Stream = Either<TcpStream, TlsStream<TcpStream>>;
 
 /// The first byte of a TLS connection: a record with a handshake (RFC 8446, section 5.1). No HTTP request begins with it.
 const HANDSHAKE: u8 = 22;
 
-/// Agrees on TLS with a client that begins with it. Both kinds come on one port.
+/// Performs the TLS handshake if the client starts one. TLS and plaintext share one port.
 pub(super) async fn receive(
     stream: TcpStream,
     client: SocketAddr,
     identity: Option<&Identity>,
-) -> io::Result<(Approach, Stream)> {
-    // By whichever of its addresses a host asks itself.
+) -> io::Result<(PeerIdentity, Stream)> {
+    // A local client may use any of the host's addresses.
     let local = client.ip().to_canonical().is_loopback() || client.ip() == stream.local_addr()?.ip();
-    let clear = if local { Approach::Local } else { Approach::Clear };
+    let clear = if local { PeerIdentity::Local } else { PeerIdentity::Clear };
     let Some(identity) = identity else { return Ok((clear, Either::Left(stream))) };
     let mut first = [0];
     if stream.peek(&mut first).await? == 0 || first != [HANDSHAKE] {
@@ -66,12 +66,12 @@ pub(super) async fn receive(
     }
     let stream = TlsAcceptor::from(identity.server.clone()).accept(stream).await?;
     let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
-    let approach = match certificate {
-        Some(certificate) if identity.is_agent(certificate) => Approach::Agent,
-        Some(_) => Approach::Certified,
-        None => Approach::Encrypted,
+    let peer = match certificate {
+        Some(certificate) if identity.is_agent(certificate) => PeerIdentity::Agent,
+        Some(_) => PeerIdentity::Certified,
+        None => PeerIdentity::Encrypted,
     };
-    Ok((approach, Either::Right(stream)))
+    Ok((peer, Either::Right(stream)))
 }
 
 #[cfg(test)]
@@ -90,7 +90,7 @@ mod tests {
 
     #[test]
     fn what_travels_in_clear_is_what_may() {
-        use Approach::{Agent, Certified, Clear as InClear, Encrypted, Local};
+        use PeerIdentity::{Agent, Certified, Clear as InClear, Encrypted, Local};
         for check in [false, true] {
             for way in [Agent, Certified, Encrypted, Local] {
                 assert!(way.may(Clear::Nothing, check));
@@ -103,12 +103,11 @@ mod tests {
     #[test]
     fn only_who_is_on_the_list_changes_something() {
         let list = ["10.0.0.0/8".parse().unwrap(), "fd00::/8".parse().unwrap()];
-        let may =
-            |approach: Approach, from: &str, list: &[IpNet]| approach.may_change(Origin(from.parse().unwrap()), list);
+        let may = |peer: PeerIdentity, from: &str, list: &[IpNet]| peer.may_change(Origin(from.parse().unwrap()), list);
         for (from, listed) in [("10.1.2.3", true), ("::ffff:10.1.2.3", true), ("fd00::1", true), ("192.168.0.1", false)]
         {
-            assert_eq!(may(Approach::Encrypted, from, &list), listed, "{from}");
-            assert!(may(Approach::Encrypted, from, &[]) && may(Approach::Agent, from, &list), "{from}");
+            assert_eq!(may(PeerIdentity::Encrypted, from, &list), listed, "{from}");
+            assert!(may(PeerIdentity::Encrypted, from, &[]) && may(PeerIdentity::Agent, from, &list), "{from}");
         }
     }
 
@@ -143,7 +142,7 @@ mod tests {
     }
 
     /// How a client comes to an agent, both with these certificates.
-    async fn comes(agent: &Identity, client: Option<Encryption>) -> io::Result<Approach> {
+    async fn comes(agent: &Identity, client: Option<Encryption>) -> io::Result<PeerIdentity> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let asked = tokio::spawn(async move {
@@ -151,9 +150,9 @@ mod tests {
         });
         let (stream, from) = listener.accept().await.unwrap();
         let received = receive(stream, from, Some(agent)).await;
-        let received = received.map(|(approach, mut stream)| {
+        let received = received.map(|(peer, mut stream)| {
             tokio::spawn(async move { stream.write_all(b"HTTP/1.0 200 OK\r\n\r\n").await });
-            approach
+            peer
         });
         let answer = asked.await.unwrap();
         assert!(matches!(answer, Ok(200) | Err(ClientError::Tls { .. } | ClientError::Broken { .. })), "{answer:?}");
@@ -169,17 +168,17 @@ mod tests {
             [&agent, &postgres, &stranger].map(|tls| Some(identity(tls, VerifyClient::None).encryption()));
         let strict = identity(&agent, VerifyClient::Required);
         let agent = identity(&agent, VerifyClient::Optional);
-        assert_eq!(comes(&agent, of_agent).await.unwrap(), Approach::Agent);
+        assert_eq!(comes(&agent, of_agent).await.unwrap(), PeerIdentity::Agent);
         assert_eq!(
             comes(&agent, of_postgres).await.unwrap(),
-            Approach::Certified,
+            PeerIdentity::Certified,
             "its certificate is for something else"
         );
-        assert_eq!(comes(&agent, None).await.unwrap(), Approach::Local);
+        assert_eq!(comes(&agent, None).await.unwrap(), PeerIdentity::Local);
         assert!(comes(&agent, of_stranger).await.is_err(), "another authority");
         let nobody = pgha_client::tls::client(&ours.path().join("ca.crt"), None).unwrap();
         let nobody = Some(Encryption { config: nobody.into(), required: true });
-        assert_eq!(comes(&agent, nobody.clone()).await.unwrap(), Approach::Encrypted);
+        assert_eq!(comes(&agent, nobody.clone()).await.unwrap(), PeerIdentity::Encrypted);
         assert!(comes(&strict, nobody).await.is_err());
     }
 

@@ -22,10 +22,11 @@ use tokio::sync::{mpsc, watch};
 
 use super::api::Api;
 use super::health::{self, Check};
-use super::peer_identity::{Approach, Origin};
-use super::{metrics, router};
+use super::metrics;
+use super::peer_identity::{Origin, PeerIdentity};
+use super::routes::router;
 use crate::context::Context;
-use crate::ha_loop::Published;
+use crate::ha_loop::StatusSnapshot;
 use crate::monitors::staleness::Staleness;
 
 const CLIENT: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -43,14 +44,14 @@ fn standby(dir: &Path) -> Api {
     );
     let context = Context::open(Config::parse(&config).unwrap(), Path::new("agent.toml")).unwrap();
     let finding = Finding::LogicalSlotsUndeclared { slots: "app".to_owned() };
-    let mut published = Published {
+    let mut published = StatusSnapshot {
         running: true,
         staleness: Staleness { behind: Millis(1), isolated: Millis(1) },
         status: PatroniStatus::bare(MemberState::Running, MemberRole::Replica),
         reason: Some((Reason::Leading, Timestamp::UNIX_EPOCH)),
         findings: Arc::new(BTreeMap::from([(finding, Timestamp::UNIX_EPOCH)])),
         slots: BTreeMap::from([(pgha_core::types::name::SlotName::parse("cdc").unwrap(), Some(0))]),
-        ..Published::new(&context.config, None)
+        ..StatusSnapshot::new(&context.config, None)
     };
     published.zookeeper.servers = Arc::new([ServerStatus {
         address: "z:1".to_owned(),
@@ -65,14 +66,14 @@ fn standby(dir: &Path) -> Api {
 async fn health_status(api: &Api, method: &str, uri: &str) -> StatusCode {
     let request = Request::builder().method(method).uri(uri).body(()).unwrap();
     match Check::at(request.uri().path()) {
-        Some(kind) => health::answer(api, Approach::Local, CLIENT, kind, &request).await.status(),
+        Some(kind) => health::answer(api, PeerIdentity::Local, CLIENT, kind, &request).await.status(),
         None => StatusCode::NOT_FOUND,
     }
 }
 
 /// No route handles TRACE, so the router replies with the path's methods in `Allow` and runs no handler.
 async fn routed_methods(api: &Api, path: &str) -> Vec<String> {
-    let request = Request::trace(path).extension(Approach::Agent).extension(Origin(CLIENT));
+    let request = Request::trace(path).extension(PeerIdentity::Agent).extension(Origin(CLIENT));
     let service = TowerToHyperService::new(router(api.clone()));
     let response = service.call(request.body(Body::empty()).unwrap()).await.unwrap();
     let allowed = response.headers().get(header::ALLOW).map(|methods| methods.to_str().unwrap());

@@ -1,4 +1,4 @@
-//! Hands the loop what somebody wants of it.
+//! Passes commands from the REST handlers to the HA loop.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 
 use super::api::{Api, Refusal};
 use crate::dcs::DcsError;
-use crate::ha_loop::{Command, Published};
+use crate::ha_loop::{Command, StatusSnapshot};
 
 /// Hands a command over.
 pub(super) async fn file(api: &Api, command: Command) -> Result<(), Refusal> {
@@ -23,7 +23,7 @@ pub(super) async fn file(api: &Api, command: Command) -> Result<(), Refusal> {
 }
 
 /// Asks for something that the next decisions bring about.
-pub(super) async fn request(api: &Api, published: &Published, request: Request) -> Result<(), Refusal> {
+pub(super) async fn request(api: &Api, published: &StatusSnapshot, request: Request) -> Result<(), Refusal> {
     if let Some((reason, _)) = published.reason.as_ref().filter(|(reason, _)| keeps_from(request, reason)) {
         return Err(Refusal::unavailable(reason));
     }

@@ -1,4 +1,4 @@
-//! This member's Postgres is started anew, now or at a set time, or gets a fresh copy of the data.
+//! `POST /restart`, immediate or scheduled, and `POST /reinitialize`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use pgha_member::member::Stopping;
 use super::api::{Answer, Api, Now, Refusal};
 use super::requests::{file, request};
 use super::timeout::unless_stalled;
-use crate::ha_loop::{Command, Failed, Published};
+use crate::ha_loop::{Command, FailedJob, StatusSnapshot};
 
 pub(super) async fn restart(State(api): State<Api>, Now(published): Now, body: Bytes) -> Answer {
     let asked = if body.is_empty() { Ok(RestartBody::default()) } else { RestartBody::parse(&body) };
@@ -41,7 +41,7 @@ pub(super) async fn restart(State(api): State<Api>, Now(published): Now, body: B
     let mut published = api.published.clone();
     let patience = asked.timeout.map_or(Duration::from_secs(60), pgha_core::types::time::Millis::duration);
     let progresses =
-        |now: &Published| asked.timeout.is_none() && matches!(now.job, Some(JobKind::Stop | JobKind::Start));
+        |now: &StatusSnapshot| asked.timeout.is_none() && matches!(now.job, Some(JobKind::Stop | JobKind::Start));
     let restarted = unless_stalled(&api, patience, progresses, async {
         while published.changed().await.is_ok() {
             let now = published.borrow_and_update();
@@ -50,7 +50,7 @@ pub(super) async fn restart(State(api): State<Api>, Now(published): Now, body: B
                 return Ok(());
             }
             let of_it =
-                |failed: &&Arc<Failed>| matches!(failed.job, JobKind::Stop | JobKind::Start) && failed.at >= begun;
+                |failed: &&Arc<FailedJob>| matches!(failed.job, JobKind::Stop | JobKind::Start) && failed.at >= begun;
             if let Some(failed) = now.failed_job.as_ref().filter(of_it) {
                 return Err(format!("{}: {}", failed.job, failed.why));
             }
@@ -67,7 +67,7 @@ pub(super) async fn restart(State(api): State<Api>, Now(published): Now, body: B
     }
 }
 
-async fn schedule(api: &Api, published: &Published, body: RestartBody, text: &str) -> Answer {
+async fn schedule(api: &Api, published: &StatusSnapshot, body: RestartBody, text: &str) -> Answer {
     let at: IsoTime = text.parse().map_err(|error| match error {
         ParseIsoTimeError::NoOffset(_) => Refusal::bad(error),
         ParseIsoTimeError::Malformed(_) => Refusal::unusable(error),

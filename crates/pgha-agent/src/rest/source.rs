@@ -1,4 +1,4 @@
-//! A member that is about to rewind or clone asks whether this one's files allow that.
+//! `POST /pgha/source`: checks whether this member's files allow another member to rewind or clone from it.
 
 use axum::extract::State;
 use tokio::sync::Mutex;

@@ -1,4 +1,4 @@
-//! Another member is to lead.
+//! `POST /switchover` and `POST /failover`, and the cancellation of a scheduled switchover.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use pgha_member::member::Stopping;
 use super::api::{Answer, Api, Now, Refusal};
 use super::requests::write;
 use super::timeout::unless_stalled;
-use crate::ha_loop::Published;
+use crate::ha_loop::StatusSnapshot;
 
 /// A call may wait this long for a switchover that makes no progress.
 const SWITCHOVER: Duration = Duration::from_secs(60);
@@ -42,7 +42,7 @@ pub(super) async fn cancel(State(api): State<Api>, Now(published): Now) -> Answe
     Ok("scheduled switchover deleted".into_response())
 }
 
-async fn change(api: &Api, published: &Published, body: &[u8], planned: bool) -> Answer {
+async fn change(api: &Api, published: &StatusSnapshot, body: &[u8], planned: bool) -> Answer {
     let asked = SwitchoverBody::parse(body).map_err(Refusal::bad)?;
     let leader = published.documents.leader.clone();
     let planned = planned || asked.leader.is_some();
@@ -78,7 +78,7 @@ struct Change<'a> {
 }
 
 /// Refusals that can be told at once. The leader checks again, and has the last word.
-fn possible(published: &Published, asked: &SwitchoverBody, planned: bool) -> Result<(), String> {
+fn possible(published: &StatusSnapshot, asked: &SwitchoverBody, planned: bool) -> Result<(), String> {
     let documents = &published.documents;
     let what = if planned { "switchover" } else { "failover" };
     match (&documents.leader, &asked.leader) {
@@ -114,7 +114,7 @@ fn possible(published: &Published, asked: &SwitchoverBody, planned: bool) -> Res
 async fn followed(api: &Api, change: Change<'_>) -> Response {
     let mut published = api.published.clone();
     // The old primary shuts down, or the new one replays WAL before its promotion.
-    let progresses = |now: &Published| {
+    let progresses = |now: &StatusSnapshot| {
         now.job == Some(JobKind::Stop) || now.documents.leader.as_ref().is_some_and(|leader| Some(leader) != change.old)
     };
     let outcome = unless_stalled(api, SWITCHOVER, progresses, async {
@@ -140,7 +140,7 @@ async fn followed(api: &Api, change: Change<'_>) -> Response {
 
 impl Change<'_> {
     /// What has become of it, once that shows.
-    fn outcome(&self, now: &Published) -> Option<(StatusCode, String)> {
+    fn outcome(&self, now: &StatusSnapshot) -> Option<(StatusCode, String)> {
         let documents = &now.documents;
         let did = if self.planned { "switched" } else { "failed" };
         if let Some(leader) = documents.leader.as_ref().filter(|leader| Some(*leader) != self.old) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::api::Api;
-use crate::ha_loop::Published;
+use crate::ha_loop::StatusSnapshot;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
@@ -14,7 +14,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 pub(super) async fn unless_stalled<T>(
     api: &Api,
     limit: Duration,
-    progresses: impl Fn(&Published) -> bool,
+    progresses: impl Fn(&StatusSnapshot) -> bool,
     outcome: impl Future<Output = T>,
 ) -> Option<T> {
     let stalled = async {

@@ -1,4 +1,4 @@
-//! This boot of the host, or of its container: since when an agent has run in it, and what tells it from every other.
+//! Identifies the current boot of the host or container, and records when an agent first ran in it.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use pgha_core::types::time::Instant;
 use pgha_host::{clock, files};
 
-/// See the module.
 #[derive(Debug)]
 pub(crate) struct Boot {
     /// The kernel's identity of the boot.

@@ -1,5 +1,5 @@
-//! Programs that the loop has run for it. To begin a process waits until its program was read from a disk, which may hang; so a
-//! thread of its own does that.
+//! Runs a program with a timeout. It uses a separate thread, because starting a process reads the binary from a disk
+//! that may hang.
 
 use std::io;
 use std::process::{Output, Stdio};

@@ -1,7 +1,7 @@
-//! What systemd keeps open for the agent that comes next, while none runs.
+//! systemd's file descriptor store, which keeps the REST socket and the watchdog open between two agents.
 //!
-//! The unit has `FileDescriptorStoreMax=`. What is stored outlives the process, be it killed, upgraded or restarted, but not
-//! a `systemctl stop` (`sd_pid_notify_with_fds(3)`, `systemd.service(5)`).
+//! The unit sets `FileDescriptorStoreMax=`. Stored descriptors survive a crash, an upgrade and a restart, but not
+//! `systemctl stop` (`sd_pid_notify_with_fds(3)`, `systemd.service(5)`).
 
 use std::io;
 use std::net::TcpListener;
@@ -17,19 +17,19 @@ pub(crate) const WATCHDOG: &str = "watchdog";
 
 /// What the agent before this one has left.
 #[derive(Debug)]
-pub(crate) struct Kept {
+pub(crate) struct InheritedFds {
     pub(crate) rest: Option<TcpListener>,
     /// Open and owned by nobody else; a new process of ours does not inherit it.
     pub(crate) watchdog: Option<RawFd>,
 }
 
 /// Once, and before there is another thread: the environment that tells of it is changed.
-pub(crate) fn take() -> Kept {
+pub(crate) fn take() -> InheritedFds {
     let names: Vec<String> =
         sd_notify::listen_fds_with_names().map(|fds| fds.map(|(_, name)| name).collect()).unwrap_or_default();
     let mut fds = ListenFd::from_env();
     let index = |wanted: &str| names.iter().position(|name| name == wanted);
-    Kept {
+    InheritedFds {
         // What is something else was not stored by us.
         rest: index(REST).and_then(|index| fds.take_tcp_listener(index).ok().flatten()),
         watchdog: index(WATCHDOG).and_then(|index| fds.take_raw_fd(index).ok().flatten()),

@@ -1,39 +1,39 @@
-//! What systemd hears of the loop. It kills an agent that is silent for longer than [`supervision::patience`].
+//! Sends keepalives and the status line to systemd, which kills an agent that is silent for longer than
+//! [`supervision::patience`].
 
 use std::ffi::OsString;
 use std::os::unix::net::UnixDatagram;
 use std::time::{Duration, Instant};
 
-use pgha_core::lease::Lease;
-use pgha_core::lease::supervision;
 use pgha_core::lease::timing::Timing;
+use pgha_core::lease::{Lease, supervision};
 use pgha_core::types::time::Millis;
 use pgha_host::clock;
 use sd_notify::NotifyState;
 use tokio::task::JoinHandle;
 
-/// Signs of life closer together than this are one. A turn of the loop has half a dozen, and systemd wakes up for each.
+/// The minimum interval between keepalives. An iteration has half a dozen occasions, and each keepalive wakes systemd.
 pub(crate) const CLOSE: Duration = Duration::from_millis(100);
 
-/// See the module.
 #[derive(Debug, Default)]
-pub(crate) struct SignsOfLife {
+pub(crate) struct Keepalive {
     manager: Manager,
     /// When systemd got the last one.
     last: Option<Instant>,
     lease: Option<Lease>,
-    /// Gives one when the renewal of that lease is overdue. It runs on the loop's thread, whatever the loop waits for.
+    /// Sends a keepalive when the renewal of that lease is overdue. It runs on the loop's thread, whatever the loop is
+    /// waiting for.
     overdue: Option<JoinHandle<()>>,
     status: Option<String>,
 }
 
-impl SignsOfLife {
+impl Keepalive {
     /// `socket`: the value of `NOTIFY_SOCKET`.
     pub(crate) fn to(socket: Option<OsString>) -> Self {
         Self { manager: Manager(socket), ..Self::default() }
     }
 
-    /// The loop moves, and holds this lease.
+    /// Reports that the loop is making progress, and holds this lease.
     pub(crate) fn give(&mut self, lease: Option<Lease>, timing: &Timing) {
         let now = clock::now();
         if lease != self.lease {
@@ -49,7 +49,7 @@ impl SignsOfLife {
         }
     }
 
-    /// What the loop is about, for `systemctl status`. The service counts as started once it has one.
+    /// Sets the text for `systemctl status`. The first one also reports the service as ready.
     pub(crate) fn status(&mut self, status: String) {
         if self.status.as_ref() != Some(&status)
             && self.manager.tell(&[NotifyState::Status(&status), NotifyState::Ready])
@@ -70,21 +70,21 @@ pub(crate) fn extend_timeout(by: Duration) {
 struct Manager(Option<OsString>);
 
 impl Manager {
-    async fn ping_after(self, wait: Millis, patience: Millis) {
+    async fn ping_after(self, wait: Millis, timeout: Millis) {
         tokio::time::sleep(wait.duration()).await;
-        while !self.ping(patience) {
+        while !self.ping(timeout) {
             tokio::time::sleep(CLOSE).await;
         }
     }
 
-    /// One sign of life; the next comes within `patience`. Says whether systemd got it.
-    fn ping(&self, patience: Millis) -> bool {
-        let micros = u32::try_from(patience.duration().as_micros()).unwrap_or(u32::MAX);
+    /// Sends one keepalive, and announces the next within `timeout`. Returns whether it was sent.
+    fn ping(&self, timeout: Millis) -> bool {
+        let micros = u32::try_from(timeout.duration().as_micros()).unwrap_or(u32::MAX);
         self.tell(&[NotifyState::WatchdogUsec(micros), NotifyState::Watchdog])
     }
 
-    /// Never waits: a manager that has stopped reading must not stop the loop as well, which a full queue would. Says whether it was
-    /// told: what does not get through is to be said again.
+    /// Never blocks, because the full queue of a hung systemd must not stop the loop. Returns whether the message was
+    /// sent; if not, the caller repeats it.
     fn tell(&self, states: &[NotifyState<'_>]) -> bool {
         use std::os::linux::net::SocketAddrExt as _;
         use std::os::unix::ffi::OsStrExt as _;
@@ -118,7 +118,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("notify");
         let systemd = tokio::net::UnixDatagram::bind(&path).unwrap();
-        let patience = async || {
+        let timeout = async || {
             let mut bytes = [0; 100];
             let length =
                 tokio::time::timeout(Duration::from_secs(20), systemd.recv(&mut bytes)).await.unwrap().unwrap();
@@ -126,13 +126,13 @@ mod tests {
             let micros = text.strip_prefix("WATCHDOG_USEC=").unwrap().strip_suffix("\nWATCHDOG=1\n").unwrap();
             Millis(micros.parse::<u64>().unwrap() / 1000)
         };
-        let (mut signs, timing) = (SignsOfLife::to(Some(path.into())), Timing::default());
+        let (mut signs, timing) = (Keepalive::to(Some(path.into())), Timing::default());
         signs.give(None, &timing);
-        assert_eq!(patience().await, timing.hung_after());
+        assert_eq!(timeout().await, timing.hung_after());
         let lease = Lease::taken(Epoch(1), clock::now(), &timing);
         signs.give(Some(lease), &timing);
-        assert!(patience().await <= Millis(2000));
-        assert_eq!(patience().await, timing.hung_after(), "the loop has not moved, and its thread runs");
+        assert!(timeout().await <= Millis(2000));
+        assert_eq!(timeout().await, timing.hung_after(), "the loop has not moved, and its thread runs");
         assert!(clock::now() >= supervision::overdue_at(&lease, &timing));
     }
 }

@@ -1,7 +1,7 @@
-//! What Postgres' programs wrote in bulk, brought to the disk by one `syncfs` for each file system.
+//! Makes the output of `pg_rewind`, `pg_basebackup` and `initdb` durable with one `syncfs` per file system.
 //!
-//! `pg_rewind`, `pg_basebackup` and `initdb` would call `fsync` for one file after another, a thousand of them in an empty
-//! database: seconds on a busy disk, where this takes a fraction of one. They are told `--no-sync`.
+//! They run with `--no-sync`. Their own `fsync` of each file, a thousand even in an empty database, would take seconds
+//! on a busy disk.
 
 use std::fs::File;
 use std::io;

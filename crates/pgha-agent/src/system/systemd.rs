@@ -1,5 +1,5 @@
-//! systemd: over D-Bus, start the Postgres unit or take that back, ask why we are being stopped, and who feeds the watchdog.
-//! Fencing never comes through here.
+//! The D-Bus client for systemd: starts the PostgreSQL unit, cancels a start, and queries unit and watchdog state.
+//! Fencing never depends on it.
 
 use std::path::PathBuf;
 use std::time::Duration;

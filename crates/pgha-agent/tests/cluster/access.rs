@@ -1,4 +1,4 @@
-//! The agent's way into Postgres, and that of a failover: closed by locks, by people, or by whoever reads.
+//! Locks, operators and readers that block the agent's connection or a failover.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! A member starts, and nobody tells it who leads.
+//! A member that starts while it cannot learn who the leader is.
 
 use std::time::{Duration, Instant};
 

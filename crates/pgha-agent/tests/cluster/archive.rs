@@ -1,4 +1,4 @@
-//! What the archive costs a change of primary.
+//! How a slow or unreachable WAL archive affects a change of primary.
 
 use std::time::{Duration, Instant, SystemTime};
 

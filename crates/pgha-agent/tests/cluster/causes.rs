@@ -1,10 +1,10 @@
-//! Whatever goes wrong, a member says why, in the words of what failed.
+//! A member reports the original error message of whatever has failed.
 
 use std::time::{Duration, Instant};
 
 use super::field::await_finding;
 use super::{SOON, two_members};
-use crate::world::{self, World};
+use crate::world::{self, MemberProcess, World};
 
 pub(super) async fn run(world: &mut World, name: &str, sql: &str) {
     world.member(name).connect().await.unwrap().batch_execute(sql).await.unwrap();
@@ -87,7 +87,43 @@ async fn what_fails_is_told_in_its_own_words() {
 
     // One that agent or guard have to kill.
     world.stop_zookeeper();
-    let told = await_finding(&mut world, &standby, "postgres_died").await;
-    let by = ["the lease has expired", "pgha-guard has killed it: its lease was over"];
-    assert!(by.iter().any(|words| told.contains(words)), "{told}");
+    let told = await_finding(&mut world, &standby, "postgres_fenced").await;
+    assert!(told.contains(" stopped it: "), "{told}");
+    assert!(!has_crashed(&mut world, &standby).await, "{}", world.logs());
+}
+
+async fn has_crashed(world: &mut World, name: &str) -> bool {
+    world.member(name).why().await.unwrap().findings.iter().any(|finding| finding.code == "postgres_died")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_fence_by_the_guard_is_not_reported_as_a_crash() {
+    if !world::is_possible() {
+        return;
+    }
+    let mut world = World::new();
+    world.add("one");
+    world.member("one").start();
+    // First the agent sees the exit late. Then a new agent has never seen that postmaster.
+    for is_replaced in [false, true] {
+        world.await_primary(&[], SOON).await;
+        let member = world.member("one");
+        let postmaster = member.postmaster();
+        member.freeze_agent();
+        let begun = Instant::now();
+        while MemberProcess::is_running(postmaster) {
+            assert!(begun.elapsed() < SOON, "the guard did not fence\n{}", member.log());
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+        if is_replaced {
+            member.kill_agent();
+            member.start();
+        } else {
+            member.thaw_agent();
+        }
+        world.await_primary(&[], SOON).await;
+        let told = await_finding(&mut world, "one", "postgres_fenced").await;
+        assert!(told.contains("pgha-guard stopped it: the lease of epoch"), "{told}");
+        assert!(!has_crashed(&mut world, "one").await, "{}", world.logs());
+    }
 }

@@ -1,4 +1,4 @@
-//! Disks that do not answer: nobody loses a leadership for it, and nobody is kept from fencing.
+//! A hung disk neither costs the leader lock nor prevents fencing.
 //!
 //! A pipe in the place of a file stands for the disk: whoever opens it waits until the test is at its other end.
 

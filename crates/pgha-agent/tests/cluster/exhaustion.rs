@@ -1,4 +1,4 @@
-//! Places that run out: connections and slots. "Too many" is the answer of a server that lives.
+//! Exhausted connections and slots: a server that reports "too many" is alive.
 
 use std::time::{Duration, Instant};
 

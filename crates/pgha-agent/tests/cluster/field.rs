@@ -1,4 +1,4 @@
-//! What breaks clusters in the field: people, other programs and settings, rather than power and network.
+//! Faults caused by operators, other programs and settings, as opposed to power and network.
 
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};

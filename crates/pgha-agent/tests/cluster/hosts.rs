@@ -1,4 +1,4 @@
-//! Hosts that are not alike: what one has, and another lacks.
+//! Hosts that differ in their disks, directories or libraries.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! At the end of each test: what real agents have seen, decided and written is what a member without I/O makes of the same.
+//! Replays the journals of real agents after each test, and checks that the state machine makes the same decisions.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! Real agents, real Postgres, real ZooKeeper on loopback: the cluster lives through what hosts live through.
+//! Process tests: real agents, PostgreSQL and ZooKeeper on loopback, under the faults that real hosts have.
 
 #![expect(clippy::unwrap_used, clippy::expect_used, clippy::print_stderr, reason = "a test that cannot go on fails")]
 
@@ -7,6 +7,7 @@ mod alone;
 mod archive;
 mod candidates;
 mod causes;
+mod cleanup;
 mod consumers;
 mod disk;
 mod exhaustion;
@@ -17,6 +18,7 @@ mod operations;
 mod place;
 mod readers;
 mod readiness;
+mod reaper;
 mod records;
 mod settings;
 mod timelines;

@@ -1,4 +1,4 @@
-//! What operators ask for: in a pause, and of a running agent.
+//! Operator requests: pause, restart and reload.
 
 use std::time::{Duration, Instant};
 

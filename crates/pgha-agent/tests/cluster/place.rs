@@ -1,7 +1,7 @@
-//! Where a world lives: a directory that user `postgres` reaches, with the programs that it runs.
+//! The temporary directory of the tests, with copies of the binaries that the user `postgres` can run.
 //!
-//! The build and the caller's own files are not for other users: a home directory has mode 0700 since Debian 12, and so has
-//! what is made with a umask of 077.
+//! That user may have no access to the build directory: home directories have mode 0700 since Debian 12, and so does
+//! whatever is created under a umask of 077.
 
 use std::env;
 use std::ffi::OsStr;
@@ -16,6 +16,8 @@ use nix::sys::stat::{Mode, umask};
 use nix::unistd::User;
 use tempfile::TempDir;
 
+use crate::reaper::{self, Reaper};
+
 const PROGRAMS: [&str; 2] = ["pgha-agent", "pgha-guard"];
 /// The name of a socket has at most 107 bytes, of which a member's own directories take the rest.
 const LONGEST: usize = 40;
@@ -23,6 +25,7 @@ const LONGEST: usize = 40;
 /// One directory serves all worlds of this process; it goes with the last of them.
 pub(crate) struct Place {
     dir: TempDir,
+    _reaper: Reaper,
 }
 
 impl Place {
@@ -44,7 +47,8 @@ impl Place {
         let built = built();
         let parents = [env::temp_dir(), "/tmp".into(), "/var/tmp".into()];
         let mut found = parents.iter().filter(|parent| parent.as_os_str().len() <= LONGEST).filter_map(|parent| {
-            let place = Self { dir: tempfile::Builder::new().prefix("pgha-test-").tempdir_in(parent).ok()? };
+            let dir = tempfile::Builder::new().prefix("pgha-test-").tempdir_in(parent).ok()?;
+            let place = Self { _reaper: Reaper::start(dir.path()), dir };
             open(place.dir.path());
             // Not by `fs::copy`: a test that forks meanwhile would hold the program open for writing, and it could not be run.
             let mut install = Command::new("install");
@@ -80,6 +84,7 @@ pub(crate) fn as_postgres(program: &Path) -> Command {
     let mut command = Command::new(program);
     command.uid(user.uid.as_raw()).gid(user.gid.as_raw()).current_dir("/");
     command.env_clear().env("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin");
+    reaper::mark(&mut command);
     command
 }
 

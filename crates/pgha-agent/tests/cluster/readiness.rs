@@ -266,6 +266,21 @@ async fn a_backup_that_cannot_be_restored_is_reported_and_replaced() {
     // A file of the full backup, to which the newest one refers.
     delete(&format!("{repository}/backup/test"), "PG_VERSION*");
     check();
+
+    // A replacement backup that fails is started again only after an hour.
+    let working = fs::read_to_string(format!("{dir}/pgbackrest.conf")).unwrap();
+    let failing = format!("{dir}/failing.conf");
+    write_for_postgres(Path::new(&failing), &working.replace("pg1-socket-path=", "pg1-socket-path=/nonexistent"));
+    let failing = format!("--config={failing}");
+    let failed =
+        as_postgres(Path::new("sh")).args(args.map(|arg| if arg == config { &failing } else { arg })).output().unwrap();
+    let printed = String::from_utf8_lossy(&failed.stdout);
+    assert!(!failed.status.success() && printed.contains("starting a full backup"), "{failed:?}");
+    for age in ["now", "59 minutes ago"] {
+        run_program("touch", &["--no-create", "--date", age, &format!("{state}/answered")]);
+        assert!(check().contains("although a backup was started for that within the last hour"), "{age}");
+    }
+    run_program("touch", &["--date", "61 minutes ago", &format!("{state}/answered")]);
     replace("lacks files-of-", "full");
 
     // A standby whose pgBackRest cannot reach the repository.

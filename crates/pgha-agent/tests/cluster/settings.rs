@@ -1,4 +1,4 @@
-//! Settings that Postgres would refuse: refused when they are asked for, and harmless where they are stored all the same.
+//! Invalid settings are rejected on request, and do no harm if they are stored anyway.
 
 use std::time::{Duration, Instant};
 
@@ -76,7 +76,7 @@ async fn a_typing_error_is_refused_by_name_and_a_unit_is_taken() {
         // What no host has.
         (json!({"max_locks_per_transaction": 200_000_000}), "max_locks_per_transaction: PostgreSQL would need"),
         (json!({"min_dynamic_shared_memory": "900GB"}), "min_dynamic_shared_memory: PostgreSQL would need"),
-        (json!({"huge_pages": "on", "huge_page_size": "1GB"}), "huge pages, and this host has 0"),
+        (json!({"huge_pages": "on", "huge_page_size": "1GB"}), "huge pages, but this host has 0"),
     ] {
         let said = refused(&mut world, &standby, parameters).await;
         assert!(said.contains(expected), "{said}");
@@ -89,7 +89,7 @@ async fn a_typing_error_is_refused_by_name_and_a_unit_is_taken() {
     let slots = json!({"slots": {"cdc": {"database": "postgres", "plugin": "pgoutput"}, standby.as_str(): {"type": "physical"}}});
     let error = world.member(&primary).authorized().patch_config(slots.as_object().unwrap()).await.unwrap_err();
     let said = error.to_string();
-    assert!(said.contains("slots.cdc: a logical slot needs wal_level = logical, and it is replica"), "{said}");
+    assert!(said.contains("slots.cdc: a logical slot needs wal_level = logical, but it is replica"), "{said}");
     assert!(!said.contains(&format!("slots.{standby}")), "{said}");
     let before = world.member(&primary).authorized().config().await.unwrap();
     assert!(before.settings().parameters.is_empty(), "{before:?}");

@@ -1,4 +1,4 @@
-//! Three members: quorum commit, members that stream from members, and names that are taken.
+//! Three members: quorum commit, cascading replication and duplicate member names.
 
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};

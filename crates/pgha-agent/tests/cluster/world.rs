@@ -13,8 +13,8 @@ use pgha_core::wire::rest::{PatroniStatus, PghaStatus, ViewRole};
 use pgha_core::wire::{MemberRole, MemberState};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use crate::journals;
 use crate::place::{self, Place, give_to_postgres, write_for_postgres};
+use crate::{journals, reaper};
 
 const PASSWORD: &str = "secret-for-tests";
 const ZOOKEEPER: &str = "/usr/share/java/zookeeper.jar";
@@ -302,6 +302,10 @@ impl World {
         format!("127.0.0.1:{}", self.zookeeper_port)
     }
 
+    pub(crate) fn zookeeper_pid(&self) -> i32 {
+        self.zookeeper.id().cast_signed()
+    }
+
     pub(crate) fn stop_zookeeper(&self) {
         signal(&self.zookeeper, nix::sys::signal::Signal::SIGSTOP);
     }
@@ -358,6 +362,8 @@ impl MemberProcess {
             }
         };
         command.arg("run").arg("--config").arg(self.dir.join("agent.toml")).env("PGHA_LOG", "info,pgha_agent=debug");
+        // The unit lowers the default stack size. With this one, any thread that relies on the default overflows.
+        reaper::mark(&mut command).env("RUST_MIN_STACK", "16384");
         let child = command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap();
         self.agent = Some(child);
     }
@@ -587,7 +593,7 @@ fn start_zookeeper(dir: &Path, port: u16) -> Child {
     );
     fs::write(&config, text).unwrap();
     let log = fs::File::create(dir.join("zookeeper.log")).unwrap();
-    let mut child = Command::new("java")
+    let mut child = reaper::mark(&mut Command::new("java"))
         .args(["-Xmx128m", "-Dzookeeper.admin.enableServer=false", "-cp", ZOOKEEPER])
         .arg("org.apache.zookeeper.server.quorum.QuorumPeerMain")
         .arg(&config)

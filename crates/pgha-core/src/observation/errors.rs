@@ -46,4 +46,7 @@ pub struct Death {
     pub at: Timestamp,
     /// The last error in the log, or the reason for the fencing.
     pub failure: Failure,
+    /// The agent or the guard stopped it deliberately.
+    #[serde(default)]
+    pub fenced: bool,
 }

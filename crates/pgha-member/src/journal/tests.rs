@@ -137,7 +137,11 @@ fn observation(role: Role) -> Observation {
         job: Some(RunningJob { kind: JobKind::Clone, since: Instant(1), writes: true, abandoned: false }),
         ended: Some(EndedJob { kind: JobKind::Rewind, outcome: Outcome::Failed(Failure::new(Class::Data, "x")) }),
         death: Some(Failure::new(Class::Environment, "x")),
-        last_death: Some(Death { at: jiff::Timestamp::UNIX_EPOCH, failure: Failure::new(Class::Other, "x") }),
+        last_death: Some(Death {
+            at: jiff::Timestamp::UNIX_EPOCH,
+            failure: Failure::new(Class::Other, "x"),
+            fenced: false,
+        }),
         failing: Some(Failing::Archiving { why: "x".to_owned(), last: Some(jiff::Timestamp::UNIX_EPOCH) }),
         peers: Some(PeerAnswers {
             asked: Instant(5),

@@ -1,4 +1,4 @@
-//! A watchdog device: the kernel's calls, and what sysfs shows from outside. The crate's only `unsafe`.
+//! The watchdog device: its ioctls and sysfs attributes. This file has the crate's only `unsafe` code.
 
 use std::fs::{File, OpenOptions};
 use std::io::Write as _;

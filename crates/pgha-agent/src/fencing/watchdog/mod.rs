@@ -1,9 +1,10 @@
-//! The kernel watchdog: armed before a promotion, petted by acknowledged renewals only.
+//! The kernel watchdog, which resets a primary's host if its lease expires. It is armed before a promotion, and only
+//! acknowledged renewals send it a keepalive.
 //!
-//! The agent opens the device when it starts and keeps it, stopped, so that whether there is a watchdog is known before
-//! somebody leads, and nobody else takes it. An agent that dies while it is armed leaves it so: its host is reset, unless
-//! the next agent comes to lead or sees that there is nothing to guard. Systemd keeps the device open for that one: the
-//! kernel begins the countdown anew when the last owner closes a device (`watchdog_release` in its `watchdog_dev.c`).
+//! The agent opens the device at startup and keeps it disarmed, so that its availability is known before a promotion
+//! and no other program takes it. If the agent crashes while it is armed, the host is reset, unless the next agent
+//! renews the lease or finds PostgreSQL stopped. systemd keeps the device open in between, because the kernel restarts
+//! the countdown when the last owner closes it (`watchdog_release` in `watchdog_dev.c`).
 
 mod device;
 
@@ -16,8 +17,9 @@ use pgha_core::observation::Watchdog as State;
 use tokio::sync::watch;
 
 use self::device::Device;
-pub(crate) use self::device::DeviceError;
 use crate::system::{fd_store, systemd};
+
+pub(crate) use self::device::DeviceError;
 
 /// The device and what we did with it.
 #[derive(Debug)]
@@ -42,7 +44,7 @@ pub(crate) struct Watchdog {
 /// Some devices refuse timeouts below this, in seconds.
 const SHORT: u32 = 3;
 /// What was refused is tried again after this.
-const AGAIN: Duration = Duration::from_mins(1);
+const RETRY_INTERVAL: Duration = Duration::from_mins(1);
 
 impl Watchdog {
     /// Takes over what the agent before this one had open (`kept`), or opens the device. A renewal will set it to `usual`
@@ -86,7 +88,7 @@ impl Watchdog {
             let _ = device.pet();
             return;
         }
-        let waits = self.refusal.as_ref().is_some_and(|(_, since)| since.elapsed() < AGAIN);
+        let waits = self.refusal.as_ref().is_some_and(|(_, since)| since.elapsed() < RETRY_INTERVAL);
         if self.mode == WatchdogMode::Off || self.device.is_some() || waits {
             return;
         }
@@ -118,7 +120,7 @@ impl Watchdog {
             Some(missing @ DeviceError::Missing { .. }) if known != refusal => tracing::info!("{missing}"),
             Some(error) if known != refusal => tracing::warn!(%error, "no kernel watchdog"),
             None if known.is_some() => {
-                tracing::info!(device = %self.path.display(), "the kernel watchdog is now available")
+                tracing::info!(device = %self.path.display(), "the kernel watchdog is now available");
             }
             _ => {}
         }
@@ -143,7 +145,7 @@ impl Watchdog {
     /// Why it is unusable.
     pub(crate) fn trouble(&self) -> Option<String> {
         let (refusal, since) = self.refusal.as_ref()?;
-        if self.device.is_some() && since.elapsed() >= AGAIN {
+        if self.device.is_some() && since.elapsed() >= RETRY_INTERVAL {
             return None;
         }
         Some(self.holder.borrow().clone().unwrap_or_else(|| refusal.to_string()))

@@ -79,7 +79,7 @@ fn restore_passfile(context: &Context) {
     if !matches!(path.try_exists(), Ok(false)) {
         return;
     }
-    match context.conf.write_passfile(&context.live.now().secrets) {
+    match context.conf.write_passfile(&context.reloadable.current().secrets) {
         Ok(()) => tracing::warn!(path = %path.display(), "the password file was missing and has been restored"),
         Err(error) => tracing::warn!(path = %path.display(), %error, "cannot restore the missing password file"),
     }

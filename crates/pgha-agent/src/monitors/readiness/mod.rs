@@ -11,7 +11,6 @@
 
 mod files;
 mod obstacle;
-pub(crate) mod own_files;
 pub(crate) mod preflight;
 mod repository;
 pub(crate) mod roles;
@@ -21,47 +20,48 @@ mod space;
 
 use std::io;
 use std::sync::Arc;
-use std::thread::Builder;
 
 use pgha_core::diagnostics::finding::Finding;
+use pgha_host::threads;
 use tokio::sync::watch;
 
-use self::roles::Duty;
+use self::roles::CheckScope;
 use crate::context::Context;
+use crate::system::runtime;
 
 /// The loop's handle on the checks.
 #[derive(Debug)]
 pub(crate) struct Readiness {
-    duty: watch::Sender<Duty>,
+    scope: watch::Sender<CheckScope>,
     findings: [watch::Receiver<Vec<Finding>>; 3],
 }
 
 impl Readiness {
     /// Starts the threads. The file check has its own, because a disk can hang.
     pub(crate) fn start(context: &Arc<Context>) -> io::Result<Self> {
-        let (duty, on_duty) = watch::channel(Duty::None);
+        let (scope, scope_receiver) = watch::channel(CheckScope::None);
         let [files, roles, repository] = [(); 3].map(|()| watch::Sender::new(Vec::new()));
         let findings = [&files, &roles, &repository].map(watch::Sender::subscribe);
         let (for_files, context) = (context.clone(), context.clone());
-        Builder::new().name("readiness-files".to_owned()).spawn(move || files::watch(&for_files, &files))?;
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        Builder::new().name("readiness".to_owned()).spawn(move || {
+        threads::spawn("readiness-files", move || files::watch(&for_files, &files))?;
+        let runtime = runtime::new()?;
+        threads::spawn("readiness", move || {
             runtime.block_on(futures_util::future::join(
-                roles::keep(&context, on_duty.clone(), &roles),
-                repository::watch(&context, on_duty, &repository),
+                roles::keep(&context, scope_receiver.clone(), &roles),
+                repository::watch(&context, scope_receiver, &repository),
             ));
         })?;
-        Ok(Self { duty, findings })
+        Ok(Self { scope, findings })
     }
 
     /// Passes on what this member is, and returns the latest findings. Does not wait.
     pub(crate) fn exchange(&self, is_primary: bool, connections_full: bool) -> Vec<Finding> {
-        let duty = match (is_primary, connections_full) {
-            (false, _) => Duty::None,
-            (true, false) => Duty::Primary,
-            (true, true) => Duty::CrowdedPrimary,
+        let scope = match (is_primary, connections_full) {
+            (false, _) => CheckScope::None,
+            (true, false) => CheckScope::Primary,
+            (true, true) => CheckScope::CrowdedPrimary,
         };
-        self.duty.send_if_modified(|known| std::mem::replace(known, duty) != duty);
+        self.scope.send_if_modified(|known| std::mem::replace(known, scope) != scope);
         self.findings.iter().flat_map(|findings| findings.borrow().clone()).collect()
     }
 }

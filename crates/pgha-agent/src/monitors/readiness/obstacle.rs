@@ -18,7 +18,6 @@ pub(super) struct Blocks {
     pub(super) removal: bool,
 }
 
-/// See the module.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Obstacle {
     pub(super) path: PathBuf,

@@ -13,7 +13,7 @@ use pgha_core::diagnostics::finding::Finding;
 use tokio::process::Command;
 use tokio::sync::watch;
 
-use super::roles::Duty;
+use super::roles::CheckScope;
 use crate::archive::pgbackrest::{self, Contents};
 use crate::context::Context;
 use crate::system::command;
@@ -22,7 +22,7 @@ use crate::system::command;
 const PAUSE: Duration = Duration::from_secs(40);
 
 /// The same while there is a problem, to confirm it and to see it end.
-const PAUSE_IN_TROUBLE: Duration = Duration::from_secs(10);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A problem that ends sooner is a restart of the repository's server.
 const BRIEF: Duration = Duration::from_secs(10);
@@ -40,11 +40,15 @@ const MARKER: &str = "pgha-unrestorable";
 type Problem = (Finding, Duration);
 
 /// Runs until the findings have no reader.
-pub(super) async fn watch(context: &Context, mut duty: watch::Receiver<Duty>, findings: &watch::Sender<Vec<Finding>>) {
+pub(super) async fn watch(
+    context: &Context,
+    mut scope: watch::Receiver<CheckScope>,
+    findings: &watch::Sender<Vec<Finding>>,
+) {
     let Some(archive) = &context.config.archive else { return };
     let mut known: Option<(Problem, Instant)> = None;
     while !findings.is_closed() {
-        let (begun, is_primary) = (Instant::now(), *duty.borrow() != Duty::None);
+        let (begun, is_primary) = (Instant::now(), *scope.borrow() != CheckScope::None);
         let problem = match archive {
             Archive::Pgbackrest { stanza, config } => check_repository(stanza, config, is_primary).await,
             Archive::Directory { path } => check_directory(path).await,
@@ -54,8 +58,8 @@ pub(super) async fn watch(context: &Context, mut duty: watch::Receiver<Duty>, fi
         known = problem.map(|problem| (problem, since));
         let lasting = known.iter().filter(|((_, grace), since)| since.elapsed() >= *grace);
         findings.send_replace(lasting.map(|((finding, _), _)| finding.clone()).collect());
-        let pause = if known.is_some() { PAUSE_IN_TROUBLE } else { PAUSE };
-        let _ = tokio::time::timeout(pause, duty.wait_for(|duty| (*duty != Duty::None) != is_primary)).await;
+        let pause = if known.is_some() { RECHECK_INTERVAL } else { PAUSE };
+        let _ = tokio::time::timeout(pause, scope.wait_for(|scope| (*scope != CheckScope::None) != is_primary)).await;
     }
 }
 

@@ -14,7 +14,7 @@ use nix::errno::Errno;
 use nix::unistd::{AccessFlags, access, geteuid};
 
 use super::obstacle::{Blocks, Obstacle};
-use super::own_files;
+use crate::postgres::datadir::own_files;
 
 /// The key of the data directory itself in [`Scan::bytes`].
 pub(super) const DATA: &str = ".";

@@ -1,5 +1,5 @@
-//! What a running Postgres is asked beside the heartbeat: which settings it knows, what it refuses in its files, what roles and
-//! databases have been given, and what its databases need of the host. It may wait for whoever has locked a catalog.
+//! Queries a running server's parameters, configuration errors, per-role and per-database settings, and locales. Unlike
+//! the heartbeat, these queries can block on a catalog lock.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,27 +9,28 @@ use pgha_core::diagnostics::overrides::weakness;
 use pgha_core::observation::SynchronousCommit;
 use pgha_core::postgres::parameters::{Catalog, Checked, Row};
 
-use super::heartbeat::{Connection, QueryError};
+use super::connection::Connection;
+use super::error::QueryError;
 use super::locales;
 use crate::context::Context;
 
 /// What it has answered.
 #[derive(Debug)]
-pub(crate) struct Answers {
+pub(crate) struct CatalogReport {
     /// Where it was asked for.
     pub(crate) catalog: Option<Catalog>,
     /// What `ALTER SYSTEM` has set, in force or not.
-    pub(crate) altered: BTreeSet<Altered>,
+    pub(crate) altered: BTreeSet<AlterSystemSetting>,
     /// The names of those that may receive WAL, by their numbers.
     pub(crate) roles: BTreeMap<i64, String>,
-    pub(crate) given: Vec<Given>,
+    pub(crate) given: Vec<SessionDefault>,
     /// Lines that it refuses, and locales.
     pub(crate) found: Vec<Finding>,
 }
 
 /// A setting of `postgresql.auto.conf`, as the file has it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Altered {
+pub(crate) struct AlterSystemSetting {
     pub(crate) name: String,
     pub(crate) value: String,
     /// A reload does not bring it in force. `pg_settings` then shows the value before it, and where that came from.
@@ -38,14 +39,14 @@ pub(crate) struct Altered {
 
 /// A setting that a role or a database has been given: its sessions have that, whatever the files say.
 #[derive(Debug)]
-pub(crate) struct Given {
+pub(crate) struct SessionDefault {
     setting: String,
     value: String,
     /// Whose sessions these are.
     whose: String,
 }
 
-impl Given {
+impl SessionDefault {
     /// Told where it makes pgha's promises worth less.
     pub(crate) fn finding(&self, synchronous: bool) -> Option<Finding> {
         let why = weakness(&self.setting, &self.value, synchronous)?;
@@ -60,7 +61,7 @@ impl Given {
 }
 
 /// Longer than any of these takes, but on a host that is overloaded.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 const CATALOG: &str = "
 SELECT name, vartype, unit, context, min_val, max_val, coalesce(enumvals, '{}') AS words FROM pg_settings";
@@ -93,13 +94,13 @@ SELECT option_name AS name, option_value AS value,
  WHERE setrole <> 0 OR setdatabase <> 0";
 
 /// Asks, with the catalog or without it.
-pub(crate) async fn ask(context: &Context, catalog: bool) -> Result<Answers, QueryError> {
-    let mut connection = Connection::to(&context.config, "postgres", PATIENCE);
+pub(crate) async fn ask(context: &Context, catalog: bool) -> Result<CatalogReport, QueryError> {
+    let mut connection = Connection::to(&context.config, "postgres", TIMEOUT);
     // A connection that is given up keeps its place until it is let in.
     while let Err(QueryError::Timeout(_)) = connection.ready().await {}
     let catalog = if catalog {
         // Its settings are known only where it is loaded.
-        connection.execute("LOAD 'plpgsql'", PATIENCE).await?;
+        connection.execute("LOAD 'plpgsql'", TIMEOUT).await?;
         let rows = connection.rows(CATALOG).await?;
         let rows: Vec<Row<'_>> = rows.iter().map(row).collect::<Result<_, _>>()?;
         Some(Catalog::of(rows))
@@ -119,20 +120,24 @@ pub(crate) async fn ask(context: &Context, catalog: bool) -> Result<Answers, Que
     found.extend(locales::look(&mut connection).await?);
     let altered = connection.rows(ALTERED).await?;
     let altered = altered.iter().map(|row| {
-        Ok(Altered { name: row.try_get("name")?, value: row.try_get("value")?, waits: row.try_get("waits")? })
+        Ok(AlterSystemSetting {
+            name: row.try_get("name")?,
+            value: row.try_get("value")?,
+            waits: row.try_get("waits")?,
+        })
     });
     let altered = altered.collect::<Result<_, tokio_postgres::Error>>()?;
-    Ok(Answers { catalog, altered, roles, given, found })
+    Ok(CatalogReport { catalog, altered, roles, given, found })
 }
 
 /// The value as the heartbeat shows values, where the catalog knows the setting.
-fn given_by(row: &tokio_postgres::Row, known: &Catalog) -> Result<Given, tokio_postgres::Error> {
+fn given_by(row: &tokio_postgres::Row, known: &Catalog) -> Result<SessionDefault, tokio_postgres::Error> {
     let (setting, value): (String, String) = (row.try_get("name")?, row.try_get("value")?);
     let value = match known.check(&setting, &value) {
         Ok(Checked::Known(value)) => value,
         _ => value,
     };
-    Ok(Given { setting, value, whose: row.try_get("whose")? })
+    Ok(SessionDefault { setting, value, whose: row.try_get("whose")? })
 }
 
 fn row(row: &tokio_postgres::Row) -> Result<Row<'_>, tokio_postgres::Error> {

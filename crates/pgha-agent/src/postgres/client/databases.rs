@@ -1,9 +1,8 @@
-//! What each database needs of the host: the libraries of its functions, and the collations of its indexes in the version that they
-//! were sorted by.
+//! Checks that this host has the libraries of each database's functions, and the collation versions of its indexes.
 //!
-//! Members that are not alike show it only after a failover: a function whose library is missing fails when it is called, and an
-//! index that is in another order finds nothing. Only its own catalogs know what a database needs, so each is asked; a few at a time,
-//! one after the other.
+//! Differences between members otherwise show only after a failover: a function without its library fails, and an index
+//! in a different sort order misses rows. Only a database's own catalogs have this information, so the databases are
+//! queried in turn, a few per run.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -11,7 +10,8 @@ use std::time::{Duration, Instant};
 use pgha_core::config::Config;
 use pgha_core::diagnostics::finding::Finding;
 
-use super::heartbeat::{Connection, QueryError};
+use super::connection::Connection;
+use super::error::QueryError;
 
 /// So many are looked at in one go.
 const AT_ONCE: usize = 20;
@@ -20,7 +20,7 @@ const AT_ONCE: usize = 20;
 const WITHIN: Duration = Duration::from_secs(60);
 
 /// For one question.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 // Of a template no database can be made while somebody is connected to it.
 const NAMES: &str = "
@@ -45,15 +45,15 @@ SELECT oid::regcollation::text AS collation, collversion AS made, pg_collation_a
 
 /// What was found in the databases that were looked at.
 #[derive(Debug, Default)]
-pub(crate) struct Survey {
+pub(crate) struct DatabaseScan {
     found: BTreeMap<String, Vec<Finding>>,
     /// The one that was looked at last.
     last: String,
 }
 
-impl Survey {
+impl DatabaseScan {
     /// Looks at the databases that are due.
-    pub(crate) async fn go_on(mut self, config: &Config) -> Self {
+    pub(crate) async fn advance(mut self, config: &Config) -> Self {
         let names = match names(config).await {
             Ok(names) => names,
             Err(error) => {
@@ -70,7 +70,7 @@ impl Survey {
             match look(config, &name).await {
                 Ok(found) => drop(self.found.insert(name.clone(), found)),
                 Err(error) => {
-                    tracing::debug!(database = name, %error, "cannot check the libraries and collations of a database")
+                    tracing::debug!(database = name, %error, "cannot check the libraries and collations of a database");
                 }
             }
             self.last = name;
@@ -90,12 +90,12 @@ impl Survey {
 }
 
 async fn names(config: &Config) -> Result<Vec<String>, QueryError> {
-    let rows = Connection::new(config, PATIENCE).rows(NAMES).await?;
+    let rows = Connection::new(config, TIMEOUT).rows(NAMES).await?;
     Ok(rows.iter().map(|row| row.try_get("name")).collect::<Result<_, _>>()?)
 }
 
 async fn look(config: &Config, database: &str) -> Result<Vec<Finding>, QueryError> {
-    let mut connection = Connection::to(config, database, PATIENCE);
+    let mut connection = Connection::to(config, database, TIMEOUT);
     let mut found = Vec::new();
     for row in connection.rows(LIBRARIES).await? {
         let (library, needs) = (row.try_get("library")?, row.try_get("needs")?);
@@ -120,7 +120,7 @@ mod tests {
     #[test]
     fn every_database_has_its_turn() {
         let names: Vec<String> = (0..45).map(|number| format!("db{number:02}")).collect();
-        let mut survey = Survey::default();
+        let mut survey = DatabaseScan::default();
         let mut turn = || {
             let due = survey.due(&names);
             survey.last.clone_from(due.last().unwrap());
@@ -130,7 +130,10 @@ mod tests {
             assert_eq!(turn(), (20, first.to_owned(), last.to_owned()));
         }
         let few = &names[..3];
-        assert_eq!(Survey { last: "db01".to_owned(), ..Survey::default() }.due(few), ["db02", "db00", "db01"]);
-        assert!(Survey::default().due(&[]).is_empty());
+        assert_eq!(
+            DatabaseScan { last: "db01".to_owned(), ..DatabaseScan::default() }.due(few),
+            ["db02", "db00", "db01"]
+        );
+        assert!(DatabaseScan::default().due(&[]).is_empty());
     }
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use pgha_core::types::name::StreamName;
 use pgha_host::postmaster::{Postmaster, Walsender};
 
-use super::heartbeat::Connection;
+use super::connection::Connection;
 
 /// Time for a client that keeps up to receive the last WAL, as it would from a stock server.
 const GRACE: Duration = Duration::from_millis(50);
@@ -36,12 +36,12 @@ SELECT string_agg(concat(pid, '/', slot_name, '/', application_name), E'\\n')
 pub(crate) enum Members {
     /// By process ID.
     Known(BTreeSet<i32>),
-    /// Postgres did not answer: any walsender of the members' role may be a member's.
+    /// PostgreSQL did not answer: any walsender of the members' role may be a member's.
     WithRole(String),
 }
 
 impl Members {
-    /// To be called just before the shutdown begins, because Postgres accepts no connection afterwards.
+    /// To be called just before the shutdown begins, because PostgreSQL accepts no connection afterwards.
     pub(crate) async fn find(postmaster: Postmaster, connection: &mut Connection, role: &str) -> Self {
         if !postmaster.walsenders().iter().any(|sender| sender.has_role(role)) {
             return Self::WithRole(role.to_owned());

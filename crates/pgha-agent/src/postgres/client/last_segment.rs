@@ -1,13 +1,15 @@
-//! Fills the segment of WAL that a primary writes, just before it stops.
+//! Fills the current WAL segment just before a primary shuts down, to shorten a switchover.
 //!
-//! A primary with an archive ends its segment when it stops (`ShutdownXLOG`, xlog.c). It writes the unused rest, up to 16 MB, and sends
-//! that to each standby, after it has ended the sessions of its clients. Here the same bytes go while those still commit.
+//! With archiving on, a shutdown switches the segment (`ShutdownXLOG`, xlog.c). The primary writes the unused rest, up
+//! to 16 MB, and sends it to each standby after it has disconnected its clients. Here those bytes are sent while
+//! clients can still commit.
 
 use std::time::Duration;
 
 use pgha_core::types::lsn::SegmentSize;
 
-use super::heartbeat::{Connection, QueryError};
+use super::connection::Connection;
+use super::error::QueryError;
 
 /// Left for what clients write until the stop.
 const HEADROOM: u64 = 512 << 10;
@@ -19,19 +21,19 @@ const PIECE: u64 = 2 << 20;
 const USED: &str = "SELECT CASE WHEN NOT pg_is_in_recovery() \
                     THEN (pg_walfile_name_offset(pg_current_wal_insert_lsn())).file_offset::text END";
 
-/// See the module. Ends within `patience`; what is left then goes with the stop.
-pub(crate) async fn fill(connection: &mut Connection, size: SegmentSize, patience: Duration) -> Result<(), QueryError> {
+/// Ends within `timeout`; what is left then goes with the stop.
+pub(crate) async fn fill(connection: &mut Connection, size: SegmentSize, timeout: Duration) -> Result<(), QueryError> {
     let filling = async {
         let mut before = 0;
         while let Some(used) = connection.text(USED).await? {
-            let used = used.parse().map_err(|_| QueryError::Strange("offset in the segment"))?;
+            let used = used.parse().map_err(|_| QueryError::Unexpected("offset in the segment"))?;
             let Some(bytes) = next_piece(size, before, used) else { break };
-            connection.execute(&padding(bytes), patience).await?;
+            connection.execute(&padding(bytes), timeout).await?;
             before = used;
         }
         Ok(())
     };
-    tokio::time::timeout(patience, filling).await.unwrap_or(Err(QueryError::Timeout(patience)))
+    tokio::time::timeout(timeout, filling).await.unwrap_or(Err(QueryError::Timeout(timeout)))
 }
 
 /// How much to write where `used` bytes of the segment are, and `before` were at the last piece. Clients that have begun the next

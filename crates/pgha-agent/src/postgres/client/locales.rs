@@ -1,8 +1,8 @@
-//! Locales: whether this host has those of the databases, in the version that they were made with.
+//! Checks that this host has the locales of all databases, in the versions that they were created with.
 //!
-//! Members that are not alike show it only when a standby is promoted: Postgres refuses connections to a database whose locale
-//! the host has not (`CheckMyDatabase`, postinit.c), and indexes of texts are in another order where the C library, or ICU,
-//! sorts otherwise.
+//! Differences between members otherwise show only after a promotion. PostgreSQL rejects connections to a database
+//! whose locale is missing (`CheckMyDatabase`, postinit.c), and text indexes are in the wrong order if the C library or
+//! ICU sorts differently.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,11 +10,12 @@ use std::time::Duration;
 use pgha_core::diagnostics::finding::Finding;
 use tokio::process::Command;
 
-use super::heartbeat::{Connection, QueryError};
+use super::connection::Connection;
+use super::error::QueryError;
 use crate::system::command;
 
 /// A host that takes longer to list its locales does not say them.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 const DATABASES: &str = "
 SELECT datname::text AS database, datlocprovider = 'c' AS libc, datcollate AS collate, datctype AS ctype,
@@ -56,7 +57,7 @@ pub(crate) async fn look(connection: &mut Connection) -> Result<Vec<Finding>, Qu
 async fn known() -> Option<BTreeSet<String>> {
     let mut command = Command::new("locale");
     command.arg("-a");
-    let output = command::output(command, PATIENCE).await.ok()?;
+    let output = command::output(command, TIMEOUT).await.ok()?;
     let names = String::from_utf8_lossy(&output.stdout);
     output.status.success().then(|| names.lines().map(normal).collect())
 }

@@ -8,9 +8,9 @@ use pgha_core::observation::LoginCause;
 use pgha_host::postmaster::Postmaster;
 use tokio_postgres::error::SqlState;
 
-pub(crate) use super::connector::socket;
-use super::connector::{Door, QueryError, TEMPLATE};
-use super::heartbeat::Connection;
+use super::connection::Connection;
+use super::connector::{Connector, TEMPLATE, socket};
+use super::error::QueryError;
 
 /// The result of a test login.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,7 +45,9 @@ pub(crate) async fn test(config: &Config) -> Login {
 struct Closed;
 
 async fn to(config: &Config, database: &str) -> Result<Login, Closed> {
-    let Err(error) = Door::with_libraries(config, database).open_as_client().await else { return Ok(Login::Works) };
+    let Err(error) = Connector::with_libraries(config, database).open_as_client().await else {
+        return Ok(Login::Works);
+    };
     if matches!(error.code(), Some(&(SqlState::INVALID_CATALOG_NAME | SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE))) {
         return Err(Closed);
     }
@@ -78,7 +80,7 @@ fn cause(config: &Config, error: &QueryError) -> Option<LoginCause> {
                 matches!(source.kind(), ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe);
             (hung_up || source.raw_os_error() == Some(nix::libc::ENFILE)).then_some(LoginCause::Resources)
         }
-        (QueryError::Timeout(_) | QueryError::Strange(_), _) => None,
+        (QueryError::Timeout(_) | QueryError::Unexpected(_), _) => None,
     }
 }
 
@@ -101,7 +103,7 @@ fn cause_of_answer(sqlstate: &str, message: &str) -> Option<LoginCause> {
 pub(crate) fn unanswered(config: &Config, postmaster: Postmaster) -> Login {
     let (cause, why) = if postmaster.is_suspended() {
         (LoginCause::Suspended, "the postmaster is stopped by a signal or a debugger")
-    } else if postmaster.holds_up_logins() {
+    } else if postmaster.has_blocked_logins() {
         (LoginCause::Other, "logins wait for a lock on a system catalog, such as pg_authid or pg_database")
     } else if postmaster.ignores(&socket(config)) {
         (LoginCause::Resources, "the postmaster does not accept connections")

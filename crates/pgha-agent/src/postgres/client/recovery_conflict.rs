@@ -1,9 +1,10 @@
-//! Recovery conflicts: the replay of a standby waits for a client session that reads what the WAL removes, or has locked what it
-//! changes. Postgres lets the session go on for `max_standby_streaming_delay`, or for ever. A failover does not wait for that.
+//! Terminates the client sessions that block WAL replay on a standby. PostgreSQL would wait for
+//! `max_standby_streaming_delay`, possibly forever, which a failover cannot afford.
 
-use super::heartbeat::{Connection, QueryError};
+use super::connection::Connection;
+use super::error::QueryError;
 
-// Postgres does not tell which session it is (`pg_blocking_pids` knows nothing of the startup process): one in a transaction.
+// PostgreSQL does not tell which session it is (`pg_blocking_pids` knows nothing of the startup process): one in a transaction.
 const END: &str = "SELECT count(pg_terminate_backend(pid)) FROM pg_stat_get_activity(NULL)
  WHERE xact_start IS NOT NULL AND application_name <> 'pgha'";
 

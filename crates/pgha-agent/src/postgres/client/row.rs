@@ -1,9 +1,9 @@
-//! Rows of the simple query protocol, in which every value is a text. A walsender takes no other
-//! (`forbidden_in_wal_sender`, postgres.c).
+//! Typed access to rows of the simple query protocol, in which every value is text. A walsender supports no other
+//! protocol (`forbidden_in_wal_sender`, postgres.c).
 
 use tokio_postgres::{SimpleQueryMessage, SimpleQueryRow};
 
-use super::connector::QueryError;
+use super::error::QueryError;
 
 /// A row of an answer.
 #[derive(Debug)]
@@ -21,7 +21,7 @@ pub(crate) fn rows(answer: Vec<SimpleQueryMessage>) -> Vec<Row> {
 impl Row {
     /// The value of a column.
     pub(crate) fn try_get<T: Value>(&self, column: &'static str) -> Result<T, QueryError> {
-        T::read(self.0.try_get(column)?).ok_or(QueryError::Strange(column))
+        T::read(self.0.try_get(column)?).ok_or(QueryError::Unexpected(column))
     }
 
     /// The first value.

@@ -1,9 +1,8 @@
 //! The settings of the agent's own sessions.
 //!
-//! Operators set defaults for clients: for the cluster, for a database, for a role. The agent's sessions rely on the built-in
-//! ones, and options of a connection override all of those. Without them a cluster that is read-only by default cannot be
-//! rewound, a standby of one whose transactions are serializable by default answers no query ("cannot use serializable mode in
-//! a hot standby"), and a library that is missing keeps the agent out like everybody else.
+//! The agent relies on PostgreSQL's built-in defaults, so its connection options override what operators have set for
+//! the cluster, a database or a role. Otherwise a read-only default would prevent rewinds, a serializable default would
+//! fail every query on a standby, and a missing preload library would lock the agent out.
 
 /// What any role may set.
 const PLAIN: [(&str, &str); 13] = [
@@ -38,7 +37,7 @@ pub(crate) fn superuser_options() -> String {
     render(PLAIN.into_iter().chain(SUPERUSER))
 }
 
-/// Later settings override earlier ones (`process_startup_options`, Postgres 15); a backslash stands before a space.
+/// Later settings override earlier ones (`process_startup_options`, PostgreSQL 15); a backslash stands before a space.
 fn render(settings: impl IntoIterator<Item = (&'static str, &'static str)>) -> String {
     let setting = |(name, value): (&str, &str)| format!("-c {name}={}", value.replace(' ', "\\ "));
     settings.into_iter().map(setting).collect::<Vec<_>>().join(" ")

@@ -7,7 +7,8 @@ use pgha_core::config::Config;
 use pgha_core::wire::rest::Unlogged;
 use tokio::time::{Instant, timeout_at};
 
-use super::heartbeat::{Connection, QueryError};
+use super::connection::Connection;
+use super::error::QueryError;
 
 /// For all databases together: an operator is waiting, and `pghactl` allows a status request 3 s.
 const WITHIN: Duration = Duration::from_secs(2);

@@ -1,9 +1,8 @@
-//! The name under which this member's standby streams: drawn for each start of Postgres, and known to that Postgres alone.
+//! The `application_name` of this member's standby, which is generated randomly for each start of PostgreSQL.
 //!
-//! The name is in a service file of libpq, which a walreceiver reads when it connects (`service=` in `primary_conninfo`).
-//! The file is in the run directory, and only the environment of the Postgres that the agent starts says where
-//! (`PGSERVICEFILE`). So the name is neither in a copy of the data directory, nor on a clone of the disk, nor known to a server
-//! that somebody starts on either: none of these can be taken for this member's standby.
+//! The name is in a libpq service file that the walreceiver reads (`service=` in `primary_conninfo`). The file is in
+//! the run directory, and only a server that the agent starts has its path (`PGSERVICEFILE`). So a server started on a
+//! copy of the data directory or the disk cannot be mistaken for this member's standby.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -15,7 +14,7 @@ use rand::Rng as _;
 /// The section of the service file.
 pub(crate) const SERVICE: &str = "pgha";
 
-/// The variable that says where the service file is; the unit of Postgres sets it to the same path.
+/// The variable that says where the service file is; the unit of PostgreSQL sets it to the same path.
 pub(crate) const VARIABLE: &str = "PGSERVICEFILE";
 
 /// What stands before the name in the file.
@@ -26,7 +25,7 @@ pub(crate) fn file(run_dir: &Path) -> PathBuf {
     run_dir.join("pg_service.conf")
 }
 
-/// The name for a Postgres that is about to be started.
+/// The name for a PostgreSQL that is about to be started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Name {
     /// A new one.
@@ -35,7 +34,7 @@ pub(crate) enum Name {
     Kept,
 }
 
-/// Sees to it that the Postgres which is about to be started has a name.
+/// Sees to it that the PostgreSQL which is about to be started has a name.
 pub(crate) fn prepare(run_dir: &Path, member: &NodeName, name: Name) -> io::Result<()> {
     let known = current(run_dir).filter(|known| name == Name::Kept && known.member() == member);
     known.map_or_else(|| draw(run_dir, member).map(drop), |_| Ok(()))
@@ -52,7 +51,7 @@ fn draw(run_dir: &Path, member: &NodeName) -> io::Result<StreamName> {
     Ok(stream)
 }
 
-/// The name of the Postgres that was started last; `None` where none was since the host was.
+/// The name of the PostgreSQL that was started last; `None` where none was since the host was.
 pub(crate) fn current(run_dir: &Path) -> Option<StreamName> {
     let text = std::fs::read_to_string(file(run_dir)).ok()?;
     text.lines().find_map(|line| line.strip_prefix(KEY)).and_then(StreamName::parse)

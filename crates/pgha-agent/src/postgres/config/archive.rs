@@ -1,13 +1,13 @@
-//! The commands that bring WAL into the archive, and back.
+//! Builds `archive_command` and `restore_command`.
 
 use std::path::Path;
 
 use pgha_core::config::Archive;
 
-use super::Conf;
-use crate::postgres::config::restore_gate;
+use super::files::ConfigFiles;
+use super::restore_gate;
 
-impl Conf {
+impl ConfigFiles {
     pub(super) fn archive_command(&self) -> String {
         match &self.config.archive {
             None => String::new(),
@@ -22,14 +22,14 @@ impl Conf {
 
     pub(super) fn restore_command(&self) -> String {
         let Some(fetch) = self.fetch("%f", "%p") else { return String::new() };
-        // A program that is missing or was killed has not found it: of its own status, above 125, Postgres would end
+        // A program that is missing or was killed has not found it: of its own status, above 125, PostgreSQL would end
         // (`RestoreArchivedFile`), on every member in which it is broken.
         format!("{} {fetch} || exit 1", restore_gate::command(&self.config))
     }
 
     /// The script with which `restore_command` begins.
     pub(super) fn restore_gate(&self) -> String {
-        // Postgres does not expand the script's text.
+        // PostgreSQL does not expand the script's text.
         let fetch = self.fetch("$1", "$2").map(|command| command.replace("%%", "%"));
         restore_gate::script(&self.config, fetch.as_deref().unwrap_or("false"))
     }
@@ -46,7 +46,7 @@ impl Conf {
         })
     }
 
-    /// It refuses to work for a Postgres that is elsewhere than its own configuration says.
+    /// It refuses to work for a PostgreSQL that is elsewhere than its own configuration says.
     pub(super) fn pgbackrest(&self, config: &Path, stanza: &str) -> String {
         let data_dir = word(&self.config.postgres.data_dir);
         format!("pgbackrest --config={} --stanza={stanza} --pg1-path={data_dir}", word(config))

@@ -1,4 +1,4 @@
-//! `postgresql.auto.conf`: what `ALTER SYSTEM` has set, and what tools leave there that restore backups. It is read last.
+//! Reads and edits `postgresql.auto.conf`, which `ALTER SYSTEM` and restore tools write. It overrides all other files.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -1,4 +1,4 @@
-//! Bounds for settings that follow from the data, and from what the other members have.
+//! The limits that the data directory and the other members impose on settings such as `max_connections`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -10,7 +10,6 @@ use pgha_core::types::name::SlotName;
 
 use crate::postgres::datadir::slots;
 
-/// See the module.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Bounds {
     /// A standby does not replay with less than its primary had.

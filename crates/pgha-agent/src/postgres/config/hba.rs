@@ -1,16 +1,16 @@
-//! `pg_hba.conf`: who may connect, from where.
+//! Renders and writes `pg_hba.conf`.
 
 use std::io;
 
 use pgha_core::diagnostics::finding::Finding;
 use pgha_core::postgres::hba;
 
-use super::{Conf, HEADER, write_if_changed};
+use super::files::{ConfigFiles, HEADER, write_if_changed};
 
-impl Conf {
-    /// Lines of this member's configuration that Postgres would refuse.
+impl ConfigFiles {
+    /// Lines of this member's configuration that PostgreSQL would refuse.
     pub(crate) fn refused_lines(&self) -> impl Iterator<Item = Finding> + '_ {
-        let settings = &self.live.now().settings;
+        let settings = &self.reloadable.current().settings;
         let refused = settings.hba.iter().filter_map(|line| {
             let why = hba::check(line).err()?;
             Some(Finding::HbaRefused { line: line.clone(), why: why.to_string() })
@@ -18,7 +18,7 @@ impl Conf {
         refused.collect::<Vec<_>>().into_iter()
     }
 
-    /// Writes `pg_hba.conf`; says whether it has changed. Postgres takes no line of a file in which it refuses one: the last
+    /// Writes `pg_hba.conf`; says whether it has changed. PostgreSQL takes no line of a file in which it refuses one: the last
     /// good file stays. Where there is none, the lines end before the first bad one, so that nobody is let in whom it, or one
     /// after it, would have kept out.
     pub(super) fn write_hba(&self) -> io::Result<bool> {
@@ -36,7 +36,7 @@ impl Conf {
     }
 
     pub(super) fn hba(&self) -> String {
-        let (postgres, current) = (&self.config.postgres, self.live.now());
+        let (postgres, current) = (&self.config.postgres, self.reloadable.current());
         let mut text = format!("{HEADER}local all {} peer\n", postgres.superuser);
         let certified = postgres.tls.as_ref().is_some_and(|tls| tls.required);
         let (kind, more) = if certified { ("hostssl", " clientcert=verify-ca") } else { ("host", "") };

@@ -1,4 +1,4 @@
-//! Lines of the configuration files that Postgres reads.
+//! Quotes and parses single lines of PostgreSQL's configuration files.
 
 use pgha_core::postgres::parameters::value::parse_int;
 
@@ -21,7 +21,7 @@ pub(in crate::postgres) fn number_for(setting: &str, text: &str) -> Option<u64> 
     number(value.trim_start_matches('\'').split(end).next()?)
 }
 
-/// As Postgres reads it.
+/// As PostgreSQL reads it.
 pub(in crate::postgres) fn number(text: &str) -> Option<u64> {
     u64::try_from(parse_int(text, None).ok()?).ok()
 }

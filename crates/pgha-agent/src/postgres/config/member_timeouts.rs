@@ -6,9 +6,9 @@
 
 use pgha_core::postgres::parameters::defaults::MEMBER_TIMEOUT;
 
+use super::auto_conf;
+use super::files::{BASE, ConfigFiles};
 use super::line::{quote, setting_in};
-use super::{BASE, Conf};
-use crate::postgres::config::auto_conf;
 
 const SENDER: &str = "wal_sender_timeout";
 pub(super) const RECEIVER: &str = "wal_receiver_timeout";
@@ -22,7 +22,7 @@ pub(crate) fn without_timeout(conninfo: &str) -> &str {
     conninfo.strip_suffix(&sender_option()).unwrap_or(conninfo)
 }
 
-impl Conf {
+impl ConfigFiles {
     /// A `primary_conninfo` with the sender's timeout.
     pub(super) fn with_sender_timeout(&self, conninfo: &str) -> String {
         let option = if self.is_overridden(SENDER) { String::new() } else { sender_option() };

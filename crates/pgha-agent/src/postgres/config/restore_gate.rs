@@ -1,10 +1,13 @@
-//! What `restore_command` does not ask the archive for.
+//! Lets `restore_command` skip the archive when a request would only delay a failover.
 //!
-//! A standby whose stream ends turns to the archive at once, and does nothing else until that answers (`WaitForWALToBecomeAvailable`,
-//! xlogrecovery.c). So an archive that is slow, or lost with the primary, would hold up the failover. The command begins with
-//! `restore_gate.sh`, and fails where it need not ask; Postgres looks in `pg_wal` then (`RestoreArchivedFile`, xlogarchive.c). The agent's marks
-//! count for [`FRESH`] only: a standby that has nobody to stream from for longer lives on the archive. The script also remembers, for as long,
-//! what the archive has not given, and fetches only the history files of the cluster's own timelines ([`crate::postgres::datadir::lineage`]).
+//! A standby whose stream ends tries the archive at once, and does nothing else until it responds
+//! (`WaitForWALToBecomeAvailable`, xlogrecovery.c). So a slow archive, or one that failed with the primary, would delay
+//! the failover. The command therefore starts with `restore_gate.sh`, which fails early if the archive is not needed;
+//! PostgreSQL then reads `pg_wal` (`RestoreArchivedFile`, xlogarchive.c).
+//!
+//! The agent's marker files expire after [`FRESH`], because a standby that has no upstream for longer depends on the
+//! archive. The script caches missing files for the same time, and fetches only the history files of the cluster's own
+//! timelines ([`crate::postgres::datadir::lineage`]).
 
 use std::fs::File;
 use std::io;

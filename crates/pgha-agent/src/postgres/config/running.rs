@@ -1,15 +1,15 @@
-//! What a server runs with, beside what was written for it.
+//! Compares the settings of the running server with those that the agent has written.
 
 use std::path::Path;
 
 use pgha_core::diagnostics::overrides::{Expected, Origin, RunningSetting, weakness};
 use pgha_core::postgres::parameters::OWNED_PARAMETERS;
 
-use super::{Conf, SYNC, UPSTREAM, UPSTREAM_SETTINGS};
+use super::auto_conf;
+use super::files::{ConfigFiles, SYNC, UPSTREAM, UPSTREAM_SETTINGS};
 use crate::postgres::client::heartbeat::Setting;
-use crate::postgres::config::auto_conf;
 
-impl Conf {
+impl ConfigFiles {
     /// Settings of the running server that are worth a look: owned ones that are not as they were written, weak ones, and those
     /// that `ALTER SYSTEM` has set.
     ///

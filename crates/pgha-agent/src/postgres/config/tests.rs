@@ -1,29 +1,38 @@
-//! What is written for whom.
+//! Tests of the generated configuration files and of the restore gate.
 
-use pgha_core::config::{Secrets, Tls};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use pgha_core::config::{Config, Secrets, Tls};
 use pgha_core::diagnostics::overrides::Origin;
-use pgha_core::types::lsn::Timeline;
+use pgha_core::types::lsn::{SegmentSize, Timeline};
 use pgha_core::types::name::SlotName;
 
+use super::bounds::Bounds;
+use super::files::{BASE, ConfigFiles, SYNC, UPSTREAM};
+use super::line::quote;
+use super::render::Rendered;
+use super::restore_gate::Mark;
 use super::running::origin;
-use super::*;
-use crate::config::reloadable::Current;
+use super::upstream::Upstream;
+use super::validation::validated::{InvalidOverride, ValidatedSettings};
+use super::{auto_conf, restore_gate};
+use crate::config::reloadable::{LoadedConfig, ReloadableConfig};
 use crate::postgres::client::heartbeat::Setting;
-use crate::postgres::config::validation::Unfit;
 use crate::postgres::datadir::{own_timeline, timeline_reservation};
 
-fn of(config: Config) -> Conf {
+fn of(config: Config) -> ConfigFiles {
     let secrets = "superuser_password = 'a'\nreplication_password = 'b'\nrewind_password = 'c'\n\
                    rest_username = 'd'\nrest_password = 'e'\n";
-    let current = Current {
+    let current = LoadedConfig {
         settings: config.reloadable(),
         secrets: Secrets::parse(secrets).unwrap(),
         certificates: crate::config::tls::Certificates::default(),
     };
-    Conf::new(config, Live::new(current)).unwrap()
+    ConfigFiles::new(config, ReloadableConfig::new(current)).unwrap()
 }
 
-fn conf(data_dir: &Path) -> Conf {
+fn conf(data_dir: &Path) -> ConfigFiles {
     let text = format!(
         "cluster = \"main\"\nname = \"db1\"\nrun_dir = {data_dir:?}\nstate_dir = {data_dir:?}\n[zookeeper]\nhosts = [\"z:1\"]\n[rest]\nadvertise = \"a:1\"\n\
          [postgres]\nadvertise = \"a:2\"\ndata_dir = {data_dir:?}\n[postgres.parameters]\nwork_mem = \"8MB\"\n\
@@ -73,7 +82,7 @@ fn members_and_the_agent_keep_their_places() {
     assert_eq!(written("max_replication_slots").as_deref(), Some("50"));
     assert_eq!(written("superuser_reserved_connections").as_deref(), Some("3"));
     assert_eq!(conf.settings(&asked, &Bounds::default()).raised.len(), 2);
-    assert!(!conf.keep_places(7) && conf.keep_places(12) && !conf.keep_places(9));
+    assert!(!conf.reserve_capacity(7) && conf.reserve_capacity(12) && !conf.reserve_capacity(9));
     assert_eq!(written("max_wal_senders").as_deref(), Some("12"));
     std::fs::create_dir(dir.path().join("pg_replslot")).unwrap();
     for slot in 0..60 {
@@ -183,7 +192,7 @@ fn what_is_at_hand_is_not_fetched() {
     timeline_reservation::take(dir.path(), Timeline(2), Timeline(4)).unwrap();
     let segment = dir.path().join("pg_wal/000000020000000000000003");
     std::fs::write(&segment, "2").unwrap();
-    conf.write_settings(&Vetted::default(), &Bounds::default()).unwrap();
+    conf.write_settings(&ValidatedSettings::default(), &Bounds::default()).unwrap();
     let long_ago = std::time::SystemTime::now() - std::time::Duration::from_secs(6);
     let fetches = |name: &str| {
         let command = format!("{} exit 0", restore_gate::command(&conf.config)).replace("%f", name);
@@ -246,7 +255,7 @@ fn what_is_at_hand_is_not_fetched() {
 fn what_the_archive_lacks_is_not_asked_for_again_at_once() {
     let dir = tempfile::tempdir().unwrap();
     let conf = conf(dir.path());
-    conf.write_settings(&Vetted::default(), &Bounds::default()).unwrap();
+    conf.write_settings(&ValidatedSettings::default(), &Bounds::default()).unwrap();
     let asks_by = |parent: &str, name: &str, status: i32| {
         let command = format!("{} echo asked; exit {status}", restore_gate::command(&conf.config)).replace("%f", name);
         let mut shell = std::process::Command::new("sh");
@@ -275,10 +284,10 @@ fn alter_system_cannot_override_what_safety_needs() {
     let dir = tempfile::tempdir().unwrap();
     let auto = dir.path().join("postgresql.auto.conf");
     std::fs::write(&auto, "# x\nsynchronous_standby_names = ''\nwork_mem = '1MB'\n").unwrap();
-    assert!(conf(dir.path()).write_settings(&Vetted::default(), &Bounds::default()).unwrap());
+    assert!(conf(dir.path()).write_settings(&ValidatedSettings::default(), &Bounds::default()).unwrap());
     assert_eq!(std::fs::read_to_string(&auto).unwrap(), "# x\nwork_mem = '1MB'\n");
     assert!(
-        !conf(dir.path()).write_settings(&Vetted::default(), &Bounds::default()).unwrap(),
+        !conf(dir.path()).write_settings(&ValidatedSettings::default(), &Bounds::default()).unwrap(),
         "a second write changed something"
     );
 }
@@ -292,17 +301,17 @@ fn what_a_start_would_fail_with_is_taken_back_and_told() {
     let bounds = Bounds::of_standby([("max_connections", 100)].into(), dir.path());
     let why = bounds.refuse("max_connections", "50").unwrap();
     assert!(bounds.refuse("max_connections", "100").is_none() && bounds.refuse("work_mem", "1MB").is_none());
-    let unfit = |name: &str, instead: Option<&str>| Unfit {
+    let unfit = |name: &str, instead: Option<&str>| InvalidOverride {
         name: name.to_owned(),
         value: "x".to_owned(),
         why: why.clone(),
         instead: instead.map(str::to_owned),
     };
-    let mut vetted = Vetted::default();
-    vetted.unfit.extend([unfit("wal_level", Some("replica")), unfit("max_connections", None)]);
-    conf.write_settings(&vetted, &bounds).unwrap();
+    let mut validated = ValidatedSettings::default();
+    validated.unfit.extend([unfit("wal_level", Some("replica")), unfit("max_connections", None)]);
+    conf.write_settings(&validated, &bounds).unwrap();
     assert!(std::fs::read_to_string(&auto).unwrap().contains("max_connections"), "the server runs: it is told first");
-    conf.write_for_start(&vetted, &bounds).unwrap();
+    conf.write_for_start(&validated, &bounds).unwrap();
     assert_eq!(std::fs::read_to_string(&auto).unwrap(), "work_mem = '1MB'\nwal_level = 'replica'\n");
     assert_eq!(conf.corrected().len(), 2);
 }
@@ -311,14 +320,14 @@ fn what_a_start_would_fail_with_is_taken_back_and_told() {
 fn a_line_that_somebody_adds_is_somebody_elses_and_goes() {
     let dir = tempfile::tempdir().unwrap();
     let conf = conf(dir.path());
-    assert!(conf.write_settings(&Vetted::default(), &Bounds::default()).unwrap());
+    assert!(conf.write_settings(&ValidatedSettings::default(), &Bounds::default()).unwrap());
     conf.write_sync_names("\"a\"").unwrap();
     let read = |file: &str| std::fs::read_to_string(dir.path().join(file)).unwrap();
     let (main, sync) = (read("postgresql.conf"), read(SYNC));
     for file in ["postgresql.conf", SYNC] {
         let added = format!("{} synchronous_standby_names = ''\narchive_command = '/bin/true'\n", read(file));
         std::fs::write(dir.path().join(file), added).unwrap();
-        assert!(conf.write_settings(&Vetted::default(), &Bounds::default()).unwrap(), "{file}");
+        assert!(conf.write_settings(&ValidatedSettings::default(), &Bounds::default()).unwrap(), "{file}");
         assert_eq!((read("postgresql.conf"), read(SYNC)), (main.clone(), sync.clone()));
     }
     let of = |name: &str, file: &str| {
@@ -345,7 +354,7 @@ fn members_with_certificates_know_each_other_by_them() {
     let name = pgha_core::types::name::NodeName::try_from("db2").unwrap();
     let upstream = |certified| Upstream { name: name.clone(), host: "b".to_owned(), port: 1, certified };
     let verifies = "sslmode=verify-full sslrootcert=/tls/ca sslcert=/tls/crt sslkey=/tls/key channel_binding=require";
-    for source in [Conf::conninfo, Conf::copy_source, Conf::rewind_source] {
+    for source in [ConfigFiles::conninfo, ConfigFiles::copy_source, ConfigFiles::rewind_source] {
         assert!(source(&with(true), &upstream(true)).contains(verifies));
         assert!(!source(&with(true), &upstream(false)).contains("ssl"), "a member of before");
         assert!(!source(&conf(dir.path()), &upstream(true)).contains("ssl"));

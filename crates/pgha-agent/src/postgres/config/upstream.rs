@@ -1,4 +1,4 @@
-//! How a member reaches the one from which it streams, is rewound or copied.
+//! The connection strings and the password file with which a member streams, rewinds or clones from another.
 
 use std::io;
 use std::path::PathBuf;
@@ -7,13 +7,13 @@ use pgha_core::config::{Secrets, Tls};
 use pgha_core::types::name::NodeName;
 use pgha_host::files;
 
+use super::files::{ConfigFiles, UPSTREAM, UPSTREAM_SETTINGS, write_if_changed};
 use super::line::{quote, setting_in};
 use super::member_timeouts::RECEIVER;
-use super::{Conf, UPSTREAM, UPSTREAM_SETTINGS, write_if_changed};
+use super::{application_name, auto_conf};
 use crate::postgres::client::session;
-use crate::postgres::config::{application_name, auto_conf};
 
-/// Where another member's Postgres is.
+/// Where another member's PostgreSQL is.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Upstream {
     pub(crate) name: NodeName,
@@ -32,7 +32,7 @@ const STREAM_TCP: &str = "keepalives_idle=2 keepalives_interval=1 keepalives_cou
 /// An interrupted clone starts over, and an interrupted rewind needs a clone, so both outlast a short network outage.
 const TRANSFER_TCP: &str = "keepalives_idle=10 keepalives_interval=5 keepalives_count=4 tcp_user_timeout=30000";
 
-impl Conf {
+impl ConfigFiles {
     /// Sets from whom to stream.
     pub(crate) fn write_upstream(&self, upstream: Option<&Upstream>) -> io::Result<()> {
         let text = match upstream {
@@ -148,7 +148,7 @@ impl Conf {
 
     /// Makes the next start one as a standby, or as a primary.
     pub(crate) fn set_standby(&self, standby: bool) -> io::Result<()> {
-        // recovery.signal would make Postgres end recovery by itself and begin a timeline that nobody decided on.
+        // recovery.signal would make PostgreSQL end recovery by itself and begin a timeline that nobody decided on.
         files::remove(&self.data("recovery.signal"))?;
         let signal = self.data("standby.signal");
         if standby {

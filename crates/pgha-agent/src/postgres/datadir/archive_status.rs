@@ -1,5 +1,5 @@
-//! What of Postgres' WAL is in the archive, by its own marks: a file is `.ready` until the archive command has taken it, and `.done` from
-//! then on (pgarch.c).
+//! Reads and changes the files in `pg_wal/archive_status`. A WAL file is `.ready` until `archive_command` has
+//! succeeded, and then `.done` (pgarch.c).
 
 use std::collections::BTreeSet;
 use std::io;
@@ -11,7 +11,7 @@ use pgha_core::types::lsn::{Segment, SegmentSize, Timeline, TimelineHistory};
 
 /// WAL that somebody else's archive command may have thrown away.
 #[derive(Debug)]
-pub(crate) struct Doubtful {
+pub(crate) struct SuspectRange {
     /// The first segment that was written meanwhile.
     pub(crate) from: Segment,
     /// The one that is being written. It is archived in its time.
@@ -25,12 +25,12 @@ pub(crate) fn waiting(data_dir: &Path) -> io::Result<BTreeSet<String>> {
     marked(data_dir, "ready").collect()
 }
 
-/// Has Postgres archive files again, as far as they are still there; says how many.
+/// Has PostgreSQL archive files again, as far as they are still there; says how many.
 ///
-/// Postgres keeps a file for as long as it waits, and believes the command that said it was archived (`pgarch_archiveDone`). Archiving one
+/// PostgreSQL keeps a file for as long as it waits, and believes the command that said it was archived (`pgarch_archiveDone`). Archiving one
 /// twice is harmless. Files of other timelines may be in it otherwise, and it would take nothing else for ever.
-pub(crate) fn archive_again(data_dir: &Path, size: SegmentSize, doubtful: &Doubtful) -> io::Result<usize> {
-    let timeline = doubtful.from.timeline;
+pub(crate) fn requeue(data_dir: &Path, size: SegmentSize, suspect: &SuspectRange) -> io::Result<usize> {
+    let timeline = suspect.from.timeline;
     let history = match std::fs::read_to_string(data_dir.join(format!("pg_wal/{:08X}.history", timeline.0))) {
         Ok(history) => TimelineHistory::parse(&history).map_err(io::Error::other)?,
         // The first timeline has none.
@@ -41,24 +41,24 @@ pub(crate) fn archive_again(data_dir: &Path, size: SegmentSize, doubtful: &Doubt
     let mut again = 0;
     for name in marked(data_dir, "done") {
         let name = name?;
-        let is_between = Segment::parse(&name).is_some_and(|it| (doubtful.from..doubtful.to).contains(&it));
-        let is_doubtful = is_between || done_at(data_dir, &name).is_some_and(|at| at >= doubtful.since);
+        let is_between = Segment::parse(&name).is_some_and(|it| (suspect.from..suspect.to).contains(&it));
+        let is_doubtful = is_between || done_at(data_dir, &name).is_some_and(|at| at >= suspect.since);
         let is_good = is_own(&name) || is_whole(&name, &history, size) || is_ancestor(&name, &history);
         if is_doubtful && is_good && data_dir.join("pg_wal").join(&name).exists() {
-            again += usize::from(mark_again(data_dir, &name)?);
+            again += usize::from(mark_ready(data_dir, &name)?);
         }
     }
     Ok(again)
 }
 
-/// Has Postgres archive again what it was at when these files waited; says whether it is done with that.
+/// Has PostgreSQL archive again what it was at when these files waited; says whether it is done with that.
 ///
 /// It takes one file at a time, and reads its settings anew before each (`pgarch_ArchiverCopyLoop`).
-pub(crate) fn archive_first_again(data_dir: &Path, waited: &BTreeSet<String>) -> io::Result<bool> {
+pub(crate) fn requeue_first(data_dir: &Path, waited: &BTreeSet<String>) -> io::Result<bool> {
     let waiting = waiting(data_dir)?;
     let taken = || waited.difference(&waiting);
     if let Some((_, first)) = taken().filter_map(|name| Some((done_at(data_dir, name)?, name))).min() {
-        mark_again(data_dir, first)?;
+        mark_ready(data_dir, first)?;
     }
     Ok(taken().next().is_some())
 }
@@ -100,7 +100,7 @@ fn done_at(data_dir: &Path, name: &str) -> Option<SystemTime> {
 }
 
 /// Says whether it is still there.
-fn mark_again(data_dir: &Path, name: &str) -> io::Result<bool> {
+fn mark_ready(data_dir: &Path, name: &str) -> io::Result<bool> {
     match std::fs::rename(mark(data_dir, name, "done"), mark(data_dir, name, "ready")) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
         renamed => renamed.map(|()| true),
@@ -151,14 +151,11 @@ mod tests {
             .unwrap();
         std::fs::write(wal.0.path().join("pg_wal").join(&ended), "").unwrap();
         std::fs::write(mark(wal.0.path(), &ended, "done"), "").unwrap();
-        let since = |since| Doubtful { from: segment(5), to: segment(8), since };
+        let since = |since| SuspectRange { from: segment(5), to: segment(8), since };
         let later = SystemTime::now() + Duration::from_secs(60);
-        assert_eq!(archive_again(wal.0.path(), SegmentSize::USUAL, &since(later)).unwrap(), 1);
+        assert_eq!(requeue(wal.0.path(), SegmentSize::USUAL, &since(later)).unwrap(), 1);
         assert_eq!(wal.waiting(), [5, 7], "6 is gone, and 8 is being written");
-        assert_eq!(
-            archive_again(wal.0.path(), SegmentSize::USUAL, &since(later - Duration::from_secs(120))).unwrap(),
-            2
-        );
+        assert_eq!(requeue(wal.0.path(), SegmentSize::USUAL, &since(later - Duration::from_secs(120))).unwrap(), 2);
         assert_eq!(wal.waiting(), [4, 5, 7, 8]);
         assert!(mark(wal.0.path(), &ended, "done").exists());
     }
@@ -166,7 +163,7 @@ mod tests {
     #[test]
     fn the_file_that_the_archiver_was_at_is_archived_again() {
         let wal = Wal::new();
-        let again = |waited: &BTreeSet<String>| archive_first_again(wal.0.path(), waited).unwrap();
+        let again = |waited: &BTreeSet<String>| requeue_first(wal.0.path(), waited).unwrap();
         let done = |number| {
             let name = segment(number).to_string();
             std::fs::rename(mark(wal.0.path(), &name, "ready"), mark(wal.0.path(), &name, "done")).unwrap();

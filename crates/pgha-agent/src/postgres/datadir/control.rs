@@ -1,4 +1,4 @@
-//! `pg_controldata`: what a data directory at rest says of itself.
+//! Reads the control file with `pg_controldata`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -16,21 +16,21 @@ pub(crate) enum ControlError {
     #[error("cannot run pg_controldata: {0}")]
     Run(#[from] std::io::Error),
     #[error("pg_controldata did not finish within {0:?}: the disk may be hung")]
-    Late(Duration),
+    Timeout(Duration),
     #[error("pg_controldata: {0}")]
     Failed(String),
     #[error("the output of pg_controldata has no valid `{0}`")]
     Missing(&'static str),
 }
 
-/// Reads the control file of a Postgres, and how long its segments of WAL are.
+/// Reads the control file of a PostgreSQL, and how long its segments of WAL are.
 pub(crate) async fn read(
     bin_dir: &Path,
     data_dir: &Path,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<(Control, SegmentSize), ControlError> {
-    let text = tokio::time::timeout(patience, text(bin_dir, data_dir)).await;
-    let (control, size) = parse(&text.map_err(|_| ControlError::Late(patience))??)?;
+    let text = tokio::time::timeout(timeout, text(bin_dir, data_dir)).await;
+    let (control, size) = parse(&text.map_err(|_| ControlError::Timeout(timeout))??)?;
     let control = Control {
         standby_signal: data_dir.join("standby.signal").exists(),
         backup_label: data_dir.join("backup_label").exists(),

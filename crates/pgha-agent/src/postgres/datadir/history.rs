@@ -1,7 +1,7 @@
-//! What the data directory has been through, kept where it survives a reboot.
+//! `past.json`: the rewinds, promotions and epochs of the data directory, kept across reboots.
 //!
-//! Jobs write the record down before they go on, and wait for the disk. The loop waits for none: it notes what it has seen in
-//! memory, and has it written behind its back ([`HistoryFile::flush`]). Nobody who reads the record waits for a write.
+//! Jobs write the file before they continue. The HA loop must not wait for the disk, so it updates the record in
+//! memory, and another thread writes it ([`HistoryFile::flush`]). Readers never wait for a write.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -10,51 +10,66 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use pgha_core::observation::DataDirHistory;
 use pgha_host::files;
 
-/// The record and its file.
+/// The record in memory and on disk.
 #[derive(Debug)]
 pub(crate) struct HistoryFile {
     path: PathBuf,
-    /// What is known. Held for a moment only.
+    /// The current record. Locked only briefly.
     known: Mutex<DataDirHistory>,
-    /// What is on the disk. Held while the file is written.
+    /// The record on disk. Locked while the file is written.
     written: Mutex<DataDirHistory>,
 }
 
+/// Why the history cannot be read, and what an operator can do.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum HistoryError {
+    #[error("cannot read {path}: {error}; check its disk, and that the user postgres can read it")]
+    Unreadable { path: PathBuf, error: io::Error },
+    #[error(
+        "{path} is corrupt ({error}). It records unfinished rewinds and promotions, so the data directory cannot be trusted \
+         without it. If another member has the data, reclone this one: run `systemctl stop pgha-agent pgha-postgres`, move \
+         the data directory away, delete {path}, and run `systemctl start pgha-agent`. If this member has the only copy, and \
+         was not being rewound, delete only {path}"
+    )]
+    Corrupt { path: PathBuf, error: serde_json::Error },
+}
+
 impl HistoryFile {
-    /// Opens it. An unreadable record is an error: guessing here could bless a diverged copy.
-    pub(crate) fn open(state_dir: &Path) -> io::Result<Self> {
+    /// Reads the file. If it is corrupt, the agent must not start. Empty values could let a half-rewound or diverged data
+    /// directory be promoted, and cautious values would reclone a member that may have the only copy of the data.
+    pub(crate) fn open(state_dir: &Path) -> Result<Self, HistoryError> {
         let path = state_dir.join("past.json");
-        let record = match std::fs::read(&path) {
-            Ok(bytes) => serde_json::from_slice(&bytes)?,
+        let record = match std::fs::read(&path).map(|bytes| serde_json::from_slice(&bytes)) {
+            Ok(Ok(record)) => record,
+            Ok(Err(error)) => return Err(HistoryError::Corrupt { path, error }),
             Err(error) if error.kind() == io::ErrorKind::NotFound => DataDirHistory::default(),
-            Err(error) => return Err(error),
+            Err(error) => return Err(HistoryError::Unreadable { path, error }),
         };
         Ok(Self { path, known: Mutex::new(record), written: Mutex::new(record) })
     }
 
-    /// What is known.
+    /// The current record.
     pub(crate) fn read(&self) -> DataDirHistory {
         *lock(&self.known)
     }
 
-    /// Takes note of what was seen: to be flushed.
+    /// Changes the record in memory only, until the next [`Self::flush`].
     pub(crate) fn note(&self, change: impl FnOnce(&mut DataDirHistory)) {
         change(&mut lock(&self.known));
     }
 
-    /// Whether something was noted that is not on the disk. Does not wait: as long as the file is being written there is
-    /// nothing to do about it.
+    /// Whether the file is out of date. Does not wait: during a write, it returns false.
     pub(crate) fn is_unflushed(&self) -> bool {
         let known = *lock(&self.known);
         self.written.try_lock().is_ok_and(|written| *written != known)
     }
 
-    /// Writes down what was noted.
+    /// Writes the changes that were made in memory.
     pub(crate) fn flush(&self) -> io::Result<()> {
         self.record(|_| {})
     }
 
-    /// On the disk first, then for everybody to see.
+    /// Makes a change durable before readers can see it.
     pub(crate) fn record(&self, change: impl Fn(&mut DataDirHistory)) -> io::Result<()> {
         let mut written = lock(&self.written);
         let mut record = *lock(&self.known);
@@ -69,7 +84,7 @@ impl HistoryFile {
     }
 }
 
-/// What they keep is whole at every moment, whoever panicked.
+/// The records are consistent at all times, so a panic elsewhere does not matter.
 fn lock(record: &Mutex<DataDirHistory>) -> MutexGuard<'_, DataDirHistory> {
     record.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -146,5 +161,18 @@ mod tests {
         data_dir_history.flush().unwrap();
         let read = HistoryFile::open(dir.path()).unwrap().read();
         assert_eq!((read.last_leader_epoch, read.rewind_unfinished), (Some(Epoch(3)), false));
+    }
+
+    #[test]
+    fn a_corrupt_file_is_refused_with_instructions_and_left_in_place() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("past.json");
+        for content in ["", "\0\0\0\0", r#"{"rewind_unfinished":tr"#, r#"{"promoted_to":"two"}"#] {
+            std::fs::write(&path, content).unwrap();
+            let error = HistoryFile::open(dir.path()).unwrap_err().to_string();
+            assert!(error.starts_with(&format!("{} is corrupt (", path.display())), "{error}");
+            assert!(error.contains(&format!("move the data directory away, delete {}", path.display())), "{error}");
+            assert_eq!(std::fs::read_to_string(&path).unwrap(), content);
+        }
     }
 }

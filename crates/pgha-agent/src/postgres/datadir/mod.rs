@@ -1,11 +1,11 @@
 //! The files of the data directory, read and written without a running server.
 
-pub(crate) mod archive_end;
 pub(crate) mod archive_status;
 pub(crate) mod control;
 pub(crate) mod external;
 pub(crate) mod history;
 pub(crate) mod lineage;
+pub(crate) mod own_files;
 pub(crate) mod own_timeline;
 pub(crate) mod slots;
 pub(crate) mod state;

@@ -1,9 +1,10 @@
-//! A former primary that nobody tells who leads stays on its own timeline.
+//! Keeps a former primary on its own timeline until it knows the leader.
 //!
-//! It may have WAL that nobody received. When Postgres starts it takes the newest timeline of the archive for its target, and compares that
-//! with the last checkpoint only (`InitWalRecovery`, xlogrecovery.c). So it replays its own WAL to the end, and goes on in the other timeline at the same
-//! position: in the midst of a record, where it stands still for ever, or worse. A standby that runs does compare (`rescanLatestTimeLine`), and the
-//! agent does as soon as it knows the leader. Until then `restore_command` finds no history.
+//! It may have WAL that no standby received. At startup, PostgreSQL targets the newest timeline in the archive and
+//! compares it only with the last checkpoint (`InitWalRecovery`, xlogrecovery.c). It would replay its own WAL to the
+//! end and continue on the other timeline in the middle of a record, where it hangs or worse. A running standby does
+//! check the fork point (`rescanLatestTimeLine`), and so does the agent once it knows the leader. Until then,
+//! `restore_command` returns no history files.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -1,7 +1,8 @@
-//! Replication slots on disk: `pg_replslot/<name>/state`, as Postgres 15 writes it (`ReplicationSlotOnDisk`, `slot.c`).
+//! Reads and writes the state files of replication slots, `pg_replslot/<name>/state` (`ReplicationSlotOnDisk` in
+//! PostgreSQL 15's `slot.c`).
 //!
-//! A directory without a whole state file ends every start in a panic, and a logical slot under a lower `wal_level` in a
-//! fatal error. On a standby such slots are copies, and can be done without.
+//! An incomplete state file makes every start panic, and a logical slot makes it fail if `wal_level` is too low. On a
+//! standby such slots are only copies, and can be removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::DirBuilder;
@@ -29,7 +30,7 @@ pub(crate) struct State {
 }
 
 impl State {
-    /// `None` for anything that Postgres would not take, as far as it can be told without its checksum.
+    /// `None` for anything that PostgreSQL would not take, as far as it can be told without its checksum.
     pub(crate) fn parse(bytes: Vec<u8>) -> Option<Self> {
         let word = |at: usize| bytes.get(at..at + 4)?.try_into().ok().map(u32::from_ne_bytes);
         let length = usize::try_from(word(12)?).ok()?;
@@ -51,16 +52,16 @@ impl State {
         self.word(PERSISTENCY) == 0
     }
 
-    /// `confirmed_flush_lsn` when Postgres last saved the slot.
+    /// `confirmed_flush_lsn` when PostgreSQL last saved the slot.
     fn confirmed(&self) -> Lsn {
         let bytes = self.bytes.get(CONFIRMED..CONFIRMED + 8).and_then(|bytes| bytes.try_into().ok());
         Lsn(bytes.map_or(0, u64::from_ne_bytes))
     }
 
-    /// Puts it where Postgres, which must be stopped, finds it when it starts; whole or not at all.
+    /// Puts it where PostgreSQL, which must be stopped, finds it when it starts; whole or not at all.
     pub(crate) fn write(&self, data_dir: &Path, name: &SlotName) -> io::Result<()> {
         let dir = data_dir.join("pg_replslot").join(name.as_str());
-        // Postgres removes what ends so when it starts.
+        // PostgreSQL removes what ends so when it starts.
         let temporary = dir.with_added_extension("tmp");
         files::remove(&temporary)?;
         DirBuilder::new().mode(0o700).create(&temporary)?;

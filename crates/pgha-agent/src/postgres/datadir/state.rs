@@ -1,4 +1,5 @@
-//! What the files of the data directory say: read on a thread that may hang with their disk.
+//! Determines from its files whether the data directory is empty, stopped or in use. It runs on an I/O worker, because
+//! the disk may hang.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -8,9 +9,9 @@ use pgha_core::observation::{Control, Postgres};
 use pgha_core::types::lsn::{Lsn, Segment};
 use pgha_host::postmaster::{Postmaster, Startup};
 
+use super::control::{self, ControlError};
+use super::external;
 use crate::context::Context;
-use crate::postgres::datadir::control::{self, ControlError};
-use crate::postgres::datadir::external;
 
 /// One look at the files.
 #[derive(Debug, Clone)]
@@ -31,14 +32,14 @@ pub(crate) struct DataDir {
 #[derive(Debug, Clone)]
 pub(crate) enum Content {
     /// A postmaster works in it.
-    Served(Served),
+    RunningServer(RunningServer),
     /// None does.
     AtRest(Postgres),
 }
 
 /// What the files say of a postmaster.
 #[derive(Debug, Clone)]
-pub(crate) struct Served {
+pub(crate) struct RunningServer {
     pub(crate) postmaster: Postmaster,
     /// It takes no connections yet.
     pub(crate) starting: bool,
@@ -59,14 +60,14 @@ pub(crate) fn look(context: &Context) -> DataDir {
             let starting = Postmaster::startup(data_dir) != Startup::Over;
             let segment = starting.then(|| postmaster.awaited_segment()).flatten();
             if context.segment_size().is_none() {
-                // An agent that finds Postgres running has not looked at its data.
+                // An agent that finds PostgreSQL running has not looked at its data.
                 let _ =
                     read_control(context).inspect_err(|error| tracing::debug!(%error, "cannot read the control file"));
             }
             let segment = segment.and_then(|name| Segment::parse(&name)).zip(context.segment_size());
             let awaits = segment.map(|(segment, size)| segment.end(size));
             let standby = data_dir.join("standby.signal").exists();
-            Content::Served(Served { postmaster, starting, standby, awaits })
+            Content::RunningServer(RunningServer { postmaster, starting, standby, awaits })
         }
         None => Content::AtRest(at_rest(context)),
     };

@@ -1,13 +1,12 @@
-//! Timeline numbers that must not be taken again.
+//! Placeholder history files that make a promotion skip timeline IDs that may already be in use.
 //!
-//! A promotion takes the first number above its own without a history file in `pg_wal` or the archive
-//! (`findNewestTimeLine`, xlogrecovery.c). A member that took such a number may have died before anybody else saw its WAL;
-//! were the number taken again, Postgres would take the two timelines for one. So files are put where it looks. Standbys
-//! fetch them together with the real ones (`WalRcvFetchTimeLineHistoryFiles`) and do not follow them: the history of the
-//! new timeline does not name them.
+//! A promotion takes the first higher ID without a history file in `pg_wal` or the archive (`findNewestTimeLine`,
+//! xlogrecovery.c). A member may have taken an ID and failed before any other saw its WAL; if the ID were reused,
+//! PostgreSQL would confuse the two timelines. Standbys fetch the placeholders with the real history files
+//! (`WalRcvFetchTimeLineHistoryFiles`), but do not follow them, because the new timeline's history does not list them.
 //!
-//! The number that was reserved is taken whatever the archive has under it: nobody else may take it, and a host that stood
-//! still with its promotion must not take the one after it, which others will reserve. `restore_command` does not find it.
+//! The reserved ID is used whatever the archive has under it, so `restore_command` hides that file. No other member may
+//! use the ID, and a host that hung during its promotion must not take the next one, which others will reserve.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -78,7 +77,7 @@ pub(crate) fn archive(data_dir: &Path, own: Timeline, next: Timeline) -> io::Res
     Ok(())
 }
 
-/// Turns the history files of stray timelines above `own` into placeholders. Postgres follows what is in `pg_wal` whatever
+/// Turns the history files of stray timelines above `own` into placeholders. PostgreSQL follows what is in `pg_wal` whatever
 /// `restore_command` says.
 pub(crate) fn disown_strays(data_dir: &Path, own: Timeline, lineage: &Lineage) -> io::Result<()> {
     for entry in std::fs::read_dir(data_dir.join("pg_wal"))? {

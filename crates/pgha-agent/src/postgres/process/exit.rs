@@ -1,14 +1,15 @@
-//! The postmaster's death as something to wait for among others.
+//! A future that completes when the postmaster exits.
 
 use std::io;
 
 use pgha_host::postmaster::Postmaster;
+use pgha_host::threads;
 
 /// Completes when it ends. A small thread waits for that; the kernel wakes it at once.
 pub(crate) fn of(postmaster: Postmaster) -> io::Result<impl Future<Output = ()> + Send + use<>> {
-    let death = postmaster.death()?;
+    let death = postmaster.exit_watch()?;
     let (died, told) = tokio::sync::oneshot::channel();
-    std::thread::Builder::new().name("postmaster-death".into()).stack_size(64 << 10).spawn(move || {
+    threads::spawn("postmaster-exit", move || {
         death.wait();
         let _ = died.send(());
     })?;

@@ -1,8 +1,8 @@
-//! What Postgres has said since a start: the words in which it gives the reason of its end.
+//! Reads the server log since a start, to find out why PostgreSQL exited.
 //!
-//! With systemd they are in the journal, under the number that systemd gives each start of a unit; the agent may read them
-//! because its unit is in the group `systemd-journal`. An agent that starts Postgres itself has it write to a file. Where
-//! Postgres has a logging collector, its standard error says so, and the rest is in the collector's file, whatever its form is.
+//! Under systemd the log is in the journal, by the unit's invocation ID; the agent's unit is in the group
+//! `systemd-journal`. An agent that starts PostgreSQL itself redirects the log to a file. If the logging collector is
+//! on, standard error says so, and the rest is read from the collector's file in any of its formats.
 
 use std::io::{Read as _, Seek as _, SeekFrom};
 use std::path::{Path, PathBuf};
@@ -18,7 +18,7 @@ use crate::system::{command, systemd};
 const TAIL: u64 = 64 << 10;
 
 /// What a process has written reaches the journal within this, unless the machine is busy with something else.
-const PATIENCE: Duration = Duration::from_millis(1500);
+const TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// A journal that takes longer tells nothing.
 const JOURNAL: Duration = Duration::from_secs(10);
@@ -64,13 +64,13 @@ impl Log {
         }
     }
 
-    /// How that Postgres has ended; `None` where somebody has told it to. See [`of_end`].
+    /// How that PostgreSQL has ended; `None` where somebody has told it to. See [`of_end`].
     pub(crate) async fn end(&self, config: &Config, recovers: bool) -> Option<Failure> {
         let begun = Instant::now();
         loop {
             let end = of_end(self.read(&config.postgres.data_dir).await.as_deref(), recovers);
             // What it has written itself is there; the journal may be late with it.
-            let late = matches!(self, Self::Journal(_)) && begun.elapsed() < PATIENCE;
+            let late = matches!(self, Self::Journal(_)) && begun.elapsed() < TIMEOUT;
             match end {
                 Some(end) if end.why == SILENT && late => tokio::time::sleep(PAUSE).await,
                 Some(end) if end.why.is_empty() => return Some(Failure { why: hint(config), ..end }),
@@ -98,7 +98,7 @@ impl Log {
     }
 }
 
-/// The file that Postgres writes to where the agent starts it.
+/// The file that PostgreSQL writes to where the agent starts it.
 pub(crate) fn file(config: &Config) -> PathBuf {
     config.state_dir.join("postgres.log")
 }

@@ -1,4 +1,4 @@
-//! The postmaster is started by a systemd unit of its own, or by the agent itself.
+//! Starts the postmaster, through its systemd unit or as a child of the agent.
 
 use std::io;
 use std::os::unix::process::CommandExt;
@@ -9,13 +9,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use pgha_core::config::{Config, Supervisor};
 use pgha_host::files;
 use pgha_host::postmaster::Postmaster;
+use pgha_host::threads;
 
-use crate::jobs::step;
+use super::log;
 use crate::postgres::config::application_name;
-use crate::postgres::process::log;
+use crate::system::cancellation::step;
 use crate::system::systemd;
 
-/// Why Postgres could not be started.
+/// Why PostgreSQL could not be started.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum StartError {
     #[error("cannot start {unit}: {source}")]
@@ -32,14 +33,14 @@ pub(crate) enum StartError {
 
 /// A start that was ordered.
 #[derive(Debug)]
-pub(crate) enum Ordered {
+pub(crate) enum PendingStart {
     /// Of this unit.
     Unit(String),
     /// Of a child; set when it has ended.
     Child(Arc<AtomicBool>),
 }
 
-impl Ordered {
+impl PendingStart {
     /// Whether nothing will come of it: what was started has ended.
     pub(crate) async fn is_over(&self) -> bool {
         match self {
@@ -52,7 +53,7 @@ impl Ordered {
 
 /// Orders the start, if it may be begun in the moment in which nothing else is left to do; whether it succeeds is seen from the
 /// postmaster.
-pub(crate) async fn start(config: &Config, may_start: impl FnOnce() -> bool) -> Result<Ordered, StartError> {
+pub(crate) async fn start(config: &Config, may_start: impl FnOnce() -> bool) -> Result<PendingStart, StartError> {
     let postgres = &config.postgres;
     match postgres.supervisor {
         Supervisor::Systemd => {
@@ -63,7 +64,7 @@ pub(crate) async fn start(config: &Config, may_start: impl FnOnce() -> bool) -> 
             files::replace(&file, line.as_bytes())
                 .map_err(|source| StartError::Environment { file: file.display().to_string(), source })?;
             match systemd::start(&postgres.unit, may_start).await {
-                Ok(true) => Ok(Ordered::Unit(postgres.unit.clone())),
+                Ok(true) => Ok(PendingStart::Unit(postgres.unit.clone())),
                 Ok(false) => Err(StartError::TooLate),
                 Err(source) => Err(StartError::Systemd { unit: postgres.unit.clone(), source }),
             }
@@ -79,7 +80,7 @@ pub(crate) async fn start(config: &Config, may_start: impl FnOnce() -> bool) -> 
                 .stdin(Stdio::null())
                 .stdout(log.try_clone().map_err(failed)?)
                 .stderr(log)
-                // Not our process group: signals to the agent are not for Postgres.
+                // Not our process group: signals to the agent are not for PostgreSQL.
                 .process_group(0)
                 .env_remove("NOTIFY_SOCKET")
                 // What it says before it has read its settings.
@@ -92,11 +93,12 @@ pub(crate) async fn start(config: &Config, may_start: impl FnOnce() -> bool) -> 
             // Reaps it when it ends, so that a dead postmaster does not look alive.
             let ended = Arc::new(AtomicBool::new(false));
             let mark = Arc::clone(&ended);
-            std::thread::spawn(move || {
+            let reaper = threads::spawn("postgres-reaper", move || {
                 let _ = child.wait();
                 mark.store(true, Ordering::Relaxed);
             });
-            Ok(Ordered::Child(ended))
+            reaper.map_err(failed)?;
+            Ok(PendingStart::Child(ended))
         }
     }
 }

@@ -29,12 +29,10 @@ pub fn findings(of: &Settings, memory: &Memory, observation: &Observation) -> BT
         Disk::Full => Some(Finding::DiskFull),
         disk @ (Disk::ReadOnly | Disk::Hung) => Some(Finding::DiskBroken { disk }),
     });
-    found.extend(
-        observation.last_death.as_ref().map(|death| Finding::PostgresDied {
-            at: IsoTime::utc(death.at).to_string(),
-            why: death.failure.why.clone(),
-        }),
-    );
+    found.extend(observation.last_death.as_ref().map(|death| {
+        let (at, why) = (IsoTime::utc(death.at).to_string(), death.failure.why.clone());
+        if death.fenced { Finding::PostgresFenced { at, why } } else { Finding::PostgresDied { at, why } }
+    }));
     found.extend(zookeeper::unavailable_servers(&observation.ensemble));
     found.extend(zookeeper::slow_responses(&of.timing, &observation.ensemble));
     if let (Postgres::Running(running), Dcs::Seen(cluster)) = (&observation.postgres, &observation.dcs) {

@@ -143,6 +143,8 @@ findings! {
     DiskBroken { disk: Disk } = "disk_broken", "the disk of the data directory or of pg_wal {disk}", "see `dmesg`; a file system that became read-only after an error must be remounted";
     /// PostgreSQL.
     PostgresDied { at: String, why: String } = "postgres_died", "PostgreSQL crashed at {at}: {why}", "see `journalctl -u pgha-postgres` for the failed query or extension, and `dmesg` for the OOM killer; this finding clears after an hour";
+    /// PostgreSQL.
+    PostgresFenced { at: String, why: String } = "postgres_fenced", "PostgreSQL was fenced at {at}: {why}", "this was deliberate, not a crash; see `journalctl -u pgha-agent -u pgha-guard` for the cause, and if the lease expired, look for a slow or unreachable ZooKeeper, a paused host or a stopped agent; this finding clears after an hour";
     /// Settings.
     WeakSetting { setting: String, value: String, whose: String, why: &'static str } = "weak_setting", "{setting} = {value}{whose}: {why}", "unless this is intended, reset it with `pghactl config set`, ALTER SYSTEM, ALTER ROLE or ALTER DATABASE";
     /// Settings.

@@ -12,15 +12,18 @@ use pgha_core::config::Secrets;
 use pgha_core::diagnostics::finding::Finding;
 use tokio::sync::watch;
 
-pub(crate) use self::repairs::REWIND_FUNCTIONS;
 use self::repairs::{Catalog, Repair, Role};
 use super::scram;
-use crate::context::{Context, read_secrets};
-use crate::postgres::client::heartbeat::{Connection, QueryError};
+use crate::config::secrets::read_secrets;
+use crate::context::Context;
+use crate::postgres::client::connection::Connection;
+use crate::postgres::client::error::QueryError;
+
+pub(crate) use self::repairs::REWIND_FUNCTIONS;
 
 /// What this member is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Duty {
+pub(super) enum CheckScope {
     /// Not a primary that holds its lease.
     None,
     Primary,
@@ -52,16 +55,20 @@ const DATABASE_CLOSED: [&str; 2] = ["3D000", "55000"];
 const LOCKED_OUT: [&str; 2] = ["28", "42501"];
 
 /// Runs until the loop is gone. The first check follows a promotion at once.
-pub(super) async fn keep(context: &Context, mut duty: watch::Receiver<Duty>, findings: &watch::Sender<Vec<Finding>>) {
-    while duty.wait_for(|duty| *duty != Duty::None).await.is_ok() {
-        let mut keeper = Keeper { context, session: None, verified: BTreeMap::new(), repaired: BTreeMap::new() };
+pub(super) async fn keep(
+    context: &Context,
+    mut scope: watch::Receiver<CheckScope>,
+    findings: &watch::Sender<Vec<Finding>>,
+) {
+    while scope.wait_for(|scope| *scope != CheckScope::None).await.is_ok() {
+        let mut checker = RoleChecker { context, session: None, verified: BTreeMap::new(), repaired: BTreeMap::new() };
         loop {
-            let is_crowded = *duty.borrow() == Duty::CrowdedPrimary;
-            let mut found = keeper.check(is_crowded).await;
-            keeper.repaired.retain(|_, at| at.elapsed() < REPORTED);
-            found.extend(keeper.repaired.keys().cloned());
+            let is_crowded = *scope.borrow() == CheckScope::CrowdedPrimary;
+            let mut found = checker.check(is_crowded).await;
+            checker.repaired.retain(|_, at| at.elapsed() < REPORTED);
+            found.extend(checker.repaired.keys().cloned());
             findings.send_replace(found);
-            if tokio::time::timeout(PAUSE, duty.wait_for(|duty| *duty == Duty::None)).await.is_ok() {
+            if tokio::time::timeout(PAUSE, scope.wait_for(|scope| *scope == CheckScope::None)).await.is_ok() {
                 break;
             }
         }
@@ -77,7 +84,7 @@ struct Verified {
     at: Instant,
 }
 
-struct Keeper<'a> {
+struct RoleChecker<'a> {
     context: &'a Context,
     /// Stays open, so that it can undo a `NOLOGIN` of the superuser.
     session: Option<Connection>,
@@ -85,7 +92,7 @@ struct Keeper<'a> {
     repaired: BTreeMap<Finding, Instant>,
 }
 
-impl Keeper<'_> {
+impl RoleChecker<'_> {
     /// Repairs what it can, and returns findings for the rest.
     async fn check(&mut self, is_crowded: bool) -> Vec<Finding> {
         let config = &self.context.config;
@@ -106,9 +113,9 @@ impl Keeper<'_> {
     }
 
     async fn check_in(&mut self, session: &mut Connection) -> Result<Vec<Finding>, QueryError> {
-        let (names, live) = (&self.context.config.postgres, self.context.live.now());
+        let (names, live) = (&self.context.config.postgres, self.context.reloadable.current());
         let answer = session.text(&format!("{QUIET} {}", Catalog::query(names))).await?.unwrap_or_default();
-        let catalog: Catalog = serde_json::from_str(&answer).map_err(|_| QueryError::Strange("pg_authid"))?;
+        let catalog: Catalog = serde_json::from_str(&answer).map_err(|_| QueryError::Unexpected("pg_authid"))?;
         let mut found = Vec::from_iter(catalog.closed_database(names));
         for role in Role::ALL {
             let name = role.name(names);

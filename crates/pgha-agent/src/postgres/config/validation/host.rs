@@ -1,4 +1,4 @@
-//! What this host has that a start of Postgres needs: libraries, files, rights, memory.
+//! Checks what a start of PostgreSQL needs from this host: libraries, files, permissions and memory.
 
 use std::ffi::CString;
 use std::path::Path;
@@ -8,7 +8,7 @@ use nix::unistd::{AccessFlags, Gid, Group, User, access, geteuid, getgrouplist};
 use pgha_core::config::Config;
 use pgha_core::postgres::parameters::start::Host;
 
-/// This host, as the local Postgres sees it: the agent runs as the same user.
+/// This host, as the local PostgreSQL sees it: the agent runs as the same user.
 pub(super) struct ThisHost<'a>(pub(super) &'a Config);
 
 impl Host for ThisHost<'_> {
@@ -43,7 +43,7 @@ impl Host for ThisHost<'_> {
     }
 }
 
-/// Those that a Postgres which is started now will be in; `None` where nobody knows.
+/// Those that a PostgreSQL which is started now will be in; `None` where nobody knows.
 fn own_groups() -> Option<Vec<Gid>> {
     let user = User::from_uid(geteuid()).ok()??;
     getgrouplist(&CString::new(user.name).ok()?, user.gid).ok()

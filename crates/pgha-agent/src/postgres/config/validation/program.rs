@@ -1,4 +1,4 @@
-//! The program `postgres`, which reads a file and says what is wrong with it (`postgres -C`). It starts no server.
+//! Lets the `postgres` binary check a configuration file (`postgres -C`), without starting a server.
 
 use std::fs::DirBuilder;
 use std::io::{self, Read as _};
@@ -38,7 +38,7 @@ enum State {
 pub(super) type Verdict = Result<String, String>;
 
 /// It takes some 20 ms, and 40 with libraries and certificates.
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A setting that is known once the file is read.
 const ANY: &str = "server_version";
@@ -69,7 +69,7 @@ impl Program {
         if self.state == State::Silent {
             return None;
         }
-        match self.furnish(needed).and_then(|()| self.said_of(text, shown)) {
+        match self.furnish(needed).and_then(|()| self.run_check(text, shown)) {
             Ok(verdict) => Some(verdict),
             Err(error) => {
                 tracing::warn!(%error, program = %self.postgres.display(), "cannot validate the settings with postgres -C");
@@ -82,7 +82,7 @@ impl Program {
     fn furnish(&mut self, needed: State) -> io::Result<()> {
         if self.state == State::Absent {
             files::remove(&self.scratch)?;
-            // With more rights for others Postgres refuses it (`checkDataDir`).
+            // With more rights for others PostgreSQL refuses it (`checkDataDir`).
             DirBuilder::new().mode(0o700).recursive(true).create(&self.scratch)?;
             self.state = State::Empty;
         }
@@ -93,7 +93,7 @@ impl Program {
         Ok(())
     }
 
-    fn said_of(&self, text: &str, shown: &str) -> io::Result<Verdict> {
+    fn run_check(&self, text: &str, shown: &str) -> io::Result<Verdict> {
         std::fs::write(self.scratch.join("postgresql.conf"), text)?;
         let mut command = Command::new(&self.postgres);
         // `-C` comes first, or the program refuses to be run by root.
@@ -116,10 +116,10 @@ impl Program {
         let status = loop {
             match child.try_wait()? {
                 Some(status) => break status,
-                None if begun.elapsed() > PATIENCE => {
+                None if begun.elapsed() > TIMEOUT => {
                     child.kill()?;
                     child.wait()?;
-                    return Err(io::Error::new(io::ErrorKind::TimedOut, format!("no response within {PATIENCE:?}")));
+                    return Err(io::Error::new(io::ErrorKind::TimedOut, format!("no response within {TIMEOUT:?}")));
                 }
                 None => std::thread::sleep(Duration::from_millis(2)),
             }
@@ -173,7 +173,7 @@ fn whole(path: &Path) -> io::Result<Vec<u8>> {
     }
 }
 
-/// What is wrong, in the words of Postgres, without what it says each time.
+/// What is wrong, in the words of PostgreSQL, without what it says each time.
 fn gist(said: &str) -> String {
     let told = |line: &str| {
         let (level, words) = line.trim().split_once(":  ")?;

@@ -1,11 +1,22 @@
+//! Tests of the bisection, and of the validation against a real PostgreSQL.
+
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use pgha_core::config::Config;
+use pgha_core::config::{Config, Tls};
+use pgha_core::postgres::parameters::Refusal;
+use pgha_core::postgres::parameters::start::LIBRARIES;
+use pgha_core::wire::ClusterConfig;
 use serde_json::json;
 
-use super::*;
+use super::bisect::{Culprits, assembled, culprits};
+use super::cluster_change::newly_refused;
+use super::member::{left_out, validate};
+use super::validated::Settings;
+use super::validator::Reader;
+use crate::context::Context;
+use crate::postgres::config::bounds::Bounds;
 
 #[test]
 fn each_culprit_is_found() {
@@ -41,7 +52,7 @@ fn settings(settings: &[(&str, &str)]) -> Settings {
     settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
 }
 
-/// The data of a real Postgres that does not run; `None`, told, where none is installed.
+/// The data of a real PostgreSQL that does not run; `None`, told, where none is installed.
 fn stopped(dir: &Path) -> Option<Context> {
     let bin_dir = Path::new("/usr/lib/postgresql/15/bin");
     if !bin_dir.exists() {
@@ -53,7 +64,7 @@ fn stopped(dir: &Path) -> Option<Context> {
     let mut initdb = Command::new(bin_dir.join("initdb"));
     initdb.args(["--no-sync", "--auth=trust", "--locale=C", "--pgdata"]).arg(&made).stdout(Stdio::null());
     if nix::unistd::geteuid().is_root() {
-        // It refuses to be run by root; what it only reads, Postgres does not.
+        // It refuses to be run by root; what it only reads, PostgreSQL does not.
         let user = nix::unistd::User::from_name("postgres").unwrap().unwrap();
         std::os::unix::fs::chown(dir, Some(user.uid.as_raw()), None).unwrap();
         initdb.uid(user.uid.as_raw()).gid(user.gid.as_raw());
@@ -128,7 +139,7 @@ fn a_member_is_told_what_is_left_out_of_its_own_settings() {
     );
 }
 
-/// The cluster's setting has no say; where the certificate cannot be used, Postgres starts without.
+/// The cluster's setting has no say; where the certificate cannot be used, PostgreSQL starts without.
 #[test]
 fn certificates_that_cannot_be_used_keep_nobody_from_starting() {
     let dir = tempfile::tempdir().unwrap();
@@ -137,10 +148,14 @@ fn certificates_that_cannot_be_used_keep_nobody_from_starting() {
     std::fs::write(&odd, "x").unwrap();
     context.config.postgres.tls =
         Some(Tls { authority: odd.clone(), certificate: odd.clone(), key: odd, required: true });
-    let vetted =
-        vet(&context, &settings(&[("ssl", "on"), ("ssl_cert_file", "theirs")]), &Bounds::default(), Reader::NextStart);
-    assert_eq!(vetted.settings["ssl"], "off");
-    let said: Vec<String> = vetted.findings().map(|finding| finding.to_string()).collect();
+    let validated = validate(
+        &context,
+        &settings(&[("ssl", "on"), ("ssl_cert_file", "theirs")]),
+        &Bounds::default(),
+        Reader::NextStart,
+    );
+    assert_eq!(validated.settings["ssl"], "off");
+    let said: Vec<String> = validated.findings().map(|finding| finding.to_string()).collect();
     assert!(said.len() == 1 && said[0].contains("ssl") && said[0].contains("could not load"), "{said:?}");
 }
 
@@ -172,17 +187,17 @@ fn what_alter_system_has_set_is_found_before_the_next_start() {
     std::fs::write(dir.path().join("data/postgresql.auto.conf"), auto).unwrap();
     let bounds = Bounds::of_standby([("max_connections", 100)].into(), &context.config.postgres.data_dir);
     let cluster = settings(&[("shared_buffers", "64MB"), ("max_wal_size", "2GB")]);
-    let vetted = vet(&context, &cluster, &bounds, Reader::NextStart);
-    assert_eq!((&vetted.settings, &vetted.left_out), (&cluster, &vec![]));
-    let unfit: Vec<_> = vetted.unfit.iter().map(|it| (it.name.as_str(), it.instead.as_deref())).collect();
+    let validated = validate(&context, &cluster, &bounds, Reader::NextStart);
+    assert_eq!((&validated.settings, &validated.left_out), (&cluster, &vec![]));
+    let unfit: Vec<_> = validated.unfit.iter().map(|it| (it.name.as_str(), it.instead.as_deref())).collect();
     assert_eq!(
         unfit,
         [("max_connections", None), ("shared_preload_libraries", Some("auto_explain")), ("shared_buffers", None)]
     );
-    context.conf.write_for_start(&vetted, &bounds).unwrap();
-    assert!(vet(&context, &cluster, &bounds, Reader::NextStart).unfit.is_empty());
+    context.conf.write_for_start(&validated, &bounds).unwrap();
+    assert!(validate(&context, &cluster, &bounds, Reader::NextStart).unfit.is_empty());
     // What others write, nobody else can mend.
     std::fs::write(dir.path().join("data/postgresql.base.conf"), "shared_buffers = '7TB'\n").unwrap();
-    let vetted = vet(&context, &Settings::new(), &bounds, Reader::NextStart);
-    assert_eq!(vetted.findings().map(|it| it.code()).collect::<Vec<_>>(), ["start_refused"]);
+    let validated = validate(&context, &Settings::new(), &bounds, Reader::NextStart);
+    assert_eq!(validated.findings().map(|it| it.code()).collect::<Vec<_>>(), ["start_refused"]);
 }

@@ -1,32 +1,35 @@
-//! Settings that were looked through.
+//! The result of a validation: the usable settings, and those that were rejected.
 
 use std::collections::BTreeMap;
 
 use pgha_core::diagnostics::finding::{Finding, Place};
 use pgha_core::postgres::parameters::Refusal;
 
-/// The settings of cluster and member, less those that Postgres would refuse; and what else would keep it from starting.
+/// Settings of `postgresql.conf`: by name, values as they were given.
+pub(super) type Settings = BTreeMap<String, String>;
+
+/// The settings of cluster and member, less those that PostgreSQL would refuse; and what else would keep it from starting.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct Vetted {
+pub(crate) struct ValidatedSettings {
     /// By name in lower case.
     pub(crate) settings: BTreeMap<String, String>,
-    pub(super) left_out: Vec<LeftOut>,
+    pub(super) left_out: Vec<SkippedSetting>,
     /// What `ALTER SYSTEM` has set, and must not be there at the next start.
-    pub(crate) unfit: Vec<Unfit>,
+    pub(crate) unfit: Vec<InvalidOverride>,
     /// Why the next start would fail, whatever is left out.
     pub(super) others: Option<Refusal>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct LeftOut {
+pub(super) struct SkippedSetting {
     pub(super) place: Place,
     pub(super) name: String,
     pub(super) why: Refusal,
 }
 
-/// A setting of `postgresql.auto.conf` with which Postgres would not start.
+/// A setting of `postgresql.auto.conf` with which PostgreSQL would not start.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Unfit {
+pub(crate) struct InvalidOverride {
     pub(crate) name: String,
     pub(crate) value: String,
     pub(crate) why: Refusal,
@@ -34,7 +37,7 @@ pub(crate) struct Unfit {
     pub(crate) instead: Option<String>,
 }
 
-impl Vetted {
+impl ValidatedSettings {
     /// What an operator should know.
     pub(crate) fn findings(&self) -> impl Iterator<Item = Finding> + '_ {
         let left_out = self.left_out.iter().map(|it| Finding::SettingLeftOut {

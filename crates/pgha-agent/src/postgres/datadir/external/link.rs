@@ -1,4 +1,4 @@
-//! The links in a data directory.
+//! Resolves the symbolic links in a data directory.
 
 use std::path::{Path, PathBuf};
 

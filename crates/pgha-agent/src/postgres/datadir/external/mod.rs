@@ -1,7 +1,7 @@
-//! The parts of a data directory that lie outside of it: tablespaces, and `pg_wal` where it is a link.
+//! The parts of a data directory that are stored outside it: tablespaces, and `pg_wal` if it is a symbolic link.
 //!
-//! A fresh copy is made beside the data that it replaces, and so are these parts of it. The links in a data directory say where
-//! they are: whatever a copy that was broken off has left is found by them, and no other file is ever removed.
+//! A clone creates these parts next to the ones that it replaces. The leftovers of an interrupted clone are found
+//! through its links, and no other file is ever removed.
 
 mod link;
 pub(crate) mod tablespaces;
@@ -26,7 +26,7 @@ pub(crate) fn remove(dir: &Path, kept: &[&Path]) -> io::Result<()> {
     files::remove(dir)
 }
 
-/// What keeps Postgres from a part of its data: the disk of that is not mounted, most often.
+/// What keeps PostgreSQL from a part of its data: the disk of that is not mounted, most often.
 ///
 /// It would make a tablespace's directory anew (`TablespaceCreateDbspace`), and a primary that recovers would pass over the WAL
 /// for what is not there.
@@ -40,7 +40,7 @@ pub(crate) fn parts(data_dir: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 /// Says to which of these directories the agent cannot write. Its unit shows it most of the host read-only
-/// (`ProtectSystem=strict`), and that of Postgres does not. One that is not there is another matter.
+/// (`ProtectSystem=strict`), and that of PostgreSQL does not. One that is not there is another matter.
 pub(crate) fn closed(directories: impl IntoIterator<Item = PathBuf>) -> impl Iterator<Item = Finding> {
     directories.into_iter().filter_map(|directory| {
         let why = access(&directory, AccessFlags::W_OK | AccessFlags::X_OK).err().filter(|it| *it != Errno::ENOENT)?;

@@ -1,9 +1,9 @@
-//! Tablespaces: each a directory that `pg_tblspc` links to, at the same path on every member.
+//! Checks, swaps and removes tablespace directories, which have the same path on every member.
 //!
-//! The contents of a member are in a directory there with the version in its name (`TABLESPACE_VERSION_DIRECTORY`). A fresh
-//! copy is made in `pgha.new` beside that. When the copy takes the place of the data, the contents change places as well: what
-//! was there goes into `pgha.old`, and stays as long as the old data directory does. That directory has no name of its own
-//! meanwhile: a power cut leaves a member without data, which is copied anew.
+//! A tablespace's contents are in a subdirectory named after the version (`TABLESPACE_VERSION_DIRECTORY`). A clone
+//! writes to `pgha.new` next to it. When the clone replaces the data directory, the previous contents move to
+//! `pgha.old`, and stay as long as the old data directory. No data directory exists during the swap, so after a power
+//! loss the member is cloned again.
 
 use std::collections::BTreeSet;
 use std::io;

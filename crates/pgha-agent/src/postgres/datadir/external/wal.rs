@@ -1,4 +1,4 @@
-//! `pg_wal` on a disk of its own: a link to a directory that each copy has anew, under a number that is free.
+//! `pg_wal` on a separate disk: a symbolic link to a numbered directory, of which each clone gets a new one.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -1,19 +1,18 @@
-//! `GET /metrics`: Patroni's names, so that dashboards work, and a few of our own.
+//! The metrics of this member and its PostgreSQL. A gauge without labels of its own is one row in the table of
+//! [`render`].
 
-use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use pgha_core::config::Config;
 use pgha_core::types::lsn::Lsn;
-use pgha_core::wire::rest::{ServerView, ServerWord, Xlog};
+use pgha_core::wire::rest::Xlog;
 use pgha_core::wire::{MemberRole, SynchronousMode};
 use pgha_host::clock;
 
-use super::health::loop_age;
 use crate::context::Context;
-use crate::ha_loop::Published;
+use crate::ha_loop::StatusSnapshot;
+use crate::rest::health::loop_age;
 
-pub(super) fn render(context: &Context, published: &Published) -> String {
+pub(super) fn render(context: &Context, published: &StatusSnapshot) -> String {
     let config = &context.config;
     let now = clock::now();
     let status = &published.status;
@@ -130,64 +129,10 @@ pub(super) fn render(context: &Context, published: &Published) -> String {
             let _ = writeln!(text, "{metric}{{scope=\"{scope}\",name=\"{name}\",of=\"{of}\"}} {value}");
         }
     }
-    text.push_str(&servers(config, published));
-    text.push_str(&super::slot_metrics::render(config, published));
-    if !published.findings.is_empty() {
-        let _ =
-            writeln!(text, "# HELP pgha_finding Number of current findings with this code.\n# TYPE pgha_finding gauge");
-        let mut counts = BTreeMap::<&str, usize>::new();
-        for finding in published.findings.keys() {
-            *counts.entry(finding.code()).or_default() += 1;
-        }
-        for (code, count) in counts {
-            let (scope, name) = (&config.cluster, &config.name);
-            let _ = writeln!(text, "pgha_finding{{scope=\"{scope}\",name=\"{name}\",code=\"{code}\"}} {count}");
-        }
-    }
-    if let Some((reason, _)) = &published.reason {
-        let _ = writeln!(
-            text,
-            "# HELP pgha_reason 1 for the reason code of the agent's last decision.\n# TYPE pgha_reason gauge\n\
-             pgha_reason{{scope=\"{}\",name=\"{}\",code=\"{}\"}} 1",
-            config.cluster,
-            config.name,
-            reason.code()
-        );
-    }
     text
 }
 
-/// One line for each of ZooKeeper's servers and each thing that is known of it.
-fn servers(config: &Config, published: &Published) -> String {
-    let view = published.zookeeper.view(&published.timing);
-    let mut text = String::new();
-    let mut metric = |name: &str, help: &str, value: &dyn Fn(&ServerView) -> Option<u64>| {
-        let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} gauge");
-        for server in &view.servers {
-            if let Some(value) = value(server) {
-                let (scope, member, address) = (&config.cluster, &config.name, &server.address);
-                let _ = writeln!(text, "{name}{{scope=\"{scope}\",name=\"{member}\",server=\"{address}\"}} {value}");
-            }
-        }
-    };
-    metric("pgha_zookeeper_serving", "1 if this ZooKeeper server is reachable and serving.", &|server| {
-        Some(u64::from(server.state == ServerWord::Serving))
-    });
-    metric("pgha_zookeeper_leader", "1 if this server is the leader of the ZooKeeper ensemble.", &|server| {
-        Some(u64::from(matches!(server.mode.as_deref(), Some("leader" | "standalone"))))
-    });
-    metric("pgha_zookeeper_connected", "1 if this ZooKeeper server holds the member's session.", &|server| {
-        Some(server.connected.into())
-    });
-    metric(
-        "pgha_zookeeper_latency_milliseconds",
-        "Response time of this ZooKeeper server to a status request.",
-        &|server| server.latency_ms,
-    );
-    text
-}
-
-/// Seconds, of a time as Postgres prints it; 0 where there is none.
+/// Converts a PostgreSQL timestamp to Unix time; 0 if there is none.
 fn unix_time(text: Option<&str>) -> u64 {
     let time = text.and_then(|text| text.parse::<jiff::Timestamp>().ok());
     time.and_then(|time| u64::try_from(time.as_second()).ok()).unwrap_or(0)

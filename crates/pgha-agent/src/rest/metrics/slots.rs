@@ -7,9 +7,9 @@ use pgha_core::config::Config;
 use pgha_core::diagnostics::finding::Finding;
 use pgha_core::types::name::SlotName;
 
-use crate::ha_loop::Published;
+use crate::ha_loop::StatusSnapshot;
 
-pub(super) fn render(config: &Config, published: &Published) -> String {
+pub(super) fn render(config: &Config, published: &StatusSnapshot) -> String {
     let (mut lost, mut ahead) = (BTreeSet::new(), BTreeSet::new());
     for finding in published.findings.keys() {
         match finding {

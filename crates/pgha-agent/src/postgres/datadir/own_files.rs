@@ -14,8 +14,8 @@ use std::path::{Component, Path, PathBuf};
 
 use pgha_host::files;
 
+use super::external;
 use crate::postgres::config::auto_conf;
-use crate::postgres::datadir::external;
 
 /// Entries that PostgreSQL or pgha manage, whatever their type.
 const MANAGED: [&str; 32] = [
@@ -60,7 +60,7 @@ const LOG_DIRECTORIES: [&str; 2] = ["log", "pg_log"];
 const LARGEST_CONFIGURATION: u64 = 1 << 20;
 
 /// Whether an entry at the top level of a data directory belongs to the member.
-pub(super) fn is_own(name: &OsStr, is_directory: bool) -> bool {
+pub(crate) fn is_own(name: &OsStr, is_directory: bool) -> bool {
     let name = name.to_string_lossy();
     // Extensions keep replicated data in directories named like PostgreSQL's.
     let is_of_extension = is_directory && name.starts_with("pg_") && !name.starts_with("pg_log");
@@ -227,5 +227,28 @@ mod tests {
         assert!(own.iter().all(|file| read(file).unwrap() == "mine"));
         assert!(replicated.iter().all(|file| read(file).unwrap() == "theirs"));
         assert!(!data.join("elsewhere").exists() && !aside(&data).exists());
+    }
+
+    #[test]
+    fn a_tablespace_from_the_source_is_not_replaced_by_an_own_directory_of_the_same_name() {
+        let dir = tempfile::tempdir().unwrap();
+        let data = dir.path().join("data");
+        let write = |file: &str, text: &str| {
+            fs::create_dir_all(data.join(file).parent().unwrap()).unwrap();
+            fs::write(data.join(file), text).unwrap();
+        };
+        write("PG_VERSION", "15");
+        write("space/notes", "mine");
+        assert!(set_aside(&data).unwrap());
+
+        // The rewind brings a tablespace that is below a directory of that name.
+        write("space/fast/PG_15_1/1", "table");
+        fs::create_dir(data.join("pg_tblspc")).unwrap();
+        std::os::unix::fs::symlink(data.join("space/fast"), data.join("pg_tblspc/1")).unwrap();
+        put_back(&data).unwrap();
+
+        assert_eq!(fs::read_to_string(data.join("pg_tblspc/1/PG_15_1/1")).unwrap(), "table");
+        assert_eq!(fs::read_to_string(data.join("space.own/notes")).unwrap(), "mine");
+        assert!(!aside(&data).exists());
     }
 }

@@ -1,6 +1,7 @@
-//! Whether a cluster that comes back from its archive has all that is there.
+//! Checks that a cluster that is being restored has replayed all WAL in its archive.
 //!
-//! Postgres takes an archive that does not answer for one that has no more (`RestoreArchivedFile`), and would be promoted without the rest.
+//! PostgreSQL treats an unreachable archive like the end of the WAL (`RestoreArchivedFile`), and would be promoted
+//! without the rest.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use crate::archive::pgbackrest;
 use crate::context::Context;
 
 /// Between two looks.
-const LOOK: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Of one server.
 #[derive(Debug, Default)]
@@ -37,7 +38,7 @@ impl ArchiveEnd {
                         tracing::warn!("{why}");
                         told = Some(why);
                     }
-                    sleep(LOOK).await;
+                    sleep(POLL_INTERVAL).await;
                 }
                 reached.store(true, Ordering::Relaxed);
             })
@@ -52,7 +53,7 @@ impl Drop for ArchiveEnd {
     }
 }
 
-/// Whether Postgres has all; else why not.
+/// Whether PostgreSQL has all; else why not.
 async fn look(context: &Context) -> Result<(), String> {
     let Some(Archive::Pgbackrest { stanza, config }) = &context.config.archive else { return Ok(()) };
     let Some(awaited) = awaited(&context.config.postgres.data_dir).await else {
@@ -76,7 +77,7 @@ fn is_behind(awaited: &str, newest: &str) -> bool {
     place(awaited) > place(newest)
 }
 
-/// The segment that Postgres waits for. Its directory may be on a disk that hangs.
+/// The segment that PostgreSQL waits for. Its directory may be on a disk that hangs.
 async fn awaited(data_dir: &Path) -> Option<String> {
     let data_dir = data_dir.to_path_buf();
     tokio::task::spawn_blocking(move || Postmaster::find(&data_dir)?.awaited_segment()).await.ok()?

@@ -1,0 +1,74 @@
+//! Collects the findings of one iteration, and logs each when it appears and when it clears.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use pgha_core::diagnostics::finding::{Finding, findings};
+use pgha_host::clock;
+use pgha_member::decode::Documents;
+
+use super::agent::Agent;
+use super::observed::LoopInput;
+use crate::postgres::client::heartbeat::ServerRole;
+
+impl Agent {
+    /// The findings of the decision rules, the configuration and the background checks.
+    pub(super) fn findings(&mut self, input: &LoopInput) -> BTreeSet<Finding> {
+        let found = findings(self.member.settings(), self.member.memory(), &input.observation).into_iter();
+        let found =
+            found.chain(self.gaps.findings()).chain(self.context.conf.corrected()).chain(self.configuration.finding());
+        let found = found.chain(self.lost_slots()).chain(self.slots.poll(input, self.decoder.config()));
+        let has_lease = self.member.service().is_primary(clock::now(), &self.member.settings().timing);
+        let local = (&*input.observation, input.heartbeat.as_ref());
+        let found = found.chain(self.monitors.findings(&self.context, local, self.decoder.config(), has_lease));
+        let leads = matches!(input.heartbeat.as_ref().map(|it| &it.role), Some(ServerRole::Primary(_)));
+        let held = if leads { self.held_back(&input.documents) } else { Vec::new() };
+        // As they were when ZooKeeper last answered.
+        let documents = &self.publisher.borrow().documents;
+        let of_settings = self.settings_tracker.findings(&self.context, input, self.decoder.config(), documents);
+        let current = self.context.reloadable.current();
+        let identity =
+            current.certificates.identity.as_ref().and_then(|identity| identity.finding(jiff::Timestamp::now()));
+        found.chain(held).chain(of_settings).chain(identity).collect()
+    }
+
+    /// Settings that this primary does not raise until its standbys have the same value.
+    fn held_back(&self, documents: &Documents) -> Vec<Finding> {
+        let held = self.context.conf.held_back().into_iter().filter_map(|(setting, wanted)| {
+            let short = documents.members.iter().filter(|(name, member)| {
+                **name != self.member.settings().me
+                    && member.pgha_capacity.get(&setting).is_some_and(|has| *has < wanted)
+            });
+            let members = short.map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", ");
+            // If all standbys have caught up, the file is about to be rewritten.
+            (!members.is_empty()).then(|| Finding::HeldBack { setting, value: wanted.to_string(), members })
+        });
+        held.collect()
+    }
+
+    /// Lost logical slots that are not permanent. Permanent ones are copied again, or are no longer wanted.
+    fn lost_slots(&self) -> Option<Finding> {
+        let lost = self.context.lost_slots();
+        let permanent = &self.member.memory().permanent;
+        let lost: Vec<_> = lost.difference(permanent).map(pgha_core::types::name::SlotName::as_str).collect();
+        (!lost.is_empty()).then(|| Finding::LogicalSlotsDropped { slots: lost.join(", ") })
+    }
+
+    /// Logs each finding when it appears and when it clears.
+    pub(super) fn report(&mut self, found: BTreeSet<Finding>) {
+        if self.findings.keys().eq(&found) {
+            return;
+        }
+        let now = jiff::Timestamp::now();
+        for gone in self.findings.keys().filter(|known| !found.contains(*known)) {
+            tracing::info!(finding = gone.code(), "resolved: {gone}");
+        }
+        let since = |finding: &Finding| {
+            self.findings.get(finding).copied().unwrap_or_else(|| {
+                tracing::warn!(finding = finding.code(), advice = finding.advice(), "{finding}");
+                now
+            })
+        };
+        self.findings = Arc::new(found.into_iter().map(|finding| (finding.clone(), since(&finding))).collect());
+    }
+}

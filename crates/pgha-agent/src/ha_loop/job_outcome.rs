@@ -1,0 +1,36 @@
+//! What the HA loop does when a job has ended.
+
+use std::sync::Arc;
+
+use pgha_core::observation::{EndedJob, JobKind, Outcome};
+use pgha_host::clock;
+
+use super::agent::Agent;
+use super::snapshot::FailedJob;
+use crate::quarantine::analysis::start_analysis;
+
+impl Agent {
+    pub(super) fn job_ended(&mut self, ended: EndedJob) {
+        match &ended.outcome {
+            Outcome::Done => self.failed_job = self.failed_job.take().filter(|failed| failed.job != ended.kind),
+            Outcome::Failed(failure) => {
+                let failed = FailedJob { job: ended.kind, why: failure.why.clone(), at: clock::now() };
+                self.failed_job = Some(Arc::new(failed));
+            }
+        }
+        if ended.outcome == Outcome::Done && ended.kind == JobKind::Stop {
+            self.probe.connection().close();
+        }
+        if ended.outcome == Outcome::Done && matches!(ended.kind, JobKind::Rewind | JobKind::Clone) {
+            self.read_quarantine();
+        }
+        self.member.job_ended(ended);
+    }
+
+    /// Starts to list the discarded transactions, unless that is in progress.
+    pub(super) fn read_quarantine(&mut self) {
+        if self.reading.as_ref().is_none_or(tokio::task::JoinHandle::is_finished) {
+            self.reading = Some(start_analysis(&self.context));
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! Runs the HA loop: waits for an event, a command or a signal between two iterations, and handles shutdown.
+
+use pgha_core::observation::Request;
+use pgha_member::deadlines::look_within;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::mpsc;
+
+use super::agent::Agent;
+use super::command::Command;
+use super::deadlines::PING;
+use super::iteration::LoopControl;
+use crate::system::systemd;
+
+struct Signals {
+    terminate: Signal,
+    interrupt: Signal,
+    reload: Signal,
+}
+
+impl Agent {
+    /// Runs until the agent is stopped.
+    pub(crate) async fn run(mut self, mut commands: mpsc::Receiver<Command>) -> anyhow::Result<()> {
+        let mut signals = Signals {
+            terminate: signal(SignalKind::terminate())?,
+            interrupt: signal(SignalKind::interrupt())?,
+            reload: signal(SignalKind::hangup())?,
+        };
+        self.send_keepalive();
+        // The previous agent may not have finished this.
+        self.read_quarantine();
+        loop {
+            let again = match self.turn().await {
+                LoopControl::Exit => break,
+                LoopControl::Again(wait) => wait,
+            };
+            if let Some((reason, _)) = &self.reason {
+                self.keepalive.status(reason.to_string());
+            }
+            let rest = tokio::time::sleep(again);
+            tokio::pin!(rest);
+            loop {
+                tokio::select! {
+                    biased;
+                    _ = signals.terminate.recv() => if self.terminate().await {
+                        self.cancel_job().await;
+                        return Ok(());
+                    },
+                    _ = signals.interrupt.recv() => self.shut_down(),
+                    _ = signals.reload.recv() => self.configuration.ask(None),
+                    () = self.wake.notified() => {}
+                    Some(command) = commands.recv() => {
+                        self.accept(command).await;
+                        self.send_keepalive();
+                    }
+                    () = &mut rest => {}
+                    () = tokio::time::sleep(PING) => {
+                        self.send_keepalive();
+                        continue;
+                    }
+                }
+                break;
+            }
+        }
+        tracing::info!("pgha-agent stopped");
+        Ok(())
+    }
+
+    /// Cancels the job, which kills its child processes. A hung disk does not delay the exit.
+    async fn cancel_job(&mut self) {
+        if let Some(mut job) = self.job.take() {
+            job.cancel();
+            let _ = tokio::time::timeout(PING, job.outcome()).await;
+        }
+    }
+
+    async fn accept(&mut self, command: Command) {
+        match command {
+            Command::Write(transaction, answer) => {
+                let done =
+                    self.zookeeper.write(transaction, look_within(&self.member.settings().timing).duration()).await;
+                let _ = answer.send(done);
+            }
+            Command::Request(request, answer) => drop(answer.send(self.member.ask(request))),
+            Command::Schedule(scheduled) => self.schedule.set(scheduled),
+            Command::Reload(answer) => self.configuration.ask(Some(answer)),
+        }
+    }
+
+    /// Handles SIGTERM. Returns true if the agent should exit at once, because systemd is restarting it and the lease
+    /// outlasts that.
+    async fn terminate(&mut self) -> bool {
+        if self.context.config.postgres.supervisor == pgha_core::config::Supervisor::Systemd {
+            match systemd::is_restarting_us().await {
+                Ok(true) => {
+                    tracing::info!("the agent is restarting; PostgreSQL keeps running");
+                    return true;
+                }
+                Ok(false) => {}
+                Err(error) => tracing::debug!(%error, "cannot query systemd for a pending restart; assuming a stop"),
+            }
+        }
+        tracing::info!("received SIGTERM; shutting down");
+        self.shut_down();
+        false
+    }
+
+    fn shut_down(&mut self) {
+        // A shutdown request is always accepted.
+        let _ = self.member.ask(Request::Shutdown);
+    }
+}

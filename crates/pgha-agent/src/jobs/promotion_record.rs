@@ -1,0 +1,26 @@
+//! Records a completed promotion. The promotion job does that, or the HA loop if the agent crashed in between.
+
+use std::io;
+
+use pgha_core::types::lsn::Timeline;
+
+use crate::archive::after_promotion::requeue;
+use crate::context::Context;
+
+/// Records a promotion once. The WAL is requeued before the record is written, so a crash in between repeats that.
+pub(crate) fn record_promotion(context: &Context, timeline: Timeline) -> io::Result<()> {
+    if context.data_dir_history.read().promoted_to == Some(timeline) {
+        return Ok(());
+    }
+    if context.config.archive.is_some() {
+        let size = context.segment_size().ok_or_else(|| io::Error::other("the WAL segment size is not known yet"))?;
+        match requeue(&context.config.postgres.data_dir, timeline, size) {
+            Ok(files) => tracing::info!(files, "requeued WAL that the former primary may not have archived"),
+            // A gap in the archive is no reason for another failover.
+            Err(error) => {
+                tracing::error!(%error, "cannot requeue the previous timeline's WAL for archiving; take a backup");
+            }
+        }
+    }
+    context.data_dir_history.record(|it| it.promoted(timeline))
+}

@@ -1,0 +1,76 @@
+//! The list of background checks. A new check is a file in this folder, a field here, and a line in [`Monitors::findings`].
+
+use std::io;
+use std::sync::Arc;
+
+use pgha_core::diagnostics::finding::Finding;
+use pgha_core::observation::{Dcs, Observation};
+use pgha_core::wire::{ClusterConfig, Initialize};
+
+use super::archive_conflicts::ArchiveConflicts;
+use super::archive_timeout::ArchiveWait;
+use super::backups::BackupWatch;
+use super::databases::Databases;
+use super::disk::DiskProbe;
+use super::logins::Logins;
+use super::readiness::Readiness;
+use super::replication::LogWatcher;
+use super::slot_consumers::ConsumerWatch;
+use super::stray_timelines::TimelineWatch;
+use super::writable_paths::WritablePaths;
+use crate::context::Context;
+use crate::postgres::client::heartbeat::Heartbeat;
+
+/// The background checks of one agent. The public ones feed decisions, so the HA loop polls them itself.
+pub(crate) struct Monitors {
+    pub(crate) archive_wait: ArchiveWait,
+    pub(crate) disk: DiskProbe,
+    pub(crate) logins: Logins,
+    pub(crate) replication: LogWatcher,
+    pub(crate) stray_timelines: TimelineWatch,
+    archive_conflicts: ArchiveConflicts,
+    backups: BackupWatch,
+    databases: Databases,
+    readiness: Readiness,
+    slot_consumers: ConsumerWatch,
+    writable_paths: WritablePaths,
+}
+
+impl Monitors {
+    /// Starts the checks that have a thread of their own. The others start when they are first polled.
+    pub(crate) fn start(context: &Arc<Context>) -> io::Result<Self> {
+        Ok(Self {
+            archive_wait: ArchiveWait::new(),
+            disk: DiskProbe::begin(&context.config.postgres.data_dir, context.config.timing().ttl)?,
+            logins: Logins::default(),
+            replication: LogWatcher::default(),
+            stray_timelines: TimelineWatch::default(),
+            archive_conflicts: ArchiveConflicts::default(),
+            backups: BackupWatch::default(),
+            databases: Databases::default(),
+            readiness: Readiness::start(context)?,
+            slot_consumers: ConsumerWatch::default(),
+            writable_paths: WritablePaths::default(),
+        })
+    }
+
+    /// Starts the checks that are due, and returns the latest findings. `has_lease`: this is the primary, with a valid lease.
+    pub(crate) fn findings(
+        &mut self,
+        context: &Arc<Context>,
+        (observation, heartbeat): (&Observation, Option<&Heartbeat>),
+        config: Option<&ClusterConfig>,
+        has_lease: bool,
+    ) -> Vec<Finding> {
+        // Roles are repaired only under a valid lease, and not before the first leader has created them.
+        let is_new = matches!(&observation.dcs, Dcs::Seen(it) if !matches!(it.initialize, Initialize::Done(_)));
+        let is_full = observation.places.is_some_and(|places| places.is_full());
+        let mut found = self.readiness.exchange(has_lease && !is_new, is_full);
+        found.extend(self.archive_conflicts.poll(context, observation, heartbeat));
+        found.extend(self.backups.poll(context, observation));
+        found.extend(self.databases.poll(context, observation));
+        found.extend(self.slot_consumers.poll(context, observation, heartbeat, config));
+        found.extend(self.writable_paths.poll(context, observation.now));
+        found
+    }
+}

@@ -1,0 +1,118 @@
+//! [`ConfigFiles`]: the names of a member's configuration files, and what the agent remembers between two writes of them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use pgha_core::config::Config;
+use pgha_core::diagnostics::finding::Finding;
+use pgha_core::postgres::capacity::LEAST;
+use pgha_core::types::lsn::SegmentSize;
+use pgha_host::files;
+
+use crate::config::reloadable::ReloadableConfig;
+
+/// The configuration files of one member. Its other methods are in the file of their subject.
+#[derive(Debug)]
+pub(crate) struct ConfigFiles {
+    pub(super) config: Config,
+    pub(super) reloadable: ReloadableConfig,
+    pub(super) own_binary: PathBuf,
+    state: Mutex<WriteState>,
+}
+
+/// What the last write produced, and what the next one must respect.
+#[derive(Debug, Default)]
+pub(super) struct WriteState {
+    /// The number of walsenders and slots that the members need. It never shrinks, because each change costs a restart.
+    pub(super) needed: u32,
+    /// Findings for values that were too low and have been raised.
+    pub(super) raised: BTreeSet<Finding>,
+    pub(super) asked: RequestedCapacity,
+    /// Findings for settings that were removed from `postgresql.auto.conf` before a start.
+    pub(super) undone: BTreeSet<Finding>,
+    /// The WAL segment size from the control file.
+    pub(super) segments: Option<SegmentSize>,
+}
+
+/// The configured capacity settings at the last write.
+#[derive(Debug, Default)]
+pub(super) struct RequestedCapacity {
+    /// Their values before any bounds were applied.
+    pub(super) capacity: BTreeMap<&'static str, u64>,
+    /// Those that exceed a primary's upper bound, and were not written.
+    pub(super) held_back: BTreeMap<String, u64>,
+}
+
+/// The original `postgresql.conf` from `initdb`.
+pub(super) const BASE: &str = "postgresql.base.conf";
+
+/// Holds `synchronous_standby_names`.
+pub(super) const SYNC: &str = "pgha.sync.conf";
+
+/// Holds a standby's upstream.
+pub(super) const UPSTREAM: &str = "pgha.upstream.conf";
+
+/// The settings in [`UPSTREAM`].
+pub(super) const UPSTREAM_SETTINGS: [&str; 2] = ["primary_conninfo", "primary_slot_name"];
+
+/// The first line of the files that the agent owns, by which it recognizes them.
+pub(super) const HEADER: &str = "# Written by pgha-agent; what is changed here is lost.\n";
+
+impl ConfigFiles {
+    pub(crate) fn new(config: Config, reloadable: ReloadableConfig) -> io::Result<Self> {
+        Ok(Self { config, reloadable, own_binary: std::env::current_exe()?, state: Mutex::default() })
+    }
+
+    pub(super) fn state(&self) -> MutexGuard<'_, WriteState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Reserves at least this many walsenders and slots. Returns whether the settings change.
+    pub(crate) fn reserve_capacity(&self, needed: u32) -> bool {
+        let mut state = self.state();
+        let known = state.needed.max(LEAST);
+        state.needed = state.needed.max(needed);
+        state.needed > known
+    }
+
+    /// The WAL segment size; `None` until the control file has been read.
+    pub(crate) fn segment_size(&self) -> Option<SegmentSize> {
+        self.state().segments
+    }
+
+    /// Stores the segment size from the control file.
+    pub(crate) fn learn_segment_size(&self, size: SegmentSize) {
+        self.state().segments = Some(size);
+    }
+
+    /// The configured values of the settings that a standby must have at least as high as its primary. Empty before the
+    /// first write.
+    pub(crate) fn wanted_capacity(&self) -> BTreeMap<&'static str, u64> {
+        self.state().asked.capacity.clone()
+    }
+
+    /// Those that this primary does not get yet, because its standbys have lower values.
+    pub(crate) fn held_back(&self) -> BTreeMap<String, u64> {
+        self.state().asked.held_back.clone()
+    }
+
+    /// Findings for the settings that were not written as configured.
+    pub(crate) fn corrected(&self) -> BTreeSet<Finding> {
+        let state = self.state();
+        state.raised.union(&state.undone).cloned().collect()
+    }
+
+    pub(super) fn data(&self, file: &str) -> PathBuf {
+        self.config.postgres.data_dir.join(file)
+    }
+}
+
+pub(super) fn write_if_changed(path: &Path, text: &str) -> io::Result<bool> {
+    if std::fs::read(path).is_ok_and(|old| old == text.as_bytes()) {
+        return Ok(false);
+    }
+    files::replace(path, text.as_bytes())?;
+    Ok(true)
+}

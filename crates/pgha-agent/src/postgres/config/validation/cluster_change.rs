@@ -1,0 +1,64 @@
+//! Validates a change of the cluster settings (`PATCH` or `PUT /config`) before it is stored in ZooKeeper.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use pgha_core::postgres::parameters::Catalog;
+use pgha_core::wire::{ClusterConfig, Refused};
+
+use super::member::asked;
+use super::validated::Settings;
+use super::validator::{Reader, Validator};
+use crate::context::Context;
+use crate::postgres::config::bounds::Bounds;
+
+/// The errors that `after` has and `before` does not. Blocks while it runs `postgres`.
+pub(crate) fn newly_refused(context: &Context, before: &ClusterConfig, after: &ClusterConfig) -> Vec<Refused> {
+    let mut validator = Validator::new(context);
+    if *validator.catalog == Catalog::built_in() {
+        // No server has listed its parameters yet.
+        let names = after.settings().parameters.keys();
+        validator.catalog = Arc::new(pgha_host::parameters::catalog(&context.config.postgres.bin_dir, names));
+    }
+    let catalog = validator.catalog.clone();
+    let known: BTreeSet<Refused> = before.refused_by(&catalog).into_iter().collect();
+    let mut new: Vec<Refused> = after.refused_by(&catalog).into_iter().filter(|it| !known.contains(it)).collect();
+    new.extend(without_wal(context, after).difference(&without_wal(context, before)).cloned());
+    let (before, after) = (&before.settings().parameters, &after.settings().parameters);
+    if before == after {
+        return new;
+    }
+    let changed = after.iter().filter(|(name, value)| before.get(*name) != Some(*value));
+    let changed = changed.filter(|(name, value)| catalog.check(name, value).is_ok());
+    let changed: Settings = changed.map(|(name, value)| (name.clone(), value.clone())).collect();
+    let by_program = validator.refused(&changed, Reader::Running);
+    new.extend(by_program.iter().map(|(name, why)| Refused::parameter(name, why)));
+    let mut settled = |cluster: &Settings| {
+        let good = |name: &String, value: &String| catalog.check(name, value).is_ok() && !by_program.contains_key(name);
+        let cluster = cluster.iter().filter(|(name, value)| good(name, value));
+        let asked = asked(context, &cluster.map(|(name, value)| (name.clone(), value.clone())).collect());
+        (validator.settle(&Settings::new(), &mut asked.clone()), asked)
+    };
+    let (mut misfits, asked) = settled(after);
+    if !misfits.is_empty() {
+        let (known, asked_before) = settled(before);
+        let is_same = |name: &str| asked_before.get(name) == asked.get(name);
+        misfits.retain(|misfit| !(is_same(&misfit.name) && known.iter().any(|it| it.name == misfit.name)));
+    }
+    new.extend(misfits.iter().map(|misfit| Refused::parameter(&misfit.name, &misfit.refusal)));
+    new
+}
+
+/// The declared and the existing logical slots for which `wal_level` would be too low.
+fn without_wal(context: &Context, config: &ClusterConfig) -> BTreeSet<Refused> {
+    let settings = config.settings();
+    let effective = context.conf.effective(&asked(context, &settings.parameters));
+    let level = effective.get("wal_level").map_or("", String::as_str);
+    if level.eq_ignore_ascii_case("logical") {
+        return BTreeSet::new();
+    }
+    let why = format!("a logical slot needs wal_level = logical, but it is {level}");
+    let declared = settings.logical_slots().map(|slot| Refused::slot(slot, &why));
+    let here = Bounds::of_primary(BTreeMap::new(), &context.config.postgres.data_dir).refuse("wal_level", level);
+    declared.chain(here.map(|why| Refused::parameter("wal_level", &why))).collect()
+}

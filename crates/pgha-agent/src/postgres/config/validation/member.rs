@@ -1,0 +1,76 @@
+//! Validates all settings of this member before they are written, and skips those that PostgreSQL would reject.
+
+use std::collections::BTreeMap;
+
+use pgha_core::config::Tls;
+use pgha_core::diagnostics::finding::Place;
+
+use super::validated::{Settings, SkippedSetting, ValidatedSettings};
+use super::validator::{Reader, Validator};
+use crate::context::Context;
+use crate::postgres::config::bounds::Bounds;
+
+/// Validates all settings of this member, within the bounds of its next start. Blocks while it runs `postgres`.
+pub(crate) fn validate(context: &Context, cluster: &Settings, bounds: &Bounds, reader: Reader) -> ValidatedSettings {
+    validate_with(context, cluster, &context.reloadable.current().settings.parameters, bounds, reader)
+}
+
+/// Which of these member settings would be skipped, each with the reason. Blocks while it runs `postgres`.
+pub(crate) fn left_out(context: &Context, cluster: &Settings, member: &Settings) -> Vec<String> {
+    let validated = validate_with(context, cluster, member, &Bounds::default(), Reader::Running);
+    let own = validated.left_out.iter().filter(|it| it.place == Place::Member);
+    own.map(|it| format!("{}: {}", it.name, it.why)).collect()
+}
+
+fn validate_with(
+    context: &Context,
+    cluster: &Settings,
+    member: &Settings,
+    bounds: &Bounds,
+    reader: Reader,
+) -> ValidatedSettings {
+    let mut validator = Validator::new(context);
+    let (mut validated, mut places) = (ValidatedSettings::default(), BTreeMap::new());
+    let (own, tls) = (context.reloadable.current(), of_tls(context));
+    // Later entries override earlier ones.
+    for (place, settings) in [
+        (Place::Member, &own.settings.defaults),
+        (Place::Cluster, cluster),
+        (Place::Member, member),
+        (Place::Member, &tls),
+    ] {
+        let refused = validator.refused(settings, reader);
+        for (name, value) in settings {
+            let lower = name.to_ascii_lowercase();
+            if let Some(why) = refused.get(name) {
+                validated.left_out.push(SkippedSetting { place, name: lower, why: why.clone() });
+                continue;
+            }
+            validated.settings.insert(lower.clone(), value.clone());
+            places.insert(lower, place);
+        }
+    }
+    for misfit in validator.settle(&Settings::new(), &mut validated.settings) {
+        if let Some(place) = places.get(&misfit.name) {
+            validated.left_out.push(SkippedSetting { place: *place, name: misfit.name, why: misfit.refusal });
+        }
+    }
+    validated.unfit = validator.unfit(&validated.settings, bounds, reader);
+    validated.others = validator.others;
+    validated
+}
+
+/// All configured settings of this member, given those of the cluster.
+pub(super) fn asked(context: &Context, cluster: &Settings) -> Settings {
+    let current = context.reloadable.current();
+    let tls = of_tls(context);
+    let all = current.settings.defaults.iter().chain(cluster).chain(&current.settings.parameters).chain(&tls);
+    all.map(|(name, value)| (name.to_ascii_lowercase(), value.clone())).collect()
+}
+
+/// The TLS settings, on which the other members rely. They are validated like all others, because a server without TLS
+/// is better than none.
+fn of_tls(context: &Context) -> Settings {
+    let settings = context.config.postgres.tls.iter().flat_map(Tls::settings);
+    settings.map(|(name, value)| (name.to_owned(), value)).collect()
+}

@@ -1,0 +1,43 @@
+//! The routing table of the REST API. Health checks are matched earlier, in [`super::health`].
+
+use axum::routing::{MethodRouter, get, patch, post};
+use axum::{Router, middleware};
+
+use super::api::Api;
+use super::{access, configuration, documents, failsafe, health, restart, source, switchover, unlogged, witness};
+
+/// All routes except the health checks.
+pub(super) fn router(api: Api) -> Router {
+    let documents = [
+        ("/patroni", get(documents::patroni)),
+        ("/pgha", get(documents::pgha)),
+        ("/pgha/discarded", get(documents::discarded)),
+        ("/pgha/unlogged", get(unlogged::unlogged)),
+        ("/cluster", get(documents::cluster)),
+        ("/config", get(documents::config)),
+        ("/failsafe", get(documents::failsafe)),
+        ("/history", get(documents::history)),
+        ("/metrics", get(documents::metrics)),
+    ];
+    let changes = [
+        ("/config", patch(configuration::patch).put(configuration::put)),
+        ("/reload", post(configuration::reload)),
+        ("/switchover", post(switchover::switchover).delete(switchover::cancel)),
+        ("/failover", post(switchover::failover)),
+        ("/restart", post(restart::restart).delete(restart::cancel)),
+        ("/reinitialize", post(restart::reinitialize)),
+        ("/failsafe", post(failsafe::promise)),
+        ("/witness", post(witness::witness)),
+        ("/pgha/source", post(source::report)),
+    ];
+    let changes = routes(changes).route_layer(middleware::from_fn_with_state(api.clone(), access::check));
+    let private = middleware::from_fn_with_state(api.clone(), access::private);
+    routes(documents).merge(changes).route_layer(private).fallback(health::nowhere).with_state(api)
+}
+
+/// As in Patroni, a trailing slash is ignored.
+fn routes<const N: usize>(calls: [(&str, MethodRouter<Api>); N]) -> Router<Api> {
+    calls
+        .into_iter()
+        .fold(Router::new(), |router, (path, call)| router.route(path, call.clone()).route(&format!("{path}/"), call))
+}
