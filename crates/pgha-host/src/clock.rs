@@ -16,7 +16,7 @@ pub fn now() -> Instant {
 /// its waking takes.
 pub fn sleep_until(when: Instant) {
     let when = std::time::Duration::from_millis(when.0);
-    // Cut short by a signal: the caller looks once more.
+    // If a signal interrupts it, the caller merely checks early.
     let _ =
         clock_nanosleep(ClockId::CLOCK_BOOTTIME, ClockNanosleepFlags::TIMER_ABSTIME, &TimeSpec::from_duration(when));
 }

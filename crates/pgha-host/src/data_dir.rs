@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 /// The directory in a mount point, or where a link leads.
 pub const INSIDE: &str = "data";
 
-/// Where the data directory is that the configuration names so.
+/// The real data directory for a configured path.
 pub fn effective(configured: &Path) -> PathBuf {
     let real = real(configured);
     let inside = real.join(INSIDE);
@@ -22,7 +22,7 @@ pub fn effective(configured: &Path) -> PathBuf {
     if stays && (is_data(&inside) || !is_data(&real)) { inside } else { real }
 }
 
-/// Why nothing may be put at `used` by now, where `configured` named it before: another disk is there, or none.
+/// Why no data may be put at `used` any more: `configured` now leads to another disk, or to none.
 pub fn moved(configured: &Path, used: &Path) -> Option<String> {
     let leads_nowhere = configured.is_symlink() && !configured.exists();
     if leads_nowhere {

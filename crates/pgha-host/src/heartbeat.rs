@@ -10,7 +10,7 @@ use pgha_core::types::time::{Instant, Millis};
 
 use crate::{clock, files, threads};
 
-/// How often the guard gives one.
+/// How often the guard writes its heartbeat.
 pub const INTERVAL: Millis = Millis(1000);
 
 /// A guard that was not heard of for this long is taken for dead.
@@ -20,12 +20,12 @@ fn file(run_dir: &Path) -> PathBuf {
     run_dir.join("guard")
 }
 
-/// The guard's own: it looked at the lease then.
+/// Writes the guard's heartbeat: it checked the lease at this time.
 pub fn give(run_dir: &Path, at: Instant) -> io::Result<()> {
     files::replace(&file(run_dir), format!("{} {}", at.0, std::process::id()).as_bytes())
 }
 
-/// When the guard looked last, and its process.
+/// The time and the process ID of the last heartbeat.
 fn last(run_dir: &Path) -> Option<(Instant, i32)> {
     let text = std::fs::read_to_string(file(run_dir)).ok()?;
     let (beat, pid) = text.trim().split_once(' ')?;
@@ -34,7 +34,7 @@ fn last(run_dir: &Path) -> Option<(Instant, i32)> {
     Some((Instant(beat.parse().ok()?), pid))
 }
 
-/// Whether a guard runs, and has looked at the lease lately. (A time to come is one of before the host was started.)
+/// Whether a guard is running and has checked the lease recently. A heartbeat in the future is from before a reboot.
 pub fn is_alive(run_dir: &Path, now: Instant) -> bool {
     alive(run_dir, now).is_some()
 }

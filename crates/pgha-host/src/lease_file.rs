@@ -52,21 +52,21 @@ pub fn is_of_another_boot(sent: Instant, now: Instant) -> bool {
     sent > now
 }
 
-/// Where the lease is kept. `/run` does not survive a reboot, and neither does the clock that it is written in.
+/// The lease file. Neither `/run` nor the lease clock survives a reboot.
 #[derive(Debug, Clone)]
 pub struct LeaseFile {
     path: PathBuf,
 }
 
 impl LeaseFile {
-    /// That of the agent which keeps its state in `run_dir`.
+    /// The lease file in an agent's run directory.
     pub fn in_dir(run_dir: &Path) -> Self {
         Self { path: run_dir.join("lease.json") }
     }
 
-    /// Replaces what is there; the guard sees it at its next look. [`GuardedLease::parse`] must understand it.
+    /// Replaces the lease. [`GuardedLease::parse`] must be able to read it.
     ///
-    /// A full `/run` is no reason to lose a lease: a guard that sees half a record goes by the one before it.
+    /// If `/run` is full, the file is overwritten in place. A guard that reads half a record uses the previous one.
     pub fn write(&self, record: &impl Serialize) -> io::Result<()> {
         let bytes = serde_json::to_vec(record)?;
         match files::replace(&self.path, &bytes) {
@@ -75,7 +75,7 @@ impl LeaseFile {
         }
     }
 
-    /// What is there; `None` where there is none.
+    /// The content; `None` if there is no lease.
     pub fn read(&self) -> io::Result<Option<Vec<u8>>> {
         match std::fs::read(&self.path) {
             Ok(bytes) => Ok(Some(bytes)),

@@ -10,5 +10,6 @@ pub mod heartbeat;
 pub mod lease_file;
 pub mod parameters;
 pub mod postmaster;
+mod procfs;
 pub mod program;
 pub mod threads;

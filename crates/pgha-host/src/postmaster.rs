@@ -10,7 +10,9 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
 
-/// How far the start of a postmaster is.
+use crate::procfs::{Stat, TICKS, is_gone, processes, read_stat, stat};
+
+/// The startup phase of a postmaster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Startup {
     /// It may have no memory and no port yet.
@@ -56,11 +58,11 @@ impl Postmaster {
         parents.map(|(pid, stat)| Self { pid: *pid, started: stat.started }).collect()
     }
 
-    /// How far the start of the postmaster of `data_dir` is, as it says. Before the end of it each attempt to connect would cost it a process
-    /// and leave a FATAL line in its log.
+    /// The startup phase of the postmaster of `data_dir`. Until startup is over, each connection attempt costs a
+    /// process and logs a FATAL line.
     ///
-    /// It says so in the eighth line of `postmaster.pid` (`LOCK_FILE_LINE_PM_STATUS` in `utils/pidfile.h`), of which `pg_ctl`
-    /// makes the same use, and once only: while it recovers from the crash of a backend the line stays `ready`.
+    /// Like `pg_ctl`, this reads the eighth line of `postmaster.pid` (`LOCK_FILE_LINE_PM_STATUS` in `utils/pidfile.h`).
+    /// That line stays `ready` during recovery from a backend crash.
     pub fn startup(data_dir: &Path) -> Startup {
         let text = std::fs::read_to_string(data_dir.join("postmaster.pid"));
         match text.as_deref().map(|text| text.lines().nth(7).map(str::trim)) {
@@ -70,11 +72,11 @@ impl Postmaster {
         }
     }
 
-    /// Removes a `postmaster.pid` that a power cut has left, where nothing works in `data_dir`, and says whether it did.
+    /// Removes a stale `postmaster.pid` if no process works in `data_dir`, and returns whether it did.
     ///
-    /// PostgreSQL removes it by itself, unless some process of its user has the number by now (`CreateLockFile`): after a boot
-    /// that may be the guard or a thread of the agent, and PostgreSQL would refuse to start for as long as that lives. All
-    /// processes of PostgreSQL work in the data directory, those included whose postmaster is gone.
+    /// PostgreSQL removes it itself, unless another process of its user now has that PID (`CreateLockFile`). After a
+    /// reboot that can be the guard or a thread of the agent, which would block every start. All PostgreSQL processes
+    /// work in the data directory, including orphaned ones.
     pub fn forget_dead(data_dir: &Path) -> io::Result<bool> {
         let file = data_dir.join("postmaster.pid");
         if !file.exists() {
@@ -83,7 +85,7 @@ impl Postmaster {
         let data_dir = std::fs::canonicalize(data_dir)?;
         for entry in std::fs::read_dir("/proc")? {
             let process = entry?.path();
-            // Those of others cannot be asked, and are no PostgreSQL of ours.
+            // Processes of other users cannot be inspected, and are not this server's.
             if std::fs::read_link(process.join("cwd")).is_ok_and(|cwd| cwd == data_dir) {
                 return Ok(false);
             }
@@ -106,8 +108,8 @@ impl Postmaster {
         self.titles().iter().any(|title| title.contains(" walreceiver "))
     }
 
-    /// Whether somebody who wants to log in waits for a lock, as the title of his process says (`WaitOnLock`): as long as
-    /// `pg_authid` or `pg_database` is locked nobody gets in, and who is in works on.
+    /// Whether a login is waiting for a lock, according to its process title (`WaitOnLock`). A lock on `pg_authid` or
+    /// `pg_database` blocks all logins, while existing sessions continue.
     pub fn has_blocked_logins(self) -> bool {
         let waits =
             |title: &String| [" authentication waiting", " startup waiting"].iter().any(|it| title.ends_with(it));
@@ -139,7 +141,7 @@ impl Postmaster {
         std::fs::read_to_string(self.proc("maps")).is_ok_and(|maps| maps.lines().any(is_lost))
     }
 
-    /// How long it and its children have used the processor, those included that have ended.
+    /// The CPU time of the postmaster and its children, including those that have exited.
     pub fn cpu_time(self) -> Duration {
         let children: u64 = self.children().iter().filter_map(|child| Some(stat(child.pid)?.used)).sum();
         let own = stat(self.pid).map_or(0, |stat| stat.used + stat.used_by_dead_children);
@@ -209,7 +211,8 @@ impl Postmaster {
         }
     }
 
-    /// Gone, buried or not. What cannot be asked, for want of a file descriptor say, is not gone.
+    /// Whether it has exited, reaped or not. A process that cannot be inspected, for example for lack of file
+    /// descriptors, counts as alive.
     fn is_zombie(self) -> bool {
         match read_stat(self.pid) {
             Ok(stat) => stat.is_none_or(|stat| stat.started != self.started || matches!(stat.state, 'Z' | 'X')),
@@ -244,11 +247,11 @@ impl Postmaster {
         Ok(kill(Pid::from_raw(self.pid), Signal::SIGINT)?)
     }
 
-    /// Stops it without shutdown checkpoint, and for certain: SIGQUIT, then SIGKILL to it and its children.
+    /// Stops it without a shutdown checkpoint: SIGQUIT, and after `timeout` SIGKILL to it and its children. It needs no
+    /// D-Bus, systemd or lock.
     ///
-    /// Returns once no process is left, at the latest after twice `timeout`, and says whether none is: one that waits for
-    /// a disk that hangs cannot die, though it cannot answer a client any more either. Needs nobody's help: no D-Bus, no
-    /// systemd, no lock.
+    /// Returns whether all processes have exited, after twice `timeout` at the latest. A process that waits for a hung
+    /// disk cannot exit, but cannot serve a client either.
     pub fn kill_and_wait(self, timeout: Duration) -> bool {
         let begun = Instant::now();
         let children = self.children();
@@ -295,8 +298,8 @@ impl Postmaster {
     }
 }
 
-/// What a server that stops waits for last: it archives all WAL that there is, even if the archive does not answer (`PM_SHUTDOWN_2`,
-/// postmaster.c).
+/// The archiver, for which a shutdown waits last. It archives all remaining WAL, even if the archive does not respond
+/// (`PM_SHUTDOWN_2`, postmaster.c).
 #[derive(Debug)]
 pub struct Archiver {
     process: Postmaster,
@@ -305,14 +308,14 @@ pub struct Archiver {
 }
 
 impl Archiver {
-    /// It finishes the file that it is at, and begins no other (`pgarch_ArchiverCopyLoop`). Where the server does not stop after all, the
-    /// next archiver goes on a minute later (`pgarch_MainLoop`).
+    /// Makes it finish its current file and start no other (`pgarch_ArchiverCopyLoop`). If the server does not stop
+    /// after all, a new archiver continues a minute later (`pgarch_MainLoop`).
     pub fn finish_current_file(&self) {
         let _ = kill(Pid::from_raw(self.process.pid), Signal::SIGTERM);
     }
 
-    /// Ends what it does where nothing else is left to be done. It gives up when its command is killed, and the server ends in order
-    /// (`shell_archive_file`).
+    /// Kills its command once the shutdown waits for nothing else. The archiver then exits, and the shutdown completes
+    /// cleanly (`shell_archive_file`).
     pub fn abort_command(&self) {
         if self.before.iter().any(|process| process.is_alive()) {
             return;
@@ -368,60 +371,6 @@ impl ExitWatch {
 /// Whether a process with this title is the `archiver`, the `startup` process, and so on.
 fn is(title: &str, what: &str) -> bool {
     title.split(": ").any(|part| part.split(' ').next() == Some(what))
-}
-
-/// Every process there is.
-fn processes() -> impl Iterator<Item = i32> {
-    let entries = std::fs::read_dir("/proc").into_iter().flatten();
-    entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
-}
-
-/// What `/proc/PID/stat` says.
-struct Stat {
-    /// Its program is called `postgres`.
-    is_postgres: bool,
-    state: char,
-    is_exiting: bool,
-    parent: i32,
-    /// In clock ticks.
-    used: u64,
-    used_by_dead_children: u64,
-    started: u64,
-}
-
-/// Clock ticks in a second, as the kernel tells processes (`USER_HZ`, time(7)).
-const TICKS: u64 = 100;
-
-/// Among the flags of a process (`include/linux/sched.h`).
-const PF_EXITING: u64 = 0x4;
-
-fn stat(pid: i32) -> Option<Stat> {
-    read_stat(pid).ok()?
-}
-
-/// Whether there is no such process: it was not there, or ended while it was asked about.
-fn is_gone(error: &io::Error) -> bool {
-    error.kind() == io::ErrorKind::NotFound || error.raw_os_error() == Some(Errno::ESRCH as i32)
-}
-
-/// Reads `/proc/PID/stat` (`proc(5)`).
-fn read_stat(pid: i32) -> io::Result<Option<Stat>> {
-    Ok(parse_stat(&std::fs::read_to_string(format!("/proc/{pid}/stat"))?))
-}
-
-/// The name in brackets may hold anything.
-fn parse_stat(text: &str) -> Option<Stat> {
-    let name_ends = text.rfind(')')?;
-    let fields: Vec<&str> = text[name_ends + 1..].split_ascii_whitespace().collect();
-    Some(Stat {
-        is_postgres: text[..name_ends].ends_with("(postgres"),
-        state: fields.first()?.chars().next()?,
-        is_exiting: fields.get(6)?.parse::<u64>().ok()? & PF_EXITING != 0,
-        parent: fields.get(1)?.parse().ok()?,
-        used: fields.get(11)?.parse::<u64>().ok()? + fields.get(12)?.parse::<u64>().ok()?,
-        used_by_dead_children: fields.get(13)?.parse::<u64>().ok()? + fields.get(14)?.parse::<u64>().ok()?,
-        started: fields.get(19)?.parse().ok()?,
-    })
 }
 
 #[cfg(test)]

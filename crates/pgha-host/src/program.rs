@@ -49,10 +49,10 @@ fn refused(error: &anyhow::Error, code: u8) -> ExitCode {
     ExitCode::from(code)
 }
 
-/// Locks the whole program in memory, and of its stacks and heap what it uses: a page that has to be read from a full or hung
-/// disk must not stand between a primary and its renewal, or between a lease that is over and its end.
+/// Locks the binary in memory, and the pages of its stacks and heap as they are used. Paging from a full or hung disk
+/// must not delay a lease renewal or a fence.
 ///
-/// To be called before there are threads. Needs `CAP_IPC_LOCK`, or a limit that allows it (`LimitMEMLOCK`).
+/// Call it before any thread is started. It needs `CAP_IPC_LOCK` or a sufficient `LimitMEMLOCK`.
 pub fn lock_memory() {
     use rustix::mm::{MlockAllFlags, mlockall};
     // Two calls: the second leaves alone what is there (mlockall(2); `apply_mlockall_flags` in the kernel's mm/mlock.c).

@@ -13,10 +13,10 @@ use pgha_host::files;
 
 use crate::postgres::datadir::timeline_reservation;
 
-/// Where files are until they are complete.
+/// The subdirectory for incomplete files.
 const INCOMING: &str = ".incoming";
 
-/// A temporary file that nobody has written to for so long.
+/// A temporary file that has not been modified for this long is abandoned.
 const ABANDONED: Duration = Duration::from_secs(3600);
 
 /// Puts `segment` into `archive`. One that is already there with the same content is fine, and a truncated copy is replaced.
@@ -24,7 +24,7 @@ pub(crate) fn put(archive: &Path, segment: &Path) -> anyhow::Result<()> {
     let name = segment.file_name().ok_or_else(|| anyhow::anyhow!("{} has no file name", segment.display()))?;
     let target = archive.join(name);
     if target.exists() {
-        // A number that we took may turn out to be a timeline that somebody has archived.
+        // A placeholder for a skipped timeline ID must not conflict with the real history file of that ID.
         if same(segment, &target)? || timeline_reservation::is_taken(segment) {
             return Ok(());
         }

@@ -38,7 +38,7 @@ struct Gap {
 pub(crate) struct ArchiveGaps {
     context: Arc<Context>,
     known: Arc<Mutex<BTreeSet<Gap>>>,
-    /// Held by who changes that, on a thread that may wait for the disk; says whether the file is as it should be.
+    /// Locked while `known` and its file are changed. True if the file is up to date.
     kept: Arc<Mutex<bool>>,
 }
 
@@ -50,17 +50,17 @@ enum File {
     Gap(Gap),
 }
 
-/// Between two looks for what closes a gap.
+/// Between two checks whether a gap is closed.
 const POLL_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Between the first two looks whether PostgreSQL is done with a file.
+/// The first pause while waiting for the archiver to finish a file.
 const FIRST_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The clock of the files, and what PostgreSQL was asked, are as exact as this.
+/// The precision of file times, and of the time of the observation.
 const MARGIN: Duration = Duration::from_secs(1);
 
 impl ArchiveGaps {
-    /// Reads what an earlier agent has left, and looks for what closes it from here on.
+    /// Loads the saved gaps, and starts to check periodically whether they are closed.
     pub(crate) fn open(context: &Arc<Context>) -> Self {
         let path = file(context);
         let known = match std::fs::read(&path).map(|bytes| parse(&bytes)) {
@@ -81,7 +81,7 @@ impl ArchiveGaps {
         gaps
     }
 
-    /// What an operator should know.
+    /// One finding per gap.
     pub(crate) fn findings(&self) -> Vec<Finding> {
         let finding = |gap: &Gap| Finding::ArchiveGap { first: gap.first.clone(), last: gap.last.clone() };
         self.known().iter().map(finding).collect()
@@ -123,7 +123,8 @@ impl ArchiveGaps {
         Ok(())
     }
 
-    /// Gives what waited for the archive before: PostgreSQL may be at one of these files still, with somebody else's command.
+    /// Returns the files that were already waiting: the archiver may still be running the overridden command on one of
+    /// them.
     fn archive_now(&self, size: SegmentSize, suspect: &SuspectRange) -> io::Result<BTreeSet<String>> {
         let data_dir = &self.context.config.postgres.data_dir;
         let waited = archive_status::waiting(data_dir)?;
@@ -133,7 +134,7 @@ impl ArchiveGaps {
         if let Some(gap) = Gap::between(data_dir, size, suspect) {
             tracing::error!(first = gap.first, last = gap.last, "WAL is missing from the archive");
             self.remember(&mut self.keeping(), |known| known.extend([gap]));
-            // Another member may have archived it. An archive that does not answer takes its time.
+            // Another member may have archived it. The check can be slow, so it runs in the background.
             let gaps = self.clone();
             drop(tokio::task::spawn_blocking(move || gaps.look()));
         }
@@ -167,19 +168,19 @@ impl ArchiveGaps {
         *kept = written.is_ok();
     }
 
-    /// Looks now and then, for as long as there are gaps.
+    /// Checks periodically while there are gaps.
     async fn watch(self) {
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
             if !self.known().is_empty() {
                 let gaps = self.clone();
-                // It panicked, and has said so itself: the next look may do better.
+                // A panic has been logged, and the next check may succeed.
                 let _ = tokio::task::spawn_blocking(move || gaps.look()).await;
             }
         }
     }
 
-    /// Forgets gaps that are closed, and all of them where somebody has removed the file.
+    /// Forgets the gaps that are closed, and all of them if an operator has deleted the file.
     fn look(&self) {
         let mut kept = self.keeping();
         if *kept && matches!(file(&self.context).try_exists(), Ok(false)) {
@@ -214,7 +215,7 @@ impl ArchiveGaps {
 }
 
 impl Gap {
-    /// What is not there any more of WAL that may have been thrown away.
+    /// The segments of the range that are no longer in `pg_wal`.
     fn between(data_dir: &Path, size: SegmentSize, suspect: &SuspectRange) -> Option<Self> {
         let next = |it: &Segment| Some(Segment::of(it.timeline, it.end(size), size));
         let segments = std::iter::successors(Some(suspect.from), next).take_while(|it| *it < suspect.to);
@@ -224,8 +225,7 @@ impl Gap {
         Some(Self { last: gone.last().unwrap_or_else(|| first.clone()), first })
     }
 
-    /// Whether a backup whose WAL begins with this segment needs nothing of it. By position: what follows the number of the
-    /// timeline.
+    /// Whether a backup that starts at this segment needs nothing of the gap. Compares positions, without the timeline.
     fn is_before(&self, start: &str) -> bool {
         start.get(8..).zip(self.last.get(8..)).is_some_and(|(start, last)| start > last)
     }

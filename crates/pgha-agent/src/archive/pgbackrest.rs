@@ -9,10 +9,10 @@ use jiff::Timestamp;
 use serde::Deserialize;
 use tokio::process::Command;
 
-/// `pgbackrest info` may take so long. A host that does not answer it gives up after two minutes.
+/// Timeout of `pgbackrest info`, which itself gives up on an unreachable host after two minutes.
 const TIMEOUT: Duration = Duration::from_secs(150);
 
-/// Of one cluster.
+/// The backups and the WAL of one stanza.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Contents {
     /// The oldest first.
@@ -21,7 +21,7 @@ pub(crate) struct Contents {
     pub(crate) oldest: Option<String>,
     /// The newest segment of WAL.
     pub(crate) newest: Option<String>,
-    /// A backup is under way that takes the data of this host.
+    /// A backup of this host is running.
     pub(crate) is_begun: bool,
 }
 
@@ -38,7 +38,7 @@ pub(crate) struct Backup {
     pub(crate) is_damaged: bool,
 }
 
-/// What `pgbackrest info --output=json` says of a stanza.
+/// A stanza in the output of `pgbackrest info --output=json`.
 #[derive(Deserialize)]
 struct Stanza {
     /// One for each database that had this name, the newest last.
@@ -89,11 +89,11 @@ struct Lock {
     held: bool,
 }
 
-/// What kept a repository from being read. Other codes are of a stanza that has no backups, or was never made (`INFO_STANZA_STATUS_CODE_OTHER`,
-/// pgBackRest).
+/// The status of an unreadable repository (`INFO_STANZA_STATUS_CODE_OTHER`). Other codes mean that the stanza is
+/// missing or has no backups.
 const UNREADABLE: u32 = 99;
 
-/// Looks; there is nothing where the archive has not begun.
+/// Runs `pgbackrest info`. The result is empty if the stanza does not exist yet.
 pub(crate) async fn look(stanza: &str, config: &Path) -> anyhow::Result<Contents> {
     let asked = Command::new("pgbackrest")
         .arg(format!("--config={}", config.display()))

@@ -18,7 +18,7 @@ pub(crate) struct LoadedConfig {
 }
 
 impl LoadedConfig {
-    /// How to speak with other agents; `None`: in clear.
+    /// The TLS settings for requests to other agents; `None` for plaintext.
     pub(crate) fn encryption(&self) -> Option<Encryption> {
         self.certificates.identity.as_ref().map(|identity| identity.encryption())
     }
@@ -33,7 +33,7 @@ impl ReloadableConfig {
         Self(Arc::new(RwLock::new(Arc::new(current))))
     }
 
-    /// What holds at this moment. A piece of work takes it once, so that it does not change in the middle.
+    /// The current configuration. A task fetches it once, so that it does not change halfway.
     pub(crate) fn current(&self) -> Arc<LoadedConfig> {
         self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
     }

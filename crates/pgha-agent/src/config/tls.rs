@@ -19,9 +19,9 @@ use x509_cert::der::Decode as _;
 /// All certificates that the agent uses itself.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Certificates {
-    /// For other agents and clients; `None`: it speaks in clear with them.
+    /// For the REST API and requests to other agents; `None` for plaintext.
     pub(crate) identity: Option<Arc<Identity>>,
-    /// For ZooKeeper; `None`: in clear.
+    /// For ZooKeeper; `None` for plaintext.
     pub(crate) ensemble: Option<Arc<ClientConfig>>,
 }
 
@@ -40,9 +40,9 @@ impl Certificates {
 /// The agent's own certificate, for both sides of a connection.
 #[derive(Debug, Clone)]
 pub(crate) struct Identity {
-    /// To ask others.
+    /// For requests to other agents.
     client: Arc<ClientConfig>,
-    /// To answer others.
+    /// For the REST server.
     pub(crate) server: Arc<ServerConfig>,
     /// All agents of a cluster have the same.
     subject: Subject,
@@ -78,14 +78,14 @@ impl Identity {
         })
     }
 
-    /// What an operator should know.
+    /// A finding if a certificate expires soon.
     pub(crate) fn finding(&self, now: Timestamp) -> Option<Finding> {
         let (file, end) = &self.ends;
         let on = end.strftime("%Y-%m-%d").to_string();
         (now + SOON > *end).then(|| Finding::CertificateEnds { file: file.display().to_string(), on })
     }
 
-    /// How to ask other agents.
+    /// The TLS settings for requests to other agents.
     pub(crate) fn encryption(&self) -> Encryption {
         Encryption { config: self.client.clone(), required: self.required }
     }
@@ -96,7 +96,7 @@ impl Identity {
     }
 }
 
-/// What cannot be read is told of by who needs it.
+/// The certificate that expires first. Unreadable files are reported by the code that uses them.
 fn first_end<'a>(files: impl Iterator<Item = &'a Path>) -> Option<(PathBuf, Timestamp)> {
     let end = |file: &Path| {
         let chain = tls::certificates(file).ok()?;
@@ -110,7 +110,7 @@ fn subject(certificate: &CertificateDer<'_>) -> Option<Subject> {
     Some(Certificate::from_der(certificate).ok()?.tbs_certificate.subject)
 }
 
-/// Talks to whoever shows a certificate of the authority, and shows our own.
+/// Trusts any certificate from the CA, and presents the member's own.
 pub(crate) fn client(own: &Tls) -> Result<ClientConfig, TlsError> {
     tls::client(&own.authority, Some((&own.certificate, &own.key)))
 }

@@ -9,9 +9,9 @@ use pgha_zookeeper::{Answer, Client, Link, Options, Query, Refusal, Step};
 
 use crate::config::tls;
 
-/// How long a server may take to be found.
+/// Timeout for connecting to a server.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// Between two looks at what is left of the agents.
+/// Between two checks whether the agents' sessions have ended.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Deletes the znodes of the configured cluster. Its agents have to be stopped: their sessions are waited for.
@@ -41,7 +41,7 @@ pub(crate) async fn forget(config: &Config) -> anyhow::Result<()> {
         next += 1;
         tree.extend(children(&link, &path).await?.into_iter().map(|name| format!("{path}/{name}")));
     }
-    // What is under others goes first.
+    // Children are deleted before their parents.
     let steps: Vec<Step> = tree.into_iter().rev().map(|path| Step::Delete { path }).collect();
     match link.write(&steps).await {
         Err(pgha_zookeeper::Error::RefusedStep { refusal: Refusal::NoNode, .. }) => {

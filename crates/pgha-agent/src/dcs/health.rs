@@ -9,17 +9,17 @@ use pgha_core::types::time::{Instant, Millis};
 use pgha_core::wire::rest::{EnsembleView, ServerView, ServerWord};
 use pgha_zookeeper::{ServerState, ServerStatus};
 
-/// How ZooKeeper is.
+/// The state of the ZooKeeper servers.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Health {
     /// What is known of each server.
     pub(crate) servers: Arc<[ServerStatus]>,
-    /// How long the slowest of the answers of the last minute took.
+    /// The slowest response in the last minute.
     pub(crate) slowest: Millis,
 }
 
 impl Health {
-    /// For an observation. A server that once does not answer in time may only be busy.
+    /// The state for an observation. A server that misses one status request may only be busy.
     pub(crate) fn observed(&self) -> Ensemble {
         let serves = |status: &ServerStatus| status.misses < 2 || status.connected;
         let servers = self.servers.iter().map(|status| (status.address.clone(), serves(status))).collect();
@@ -53,7 +53,7 @@ fn view(status: &ServerStatus) -> ServerView {
     }
 }
 
-/// How long answers take: the slowest of the last minute, or of the half of it.
+/// The slowest response in a sliding window of 30 to 60 seconds.
 #[derive(Debug, Default)]
 pub(super) struct Latency {
     /// The slowest since then.
@@ -78,7 +78,7 @@ impl Latency {
     }
 }
 
-/// Of a minute.
+/// Half of the window.
 const HALF: Millis = Millis::from_secs(30);
 
 #[cfg(test)]

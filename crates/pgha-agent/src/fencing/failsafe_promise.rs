@@ -15,7 +15,7 @@ use pgha_member::{candidacy, promise};
 
 use crate::system::boot::Boot;
 
-/// What was promised, and whether anything may be.
+/// The current promise, and whether a new one may be made.
 #[derive(Debug)]
 pub(crate) struct Promises {
     path: PathBuf,
@@ -23,19 +23,20 @@ pub(crate) struct Promises {
     state: Mutex<promise::Promises>,
 }
 
-/// Why no word is given.
+/// Why a failsafe request is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Refusal {
     #[error(transparent)]
     Engaged(#[from] candidacy::Refusal),
-    /// What is not kept is not promised.
+    /// A promise that is not persisted would not survive a restart of the agent.
     #[error("the agent cannot persist the failsafe promise")]
     Unkept,
 }
 
 impl Promises {
-    /// In `run_dir`: a promise outlives the agent, not the host. What a host that was just started may have promised is for
-    /// the decision; the clock does not tell, it is the same for a container and its host.
+    /// Loads the promise from `run_dir`, so it survives a restart of the agent but not a reboot. The decision rules
+    /// allow for promises from before a reboot. The clock cannot show a reboot, because a container shares it with its
+    /// host.
     pub(crate) fn open(run_dir: &std::path::Path) -> io::Result<Self> {
         let path = run_dir.join("promise.json");
         let known = Boot::known(run_dir)?;
@@ -51,13 +52,13 @@ impl Promises {
         if let Err(error) = promise {
             tracing::warn!(path = %path.display(), %error, "the failsafe promise file is invalid; proceeding as after a reboot");
         }
-        // What was promised is not known: as after a start of the host, when it is all forgotten.
+        // Any earlier promise is unknown, as it is after a reboot.
         let boot = Boot::begin(run_dir)?;
         files::remove(&path)?;
         Ok(Self { path, boot, state: Mutex::default() })
     }
 
-    /// What was promised, for a moment: REST waits for it.
+    /// Locks the state. Hold it only briefly, because the REST API waits for it.
     pub(crate) fn lock(&self) -> MutexGuard<'_, promise::Promises> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -67,7 +68,7 @@ impl Promises {
         &self.boot
     }
 
-    /// Gives this member's word, for `length` from `now`.
+    /// Promises not to lead for `length` from `now`.
     pub(crate) fn give(&self, to: NodeName, epoch: Epoch, now: Instant, length: Millis) -> Result<(), Refusal> {
         let mut state = self.lock();
         let promise = state.offer(to, epoch, now, length)?;

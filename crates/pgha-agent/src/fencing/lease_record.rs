@@ -22,16 +22,16 @@ pub(crate) struct LeaseRecord {
     pub(crate) lease: Lease,
     pub(crate) fence_at: Instant,
     pub(crate) postmaster: Option<Postmaster>,
-    /// The members that this leader needs in failsafe mode: an agent that is restarted while ZooKeeper is silent cannot ask
-    /// there.
+    /// The members that must accept a failsafe request. An agent that restarts while ZooKeeper is unreachable cannot
+    /// read them there.
     #[serde(skip_serializing_if = "Electorate::is_empty")]
     pub(crate) electorate: Electorate,
-    /// Where their agents are.
+    /// The addresses of their agents.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) addresses: BTreeMap<NodeName, String>,
 }
 
-/// What an agent takes over from the one before it.
+/// What an agent inherits from the previous one.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Inherited {
     pub(crate) lease: Option<Lease>,

@@ -19,7 +19,7 @@ use crate::postgres::config::upstream::Upstream;
 pub(crate) struct LoopInput {
     pub(crate) observation: Arc<Observation>,
     pub(crate) documents: Arc<Documents>,
-    /// What ZooKeeper has answered.
+    /// The znodes as they were read.
     pub(crate) snapshot: Option<Arc<Snapshot>>,
     pub(crate) heartbeat: Option<Heartbeat>,
     /// The time just before PostgreSQL was queried.
@@ -39,7 +39,7 @@ impl LoopInput {
     }
 }
 
-/// What is remembered of the cluster and the other members.
+/// The cluster state that is cached between iterations.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ClusterCache {
     /// The cluster settings that were last applied.
@@ -57,7 +57,7 @@ pub(crate) fn this_second() -> Timestamp {
     Timestamp::from_second(Timestamp::now().as_second()).unwrap_or_default()
 }
 
-/// Where a member's PostgreSQL is, from its own znode.
+/// The address of a member's PostgreSQL, from its znode.
 pub(crate) fn upstream(documents: &Documents, name: &NodeName) -> Option<Upstream> {
     let member = documents.members.get(name)?;
     let (host, port) = member.postgres_address()?;

@@ -73,7 +73,7 @@ struct PostmasterMemory {
     since: Instant,
     answered: Option<Instant>,
     was_primary: bool,
-    /// It was started as a standby, when its files last said so.
+    /// Its files last showed it as a standby.
     standby: bool,
     /// The highest timeline seen. PostgreSQL shows it in different places at different times, and it never decreases.
     timeline: Option<Timeline>,

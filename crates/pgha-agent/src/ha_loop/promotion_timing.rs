@@ -8,20 +8,20 @@ use pgha_core::types::time::Instant;
 use pgha_core::wire::IsoTime;
 use pgha_core::wire::rest::Takeover;
 
-/// The way to a leadership, as far as it has come.
+/// The steps of the current takeover, and the last complete one.
 #[derive(Debug, Default)]
 pub(super) struct PromotionTimer {
     /// The last renewal of another's lease.
     renewed: Option<Instant>,
     /// Each reason, and when it became one.
     steps: Vec<(&'static str, Instant)>,
-    /// Balancers are told that this is the primary, and under which leadership they were last.
+    /// Whether health checks show this member as the primary, and the epoch in which they last did.
     serves: bool,
     epoch: Option<Epoch>,
     last: Option<Arc<Takeover>>,
 }
 
-/// A member that cannot make up its mind takes no more memory than this.
+/// The most steps that are recorded, which bounds the memory.
 const MOST: usize = 50;
 
 impl PromotionTimer {
@@ -30,7 +30,7 @@ impl PromotionTimer {
         self.last.clone()
     }
 
-    /// A decision was made. `renewed`: the newest renewal of the lease of whoever leads.
+    /// Records a decision. `renewed` is the leader's latest lease renewal.
     pub(super) fn decided(&mut self, now: Instant, reason: &Reason, renewed: Option<Instant>) {
         if matches!(reason, Reason::Following { .. }) {
             self.steps.clear();
@@ -44,9 +44,9 @@ impl PromotionTimer {
         }
     }
 
-    /// Whether balancers are told that this is the primary.
+    /// Records whether health checks show this member as the primary.
     pub(super) fn serves(&mut self, now: Instant, serves: bool, epoch: Option<Epoch>) {
-        // An agent that was started anew finds a primary; and one that does not answer for a moment has become nothing new.
+        // It is no takeover if a restarted agent finds a running primary, or if a primary was briefly unresponsive.
         let is_new = serves && !self.serves && !self.steps.is_empty() && epoch > self.epoch;
         if let (true, Some(epoch)) = (is_new, epoch) {
             let begun = self.renewed.unwrap_or(now);

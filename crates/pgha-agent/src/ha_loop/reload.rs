@@ -51,7 +51,7 @@ impl Configuration {
         self.asked.push(asked);
     }
 
-    /// What an operator should know of the file.
+    /// A finding if the file is invalid, or has changes that need a restart.
     pub(super) fn finding(&self) -> Option<Finding> {
         self.finding.clone()
     }

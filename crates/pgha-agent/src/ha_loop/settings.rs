@@ -32,15 +32,15 @@ struct Version {
     loaded: String,
 }
 
-/// What is known of the settings, and what is being found out.
+/// What is known about the settings, and the queries in progress.
 #[derive(Debug, Default)]
 pub(super) struct SettingsTracker {
     inquiry: Option<(Version, JoinHandle<Result<CatalogReport, QueryError>>)>,
-    /// The last one that was asked.
+    /// The version that was last queried.
     asked: Option<Version>,
-    /// When it is asked again, whatever happens: a reload of files in which PostgreSQL refuses something leaves no trace.
+    /// When to query again in any case, because a reload of files with errors leaves no trace.
     recheck: Instant,
-    /// After a question that was not answered.
+    /// No query before this time, after one has failed.
     not_before: Instant,
     found: Vec<Finding>,
     /// What `ALTER SYSTEM` has set.
@@ -48,7 +48,7 @@ pub(super) struct SettingsTracker {
     given: Vec<SessionDefault>,
     /// The names of those that may receive WAL, by their numbers.
     roles: BTreeMap<i64, String>,
-    /// The server was a standby at the last answer.
+    /// The server was a standby at the last query.
     was_standby: bool,
     /// The settings have changed since they were last vetted.
     changed: bool,
@@ -68,7 +68,7 @@ impl SettingsTracker {
         Self { changed: true, ..Self::default() }
     }
 
-    /// The settings may be other ones by now.
+    /// Notes that the settings may have changed.
     pub(super) fn changed(&mut self) {
         self.changed = true;
     }
@@ -78,7 +78,7 @@ impl SettingsTracker {
         self.roles.get(&number.parse().ok()?)
     }
 
-    /// What may be written.
+    /// The settings that may be written.
     pub(super) fn validated(&self) -> Option<Arc<ValidatedSettings>> {
         self.validated.clone()
     }
@@ -90,8 +90,8 @@ impl SettingsTracker {
 }
 
 impl SettingsTracker {
-    /// Takes what was found out, and begins what is due. Says whether there is something new to be written. As long as the
-    /// cluster's settings are not known (`config`), what PostgreSQL has stays.
+    /// Collects finished work and starts what is due. Returns whether there are new settings to write. While the
+    /// cluster's settings (`config`) are unknown, the server keeps what it has.
     pub(super) fn poll(
         &mut self,
         (context, wake): (&Arc<Context>, &Arc<Notify>),
@@ -106,7 +106,7 @@ impl SettingsTracker {
             self.inquire((context, wake), version, input.observation.now);
         }
         let reader = match &input.observation.postgres {
-            // Until it has said what it knows, nothing is held against it.
+            // Nothing is validated for a running server until its catalog is known.
             Postgres::Running(_) => self.asked.as_ref().map(|_| Reader::Running),
             Postgres::Stopped(_) => Some(Reader::NextStart),
             _ => None,
@@ -131,7 +131,7 @@ impl SettingsTracker {
         is_new
     }
 
-    /// What an operator should know of the settings.
+    /// The findings about the settings.
     pub(super) fn findings(
         &self,
         context: &Context,
@@ -145,7 +145,7 @@ impl SettingsTracker {
             Finding::ClusterSettingUnusable { key: refused.key, why }
         });
         let left_out = self.validated.iter().flat_map(|validated| validated.findings());
-        // What is in force is seen at each heartbeat.
+        // Only pending values are reported here; the heartbeat shows those in effect.
         let refused =
             |name: &str| self.validated.iter().any(|validated| validated.unfit.iter().any(|it| it.name == name));
         let waits = self.altered.iter().filter(|it| it.waits && !refused(&it.name));
@@ -198,7 +198,7 @@ impl SettingsTracker {
                 tracing::debug!(%error, "cannot query the parameters and configuration errors of PostgreSQL; retrying");
                 self.not_before = input.observation.now + RETRY_INTERVAL;
             }
-            // It panicked, and has said so itself.
+            // It panicked, which has been logged.
             _ => self.not_before = input.observation.now + RETRY_INTERVAL,
         }
     }
@@ -212,7 +212,7 @@ impl SettingsTracker {
     }
 }
 
-/// Logical slots that somebody has declared, and that a server without their WAL cannot make.
+/// Declared logical slots that cannot be created because `wal_level` is too low.
 fn unmade_slots(input: &LoopInput, config: Option<&ClusterConfig>) -> Option<Finding> {
     let running = input.heartbeat.as_ref()?.settings.iter().find(|setting| setting.name == "wal_level")?;
     let slots = config?.settings().logical_slots().map(SlotName::as_str).collect::<Vec<_>>();

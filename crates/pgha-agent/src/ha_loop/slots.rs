@@ -18,10 +18,10 @@ use crate::context::Context;
 use crate::postgres::client::connection::Connection;
 use crate::postgres::client::error::QueryError;
 
-/// How long work on a slot may take.
+/// Timeout of one slot operation.
 const TIMEOUT: Duration = Duration::from_secs(600);
 
-/// What is done to a slot.
+/// An operation on a slot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum SlotOperation {
     /// By a primary, where the slot is missing.
@@ -30,10 +30,10 @@ enum SlotOperation {
     Advance,
 }
 
-/// What became of each slot.
+/// The outcome for each slot.
 type Outcomes = BTreeMap<SlotName, Result<(), String>>;
 
-/// What is under way, and what has failed.
+/// The running operation, and the failures.
 #[derive(Debug, Default)]
 pub(super) struct SlotWork {
     at_work: Option<(SlotOperation, JoinHandle<Outcomes>)>,
@@ -41,7 +41,7 @@ pub(super) struct SlotWork {
 }
 
 impl SlotWork {
-    /// Begins, unless something is under way: the next look will find what is left.
+    /// Starts an operation unless one is running. The next iteration finds what is left to do.
     fn begin(&mut self, operation: SlotOperation, work: impl Future<Output = Outcomes> + Send + 'static) {
         self.take_outcomes();
         if self.at_work.is_none() {
@@ -51,7 +51,7 @@ impl SlotWork {
 
     fn take_outcomes(&mut self) {
         let Some((operation, work)) = self.at_work.take_if(|(_, work)| work.is_finished()) else { return };
-        // It panicked, and has said so itself.
+        // It panicked, which has been logged.
         let Some(Ok(outcomes)) = work.now_or_never() else { return };
         for (slot, outcome) in outcomes {
             match outcome {
@@ -61,7 +61,7 @@ impl SlotWork {
         }
     }
 
-    /// What is still so, by the role of PostgreSQL and the slots that it has.
+    /// The failures that still apply, given the server's role and its slots.
     fn findings(&mut self, role: &Role, is_permanent: impl Fn(&SlotName) -> bool) -> Vec<Finding> {
         self.take_outcomes();
         let lasts = |slot: &SlotName, operation: SlotOperation| match role {

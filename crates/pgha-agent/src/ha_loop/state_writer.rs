@@ -19,13 +19,13 @@ const CONFIG: &str = "config.json";
 /// Its members, and who led last.
 const CLUSTER: &str = "cluster.json";
 
-/// What an earlier agent has kept of the cluster's settings.
+/// The cluster settings that an earlier agent has saved.
 pub(super) fn kept_config(state_dir: &Path) -> Option<ClusterConfig> {
     ClusterConfig::parse(&std::fs::read(state_dir.join(CONFIG)).ok()?).ok()
 }
 
-/// What an earlier agent knew of the cluster. A note that cannot be read says that there was one; a member that has none may take over a
-/// database that never belonged to any.
+/// The cluster that an earlier agent has saved. An unreadable file still shows that there was one; without any file, a
+/// member may adopt a database that never belonged to a cluster.
 pub(super) fn known_cluster(state_dir: &Path) -> Option<KnownCluster> {
     let path = state_dir.join(CLUSTER);
     let bytes = match std::fs::read(&path) {
@@ -39,7 +39,7 @@ pub(super) fn known_cluster(state_dir: &Path) -> Option<KnownCluster> {
     }))
 }
 
-/// What is to be written, and the thread that writes.
+/// The pending writes, and the thread that performs them.
 #[derive(Debug, Default)]
 pub(super) struct StateWriter {
     /// The cluster's settings, in case ZooKeeper holds garbage when the next agent starts.
@@ -60,8 +60,8 @@ impl StateWriter {
         self.known = Some(cluster);
     }
 
-    /// Begins to write what there is to write, unless that is under way; once a turn. `promoted`: the timeline of a
-    /// promotion that is not on record.
+    /// Starts the pending writes, unless some are in progress. Called once per iteration. `promoted` is the timeline of
+    /// a promotion that is not recorded yet.
     pub(super) fn write(&mut self, context: &Arc<Context>, promoted: Option<Timeline>) {
         if self.writing.as_ref().is_some_and(|writing| !writing.is_finished()) {
             return;

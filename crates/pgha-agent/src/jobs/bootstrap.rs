@@ -43,15 +43,15 @@ pub(crate) async fn bootstrap(context: Arc<Context>) -> Result<(), JobError> {
     step(|| files::sync_parent(data_dir)).await.map_err(JobError::file(data_dir))
 }
 
-/// What a cluster without data begins with.
+/// The backup from which a cluster without data is restored.
 struct NewestBackup<'a> {
     label: String,
     stanza: &'a str,
     config: &'a Path,
 }
 
-/// An empty cluster in place of one that has backups would cost clients their data, and the archive would refuse its WAL: what cannot be asked is
-/// asked again.
+/// Fails if the repository cannot be read, so that the job is retried. An empty cluster in place of one with backups
+/// would lose the clients' data, and the archive would reject its WAL.
 async fn newest_backup(context: &Context) -> Result<Option<NewestBackup<'_>>, JobError> {
     let Some(Archive::Pgbackrest { stanza, config }) = &context.config.archive else { return Ok(None) };
     let contents = pgbackrest::look(stanza, config).await.map_err(|error| {
@@ -63,7 +63,7 @@ async fn newest_backup(context: &Context) -> Result<Option<NewestBackup<'_>>, Jo
 }
 
 impl NewestBackup<'_> {
-    /// Makes a standby of it, which replays all that the archive has, and is promoted.
+    /// Restores it as a standby, which replays the whole archive and is then promoted.
     async fn restore(&self, context: &Context, new: &Path) -> Result<(), JobError> {
         tracing::warn!(backup = self.label, "no member has data; restoring the cluster from its newest backup");
         let mut args = vec![

@@ -23,8 +23,8 @@ use crate::quarantine::save::save_wal;
 use crate::system::cancellation::step;
 use crate::system::syncfs::FileSystems;
 
-/// `wanted` are the tablespaces of the source, as that has announced them: a copy needs a connection for
-/// replication and no other, which clients cannot take away. `rate`: the most that it may take of the source (kB/s).
+/// `wanted` are the tablespaces that the source has published in its znode. So a clone needs only a replication
+/// connection, which clients cannot use up. `rate` limits the transfer, in kB/s.
 pub(crate) async fn clone(
     context: Arc<Context>,
     from: Upstream,
@@ -34,7 +34,7 @@ pub(crate) async fn clone(
     rate: Option<u32>,
 ) -> Result<(), JobError> {
     let data_dir = &context.config.postgres.data_dir;
-    // What the last copy has left is being removed.
+    // Wait until the leftovers of the previous clone are removed.
     let _alone = context.copying.lock().await;
     supervisor::settle(&context.config).await.map_err(|error| JobError::other(error.to_string()))?;
     if let Some(why) = step(|| context.moved()).await {
@@ -74,7 +74,7 @@ pub(crate) async fn clone(
     if data_dir.join("pg_wal").exists()
         && let Err(error) = save_wal(&context, divergence).await
     {
-        // It may be the reason for the copy; the old data stays until that streams.
+        // Unreadable WAL may be the reason for the clone, and the old data is kept until the clone streams.
         tracing::warn!(%error, "cannot save the diverged WAL in quarantine");
     }
     // Each step leaves something that the next start understands: no data, then a whole standby.
@@ -104,7 +104,8 @@ fn unfit(error: &tablespaces::TablespaceError) -> JobError {
     JobError::environment(error.to_string())
 }
 
-/// Where there is no room for two, people decide what gives way; and what a page of the source had in it nobody else knows.
+/// Adds advice to a failure of `pg_basebackup`. An operator must decide what to delete on a full disk, and how to
+/// repair a corrupt page on the source.
 fn failed(context: &Context, from: &Upstream, error: &RunError) -> JobError {
     let data_dir = &context.config.postgres.data_dir;
     let Failure { class, why } = error.failure(Class::Other);

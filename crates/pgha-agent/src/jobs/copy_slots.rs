@@ -21,10 +21,10 @@ use crate::postgres::config::upstream::Upstream;
 use crate::postgres::datadir::slots::State;
 use crate::system::cancellation::step;
 
-/// What a state file cannot be longer than (`ReplicationSlotOnDisk` has some 200 bytes).
+/// The most bytes that are read of a state file (`ReplicationSlotOnDisk` has about 200).
 const LONGEST: i64 = 65_536;
 
-/// How long the leader may take.
+/// Timeout for reading the slots from the leader.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A slot as the leader has it.
@@ -67,7 +67,7 @@ pub(crate) async fn copy_slots(
     Ok(())
 }
 
-/// What PostgreSQL would be started with; `None` where that cannot be told.
+/// Whether the next start would have `wal_level = logical`; `None` if that cannot be determined.
 pub(super) async fn has_logical_wal(context: &Context) -> Option<bool> {
     let data_dir = context.config.postgres.data_dir.to_string_lossy().into_owned();
     let shown = run(&context.program("postgres"), &["-C", "wal_level", "-D", &data_dir]).await.ok()?;

@@ -9,17 +9,17 @@ use pgha_core::diagnostics::failure::{Class, Failure};
 pub(crate) struct JobError(pub(super) Failure);
 
 impl JobError {
-    /// The loop has given it up.
+    /// The HA loop has canceled the job.
     pub(super) fn canceled() -> Self {
         Self::other("canceled")
     }
 
-    /// For a reason that is none of the kinds that count.
+    /// A failure of no particular class.
     pub(crate) fn other(why: impl Into<String>) -> Self {
         Self(Failure::new(Class::Other, why))
     }
 
-    /// What is wrong is wrong with this host.
+    /// A failure caused by this host.
     pub(crate) fn environment(why: impl Into<String>) -> Self {
         Self(Failure::new(Class::Environment, why))
     }

@@ -16,7 +16,7 @@ const REVOKED: u8 = 2;
 pub(crate) struct Permit(Arc<AtomicU8>);
 
 impl Permit {
-    /// To be called right before the order is given.
+    /// Uses the permit. Call it right before the start or the promotion.
     pub(super) fn act(&self) -> Result<(), JobError> {
         match self.0.compare_exchange(UNUSED, USED, Ordering::AcqRel, Ordering::Acquire) {
             Ok(_) | Err(USED) => Ok(()),
@@ -24,12 +24,12 @@ impl Permit {
         }
     }
 
-    /// From here on the order is not given. One that was given already is not taken back.
+    /// Revokes the permit, unless it has been used.
     pub(super) fn revoke(&self) {
         let _used = self.0.compare_exchange(UNUSED, REVOKED, Ordering::AcqRel, Ordering::Acquire);
     }
 
-    /// Whether it is certain that the order was not given, and will not be.
+    /// Whether the permit is unused and can never be used.
     pub(super) fn is_revoked(&self) -> bool {
         self.0.load(Ordering::Acquire) == REVOKED
     }

@@ -37,8 +37,8 @@ pub(crate) async fn rewind(
     let data_dir = &context.config.postgres.data_dir;
     supervisor::settle(&context.config).await.map_err(|error| JobError::other(error.to_string()))?;
     if context.data_dir_history.read().rewind_unfinished {
-        // It may be half one history and half another, or whole and unrecorded; pg_rewind cannot tell, and on a whole one
-        // it would end recovery on the leader's own timeline. The manual advises a fresh copy.
+        // The data may be a mix of two timelines, or complete but not recorded as such. pg_rewind cannot tell, and on
+        // complete data it would end recovery on the leader's own timeline. The manual advises a new base backup.
         return Err(JobError::data("an earlier pg_rewind was interrupted"));
     }
     if let Some(why) = step(|| external::missing(data_dir)).await {
@@ -92,18 +92,18 @@ pub(crate) async fn rewind(
         Ok(printed) => printed,
         Err(error) => {
             if !error.printed().contains("need to copy") {
-                // It had not begun to change anything.
+                // It failed before it changed anything.
                 let recorded = step(|| context.data_dir_history.record(|it| it.rewinds(false))).await;
                 recorded.map_err(JobError::failed("recording the rewind"))?;
             }
-            // What it says of anything else than its source and this host it will say again.
+            // Unless the error is about the source or this host, a retry would fail in the same way.
             return Err(error.failure(Class::Data).into());
         }
     };
     let said = format!("{}\n{}", printed.stdout, printed.stderr);
     if said.contains("on the same timeline") {
-        // Only a history that has parted is rewound, and a timeline that two members began looks like one to pg_rewind. It
-        // stays on record that this has to be copied: the control file does not show it any more.
+        // The data has diverged, but pg_rewind cannot see that if two members used the same timeline ID. The rewind
+        // stays recorded as unfinished, because the control file no longer shows that a clone is needed.
         return Err(JobError::data(
             "pg_rewind cannot detect the divergence because two members used the same timeline ID",
         ));

@@ -10,14 +10,14 @@ use tokio::process::Command;
 
 use super::error::JobError;
 
-/// What a program printed.
+/// The output of a successful run.
 #[derive(Debug)]
 pub(super) struct ProgramOutput {
     pub(super) stdout: String,
     pub(super) stderr: String,
 }
 
-/// A program that ended badly.
+/// A program that could not start, or failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum RunError {
     #[error("cannot run {program}: {source}")]
@@ -27,7 +27,7 @@ pub(super) enum RunError {
 }
 
 impl RunError {
-    /// Of which kind it is, and its cause; `unknown` where its words do not tell.
+    /// The classified failure; `unknown` applies if the output shows no class.
     pub(super) fn failure(&self, unknown: Class) -> Failure {
         match self {
             Self::Start { .. } => Failure::new(Class::Environment, self.to_string()),
@@ -47,7 +47,7 @@ impl RunError {
     }
 }
 
-/// Whether it was ended from outside. What it has printed until then is no cause.
+/// Whether it was killed by a signal from outside, in which case its output is not the cause.
 fn was_killed(status: ExitStatus) -> bool {
     matches!(status.signal(), Some(SIGHUP | SIGINT | SIGKILL | SIGTERM))
 }
@@ -58,7 +58,7 @@ impl From<RunError> for JobError {
     }
 }
 
-/// Runs it; given up, it is killed.
+/// Runs a program. It is killed if the job is canceled.
 pub(super) async fn run(program: &Path, args: &[&str]) -> Result<ProgramOutput, RunError> {
     let name = program.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let output = Command::new(program)

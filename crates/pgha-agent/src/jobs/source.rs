@@ -18,7 +18,7 @@ use crate::postgres::client::session;
 use crate::postgres::config::upstream::Upstream;
 use crate::system::cancellation::step;
 
-/// How long it may take to answer.
+/// Timeout of a query, including the connection.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A connection that ends with it.
@@ -98,7 +98,7 @@ pub(super) async fn write_wal(context: &Context, source: &Upstream) {
     tracing::warn!(source = %source.name, why, "cannot commit on the primary; this member may start only after its next write");
 }
 
-/// Of which kind it is that it does not answer.
+/// Classifies a failed connection or query.
 fn class(error: &SourceError) -> Class {
     let SourceError::Postgres(error) = error else { return Class::Environment };
     match error.code() {

@@ -45,10 +45,10 @@ const CONSISTENCY: Duration = Duration::from_secs(5);
 /// Crash recovery has failed if it makes no progress for this long.
 const READINESS: Duration = Duration::from_secs(300);
 
-/// Between two looks at a postmaster that starts.
+/// Between two checks of a starting server.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// What ends its recovery at once must not be missed.
+/// The same until recovery is seen, so that a crash right at its start is not missed.
 const FIRST_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 pub(crate) async fn start(
@@ -124,8 +124,8 @@ pub(crate) async fn start(
     ready(&context, &ordered, position, matches!(mode, Mode::Standby(_))).await
 }
 
-/// Waits until PostgreSQL answers queries, or is seen to have died. A standby that is not consistent yet may need WAL from
-/// a leader that is not there; it is left alone after a while, so that it can be told of another.
+/// Waits until PostgreSQL accepts queries or exits. A standby that is not consistent yet may need WAL from an
+/// unreachable leader, so the job ends after a while, and the loop can redirect it.
 async fn ready(context: &Context, ordered: &PendingStart, position: u64, standby: bool) -> Result<(), JobError> {
     let config = &context.config;
     let data_dir = &config.postgres.data_dir;
@@ -158,7 +158,7 @@ async fn ready(context: &Context, ordered: &PendingStart, position: u64, standby
         if alive && startup == Startup::Over {
             match connection.text("SELECT 'ready'").await {
                 Ok(_) => return Ok(()),
-                // Clients have come first, and taken all places.
+                // Clients have already taken all connections.
                 Err(error) if error.refusal().is_some() => return Ok(()),
                 Err(error) => last = error.failure(),
             }
@@ -172,7 +172,7 @@ async fn ready(context: &Context, ordered: &PendingStart, position: u64, standby
     Err(JobError::from(Failure { why, ..last }))
 }
 
-/// In its own words.
+/// The cause of the exit, from the server log.
 async fn ended(config: &Config, position: u64, recovered: bool) -> JobError {
     let end = Log::newest(config, Some(position)).await.end(config, recovered).await;
     end.map_or_else(|| JobError::other("PostgreSQL received a shutdown request during startup"), JobError::from)

@@ -25,13 +25,13 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// For a statement whose progress is watched instead.
 const UNLIMITED: Duration = Duration::from_hours(24 * 365);
 
-/// Between two looks at what is left of PostgreSQL.
+/// Between two checks of the remaining processes.
 const PAUSE: Duration = Duration::from_millis(10);
 
 /// WAL files of which the others certainly have the content: their own `wal_keep_size` is four.
 const FEW: usize = 3;
 
-/// An archive that takes nothing for so long does not work.
+/// An archiver that makes no progress for this long counts as broken.
 const STALL: Duration = Duration::from_secs(3);
 
 /// New clients wait in the balancer while the last segment is filled.
@@ -44,7 +44,7 @@ pub(crate) struct Stop {
     /// others lose their sessions.
     pub(crate) prepared: bool,
     pub(crate) last_wal: LastWal,
-    /// So long at most does PostgreSQL wait for balancers, and for the archive, before it is told to stop.
+    /// The longest wait for load balancers and the archiver before the shutdown begins.
     pub(crate) timeout: Duration,
 }
 
@@ -53,14 +53,15 @@ pub(crate) struct Stop {
 pub(crate) enum LastWal {
     /// PostgreSQL archives it before it ends, however long that takes.
     Archived,
-    /// Others have it, and archive it when they lead ([`super::record_promotion`]): nobody waits for an archive that does not work.
+    /// The standbys have it, and archive it after a promotion ([`super::record_promotion`]), so a broken archive does
+    /// not delay the shutdown.
     LeftToOthers,
-    /// The same, and one of them is about to lead: the last segment is not even begun here.
+    /// The same, and a standby is about to be promoted, so the archiver does not even start on the last segment.
     LeftToSuccessor,
 }
 
 impl Stop {
-    /// Of a standby, whose readers can go elsewhere.
+    /// For a standby, whose readers can move to another one.
     pub(super) const OF_STANDBY: Self =
         Self { prepared: true, last_wal: LastWal::LeftToOthers, timeout: Duration::from_secs(3) };
 }

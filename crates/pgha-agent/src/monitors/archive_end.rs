@@ -16,10 +16,10 @@ use tokio::time::sleep;
 use crate::archive::pgbackrest;
 use crate::context::Context;
 
-/// Between two looks.
+/// Between two checks.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Of one server.
+/// The check for one server.
 #[derive(Debug, Default)]
 pub(crate) struct ArchiveEnd {
     reached: Arc<AtomicBool>,
@@ -27,7 +27,7 @@ pub(crate) struct ArchiveEnd {
 }
 
 impl ArchiveEnd {
-    /// Looks in the background until it is.
+    /// Whether the end is reached. Checks in the background until it is.
     pub(crate) fn is_reached(&mut self, context: &Arc<Context>) -> bool {
         self.looking.get_or_insert_with(|| {
             let (context, reached) = (context.clone(), self.reached.clone());

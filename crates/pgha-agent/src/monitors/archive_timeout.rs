@@ -13,7 +13,7 @@ const TIMEOUT: Millis = Millis::from_secs(3);
 /// How long recovery has waited for the archive, and how long it may.
 #[derive(Debug)]
 pub(crate) struct ArchiveWait {
-    /// Where replay stands, and when it was first seen waiting there.
+    /// The replay position, and when recovery was first seen waiting there.
     began: Option<(Lsn, Instant)>,
     timeout: Millis,
 }
@@ -23,9 +23,10 @@ impl ArchiveWait {
         Self { began: None, timeout: TIMEOUT }
     }
 
-    /// Recovery waits for the archive, with replay at this position. Gives the patience that is over, if it is.
+    /// Notes that recovery is waiting for the archive at this position. Returns the timeout if it has expired.
     ///
-    /// The patience doubles each time: the leader may lack the WAL, and then the archive is needed, however slow it is.
+    /// The timeout doubles each time, because the leader may lack the WAL, and then the archive is needed however slow
+    /// it is.
     pub(crate) fn goes_on(&mut self, replayed: Lsn, now: Instant) -> Option<Millis> {
         let since = self.began.filter(|(position, _)| *position == replayed).map_or(now, |(_, since)| since);
         let timeout = self.timeout;

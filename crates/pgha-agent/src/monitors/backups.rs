@@ -14,32 +14,33 @@ use crate::archive::pgbackrest::{self, Contents};
 use crate::context::Context;
 use crate::postgres::datadir::archive_status;
 
-/// What is known of the backups, and the look that is under way.
+/// The last findings, and the check in progress.
 #[derive(Debug, Default)]
 pub(crate) struct BackupWatch {
     looking: Option<JoinHandle<Look>>,
-    /// When they are looked at next; `None`: this member was not the primary.
+    /// When the next check is due; `None` if this member was not the primary.
     again: Option<Instant>,
     found: Vec<Finding>,
 }
 
-/// What is in the archive, and how many files wait for it.
+/// The contents of the repository, and the number of files that wait for archiving.
 type Look = (anyhow::Result<Contents>, usize);
 
-/// Between two looks, and before the first: a new primary has other things to do, and a new cluster is about to begin its first backup.
+/// Between two checks, and before the first: a new primary is busy, and a new cluster is about to start its first
+/// backup.
 const PAUSE: Millis = Millis::from_secs(600);
 
 /// The same while there is a finding: `pgha-install status` fails until it has cleared.
 const RECHECK_INTERVAL: Millis = Millis::from_secs(60);
 
-/// A backup is begun each day, and may take more than one.
+/// A backup starts every day, and may take more than a day.
 const LATE: SignedDuration = SignedDuration::from_hours(72);
 
 /// A gigabyte of WAL, usually. An archive that is well has all but the last few.
 const BEHIND: usize = 64;
 
 impl BackupWatch {
-    /// What is wrong with the backups.
+    /// The findings about the backups.
     pub(crate) fn poll(&mut self, context: &Arc<Context>, observation: &Observation) -> Vec<Finding> {
         // A primary that does not answer for a moment is still one.
         let (Some(Archive::Pgbackrest { stanza, config }), true) =
@@ -49,11 +50,11 @@ impl BackupWatch {
             return Vec::new();
         };
         if let Some(looked) = self.looking.take_if(|looking| looking.is_finished()) {
-            // A look that panicked has said so itself.
+            // A panic has been logged.
             if let Some(Ok((contents, waiting))) = looked.now_or_never() {
                 match contents {
                     Ok(contents) => self.found = judge(&contents, Timestamp::now()),
-                    // WAL does not get there either, which is told in the words of the archive command.
+                    // Archiving fails too, which is reported with the error of `archive_command`.
                     Err(error) => tracing::debug!(%error, "cannot list the backups"),
                 }
                 self.found.retain(|finding| *finding != Finding::ArchiveBehind);
@@ -85,7 +86,7 @@ fn judge(contents: &Contents, now: Timestamp) -> Vec<Finding> {
         None => !contents.is_begun,
     };
     let late = is_late.then(|| Finding::BackupLate { last: last.map_or("none".to_owned(), |last| last.to_string()) });
-    // What has changed since a full backup goes with that.
+    // Backups from before the last full one no longer matter.
     let full = contents.backups.iter().rposition(|backup| backup.label.ends_with('F')).unwrap_or_default();
     let damaged = contents.backups.iter().skip(full).rfind(|backup| backup.is_damaged);
     let damaged = damaged.map(|backup| Finding::BackupDamaged { label: backup.label.clone() });

@@ -9,28 +9,28 @@ use std::time::Duration;
 use pgha_core::types::time::{Instant, Millis};
 use pgha_host::clock;
 
-/// A balancer that has not asked for so long is gone, or asks so seldom that nobody waits for it.
+/// A load balancer that has not checked for this long is gone, or checks too rarely to wait for.
 const LATELY: Millis = Millis::from_secs(3);
-/// A balancer that has not asked for so long will not come back.
+/// A load balancer that has not checked for this long is forgotten.
 const FORGOTTEN: Millis = Millis::from_secs(600);
-/// For so long at most a member that is about to stop waits until all know. Its clients are served meanwhile.
+/// The longest wait before a shutdown until all load balancers know of it. Clients are served meanwhile.
 const TIMEOUT: Duration = Duration::from_millis(2500);
 
 #[derive(Debug, Default)]
 pub(crate) struct Balancers(Mutex<BTreeMap<(IpAddr, Clients), Answer>>);
 
-/// What a balancer looks for a server for.
+/// Which clients a health check is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Clients {
     Writers,
     Readers,
 }
 
-/// What a balancer was told last.
+/// The last response to a load balancer.
 #[derive(Debug, Clone, Copy)]
 struct Answer {
     at: Instant,
-    /// Since the answer before that.
+    /// The time since the response before it.
     pause: Millis,
     welcome: bool,
     certified: bool,
@@ -41,7 +41,7 @@ impl Balancers {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A balancer has been told whether new clients are welcome here. `certified`: it has shown a certificate of the cluster's.
+    /// Records a response to a load balancer. `certified`: it presented a certificate from the cluster CA.
     pub(crate) fn told(&self, balancer: IpAddr, clients: Clients, welcome: bool, certified: bool) {
         let at = clock::now();
         let mut answers = self.answers();
@@ -53,7 +53,7 @@ impl Balancers {
         }
     }
 
-    /// Waits until no balancer sends new clients here, if they are told so from now on; `timeout` at most.
+    /// Waits, at most for `timeout`, until every load balancer has been told to send no new clients.
     pub(crate) async fn turn_away(&self, timeout: Duration) {
         let all_know = async {
             while self.send_clients(clock::now()) {
@@ -67,14 +67,14 @@ impl Balancers {
         }
     }
 
-    /// Balancers that have asked within `short`.
+    /// The load balancers that have checked within `short`.
     pub(crate) fn asking(&self, now: Instant, short: Millis) -> BTreeSet<IpAddr> {
         let answers = self.answers();
         answers.iter().filter(|(_, answer)| now.since(answer.at) < short).map(|((balancer, _), _)| *balancer).collect()
     }
 
-    /// Balancers with a certificate, all of which have been silent for `long`, and for three of their usual pauses; none where one still
-    /// asks.
+    /// The load balancers with a certificate, if all of them have been silent for `long` and for three of their usual
+    /// intervals. Otherwise empty.
     pub(crate) fn lost(&self, now: Instant, long: Millis) -> BTreeSet<IpAddr> {
         let answers = self.answers();
         let known = || answers.iter().filter(|(_, it)| it.certified && now.since(it.at) < FORGOTTEN);

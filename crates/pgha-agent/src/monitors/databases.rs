@@ -12,33 +12,33 @@ use tokio::task::JoinHandle;
 use crate::context::Context;
 use crate::postgres::client::databases::DatabaseScan;
 
-/// What is known of them, and the look that is under way.
+/// The last findings, and the check in progress.
 #[derive(Debug, Default)]
 pub(crate) struct Databases {
     looking: Option<JoinHandle<DatabaseScan>>,
-    /// When the next ones are looked at.
+    /// When the next databases are checked.
     again: Instant,
     found: Vec<Finding>,
     /// `None` while it is at work.
     survey: Option<DatabaseScan>,
 }
 
-/// Between two looks. An extension that is new on the primary is not urgent here.
+/// Between two checks. A new extension on the primary is not urgent here.
 const PAUSE: Millis = Millis::from_secs(300);
 
 impl Databases {
-    /// What the databases need, and this host has not.
+    /// The findings about missing libraries and changed collations.
     pub(crate) fn poll(&mut self, context: &Arc<Context>, observation: &Observation) -> Vec<Finding> {
         let now = observation.now;
         if let Some(looked) = self.looking.take_if(|looking| looking.is_finished()) {
-            // A look that panicked has said so itself, and begins anew.
+            // A panic has been logged; the scan starts over.
             let survey = looked.now_or_never().and_then(Result::ok).unwrap_or_default();
             self.found = survey.findings().cloned().collect();
             self.survey = Some(survey);
             self.again = now + PAUSE;
         }
         let runs = matches!(observation.postgres, Postgres::Running(_));
-        // The last places are for what cannot wait.
+        // The last connection slots are left for urgent work.
         let has_place = observation.places.as_ref().is_some_and(|places| !Places::is_full(places));
         if self.looking.is_none() && runs && has_place && now >= self.again {
             let (context, survey) = (context.clone(), self.survey.take().unwrap_or_default());

@@ -16,9 +16,9 @@ use pgha_host::threads;
 
 /// Between two tries while all is well: each is a write that the disk has to take.
 const NORMAL_INTERVAL: Duration = Duration::from_secs(5);
-/// While it is not. Whether there is room is looked at as often all the time: no disk is needed for that.
+/// Between two writes after a failure. Free space is always checked this often, because that needs no disk I/O.
 const FAST_INTERVAL: Duration = Duration::from_millis(500);
-/// What is written: as much as a file system cannot keep beside its inode.
+/// The test data: too large for a file system to store in the inode.
 static CONTENT: [u8; 64 << 10] = [0x5A; 64 << 10];
 
 /// The probe.
@@ -36,7 +36,7 @@ struct State {
 }
 
 impl DiskProbe {
-    /// Begins to probe; a write that does not come back within `timeout` counts as a disk that hangs.
+    /// Starts the probe. A write that takes longer than `timeout` means that the disk is hung.
     pub(crate) fn begin(data_dir: &Path, timeout: Millis) -> io::Result<Self> {
         let state = Arc::new(Mutex::new(State::default()));
         let probe = Self { state: state.clone(), timeout };
@@ -71,7 +71,7 @@ impl DiskProbe {
         Ok(probe)
     }
 
-    /// What was found last.
+    /// The last result.
     pub(crate) fn state(&self, now: Instant) -> Disk {
         let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         match state.pending {
@@ -93,7 +93,7 @@ fn places(data_dir: &Path) -> impl Iterator<Item = PathBuf> {
     [Some(data_dir.to_path_buf()), wal.filter(|wal| !inside(wal))].into_iter().flatten()
 }
 
-/// Whether a try would find room, as far as the file system tells: it says nothing of quotas.
+/// Whether the file system reports enough free space for a test write. Quotas do not show here.
 fn has_room(data_dir: &Path) -> bool {
     places(data_dir).all(|dir| {
         statvfs(&dir)
@@ -101,8 +101,8 @@ fn has_room(data_dir: &Path) -> bool {
     })
 }
 
-/// Where to write: beside the directory, where that is on the same disk; a file inside could come between `pg_rewind`, which
-/// fails when a file that it is about to remove is gone, and its work. So inside only under a running server.
+/// Where to write: next to the directory, if that is on the same disk. `pg_rewind` fails if a file that it is about to
+/// remove disappears, so a file inside is used only while a server is running.
 fn place_beside(dir: &Path) -> Option<PathBuf> {
     let parent = dir.parent()?;
     let same_disk = parent.metadata().ok()?.dev() == dir.metadata().ok()?.dev();

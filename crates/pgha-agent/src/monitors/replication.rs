@@ -107,7 +107,7 @@ impl LogWatcher {
 
 fn task(postgres: &Postgres, heartbeat: Option<&Heartbeat>) -> Option<Task> {
     match postgres {
-        // It is not consistent yet, and needs WAL that it has not.
+        // It is not consistent yet, and is waiting for WAL.
         Postgres::Starting { awaits: Some(_), as_primary: false, .. } => Some(Task::Streaming),
         Postgres::Running(running) => match &running.role {
             Role::Standby(standby) => (!standby.streaming && standby.upstream.is_some()).then_some(Task::Streaming),

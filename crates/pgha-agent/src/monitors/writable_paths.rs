@@ -10,7 +10,7 @@ use tokio::task::JoinHandle;
 use crate::context::Context;
 use crate::postgres::datadir::external;
 
-/// Looked at in the background: the disks may hang.
+/// Checked in the background, because the disks may hang.
 #[derive(Debug, Default)]
 pub(crate) struct WritablePaths {
     looking: Option<JoinHandle<Vec<Finding>>>,
@@ -18,11 +18,11 @@ pub(crate) struct WritablePaths {
     found: Vec<Finding>,
 }
 
-/// Between two looks.
+/// Between two checks.
 const PAUSE: Millis = Millis::from_secs(15);
 
 impl WritablePaths {
-    /// What the last look has found. Begins the next one where it is due.
+    /// Returns the last findings, and starts the next check if it is due.
     pub(crate) fn poll(&mut self, context: &Arc<Context>, now: Instant) -> Vec<Finding> {
         if let Some(looked) = self.looking.take_if(|looking| looking.is_finished()) {
             self.found = looked.now_or_never().and_then(Result::ok).unwrap_or_default();

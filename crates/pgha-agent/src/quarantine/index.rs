@@ -10,10 +10,10 @@ use tokio::sync::watch;
 
 use super::layout;
 
-/// A question waits so long for a new reading, and is then answered by the last one.
+/// How long a request waits for a fresh listing before it gets the previous one.
 const FRESH_WITHIN: Duration = Duration::from_millis(300);
 
-/// What was read.
+/// One listing of the quarantine.
 #[derive(Debug, Default)]
 pub(crate) struct Reading {
     /// Bytes of WAL.
@@ -27,14 +27,14 @@ pub(crate) struct Reading {
 pub(crate) struct QuarantineIndex {
     state_dir: PathBuf,
     last: watch::Sender<Arc<Reading>>,
-    /// Held while it is read, so that an older reading cannot take the place of a newer one.
+    /// Held during a listing, so that an older one cannot replace a newer one.
     reading: Mutex<()>,
-    /// Somebody has asked for a new reading and it has not come.
+    /// A fresh listing has been requested and is not complete.
     asked: AtomicBool,
 }
 
 impl QuarantineIndex {
-    /// Of the quarantine in `state_dir`. Empty before it is first read.
+    /// The index of the quarantine in `state_dir`. It is empty until the first listing.
     pub(crate) fn new(state_dir: PathBuf) -> Self {
         Self { state_dir, last: watch::Sender::default(), reading: Mutex::default(), asked: AtomicBool::default() }
     }
@@ -43,7 +43,7 @@ impl QuarantineIndex {
     pub(crate) fn refresh(&self) {
         let _alone = self.reading.lock().unwrap_or_else(PoisonError::into_inner);
         let reading = Reading { bytes: layout::bytes(&self.state_dir), discarded: layout::listed(&self.state_dir) };
-        // Before it is handed over: who asks after that gets another one.
+        // Reset before publishing, so that a later request starts another listing.
         self.asked.store(false, Ordering::Release);
         self.last.send_replace(Arc::new(reading));
     }
@@ -53,10 +53,10 @@ impl QuarantineIndex {
         self.last.borrow().clone()
     }
 
-    /// A new reading where the disk hands it over at once, else the last one. Somebody may have deleted some of it.
+    /// A fresh listing if the disk is fast enough, or else the previous one. An operator may have deleted files.
     pub(crate) async fn recent(self: &Arc<Self>) -> Arc<Reading> {
         let mut readings = self.last.subscribe();
-        // One thread at most waits for a disk that hangs, however many ask.
+        // However many requests arrive, at most one thread waits for a hung disk.
         if !self.asked.swap(true, Ordering::AcqRel) {
             let index = self.clone();
             tokio::task::spawn_blocking(move || index.refresh());

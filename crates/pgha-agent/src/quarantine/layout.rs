@@ -25,12 +25,12 @@ pub(super) fn wal_of(dir: &Path) -> Vec<(PathBuf, u64)> {
     wal.filter_map(|entry| Some((entry.path(), entry.metadata().ok()?.len()))).collect()
 }
 
-/// How much WAL there is.
+/// The total size of the WAL.
 pub(super) fn bytes(state_dir: &Path) -> u64 {
     directories(state_dir).iter().flat_map(|dir| wal_of(dir)).map(|(_, bytes)| bytes).sum()
 }
 
-/// What has been read, the oldest first.
+/// The results of the analysis, the oldest first.
 pub(super) fn listed(state_dir: &Path) -> DiscardedList {
     let read = |dir: &PathBuf| {
         let bytes = std::fs::read(dir.join("discarded.json")).ok()?;

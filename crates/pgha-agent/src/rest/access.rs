@@ -12,7 +12,7 @@ use base64::engine::general_purpose::STANDARD;
 use super::api::Api;
 use super::peer_identity::{Origin, PeerIdentity};
 
-/// Lets a call through that may travel as it has come, or says how else.
+/// Rejects a plaintext request if TLS is required for it.
 pub(super) async fn private(
     State(api): State<Api>,
     Extension(peer): Extension<PeerIdentity>,
@@ -22,12 +22,12 @@ pub(super) async fn private(
     if peer.may(api.context.config.rest.clear, false) { next.run(request).await } else { tls_required() }
 }
 
-/// What somebody hears that has asked in clear for something that must not travel so.
+/// The response to a plaintext request that requires TLS.
 pub(super) fn tls_required() -> Response {
     (StatusCode::FORBIDDEN, "this request requires TLS: use https://").into_response()
 }
 
-/// Lets a call through, or asks for the password.
+/// Rejects a request that is outside the allowlist, or has neither an agent's certificate nor the password.
 pub(super) async fn check(
     State(api): State<Api>,
     Extension(peer): Extension<PeerIdentity>,
@@ -52,7 +52,7 @@ fn is_authorized(api: &Api, headers: &HeaderMap) -> bool {
     given.and_then(|given| STANDARD.decode(given.trim()).ok()).is_some_and(|given| same(&given, expected.as_bytes()))
 }
 
-/// Compares in a time that tells nothing about where the difference is.
+/// Compares in constant time.
 fn same(one: &[u8], other: &[u8]) -> bool {
     one.len() == other.len() && one.iter().zip(other).fold(0, |difference, (a, b)| difference | (a ^ b)) == 0
 }

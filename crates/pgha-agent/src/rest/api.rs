@@ -15,7 +15,7 @@ use tokio::sync::{mpsc, watch};
 use crate::context::Context;
 use crate::ha_loop::{Command, StatusSnapshot};
 
-/// What every handler may use.
+/// The state that all handlers share.
 #[derive(Clone)]
 pub(super) struct Api {
     pub(super) context: Arc<Context>,
@@ -23,7 +23,7 @@ pub(super) struct Api {
     pub(super) commands: mpsc::Sender<Command>,
 }
 
-/// What the loop published last.
+/// Extracts the latest snapshot.
 pub(super) struct Now(pub(super) Arc<StatusSnapshot>);
 
 impl FromRequestParts<Api> for Now {
@@ -38,16 +38,16 @@ impl FromRequestParts<Api> for Now {
 #[derive(Debug)]
 pub(super) struct Refusal(pub(super) StatusCode, pub(super) String);
 
-/// What a call comes to.
+/// The result of a handler.
 pub(super) type Answer = Result<Response, Refusal>;
 
 impl Refusal {
-    /// The request makes no sense.
+    /// The request is malformed.
     pub(super) fn bad(why: impl Display) -> Self {
         Self(StatusCode::BAD_REQUEST, why.to_string())
     }
 
-    /// It does, but a value in it does not.
+    /// The request is well-formed, but has an invalid value.
     pub(super) fn unusable(why: impl Display) -> Self {
         Self(StatusCode::UNPROCESSABLE_ENTITY, why.to_string())
     }

@@ -20,7 +20,7 @@ use crate::postgres::config::validation::cluster_change::newly_refused;
 /// The files of the configuration are read within this, unless their disk hangs.
 const READING: Duration = Duration::from_secs(10);
 
-/// Answers with what was taken up; 202, for Patroni's tools take 200 to mean that there was nothing to do.
+/// Responds with what was applied. The status is 202, because to Patroni's tools 200 means that nothing changed.
 pub(super) async fn reload(State(api): State<Api>) -> Answer {
     let (answer, answered) = oneshot::channel();
     file(&api, Command::Reload(answer)).await?;
@@ -34,7 +34,7 @@ pub(super) async fn reload(State(api): State<Api>) -> Answer {
     }
 }
 
-/// Changes some settings: those of the body take the place of what is there, and `null` removes.
+/// Merges the body into the settings; `null` removes one.
 pub(super) async fn patch(State(api): State<Api>, Now(published): Now, body: Bytes) -> Answer {
     let patch = object(&body)?;
     let config = published.documents.config.as_ref();
@@ -51,8 +51,8 @@ fn object(body: &[u8]) -> Result<Map<String, Value>, Refusal> {
     serde_json::from_slice(body).map_err(|error| Refusal::bad(format_args!("the body is not a JSON object: {error}")))
 }
 
-/// Stores settings, unless there are some among them that would not be used and that were not there before: what is stored
-/// wrong already must not keep anybody from pausing the cluster.
+/// Stores the settings unless they have new errors. Errors that are already stored must not prevent an operator from
+/// pausing the cluster.
 async fn save(api: &Api, published: &StatusSnapshot, config: &ClusterConfig) -> Answer {
     let before = Option::clone(&published.documents.config).unwrap_or_else(|| ClusterConfig::new(Map::new()));
     let without_effect = config.without_effect(&before, &published.documents.members);
@@ -60,7 +60,7 @@ async fn save(api: &Api, published: &StatusSnapshot, config: &ClusterConfig) -> 
     let ignored = &published.documents.ignored_slots(config) - &published.documents.ignored_slots(&before);
     let ignored: Vec<String> = ignored.iter().map(|slot| format!("{slot}; the entry is ignored")).collect();
     let (context, after) = (api.context.clone(), config.clone());
-    // PostgreSQL's own program is asked.
+    // The validation runs `postgres`, so it blocks.
     let validation = tokio::task::spawn_blocking(move || {
         let catalog = context.catalog();
         let (known, remarks) = (before.remarks(&catalog), after.remarks(&catalog));

@@ -20,14 +20,14 @@ use super::requests::write;
 use crate::ha_loop::StatusSnapshot;
 use crate::peer_client;
 
-/// Between two looks.
+/// Between two checks.
 const PAUSE: Duration = Duration::from_millis(500);
-/// A switchover that was refused, or that did not help, is asked for again after this.
+/// Delay before a switchover that was refused or did not help is requested again.
 const RETRY_INTERVAL: Millis = Millis::from_secs(60);
 
 /// Runs for ever.
 pub(super) async fn watch(api: Api) {
-    // An agent that stood still has heard nobody meanwhile.
+    // An agent that was suspended could not receive health checks meanwhile.
     let mut awake_since = clock::now();
     let mut looked = awake_since;
     let (mut better, mut asked): (Option<(NodeName, Instant)>, Option<Instant>) = (None, None);
@@ -73,7 +73,7 @@ async fn successor(api: &Api, published: &StatusSnapshot, patience: Millis) -> O
     found.filter(|_| !lost().is_empty())
 }
 
-/// A standby that may take over, and that one of these balancers asks.
+/// A failover candidate that one of these load balancers reaches.
 async fn reached(api: &Api, published: &StatusSnapshot, balancers: &BTreeSet<IpAddr>) -> Option<NodeName> {
     let documents = &published.documents;
     let synchronous = documents.config.as_ref().is_some_and(|config| config.settings().is_synchronous());

@@ -20,11 +20,11 @@ use super::peer_identity::PeerIdentity;
 use crate::ha_loop::StatusSnapshot;
 use crate::monitors::balancers::Clients;
 
-/// For so long a check that fails is kept waiting for the moment when it does not, or the agent has looked. Less than the `timeout check` of any
-/// `haproxy.cfg` that pgha-install writes.
+/// How long a failing check is held in case it starts to pass, or the agent's first iteration completes. It is below
+/// the `timeout check` of every `haproxy.cfg` that pgha-install writes.
 const HOLD: Duration = Duration::from_millis(750);
 
-/// What a health check asks for.
+/// The condition that a health check tests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Check {
     Primary,
@@ -62,11 +62,11 @@ impl Check {
     }
 }
 
-/// Answers a health check. A client that waits for it to succeed hears of that at once, and need not ask many times a second. An agent that has
-/// not looked yet does not say that anything fails.
+/// Answers a health check. A failing check from a load balancer is held briefly, so that it sees a recovery at once
+/// without polling rapidly. Before its first iteration, the agent holds all checks.
 ///
-/// A balancer that sends clients here is told not to with 404: that is no failure, which it would count, but an answer that it acts upon
-/// (`http-check disable-on-404`).
+/// A load balancer that is sending clients here gets 404 instead of 503. It acts on that at once, instead of counting
+/// failures (`http-check disable-on-404`).
 pub(super) async fn answer<B>(
     api: &Api,
     peer: PeerIdentity,
@@ -85,9 +85,9 @@ pub(super) async fn answer<B>(
     let waits = balancer.is_some_and(|balancer| balancer != Balancer::SendsClients);
     let passes = |now: &StatusSnapshot| succeeds(now, clock::now(), check, &query) && is_current(now, &query, waits);
     let told = |now: &StatusSnapshot| now.reason.is_some() && (!waits || passes(now));
-    // An answer that tells a balancer nothing new may come late.
+    // A response that changes nothing for the load balancer may be delayed.
     if !told(&api.published.borrow()) {
-        // What comes of it is asked below.
+        // The outcome is evaluated below.
         drop(tokio::time::timeout(HOLD, api.published.clone().wait_for(|now| told(now))).await);
     }
     let published = api.published.borrow().clone();
@@ -99,7 +99,7 @@ pub(super) async fn answer<B>(
     }
     let status = match balancer {
         _ if healthy => StatusCode::OK,
-        // An agent that has not looked yet knows nothing against it.
+        // Before its first iteration, the agent has no reason to turn clients away.
         Some(Balancer::SendsClients) if published.reason.is_some() => StatusCode::NOT_FOUND,
         Some(Balancer::LetsClientsStay) if published.is_stopping() => StatusCode::NOT_FOUND,
         _ => StatusCode::SERVICE_UNAVAILABLE,
@@ -116,18 +116,18 @@ pub(super) async fn nowhere() -> Response {
     (StatusCode::NOT_FOUND, "no such resource").into_response()
 }
 
-/// What the balancer that asks does with new clients.
+/// How the requesting load balancer currently treats this member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Balancer {
     SendsClients,
-    /// It sends no new ones; those that are here go on.
+    /// It sends no new clients, but existing sessions continue.
     LetsClientsStay,
     SendsNobody,
 }
 
 impl Balancer {
-    /// HAProxy says so with `http-check send-state`: `DOWN`, `DOWN 1/2`, `UP 2/3`, `NOLB` and more, before a semicolon
-    /// (configuration manual, section 4.2).
+    /// Parses the header of `http-check send-state`: `DOWN`, `DOWN 1/2`, `UP 2/3`, `NOLB` and others, before a
+    /// semicolon (HAProxy configuration manual, section 4.2).
     fn of(headers: &HeaderMap) -> Option<Self> {
         let state = headers.get("x-haproxy-server-state")?.to_str().ok()?;
         Some(match state.split([' ', ';']).next() {
@@ -165,7 +165,7 @@ fn succeeds(published: &StatusSnapshot, now: Instant, check: Check, query: &[Par
     }
 }
 
-/// A peer's life is the age of its loop, not of the thread that answers.
+/// Liveness depends on the age of the last loop iteration, not on the REST thread.
 fn is_alive(published: &StatusSnapshot, now: Instant) -> bool {
     let ttl = published.timing.ttl;
     let limit = if published.service.leads { ttl } else { ttl + ttl };
@@ -231,14 +231,14 @@ fn value<'a>(query: &'a [Parameter], name: &str) -> Option<&'a str> {
     query.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
 }
 
-/// The bytes that a standby may be behind: `1048576`, `16kB`, `1.5MB`. What is no number of bytes sets no limit, as with
-/// Patroni (`parse_int`); and nobody is less than nothing behind.
+/// The allowed lag in bytes: `1048576`, `16kB`, `1.5MB`. As in Patroni (`parse_int`), an invalid value sets no limit. A
+/// negative one counts as 0.
 fn limit(query: &[Parameter]) -> Option<u64> {
     let limit = parse_long(value(query, "lag")?, Some(Unit::BYTE)).ok()?;
     Some(u64::try_from(limit).unwrap_or(0))
 }
 
-/// For `/metrics`: seconds since the loop went round.
+/// The time since the last loop iteration.
 pub(super) fn loop_age(published: &StatusSnapshot, now: Instant) -> Millis {
     now.since(published.at)
 }

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use crate::system::fd_store;
 
-/// systemd closes a socket that was given back to it within this.
+/// How long systemd may take to close a socket that was removed from its store.
 const CLOSING: Duration = Duration::from_secs(1);
 
 /// The port of the agent before this one, or a new one.
@@ -29,7 +29,7 @@ fn is_at(listener: &TcpListener, address: &str) -> bool {
 }
 
 fn fresh(address: &str) -> io::Result<TcpListener> {
-    // One of another address would be given to every later agent first.
+    // A stored socket with another address would be passed to every later agent.
     fd_store::forget(fd_store::REST);
     let begun = Instant::now();
     let listener = loop {

@@ -22,7 +22,7 @@ pub(super) async fn file(api: &Api, command: Command) -> Result<(), Refusal> {
     }
 }
 
-/// Asks for something that the next decisions bring about.
+/// Passes a request to the decision rules.
 pub(super) async fn request(api: &Api, published: &StatusSnapshot, request: Request) -> Result<(), Refusal> {
     if let Some((reason, _)) = published.reason.as_ref().filter(|(reason, _)| keeps_from(request, reason)) {
         return Err(Refusal::unavailable(reason));
@@ -32,11 +32,11 @@ pub(super) async fn request(api: &Api, published: &StatusSnapshot, request: Requ
     answered.await.unwrap_or(Err(Stopping)).map_err(Refusal::unavailable)
 }
 
-/// Whether a member does nothing that operators ask for, for as long as this is its reason.
+/// Whether a member with this reason cannot act on the request.
 fn keeps_from(request: Request, reason: &Reason) -> bool {
     match reason {
         Reason::DuplicateName { .. } | Reason::ShuttingDown | Reason::ShutDown => true,
-        // A fresh copy takes the place of such data.
+        // A clone replaces such data, so only a restart is refused.
         Reason::SystemIdMismatch { .. } | Reason::DataUnusable { .. } => request == Request::Restart,
         _ => false,
     }

@@ -68,16 +68,16 @@ async fn change(api: &Api, published: &StatusSnapshot, body: &[u8], planned: boo
     Ok(followed(api, change).await)
 }
 
-/// A change of the leader that was asked for.
+/// A requested change of leader.
 struct Change<'a> {
-    /// Of `failover`, with the request in it.
+    /// The version of the `failover` znode that holds the request.
     version: i32,
     old: Option<&'a NodeName>,
     candidate: Option<&'a NodeName>,
     planned: bool,
 }
 
-/// Refusals that can be told at once. The leader checks again, and has the last word.
+/// Checks what can be rejected at once. The leader checks again, and decides.
 fn possible(published: &StatusSnapshot, asked: &SwitchoverBody, planned: bool) -> Result<(), String> {
     let documents = &published.documents;
     let what = if planned { "switchover" } else { "failover" };
@@ -139,7 +139,7 @@ async fn followed(api: &Api, change: Change<'_>) -> Response {
 }
 
 impl Change<'_> {
-    /// What has become of it, once that shows.
+    /// The response, once the outcome is known.
     fn outcome(&self, now: &StatusSnapshot) -> Option<(StatusCode, String)> {
         let documents = &now.documents;
         let did = if self.planned { "switched" } else { "failed" };

@@ -11,7 +11,7 @@ use pgha_member::deadlines::PEERS;
 use super::api::{Answer, Api, Now, Refusal};
 use crate::peer_client;
 
-/// Asks the leader's agent and its PostgreSQL, now.
+/// Probes the leader's agent and its PostgreSQL now.
 pub(super) async fn witness(State(api): State<Api>, Now(published): Now, body: Bytes) -> Answer {
     let WitnessBody { member: name } = WitnessBody::parse(&body).map_err(Refusal::bad)?;
     let Some(member) = published.documents.members.get(&name) else {

@@ -29,7 +29,7 @@ impl Boot {
         }
     }
 
-    /// Begins now.
+    /// Records the current time as the start of this boot.
     pub(crate) fn begin(run_dir: &Path) -> io::Result<Self> {
         let (kernel, since) = (kernel(), clock::now());
         files::replace(&file(run_dir), format!("{kernel} {}", since.0).as_bytes())?;
@@ -41,7 +41,7 @@ impl Boot {
         self.since
     }
 
-    /// What other hosts get to see. Containers may share the kernel and its identity, and not the moment.
+    /// The identifier that is published. Containers can share the kernel's boot ID, but not the start time.
     pub(crate) fn mark(&self) -> String {
         format!("{}-{}", self.kernel, self.since.0)
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::process::Command;
 use tokio::runtime::Handle;
 
-/// Runs a program, and gives what it has printed. One that takes longer than `within` is killed.
+/// Runs a program and returns its output. It is killed after `within`.
 pub(crate) async fn output(mut command: Command, within: Duration) -> io::Result<Output> {
     command.stdin(Stdio::null()).kill_on_drop(true);
     let runtime = Handle::current();

@@ -15,28 +15,28 @@ pub(crate) const REST: &str = "rest";
 /// Name of the kernel watchdog.
 pub(crate) const WATCHDOG: &str = "watchdog";
 
-/// What the agent before this one has left.
+/// The descriptors that the previous agent left with systemd.
 #[derive(Debug)]
 pub(crate) struct InheritedFds {
     pub(crate) rest: Option<TcpListener>,
-    /// Open and owned by nobody else; a new process of ours does not inherit it.
+    /// Open, with no other owner. Child processes do not inherit it.
     pub(crate) watchdog: Option<RawFd>,
 }
 
-/// Once, and before there is another thread: the environment that tells of it is changed.
+/// Call this once, before any other thread exists, because it changes the environment.
 pub(crate) fn take() -> InheritedFds {
     let names: Vec<String> =
         sd_notify::listen_fds_with_names().map(|fds| fds.map(|(_, name)| name).collect()).unwrap_or_default();
     let mut fds = ListenFd::from_env();
     let index = |wanted: &str| names.iter().position(|name| name == wanted);
     InheritedFds {
-        // What is something else was not stored by us.
+        // A descriptor of another type was not stored by an agent.
         rest: index(REST).and_then(|index| fds.take_tcp_listener(index).ok().flatten()),
         watchdog: index(WATCHDOG).and_then(|index| fds.take_raw_fd(index).ok().flatten()),
     }
 }
 
-/// Has systemd keep it. Without systemd nobody does, which is no error.
+/// Stores a descriptor with systemd. Without systemd it does nothing.
 pub(crate) fn store(name: &str, fd: BorrowedFd<'_>) -> io::Result<()> {
     sd_notify::notify_with_fds(&[NotifyState::FdStore, NotifyState::FdName(name)], &[fd])
 }

@@ -49,7 +49,7 @@ impl<K: PartialEq, T: Send + 'static> IoWorker<K, T> {
             _ if self.work.is_some() => return Err(IoTimeout),
             _ => None,
         };
-        // It was waited for already.
+        // The caller has already waited for it once.
         let timeout = if again.is_some() { Duration::ZERO } else { timeout };
         let at_work = self.work.insert(again.unwrap_or_else(|| begin(&self.wake, key, work)));
         let waiting = Waiting::for_work(&at_work.late);

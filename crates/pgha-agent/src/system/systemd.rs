@@ -7,7 +7,7 @@ use std::time::Duration;
 use zbus::proxy::CacheProperties;
 use zbus::{Connection, OwnedObjectPath};
 
-/// What went wrong between us and systemd.
+/// Why a call to systemd failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SystemdError {
     #[error("D-Bus: {0}")]
@@ -51,9 +51,9 @@ trait Job {
     fn job_type(&self) -> zbus::Result<String>;
 }
 
-/// For questions of the loop: a leader must get round to its next renewal.
+/// Timeout for calls from the HA loop, which must not miss a lease renewal.
 const SHORT: Duration = Duration::from_secs(1);
-/// For orders of a job, which the loop does not wait for. A machine that boots is slow to answer.
+/// Timeout for calls from jobs. systemd responds slowly while a host boots.
 const LONG: Duration = Duration::from_secs(15);
 
 async fn within<T>(deadline: Duration, work: impl Future<Output = zbus::Result<T>>) -> Result<T, SystemdError> {
@@ -63,8 +63,8 @@ async fn within<T>(deadline: Duration, work: impl Future<Output = zbus::Result<T
     }
 }
 
-/// Orders the start of `unit`, unless it may not be begun in the moment of the order, and says whether it did. Whether the start
-/// succeeds is seen from the postmaster itself.
+/// Starts `unit` if `may_start` allows it at the last moment, and returns whether it did. The postmaster itself shows
+/// whether the start succeeds.
 pub(crate) async fn start(unit: &str, may_start: impl FnOnce() -> bool) -> Result<bool, SystemdError> {
     within(LONG, async {
         let bus = Connection::system().await?;
@@ -79,14 +79,13 @@ pub(crate) async fn start(unit: &str, may_start: impl FnOnce() -> bool) -> Resul
     .await
 }
 
-/// Takes back a start of `unit` that systemd has not carried out yet, and ends what it may have begun. Nothing of the unit
-/// runs, nor will, after this.
+/// Cancels a pending start of `unit`, and stops what it has started. Afterwards nothing of the unit runs or is queued.
 pub(crate) async fn settle(unit: &str) -> Result<(), SystemdError> {
     within(LONG, async {
         let bus = Connection::system().await?;
         let manager = ManagerProxy::new(&bus).await?;
         let path = manager.load_unit(unit).await?;
-        // What it was before is no answer.
+        // Cached properties would be stale.
         let proxy = UnitProxy::builder(&bus).path(path).cache_properties(CacheProperties::No).build().await?;
         let mut ordered = false;
         loop {

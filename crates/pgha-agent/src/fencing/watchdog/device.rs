@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use nix::errno::Errno;
 use nix::sys::stat::{major, minor};
 
-/// A watchdog that does not do as it is told.
+/// Why the watchdog device cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum DeviceError {
     #[error("{path} does not exist")]
@@ -69,7 +69,7 @@ mod raw {
         unsafe { keep_alive(fd, &raw mut unused) }.map(|_| ())
     }
 
-    /// A file that is open and owned by nobody else.
+    /// Takes ownership of an open descriptor that has no other owner.
     pub(super) fn owned(fd: RawFd) -> File {
         // SAFETY: that is what the caller promises, who has it from systemd.
         unsafe { File::from_raw_fd(fd) }
@@ -82,7 +82,7 @@ mod raw {
     }
 }
 
-/// An open one. To close it does not end its countdown, but begins that anew.
+/// An open device. Closing it restarts the countdown instead of stopping it.
 #[derive(Debug)]
 pub(super) struct Device {
     file: File,
@@ -106,7 +106,7 @@ impl Device {
         }
     }
 
-    /// A device that an earlier process has opened, and that is nobody else's; `None` where it is none.
+    /// Adopts a descriptor from the previous agent; `None` if it is not a watchdog.
     pub(super) fn inherited(fd: RawFd) -> Option<Self> {
         let file = raw::owned(fd);
         // Its path is that in the mounts of who opened it.
@@ -120,7 +120,7 @@ impl Device {
         &self.path
     }
 
-    /// Whether it counts down; where nobody tells, it is taken to.
+    /// Whether it is counting down. Assumed so if sysfs does not show it.
     pub(super) fn is_running(&self) -> bool {
         sysfs(&self.path, "state").as_deref() != Some("inactive")
     }
@@ -146,7 +146,7 @@ impl Device {
         raw::switch(self.file.as_raw_fd(), true).map_err(|source| self.failed(source))
     }
 
-    /// Stops it at once, whoever else has it open.
+    /// Stops it at once, even if another process has it open.
     pub(super) fn stop(&self) -> Result<(), DeviceError> {
         raw::switch(self.file.as_raw_fd(), false).map_err(|source| self.failed(source))
     }
@@ -155,8 +155,8 @@ impl Device {
         raw::pet(self.file.as_raw_fd()).map_err(|source| self.failed(source))
     }
 
-    /// For good, so that it does not run. "Magic close": with a `V` it stops when nobody has it open any more (kernel
-    /// documentation, watchdog-api). One that is stopped gets none: the kernel would remember that for its next owner.
+    /// Stops and closes it. If it cannot be stopped, the "magic close" character `V` stops it at the last close (kernel
+    /// documentation, watchdog-api). A stopped device gets no `V`, which the kernel would remember for its next owner.
     pub(super) fn close(mut self) {
         if self.stop().is_err()
             && let Err(error) = self.file.write_all(b"V")

@@ -28,7 +28,7 @@ pub(crate) struct Watchdog {
     path: PathBuf,
     /// Ours for as long as the agent runs.
     device: Option<Device>,
-    /// A watchdog that could not be stopped: petted for ever, and of no use.
+    /// A watchdog that could not be stopped. It gets keepalives forever, and protects nothing.
     runaway: Option<Device>,
     armed: bool,
     /// The timeout in force.
@@ -43,7 +43,7 @@ pub(crate) struct Watchdog {
 
 /// Some devices refuse timeouts below this, in seconds.
 const SHORT: u32 = 3;
-/// What was refused is tried again after this.
+/// Delay before a failed operation is retried.
 const RETRY_INTERVAL: Duration = Duration::from_mins(1);
 
 impl Watchdog {
@@ -58,7 +58,7 @@ impl Watchdog {
             device
         });
         let armed = device.as_ref().is_some_and(Device::is_running);
-        // What is not known is taken for too long, and not petted before it is set.
+        // An unknown timeout counts as too long, so no keepalive is sent before it has been set.
         let seconds = device.as_ref().and_then(|device| device.timeout().ok()).unwrap_or(u32::MAX);
         if let Some(device) = &device {
             tracing::info!(device = %device.path().display(), armed, seconds, "took over the watchdog");
@@ -81,10 +81,10 @@ impl Watchdog {
         watchdog
     }
 
-    /// Tries to get a device that was not to be had: its owner may have let it go. Once a turn.
+    /// Tries again to open a device that was unavailable. Called once per loop iteration.
     pub(crate) fn look(&mut self) {
         if let Some(device) = &self.runaway {
-            // Its timeout is its driver's own, and longer than a turn.
+            // It has its driver's default timeout, which is longer than an iteration.
             let _ = device.pet();
             return;
         }
@@ -113,7 +113,7 @@ impl Watchdog {
         Ok(device)
     }
 
-    /// Says what is new.
+    /// Records the error or its end, and logs any change.
     fn remember(&mut self, refusal: Option<&DeviceError>) {
         let known = self.refusal.as_ref().map(|(error, _)| error);
         match refusal {
@@ -132,7 +132,7 @@ impl Watchdog {
         self.refusal = refusal.map(|error| (error.clone(), Instant::now()));
     }
 
-    /// For an observation.
+    /// The state for an observation.
     pub(crate) fn state(&self) -> State {
         match self.mode {
             _ if self.armed => State::Armed,
@@ -151,7 +151,7 @@ impl Watchdog {
         Some(self.holder.borrow().clone().unwrap_or_else(|| refusal.to_string()))
     }
 
-    /// Arms it: without a pet the host resets after `seconds`.
+    /// Arms it: without a keepalive, the host is reset after `seconds`.
     pub(crate) fn arm(&mut self, seconds: u32) -> Result<(), DeviceError> {
         if self.armed {
             return Ok(());
@@ -164,7 +164,7 @@ impl Watchdog {
                 (self.armed, self.seconds) = (true, seconds);
                 self.remember(None);
             }
-            // That a moment was too short for the device says nothing of the device.
+            // A rejected timeout that is this short does not show that the device is unusable.
             Err(DeviceError::Timeout { .. } | DeviceError::Set { .. }) if seconds < SHORT => {}
             Err(error) => {
                 // A watchdog that may have been started must not be left so.
@@ -232,7 +232,7 @@ impl Watchdog {
     }
 }
 
-/// Systemd is asked whether it is the one; it says so to everybody.
+/// Finds out whether systemd holds the device, which any user may query.
 async fn name_holder(path: PathBuf, holder: watch::Sender<Option<String>>) {
     let Ok(fed) = systemd::runtime_watchdog().await else { return };
     let why = fed.filter(|(fed, _)| device::is_same(fed, &path)).map(|(_, every)| {

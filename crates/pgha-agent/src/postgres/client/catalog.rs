@@ -14,10 +14,10 @@ use super::error::QueryError;
 use super::locales;
 use crate::context::Context;
 
-/// What it has answered.
+/// The results of the queries.
 #[derive(Debug)]
 pub(crate) struct CatalogReport {
-    /// Where it was asked for.
+    /// The parameter catalog, if it was requested.
     pub(crate) catalog: Option<Catalog>,
     /// What `ALTER SYSTEM` has set, in force or not.
     pub(crate) altered: BTreeSet<AlterSystemSetting>,
@@ -37,7 +37,7 @@ pub(crate) struct AlterSystemSetting {
     pub(crate) waits: bool,
 }
 
-/// A setting that a role or a database has been given: its sessions have that, whatever the files say.
+/// A per-role or per-database setting, which overrides the configuration files.
 #[derive(Debug)]
 pub(crate) struct SessionDefault {
     setting: String,
@@ -47,14 +47,14 @@ pub(crate) struct SessionDefault {
 }
 
 impl SessionDefault {
-    /// Told where it makes pgha's promises worth less.
+    /// A finding if the setting weakens pgha's durability guarantees.
     pub(crate) fn finding(&self, synchronous: bool) -> Option<Finding> {
         let why = weakness(&self.setting, &self.value, synchronous)?;
         let (setting, value, whose) = (self.setting.clone(), self.value.clone(), self.whose.clone());
         Some(Finding::WeakSetting { setting, value, whose, why })
     }
 
-    /// What its commits wait for, where that is what was given.
+    /// Its value, if the setting is `synchronous_commit`.
     pub(crate) fn synchronous_commit(&self) -> Option<SynchronousCommit> {
         SynchronousCommit::parse(&self.value).filter(|_| self.setting == "synchronous_commit")
     }
@@ -66,8 +66,8 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const CATALOG: &str = "
 SELECT name, vartype, unit, context, min_val, max_val, coalesce(enumvals, '{}') AS words FROM pg_settings";
 
-// A setting that waits for a restart counts as one that could not be applied. A line of pg_hba.conf that is refused has no
-// type; of others it is only told that they match nothing, and some are refused without a word (`parse_hba_auth_opt`).
+// PostgreSQL lists a setting that needs a restart as an error. A rejected line of pg_hba.conf has no type, and not
+// always a message (`parse_hba_auth_opt`); other lines with a message merely match nothing.
 const REFUSED: &str = "
 SELECT coalesce(f.name || ' in ', '') || f.sourcefile || ', line ' || f.sourceline AS place, f.error AS why
   FROM pg_file_settings f LEFT JOIN pg_settings s ON lower(s.name) = lower(f.name)
@@ -85,7 +85,7 @@ SELECT lower(name) AS name, coalesce(setting, '') AS value, NOT applied AS waits
 const ROLES: &str =
     "SELECT oid::bigint AS number, rolname::text AS name FROM pg_authid WHERE rolreplication OR rolsuper";
 
-// What is given to everybody shows in the heartbeat.
+// Settings for all roles and databases show in the heartbeat.
 const GIVEN: &str = "
 SELECT option_name AS name, option_value AS value,
        coalesce(' for the role ' || rolname, '') || coalesce(' in the database ' || datname, '') AS whose
@@ -93,10 +93,10 @@ SELECT option_name AS name, option_value AS value,
   LEFT JOIN pg_authid ON pg_authid.oid = setrole LEFT JOIN pg_database ON pg_database.oid = setdatabase
  WHERE setrole <> 0 OR setdatabase <> 0";
 
-/// Asks, with the catalog or without it.
+/// Runs the queries; the parameter catalog is read only if `catalog` is set.
 pub(crate) async fn ask(context: &Context, catalog: bool) -> Result<CatalogReport, QueryError> {
     let mut connection = Connection::to(&context.config, "postgres", TIMEOUT);
-    // A connection that is given up keeps its place until it is let in.
+    // An abandoned login would occupy a connection slot until it completes.
     while let Err(QueryError::Timeout(_)) = connection.ready().await {}
     let catalog = if catalog {
         // Its settings are known only where it is loaded.

@@ -13,20 +13,20 @@ use pgha_core::diagnostics::finding::Finding;
 use super::connection::Connection;
 use super::error::QueryError;
 
-/// So many are looked at in one go.
+/// The most databases per run.
 const AT_ONCE: usize = 20;
 
-/// None is begun after this.
+/// A run starts on no further database after this time.
 const WITHIN: Duration = Duration::from_secs(60);
 
-/// For one question.
+/// Timeout of one query.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-// Of a template no database can be made while somebody is connected to it.
+// Templates are skipped: a connection to one makes `CREATE DATABASE` fail.
 const NAMES: &str = "
 SELECT datname::text AS name FROM pg_database WHERE datallowconn AND NOT datistemplate ORDER BY datname COLLATE \"C\"";
 
-// As `expand_dynamic_library_name` (dfmgr.c) looks for them: by the name as it is, and with the ending of libraries.
+// Like `expand_dynamic_library_name` (dfmgr.c), this tries each name with and without the library suffix.
 const LIBRARIES: &str = "
 SELECT DISTINCT probin AS library, coalesce('the extension ' || extname, 'a function') AS needs
   FROM pg_config AS built, pg_proc AS function
@@ -36,23 +36,23 @@ SELECT DISTINCT probin AS library, coalesce('the extension ' || extname, 'a func
    AND (pg_stat_file(replace(probin, '$libdir', setting), true)).size IS NULL
    AND (pg_stat_file(replace(probin, '$libdir', setting) || '.so', true)).size IS NULL";
 
-// Of the hundreds that there are only those count that something is sorted by.
+// Only collations that an index uses matter.
 const COLLATIONS: &str = "
 SELECT oid::regcollation::text AS collation, collversion AS made, pg_collation_actual_version(oid) AS here
   FROM pg_collation
  WHERE oid IN (SELECT unnest(indcollation) FROM pg_index)
    AND collversion <> coalesce(pg_collation_actual_version(oid), '')";
 
-/// What was found in the databases that were looked at.
+/// The findings for each database checked so far.
 #[derive(Debug, Default)]
 pub(crate) struct DatabaseScan {
     found: BTreeMap<String, Vec<Finding>>,
-    /// The one that was looked at last.
+    /// The database that was checked last.
     last: String,
 }
 
 impl DatabaseScan {
-    /// Looks at the databases that are due.
+    /// Checks the next databases.
     pub(crate) async fn advance(mut self, config: &Config) -> Self {
         let names = match names(config).await {
             Ok(names) => names,
@@ -78,7 +78,7 @@ impl DatabaseScan {
         self
     }
 
-    /// Those after the last one, and then from the first on.
+    /// The databases after the last one, wrapping around.
     fn due(&self, names: &[String]) -> Vec<String> {
         let next = names.iter().position(|name| *name > self.last).unwrap_or(0);
         names.iter().cycle().skip(next).take(names.len().min(AT_ONCE)).cloned().collect()

@@ -14,7 +14,7 @@ use super::connection::Connection;
 use super::error::QueryError;
 use crate::system::command;
 
-/// A host that takes longer to list its locales does not say them.
+/// Timeout of `locale -a`.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 const DATABASES: &str = "
@@ -22,7 +22,7 @@ SELECT datname::text AS database, datlocprovider = 'c' AS libc, datcollate AS co
        datcollversion AS made, pg_database_collation_actual_version(oid) AS here
   FROM pg_database WHERE datallowconn ORDER BY datname";
 
-/// A database, and what it was made with.
+/// A database and the locales that it was created with.
 #[derive(Debug, Clone, Default)]
 struct Database {
     name: String,
@@ -31,11 +31,11 @@ struct Database {
     locales: [String; 2],
     /// The version of its collation, where that has one.
     made: Option<String>,
-    /// The same of this host.
+    /// The version on this host.
     here: Option<String>,
 }
 
-/// Looks at all databases.
+/// Checks all databases.
 pub(crate) async fn look(connection: &mut Connection) -> Result<Vec<Finding>, QueryError> {
     let rows = connection.rows(DATABASES).await?;
     let database = |row: &tokio_postgres::Row| -> Result<Database, tokio_postgres::Error> {
@@ -53,7 +53,7 @@ pub(crate) async fn look(connection: &mut Connection) -> Result<Vec<Finding>, Qu
     Ok(judge(&databases, known.as_ref()))
 }
 
-/// The locales of this host; `None` where it does not say.
+/// The locales of this host; `None` if they cannot be listed.
 async fn known() -> Option<BTreeSet<String>> {
     let mut command = Command::new("locale");
     command.arg("-a");

@@ -4,7 +4,8 @@
 use super::connection::Connection;
 use super::error::QueryError;
 
-// PostgreSQL does not tell which session it is (`pg_blocking_pids` knows nothing of the startup process): one in a transaction.
+// PostgreSQL does not show which session blocks replay (`pg_blocking_pids` ignores the startup process), only that it
+// is in a transaction.
 const END: &str = "SELECT count(pg_terminate_backend(pid)) FROM pg_stat_get_activity(NULL)
  WHERE xact_start IS NOT NULL AND application_name <> 'pgha'";
 

@@ -30,7 +30,7 @@ impl Row {
     }
 }
 
-/// What a text can be read as.
+/// A type that can be parsed from a column's text.
 pub(crate) trait Value: Sized {
     /// `None` stands for NULL, and for a text that is no such value.
     fn read(text: Option<&str>) -> Option<Self>;

@@ -14,13 +14,13 @@ use rand::Rng as _;
 /// The section of the service file.
 pub(crate) const SERVICE: &str = "pgha";
 
-/// The variable that says where the service file is; the unit of PostgreSQL sets it to the same path.
+/// The environment variable with the path of the service file. The PostgreSQL unit sets it to the same path.
 pub(crate) const VARIABLE: &str = "PGSERVICEFILE";
 
-/// What stands before the name in the file.
+/// The key of the name in the file.
 const KEY: &str = "application_name=";
 
-/// Where the file is.
+/// The path of the service file.
 pub(crate) fn file(run_dir: &Path) -> PathBuf {
     run_dir.join("pg_service.conf")
 }
@@ -30,7 +30,7 @@ pub(crate) fn file(run_dir: &Path) -> PathBuf {
 pub(crate) enum Name {
     /// A new one.
     Drawn,
-    /// That of the last one, where there was one: commits wait for the name that is on record, which cannot be changed now.
+    /// The previous name, if there is one: commits wait for the name in `sync`, which cannot be changed now.
     Kept,
 }
 

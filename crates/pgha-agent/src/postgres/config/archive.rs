@@ -46,7 +46,7 @@ impl ConfigFiles {
         })
     }
 
-    /// It refuses to work for a PostgreSQL that is elsewhere than its own configuration says.
+    /// pgBackRest rejects a data directory other than the one in its configuration, so the real path is passed.
     pub(super) fn pgbackrest(&self, config: &Path, stanza: &str) -> String {
         let data_dir = word(&self.config.postgres.data_dir);
         format!("pgbackrest --config={} --stanza={stanza} --pg1-path={data_dir}", word(config))

@@ -22,7 +22,7 @@ pub(crate) fn settings(text: &str) -> BTreeMap<String, String> {
     settings.filter(|(name, _)| name.starts_with(|first: char| first.is_ascii_alphabetic())).collect()
 }
 
-/// Gives settings another value, or none.
+/// Changes or removes settings.
 pub(crate) fn change(data_dir: &Path, changes: &BTreeMap<String, Option<String>>) -> io::Result<()> {
     let text = text(data_dir)?;
     let kept = text.lines().filter(|line| !changes.contains_key(&setting_in(line))).map(|line| format!("{line}\n"));

@@ -18,9 +18,9 @@ impl ConfigFiles {
         refused.collect::<Vec<_>>().into_iter()
     }
 
-    /// Writes `pg_hba.conf`; says whether it has changed. PostgreSQL takes no line of a file in which it refuses one: the last
-    /// good file stays. Where there is none, the lines end before the first bad one, so that nobody is let in whom it, or one
-    /// after it, would have kept out.
+    /// Writes `pg_hba.conf`, and returns whether it has changed. PostgreSQL ignores a whole file with an invalid line,
+    /// so the last valid file stays. If there is none, the file ends before the first invalid line, so that no client
+    /// gets in whom that line or a later one would reject.
     pub(super) fn write_hba(&self) -> io::Result<bool> {
         let path = self.data("pg_hba.conf");
         let good = |text: &str| text.lines().all(|line| hba::check(line).is_ok());

@@ -22,13 +22,13 @@ use crate::postgres::datadir::{lineage, own_timeline, timeline_reservation};
 
 const FRESH: Duration = Duration::from_secs(5);
 
-/// What the agent tells the command.
+/// A marker file by which the agent controls `restore_command`.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Mark {
-    /// The standby leaves a leader, or takes its place and has all that was acknowledged: it asks for nothing.
+    /// The standby is leaving its leader, or is being promoted with all acknowledged commits. The archive is skipped.
     Leaving,
-    /// The standby goes from one upstream to the next, or leaves a silent archive for its upstream, which most likely has all that it
-    /// lacks: it asks for nothing.
+    /// The standby is switching to a new upstream, or from an unresponsive archive to its upstream, which most likely
+    /// has the missing WAL. The archive is skipped.
     Redirected,
     /// The standby streams. The history of the next timeline comes from its next upstream.
     Streaming,
@@ -45,12 +45,12 @@ impl Mark {
         })
     }
 
-    /// It counts from now on, until the time that its file bears. The run directory is on no disk.
+    /// Sets the marker. Its modification time is its expiry. The run directory is in memory.
     pub(crate) fn set(self, config: &Config) -> io::Result<()> {
         File::options().create(true).append(true).open(self.file(config))?.set_modified(SystemTime::now() + FRESH)
     }
 
-    /// It counts no more.
+    /// Removes the marker.
     pub(crate) fn clear(self, config: &Config) -> io::Result<()> {
         files::remove(&self.file(config))
     }
@@ -62,7 +62,7 @@ impl Mark {
     }
 }
 
-/// Sets the mark, and ends a question that the archive has not answered yet. May wait for the disk.
+/// Sets the marker, and kills a `restore_command` that is still running. May block on the disk.
 pub(crate) fn close(config: &Config, mark: Mark) -> io::Result<()> {
     mark.set(config)?;
     if let (Some(archive), Some(postmaster)) = (&config.archive, Postmaster::find(&config.postgres.data_dir)) {
@@ -79,7 +79,7 @@ pub(crate) fn file(config: &Config) -> PathBuf {
     config.run_dir.join("restore-gate.sh")
 }
 
-/// How `restore_command` begins. A copy of the data that somebody starts on another host has no script, and asks for everything.
+/// The start of `restore_command`. A copy of the data on another host has no script, and always uses the archive.
 pub(crate) fn command(config: &Config) -> String {
     format!(r#"wanted="%f"; [ ! -e "{0}" ] || . "{0}";"#, file(config).display())
 }

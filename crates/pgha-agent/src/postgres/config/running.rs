@@ -10,10 +10,10 @@ use super::files::{ConfigFiles, SYNC, UPSTREAM, UPSTREAM_SETTINGS};
 use crate::postgres::client::heartbeat::Setting;
 
 impl ConfigFiles {
-    /// Settings of the running server that are worth a look: owned ones that are not as they were written, weak ones, and those
-    /// that `ALTER SYSTEM` has set.
+    /// The notable settings of the running server: owned ones that differ from what was written, weak ones, and those
+    /// from `ALTER SYSTEM`.
     ///
-    /// `real_data_dir` is the path of the data directory as the kernel has it: nothing is looked up here.
+    /// `real_data_dir` is the resolved path of the data directory, because this function does no I/O.
     pub(crate) fn notable(&self, running: &[Setting], real_data_dir: &Path) -> Vec<RunningSetting> {
         let owned = self.owned();
         let look = |setting: &Setting| {
@@ -43,8 +43,8 @@ fn is_of_the_process(name: &str) -> bool {
     matches!(name, "config_file" | "data_directory" | "external_pid_file" | "hba_file")
 }
 
-/// The file in which the agent writes a setting. The same setting in another one is somebody else's: a line at the end of
-/// `postgresql.conf` overrides what is included before it.
+/// The file in which the agent writes a setting. In any other file it is an override: a line at the end of
+/// `postgresql.conf` overrides the files included before it.
 fn home(setting: &str) -> &'static str {
     match setting {
         "synchronous_standby_names" => SYNC,

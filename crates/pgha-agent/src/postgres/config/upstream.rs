@@ -13,17 +13,17 @@ use super::member_timeouts::RECEIVER;
 use super::{application_name, auto_conf};
 use crate::postgres::client::session;
 
-/// Where another member's PostgreSQL is.
+/// The address of another member's PostgreSQL.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Upstream {
     pub(crate) name: NodeName,
     pub(crate) host: String,
     pub(crate) port: u16,
-    /// It has a certificate of the cluster's authority.
+    /// It has a certificate from the cluster CA.
     pub(crate) certified: bool,
 }
 
-/// What a copy of a member's data is called: as a connection, and as a backup in the archive. No standby has this name.
+/// The `application_name` and the backup label of a clone. No standby has this name.
 pub(crate) const COPY: &str = "_pgha_copy_";
 
 /// A standby notices a lost upstream within seconds.
@@ -44,7 +44,7 @@ impl ConfigFiles {
                 self.receiver_timeout(),
             ),
         };
-        // ALTER SYSTEM would have the last word.
+        // `ALTER SYSTEM` would override the file.
         self.purge_auto_conf()?;
         files::replace(&self.data(UPSTREAM), text.as_bytes())
     }
@@ -112,7 +112,7 @@ impl ConfigFiles {
         )
     }
 
-    /// How libpq sees that it speaks with that member and nobody else, where both have certificates.
+    /// The libpq options that verify the upstream's identity, if both members have certificates.
     fn verified(&self, upstream: &Upstream) -> String {
         let Some(tls) = self.certificates(upstream) else { return String::new() };
         format!(
@@ -123,7 +123,7 @@ impl ConfigFiles {
         )
     }
 
-    /// What to reach `upstream` with, where both have certificates.
+    /// The certificates for connecting to `upstream`, if both members have some.
     pub(crate) fn certificates(&self, upstream: &Upstream) -> Option<&Tls> {
         self.config.postgres.tls.as_ref().filter(|_| upstream.certified)
     }
@@ -148,7 +148,8 @@ impl ConfigFiles {
 
     /// Makes the next start one as a standby, or as a primary.
     pub(crate) fn set_standby(&self, standby: bool) -> io::Result<()> {
-        // recovery.signal would make PostgreSQL end recovery by itself and begin a timeline that nobody decided on.
+        // With recovery.signal, PostgreSQL would end recovery by itself and start a timeline that the cluster has not
+        // reserved.
         files::remove(&self.data("recovery.signal"))?;
         let signal = self.data("standby.signal");
         if standby {

@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 
 use pgha_core::types::lsn::{Segment, SegmentSize, Timeline, TimelineHistory};
 
-/// WAL that somebody else's archive command may have thrown away.
+/// WAL that an overridden `archive_command` may have discarded.
 #[derive(Debug)]
 pub(crate) struct SuspectRange {
     /// The first segment that was written meanwhile.
@@ -25,10 +25,11 @@ pub(crate) fn waiting(data_dir: &Path) -> io::Result<BTreeSet<String>> {
     marked(data_dir, "ready").collect()
 }
 
-/// Has PostgreSQL archive files again, as far as they are still there; says how many.
+/// Marks the files of the range that still exist as ready again, and returns their number.
 ///
-/// PostgreSQL keeps a file for as long as it waits, and believes the command that said it was archived (`pgarch_archiveDone`). Archiving one
-/// twice is harmless. Files of other timelines may be in it otherwise, and it would take nothing else for ever.
+/// PostgreSQL trusts a command that reports success (`pgarch_archiveDone`). Archiving a file twice is harmless.
+/// Incomplete segments of other timelines are skipped: the archive may have another version, which would block
+/// archiving forever.
 pub(crate) fn requeue(data_dir: &Path, size: SegmentSize, suspect: &SuspectRange) -> io::Result<usize> {
     let timeline = suspect.from.timeline;
     let history = match std::fs::read_to_string(data_dir.join(format!("pg_wal/{:08X}.history", timeline.0))) {
@@ -51,9 +52,10 @@ pub(crate) fn requeue(data_dir: &Path, size: SegmentSize, suspect: &SuspectRange
     Ok(again)
 }
 
-/// Has PostgreSQL archive again what it was at when these files waited; says whether it is done with that.
+/// Requeues the file that the archiver was working on when `waited` was listed. Returns whether it has finished that
+/// file.
 ///
-/// It takes one file at a time, and reads its settings anew before each (`pgarch_ArchiverCopyLoop`).
+/// The archiver takes one file at a time, and rereads its settings before each (`pgarch_ArchiverCopyLoop`).
 pub(crate) fn requeue_first(data_dir: &Path, waited: &BTreeSet<String>) -> io::Result<bool> {
     let waiting = waiting(data_dir)?;
     let taken = || waited.difference(&waiting);
@@ -99,7 +101,7 @@ fn done_at(data_dir: &Path, name: &str) -> Option<SystemTime> {
     Some(SystemTime::UNIX_EPOCH + since_1970)
 }
 
-/// Says whether it is still there.
+/// Returns whether the file still exists.
 fn mark_ready(data_dir: &Path, name: &str) -> io::Result<bool> {
     match std::fs::rename(mark(data_dir, name, "done"), mark(data_dir, name, "ready")) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),

@@ -17,7 +17,8 @@ pub(crate) fn file(state_dir: &Path) -> PathBuf {
     state_dir.join("own-timeline")
 }
 
-/// Whether a data directory that is about to start has to stay. It does until a leader is known, or its data is a fresh copy, or rewound.
+/// Whether a data directory must start on its own timeline. That holds until a leader is known, or it has been cloned
+/// or rewound.
 pub(crate) fn must_stay(state_dir: &Path, control: &Control, is_led: bool) -> bool {
     let served = matches!(control.state, ControlState::InProduction | ControlState::Other);
     !is_led && !control.backup_label && (served || file(state_dir).exists())

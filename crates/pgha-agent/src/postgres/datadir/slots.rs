@@ -23,14 +23,14 @@ const PERSISTENCY: usize = DATABASE + 4;
 /// After the persistency come two transaction IDs, `restart_lsn` and `invalidated_at`.
 const CONFIRMED: usize = PERSISTENCY + 28;
 
-/// A state file that is whole.
+/// A complete state file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct State {
     bytes: Vec<u8>,
 }
 
 impl State {
-    /// `None` for anything that PostgreSQL would not take, as far as it can be told without its checksum.
+    /// `None` if PostgreSQL would reject the file. The checksum is not verified.
     pub(crate) fn parse(bytes: Vec<u8>) -> Option<Self> {
         let word = |at: usize| bytes.get(at..at + 4)?.try_into().ok().map(u32::from_ne_bytes);
         let length = usize::try_from(word(12)?).ok()?;
@@ -58,7 +58,7 @@ impl State {
         Lsn(bytes.map_or(0, u64::from_ne_bytes))
     }
 
-    /// Puts it where PostgreSQL, which must be stopped, finds it when it starts; whole or not at all.
+    /// Installs the slot atomically for the next start. PostgreSQL must be stopped.
     pub(crate) fn write(&self, data_dir: &Path, name: &SlotName) -> io::Result<()> {
         let dir = data_dir.join("pg_replslot").join(name.as_str());
         // PostgreSQL removes what ends so when it starts.
@@ -72,8 +72,7 @@ impl State {
     }
 }
 
-/// How many there are. With more than it has places for (`max_replication_slots`) a server does not start
-/// (`RestoreSlotFromDisk`).
+/// The number of slots. A server does not start with more than `max_replication_slots` (`RestoreSlotFromDisk`).
 pub(crate) fn count(data_dir: &Path) -> u64 {
     std::fs::read_dir(data_dir.join("pg_replslot")).map_or(0, |entries| entries.count().try_into().unwrap_or(u64::MAX))
 }
@@ -94,7 +93,7 @@ pub(crate) fn confirmed(data_dir: &Path) -> BTreeMap<SlotName, Lsn> {
     entries.filter_map(logical).collect()
 }
 
-/// Removes what would keep a standby from starting. Gives the names.
+/// Removes the slots that would keep a standby from starting, and returns their names.
 pub(crate) fn remove_unusable(data_dir: &Path, logical_wal: bool) -> io::Result<Vec<String>> {
     let mut removed = Vec::new();
     let entries = match std::fs::read_dir(data_dir.join("pg_replslot")) {

@@ -13,22 +13,22 @@ use super::control::{self, ControlError};
 use super::external;
 use crate::context::Context;
 
-/// One look at the files.
+/// The state of the data directory.
 #[derive(Debug, Clone)]
 pub(crate) struct DataDir {
     /// Its path as the kernel has it; `None` where there is none.
     pub(crate) real: Option<PathBuf>,
-    /// What is there.
+    /// Whether a server is running in it.
     pub(crate) content: Content,
     /// The directories of its tablespaces.
     pub(crate) tablespaces: BTreeSet<String>,
-    /// What a copy leaves behind is there.
+    /// Directories left behind by a clone exist.
     pub(crate) leftovers: bool,
-    /// None works in it, and its name leads elsewhere by now.
+    /// No server is running in it, and its configured path now leads elsewhere.
     pub(crate) moved: bool,
 }
 
-/// What is in it.
+/// Whether a server is running in a data directory.
 #[derive(Debug, Clone)]
 pub(crate) enum Content {
     /// A postmaster works in it.
@@ -37,7 +37,7 @@ pub(crate) enum Content {
     AtRest(Postgres),
 }
 
-/// What the files say of a postmaster.
+/// A running server, as far as its files show.
 #[derive(Debug, Clone)]
 pub(crate) struct RunningServer {
     pub(crate) postmaster: Postmaster,
@@ -49,10 +49,10 @@ pub(crate) struct RunningServer {
     pub(crate) awaits: Option<Lsn>,
 }
 
-/// `pg_controldata` may take so long; a look that takes longer has been given up by then.
+/// Timeout of `pg_controldata`. The HA loop stops waiting much earlier.
 const CONTROL_WITHIN: Duration = Duration::from_secs(60);
 
-/// Looks. Waits for the disk; within a runtime, on a thread of its own.
+/// Reads the state. It blocks on the disk, so it needs a blocking thread of a runtime.
 pub(crate) fn look(context: &Context) -> DataDir {
     let data_dir = &context.config.postgres.data_dir;
     let content = match Postmaster::find(data_dir) {
@@ -60,7 +60,7 @@ pub(crate) fn look(context: &Context) -> DataDir {
             let starting = Postmaster::startup(data_dir) != Startup::Over;
             let segment = starting.then(|| postmaster.awaited_segment()).flatten();
             if context.segment_size().is_none() {
-                // An agent that finds PostgreSQL running has not looked at its data.
+                // An agent that starts while PostgreSQL is running has not read the control file yet.
                 let _ =
                     read_control(context).inspect_err(|error| tracing::debug!(%error, "cannot read the control file"));
             }

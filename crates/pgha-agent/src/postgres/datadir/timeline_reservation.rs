@@ -18,7 +18,7 @@ use pgha_host::files;
 /// Comments are allowed in history files (`readTimeLineHistory`).
 pub(crate) const MARK: &str = "# taken by a promotion that came to nothing here\n";
 
-/// More numbers than this are not taken by promotions: somebody wrote nonsense into ZooKeeper.
+/// The most IDs that are skipped. A larger gap means that ZooKeeper has an implausible value.
 const MANY: u32 = 100;
 
 fn file(data_dir: &Path, number: u32) -> PathBuf {
@@ -34,7 +34,7 @@ pub(crate) fn is_taken(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension == "history") && is_mark(path)
 }
 
-/// Makes every number between `own` and `next` look used.
+/// Creates a placeholder for every ID between `own` and `next`.
 pub(crate) fn take(data_dir: &Path, own: Timeline, next: Timeline) -> io::Result<()> {
     if next.0.saturating_sub(own.0) > MANY {
         tracing::error!(%own, %next, "too many timeline IDs to skip; PostgreSQL will use the next free one");
@@ -48,23 +48,23 @@ pub(crate) fn take(data_dir: &Path, own: Timeline, next: Timeline) -> io::Result
     Ok(())
 }
 
-/// Names the history that a promotion under way begins; for `restore_command`.
+/// The file that tells `restore_command` which history file the running promotion will create.
 pub(crate) fn order_file(run_dir: &Path) -> PathBuf {
     run_dir.join("promotion")
 }
 
-/// A promotion to `next` begins.
+/// Records that a promotion to `next` is starting.
 pub(crate) fn order(run_dir: &Path, next: Timeline) -> io::Result<()> {
     files::replace(&order_file(run_dir), format!("{:08X}.history\n", next.0).as_bytes())
 }
 
-/// It is over, or will not be: from here on the archive is asked for that history like for any other.
+/// Records that the promotion is over or canceled, so that `restore_command` fetches that history file again.
 pub(crate) fn forget_order(run_dir: &Path) -> io::Result<()> {
     files::remove(&order_file(run_dir))
 }
 
-/// After a promotion the archive needs our files, too: a recovery from it looks for one number after the other, and would
-/// stop where one is missing.
+/// Queues the placeholders for archiving. A recovery from the archive tries one ID after the other, and would stop at a
+/// missing one.
 pub(crate) fn archive(data_dir: &Path, own: Timeline, next: Timeline) -> io::Result<()> {
     for number in own.0.saturating_add(1)..next.0.min(own.0.saturating_add(MANY)) {
         if is_mark(&file(data_dir, number)) {
@@ -92,9 +92,9 @@ pub(crate) fn disown_strays(data_dir: &Path, own: Timeline, lineage: &Lineage) -
     Ok(())
 }
 
-/// Removes our files where no real history follows: the promotion that they were for did not happen. A standby that starts
-/// on `own` looks for one number after the other, takes the last for its target, and refuses one of ours: "requested
-/// timeline is not a child of this server's history".
+/// Removes placeholders that no real history file follows, because their promotion did not happen. A standby that
+/// starts on `own` would target the last one and fail with "requested timeline is not a child of this server's
+/// history".
 pub(crate) fn forget_dangling(data_dir: &Path, own: Timeline) -> io::Result<()> {
     let mut dangling = Vec::new();
     for path in (own.0.saturating_add(1)..).map(|number| file(data_dir, number)).take_while(|path| path.exists()) {

@@ -17,30 +17,30 @@ use crate::system::{command, systemd};
 /// As much of the end is read.
 const TAIL: u64 = 64 << 10;
 
-/// What a process has written reaches the journal within this, unless the machine is busy with something else.
+/// How long a message usually takes to reach the journal, at most.
 const TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// A journal that takes longer tells nothing.
+/// Timeout of `journalctl`.
 const JOURNAL: Duration = Duration::from_secs(10);
 
-/// Between two looks.
+/// Between two reads.
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// The postmaster's own first line.
 const FIRST: &str = "starting PostgreSQL";
 
-/// The words since one start.
+/// The location of the server log of one start.
 #[derive(Debug)]
 pub(crate) enum Log {
     /// In the journal, under this number.
     Journal(String),
-    /// In this file from this position on; without one, from the newest start on that got as far as to say so.
+    /// In this file from this offset, or without one, from the last startup message.
     File(PathBuf, Option<u64>),
-    /// systemd does not say under which number.
+    /// systemd did not report the invocation ID.
     Unknown,
 }
 
-/// Where the words of the next start begin, for [`Log::newest`]. The journal tells starts apart by itself.
+/// The offset at which the log of the next start will begin, for [`Log::newest`]. The journal needs none.
 pub(crate) fn position(config: &Config) -> u64 {
     match config.postgres.supervisor {
         Supervisor::Systemd => 0,
@@ -49,7 +49,7 @@ pub(crate) fn position(config: &Config) -> u64 {
 }
 
 impl Log {
-    /// That of the newest start, which began at this position.
+    /// The log of the latest start, which began at this offset.
     pub(crate) async fn newest(config: &Config, from: Option<u64>) -> Self {
         let unit = &config.postgres.unit;
         match config.postgres.supervisor {
@@ -64,12 +64,12 @@ impl Log {
         }
     }
 
-    /// How that PostgreSQL has ended; `None` where somebody has told it to. See [`of_end`].
+    /// Why the server exited; `None` after a shutdown request. See [`of_end`].
     pub(crate) async fn end(&self, config: &Config, recovers: bool) -> Option<Failure> {
         let begun = Instant::now();
         loop {
             let end = of_end(self.read(&config.postgres.data_dir).await.as_deref(), recovers);
-            // What it has written itself is there; the journal may be late with it.
+            // A log file is complete at once, but the journal may lag.
             let late = matches!(self, Self::Journal(_)) && begun.elapsed() < TIMEOUT;
             match end {
                 Some(end) if end.why == SILENT && late => tokio::time::sleep(PAUSE).await,
@@ -79,7 +79,7 @@ impl Log {
         }
     }
 
-    /// Its end; `None` where nobody can read it.
+    /// The end of the log; `None` if it cannot be read.
     pub(crate) async fn read(&self, data_dir: &Path) -> Option<String> {
         let mut text = match self {
             Self::Journal(number) => journal(number).await?,
@@ -103,7 +103,7 @@ pub(crate) fn file(config: &Config) -> PathBuf {
     config.state_dir.join("postgres.log")
 }
 
-/// Where people find the rest.
+/// Tells an operator where to find the full log.
 pub(crate) fn hint(config: &Config) -> String {
     match config.postgres.supervisor {
         Supervisor::Systemd => format!("see: journalctl -u {}", config.postgres.unit),

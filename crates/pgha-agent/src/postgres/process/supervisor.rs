@@ -31,28 +31,28 @@ pub(crate) enum StartError {
     TooLate,
 }
 
-/// A start that was ordered.
+/// A start that has been requested.
 #[derive(Debug)]
 pub(crate) enum PendingStart {
-    /// Of this unit.
+    /// Through this unit.
     Unit(String),
-    /// Of a child; set when it has ended.
+    /// As a child process; the flag is set when it has exited.
     Child(Arc<AtomicBool>),
 }
 
 impl PendingStart {
-    /// Whether nothing will come of it: what was started has ended.
+    /// Whether the start has failed or the process has exited.
     pub(crate) async fn is_over(&self) -> bool {
         match self {
-            // Where systemd does not answer, the start is given up when its time is over.
+            // If systemd does not respond, the start eventually times out.
             Self::Unit(unit) => systemd::has_failed(unit).await.unwrap_or(false),
             Self::Child(ended) => ended.load(Ordering::Relaxed),
         }
     }
 }
 
-/// Orders the start, if it may be begun in the moment in which nothing else is left to do; whether it succeeds is seen from the
-/// postmaster.
+/// Requests the start if `may_start` allows it, which is checked at the last moment. The postmaster itself shows
+/// whether it succeeds.
 pub(crate) async fn start(config: &Config, may_start: impl FnOnce() -> bool) -> Result<PendingStart, StartError> {
     let postgres = &config.postgres;
     match postgres.supervisor {
@@ -83,7 +83,7 @@ pub(crate) async fn start(config: &Config, may_start: impl FnOnce() -> bool) -> 
                 // Not our process group: signals to the agent are not for PostgreSQL.
                 .process_group(0)
                 .env_remove("NOTIFY_SOCKET")
-                // What it says before it has read its settings.
+                // For the messages before it has read its configuration.
                 .env("LC_MESSAGES", "C")
                 .env(application_name::VARIABLE, application_name::file(&config.run_dir));
             if !may_start() {
@@ -103,15 +103,15 @@ pub(crate) async fn start(config: &Config, may_start: impl FnOnce() -> bool) -> 
     }
 }
 
-/// For a data directory at rest that is about to be changed: a start that was ordered and given up, and that systemd carries
-/// out late, must not meet it half changed; and what a power cut left must not be taken for a postmaster.
+/// Prepares a stopped data directory for changes. It cancels a pending start, which systemd could otherwise run on
+/// half-changed data, and removes a stale `postmaster.pid`.
 pub(crate) async fn settle(config: &Config) -> Result<(), StartError> {
     let (unit, data_dir) = (&config.postgres.unit, &config.postgres.data_dir);
     match config.postgres.supervisor {
         Supervisor::Systemd => {
             systemd::settle(unit).await.map_err(|source| StartError::Settle { unit: unit.clone(), source })?;
         }
-        // A child is there as soon as it is ordered.
+        // A child process starts at once, so no start can be pending.
         Supervisor::Direct => {}
     }
     match step(|| Postmaster::forget_dead(data_dir)).await {
@@ -119,7 +119,7 @@ pub(crate) async fn settle(config: &Config) -> Result<(), StartError> {
             tracing::info!(data_dir = %data_dir.display(), "removed a stale postmaster.pid");
         }
         Ok(false) => {}
-        // Whether that matters shows in what comes next; a fresh copy does without.
+        // The next step shows whether it matters; a clone does not need it.
         Err(error) => tracing::warn!(data_dir = %data_dir.display(), %error, "cannot check for a stale postmaster.pid"),
     }
     Ok(())

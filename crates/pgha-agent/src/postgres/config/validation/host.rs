@@ -18,7 +18,7 @@ impl Host for ThisHost<'_> {
         let installed = bin_dir.parent().unwrap_or(bin_dir).join("lib");
         let path = installed.join(name.strip_prefix("$libdir/").unwrap_or(name));
         let is_file = |path: &Path| path.exists() && !path.is_dir();
-        // Where it is installed in another way nothing is known.
+        // With an unknown installation layout, the library is assumed to exist.
         !installed.is_dir() || is_file(&path) || is_file(&path.with_added_extension("so"))
     }
 
@@ -43,13 +43,14 @@ impl Host for ThisHost<'_> {
     }
 }
 
-/// Those that a PostgreSQL which is started now will be in; `None` where nobody knows.
+/// The groups that a server started now would have; `None` if they cannot be determined.
 fn own_groups() -> Option<Vec<Gid>> {
     let user = User::from_uid(geteuid()).ok()??;
     getgrouplist(&CString::new(user.name).ok()?, user.gid).ok()
 }
 
-/// What is read-only for the agent alone (`ProtectSystem=strict`) counts as writable: the kernel asks for rights first.
+/// A directory that is read-only only for the agent (`ProtectSystem=strict`) counts as writable. The kernel checks
+/// permissions first.
 fn may_write_to(directory: &Path) -> Result<(), Errno> {
     match access(directory, AccessFlags::W_OK | AccessFlags::X_OK) {
         Err(Errno::EROFS) => Ok(()),
@@ -67,7 +68,7 @@ pub(super) fn most_memory() -> Option<u64> {
     Some(kilobytes / 1024)
 }
 
-/// The pages of so many kilobytes that the kernel keeps, or makes when they are asked for; 0 is the usual size.
+/// The reserved and overcommittable huge pages of this size in kB; 0 means the default size.
 pub(super) fn huge_pages(kilobytes: u64) -> u64 {
     let size = if kilobytes == 0 { in_meminfo("Hugepagesize").unwrap_or(0) } else { kilobytes };
     let number = |name: &str| {

@@ -18,7 +18,7 @@ pub(super) struct Program {
     postgres: PathBuf,
     data_dir: PathBuf,
     scratch: PathBuf,
-    /// What the directory is good for by now.
+    /// How far the scratch directory is prepared.
     state: State,
 }
 
@@ -30,11 +30,11 @@ enum State {
     Empty,
     /// It looks like this member's data, from which a server could start.
     Furnished,
-    /// The program could not be asked, and is not asked again.
+    /// The binary could not be run, and is not tried again.
     Silent,
 }
 
-/// What the program printed, or what it refuses, in its words.
+/// The value that `postgres -C` printed, or its error message.
 pub(super) type Verdict = Result<String, String>;
 
 /// It takes some 20 ms, and 40 with libraries and certificates.
@@ -51,15 +51,15 @@ impl Program {
         Self { postgres, data_dir: config.postgres.data_dir.clone(), scratch, state: State::Absent }
     }
 
-    /// What it thinks of a file with these lines, each for itself; `None` where it cannot be asked.
+    /// Checks each of these settings by itself; `None` if the binary cannot be run.
     pub(super) fn reads(&mut self, lines: &[(&str, &str)]) -> Option<Verdict> {
         let text: String = lines.iter().map(|(name, value)| format!("{name} = {}\n", quote(value))).collect();
         self.ask(State::Empty, &text, ANY)
     }
 
-    /// Whether a server would start with this whole file, as far as it goes before it takes its memory: settings that fit
-    /// together, libraries, certificates (`PostmasterMain`). Shows a setting that is computed on the way. `None` also where there
-    /// is no data to start from.
+    /// Checks a complete file as far as a start goes before it allocates shared memory: consistent settings, libraries
+    /// and certificates (`PostmasterMain`). Returns the computed setting `shown`; `None` also if there is no data
+    /// directory.
     pub(super) fn starts(&mut self, text: &str, shown: &str) -> Option<Verdict> {
         let has_data = self.data_dir.join(CONTROL).exists();
         if has_data { self.ask(State::Furnished, text, shown) } else { None }
@@ -98,7 +98,7 @@ impl Program {
         let mut command = Command::new(&self.postgres);
         // `-C` comes first, or the program refuses to be run by root.
         command.args(["-C", shown, "-D"]).arg(&self.scratch);
-        // The settings that are tried out must not hide what is said of them.
+        // The settings under test must not hide or redirect the error messages.
         for option in [
             "log_destination=stderr",
             "log_line_prefix=",
@@ -127,7 +127,7 @@ impl Program {
         let (mut printed, mut said) = (String::new(), String::new());
         child.stdout.take().map_or(Ok(0), |mut stdout| stdout.read_to_string(&mut printed))?;
         child.stderr.take().map_or(Ok(0), |mut stderr| stderr.read_to_string(&mut said))?;
-        // Libraries may have had something to say before.
+        // Libraries may have printed something first.
         Ok(if status.success() { Ok(printed.lines().last().unwrap_or_default().to_owned()) } else { Err(gist(&said)) })
     }
 }
@@ -142,8 +142,8 @@ impl Drop for Program {
 
 const CONTROL: &str = "global/pg_control";
 
-/// Makes a directory look like this data, as far as a server looks before it takes its memory. The control file is a copy; what
-/// settings may name, certificates and files that are included, is where it is.
+/// Makes the scratch directory pass for the data directory in the early checks of a start. The control file is copied;
+/// certificates and included files are linked.
 fn furnish(scratch: &Path, data_dir: &Path) -> io::Result<()> {
     DirBuilder::new().mode(0o700).create(scratch.join("global"))?;
     std::fs::write(scratch.join(CONTROL), whole(&data_dir.join(CONTROL))?)?;
@@ -173,7 +173,7 @@ fn whole(path: &Path) -> io::Result<Vec<u8>> {
     }
 }
 
-/// What is wrong, in the words of PostgreSQL, without what it says each time.
+/// PostgreSQL's error message, without the lines that it always prints.
 fn gist(said: &str) -> String {
     let told = |line: &str| {
         let (level, words) = line.trim().split_once(":  ")?;

@@ -14,7 +14,7 @@ pub(crate) struct ValidatedSettings {
     /// By name in lower case.
     pub(crate) settings: BTreeMap<String, String>,
     pub(super) left_out: Vec<SkippedSetting>,
-    /// What `ALTER SYSTEM` has set, and must not be there at the next start.
+    /// The `ALTER SYSTEM` settings that must be removed before the next start.
     pub(crate) unfit: Vec<InvalidOverride>,
     /// Why the next start would fail, whatever is left out.
     pub(super) others: Option<Refusal>,
@@ -33,12 +33,12 @@ pub(crate) struct InvalidOverride {
     pub(crate) name: String,
     pub(crate) value: String,
     pub(crate) why: Refusal,
-    /// What does less harm there; `None`: nothing.
+    /// A harmless replacement value; `None` removes the setting.
     pub(crate) instead: Option<String>,
 }
 
 impl ValidatedSettings {
-    /// What an operator should know.
+    /// A finding for each rejected setting.
     pub(crate) fn findings(&self) -> impl Iterator<Item = Finding> + '_ {
         let left_out = self.left_out.iter().map(|it| Finding::SettingLeftOut {
             setting: it.name.clone(),

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-/// What a link leads to, where it is one.
+/// The absolute target of a symbolic link.
 pub(super) fn target(link: &Path) -> Option<PathBuf> {
     std::fs::read_link(link).ok().filter(|target| target.is_absolute())
 }

@@ -15,8 +15,8 @@ use nix::unistd::{AccessFlags, access};
 use pgha_core::diagnostics::finding::Finding;
 use pgha_host::files;
 
-/// Removes a copy that was given up, or the data that a copy has replaced, with its parts; `kept` are the data directories that
-/// stay. The links are removed last.
+/// Removes an incomplete clone or a replaced data directory, with its external parts, except those that the directories
+/// in `kept` use. The links are removed last.
 pub(crate) fn remove(dir: &Path, kept: &[&Path]) -> io::Result<()> {
     if !dir.exists() {
         return files::remove(dir);
@@ -26,21 +26,21 @@ pub(crate) fn remove(dir: &Path, kept: &[&Path]) -> io::Result<()> {
     files::remove(dir)
 }
 
-/// What keeps PostgreSQL from a part of its data: the disk of that is not mounted, most often.
+/// Why a tablespace or `pg_wal` is unavailable, usually because its disk is not mounted.
 ///
-/// It would make a tablespace's directory anew (`TablespaceCreateDbspace`), and a primary that recovers would pass over the WAL
-/// for what is not there.
+/// PostgreSQL would recreate a tablespace's directory (`TablespaceCreateDbspace`), and crash recovery would skip the
+/// WAL for the missing files.
 pub(crate) fn missing(data_dir: &Path) -> Option<String> {
     wal::missing(data_dir).or_else(|| tablespaces::check(data_dir).err().map(|error| error.to_string()))
 }
 
-/// Where the parts of this data are. A rewind writes there.
+/// The external directories of this data directory, to which a rewind writes.
 pub(crate) fn parts(data_dir: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(tablespaces::of(data_dir)?.into_iter().chain(wal::place(data_dir)).collect())
 }
 
-/// Says to which of these directories the agent cannot write. Its unit shows it most of the host read-only
-/// (`ProtectSystem=strict`), and that of PostgreSQL does not. One that is not there is another matter.
+/// A finding for each of these directories that exists and is not writable. Unlike PostgreSQL, the agent sees most of
+/// the host read-only (`ProtectSystem=strict`).
 pub(crate) fn closed(directories: impl IntoIterator<Item = PathBuf>) -> impl Iterator<Item = Finding> {
     directories.into_iter().filter_map(|directory| {
         let why = access(&directory, AccessFlags::W_OK | AccessFlags::X_OK).err().filter(|it| *it != Errno::ENOENT)?;
@@ -48,7 +48,7 @@ pub(crate) fn closed(directories: impl IntoIterator<Item = PathBuf>) -> impl Ite
     })
 }
 
-/// What would keep this data from being rewound, or a copy from taking its place.
+/// The directories that a rewind or a clone would need and cannot write to.
 pub(crate) fn obstacles(data_dir: &Path, wal_dir: Option<&Path>) -> Vec<Finding> {
     let above = data_dir.parent().map(Path::to_path_buf).into_iter().chain(wal::home(wal_dir, &[data_dir]));
     closed(parts(data_dir).into_iter().flatten().chain(above)).collect()

@@ -13,19 +13,19 @@ use pgha_host::files;
 
 use super::link::target;
 
-/// Where a copy is made.
+/// The subdirectory to which a clone writes.
 const NEW: &str = "pgha.new";
 
-/// Where the contents go that a copy has replaced.
+/// The subdirectory for the contents that a clone has replaced.
 const OLD: &str = "pgha.old";
 
-/// What the name of the directory with the contents begins with; behind it is the catalog's version, one for each of these.
+/// The prefix of the directory with the contents. The catalog version follows, of which each major version has one.
 const VERSION: &str = "PG_15_";
 
-/// The same in full (`CATALOG_VERSION_NO`): what an empty tablespace has.
+/// The full name (`CATALOG_VERSION_NO`), which is all that an empty tablespace contains.
 const EMPTY: &str = "PG_15_202209061";
 
-/// What keeps a member from having its tablespaces here.
+/// Why a tablespace directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum TablespaceError {
     #[error("{path}: {source}")]
@@ -100,7 +100,8 @@ pub(super) fn check(data_dir: &Path) -> Result<(), TablespaceError> {
     Ok(())
 }
 
-/// Before `pg_rewind`, which makes the links that are new but no directory, and fails where it has begun already.
+/// Checks the directories of tablespaces that are new to this member. `pg_rewind` creates only their links, and would
+/// fail halfway.
 pub(crate) fn check_new(wanted: &[PathBuf], data_dir: &Path) -> Result<(), TablespaceError> {
     let own = of(data_dir).map_err(at(data_dir))?;
     for directory in wanted.iter().filter(|directory| !own.contains(*directory)) {
@@ -114,7 +115,8 @@ pub(crate) fn check_new(wanted: &[PathBuf], data_dir: &Path) -> Result<(), Table
     Ok(())
 }
 
-/// Before a copy of these tablespaces: where in each the copy is to be made. `own` are the data directories of this member.
+/// Prepares these tablespaces for a clone, and returns the mapping for `pg_basebackup`. `own` are this member's data
+/// directories.
 pub(crate) fn prepare(wanted: &[PathBuf], own: &[&Path]) -> Result<Vec<(PathBuf, PathBuf)>, TablespaceError> {
     let mut known = BTreeSet::new();
     for data_dir in own {
@@ -135,8 +137,8 @@ pub(crate) fn prepare(wanted: &[PathBuf], own: &[&Path]) -> Result<Vec<(PathBuf,
     Ok(places)
 }
 
-/// While neither data directory has its name: the old contents go aside, and those of the copy take their places. What a power
-/// cut has left of an earlier try is finished.
+/// Moves the old contents aside and the clone's into their place, while no data directory exists. It completes an
+/// attempt that a power loss interrupted.
 pub(crate) fn swap(new: &Path, old: &Path) -> Result<(), TablespaceError> {
     for link in links(old).map_err(at(old))? {
         let Some(target) = target(&link) else { continue };
@@ -183,8 +185,8 @@ fn lead(link: &Path, target: &Path) -> io::Result<()> {
     files::sync_parent(link)
 }
 
-/// Removes the contents of a copy that was given up, or of data that was replaced. Contents that have taken their places are
-/// the copy's own where no data directory that stays leads there.
+/// Removes the tablespace contents of an incomplete clone or a replaced data directory. Contents in their final place
+/// belong to it unless a directory in `kept` links to them.
 pub(super) fn remove(dir: &Path, kept: &[&Path]) -> io::Result<()> {
     let mut stay = BTreeSet::new();
     for data_dir in kept {

@@ -5,16 +5,15 @@ use std::path::{Path, PathBuf};
 
 use super::link::target;
 
-/// What the names begin with; behind it is a number.
+/// The prefix of the numbered directories.
 const NAME: &str = "pg_wal.";
 
-/// Where `pg_wal` leads, if it is a link.
+/// The target of `pg_wal`, if it is a symbolic link.
 pub(super) fn place(data_dir: &Path) -> Option<PathBuf> {
     target(&data_dir.join("pg_wal"))
 }
 
-/// Where the WAL of new data has its directory: in `wal_dir` where that is set, else where that of the data before is on another
-/// disk.
+/// The parent of a new WAL directory: `wal_dir` if it is set, or else that of the previous external one.
 pub(crate) fn home(wal_dir: Option<&Path>, data_dirs: &[&Path]) -> Option<PathBuf> {
     let before = || data_dirs.iter().find_map(|dir| place(dir)?.parent().map(Path::to_path_buf));
     wal_dir.map(Path::to_path_buf).or_else(before)
