@@ -55,11 +55,23 @@ fn refused(error: &anyhow::Error, code: u8) -> ExitCode {
 /// Call it before any thread is started. It needs `CAP_IPC_LOCK` or a sufficient `LimitMEMLOCK`.
 pub fn lock_memory() {
     use rustix::mm::{MlockAllFlags, mlockall};
-    // Two calls: the second leaves alone what is there (mlockall(2); `apply_mlockall_flags` in the kernel's mm/mlock.c).
-    let locked =
+    /// Address space for the stacks and the heap.
+    const HEADROOM: usize = 40 << 20;
+    // Two calls: the second does not affect existing mappings (mlockall(2); `apply_mlockall_flags` in the kernel's mm/mlock.c).
+    let mut locked =
         mlockall(MlockAllFlags::CURRENT).and_then(|()| mlockall(MlockAllFlags::FUTURE | MlockAllFlags::ONFAULT));
+    let has_headroom = || {
+        let mut probe = Vec::<u8>::new();
+        let reserved = probe.try_reserve_exact(HEADROOM).is_ok();
+        drop(std::hint::black_box(probe));
+        reserved
+    };
+    // Later mappings count against the limit in full, used or not, and fail beyond it. Under a low limit no thread could start.
+    if locked.is_ok() && !has_headroom() {
+        locked = mlockall(MlockAllFlags::CURRENT).and(Err(rustix::io::Errno::NOMEM));
+    }
     if let Err(error) = locked {
-        tracing::warn!(%error, "cannot lock the process memory, so swapping can delay lease renewal and fencing; set LimitMEMLOCK=infinity");
+        tracing::warn!(%error, "cannot lock all process memory, so swapping can delay lease renewal and fencing; set LimitMEMLOCK=infinity");
     }
 }
 
