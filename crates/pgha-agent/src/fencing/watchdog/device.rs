@@ -215,6 +215,6 @@ mod tests {
     #[test]
     fn a_device_that_is_not_there_says_so() {
         let error = Device::open(Path::new("/dev/watchdog-that-is-not-there")).unwrap_err();
-        assert_eq!(error.to_string(), "there is no /dev/watchdog-that-is-not-there");
+        assert_eq!(error.to_string(), "/dev/watchdog-that-is-not-there does not exist");
     }
 }

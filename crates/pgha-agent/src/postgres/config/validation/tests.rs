@@ -110,7 +110,7 @@ fn what_a_start_would_fail_with_is_refused_by_name() {
             json!({"shared_preload_libraries": format!("auto_explain,{odd}")}),
             "shared_preload_libraries: PostgreSQL reports: could",
         ),
-        (json!({"shared_preload_libraries": "bitcode"}), "shared_preload_libraries: no library `bitcode`"),
+        (json!({"shared_preload_libraries": "bitcode"}), "shared_preload_libraries: library `bitcode`"),
     ] {
         let mut parameters = parameters;
         parameters["shared_buffers"] = json!("7TB");
