@@ -35,7 +35,6 @@ const SUBJECTS: &[(&str, &str)] = &[
     ("engine/unlogged.rs", "warns of the unlogged tables that a switchover empties"),
     ("engine/plan/database.rs", "plans PostgreSQL's roles and passwords"),
     ("inventory/legacy_access.rs", "names the inventory sections that close the legacy access"),
-    ("inventory/edit.rs", "knows which roles a replaced host keeps until it leaves"),
 ];
 
 /// Every source file with its code, without comments and tests.

@@ -29,7 +29,7 @@ pub(crate) async fn run(context: &Context, old: &str, new: &Successor) -> Result
 
     if let Some(listed) = before.hosts.iter().find(|host| host.name.as_str() == new.name && !keeps_name) {
         // An interrupted run has added the new host, and left the old one only the roles that clients use.
-        let is_retired = old.roles.iter().all(|role| registry::overlaps_during_replacement(*role));
+        let is_retired = old.roles.iter().all(|role| registry::kept_during_replacement().contains(role));
         if !is_retired || !old.roles.is_subset(&listed.roles) {
             return Err(CommandError::Usage(format!(
                 "{} is already in the inventory: assign it the roles of {} there, and run `pgha-install`",
@@ -50,7 +50,8 @@ pub(crate) async fn run(context: &Context, old: &str, new: &Successor) -> Result
             old.name, old.address
         ))),
         HostState::InUse => {
-            Handover::run(replacement, &edit::joined(&text, old.name.as_str(), new)?, &names, false).await
+            let joined = edit::joined(&text, old.name.as_str(), new, &registry::kept_during_replacement())?;
+            Handover::run(replacement, &joined, &names, false).await
         }
         HostState::Idle | HostState::Unreachable => {
             Swap::run(replacement, Leaving::of(&before, if keeps_name { &[] } else { &names }, false)).await
@@ -155,7 +156,8 @@ impl Workflow for Handover<'_> {
                 Ok(())
             }
             HandoverTask::AddToInventory => {
-                context.update_inventory(original, |text| edit::joined(text, old.name.as_str(), new))
+                let kept = registry::kept_during_replacement();
+                context.update_inventory(original, |text| edit::joined(text, old.name.as_str(), new, &kept))
             }
             HandoverTask::Remove(task) => self.removal.action(task).await,
         }

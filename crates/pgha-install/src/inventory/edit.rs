@@ -2,8 +2,7 @@
 
 use toml_edit::{Array, DocumentMut, Item, Table, TableLike, TomlError, Value};
 
-/// The roles that serve clients. A host keeps them until its successor has them, too.
-const CLIENT_ROLES: [&str; 2] = ["postgres", "haproxy"];
+use super::role::Role;
 
 /// The host that replaces another.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -54,13 +53,13 @@ pub fn replaced(text: &str, old: &str, new: &Successor) -> Result<String, TomlEr
     Ok(document.to_string())
 }
 
-/// Adds a successor with all the settings of `old`, which keeps only the roles that serve clients.
-pub fn joined(text: &str, old: &str, new: &Successor) -> Result<String, TomlError> {
+/// Adds a successor with all the settings of `old`, which keeps only those of its roles that are in `kept`.
+pub fn joined(text: &str, old: &str, new: &Successor, kept: &[Role]) -> Result<String, TomlError> {
     let mut document: DocumentMut = text.parse()?;
     match document.get_mut("hosts") {
         Some(Item::ArrayOfTables(hosts)) => {
             let others: Vec<Table> = hosts.iter().filter(|host| is_named(*host, old)).cloned().collect();
-            hosts.iter_mut().filter(|host| is_named(*host, old)).for_each(|host| retire(host));
+            hosts.iter_mut().filter(|host| is_named(*host, old)).for_each(|host| retire(host, kept));
             for mut other in others {
                 // The old host's comments do not apply to the new one.
                 other.decor_mut().set_prefix("\n");
@@ -76,7 +75,7 @@ pub fn joined(text: &str, old: &str, new: &Successor) -> Result<String, TomlErro
                 && let Some(Value::InlineTable(host)) = hosts.get_mut(index)
             {
                 let mut other = host.clone();
-                retire(host);
+                retire(host, kept);
                 set_identity(&mut other, new);
                 hosts.insert_formatted(index + 1, Value::InlineTable(other));
             }
@@ -141,16 +140,16 @@ fn strip_comments(host: &mut dyn TableLike) {
     }
 }
 
-fn retire(host: &mut dyn TableLike) {
-    let kept: Array = host
+fn retire(host: &mut dyn TableLike, kept: &[Role]) {
+    let roles: Array = host
         .get("roles")
         .and_then(Item::as_array)
         .into_iter()
         .flat_map(Array::iter)
         .filter_map(Value::as_str)
-        .filter(|role| CLIENT_ROLES.contains(role))
+        .filter(|name| kept.iter().any(|role| role.as_str() == *name))
         .collect();
-    set(host, "roles", Value::Array(kept));
+    set(host, "roles", Value::Array(roles));
 }
 
 /// Sets a value, preserving the whitespace and comments around it.
@@ -195,7 +194,7 @@ mod tests {
 
     #[test]
     fn the_successor_joins_before_the_old_host_leaves() {
-        let text = joined(TABLES, "a", &new(None)).unwrap();
+        let text = joined(TABLES, "a", &new(None), &[Role::Postgres, Role::Haproxy]).unwrap();
         let cluster: toml::Table = toml::from_str(&text).unwrap();
         let hosts: Vec<String> = cluster["hosts"]
             .as_array()
@@ -206,7 +205,7 @@ mod tests {
         assert_eq!(hosts, ["a [\"postgres\"]", "b [\"haproxy\"]", "c [\"postgres\", \"zookeeper\"]"], "{text}");
         assert_eq!(text.matches("# first").count(), 1, "{text}");
         assert!(text.ends_with("[postgres]\nport = 5432\n"), "{text}");
-        let text = joined(INLINE, "a", &new(Some("10.0.0.3"))).unwrap();
+        let text = joined(INLINE, "a", &new(Some("10.0.0.3")), &[Role::Postgres, Role::Haproxy]).unwrap();
         assert!(text.contains("{ name = \"a\", roles = [\"postgres\"] }") && text.contains("\"10.0.0.3\""), "{text}");
     }
 
@@ -215,7 +214,7 @@ mod tests {
         let text = "[[hosts]]\nname = \"a\"\nroles = [\"postgres\"]\n[hosts.ssh]\nuser = \"x\"\n\n\
                     [[hosts]]\nname = \"b\"\nroles = [\"postgres\"]\n[hosts.tags]\nreplicatefrom = \"a\"\n";
         let hosts = |text: &str| toml::from_str::<toml::Table>(text).unwrap()["hosts"].as_array().unwrap().clone();
-        let both = hosts(&joined(text, "a", &new(None)).unwrap());
+        let both = hosts(&joined(text, "a", &new(None), &[Role::Postgres, Role::Haproxy]).unwrap());
         let users: Vec<_> = both.iter().map(|host| host.get("ssh").map(|ssh| ssh["user"].as_str().unwrap())).collect();
         assert_eq!(users, [Some("x"), None, Some("x")]);
         assert_eq!(both[2]["name"].as_str(), Some("c"));

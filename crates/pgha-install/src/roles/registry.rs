@@ -43,9 +43,9 @@ pub fn services() -> impl Iterator<Item = &'static Service> {
     ALL.iter().flat_map(|role| role.services())
 }
 
-/// Whether `replace` gives the new host this inventory role before the old host loses it.
-pub fn overlaps_during_replacement(inventory_role: Role) -> bool {
-    ALL.iter().any(|role| role.own_role() == Some(inventory_role) && role.overlaps_during_replacement())
+/// The inventory roles that a replaced host keeps until its successor has them, too.
+pub fn kept_during_replacement() -> Vec<Role> {
+    ALL.iter().filter(|role| role.overlaps_during_replacement()).filter_map(|role| role.own_role()).collect()
 }
 
 impl HealthCheck {
