@@ -86,7 +86,7 @@ fn an_external_ca_gets_signing_requests() {
     let Err(PkiError::Unsigned { missing, .. }) = Pki::load(&inventory, &cluster, &certificates(&cluster)) else {
         panic!("no signing requests")
     };
-    assert_eq!(missing, ["a.csr", "postgres/a.csr", "agent/a.csr", "haproxy/a.csr"]);
+    assert_eq!(missing, ["postgres/a.csr", "agent/a.csr", "a.csr", "haproxy/a.csr"]);
     let key = KeyPair::from_pem(&site.key).unwrap();
     let issuer = Issuer::from_ca_cert_pem(&site.certificate, key).unwrap();
     for request in missing {
