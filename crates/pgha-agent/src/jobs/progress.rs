@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use pgha_core::decide::job_timeout::StallTimer;
 use pgha_host::activity::Activity;
 use pgha_host::postmaster::Postmaster;
 
@@ -12,25 +13,29 @@ const INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) struct Progress {
     activity: Activity,
+    started: Instant,
     sampled: Instant,
-    advanced: Instant,
+    timer: StallTimer,
 }
 
 impl Progress {
     pub(super) fn new() -> Self {
         let now = Instant::now();
-        Self { activity: Activity::default(), sampled: now, advanced: now }
+        Self { activity: Activity::default(), started: now, sampled: now, timer: StallTimer::default() }
     }
 
     /// The time since the last progress. May be called at any rate.
     pub(super) fn idle(&mut self, postmaster: Option<Postmaster>) -> Duration {
-        if self.sampled.elapsed() >= INTERVAL {
+        let is_due = self.sampled.elapsed() >= INTERVAL;
+        if is_due {
             self.sampled = Instant::now();
-            if postmaster.is_some_and(|postmaster| self.activity.has_advanced(postmaster)) {
-                self.advanced = self.sampled;
-            }
         }
-        self.advanced.elapsed()
+        let has_advanced = is_due && postmaster.is_some_and(|postmaster| self.activity.has_advanced(postmaster));
+        self.record(has_advanced)
+    }
+
+    fn record(&mut self, has_advanced: bool) -> Duration {
+        self.timer.sample(self.started.elapsed(), has_advanced)
     }
 }
 
@@ -48,7 +53,7 @@ pub(super) async fn unless_stalled<T>(
             tokio::time::sleep(INTERVAL).await;
             let idle = progress.idle(postmaster);
             if advances(idle) {
-                progress.advanced = Instant::now();
+                progress.record(true);
             } else if idle >= limit {
                 return;
             }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant as StdInstant};
 
 use pgha_core::config::Config;
+use pgha_core::decide::job_timeout::PROMOTION_TIMEOUT;
 use pgha_core::observation::DataDirHistory;
 use pgha_core::types::lsn::Timeline;
 use pgha_core::types::name::Epoch;
@@ -27,9 +28,6 @@ use crate::system::cancellation::step;
 
 /// Timeout of one query.
 const ANSWER: Duration = Duration::from_secs(2);
-
-/// A promotion has failed if it makes no progress for this long. The lease, not this, bounds the danger.
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A promotion that is blocked for this long needs intervention.
 const STALL_TIMEOUT: Duration = Duration::from_millis(500);
@@ -92,8 +90,9 @@ pub(crate) async fn promote(
     }
     connection.execute("SELECT pg_promote(wait => false)", ANSWER).await.map_err(asking())?;
     let promoted = promoted(&context.config, &mut connection);
-    let promoted = unless_stalled(postmaster, TIMEOUT, |_| false, promoted).await;
-    promoted.ok_or_else(|| JobError::other(format!("the promotion has made no progress for {TIMEOUT:?}")))??;
+    let promoted = unless_stalled(postmaster, PROMOTION_TIMEOUT, |_| false, promoted).await;
+    promoted
+        .ok_or_else(|| JobError::other(format!("the promotion has made no progress for {PROMOTION_TIMEOUT:?}")))??;
     serves.notify_one();
     let heartbeat = connection.heartbeat(ANSWER).await.map_err(asking())?;
     if !matches!(heartbeat.role, ServerRole::Primary(_)) {

@@ -9,8 +9,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::bail;
 use futures_util::FutureExt as _;
+use pgha_core::decide::archive_conflict::{self, ArchivedFile, Resolution};
 use pgha_core::diagnostics::finding::Finding;
 use pgha_core::observation::Observation;
 use pgha_core::types::time::{Instant, Millis};
@@ -26,9 +27,6 @@ use crate::postgres::client::heartbeat::Heartbeat;
 
 /// How soon the finding clears after an operator has removed the saved files.
 const INTERVAL: Millis = Millis::from_secs(30);
-
-/// Saved files must not fill the state directory's disk. Further conflicts block archiving until these are removed.
-const MAX_SAVED: usize = 32;
 
 /// The saved files, and the check in progress.
 #[derive(Debug, Default)]
@@ -107,21 +105,27 @@ fn resolve(context: &Context, name: &str, fetched: Fetched, scratch: &Path) -> a
     let data_dir = &context.config.postgres.data_dir;
     let ours = data_dir.join("pg_wal").join(name);
     let ready = data_dir.join(format!("pg_wal/archive_status/{name}.ready"));
-    if !ready.exists() || fetched == Fetched::Missing || fetched == Fetched::Found && directory::same(&ours, scratch)? {
+    if !ready.exists() {
         return Ok(());
     }
-    // The next timeline's first segment repeats what a partial segment has, and a backup history file is only for people.
-    if ours.extension().is_some_and(|extension| extension == "partial" || extension == "backup") {
-        tracing::info!(
+    let archived = match fetched {
+        Fetched::Missing => ArchivedFile::Missing,
+        Fetched::Found if directory::same(&ours, scratch)? => ArchivedFile::Identical,
+        Fetched::Found | Fetched::Damaged => ArchivedFile::Different,
+    };
+    let directory = directory(context);
+    let count = saved(&directory).len();
+    match archive_conflict::resolve(name, archived, count) {
+        Resolution::Retry => return Ok(()),
+        Resolution::Blocked => bail!("{} has {count} files already: move them away", directory.display()),
+        Resolution::Skip => tracing::info!(
             file = name,
             "skipping a file that the archive has with different content; recovery does not need it"
-        );
-    } else {
-        let directory = directory(context);
-        let count = saved(&directory).len();
-        ensure!(count < MAX_SAVED, "{} has {count} files already: move them away", directory.display());
-        save(&ours, scratch, &directory.join(name))?;
-        tracing::error!(file = name, saved_in = %directory.display(), "the archive has this file with different content");
+        ),
+        Resolution::Save => {
+            save(&ours, scratch, &directory.join(name))?;
+            tracing::error!(file = name, saved_in = %directory.display(), "the archive has this file with different content");
+        }
     }
     std::fs::rename(&ready, ready.with_extension("done"))?;
     // A reload wakes the archiver, which would otherwise sleep for a minute.

@@ -1,6 +1,7 @@
 //! A simulated agent's background jobs, step by step. What a job has started continues if the agent dies.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use pgha_core::decide::job_timeout::{PROMOTION_TIMEOUT, StallTimer};
 use pgha_core::diagnostics::failure::{Class, Failure};
@@ -268,7 +269,7 @@ impl World {
             _ => self.moves(who.host) && !matches!(self.slow_promotion, Some((Replay::Hangs, _))),
         };
         let Some(job) = self.agent(who).and_then(|agent| agent.job.as_mut()) else { return false };
-        let has_stalled = job.timer.sample(elapsed, has_advanced) >= PROMOTION_TIMEOUT;
+        let has_stalled = job.timer.sample(Duration::from_millis(elapsed.0), has_advanced) >= PROMOTION_TIMEOUT;
         if has_stalled {
             self.reached.mark("promotion timed out");
         }
