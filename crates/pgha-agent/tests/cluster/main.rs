@@ -21,6 +21,7 @@ mod readiness;
 mod reaper;
 mod records;
 mod settings;
+mod subscriptions;
 mod timelines;
 mod timeouts;
 mod topology;

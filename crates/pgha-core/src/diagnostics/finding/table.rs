@@ -148,6 +148,8 @@ findings! {
     /// Settings.
     WeakSetting { setting: String, value: String, whose: String, why: &'static str } = "weak_setting", "{setting} = {value}{whose}: {why}", "unless this is intended, reset it with `pghactl config set`, ALTER SYSTEM, ALTER ROLE or ALTER DATABASE";
     /// Settings.
+    SubscriptionAsynchronous { subscription: String, database: String } = "subscription_asynchronous", "subscription {subscription} in database {database} confirms changes to its publisher before a standby has them: a failover can lose them without an error", "run `ALTER SUBSCRIPTION name SET (synchronous_commit = on)` in that database";
+    /// Settings.
     SettingLeftOut { setting: String, place: Place, why: String } = "setting_left_out", "{setting} in {place} is ignored, because PostgreSQL would not start or reload with it: {why}", "correct or remove it, with `pghactl config set postgresql.parameters.NAME=null` or in the inventory";
     /// Settings.
     ClusterSettingUnusable { key: String, why: String } = "cluster_setting_unusable", "cluster setting {key} is invalid: {why}", "correct it, or remove it with `pghactl config set NAME=null`";
