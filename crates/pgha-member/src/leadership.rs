@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use pgha_core::decide::action::Lapsed;
+use pgha_core::decide::action::ExpiredLease;
 use pgha_core::observation::{Cluster, Role, Running};
 use pgha_core::types::lsn::Lsn;
 use pgha_core::types::name::{Epoch, NodeName, SlotName};
@@ -25,11 +25,11 @@ pub fn take(
     version: Option<i32>,
     epoch: Epoch,
     initialize: bool,
-    lapsed: Option<Lapsed>,
+    lapsed: Option<ExpiredLease>,
     above: Option<i32>,
 ) -> Transaction {
     let mut steps = raise(me, epoch, version, above);
-    if let Some(Lapsed { held, renewal, record }) = lapsed {
+    if let Some(ExpiredLease { held, renewal, record }) = lapsed {
         steps.extend(record.map(|version| Step::Check { znode: Znode::Sync, version }));
         steps.push(match renewal {
             Some(version) => Step::Check { znode: Znode::Status, version },

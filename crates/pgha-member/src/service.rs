@@ -1,6 +1,6 @@
 //! Whether clients may be routed to this member for writes: the rule behind `GET /primary`.
 
-use pgha_core::decide::Electorate;
+use pgha_core::decide::FailsafeMembers;
 use pgha_core::diagnostics::reason::Reason;
 use pgha_core::lease::Lease;
 use pgha_core::lease::timing::Timing;
@@ -38,7 +38,7 @@ impl Service {
         lease: Option<Lease>,
         observation: &Observation,
         reason: &Reason,
-        electorate: &Electorate,
+        electorate: &FailsafeMembers,
     ) -> Self {
         let Self { mut leads, mut recorded, mut seen, .. } = self;
         // As long as the lease holds, silence changes nothing.

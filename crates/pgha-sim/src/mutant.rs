@@ -11,7 +11,7 @@ use pgha_core::decide::action::{Action, StartAs, Write};
 use pgha_core::diagnostics::failure::Class;
 use pgha_core::diagnostics::reason::Reason;
 use pgha_core::observation::{Attachment, Dcs, Observation, Outcome, Postgres, Primary, Role, SynchronousCommit};
-use pgha_core::sync::{Form, StandbyNames};
+use pgha_core::sync::{StandbyNames, SyncMethod};
 use pgha_core::types::lsn::Lsn;
 use pgha_core::types::name::SlotName;
 use pgha_core::types::time::Millis;
@@ -500,10 +500,10 @@ impl Mutant {
 
 /// As if every walsender had the setting that a query shows.
 fn show_as_applied(primary: &mut Primary) {
-    let form = if matches!(StandbyNames::parse(&primary.sync_names), StandbyNames::Of(Form::First, ..)) {
-        Form::First
+    let form = if matches!(StandbyNames::parse(&primary.sync_names), StandbyNames::Of(SyncMethod::First, ..)) {
+        SyncMethod::First
     } else {
-        Form::Any
+        SyncMethod::Any
     };
     for sender in &mut primary.senders {
         let named = primary.sync_names.contains(&format!("\"{}\"", sender.name));
@@ -521,7 +521,7 @@ fn add_without_record(turn: &mut Turn) {
         {
             let streams = record.standbys.iter().filter_map(|name| cluster.members.get(name)?.stream.clone());
             let count = record.standbys.len() - record.quorum;
-            *action = Action::SetSyncNames(StandbyNames::Of(Form::Any, count, streams.collect()).render());
+            *action = Action::SetSyncNames(StandbyNames::Of(SyncMethod::Any, count, streams.collect()).render());
         }
     }
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
-use pgha_core::decide::Electorate;
+use pgha_core::decide::FailsafeMembers;
 use pgha_core::lease::Lease;
 use pgha_core::types::name::NodeName;
 use pgha_core::types::time::Instant;
@@ -24,8 +24,8 @@ pub(crate) struct LeaseRecord {
     pub(crate) postmaster: Option<Postmaster>,
     /// The members that must accept a failsafe request. An agent that restarts while ZooKeeper is unreachable cannot
     /// read them there.
-    #[serde(skip_serializing_if = "Electorate::is_empty")]
-    pub(crate) electorate: Electorate,
+    #[serde(skip_serializing_if = "FailsafeMembers::is_empty")]
+    pub(crate) electorate: FailsafeMembers,
     /// The addresses of their agents.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) addresses: BTreeMap<NodeName, String>,
@@ -37,7 +37,7 @@ pub(crate) struct Inherited {
     pub(crate) lease: Option<Lease>,
     /// The PostgreSQL that ran under it.
     pub(crate) postmaster: Option<Postmaster>,
-    pub(crate) electorate: Electorate,
+    pub(crate) electorate: FailsafeMembers,
     pub(crate) addresses: BTreeMap<NodeName, String>,
 }
 
@@ -83,7 +83,7 @@ mod tests {
             lease: Lease { epoch: Epoch(7), sent: Instant(10), counted_from: Instant(9) },
             fence_at: Instant(20),
             postmaster: None,
-            electorate: Electorate { on: true, recorded: [name.clone()].into(), ..Electorate::default() },
+            electorate: FailsafeMembers { on: true, recorded: [name.clone()].into(), ..FailsafeMembers::default() },
             addresses: [(name, "db2:8008".to_owned())].into(),
         }
     }

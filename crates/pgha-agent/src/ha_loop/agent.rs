@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::os::fd::RawFd;
 use std::sync::Arc;
 
-use pgha_core::decide::{Leading, Memory};
+use pgha_core::decide::{LeaderMemory, Memory};
 use pgha_core::diagnostics::finding::Finding;
 use pgha_core::diagnostics::reason::Reason;
 use pgha_core::lease::Lease;
@@ -102,7 +102,7 @@ impl Agent {
         // The saved settings apply if the `config` znode cannot be parsed.
         let decoder = Decoder::remembering(state_writer::kept_config(&config.state_dir));
         let memory = Memory {
-            leading: Leading { electorate, ..Leading::default() },
+            leading: LeaderMemory { electorate, ..LeaderMemory::default() },
             held: decoder.config().is_some_and(|config| config.settings().pause),
             known: state_writer::known_cluster(&config.state_dir),
             ..Memory::default()

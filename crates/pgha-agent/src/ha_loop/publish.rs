@@ -77,7 +77,7 @@ impl Agent {
             position: Position::of(&observation.postgres).map(|at| ReportedPosition {
                 at,
                 detached: memory.candidate.is_detached(),
-                left_after: memory.candidate.signs.left_after(),
+                left_after: memory.candidate.failure_detector.left_after(),
                 looked: input.looked,
             }),
             without_place: without_place(&settings.me, input),

@@ -12,7 +12,7 @@ use crate::wire::SyncRecord;
 
 /// A lease that was not renewed in time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Lapsed {
+pub struct ExpiredLease {
     /// Its `leader` znode still exists, and must be deleted.
     pub held: bool,
     /// The version that `status` must still have. `None`: it must not exist, and is created.
@@ -38,7 +38,7 @@ pub enum Write {
         initialize: bool,
         /// The previous leader did not release the lock. Its lease has expired if this is still its latest renewal.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        lapsed: Option<Lapsed>,
+        lapsed: Option<ExpiredLease>,
         /// If `pgha/epoch` is created, its version must exceed this one, which it had before it was deleted.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         above: Option<i32>,

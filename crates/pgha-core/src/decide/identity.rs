@@ -3,7 +3,7 @@
 use std::ops::ControlFlow::{self, Break, Continue};
 
 use super::leader;
-use super::memory::Order;
+use super::memory::PendingOperation;
 use super::view::{Verdict, View};
 use crate::decide::action::Action;
 use crate::diagnostics::reason::Reason;
@@ -41,7 +41,7 @@ pub(super) fn wrong_cluster<'a>(view: View<'a>, cluster: &Cluster) -> ControlFlo
         if !release.is_empty() || !led {
             return Break(view.verdict(Reason::WaitingForCluster, release));
         }
-        view.memory.order = Some(Order::Copy);
+        view.memory.order = Some(PendingOperation::Copy);
     }
     if let Postgres::Unusable(why) = &view.obs.postgres
         && !view.memory.is_to_be_copied()

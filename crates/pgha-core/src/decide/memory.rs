@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::election::last_known_cluster::KnownCluster;
-use super::election::memory::Candidate;
-use super::leader::memory::Leading;
+use super::election::memory::ElectionMemory;
+use super::leader::memory::LeaderMemory;
 use super::login_repair::LoginRepair;
-use super::standby::memory::Following;
+use super::standby::memory::StandbyMemory;
 use crate::decide::rejoin_method::RejoinStep;
 use crate::diagnostics::failure::Failure;
 use crate::diagnostics::overrides::Episodes;
@@ -24,17 +24,17 @@ use crate::types::time::Instant;
 #[serde(default)]
 pub struct Memory {
     /// The state of the leader's rules.
-    pub leading: Leading,
+    pub leading: LeaderMemory,
     /// The state of the standby's rules.
-    pub following: Following,
+    pub following: StandbyMemory,
     /// The state of the leader election.
-    pub candidate: Candidate,
+    pub candidate: ElectionMemory,
     /// The cluster as ZooKeeper last showed it.
     pub known: Option<KnownCluster>,
     /// The job that failed last, and when it may be retried.
     pub backoff: Option<Backoff>,
     /// An operation that was requested or started, and is not complete. A pause does not suspend it.
-    pub order: Option<Order>,
+    pub order: Option<PendingOperation>,
     /// The checkpoint that was ordered so that the control file shows the timeline.
     pub checkpoint: Option<CheckpointOrder>,
     /// The highest version that `pgha/epoch` has had. If the znode is deleted, delayed writes must not find their
@@ -51,7 +51,7 @@ pub struct Memory {
     /// Slots of absent members, except permanent ones, and when their `member_slots_ttl` started.
     pub away: BTreeMap<SlotName, Instant>,
     /// The disk's current fault.
-    pub disk: Option<DiskTrouble>,
+    pub disk: Option<DiskFault>,
     /// What was done about failing logins.
     pub logins: LoginRepair,
     /// According to the last read of ZooKeeper, Postgres must not be started automatically: the cluster is paused, or
@@ -77,12 +77,12 @@ impl Memory {
 
     /// Whether a reinitialization was requested and is not complete.
     pub fn is_to_be_copied(&self) -> bool {
-        self.order == Some(Order::Copy)
+        self.order == Some(PendingOperation::Copy)
     }
 
     /// Postgres must run again. A pending reinitialization already implies that.
     pub(super) fn order_running(&mut self) {
-        self.order.get_or_insert(Order::Run);
+        self.order.get_or_insert(PendingOperation::Run);
     }
 }
 
@@ -92,7 +92,7 @@ impl Memory {
 /// it is complete, so that a Postgres that was stopped for it runs again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Order {
+pub enum PendingOperation {
     /// Clone the data directory, then start.
     Copy,
     /// Start; a standby must also stream.
@@ -111,7 +111,7 @@ pub struct SlotCopying {
 
 /// A fault of the disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DiskTrouble {
+pub struct DiskFault {
     /// When it began.
     pub since: Instant,
     /// Since when no WAL has been written.

@@ -66,10 +66,10 @@ pub fn plan(
     }
     let parted = data_dir_history.rewind_unfinished
         || lowest > RejoinStep::Restart
-        || has_parted(control, leader_timeline, history)
-        || has_begun_in_vain(data_dir_history, leader_timeline, history);
+        || has_diverged(control, leader_timeline, history)
+        || has_abandoned_timeline(data_dir_history, leader_timeline, history);
     // If two members began the same timeline, pg_rewind would see no divergence, or too little of it.
-    let hidden = is_twin(data_dir_history, me, history)
+    let hidden = has_duplicate_timeline(data_dir_history, me, history)
         || is_foreign(control, me, history)
         || parted && (control.timeline == leader_timeline || !history.switches.shows_end_of(control.timeline));
     if hidden || (parted && lowest == RejoinStep::Clone) {
@@ -84,7 +84,7 @@ pub fn plan(
 }
 
 /// Whether this member began a timeline, or may have, that the cluster attributes to another member.
-fn is_twin(data_dir_history: &DataDirHistory, me: &NodeName, history: &History) -> bool {
+fn has_duplicate_timeline(data_dir_history: &DataDirHistory, me: &NodeName, history: &History) -> bool {
     let begun_by_other = |begun| history.begun_by.get(&begun).is_some_and(|beginner| beginner != me);
     [data_dir_history.promoted_to, data_dir_history.promoting_to].into_iter().flatten().any(begun_by_other)
 }
@@ -100,13 +100,13 @@ fn is_foreign(control: &Control, me: &NodeName, history: &History) -> bool {
 /// Whether this member began a timeline, or ordered a promotion to it, that is not in the leader's history. The
 /// promotion may have completed unobserved or unrecorded, and been replayed since, although the control file shows the
 /// previous timeline.
-fn has_begun_in_vain(data_dir_history: &DataDirHistory, leader_timeline: Timeline, history: &History) -> bool {
+fn has_abandoned_timeline(data_dir_history: &DataDirHistory, leader_timeline: Timeline, history: &History) -> bool {
     [data_dir_history.promoted_to, data_dir_history.promoting_to].into_iter().flatten().any(|begun| {
         begun <= history.timeline() && begun != leader_timeline && history.switches.end_of(begun).is_none()
     })
 }
 
-fn has_parted(control: &Control, leader_timeline: Timeline, history: &History) -> bool {
+fn has_diverged(control: &Control, leader_timeline: Timeline, history: &History) -> bool {
     if control.timeline == leader_timeline {
         // Only a duplicate timeline ID could make this a crashed primary of the leader's timeline, because each leader
         // promotes to a new one.
@@ -126,11 +126,11 @@ fn has_parted(control: &Control, leader_timeline: Timeline, history: &History) -
     }
 }
 
-/// Whether a standby that is *starting* has diverged, and must not receive WAL. [`standby_has_parted`] needs it to be
+/// Whether a standby that is *starting* has diverged, and must not receive WAL. [`standby_has_diverged`] needs it to be
 /// running. A member that was frozen during its promotion may have replayed the next leader's timeline and then taken
 /// the following ID, which another member has by now. Postgres cannot tell the two apart.
-pub fn starts_parted(data_dir_history: &DataDirHistory, leader: &Member, history: &History) -> bool {
-    leader.timeline.is_some_and(|timeline| has_begun_in_vain(data_dir_history, timeline, history))
+pub fn starts_diverged(data_dir_history: &DataDirHistory, leader: &Member, history: &History) -> bool {
+    leader.timeline.is_some_and(|timeline| has_abandoned_timeline(data_dir_history, timeline, history))
 }
 
 /// Whether the outcome of this member's promotion is not recorded yet. If the reservations were deleted, its timeline
@@ -140,7 +140,7 @@ pub fn awaits_record(data_dir_history: &DataDirHistory, history: &History) -> bo
 }
 
 /// Whether a *running* standby has replayed WAL that is not in the leader's history; `None` while that is not known.
-pub fn standby_has_parted(
+pub fn standby_has_diverged(
     timeline: Timeline,
     standby: &Standby,
     data_dir_history: &DataDirHistory,
@@ -149,8 +149,8 @@ pub fn standby_has_parted(
     history: &History,
 ) -> Option<bool> {
     let leader_timeline = leader.timeline?;
-    if is_twin(data_dir_history, me, history)
-        || !standby.streaming && has_begun_in_vain(data_dir_history, leader_timeline, history)
+    if has_duplicate_timeline(data_dir_history, me, history)
+        || !standby.streaming && has_abandoned_timeline(data_dir_history, leader_timeline, history)
     {
         return Some(true);
     }
@@ -258,7 +258,7 @@ mod tests {
                 DataDirHistory { promoted_to: begun, ..DataDirHistory::default() },
             ];
             let parted = pasts.map(|data_dir_history| {
-                standby_has_parted(
+                standby_has_diverged(
                     Timeline(2),
                     &standby(streaming),
                     &data_dir_history,

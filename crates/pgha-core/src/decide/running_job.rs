@@ -18,7 +18,7 @@ pub(super) fn busy<'a>(view: View<'a>, cluster: &Cluster) -> ControlFlow<Verdict
     if job.abandoned {
         return Break(stuck(view, cluster, job.kind, mine));
     }
-    if may_give_way(&view, cluster, job.kind)
+    if may_release_early(&view, cluster, job.kind)
         && let Some(version) = leader::stale_lock(&view, cluster)
     {
         let actions = leader::leaving(&view, version);
@@ -35,7 +35,7 @@ pub(super) fn busy<'a>(view: View<'a>, cluster: &Cluster) -> ControlFlow<Verdict
 
 /// After a blackout synchronous standbys need not wait for the crash recovery of the former primary. Other standbys wait, because they may
 /// lack commits.
-fn may_give_way(view: &View<'_>, cluster: &Cluster, job: JobKind) -> bool {
+fn may_release_early(view: &View<'_>, cluster: &Cluster, job: JobKind) -> bool {
     let is_harmless = job == JobKind::Start && view.obs.lease.is_none() && !view.obs.may_accept_writes();
     is_harmless && cluster.settings().is_synchronous() && !cluster.sync.standbys.is_empty()
 }

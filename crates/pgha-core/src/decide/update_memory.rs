@@ -1,7 +1,7 @@
 //! Updates the agent's memory from an observation, before any rule runs.
 
 use super::election::last_known_cluster::KnownCluster;
-use super::memory::{Backoff, DiskTrouble, Memory, Order};
+use super::memory::{Backoff, DiskFault, Memory, PendingOperation};
 use super::settings::Settings;
 use crate::decide::rejoin_method::RejoinStep;
 use crate::diagnostics::failure::{Class, Failure};
@@ -13,7 +13,7 @@ pub(super) fn update(memory: &mut Memory, settings: &Settings, obs: &Observation
     ended(memory, settings, obs);
     serves(memory, obs);
     match obs.request {
-        Some(Request::Reinitialize) => memory.order = Some(Order::Copy),
+        Some(Request::Reinitialize) => memory.order = Some(PendingOperation::Copy),
         Some(Request::Restart) => memory.order_running(),
         Some(Request::Shutdown) | None => {}
     }
@@ -38,7 +38,7 @@ pub(super) fn update(memory: &mut Memory, settings: &Settings, obs: &Observation
         Some(trouble) if flushed.is_none() || trouble.flushed == flushed => trouble,
         known => {
             let since = known.map_or(obs.now, |trouble| trouble.since);
-            DiskTrouble { since, stuck: obs.now, flushed }
+            DiskFault { since, stuck: obs.now, flushed }
         }
     });
     memory.leading.learn(settings, obs);
@@ -53,7 +53,7 @@ fn ended(memory: &mut Memory, settings: &Settings, obs: &Observation) {
                 memory.backoff.take_if(|backoff| backoff.kind == ended.kind && ended.kind != JobKind::Start);
                 memory.leading.prepared |= ended.kind == JobKind::Prepare;
                 if ended.kind == JobKind::Clone {
-                    memory.order = memory.order.map(|_| Order::Run);
+                    memory.order = memory.order.map(|_| PendingOperation::Run);
                 }
                 if matches!(ended.kind, JobKind::Rewind | JobKind::Clone) {
                     memory.following.next_step = RejoinStep::Start;

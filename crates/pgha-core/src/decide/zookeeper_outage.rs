@@ -2,7 +2,7 @@
 
 use super::early_failover::leader_probe;
 use super::leader;
-use super::memory::{Backoff, Order};
+use super::memory::{Backoff, PendingOperation};
 use super::view::{Verdict, View};
 use crate::decide::action::{Action, StartAs};
 use crate::diagnostics::reason::Reason;
@@ -76,7 +76,7 @@ fn died(view: View<'_>, control: &Control, lease: Lease) -> Verdict {
 
 /// Starts a stopped Postgres as a standby. That is harmless, serves reads, and makes it ready when ZooKeeper returns.
 fn at_rest(view: View<'_>, control: &Control) -> Verdict {
-    let ordered = view.memory.order == Some(Order::Run);
+    let ordered = view.memory.order == Some(PendingOperation::Run);
     let held = view.memory.held && !ordered || view.memory.is_to_be_copied();
     // Other data may be meant for a bootstrap, or be here by mistake.
     let belongs = view.obs.data_dir_history.cluster == Some(control.system_id);

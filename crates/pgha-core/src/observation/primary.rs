@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::slots::Slots;
 use crate::postgres::synchronous_commit::SynchronousCommit;
-use crate::sync::form::Form;
+use crate::sync::method::SyncMethod;
 use crate::types::lsn::Lsn;
 
 /// A running primary.
@@ -58,7 +58,7 @@ pub struct Sender {
     /// `state = 'streaming'`.
     pub streaming: bool,
     /// How the walsender itself finds its standby named: `sync_state` is `sync` or `potential`, `quorum`, or `async`.
-    pub named: Option<Form>,
+    pub named: Option<SyncMethod>,
     /// `flush_lsn`.
     pub flushed: Lsn,
     /// `write_lsn`.

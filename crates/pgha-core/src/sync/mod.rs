@@ -17,8 +17,8 @@
 //! more than the previous one is written only when every PostgreSQL process has the new setting and the earlier commits have
 //! arrived. (The bound is that of Patroni's `quorum.py`, without counting the leader on both sides.)
 
-pub(crate) mod form;
 mod lag;
+pub(crate) mod method;
 mod names;
 mod selection;
 #[cfg(test)]
@@ -26,8 +26,8 @@ mod tests;
 mod transition;
 mod voters;
 
-pub use form::Form;
 pub use lag::LaggingStandbys;
+pub use method::SyncMethod;
 pub use names::{StandbyNames, waits_in_vain};
 pub use selection::StandbyHealth;
 pub use transition::{Step, SyncBarrier, step};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::form::Form;
+use super::method::SyncMethod;
 use crate::observation::{Primary, Sender};
 use crate::types::name::{NodeName, StreamName};
 use crate::wire::{ClusterSettings, SynchronousMode};
@@ -23,7 +23,7 @@ pub enum StandbyNames {
     /// The placeholder alone: commits wait indefinitely.
     Nobody,
     /// Commits wait for this number of these standbys.
-    Of(Form, usize, BTreeSet<StreamName>),
+    Of(SyncMethod, usize, BTreeSet<StreamName>),
 }
 
 impl StandbyNames {
@@ -43,7 +43,7 @@ impl StandbyNames {
         let form = match shown {
             Self::Of(form, n, those) if *n == count && *those == standbys => *form,
             Self::Of(form, _, those) if !those.is_disjoint(&standbys) => form.other(),
-            _ => Form::Any,
+            _ => SyncMethod::Any,
         };
         Self::Of(form, count, standbys)
     }
@@ -98,16 +98,16 @@ impl StandbyNames {
             let members: BTreeSet<&NodeName> = streams.iter().map(StreamName::member).collect();
             (members.len() == streams.len()).then_some(streams)
         };
-        let counted = |form: Form, text: &str| -> Option<Self> {
+        let counted = |form: SyncMethod, text: &str| -> Option<Self> {
             let (count, list) = text.split_once(" (")?;
             Some(Self::Of(form, count.parse().ok()?, named(list.strip_suffix(')')?)?))
         };
         let read = match (text, text.strip_prefix("ANY ")) {
             _ if text == Self::Nobody.render() => Some(Self::Nobody),
-            (_, Some(rest)) => counted(Form::Any, rest),
-            _ => named(text).filter(|one| one.len() == 1).map(|one| Self::Of(Form::Any, 1, one)).or_else(|| {
+            (_, Some(rest)) => counted(SyncMethod::Any, rest),
+            _ => named(text).filter(|one| one.len() == 1).map(|one| Self::Of(SyncMethod::Any, 1, one)).or_else(|| {
                 let filler = format!("(\"{FIRST}\",");
-                text.contains(&filler).then(|| counted(Form::First, &text.replacen(&filler, "(", 1)))?
+                text.contains(&filler).then(|| counted(SyncMethod::First, &text.replacen(&filler, "(", 1)))?
             }),
         };
         read.unwrap_or(Self::Nothing)
@@ -154,8 +154,8 @@ pub(super) fn count(settings: &ClusterSettings, standbys: usize) -> usize {
     }
 }
 
-/// See [`Form`].
-pub(super) fn spell<'a>(form: Form, count: usize, streams: impl IntoIterator<Item = &'a StreamName>) -> String {
+/// See [`SyncMethod`].
+pub(super) fn spell<'a>(form: SyncMethod, count: usize, streams: impl IntoIterator<Item = &'a StreamName>) -> String {
     let (mut list, mut length) = (String::new(), 0);
     for stream in streams {
         list.push_str(if list.is_empty() { "\"" } else { ",\"" });
@@ -164,8 +164,8 @@ pub(super) fn spell<'a>(form: Form, count: usize, streams: impl IntoIterator<Ite
         length += 1;
     }
     match form {
-        Form::Any if length == 1 => list,
-        Form::Any => format!("ANY {count} ({list})"),
-        Form::First => format!("{count} (\"{FIRST}\",{list})"),
+        SyncMethod::Any if length == 1 => list,
+        SyncMethod::Any => format!("ANY {count} ({list})"),
+        SyncMethod::First => format!("{count} (\"{FIRST}\",{list})"),
     }
 }

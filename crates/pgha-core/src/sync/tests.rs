@@ -29,7 +29,7 @@ fn running(member: &str) -> Member {
     Member { is_running: true, stream: Some(stream(member)), ..Member::default() }
 }
 
-fn sender(member: &str, named: Option<Form>, flushed: u64) -> Sender {
+fn sender(member: &str, named: Option<SyncMethod>, flushed: u64) -> Sender {
     let name = stream(member).to_string();
     Sender { name, streaming: true, named, flushed: Lsn(flushed), ..Sender::default() }
 }
@@ -50,9 +50,9 @@ impl Setting {
         Self { first, count, names }
     }
 
-    fn names(&self, name: &str) -> Option<Form> {
+    fn names(&self, name: &str) -> Option<SyncMethod> {
         let place = self.names.iter().position(|it| it.eq_ignore_ascii_case(name))?;
-        Some(if self.first && place > 0 { Form::First } else { Form::Any })
+        Some(if self.first && place > 0 { SyncMethod::First } else { SyncMethod::Any })
     }
 }
 
@@ -265,9 +265,9 @@ proptest! {
         let of = |form, count, names: &[&str]| StandbyNames::Of(form, count, names.iter().map(|it| stream(it)).collect()).render();
         let begin = [
             String::new(),
-            of(Form::Any, 1, &["a"]),
-            of(Form::Any, 1, &["a", "c"]),
-            of(Form::First, 2, &["a", "b"]),
+            of(SyncMethod::Any, 1, &["a"]),
+            of(SyncMethod::Any, 1, &["a", "c"]),
+            of(SyncMethod::First, 2, &["a", "b"]),
             "2 (\"a\",\"b\")".to_owned(),
             "x".to_owned(),
         ][begin].clone();
@@ -456,10 +456,10 @@ fn names_are_spelled_for_postgres() {
     for (names, text) in [
         (StandbyNames::Nothing, ""),
         (StandbyNames::Nobody, "\"pgha\tno standby\""),
-        (of(Form::Any, 1, &["db-2"]), "\"db-2~000000000000\""),
-        (of(Form::First, 1, &["db-2"]), "1 (\"pgha\tfirst\",\"db-2~000000000000\")"),
-        (of(Form::First, 2, &["b", "a"]), "2 (\"pgha\tfirst\",\"a~000000000000\",\"b~000000000000\")"),
-        (of(Form::Any, 1, &["b", "a"]), "ANY 1 (\"a~000000000000\",\"b~000000000000\")"),
+        (of(SyncMethod::Any, 1, &["db-2"]), "\"db-2~000000000000\""),
+        (of(SyncMethod::First, 1, &["db-2"]), "1 (\"pgha\tfirst\",\"db-2~000000000000\")"),
+        (of(SyncMethod::First, 2, &["b", "a"]), "2 (\"pgha\tfirst\",\"a~000000000000\",\"b~000000000000\")"),
+        (of(SyncMethod::Any, 1, &["b", "a"]), "ANY 1 (\"a~000000000000\",\"b~000000000000\")"),
     ] {
         assert_eq!(names.render(), text);
         assert_eq!(StandbyNames::parse(text), names);

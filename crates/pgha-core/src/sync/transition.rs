@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::form::Form;
+use super::method::SyncMethod;
 use super::names::{StandbyNames, count, spell};
 use super::selection::{Standby, StandbyHealth, select};
 use super::voters::{Voters, owners};
@@ -106,7 +106,7 @@ pub fn step(
     }
     let goal = Voters::new(wanted.clone(), Voters::least(&wanted, &target));
     if record.standbys == goal.standbys && record.quorum == goal.quorum {
-        let turn = matches!(shown, StandbyNames::Of(Form::First, ..));
+        let turn = matches!(shown, StandbyNames::Of(SyncMethod::First, ..));
         return if turn { change(shown.turned()) } else { (Step::Settled, barrier) };
     }
     if goal.standbys.is_subset(&known.standbys) && goal.quorum >= known.quorum {
@@ -155,5 +155,5 @@ fn is_settled(
     }
     let count = count(settings, wanted.len());
     let streams = || wanted.values().map(|standby| standby.stream);
-    record.quorum + count == wanted.len() && primary.sync_names == spell(Form::Any, count, streams())
+    record.quorum + count == wanted.len() && primary.sync_names == spell(SyncMethod::Any, count, streams())
 }

@@ -41,7 +41,7 @@ impl Turn {
         }
         memory.looked = None;
         memory.candidate.leader_seen = memory.candidate.leader_seen.map(|_| Instant(0));
-        memory.candidate.signs = memory.candidate.signs.out_of_time();
+        memory.candidate.failure_detector = memory.candidate.failure_detector.out_of_time();
         memory.leading.asked = None;
         memory.slot_work = None;
         memory.leading.written = None;

@@ -17,7 +17,8 @@ use crate::snapshot::{Snapshot, Stored};
 use crate::transaction::{Step as Change, Transaction};
 use pgha_core::decide::rejoin_method::RejoinStep;
 use pgha_core::decide::{
-    Backoff, Candidate, CheckpointOrder, DiskTrouble, Electorate, Following, Leading, SlotCopying, Stall,
+    Backoff, CheckpointOrder, DiskFault, ElectionMemory, FailsafeMembers, LeaderMemory, SlotCopying, Stall,
+    StandbyMemory,
 };
 use pgha_core::diagnostics::failure::{Class, Failure};
 use pgha_core::diagnostics::overrides::{Expected, Origin, RunningSetting};
@@ -30,7 +31,7 @@ use pgha_core::observation::{
     Outcome, PeerAnswers, PeerPosition, Primary, Promise, Request, Running, RunningJob, Sender, Slot, Slots, Standby,
     Watchdog,
 };
-use pgha_core::sync::Form;
+use pgha_core::sync::SyncMethod;
 use pgha_core::types::lsn::{Switch, Timeline, TimelineHistory};
 use pgha_core::types::name::{Epoch, NodeName, SystemId};
 use pgha_core::wire::{
@@ -184,7 +185,7 @@ fn primary() -> Role {
             client: Some("10.0.0.2".to_owned()),
             connected: 7,
             streaming: true,
-            named: Some(Form::Any),
+            named: Some(SyncMethod::Any),
             flushed: Lsn(1000),
             ..Sender::default()
         }],
@@ -211,35 +212,35 @@ fn standby() -> Role {
 
 fn memory() -> Memory {
     Memory {
-        leading: Leading {
+        leading: LeaderMemory {
             prepared: true,
             down_since: Some(Instant(2)),
             recent_candidates: [name("db-2")].into(),
             asked: Some(Instant(6)),
             failsafe_away: [(name("db-2"), Instant(5))].into(),
-            electorate: Electorate {
+            electorate: FailsafeMembers {
                 on: true,
                 recorded: [name("db-1")].into(),
                 ordered: Some((Some(3), [name("db-2")].into())),
                 lifted: true,
             },
-            ..Leading::default()
+            ..LeaderMemory::default()
         },
-        following: Following {
+        following: StandbyMemory {
             next_step: RejoinStep::Rewind,
             attempted: RejoinStep::Restart,
             stall: Some(Stall { position: Lsn(5), since: Instant(4) }),
             attempted_with: Some(name("db-2")),
             followed: Some(name("db-2")),
             relay_suspended_since: Some(Instant(2)),
-            ..Following::default()
+            ..StandbyMemory::default()
         },
-        candidate: Candidate {
+        candidate: ElectionMemory {
             leader_seen: Some(Instant(3)),
             vacant_since: Some(Instant(3)),
             taken_with: Some(4),
             vacant_after: Some(Epoch(2)),
-            ..Candidate::default()
+            ..ElectionMemory::default()
         },
         backoff: Some(Backoff {
             kind: JobKind::Start,
@@ -248,10 +249,10 @@ fn memory() -> Memory {
             until: Instant(9),
             failure: Failure::new(Class::Data, "x"),
         }),
-        order: Some(pgha_core::decide::Order::Copy),
+        order: Some(pgha_core::decide::PendingOperation::Copy),
         checkpoint: Some(CheckpointOrder { timeline: Timeline(2), at: Instant(2) }),
         away: [(name("db-3").slot(), Instant(1))].into(),
-        disk: Some(DiskTrouble { since: Instant(3), stuck: Instant(3), flushed: Some(Lsn(4)) }),
+        disk: Some(DiskFault { since: Instant(3), stuck: Instant(3), flushed: Some(Lsn(4)) }),
         slot_copies: [(
             pgha_core::types::name::SlotName::parse("cdc").unwrap(),
             SlotCopying { missing: Some(Instant(7)), ordered: Some(Instant(8)) },

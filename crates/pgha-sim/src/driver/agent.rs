@@ -189,7 +189,7 @@ impl Agent {
     pub(super) fn position(&self) -> Option<(PeerPosition, Time)> {
         let Position { timeline, lsn: position, complete } = Position::of(self.postgres()?)?;
         let (detached, can_lead) = (self.member.memory().candidate.is_detached(), self.member.standing(None)?.can_lead);
-        let left_after = self.member.memory().candidate.signs.left_after();
+        let left_after = self.member.memory().candidate.failure_detector.left_after();
         // On the clock of who asks it; filled in there.
         let looked = Instant::default();
         let said =

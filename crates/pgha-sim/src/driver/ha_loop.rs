@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use pgha_core::config::Tags;
 use pgha_core::decide::action::Action;
-use pgha_core::decide::{Leading, Memory, Settings};
+use pgha_core::decide::{LeaderMemory, Memory, Settings};
 use pgha_core::diagnostics::reason::{Reason, Severity};
 use pgha_core::lease::Lease;
 use pgha_core::lease::renewal::RenewalTracker;
@@ -62,7 +62,8 @@ impl World {
             host_state.resets_at = None;
         }
         let known = host_state.known.clone();
-        let memory = Memory { leading: Leading { electorate, ..Leading::default() }, known, ..Memory::default() };
+        let memory =
+            Memory { leading: LeaderMemory { electorate, ..LeaderMemory::default() }, known, ..Memory::default() };
         let first_settings = self.scenario.settings.clone().into();
         let member = Member::new(settings, first_settings, memory, lease);
         if let Some(journals) = &mut self.journals {

@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 
 use pgha_core::observation::{Control, ControlState, DataDirHistory};
-use pgha_core::sync::Form;
+use pgha_core::sync::SyncMethod;
 use pgha_core::types::lsn::{Lsn, Timeline};
 use pgha_core::types::name::{StreamName, SystemId};
 
@@ -135,9 +135,9 @@ impl SyncNames {
     }
 
     /// How the priority of the walsender for a connection of this name shows that it has this copy.
-    pub fn form_for(&self, name: &str) -> Option<Form> {
+    pub fn form_for(&self, name: &str) -> Option<SyncMethod> {
         let place = self.names.iter().position(|it| it == name)?;
-        Some(if self.any || place == 0 { Form::Any } else { Form::First })
+        Some(if self.any || place == 0 { SyncMethod::Any } else { SyncMethod::First })
     }
 }
 

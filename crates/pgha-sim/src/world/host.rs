@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use pgha_core::decide::{Electorate, KnownCluster};
+use pgha_core::decide::{FailsafeMembers, KnownCluster};
 use pgha_core::lease::Lease;
 use pgha_core::observation::{Disk, Promise};
 use pgha_core::types::time::Instant;
@@ -19,7 +19,7 @@ pub struct LeaseRecord {
     /// When to fence.
     pub fence_at: Instant,
     /// Whom the leader needs in failsafe mode.
-    pub electorate: Electorate,
+    pub electorate: FailsafeMembers,
 }
 
 /// One machine.

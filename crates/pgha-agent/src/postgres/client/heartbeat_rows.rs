@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use pgha_core::diagnostics::overrides;
 use pgha_core::observation::{Attachment, Places, Primary, Sender, Slot, Slots, Standby, SynchronousCommit};
-use pgha_core::sync::Form;
+use pgha_core::sync::SyncMethod;
 use pgha_core::types::lsn::{Lsn, Timeline};
 use pgha_core::types::name::{SlotName, StreamName, SystemId};
 
@@ -176,8 +176,8 @@ fn sender(row: &Row) -> Result<Sender, QueryError> {
         // See `pgha_core::sync`: the priority is the walsender's own, `sync_state` is not.
         named: match row.try_get::<i32>("sync_priority")? {
             ..=0 => None,
-            1 => Some(Form::Any),
-            _ => Some(Form::First),
+            1 => Some(SyncMethod::Any),
+            _ => Some(SyncMethod::First),
         },
         flushed: position("flushed")?,
         written: position("written")?,

@@ -1,7 +1,7 @@
 //! Builds the ZooKeeper write that takes the leader lock.
 
 use super::memory::is_free;
-use crate::decide::action::{Action, Lapsed, Write};
+use crate::decide::action::{Action, ExpiredLease, Write};
 use crate::decide::view::View;
 use crate::observation::Cluster;
 use crate::types::name::Epoch;
@@ -22,7 +22,7 @@ pub(super) fn acquire_lock(view: &View<'_>, cluster: &Cluster, initialize: bool)
         if known.is_some() && !matches!(cluster.initialize, Initialize::Done(_)) { MAX_UNSEEN_EPOCHS } else { 0 };
     // This applies only if the previous leader did not release the lock.
     let last_renewal = view.obs.last_renewal.filter(|_| !is_free(view.me(), cluster));
-    let lapsed = last_renewal.map(|last_renewal| Lapsed {
+    let lapsed = last_renewal.map(|last_renewal| ExpiredLease {
         held: cluster.leader.is_some(),
         renewal: last_renewal.version,
         record: cluster.sync.version,

@@ -15,7 +15,7 @@ const RELOAD_TIME: Millis = Millis(200);
 /// The part of the agent's memory that the election rules use.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Candidate {
+pub struct ElectionMemory {
     /// Since when ZooKeeper has been reachable without interruption.
     pub answered_since: Option<Instant>,
     /// When the leader lock was last seen to be held.
@@ -35,7 +35,8 @@ pub struct Candidate {
     /// over from it before its lease expires.
     pub bound_to: Option<NodeName>,
     /// Whether that leader is alive.
-    pub signs: FailureDetector,
+    #[serde(rename = "signs")]
+    pub failure_detector: FailureDetector,
 }
 
 /// The progress of disconnecting a standby from its upstream.
@@ -47,7 +48,7 @@ pub struct Detachment {
     pub complete: bool,
 }
 
-impl Candidate {
+impl ElectionMemory {
     /// Records one observation. With `slept`, the previous one is so old that the leader may have changed since.
     pub(in crate::decide) fn learn(&mut self, settings: &Settings, obs: &Observation, slept: bool) {
         self.answered_since.take_if(|_| slept);
@@ -55,12 +56,12 @@ impl Candidate {
         let mut votes = false;
         if let Dcs::Seen(cluster) = &obs.dcs {
             let leader = cluster.leader.as_ref().filter(|leader| leader.name != settings.me);
-            let leader = leader.filter(|leader| Self::has_a_say(settings, obs, cluster, leader));
+            let leader = leader.filter(|leader| Self::joins_early_failover(settings, obs, cluster, leader));
             // A pause does not cancel a takeover that is in flight.
             votes = leader.is_some() && cluster.sync.quorum > 0;
             self.bound_to = leader.filter(|_| !cluster.settings().pause).map(|leader| leader.name.clone());
         }
-        self.signs.learn(&settings.timing, obs, self.bound_to.as_ref(), votes);
+        self.failure_detector.learn(&settings.timing, obs, self.bound_to.as_ref(), votes);
         let Dcs::Seen(cluster) = &obs.dcs else {
             (self.answered_since, self.vacant_since) = (None, None);
             return;
@@ -122,7 +123,7 @@ impl Candidate {
 
     /// Whether this standby takes part in an early failover: it is one of the synchronous standbys without which the
     /// leader cannot acknowledge a commit.
-    fn has_a_say(settings: &Settings, obs: &Observation, cluster: &Cluster, leader: &Leader) -> bool {
+    fn joins_early_failover(settings: &Settings, obs: &Observation, cluster: &Cluster, leader: &Leader) -> bool {
         let (sync, config) = (&cluster.sync, cluster.settings());
         let is_on_record = sync.leader.as_ref() == Some(&leader.name) && sync.standbys.contains(&settings.me);
         let is_bound = obs.promise.as_ref().is_some_and(|promise| promise.holds(obs.now));
@@ -131,29 +132,31 @@ impl Candidate {
 
     /// Whether this standby considers the leader failed, although its lease may still be valid.
     pub(super) fn is_lost(&self, settings: &Settings, obs: &Observation, leader: &Leader) -> bool {
-        self.signs.has_failed(obs) && self.misses_renewal(settings, obs) && self.bound_to.as_ref() == Some(&leader.name)
+        self.failure_detector.has_failed(obs)
+            && self.misses_renewal(settings, obs)
+            && self.bound_to.as_ref() == Some(&leader.name)
     }
 
     /// Whether this standby has disconnected from a leader that may be alive, and must not reconnect yet.
     pub fn has_left(&self) -> bool {
-        self.signs.has_left()
+        self.failure_detector.has_left()
     }
 
     /// The wait before an early failover, if this member takes part in one.
     pub fn patience(&self, settings: &Settings) -> Option<Millis> {
-        self.bound_to.as_ref().map(|_| self.signs.timeout(&settings.timing))
+        self.bound_to.as_ref().map(|_| self.failure_detector.timeout(&settings.timing))
     }
 
     /// When to probe the leader, unless it renews its lease first.
     pub(in crate::decide) fn asks_at(&self, settings: &Settings, obs: &Observation) -> Option<Instant> {
         self.bound_to.as_ref()?;
-        Some(obs.last_renewal?.seen + self.signs.probe_delay(&settings.timing))
+        Some(obs.last_renewal?.seen + self.failure_detector.probe_delay(&settings.timing))
     }
 
     /// When the leader's next renewal becomes overdue.
     fn misses_at(&self, settings: &Settings, obs: &Observation) -> Option<Instant> {
         self.bound_to.as_ref()?;
-        Some(obs.last_renewal?.seen + self.signs.timeout(&settings.timing))
+        Some(obs.last_renewal?.seen + self.failure_detector.timeout(&settings.timing))
     }
 
     /// Whether the leader's next renewal is overdue.

@@ -114,7 +114,7 @@ impl Race<'_> {
             return Continue(view);
         }
         if may_live {
-            view.memory.candidate.signs.leave();
+            view.memory.candidate.failure_detector.leave();
         }
         if self.standby.attachment == Attachment::Attached {
             return Break(view.verdict(Reason::Detaching, vec![Action::Follow(None)]).within(SETTLING));

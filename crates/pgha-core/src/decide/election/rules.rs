@@ -7,7 +7,7 @@ use super::race::race;
 use super::readiness::standby;
 use super::votes::OTHERS_TURN;
 use super::{bootstrap, lost_znodes};
-use crate::decide::memory::Order;
+use crate::decide::memory::PendingOperation;
 use crate::decide::view::{Verdict, View};
 use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, Postgres};
@@ -41,7 +41,7 @@ fn made(view: View<'_>, cluster: &Cluster) -> Verdict {
     // Even in a pause, the leader from before a ZooKeeper outage may resume, because that changes nothing.
     let led_last = cluster.epoch.leader.as_ref() == Some(view.me());
     // A member that was stopped for a requested operation may start again.
-    let ordered = view.memory.order == Some(Order::Run) && matches!(view.obs.postgres, Postgres::Stopped(_));
+    let ordered = view.memory.order == Some(PendingOperation::Run) && matches!(view.obs.postgres, Postgres::Stopped(_));
     if settings.pause && !led_last && asked_for != Some(view.me()) && !ordered {
         return view.verdict(Reason::Paused, vec![]);
     }

@@ -99,8 +99,8 @@ fn votes(view: &View<'_>, cluster: &Cluster, answers: &PeerAnswers, mine: WalPos
         let lacks = || cluster.lacks(name, voter.timeline, voter.position, torn).is_some();
         // A voter that has missed the latest renewal reconnects when it sees that one, and the takeover would still
         // succeed.
-        let stays_away =
-            !by.may_live || voter.left_after.is_some() && voter.left_after == view.memory.candidate.signs.left_after();
+        let stays_away = !by.may_live
+            || voter.left_after.is_some() && voter.left_after == view.memory.candidate.failure_detector.left_after();
         let has_left = voter.complete && voter.detached && stays_away;
         behind && has_left && *name != view.me() && cluster.sync.standbys.contains(*name) && !lacks()
     });

@@ -15,7 +15,7 @@ use crate::types::name::NodeName;
 /// Unknown fields of another version are an error: they might name another member.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Electorate {
+pub struct FailsafeMembers {
     /// Failsafe mode is on.
     pub on: bool,
     /// The znode as last seen.
@@ -26,7 +26,7 @@ pub struct Electorate {
     pub lifted: bool,
 }
 
-impl Electorate {
+impl FailsafeMembers {
     /// Whether nothing is known, as it is until a leader has seen its own lock in ZooKeeper.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
@@ -47,7 +47,7 @@ impl Electorate {
 }
 
 /// Updates them from the znode `failsafe`.
-pub(super) fn update(known: Electorate, me: &NodeName, cluster: &Cluster) -> Electorate {
+pub(super) fn update(known: FailsafeMembers, me: &NodeName, cluster: &Cluster) -> FailsafeMembers {
     match &cluster.leader {
         Some(leader) if leader.is_my_session => {
             // Once one write has succeeded, the others expect an outdated version.
@@ -56,7 +56,7 @@ pub(super) fn update(known: Electorate, me: &NodeName, cluster: &Cluster) -> Ele
             if !recorded.iter().eq(cluster.failsafe.members.keys()) {
                 recorded = cluster.failsafe.members.keys().cloned().collect();
             }
-            Electorate {
+            FailsafeMembers {
                 on: cluster.settings().failsafe_mode,
                 recorded,
                 lifted: known.lifted && ordered.is_some(),
@@ -65,6 +65,6 @@ pub(super) fn update(known: Electorate, me: &NodeName, cluster: &Cluster) -> Ele
         }
         // There has been no other leader, so the znode is unchanged.
         None if cluster.epoch.leader.as_ref() == Some(me) => known,
-        _ => Electorate::default(),
+        _ => FailsafeMembers::default(),
     }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::catch_up::CatchUp;
-use super::failsafe_members::{self, Electorate};
+use super::failsafe_members::{self, FailsafeMembers};
 use crate::decide::recent_maximum::RecentMaximum;
 use crate::decide::settings::Settings;
 use crate::decide::stall::Stall;
@@ -19,7 +19,7 @@ use crate::types::time::Instant;
 /// The part of the agent's memory that the leader's rules use.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Leading {
+pub struct LeaderMemory {
     /// See [`SyncBarrier`].
     pub sync_barrier: SyncBarrier,
     /// A write to `sync` was sent while the znode had this version. As long as it has, that write may still arrive,
@@ -38,7 +38,7 @@ pub struct Leading {
     /// Absent members that are listed in `failsafe`, and since when they are absent.
     pub failsafe_away: BTreeMap<NodeName, Instant>,
     /// The members whose promises are needed if ZooKeeper becomes unreachable.
-    pub electorate: Electorate,
+    pub electorate: FailsafeMembers,
     /// Replication connections under a name that no member currently publishes, and when each appeared.
     pub strangers: BTreeMap<String, Instant>,
     /// Streaming standbys that have not confirmed all WAL: their positions, and since when those are unchanged.
@@ -55,7 +55,7 @@ pub struct Leading {
     pub lagging: LaggingStandbys,
 }
 
-impl Leading {
+impl LeaderMemory {
     /// Records one observation.
     pub(in crate::decide) fn learn(&mut self, settings: &Settings, obs: &Observation) {
         let led = obs.lease.is_some_and(|lease| obs.data_dir_history.last_leader_epoch == Some(lease.epoch));

@@ -42,7 +42,7 @@ pub(super) fn following(
     }
     let source = cluster.members.get(leader);
     let parted = source.and_then(|source| {
-        rejoin_method::standby_has_parted(
+        rejoin_method::standby_has_diverged(
             running.timeline,
             standby,
             &view.obs.data_dir_history,

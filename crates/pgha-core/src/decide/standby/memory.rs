@@ -18,7 +18,7 @@ const AFTER_COPY: u64 = 12;
 /// The part of the agent's memory that the standby's rules use.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Following {
+pub struct StandbyMemory {
     /// The next step of the escalation.
     pub next_step: RejoinStep,
     /// The highest step tried since this member last streamed.
@@ -41,7 +41,7 @@ pub struct Following {
     pub short_since: Option<Instant>,
 }
 
-impl Following {
+impl StandbyMemory {
     /// Records one observation.
     pub(in crate::decide) fn learn(&mut self, settings: &Settings, obs: &Observation) {
         if obs.disk != Disk::Sound {

@@ -67,7 +67,7 @@ pub(in crate::decide) fn decide(view: View<'_>, cluster: &Cluster, leader: &Node
             Role::Primary(_) => view.verdict(Reason::Deposed { by: leader.clone() }, vec![Action::Fence]),
         },
         (Postgres::Starting { .. }, Some(source)) if view.memory.following.followed != upstream => {
-            if crate::decide::rejoin_method::starts_parted(&obs.data_dir_history, source, &cluster.history) {
+            if crate::decide::rejoin_method::starts_diverged(&obs.data_dir_history, source, &cluster.history) {
                 return diverged(view, cluster, leader);
             }
             if crate::decide::rejoin_method::awaits_record(&obs.data_dir_history, &cluster.history) {

@@ -216,7 +216,7 @@ proptest! {
     #[test]
     fn in_every_situation(obs in any_observation(), answered in proptest::option::of(0..5000_u64)) {
         let settings = settings();
-        let candidate = Candidate { answered_since: answered.map(|ago| NOW - Millis(ago)), ..Candidate::default() };
+        let candidate = ElectionMemory { answered_since: answered.map(|ago| NOW - Millis(ago)), ..ElectionMemory::default() };
         let memory = Memory { candidate, ..Memory::default() };
         let decision = decide(&settings, &memory, &obs);
         let actions = &decision.actions;
@@ -256,7 +256,7 @@ proptest! {
                     prop_assert!(nobody || !mine && from.is_some(), "taken from somebody");
                     let Dcs::Seen(cluster) = &obs.dcs else { unreachable!() };
                     let record = cluster.sync.version;
-                    let held = |last_renewal: LastRenewal| Lapsed { held: true, renewal: last_renewal.version, record };
+                    let held = |last_renewal: LastRenewal| ExpiredLease { held: true, renewal: last_renewal.version, record };
                     prop_assert_eq!(from.filter(|from| from.held), if nobody { None } else { obs.last_renewal.map(held) });
                     let lapsed = |last_renewal: LastRenewal| NOW.since(last_renewal.seen) >= settings.timing.eviction();
                     prop_assert!(nobody || obs.last_renewal.is_some_and(lapsed), "taken from somebody whose lease may hold");

@@ -182,7 +182,8 @@ fn the_first_member_makes_the_cluster_and_the_others_wait() {
     none.config = Document::default();
     // Somebody may have deleted the records of one: its members would say so.
     assert_eq!(said(&observe(none.clone(), Postgres::NoData)), ["waiting_for_cluster"]);
-    let candidate = Candidate { answered_since: Some(NOW - settings().timing.heartbeat), ..Candidate::default() };
+    let candidate =
+        ElectionMemory { answered_since: Some(NOW - settings().timing.heartbeat), ..ElectionMemory::default() };
     let settled = Memory { candidate, ..Memory::default() };
     let told = observe(lost(&[("peer", 3)]), Postgres::NoData);
     assert_eq!(decide(&settings(), &settled, &told).reason, Reason::WaitingForCluster);
@@ -266,7 +267,7 @@ fn a_failing_disk_makes_no_cluster() {
 fn settings_that_somebody_deleted_are_recorded_again() {
     let mut all = cluster(Some("me"));
     all.config.version = None;
-    let prepared = Memory { leading: Leading { prepared: true, ..Leading::default() }, ..Memory::default() };
+    let prepared = Memory { leading: LeaderMemory { prepared: true, ..LeaderMemory::default() }, ..Memory::default() };
     let decision = decide(&settings(), &prepared, &observe(all, primary()));
     assert!(matches!(decision.actions[..], [.., Action::Write(Write::RecordCluster { .. })]), "{decision:?}");
 }

@@ -36,10 +36,10 @@ fn whom_an_operator_made_the_leader_leads_again_though_its_timeline_is_older() {
     (all.sync.leader, all.sync.standbys) = (Some(name("me")), BTreeSet::new());
     all.history = Arc::new(History { newest: Some(Timeline(2)), ..History::default() });
     let vacant = |millis| Memory {
-        candidate: Candidate {
+        candidate: ElectionMemory {
             vacant_since: Some(NOW - Millis(millis)),
             vacant_after: Some(Epoch(3)),
-            ..Candidate::default()
+            ..ElectionMemory::default()
         },
         ..Memory::default()
     };
@@ -80,10 +80,10 @@ fn a_quorum_is_counted_in_fresh_answers_of_voters_that_are_not_ahead() {
     all.sync.leader = Some(name("fourth"));
     let at = |position, looked| PeerPosition { looked, can_lead: false, ..peer_at(position) };
     let memory = Memory {
-        candidate: Candidate {
+        candidate: ElectionMemory {
             vacant_since: Some(NOW - Millis(200)),
             vacant_after: Some(Epoch(3)),
-            ..Candidate::default()
+            ..ElectionMemory::default()
         },
         ..Memory::default()
     };
@@ -93,7 +93,7 @@ fn a_quorum_is_counted_in_fresh_answers_of_voters_that_are_not_ahead() {
     let Role::Standby(free) = &mut running.role else { panic!("a standby") };
     free.attachment = Attachment::Blocked;
     let held = |ago| Memory {
-        candidate: Candidate { blocked_since: Some(NOW - Millis(ago)), ..memory.candidate.clone() },
+        candidate: ElectionMemory { blocked_since: Some(NOW - Millis(ago)), ..memory.candidate.clone() },
         ..memory.clone()
     };
     assert_eq!(decide(&settings(), &held(499), &obs).reason.code(), "asking_peers");
@@ -122,7 +122,7 @@ fn a_leader_that_does_not_renew_is_evicted() {
     all.config = configured(ClusterSettings { early_failover: false, ..all.settings().clone() });
     let mut obs = observe(all, standby());
     let answered = |ago| Memory {
-        candidate: Candidate { answered_since: Some(NOW - Millis(ago)), ..Candidate::default() },
+        candidate: ElectionMemory { answered_since: Some(NOW - Millis(ago)), ..ElectionMemory::default() },
         ..Memory::default()
     };
     let seen = |ago| Some(LastRenewal { version: Some(12), seen: NOW - Millis(ago) });
@@ -136,7 +136,7 @@ fn a_leader_that_does_not_renew_is_evicted() {
         version: Some(2),
         epoch: Epoch(4),
         initialize: false,
-        lapsed: Some(Lapsed { held: true, renewal: Some(12), record: Some(5) }),
+        lapsed: Some(ExpiredLease { held: true, renewal: Some(12), record: Some(5) }),
         above: None,
     });
     assert_eq!(decision.actions, [Action::LeaveArchive, take]);
@@ -348,7 +348,7 @@ fn a_leadership_that_somebody_deleted_is_not_vacant_before_its_lease_is_over() {
         version: Some(2),
         epoch: Epoch(4),
         initialize: false,
-        lapsed: Some(Lapsed { held: false, renewal: Some(12), record: Some(5) }),
+        lapsed: Some(ExpiredLease { held: false, renewal: Some(12), record: Some(5) }),
         above: None,
     });
     assert_eq!(decided(&obs).actions, [Action::LeaveArchive, take]);

@@ -51,9 +51,9 @@ fn a_failing_disk_gives_the_leadership_away_and_does_not_take_it() {
     assert_eq!((decision.reason.code(), decision.actions.last()), ("disk_failing", Some(&Action::Fence)));
     assert_eq!(said(&obs)[0], "leading", "a moment is no reason");
     let mut moves = broken(2999);
-    moves.disk = moves.disk.map(|disk| DiskTrouble { flushed: Some(Lsn(900)), ..disk });
+    moves.disk = moves.disk.map(|disk| DiskFault { flushed: Some(Lsn(900)), ..disk });
     assert_eq!(decide(&settings(), &moves, &obs).reason.code(), "leading", "WAL gets through");
-    moves.disk = moves.disk.map(|disk| DiskTrouble { since: NOW - Millis(3000), ..disk });
+    moves.disk = moves.disk.map(|disk| DiskFault { since: NOW - Millis(3000), ..disk });
     assert_eq!(decide(&settings(), &moves, &obs).reason.code(), "disk_failing", "it stays full");
     let read_only = Observation { disk: Disk::ReadOnly, ..obs.clone() };
     assert_eq!(said(&read_only)[0], "disk_failing", "nobody waits for what does not pass by itself");
@@ -83,10 +83,10 @@ fn a_start_that_takes_too_long_lets_another_take_over() {
     let mut obs = observe(all, Postgres::Starting { since: NOW, as_primary: true, awaits: None });
     obs.job = Some(RunningJob { kind: JobKind::Start, since: NOW - Millis(100), writes: true, abandoned: false });
     let down = |ago| Memory {
-        leading: Leading {
+        leading: LeaderMemory {
             down_since: Some(NOW - Millis::from_secs(ago)),
             recent_candidates: [name("peer")].into(),
-            ..Leading::default()
+            ..LeaderMemory::default()
         },
         ..Memory::default()
     };
@@ -165,7 +165,8 @@ fn a_switchover_that_nobody_took_is_not_tried_again() {
     all.failover = asks(Some("me"), Some("peer"), 4);
     let obs = observe(all, primary());
     assert_eq!(said(&obs)[0], "handing_over");
-    let memory = Memory { candidate: Candidate { taken_with: Some(4), ..Candidate::default() }, ..Memory::default() };
+    let memory =
+        Memory { candidate: ElectionMemory { taken_with: Some(4), ..ElectionMemory::default() }, ..Memory::default() };
     let decision = decide(&settings(), &memory, &obs);
     assert_eq!(decision.reason.code(), "switchover_refused");
     let why = Some("peer did not take over in time".to_owned());

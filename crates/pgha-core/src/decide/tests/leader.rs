@@ -163,11 +163,13 @@ fn a_standby_that_refuses_the_agent_does_not_hold_the_leadership() {
 #[test]
 fn a_release_that_was_not_answered_is_ordered_again() {
     let obs = observe(cluster(Some("me")), stopped(ControlState::InProduction));
-    let ordered = Memory { leading: Leading { release_ordered: Some(2), ..Leading::default() }, ..Memory::default() };
+    let ordered =
+        Memory { leading: LeaderMemory { release_ordered: Some(2), ..LeaderMemory::default() }, ..Memory::default() };
     let decision = decide(&settings(), &ordered, &obs);
     assert_eq!(decision.reason, Reason::ReleasingAgain);
     assert_eq!(decision.actions.last(), Some(&Action::Write(Write::ReleaseLeadership { version: 2 })));
-    let older = Memory { leading: Leading { release_ordered: Some(1), ..Leading::default() }, ..Memory::default() };
+    let older =
+        Memory { leading: LeaderMemory { release_ordered: Some(1), ..LeaderMemory::default() }, ..Memory::default() };
     assert_ne!(decide(&settings(), &older, &obs).reason, Reason::ReleasingAgain);
     // Postgres was started to be read meanwhile, and a renewal has brought the lease back.
     let restarted = observe(cluster(Some("me")), standby());

@@ -23,7 +23,7 @@ use jiff::Timestamp;
 use proptest::prelude::*;
 
 use super::*;
-use crate::decide::action::{Action, Lapsed, StartAs, Write};
+use crate::decide::action::{Action, ExpiredLease, StartAs, Write};
 use crate::decide::rejoin_method::RejoinStep;
 use crate::diagnostics::failure::{Class, Failure};
 use crate::diagnostics::overrides::{Expected, Origin, RunningSetting};
@@ -38,7 +38,7 @@ use crate::observation::{
     Request, Role, Running, RunningJob, Sender, Shortage, Slot, Slots, Standby, SynchronousCommit, Watchdog,
 };
 use crate::observation::{Dcs, Observation};
-use crate::sync::{Form, StandbyNames};
+use crate::sync::{StandbyNames, SyncMethod};
 use crate::types::lsn::{Lsn, Switch, Timeline, TimelineHistory};
 use crate::types::name::{Epoch, NodeName, SlotName, StreamName, SystemId};
 use crate::types::time::Instant;
@@ -93,7 +93,7 @@ fn primary() -> Postgres {
             client: None,
             connected: 7,
             streaming: true,
-            named: Some(Form::Any),
+            named: Some(SyncMethod::Any),
             flushed: Lsn(1000),
             ..Sender::default()
         }],
@@ -259,9 +259,9 @@ fn silent(mut obs: Observation) -> Observation {
 /// The disk has been broken for so long, and no WAL got through.
 fn broken(millis: u64) -> Memory {
     let since = NOW - Millis(millis);
-    let disk = DiskTrouble { since, stuck: since, flushed: Some(Lsn(1000)) };
+    let disk = DiskFault { since, stuck: since, flushed: Some(Lsn(1000)) };
     Memory {
-        leading: Leading { recent_candidates: [name("peer")].into(), ..Leading::default() },
+        leading: LeaderMemory { recent_candidates: [name("peer")].into(), ..LeaderMemory::default() },
         disk: Some(disk),
         ..Memory::default()
     }

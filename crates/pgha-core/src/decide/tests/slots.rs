@@ -285,7 +285,7 @@ fn a_slot_in_use_is_left_alone_however_long_its_member_is_away() {
     all.status.retain_slots = [gone.clone()].into();
     let long = NOW - Millis::from_secs(9000);
     let memory = Memory {
-        candidate: Candidate { answered_since: Some(long), ..Candidate::default() },
+        candidate: ElectionMemory { answered_since: Some(long), ..ElectionMemory::default() },
         away: [(gone, long)].into(),
         ..Memory::default()
     };

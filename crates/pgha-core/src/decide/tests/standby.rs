@@ -110,7 +110,7 @@ fn a_rewind_that_a_leader_refuses_for_long_gives_way_to_a_copy() {
         obs.peers =
             Some(PeerAnswers { asked: now, positions, silent: silent.into_iter().collect(), ..PeerAnswers::default() });
         let memory = Memory {
-            following: Following { attempted_with: Some(name("peer")), ..Following::default() },
+            following: StandbyMemory { attempted_with: Some(name("peer")), ..StandbyMemory::default() },
             backoff: Some(backoff),
             ..Memory::default()
         };
@@ -211,7 +211,7 @@ fn who_may_be_waited_for_copies_from_the_leader() {
     let offered = Member { is_running: true, timeline: Some(Timeline(1)), clonefrom: true, ..Member::default() };
     all.members.insert(name("third"), offered);
     let source = |all: &Cluster, postgres: Postgres| {
-        let ordered = Memory { order: Some(Order::Copy), ..Memory::default() };
+        let ordered = Memory { order: Some(PendingOperation::Copy), ..Memory::default() };
         let actions = decide(&settings(), &ordered, &observe(all.clone(), postgres)).actions;
         actions.into_iter().find_map(|it| if let Action::Clone(from) = it { Some(from.to_string()) } else { None })
     };
@@ -357,10 +357,10 @@ fn an_error_of_the_environment_is_told_and_tried_again_and_nothing_else() {
 #[test]
 fn recovery_that_waits_for_wal_that_never_comes_is_given_up() {
     let mut memory = Memory {
-        following: Following {
+        following: StandbyMemory {
             followed: Some(name("peer")),
             attempted_with: Some(name("peer")),
-            ..Following::default()
+            ..StandbyMemory::default()
         },
         ..Memory::default()
     };
@@ -414,7 +414,7 @@ fn a_standby_that_replays_a_backlog_or_delays_replay_is_not_stalled() {
 fn a_replay_that_is_paused_for_want_of_a_setting_is_restarted_in_turn() {
     let mut all = cluster(Some("peer"));
     let memory = |ago| Memory {
-        following: Following { short_since: Some(NOW - Millis(ago)), ..Following::default() },
+        following: StandbyMemory { short_since: Some(NOW - Millis(ago)), ..StandbyMemory::default() },
         ..Memory::default()
     };
     let stops = |all: &Cluster, ago| {

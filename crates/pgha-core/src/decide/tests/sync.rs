@@ -9,9 +9,11 @@ fn an_unanswered_write_of_the_record_is_made_harmless_first() {
     let mut all = cluster(Some("me"));
     all.sync.standbys.clear();
     let obs = observe(all, primary());
-    let ordered = Memory { leading: Leading { sync_ordered: Some(5), ..Leading::default() }, ..Memory::default() };
+    let ordered =
+        Memory { leading: LeaderMemory { sync_ordered: Some(5), ..LeaderMemory::default() }, ..Memory::default() };
     assert_eq!(decide(&settings(), &ordered, &obs).reason, Reason::ConfirmingSync);
-    let written = Memory { leading: Leading { sync_ordered: Some(4), ..Leading::default() }, ..Memory::default() };
+    let written =
+        Memory { leading: LeaderMemory { sync_ordered: Some(4), ..LeaderMemory::default() }, ..Memory::default() };
     assert_ne!(decide(&settings(), &written, &obs).reason, Reason::ConfirmingSync);
 }
 
@@ -30,7 +32,7 @@ fn a_synchronous_standby_that_confirms_nothing_gives_way_to_another() {
     let still = |ago, position| {
         let still = Stall { position: Lsn(position), since: NOW - Millis(ago) };
         Memory {
-            leading: Leading { unconfirmed: [(name("peer"), still)].into(), ..Leading::default() },
+            leading: LeaderMemory { unconfirmed: [(name("peer"), still)].into(), ..LeaderMemory::default() },
             ..Memory::default()
         }
     };
@@ -61,8 +63,12 @@ fn a_standby_that_confirms_nothing_is_noticed_while_zookeeper_is_silent() {
 fn a_primary_that_writes_looks_more_often_whether_its_standby_gets_on() {
     let obs = observe(cluster(Some("me")), primary());
     let wake = |written| {
-        decide(&settings(), &Memory { leading: Leading { written, ..Leading::default() }, ..Memory::default() }, &obs)
-            .wake
+        decide(
+            &settings(),
+            &Memory { leading: LeaderMemory { written, ..LeaderMemory::default() }, ..Memory::default() },
+            &obs,
+        )
+        .wake
     };
     let usual = wake(None);
     assert_eq!(wake(Some((Lsn(1000), true))), usual, "it has written before, and not since");

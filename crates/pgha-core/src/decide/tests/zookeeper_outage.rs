@@ -9,7 +9,7 @@ fn without_zookeeper_a_primary_that_died_is_restarted_under_its_lease() {
     assert_eq!(said(&obs), ["silent_restarting", "Start"]);
     assert!(matches!(decided(&obs).actions[..], [Action::Start(StartAs::Primary { epoch: Epoch(3), .. })]));
     let released = Memory {
-        leading: Leading { release_ordered: Some(2), ..Leading::default() },
+        leading: LeaderMemory { release_ordered: Some(2), ..LeaderMemory::default() },
         epoch_version: Some(2),
         ..Memory::default()
     };
