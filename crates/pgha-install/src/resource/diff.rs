@@ -1,15 +1,17 @@
-//! The difference between two texts, line by line, as a plan shows it.
+//! The line diff of a file, as a plan shows it.
+
+use similar::ChangeTag;
+use similar::algorithms::{Capture, lcs};
 
 /// Unchanged lines kept around a change.
 const CONTEXT: usize = 1;
 
-/// Lines before (`-`) and after (`+`), with a little of what stays (` `).
+/// The removed (`-`) and added (`+`) lines, with context.
 pub(crate) fn lines(before: &str, after: &str) -> Vec<String> {
-    let (old, new): (Vec<&str>, Vec<&str>) = (before.lines().collect(), after.lines().collect());
-    let marked = mark(&old, &new);
+    let marked = mark(before, after);
     let near = |index: usize| {
         let window = index.saturating_sub(CONTEXT)..(index + CONTEXT + 1).min(marked.len());
-        marked[window].iter().any(|(sign, _)| *sign != ' ')
+        marked[window].iter().any(|(sign, _)| *sign != ChangeTag::Equal)
     };
     let mut shown = Vec::new();
     let mut gap = false;
@@ -27,34 +29,16 @@ pub(crate) fn lines(before: &str, after: &str) -> Vec<String> {
     shown
 }
 
-/// Every line of both texts with its sign, by the longest common subsequence.
-fn mark<'a>(old: &[&'a str], new: &[&'a str]) -> Vec<(char, &'a str)> {
-    let width = new.len() + 1;
-    let mut length = vec![0_u32; (old.len() + 1) * width];
-    for i in (0..old.len()).rev() {
-        for j in (0..new.len()).rev() {
-            length[i * width + j] = if old[i] == new[j] {
-                length[(i + 1) * width + j + 1] + 1
-            } else {
-                length[(i + 1) * width + j].max(length[i * width + j + 1])
-            };
-        }
-    }
-    let (mut i, mut j) = (0, 0);
-    let mut marked = Vec::new();
-    while i < old.len() || j < new.len() {
-        if i < old.len() && j < new.len() && old[i] == new[j] {
-            marked.push((' ', old[i]));
-            (i, j) = (i + 1, j + 1);
-        } else if j == new.len() || (i < old.len() && length[(i + 1) * width + j] >= length[i * width + j + 1]) {
-            marked.push(('-', old[i]));
-            i += 1;
-        } else {
-            marked.push(('+', new[j]));
-            j += 1;
-        }
-    }
-    marked
+/// Every line of both texts with its sign.
+fn mark<'a>(before: &'a str, after: &'a str) -> Vec<(ChangeTag, &'a str)> {
+    // Different end markers keep `similar` from matching a common suffix first, so a repeated line always matches its
+    // first occurrence. No real line contains a line break.
+    let old: Vec<&str> = before.lines().chain(["\nold"]).collect();
+    let new: Vec<&str> = after.lines().chain(["\nnew"]).collect();
+    let mut capture = Capture::new();
+    let Ok(()) = lcs::diff_deadline_raw(&mut capture, &old, 0..old.len(), &new, 0..new.len(), None);
+    let changes = capture.ops().iter().flat_map(|op| op.iter_changes(&old, &new));
+    changes.map(|change| (change.tag(), change.value())).filter(|(_, line)| !line.starts_with('\n')).collect()
 }
 
 #[cfg(test)]
@@ -67,5 +51,10 @@ mod tests {
         assert_eq!(lines("a\nb\nc\nd\ne\nf\n", "A\nb\nc\nd\ne\nF\n"), ["-a", "+A", " b", " …", " e", "-f", "+F"]);
         assert_eq!(lines("", "a\n"), ["+a"]);
         assert!(lines("a\n", "a\n").is_empty());
+    }
+
+    #[test]
+    fn a_repeated_line_matches_its_first_occurrence() {
+        assert_eq!(lines("a\n}\n", "b\n}\nc\n}\n"), ["-a", "+b", " }", "+c", "+}"]);
     }
 }

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use pgha_core::types::name::{NodeName, StreamName};
 use pgha_host::files;
-use rand::Rng as _;
+use rand::RngExt as _;
 
 /// The section of the service file.
 pub(crate) const SERVICE: &str = "pgha";

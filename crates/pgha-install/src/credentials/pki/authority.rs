@@ -1,11 +1,14 @@
 //! The cluster's two CAs, and how their certificates are created.
 
 use jiff::{SignedDuration, Timestamp};
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair, KeyUsagePurpose, SerialNumber, date_time_ymd};
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair, KeyUsagePurpose, SerialNumber};
 use sha2::{Digest as _, Sha256};
 
 use super::pair::Pair;
+use super::x509;
 
+/// The start of the validity of pgha's CAs: 2020-01-01.
+pub(super) const VALID_FROM: Timestamp = Timestamp::constant(1_577_836_800, 0);
 /// The lifetime of a CA.
 const CENTURY: SignedDuration = SignedDuration::from_hours(100 * 365 * 24);
 
@@ -61,18 +64,11 @@ pub(super) fn self_signed(
     params.distinguished_name.push(DnType::CommonName, name);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    (params.not_before, params.not_after) = (date_time_ymd(2020, 1, 1), day(now + CENTURY));
+    x509::set_validity(&mut params, VALID_FROM, now + CENTURY);
     Ok(params.self_signed(key)?.pem())
 }
 
 /// A short digest that distinguishes one CA from another.
 pub(super) fn fingerprint(pem: &str) -> String {
     Sha256::digest(pem).iter().take(8).map(|byte| format!("{byte:02x}")).collect()
-}
-
-/// Midnight (UTC) at the start of that day.
-pub(super) fn day(moment: Timestamp) -> time::OffsetDateTime {
-    let date = moment.to_zoned(jiff::tz::TimeZone::UTC).date();
-    let [month, day] = [date.month(), date.day()].map(i8::unsigned_abs);
-    date_time_ymd(i32::from(date.year()), month, day)
 }

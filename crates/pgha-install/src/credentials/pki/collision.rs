@@ -7,6 +7,7 @@ use super::authority::Authority;
 use super::error::PkiError;
 use super::pair::{Pair, make_private};
 use super::subject::RELOCATED;
+use super::x509::is_ca;
 use crate::atomic_file;
 
 /// Exists while a CA's key is lost, because an earlier release has stored a host's certificate over the CA.
@@ -48,11 +49,6 @@ pub(super) fn relocate(directory: &Path) -> Result<(), PkiError> {
 fn is_for_host(certificate: &str, host: &str) -> bool {
     let label = certificate.lines().next().and_then(|line| line.strip_prefix("# "));
     label.is_some_and(|label| label.split([' ', ',']).any(|name| name == host)) && !is_ca(certificate)
-}
-
-pub(super) fn is_ca(certificate: &str) -> bool {
-    let parsed = x509_parser::pem::parse_x509_pem(certificate.as_bytes());
-    parsed.is_ok_and(|(_, pem)| pem.parse_x509().is_ok_and(|parsed| parsed.is_ca()))
 }
 
 fn remove(path: &Path) -> io::Result<()> {

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use jiff::Timestamp;
-use rcgen::{Issuer, KeyPair};
 
 use super::authority::{Authority, fingerprint};
 use super::error::PkiError;
@@ -13,7 +12,7 @@ use super::request::Signed;
 use super::rotation::Rotation;
 use super::store::Pki;
 use super::subject::{RENEW, Subject};
-use super::{collision, lifetime};
+use super::{collision, lifetime, x509};
 use crate::inventory::model::{Cluster, Host};
 
 impl Pki {
@@ -37,7 +36,7 @@ impl Pki {
             };
             // A later run of that release may have installed the host's certificate as the CA.
             let mut fetched = cluster.hosts.iter().filter_map(|host| fetch(host, &on_hosts));
-            let Some(certificate) = fetched.find(|text| collision::is_ca(text)) else { break };
+            let Some(certificate) = fetched.find(|text| x509::is_ca(text)) else { break };
             std::fs::write(&path, certificate).map_err(|source| PkiError::Io { path, source })?;
         }
         Self::load(inventory, cluster, subjects)
@@ -81,9 +80,7 @@ impl Pki {
                 continue;
             }
             let signed_by = fingerprint(&ca.certificate);
-            let issuer = KeyPair::from_pem(&ca.key)
-                .and_then(|key| Issuer::from_ca_cert_pem(&ca.certificate, key))
-                .map_err(crypto)?;
+            let issuer = x509::issuer(&ca.certificate, &ca.key).map_err(crypto)?;
             let until = lifetime::of_host(&ca, now);
             for subject in subjects.iter().filter(|subject| subject.kind.authority == authority) {
                 let label = subject.label(&signed_by);

@@ -2,11 +2,11 @@
 
 use jiff::{SignedDuration, Timestamp};
 use rcgen::{KeyPair, date_time_ymd};
-use x509_parser::pem::parse_x509_pem;
 
 use super::authority::{fingerprint, self_signed};
 use super::pair::Pair;
 use super::subject::RENEW;
+use super::x509;
 
 const YEAR: SignedDuration = SignedDuration::from_hours(365 * 24);
 
@@ -35,11 +35,10 @@ pub(super) fn extended(ca: &Pair, now: Timestamp) -> Result<Option<Pair>, rcgen:
 }
 
 fn name_of_released(certificate: &str) -> Option<String> {
-    let (_, pem) = parse_x509_pem(certificate.as_bytes()).ok()?;
-    let parsed = pem.parse_x509().ok()?;
-    let validity = [parsed.validity().not_before, parsed.validity().not_after].map(|time| time.timestamp());
+    let parsed = x509::first(certificate)?;
+    let content = &parsed.tbs_certificate;
+    let validity = [content.validity.not_before, content.validity.not_after].map(|it| x509::timestamp(it).as_second());
     let released = [2020, 2050].map(|year| date_time_ymd(year, 1, 1).unix_timestamp());
-    let name = parsed.subject().iter_common_name().next()?.as_str().ok()?;
-    let is_own = name.starts_with("pgha ") && parsed.subject().iter().count() == 1;
-    (is_own && validity == released && parsed.issuer() == parsed.subject()).then(|| name.to_owned())
+    let name = x509::sole_common_name(&parsed)?;
+    (name.starts_with("pgha ") && validity == released && content.issuer == content.subject).then_some(name)
 }

@@ -14,6 +14,7 @@ mod subject;
 mod tests;
 #[cfg(test)]
 mod verification;
+mod x509;
 
 pub use authority::Authority;
 pub use error::PkiError;

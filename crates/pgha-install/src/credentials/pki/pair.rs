@@ -4,9 +4,9 @@ use std::io;
 use std::path::Path;
 
 use jiff::Timestamp;
-use x509_parser::pem::parse_x509_pem;
 
 use super::error::PkiError;
+use super::x509;
 use crate::atomic_file;
 
 /// A certificate and its key, in PEM.
@@ -43,10 +43,7 @@ impl Pair {
 
     /// When the certificate expires.
     pub(super) fn expiry(&self) -> Option<Timestamp> {
-        let (_, pem) = parse_x509_pem(self.certificate.as_bytes()).ok()?;
-        let end = pem.parse_x509().ok()?.validity().not_after.timestamp();
-        // "No expiry" is the last second of 9999, a little more than a timestamp holds.
-        Some(Timestamp::from_second(end).unwrap_or(Timestamp::MAX))
+        Some(x509::timestamp(x509::first(&self.certificate)?.tbs_certificate.validity.not_after))
     }
 
     /// The certificate followed by the key, for a single PEM file.

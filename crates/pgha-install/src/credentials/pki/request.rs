@@ -1,18 +1,14 @@
 //! Certificates from an external CA: writes signing requests, and checks the certificates that come back.
 
-use std::collections::BTreeSet;
-use std::net::IpAddr;
 use std::path::Path;
 
 use jiff::Timestamp;
 use rcgen::{KeyPair, PublicKeyData as _};
-use x509_parser::certificate::X509Certificate;
-use x509_parser::extensions::GeneralName;
-use x509_parser::pem::{Pem, parse_x509_pem};
 
 use super::error::PkiError;
 use super::pair::{Pair, make_private};
 use super::subject::{RENEW, Subject};
+use super::x509;
 use crate::atomic_file;
 
 /// Whether a subject has a certificate from the external CA.
@@ -51,32 +47,19 @@ impl Signed {
     }
 }
 
-/// Whether a certificate is for this key, and for all names and addresses of the subject.
+/// Whether a certificate matches its key and covers all names and addresses of the subject.
 fn is_for(subject: &Subject, pair: &Pair) -> bool {
-    let fits = |certificate: &X509Certificate<'_>| {
-        let key = KeyPair::from_pem(&pair.key).ok()?;
-        let names =
-            certificate.subject_alternative_name().ok()??.value.general_names.iter().filter_map(|name| match name {
-                GeneralName::DNSName(name) => Some((*name).to_owned()),
-                GeneralName::IPAddress(bytes) => address(bytes).map(|address| address.to_string()),
-                _ => None,
-            });
-        let names: BTreeSet<String> = names.collect();
-        let same_key = certificate.public_key().subject_public_key.data.as_ref() == key.der_bytes();
-        Some(same_key && subject.names.iter().all(|name| names.contains(name)))
+    let (Some(certificate), Ok(key)) = (x509::first(&pair.certificate), KeyPair::from_pem(&pair.key)) else {
+        return false;
     };
-    let parsed = parse_x509_pem(pair.certificate.as_bytes());
-    parsed.is_ok_and(|(_, pem)| pem.parse_x509().is_ok_and(|certificate| fits(&certificate) == Some(true)))
+    let names = x509::alternative_names(&certificate);
+    let public_key = certificate.tbs_certificate.subject_public_key_info.subject_public_key;
+    public_key.raw_bytes() == key.der_bytes() && subject.names.iter().all(|name| names.contains(name))
 }
 
 /// Whether the chain of a certificate ends at the first certificate of `authority`.
 fn is_issued_by(authority: &str, pair: &Pair) -> bool {
-    let last = Pem::iter_from_buffer(pair.certificate.as_bytes()).filter_map(Result::ok).last();
-    let issuer = last.and_then(|pem| Some(pem.parse_x509().ok()?.issuer().to_string()));
-    let first = parse_x509_pem(authority.as_bytes()).ok();
-    issuer.is_some() && issuer == first.and_then(|(_, pem)| Some(pem.parse_x509().ok()?.subject().to_string()))
-}
-
-fn address(bytes: &[u8]) -> Option<IpAddr> {
-    <[u8; 4]>::try_from(bytes).map(IpAddr::from).or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()
+    let (Some(top), Some(ca)) = (x509::last(&pair.certificate), x509::first(authority)) else { return false };
+    // Compared as text, because a CA may encode its name with other string types when it signs.
+    top.tbs_certificate.issuer.to_string() == ca.tbs_certificate.subject.to_string()
 }

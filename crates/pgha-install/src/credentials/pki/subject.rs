@@ -6,8 +6,9 @@ use std::net::IpAddr;
 use jiff::{SignedDuration, Timestamp};
 use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, Issuer, KeyPair, KeyUsagePurpose, SanType};
 
-use super::authority::{Authority, day};
+use super::authority::Authority;
 use super::pair::Pair;
+use super::x509;
 use crate::inventory::model::{Cluster, Host};
 
 /// An operator's certificate that expires within this is reported.
@@ -120,7 +121,7 @@ impl Subject {
     ) -> Result<Pair, rcgen::Error> {
         let key = KeyPair::generate()?;
         let mut params = self.params()?;
-        (params.not_before, params.not_after) = (day(now - BACKDATED), day(until));
+        x509::set_validity(&mut params, now - BACKDATED, until);
         let certificate = params.signed_by(&key, issuer)?.pem();
         Ok(Pair { certificate: label.to_owned() + &certificate, key: key.serialize_pem() })
     }

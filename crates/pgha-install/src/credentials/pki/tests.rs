@@ -1,6 +1,6 @@
 //! Tests of issuing, rotation, and signing by an external CA.
 
-use rcgen::{Issuer, KeyPair};
+use std::process::Command;
 
 use super::authority::{Authority, fingerprint};
 use super::error::PkiError;
@@ -87,12 +87,12 @@ fn an_external_ca_gets_signing_requests() {
         panic!("no signing requests")
     };
     assert_eq!(missing, ["postgres/a.csr", "agent/a.csr", "a.csr", "haproxy/a.csr"]);
-    let key = KeyPair::from_pem(&site.key).unwrap();
-    let issuer = Issuer::from_ca_cert_pem(&site.certificate, key).unwrap();
-    for request in missing {
-        let text = std::fs::read_to_string(pki.join(&request)).unwrap();
-        let signed = rcgen::CertificateSigningRequestParams::from_pem(&text).unwrap().signed_by(&issuer).unwrap();
-        std::fs::write(pki.join(request).with_extension("crt"), signed.pem()).unwrap();
+    site.write(directory.path(), "site").unwrap();
+    for request in missing.iter().map(|request| pki.join(request)) {
+        let mut openssl = Command::new("openssl");
+        openssl.args("x509 -req -CA site.crt -CAkey site.key -days 365 -copy_extensions copy -in".split(' '));
+        openssl.arg(&request).arg("-out").arg(request.with_extension("crt"));
+        assert!(openssl.current_dir(&directory).output().unwrap().status.success());
     }
     let loaded = Pki::load(&inventory, &cluster, &certificates(&cluster)).unwrap();
     loaded.save().unwrap();

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use jiff::{SignedDuration, Timestamp};
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose, date_time_ymd};
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair, KeyUsagePurpose};
 
 use super::authority::{self, Authority, fingerprint};
 use super::error::PkiError;
@@ -13,6 +13,7 @@ use super::pair::{Pair, make_private};
 use super::rotation::Rotation;
 use super::store::Pki;
 use super::tests::kinds;
+use super::x509;
 use crate::inventory;
 use crate::inventory::model::Cluster;
 use crate::roles::registry::certificates;
@@ -48,13 +49,13 @@ fn accepts(trusting: &Pki, showing: &Pki, cluster: &Cluster, at: Timestamp) -> b
     kinds().into_iter().all(|kind| verifies(trusting.authority(kind.authority), shown(kind), at))
 }
 
-fn ca(name: &str, until: time::OffsetDateTime) -> Pair {
+fn ca(name: &str, until: Timestamp) -> Pair {
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::new(Vec::new()).unwrap();
     params.distinguished_name.push(DnType::CommonName, name);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    (params.not_before, params.not_after) = (date_time_ymd(2020, 1, 1), until);
+    x509::set_validity(&mut params, authority::VALID_FROM, until);
     Pair { certificate: params.self_signed(&key).unwrap().pem(), key: key.serialize_pem() }
 }
 
@@ -71,14 +72,14 @@ fn released(inventory: &Path, cluster: &Cluster) -> Pki {
     for kind in kinds() {
         make_private(&directory.join(kind.directory)).unwrap();
     }
-    let cas = Authority::ALL.map(|of| (of, ca(&format!("pgha main, {of:?}"), date_time_ymd(2050, 1, 1))));
+    let cas = Authority::ALL.map(|of| (of, ca(&format!("pgha main, {of:?}"), "2050-01-01T00:00:00Z".parse().unwrap())));
     for (authority, ca) in &cas {
         ca.write(&directory, authority.file()).unwrap();
         pki.trusted.insert(*authority, ca.certificate.clone());
     }
     for subject in certificates(cluster) {
         let (_, ca) = cas.iter().find(|(of, _)| *of == subject.kind.authority).unwrap();
-        let issuer = Issuer::from_ca_cert_pem(&ca.certificate, KeyPair::from_pem(&ca.key).unwrap()).unwrap();
+        let issuer = x509::issuer(&ca.certificate, &ca.key).unwrap();
         let label = subject.label(&fingerprint(&ca.certificate));
         let pair = subject.certify(&label, &issuer, Timestamp::now(), in_years(1)).unwrap();
         pair.write(&directory, &format!("{}{}", subject.kind.directory, cluster.hosts[0].name)).unwrap();
@@ -116,7 +117,7 @@ fn a_released_cluster_gets_long_lived_certificates_that_its_old_ca_file_verifies
 fn an_operators_ca_stays_and_its_expiry_is_announced() {
     let directory = tempfile::tempdir().unwrap();
     let (inventory, cluster) = (directory.path().join("lab.toml"), cluster("a"));
-    let own = ca("Example Inc.", authority::day(in_years(5)));
+    let own = ca("Example Inc.", in_years(5));
     make_private(&inventory.with_extension("pki")).unwrap();
     own.write(&inventory.with_extension("pki"), "ca").unwrap();
     let pki = load(&inventory, &cluster);
