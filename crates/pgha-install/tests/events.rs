@@ -10,7 +10,7 @@ fn phases_are_also_reported_as_phase_started() {
     let reporter = Reporter::new(true, &[]);
     reporter.log_to(log.path()).unwrap();
     for stage in Phase::ALL.map(Phase::title).into_iter().chain(["passwords"]) {
-        reporter.say(&Event::StageStarted { stage: stage.to_owned() });
+        reporter.report(&Event::StageStarted { stage: stage.to_owned() });
     }
     let text = std::fs::read_to_string(log.path()).unwrap();
     let events: Vec<serde_json::Value> = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();

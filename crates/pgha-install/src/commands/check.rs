@@ -12,7 +12,7 @@ use crate::engine::outcome::Outcome;
 use crate::engine::stages::{self, Hosts};
 use crate::host::facts::Facts;
 use crate::output::event::{Event, Failure};
-use crate::output::measurements::Survey;
+use crate::output::measurements::SavedMeasurements;
 
 pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
     let blueprint = context.blueprint()?;
@@ -30,19 +30,19 @@ pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
 }
 
 /// Reports each host's measurements and saves them in `file`.
-async fn measure(hosts: &Hosts<'_>, facts: &BTreeMap<String, Facts>, file: &Path) -> Survey {
-    hosts.reporter.say(&Event::Waiting { what: "disk and network measurements".to_owned() });
+async fn measure(hosts: &Hosts<'_>, facts: &BTreeMap<String, Facts>, file: &Path) -> SavedMeasurements {
+    hosts.reporter.report(&Event::Waiting { what: "disk and network measurements".to_owned() });
     let mut measured = BTreeMap::new();
     for result in measurements::measure(&hosts.blueprint.cluster, &hosts.remotes, facts).await {
         match result {
             Ok((host, figures)) => {
-                hosts.reporter.say(&Event::Measured { host: host.clone(), figures: figures.clone() });
+                hosts.reporter.report(&Event::Measured { host: host.clone(), figures: figures.clone() });
                 measured.insert(host, figures);
             }
             Err(failure) => hosts.report([failure]),
         }
     }
-    let survey = Survey { at: jiff::Timestamp::now(), hosts: measured };
+    let survey = SavedMeasurements { at: jiff::Timestamp::now(), hosts: measured };
     if let Err(error) = measurements::save(file, &survey) {
         hosts.remark(format!("cannot write {}: {error}", file.display()));
     }
@@ -67,7 +67,7 @@ fn report_verdict(hosts: &Hosts<'_>, Verdict { closed, remarks, timing }: Verdic
         Some(fastest) if Timing::of(fastest).ttl <= Timing::of(configured).ttl => {
             let what =
                 format!("disks and network allow timing = {}; the inventory has {}", name(fastest), name(configured));
-            hosts.reporter.say(&Event::Verified { what });
+            hosts.reporter.report(&Event::Verified { what });
         }
         fastest => hosts.remark(format!(
             "timing = {} is too fast for these disks and this network: they allow {}",

@@ -32,7 +32,7 @@ pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
         let statuses: Vec<HostStatus> = blueprint.cluster.hosts.iter().map(status).collect();
         let warnings = preflight::warnings(&blueprint, &facts);
         let is_healthy = statuses.iter().all(HostStatus::is_healthy) && warnings.is_empty();
-        hosts.reporter.say(&Event::Status {
+        hosts.reporter.report(&Event::Status {
             hosts: statuses,
             measured: measurements::load(&measurements::path(&context.options.inventory)),
             last_backup: facts

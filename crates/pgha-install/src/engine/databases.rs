@@ -25,7 +25,7 @@ impl Run<'_> {
         if self.plan.database.passwords.is_empty() {
             return Ok(());
         }
-        blueprint.secrets.are_set().map_err(|error| {
+        blueprint.secrets.clear_pending().map_err(|error| {
             self.fail(Failure {
                 host: None,
                 step: "save the secrets file".to_owned(),
@@ -47,7 +47,7 @@ impl Remote<'_> {
     ) -> Result<(), Failure> {
         let step = "create roles and databases, set passwords";
         let sql = sql(plan, synchronous, |owner| {
-            postgres_protocol::password::scram_sha_256(secrets.of_role(owner).as_bytes())
+            postgres_protocol::password::scram_sha_256(secrets.role_password(owner).as_bytes())
         });
         let script = format!(
             // Overrides defaults that an operator may have set for clients.
@@ -56,7 +56,7 @@ impl Remote<'_> {
             cluster.port
         );
         let output = self.run(step, &script, sql.as_bytes(), Duration::from_secs(120)).await?;
-        if output.ok() { Ok(()) } else { Err(self.failure(step, output.complaint())) }
+        if output.ok() { Ok(()) } else { Err(self.failure(step, output.error_summary())) }
     }
 }
 

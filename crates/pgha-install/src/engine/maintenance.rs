@@ -142,7 +142,7 @@ impl Maintenance {
         if let Kind::Reboot { only_needed } = self.kind {
             if updates.reboot_required || !only_needed {
                 let reboot = Change::new(ChangeKind::Restart, Operation::Reboot);
-                add(Phase::Ensemble, REBOOT, reboot.endangers(impact(Interruption::Reboot)));
+                add(Phase::Ensemble, REBOOT, reboot.with_danger(impact(Interruption::Reboot)));
             }
             return items;
         }
@@ -155,7 +155,7 @@ impl Maintenance {
             let names = updates.upgrades.iter().map(|it| it.name.clone()).collect();
             let danger = updates.upgrades.iter().find_map(|it| impact(Interruption::Upgrade(&it.name)));
             let upgrade = Change::new(ChangeKind::Restart, Operation::UpgradePackages { names });
-            let upgrade = upgrade.detailed(detail.collect()).endangers(danger);
+            let upgrade = upgrade.with_detail(detail.collect()).with_danger(danger);
             add(Phase::Prepare, PACKAGES, upgrade);
         }
         let is_due = |service: &&Service| {
@@ -175,7 +175,7 @@ impl Maintenance {
                     restart_change(&format!("restart {unit}"), format!("systemctl restart {unit}"), unit),
                 ),
             };
-            add(phase, &id, restart.endangers(impact(Interruption::Restart(unit))));
+            add(phase, &id, restart.with_danger(impact(Interruption::Restart(unit))));
         }
         items
     }

@@ -24,7 +24,7 @@ pub(crate) fn changes(cluster: &Cluster, facts: &Facts, with_data: bool) -> Vec<
     let stop = |unit: &str| {
         let impact = registry::ALL.iter().find_map(|role| role.impact(Interruption::Removal(unit), cluster, facts));
         let change = Change::new(ChangeKind::Remove, Operation::StopUnit { unit: unit.to_owned() });
-        change.endangers(impact.map(Danger::Disturbance))
+        change.with_danger(impact.map(Danger::Disturbance))
     };
     let has = |unit: &str| manifests.iter().any(|it| it.has_unit(unit));
     let installed = || registry::ALL.iter().filter(|role| has(role.main_unit()));
@@ -51,7 +51,7 @@ pub(crate) fn changes(cluster: &Cluster, facts: &Facts, with_data: bool) -> Vec<
     if with_data && !data.is_empty() {
         let danger = Danger::Loss(format!("its data will be deleted: {}", data.join(", ")));
         let remove = Change::new(ChangeKind::Remove, run_script("delete the data", DELETE_DATA.command(&data)));
-        add(Phase::Cluster, "data".to_owned(), remove.endangers(Some(danger)));
+        add(Phase::Cluster, "data".to_owned(), remove.with_danger(Some(danger)));
     }
     let paths = |kind| resources(kind).into_iter().map(|(path, _)| path).collect::<BTreeSet<&str>>().into_iter();
     let runtime = registry::ALL.iter().flat_map(|role| role.runtime_directories()).copied();

@@ -48,7 +48,7 @@ pub(crate) async fn update_status(
         if output.ok() {
             Ok((remote.name(), UpdateStatus::parse(&output.stdout)))
         } else {
-            Err(remote.failure(step, output.complaint()))
+            Err(remote.failure(step, output.error_summary()))
         }
     });
     try_join_all(checks).await.map(|updates| updates.into_iter().collect())

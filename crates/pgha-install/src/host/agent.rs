@@ -94,7 +94,7 @@ impl<'a> Agent<'a> {
             Ok(stream) => stream,
             Err(output) if [REFUSED, NO_BASH].contains(&output.status) => return Ok(Reply::NotListening),
             Err(output) if output.status == TIMED_OUT => return Ok(Reply::Failed),
-            Err(output) => return Err(SshError::Broken(format!("cannot reach the agent: {}", output.complaint()))),
+            Err(output) => return Err(SshError::Broken(format!("cannot reach the agent: {}", output.error_summary()))),
         };
         let client = Client::over(&format!("127.0.0.1:{}", self.port), stream).await;
         let client = client.map_err(|error| SshError::Broken(error.to_string()))?;

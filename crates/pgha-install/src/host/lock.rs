@@ -39,7 +39,7 @@ impl Remote<'_> {
             };
             let why = output.stderr.trim();
             let Some(period) = retry_period(output.status) else {
-                return Err(self.failure(step, output.complaint()));
+                return Err(self.failure(step, output.error_summary()));
             };
             if started.elapsed() >= period {
                 let hint = "wait for it to finish; if it hangs, kill the process on";

@@ -31,7 +31,7 @@ pub(crate) async fn run(
     let sample = async || session.run(&sampler, &[], timeout).await.ok().map(|output| output.stdout);
     tokio::select! {
         output = session.run_streaming(&script, input, UNLIMITED, on_line) => output,
-        () = stalls(timeout, &progressed, sample) => Err(SshError::Silent(timeout)),
+        () = stalls(timeout, &progressed, sample) => Err(SshError::Timeout(timeout)),
     }
 }
 

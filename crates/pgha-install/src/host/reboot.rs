@@ -14,7 +14,7 @@ impl Remote<'_> {
         let before = self.run(step, boot_id, &[], Duration::from_secs(20)).await?.stdout;
         let requested = self.run_step(step, &Script::from(&Operation::Reboot)).await?;
         if !requested.ok() {
-            return Err(self.failure(step, requested.complaint()));
+            return Err(self.failure(step, requested.error_summary()));
         }
         let started = Instant::now();
         report("waiting for the host to come back");

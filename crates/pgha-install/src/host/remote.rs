@@ -65,7 +65,7 @@ impl Remote<'_> {
     /// Runs a command that must succeed.
     pub(crate) async fn run_checked(&self, step: &str, script: &str) -> Result<(), Failure> {
         let output = self.run_streaming(step, script, Duration::from_secs(60), |_| {}).await?;
-        if output.ok() { Ok(()) } else { Err(self.failure(step, output.complaint())) }
+        if output.ok() { Ok(()) } else { Err(self.failure(step, output.error_summary())) }
     }
 
     /// The last log lines of a unit, formatted for appending to the cause of a failure.

@@ -34,7 +34,7 @@ impl<'a> Shell<'a> {
         let error = match tokio::time::timeout(timeout, exchange(&mut self.stream, command)).await {
             Ok(Ok(output)) => return Ok(output),
             Ok(Err(error)) => SshError::Broken(error.to_string()),
-            Err(_elapsed) => SshError::Silent(timeout),
+            Err(_elapsed) => SshError::Timeout(timeout),
         };
         Err(self.remote.broken(self.step, &error))
     }
@@ -44,7 +44,7 @@ impl<'a> Shell<'a> {
 async fn start(session: &Session, purpose: &str) -> Result<BufReader<CommandStream>, SshError> {
     let script = format!("echo ready; exec /bin/sh -s {}", quote(purpose));
     let stream = Box::pin(session.open_stream(&script, START_TIMEOUT)).await?;
-    stream.map(BufReader::new).map_err(|output| SshError::Broken(output.complaint()))
+    stream.map(BufReader::new).map_err(|output| SshError::Broken(output.error_summary()))
 }
 
 async fn exchange(stream: &mut BufReader<CommandStream>, command: &str) -> io::Result<Output> {

@@ -21,7 +21,7 @@ pub fn read(path: &Path) -> Result<String, InventoryError> {
 }
 
 /// Replaces the text of an inventory file. Returns the path of a copy of the previous text.
-pub fn put(path: &Path, before: &str, after: &str) -> std::io::Result<PathBuf> {
+pub fn write(path: &Path, before: &str, after: &str) -> std::io::Result<PathBuf> {
     let old = path.with_extension("toml.old");
     // Keep a symbolic link intact.
     let target = std::fs::canonicalize(path)?;

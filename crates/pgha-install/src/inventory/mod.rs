@@ -21,9 +21,9 @@ mod time_limit;
 mod validate;
 
 pub use error::InventoryError;
-pub use file::{load, load_text, parse, put, read};
+pub use file::{load, load_text, parse, read, write};
 pub use legacy_access::LegacyAccess;
-pub(crate) use paths::unfit;
+pub(crate) use paths::unsuitable;
 pub use role::Role;
 pub use schema::{
     ArchiveSection, ClusterSection, DatabaseSection, HaproxySection, HostSection, Inventory, PostgresSection,

@@ -29,7 +29,7 @@ pub(super) fn overlaps_data_dir(path: &Path) -> Option<(&'static str, &'static s
 
 /// Why an absolute path is unsuitable, and what to do. Earlier releases accepted these paths, so the preflight checks
 /// them instead of the validation.
-pub(crate) fn unfit(path: &Path) -> Option<(&'static str, &'static str)> {
+pub(crate) fn unsuitable(path: &Path) -> Option<(&'static str, &'static str)> {
     if path.components().any(|part| part == Component::ParentDir) {
         Some(("contains `..`", "systemd ignores such paths: write it without `..`"))
     } else if SHARED.iter().any(|shared| Path::new(shared).starts_with(path)) {

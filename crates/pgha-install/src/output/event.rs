@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde::Serialize;
 
-use super::measurements::{Figures, Survey};
+use super::measurements::{Measurements, SavedMeasurements};
 use super::status::{HostStatus, RunRecord};
 use super::workflow::WorkflowStep;
 
@@ -43,14 +43,14 @@ pub enum Event {
         /// The host.
         host: String,
         /// The results.
-        figures: Figures,
+        figures: Measurements,
     },
     /// The report of `status`.
     Status {
         /// The state of each host.
         hosts: Vec<HostStatus>,
         /// The results of the latest `check`.
-        measured: Option<Survey>,
+        measured: Option<SavedMeasurements>,
         /// When the latest backup started, by the clock of the archive host.
         last_backup: Option<String>,
         /// The latest runs that made changes, newest first.

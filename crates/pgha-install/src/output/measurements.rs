@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// The measurements of one host.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub struct Figures {
+pub struct Measurements {
     /// Round trip to each other host, in milliseconds, by its address.
     pub round_trips: BTreeMap<String, f64>,
     /// Path MTU to each other host, in bytes, by its address.
@@ -23,15 +23,15 @@ pub struct Figures {
 
 /// The measurements of all hosts, as they are stored next to the inventory.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Survey {
+pub struct SavedMeasurements {
     /// When they were measured.
     pub at: jiff::Timestamp,
     /// By host.
-    pub hosts: BTreeMap<String, Figures>,
+    pub hosts: BTreeMap<String, Measurements>,
 }
 
 /// One host's measurements in one line.
-pub(super) fn render(host: &str, figures: &Figures) -> String {
+pub(super) fn render(host: &str, figures: &Measurements) -> String {
     let syncs =
         figures.syncs.iter().map(|(disk, millis)| format!("a synchronous write to {disk} takes up to {millis:.1} ms"));
     let mut parts: Vec<String> = syncs.collect();

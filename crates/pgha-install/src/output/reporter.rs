@@ -37,7 +37,7 @@ impl Reporter {
     }
 
     /// Suspends the output while the operator is prompted.
-    pub fn hush<T>(&self, prompt: impl FnOnce() -> T) -> T {
+    pub fn suspend<T>(&self, prompt: impl FnOnce() -> T) -> T {
         let mut sinks = self.sinks();
         sinks.console.suspend(true);
         let answer = prompt();
@@ -46,7 +46,7 @@ impl Reporter {
     }
 
     /// Reports an event.
-    pub fn say(&self, event: &Event) {
+    pub fn report(&self, event: &Event) {
         let mut sinks = self.sinks();
         sinks.console.event(event);
         if let Some(log) = &mut sinks.log {

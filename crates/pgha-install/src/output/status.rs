@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use pgha_core::wire::rest::FindingView;
 use serde::Serialize;
 
-use super::measurements::{self, Survey};
+use super::measurements::{self, SavedMeasurements};
 
 /// The state of one host.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -51,7 +51,7 @@ pub struct RunRecord {
 /// The whole report: hosts, latest backup, recent runs and measurements.
 pub(super) fn render(
     hosts: &[HostStatus],
-    measured: Option<&Survey>,
+    measured: Option<&SavedMeasurements>,
     last_backup: Option<&str>,
     runs: &[RunRecord],
 ) -> String {

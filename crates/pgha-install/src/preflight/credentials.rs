@@ -19,7 +19,7 @@ pub(super) fn check(blueprint: &Blueprint, known: &[(&Host, &Facts)], findings: 
     for (credential, on_host) in copies() {
         let (is_new, path, what) = match credential {
             Credential::Passwords => (secrets.is_new(), secrets.path().to_owned(), "passwords"),
-            Credential::Ca(ca) => (pki.has_made_up(ca), pki.file(ca), "a CA"),
+            Credential::Ca(ca) => (pki.is_new_ca(ca), pki.file(ca), "a CA"),
         };
         // An earlier pass of this run has saved what it generated.
         let is_new = is_new && !path.exists();

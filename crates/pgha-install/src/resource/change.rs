@@ -54,13 +54,13 @@ impl Change {
 
     /// Adds lines to show in the plan.
     #[must_use]
-    pub fn detailed(self, detail: Vec<String>) -> Self {
+    pub fn with_detail(self, detail: Vec<String>) -> Self {
         Self { detail, ..self }
     }
 
     /// Why the operator must confirm the change.
     #[must_use]
-    pub fn endangers(self, danger: Option<Danger>) -> Self {
+    pub fn with_danger(self, danger: Option<Danger>) -> Self {
         Self { danger, ..self }
     }
 }

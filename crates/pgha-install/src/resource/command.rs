@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::change::{Change, ChangeKind};
-use super::interface::{Before, Resource};
+use super::interface::{Preceding, Resource};
 use crate::host::facts::{Facts, Probes};
 use crate::host::operation::Operation;
 
-type Guard = Arc<dyn Fn(&Facts, &Before) -> bool + Send + Sync>;
+type Guard = Arc<dyn Fn(&Facts, &Preceding) -> bool + Send + Sync>;
 
 /// A guarded script.
 #[derive(Clone)]
@@ -34,7 +34,7 @@ impl Command {
         id: &'static str,
         summary: impl Into<String>,
         script: impl Into<String>,
-        needed: impl Fn(&Facts, &Before) -> bool + Send + Sync + 'static,
+        needed: impl Fn(&Facts, &Preceding) -> bool + Send + Sync + 'static,
     ) -> Self {
         Self {
             id,
@@ -49,7 +49,7 @@ impl Command {
 
     /// Files whose facts the condition reads.
     #[must_use]
-    pub fn looks_at(mut self, files: impl IntoIterator<Item = impl Into<String>>) -> Self {
+    pub fn reads_files(mut self, files: impl IntoIterator<Item = impl Into<String>>) -> Self {
         self.files.extend(files.into_iter().map(Into::into));
         self
     }
@@ -79,7 +79,7 @@ impl Resource for Command {
         probes.units.extend(self.units.iter().cloned());
     }
 
-    fn diff(&self, facts: &Facts, before: &Before) -> Option<Change> {
+    fn diff(&self, facts: &Facts, before: &Preceding) -> Option<Change> {
         (self.needed)(facts, before).then(|| {
             let script = Operation::RunScript {
                 summary: self.summary.clone(),

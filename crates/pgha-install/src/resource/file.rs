@@ -2,7 +2,7 @@
 
 use super::change::{Change, ChangeKind, Danger};
 use super::diff;
-use super::interface::{Before, Resource};
+use super::interface::{Preceding, Resource};
 use crate::host::content::Content;
 use crate::host::facts::{Facts, FileFact, Probes};
 use crate::host::operation::{Access, Operation, WriteFile};
@@ -53,14 +53,14 @@ impl File {
 
     /// Keeps the content out of plans, because it is secret or not readable text.
     #[must_use]
-    pub fn unshown(mut self) -> Self {
+    pub fn without_diff(mut self) -> Self {
         self.shown = false;
         self
     }
 
     /// In plans, hides the rest of each line that starts with `prefix`.
     #[must_use]
-    pub fn hides(mut self, prefix: &'static str) -> Self {
+    pub fn redacts(mut self, prefix: &'static str) -> Self {
         self.hidden = Some(prefix);
         self
     }
@@ -147,10 +147,10 @@ impl Resource for File {
         }
     }
 
-    fn diff(&self, facts: &Facts, _before: &Before) -> Option<Change> {
+    fn diff(&self, facts: &Facts, _before: &Preceding) -> Option<Change> {
         let disturbance = self.disturbance.clone().map(Danger::Disturbance);
         let Some(actual) = facts.files.get(&self.path) else {
-            return Some(Change::new(ChangeKind::Create, self.write_operation(false)).endangers(disturbance));
+            return Some(Change::new(ChangeKind::Create, self.write_operation(false)).with_danger(disturbance));
         };
         let same_text = actual.sum == self.content.sum() && actual.target.is_none();
         let mut detail = access_diff(actual, &self.access);
@@ -171,8 +171,8 @@ impl Resource for File {
         });
         Some(
             Change::new(ChangeKind::Update, self.write_operation(foreign))
-                .detailed(detail)
-                .endangers(danger.or(disturbance)),
+                .with_detail(detail)
+                .with_danger(danger.or(disturbance)),
         )
     }
 }
@@ -200,13 +200,13 @@ impl Resource for Directory {
         probes.files.insert(self.path.clone());
     }
 
-    fn diff(&self, facts: &Facts, _before: &Before) -> Option<Change> {
+    fn diff(&self, facts: &Facts, _before: &Preceding) -> Option<Change> {
         let made = || Operation::MakeDirectory { path: self.path.clone(), access: self.access.clone() };
         let Some(actual) = facts.files.get(&self.path) else {
             return Some(Change::new(ChangeKind::Create, made()));
         };
         let detail = access_diff(actual, &self.access);
-        (!detail.is_empty()).then(|| Change::new(ChangeKind::Update, made()).detailed(detail))
+        (!detail.is_empty()).then(|| Change::new(ChangeKind::Update, made()).with_detail(detail))
     }
 }
 
@@ -235,7 +235,7 @@ mod tests {
     #[test]
     fn a_matching_file_needs_no_change() {
         let file = File::public("/etc/a", "x\n");
-        assert!(file.diff(&facts_with("/etc/a", actual("x\n")), &Before::default()).is_none());
+        assert!(file.diff(&facts_with("/etc/a", actual("x\n")), &Preceding::default()).is_none());
     }
 
     #[test]
@@ -243,15 +243,15 @@ mod tests {
         let file = File::public("/etc/a", "x\ny\n");
         let mut fact = actual("x\nz\n");
         fact.mode = 0o600;
-        let change = file.diff(&facts_with("/etc/a", fact), &Before::default()).unwrap();
+        let change = file.diff(&facts_with("/etc/a", fact), &Preceding::default()).unwrap();
         assert_eq!(change.detail, ["-mode 0600", "+mode 0644", " x", "-z", "+y"]);
         assert!(change.danger.is_none());
     }
 
     #[test]
     fn secrets_are_not_shown() {
-        let file = File::public("/etc/a", "hunter2\n").unshown();
-        let change = file.diff(&facts_with("/etc/a", actual("old")), &Before::default()).unwrap();
+        let file = File::public("/etc/a", "hunter2\n").without_diff();
+        let change = file.diff(&facts_with("/etc/a", actual("old")), &Preceding::default()).unwrap();
         assert!(change.detail.is_empty());
         assert!(!serde_json::to_string(&change).unwrap().contains("hunter2"));
     }
@@ -260,12 +260,12 @@ mod tests {
     fn an_operators_file_is_backed_up() {
         let file = File::public("/etc/haproxy/haproxy.cfg", "new").replaces_conffile_of("haproxy");
         let mut facts = facts_with("/etc/haproxy/haproxy.cfg", actual("by hand"));
-        let change = file.diff(&facts, &Before::default()).unwrap();
+        let change = file.diff(&facts, &Preceding::default()).unwrap();
         assert!(
             change.danger.is_some()
                 && matches!(change.operation, Operation::WriteFile(WriteFile { keep_old: true, .. }))
         );
         facts.pristine.insert("/etc/haproxy/haproxy.cfg".to_owned());
-        assert!(file.diff(&facts, &Before::default()).unwrap().danger.is_none());
+        assert!(file.diff(&facts, &Preceding::default()).unwrap().danger.is_none());
     }
 }

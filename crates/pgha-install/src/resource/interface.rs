@@ -19,12 +19,12 @@ pub trait Resource: Send + Sync + std::fmt::Debug {
     fn probe(&self, probes: &mut Probes);
 
     /// The change that reaches the desired state; `None` if the host is already in it.
-    fn diff(&self, facts: &Facts, before: &Before) -> Option<Change>;
+    fn diff(&self, facts: &Facts, before: &Preceding) -> Option<Change>;
 }
 
 /// What the plan contains for the resources that precede this one on the host.
 #[derive(Debug, Default)]
-pub struct Before {
+pub struct Preceding {
     /// The ids of resources that change.
     pub changed: BTreeSet<String>,
     /// The digest of each resource, changed or not, by its id.

@@ -13,7 +13,7 @@ mod user;
 pub use change::{Change, ChangeKind, Danger};
 pub use command::Command;
 pub use file::{Directory, File, MARK};
-pub use interface::{Before, Resource};
+pub use interface::{Preceding, Resource};
 pub use package::Packages;
 pub use unit::{DaemonReload, Mask, Unit};
 pub use user::SystemUser;

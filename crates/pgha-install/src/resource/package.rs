@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::change::{Change, ChangeKind};
-use super::interface::{Before, Resource};
+use super::interface::{Preceding, Resource};
 use crate::host::facts::{Facts, Probes};
 use crate::host::operation::Operation;
 
@@ -20,7 +20,7 @@ impl Resource for Packages {
         probes.packages.extend(self.0.iter().cloned());
     }
 
-    fn diff(&self, facts: &Facts, _before: &Before) -> Option<Change> {
+    fn diff(&self, facts: &Facts, _before: &Preceding) -> Option<Change> {
         let names: Vec<String> = self.0.iter().filter(|name| !facts.packages.contains_key(*name)).cloned().collect();
         (!names.is_empty()).then(|| Change::new(ChangeKind::Create, Operation::InstallPackages { names }))
     }

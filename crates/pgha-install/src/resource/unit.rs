@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::change::{Change, ChangeKind, Danger};
-use super::interface::{Before, Resource};
+use super::interface::{Preceding, Resource};
 use crate::host::facts::{Facts, Probes};
 use crate::host::operation::{Operation, Verb};
 use crate::host::script;
@@ -22,7 +22,7 @@ impl Resource for Mask {
         probes.units.insert(self.0.to_owned());
     }
 
-    fn diff(&self, facts: &Facts, _before: &Before) -> Option<Change> {
+    fn diff(&self, facts: &Facts, _before: &Preceding) -> Option<Change> {
         let there = facts.files.get(&format!("/etc/systemd/system/{}", self.0));
         if there.is_some_and(|there| there.target.as_deref() == Some("/dev/null")) {
             return None;
@@ -30,7 +30,7 @@ impl Resource for Mask {
         // A unit that only starts others remains active after it has exited.
         let works = facts.runs(self.0) && facts.units.get(self.0).is_some_and(|unit| unit.sub != "exited");
         let danger = works.then(|| Danger::Loss(format!("{} is running and will be stopped and disabled", self.0)));
-        Some(Change::new(ChangeKind::Create, Operation::MaskUnit { unit: self.0.to_owned() }).endangers(danger))
+        Some(Change::new(ChangeKind::Create, Operation::MaskUnit { unit: self.0.to_owned() }).with_danger(danger))
     }
 }
 
@@ -45,7 +45,7 @@ impl Resource for DaemonReload {
 
     fn probe(&self, _probes: &mut Probes) {}
 
-    fn diff(&self, facts: &Facts, before: &Before) -> Option<Change> {
+    fn diff(&self, facts: &Facts, before: &Preceding) -> Option<Change> {
         let changed = before.changed.iter().any(|id| id.starts_with("file /etc/systemd/system/"));
         let stale = facts.units.values().any(|unit| unit.stale);
         (changed || stale).then(|| Change::new(ChangeKind::Update, Operation::ReloadSystemd))
@@ -106,13 +106,13 @@ impl Unit {
 
     /// How a restart affects clients.
     #[must_use]
-    pub fn restart_hurts(mut self, how: impl Into<String>) -> Self {
+    pub fn restart_impact(mut self, how: impl Into<String>) -> Self {
         self.danger = Some(how.into());
         self
     }
 
     /// The unit's input files that the installer manages, each with its checksum.
-    fn inputs(&self, before: &Before) -> BTreeMap<String, String> {
+    fn inputs(&self, before: &Preceding) -> BTreeMap<String, String> {
         let files = self.restart_on.iter().chain(&self.reload_on);
         let files = files.filter_map(|path| Some((path.clone(), before.digests.get(&format!("file {path}"))?.clone())));
         files.chain(self.restart_on_parts.clone()).collect()
@@ -131,7 +131,7 @@ impl Resource for Unit {
         probes.files.insert(started);
     }
 
-    fn diff(&self, facts: &Facts, before: &Before) -> Option<Change> {
+    fn diff(&self, facts: &Facts, before: &Preceding) -> Option<Change> {
         let inputs = self.inputs(before);
         let known = facts.files.get(&script::started(self.name)).and_then(|file| file.text.as_deref());
         let known = known.map(script::read_inputs);
@@ -153,12 +153,12 @@ impl Resource for Unit {
             let unknown = || vec![" because there is no record of the files it was started with".to_owned()];
             let why = if known.is_some() { newer } else { unknown() };
             let danger = self.danger.clone().map(Danger::Disturbance);
-            return Some(run(ChangeKind::Restart, Verb::Restart, inputs).detailed(why).endangers(danger));
+            return Some(run(ChangeKind::Restart, Verb::Restart, inputs).with_detail(why).with_danger(danger));
         }
         let newer = inputs.keys().filter(|path| self.reload_on.contains(path)).filter(other);
         let newer: Vec<String> = newer.map(|path| format!(" because {path} changed")).collect();
         if !newer.is_empty() {
-            return Some(run(ChangeKind::Update, Verb::Reload, inputs).detailed(newer));
+            return Some(run(ChangeKind::Update, Verb::Reload, inputs).with_detail(newer));
         }
         let enabled = facts.units.get(self.name).is_some_and(|unit| unit.file == "enabled");
         (!enabled).then(|| run(ChangeKind::Update, Verb::Enable, inputs))
@@ -181,7 +181,7 @@ mod tests {
             facts.files.insert(script::started("a.service"), FileFact { text, ..FileFact::default() });
         }
         let file = "file /etc/a".to_owned();
-        let mut before = Before::default();
+        let mut before = Preceding::default();
         before.digests.insert(file.clone(), "new".to_owned());
         before.changed.extend(changes.then_some(file));
         unit.diff(&facts, &before).map(|change| change.summary)
@@ -200,7 +200,7 @@ mod tests {
         );
         assert_eq!(diff(&unit, None, false), restart);
         assert_eq!(diff(&Unit::new("a.service"), Some("old"), false), restart, "the unit no longer reads that file");
-        let stopped = unit.diff(&Facts::default(), &Before::default()).unwrap();
+        let stopped = unit.diff(&Facts::default(), &Preceding::default()).unwrap();
         assert_eq!(stopped.summary, "start a.service");
     }
 
@@ -214,7 +214,7 @@ mod tests {
             [("/etc/a", "old"), ("/etc/a, its head", "same")].map(|(key, sum)| (key.to_owned(), sum.to_owned()));
         let text = Some(script::inputs_text(&inputs.into()));
         facts.files.insert(script::started("a.service"), FileFact { text, ..FileFact::default() });
-        let mut before = Before::default();
+        let mut before = Preceding::default();
         before.digests.insert("file /etc/a".to_owned(), "new".to_owned());
         let planned = |part| unit(part).diff(&facts, &before).map(|change| change.summary);
         assert_eq!(planned("same"), Some("reload a.service".to_owned()));

@@ -1,7 +1,7 @@
 //! System users that no package creates.
 
 use super::change::{Change, ChangeKind};
-use super::interface::{Before, Resource};
+use super::interface::{Preceding, Resource};
 use crate::host::facts::{Facts, Probes};
 use crate::host::operation::Operation;
 
@@ -23,7 +23,7 @@ impl Resource for SystemUser {
         probes.users.insert(self.name.to_owned());
     }
 
-    fn diff(&self, facts: &Facts, _before: &Before) -> Option<Change> {
+    fn diff(&self, facts: &Facts, _before: &Preceding) -> Option<Change> {
         let (name, home) = (self.name.to_owned(), self.home.to_owned());
         (!facts.users.contains(self.name)).then(|| Change::new(ChangeKind::Create, Operation::AddUser { name, home }))
     }

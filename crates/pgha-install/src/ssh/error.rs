@@ -106,7 +106,7 @@ pub enum SshError {
     Broken(String),
     /// The command was unresponsive for this long.
     #[error("no response for {} s", .0.as_secs())]
-    Silent(Duration),
+    Timeout(Duration),
 }
 
 impl From<russh::Error> for SshError {
@@ -136,7 +136,7 @@ impl SshError {
             Self::Certificate { .. } => Some(
                 "have the host key signed again for this name, or record the key itself instead of the `@cert-authority` line",
             ),
-            Self::Broken(_) | Self::Silent(_) => Some("run the same command again: finished steps are not repeated"),
+            Self::Broken(_) | Self::Timeout(_) => Some("run the same command again: finished steps are not repeated"),
             _ => None,
         }
     }

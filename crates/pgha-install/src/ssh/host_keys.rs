@@ -40,7 +40,7 @@ pub struct Record {
 
 impl Record {
     /// Whether the file changes.
-    pub fn is_news(&self) -> bool {
+    pub fn has_changes(&self) -> bool {
         !self.added.is_empty() || self.removed > 0
     }
 

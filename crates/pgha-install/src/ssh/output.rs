@@ -30,7 +30,7 @@ impl Output {
     }
 
     /// The relevant output of a failed command: its first error and its last lines.
-    pub fn complaint(&self) -> String {
+    pub fn error_summary(&self) -> String {
         let text =
             [self.stderr.trim(), self.stdout.trim()].into_iter().find(|text| !text.is_empty()).unwrap_or("no output");
         let lines: Vec<&str> = text.lines().collect();
@@ -69,7 +69,7 @@ impl Stream {
     }
 
     /// The command's output, or everything received if the command has not begun.
-    pub(super) fn words(&self) -> &[u8] {
+    pub(super) fn output(&self) -> &[u8] {
         &self.bytes[self.begins.unwrap_or(0)..]
     }
 
@@ -83,7 +83,7 @@ impl Stream {
     }
 
     pub(super) fn text(&self) -> String {
-        String::from_utf8_lossy(self.words()).into_owned()
+        String::from_utf8_lossy(self.output()).into_owned()
     }
 }
 
@@ -96,7 +96,7 @@ mod tests {
         let noise = "x\n".repeat(30);
         let output =
             Output { status: 1, stdout: "unused".to_owned(), stderr: format!("a\nError: the cause\n{noise}the end\n") };
-        let printed = output.complaint();
+        let printed = output.error_summary();
         assert!(printed.starts_with("Error: the cause\nx\n") && printed.ends_with("the end"), "{printed}");
         assert_eq!(printed.lines().count(), ERROR_LINES + 1);
     }

@@ -120,7 +120,7 @@ impl Session {
             let mut received = Received::default();
             // The server sends exit status, EOF and close in any order, so read to the end.
             while let Some(message) =
-                tokio::time::timeout(timeout, messages.wait()).await.map_err(|_elapsed| SshError::Silent(timeout))?
+                tokio::time::timeout(timeout, messages.wait()).await.map_err(|_elapsed| SshError::Timeout(timeout))?
             {
                 received.take(message);
                 while let Some(line) = received.stdout.next_line() {
@@ -166,7 +166,7 @@ impl Session {
         loop {
             let message = tokio::time::timeout_at(deadline, channel.wait())
                 .await
-                .map_err(|_elapsed| SshError::Silent(timeout))?;
+                .map_err(|_elapsed| SshError::Timeout(timeout))?;
             let Some(message) = message else { return self.output(&received).map(Err) };
             received.take(message);
             if !received.stdout.has_begun() && received.stderr.text().contains("try again") {
@@ -176,7 +176,7 @@ impl Session {
                     why: "incorrect password".to_owned(),
                 });
             }
-            if received.stdout.has_begun() && received.stdout.words().starts_with(line) {
+            if received.stdout.has_begun() && received.stdout.output().starts_with(line) {
                 return Ok(Ok(channel));
             }
         }

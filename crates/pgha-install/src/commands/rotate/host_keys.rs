@@ -41,7 +41,7 @@ pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
 /// Records the keys of one host, and describes the change if there is one.
 async fn update(host: &Host, session: &Session, file: &Path, read_only: bool) -> Result<Option<String>, HostKeysError> {
     let record = host_keys::compare(host, session, file).await?;
-    if !record.is_news() {
+    if !record.has_changes() {
         return Ok(None);
     }
     if !read_only {

@@ -121,7 +121,7 @@ impl Context {
 
     /// Prints a note outside of a run.
     pub(crate) fn remark(&self, text: String) {
-        Reporter::new(self.options.json, &[]).say(&Event::Remark { text });
+        Reporter::new(self.options.json, &[]).report(&Event::Remark { text });
     }
 
     /// Prints the error that ended the command; with `--json`, also as events.
@@ -134,7 +134,7 @@ impl Context {
             let reporter = Reporter::new(true, &[]);
             self.report_start(&reporter);
             let cause = message.trim_start_matches("error: ").to_owned();
-            reporter.say(&Event::Failed(Failure { host: None, step: "begin".to_owned(), cause, hint: None }));
+            reporter.report(&Event::Failed(Failure { host: None, step: "begin".to_owned(), cause, hint: None }));
         }
         let _closed = writeln!(std::io::stderr(), "{message}");
     }
@@ -157,7 +157,7 @@ impl Context {
 
     fn report_start(&self, reporter: &Reporter) {
         if !self.is_announced.replace(false) {
-            reporter.say(&Event::started(&self.options.inventory));
+            reporter.report(&Event::started(&self.options.inventory));
         }
     }
 
@@ -173,7 +173,7 @@ impl Context {
         let keyring = Keyring::new(self.sudo_password()?, move |question| {
             let reporter = current.lock().unwrap_or_else(PoisonError::into_inner).clone();
             match reporter {
-                Some(reporter) => reporter.hush(|| prompt(question)),
+                Some(reporter) => reporter.suspend(|| prompt(question)),
                 None => prompt(question),
             }
         });

@@ -74,7 +74,7 @@ impl Context {
         let path = &self.options.inventory;
         // The file is read again because the operator may have edited it during the run.
         let edited = edit(&self.inventory_text()?)?;
-        let backup = inventory::put(path, original, &edited).map_err(|error| {
+        let backup = inventory::write(path, original, &edited).map_err(|error| {
             CommandError::Failed(format!(
                 "cannot update {} ({error}); replace its contents with:\n{edited}",
                 path.display()

@@ -74,7 +74,7 @@ impl Pki {
     }
 
     /// Whether the CA was created just now because the directory had none.
-    pub fn has_made_up(&self, authority: Authority) -> bool {
+    pub fn is_new_ca(&self, authority: Authority) -> bool {
         self.created.contains(&authority)
     }
 

@@ -176,7 +176,7 @@ fn format_1_gets_a_new_ca_if_a_host_overwrote_the_old_one() {
     fs::create_dir(old.path()).unwrap();
     old.of(pgbackrest::names::CERTIFICATE, &cluster.hosts[0]).unwrap().write(old.path(), "ca").unwrap();
     let new = load(&inventory, &cluster);
-    assert!(!new.has_made_up(Authority::Cluster) && new.warnings()[0].contains("a new CA"));
+    assert!(!new.is_new_ca(Authority::Cluster) && new.warnings()[0].contains("a new CA"));
     let again = load(&inventory, &cluster);
     assert!(accepts(&new, &again, &cluster, in_years(0)) && again.warnings().is_empty());
 }

@@ -56,7 +56,7 @@ impl Secrets {
 
     /// Records that these roles' passwords must be set in the database, so that the next run does it after an
     /// interruption.
-    pub(crate) fn owe(&self, roles: &[String]) -> Result<(), SecretsError> {
+    pub(crate) fn mark_pending(&self, roles: &[String]) -> Result<(), SecretsError> {
         let key = |role: &String| {
             let own = ROLES.iter().find(|(own, _)| own == role);
             own.map_or_else(|| owner_key(role), |(_, key)| (*key).to_owned())
@@ -71,14 +71,14 @@ impl Secrets {
     }
 
     /// Records that the database has all passwords.
-    pub fn are_set(&self) -> Result<(), SecretsError> {
+    pub fn clear_pending(&self) -> Result<(), SecretsError> {
         let mut values = self.values.clone();
         values.remove(TO_SET);
         file::write(&self.path, &values)
     }
 
     /// Removes the copy of the previous passwords, once all hosts have the new ones.
-    pub(crate) fn are_known(&self) -> Result<(), SecretsError> {
+    pub(crate) fn remove_previous(&self) -> Result<(), SecretsError> {
         match std::fs::remove_file(self.previous_file()) {
             Err(source) if source.kind() != io::ErrorKind::NotFound => {
                 Err(SecretsError::Io { path: self.previous_file(), source })

@@ -92,12 +92,12 @@ impl Secrets {
     }
 
     /// The passphrase of an encrypted archive.
-    pub fn of_archive(&self) -> &str {
+    pub fn repository_passphrase(&self) -> &str {
         self.get(REPOSITORY)
     }
 
     /// The password of a database role.
-    pub fn of_role(&self, role: &str) -> &str {
+    pub fn role_password(&self, role: &str) -> &str {
         match ROLES.iter().find(|(own, _)| *own == role) {
             Some((_, key)) => self.get(key),
             None => self.get(&owner_key(role)),

@@ -19,7 +19,7 @@ fn passwords_are_generated_once() {
     let inventory = directory.path().join("lab.toml");
     let first = Secrets::load(&inventory, &cluster()).unwrap();
     assert_eq!(first.get("rest_username"), "pgha");
-    assert_eq!(first.of_role("app").len(), LENGTH);
+    assert_eq!(first.role_password("app").len(), LENGTH);
     assert_ne!(first.get("superuser_password"), first.get("rewind_password"));
     assert_ne!(owner_key("rest"), "rest_password", "a role may be named `rest`");
     assert!(!first.path().exists(), "a plan writes nothing");
@@ -44,16 +44,16 @@ fn renewed_passwords_are_pending_until_the_database_has_them() {
     let second = load();
     assert_eq!(second.changed_roles(&cluster), ["postgres", "replicator", "pgha_rewind", "app"]);
     for role in second.changed_roles(&cluster) {
-        assert_ne!(first.of_role(&role), second.of_role(&role));
+        assert_ne!(first.role_password(&role), second.role_password(&role));
     }
     assert_ne!(first.get("rest_password"), second.get("rest_password"));
     assert_eq!(first.get(ENSEMBLE), second.get(ENSEMBLE));
     assert_eq!(first.installation(), second.installation());
-    second.are_set().unwrap();
-    second.are_known().unwrap();
+    second.clear_pending().unwrap();
+    second.remove_previous().unwrap();
     assert!(!first.previous_file().exists());
     assert!(load().changed_roles(&cluster).is_empty());
-    assert_eq!(load().of_role("app"), second.of_role("app"));
+    assert_eq!(load().role_password("app"), second.role_password("app"));
 }
 
 #[test]

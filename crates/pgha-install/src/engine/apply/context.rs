@@ -32,7 +32,7 @@ pub(crate) type Work<'a> = (&'a Remote<'a>, &'a HostPlan);
 impl<'a> Run<'a> {
     /// Reports a failure that ends the run.
     pub(crate) fn fail(&self, failure: Failure) -> Outcome {
-        self.reporter.say(&Event::Failed(failure));
+        self.reporter.report(&Event::Failed(failure));
         Outcome::Failed
     }
 
@@ -40,7 +40,7 @@ impl<'a> Run<'a> {
     pub(crate) fn judge<T>(&self, results: &[Result<T, Failure>]) -> Result<(), Outcome> {
         let failures: Vec<&Failure> = results.iter().filter_map(|result| result.as_ref().err()).collect();
         for failure in &failures {
-            self.reporter.say(&Event::Failed((*failure).clone()));
+            self.reporter.report(&Event::Failed((*failure).clone()));
         }
         match failures.len() {
             0 => Ok(()),
@@ -67,22 +67,22 @@ impl<'a> Run<'a> {
 
     /// Reports the start of a stage.
     pub(crate) fn stage(&self, stage: impl Into<String>) {
-        self.reporter.say(&Event::StageStarted { stage: stage.into() });
+        self.reporter.report(&Event::StageStarted { stage: stage.into() });
     }
 
     /// Reports a check that has passed.
     pub(crate) fn verified(&self, what: String) {
-        self.reporter.say(&Event::Verified { what });
+        self.reporter.report(&Event::Verified { what });
     }
 
     /// Reports a warning or a note.
     pub(crate) fn remark(&self, text: String) {
-        self.reporter.say(&Event::Remark { text });
+        self.reporter.report(&Event::Remark { text });
     }
 
     /// Reports what a step is waiting for.
     pub(crate) fn report_wait(&self, remote: &Remote<'_>, step: &str, why: &str) {
         let (host, step, why) = (remote.name(), step.to_owned(), why.to_owned());
-        self.reporter.say(&Event::StepWaits { host, step, why });
+        self.reporter.report(&Event::StepWaits { host, step, why });
     }
 }

@@ -26,7 +26,7 @@ impl<'a> Run<'a> {
         let changed = self.plan.hosts.iter().any(disturbs);
         if changed {
             self.reporter
-                .say(&Event::Waiting { what: "one primary, with the other members as its standbys".to_owned() });
+                .report(&Event::Waiting { what: "one primary, with the other members as its standbys".to_owned() });
         }
         let members: Vec<&'a Remote<'a>> = self.with(HealthCheck::Member).collect();
         let election_timeout = if changed { HEALTH_BEFORE } else { Duration::ZERO };

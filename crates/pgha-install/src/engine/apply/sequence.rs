@@ -42,7 +42,7 @@ impl<'a> Run<'a> {
         if rolled.is_err() && self.plan.pause {
             let text =
                 "the cluster is paused: automatic failover is off until a run completes or you run `pghactl resume`";
-            self.reporter.say(&Event::Remark { text: text.to_owned() });
+            self.reporter.report(&Event::Remark { text: text.to_owned() });
         }
         let mut primary = rolled?;
         if self.plan.pause || self.facts.values().any(|facts| facts.files.contains_key(PAUSED)) {
@@ -130,7 +130,7 @@ impl<'a> Run<'a> {
         }
         self.judge(&join_all(others.iter().map(|(remote, plan)| self.host(phase, remote, plan))).await)?;
         if phase == Phase::Ensemble {
-            self.reporter.say(&Event::Waiting { what: "ZooKeeper quorum".to_owned() });
+            self.reporter.report(&Event::Waiting { what: "ZooKeeper quorum".to_owned() });
             let changed = hosts.iter().filter(|(_, plan)| plan.in_phase(phase).next().is_some());
             self.judge(&join_all(changed.map(|(remote, _)| remote.await_zookeeper())).await)?;
         }

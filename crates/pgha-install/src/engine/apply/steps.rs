@@ -39,10 +39,10 @@ impl Run<'_> {
         work: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {
         let (host, step, started) = (remote.name(), step.to_owned(), Instant::now());
-        self.reporter.say(&Event::StepStarted { host: host.clone(), step: step.clone() });
+        self.reporter.report(&Event::StepStarted { host: host.clone(), step: step.clone() });
         let done = work.await?;
         let milliseconds = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
-        self.reporter.say(&Event::StepDone { host, step, milliseconds });
+        self.reporter.report(&Event::StepDone { host, step, milliseconds });
         Ok(done)
     }
 
@@ -73,7 +73,7 @@ pub(super) async fn mark_restarts((remote, plan): Work<'_>, phases: &[Phase]) ->
     let Some(command) = script::forget(units) else { return Ok(()) };
     let step = "begin";
     let output = remote.run(step, &command, &[], Duration::from_secs(60)).await?;
-    if output.ok() { Ok(()) } else { Err(remote.failure(step, output.complaint())) }
+    if output.ok() { Ok(()) } else { Err(remote.failure(step, output.error_summary())) }
 }
 
 impl Remote<'_> {
@@ -86,7 +86,7 @@ impl Remote<'_> {
         if output.ok() {
             return Ok(());
         }
-        let mut cause = format!("exit status {}: {}", output.status, output.complaint());
+        let mut cause = format!("exit status {}: {}", output.status, output.error_summary());
         if let Some(unit) = change.operation.journal() {
             cause.push_str(&self.journal(unit).await);
         }

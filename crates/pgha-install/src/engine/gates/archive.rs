@@ -36,7 +36,7 @@ impl Remote<'_> {
         if output.ok() {
             return Ok(());
         }
-        let cause = format!("{}{}", output.complaint(), self.journal(pgbackrest::names::UNIT).await);
+        let cause = format!("{}{}", output.error_summary(), self.journal(pgbackrest::names::UNIT).await);
         Err(self.failure(STEP, cause))
     }
 
@@ -49,7 +49,7 @@ impl Remote<'_> {
         let on_file = |command: &str| format!("runuser -u postgres -- {command} {}", quote(&file.to_string_lossy()));
         let written = self.run(STEP, &on_file("touch"), &[], FILE_TIMEOUT).await?;
         if !written.ok() {
-            return Err(self.failure(STEP, written.complaint()));
+            return Err(self.failure(STEP, written.error_summary()));
         }
         let test = on_file("test -e");
         let seen = join_all(others.iter().map(|other| other.await_file(&test))).await;

@@ -44,7 +44,7 @@ impl Remote<'_> {
         // By its path, because Debian's wrapper takes longer to start than the query takes.
         let command = format!(
             "PGPASSWORD={} /usr/lib/postgresql/{}/bin/psql -XAtq -c 'select pg_is_in_recovery()' {} 2>&1",
-            quote(secrets.of_role(&database.owner)),
+            quote(secrets.role_password(&database.owner)),
             cluster.version,
             quote(&target)
         );
@@ -70,7 +70,7 @@ impl Remote<'_> {
         let password = secrets.get("haproxy_stats_password").replace('\\', "\\\\").replace('"', "\\\"");
         let input = format!("user = \"admin:{password}\"\n");
         let output = self.run(step, &command, input.as_bytes(), Duration::from_secs(20)).await?;
-        if output.ok() { Ok(()) } else { Err(self.failure(step, output.complaint())) }
+        if output.ok() { Ok(()) } else { Err(self.failure(step, output.error_summary())) }
     }
 }
 

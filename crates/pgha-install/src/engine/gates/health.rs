@@ -51,7 +51,7 @@ impl Remote<'_> {
             }
         };
         let output = self.run_streaming(STEP, &command, RESTART_TIMEOUT, show).await?;
-        if output.ok() { Ok(()) } else { Err(failure(output.complaint())) }
+        if output.ok() { Ok(()) } else { Err(failure(output.error_summary())) }
     }
 
     /// The inner error says why the cluster is not healthy.
@@ -85,7 +85,7 @@ impl Remote<'_> {
 
 /// Judges the result of `pghactl wait`. An earlier release may not have that command; the host's own gate follows its upgrade.
 fn judge(output: &Output) -> Verdict<()> {
-    if output.ok() || output.status == USAGE { Verdict::Passed(()) } else { Verdict::Pending(output.complaint()) }
+    if output.ok() || output.status == USAGE { Verdict::Passed(()) } else { Verdict::Pending(output.error_summary()) }
 }
 
 fn pghactl(agents: &[String]) -> String {

@@ -92,7 +92,7 @@ impl Remote<'_> {
             );
             let output = self.run(step, &command, &[], Duration::from_secs(20)).await?;
             if !output.ok() {
-                let cause = format!("port {ZOOKEEPER_TLS_PORT} of {}: {}", server.name, output.complaint());
+                let cause = format!("port {ZOOKEEPER_TLS_PORT} of {}: {}", server.name, output.error_summary());
                 return Err(Failure {
                     hint: Some("open that port between the hosts, like port 2181, and run again".to_owned()),
                     ..self.failure(step, cause)

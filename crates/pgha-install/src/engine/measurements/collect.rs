@@ -10,7 +10,7 @@ use crate::host::remote::Remote;
 use crate::inventory::Role;
 use crate::inventory::model::{Cluster, Host};
 use crate::output::event::Failure;
-use crate::output::measurements::Figures;
+use crate::output::measurements::Measurements;
 use crate::roles::registry;
 use crate::ssh::{HostLock, quote};
 
@@ -32,7 +32,7 @@ pub(crate) async fn measure(
     cluster: &Cluster,
     remotes: &[Remote<'_>],
     facts: &BTreeMap<String, Facts>,
-) -> Vec<Result<(String, Figures), Failure>> {
+) -> Vec<Result<(String, Measurements), Failure>> {
     let _listeners: Vec<Option<HostLock>> = join_all(remotes.iter().map(|remote| async {
         let taken = |port: &u16| {
             let facts = facts.get(remote.host.name.as_str());
@@ -60,15 +60,15 @@ pub(crate) async fn measure(
         let output = remote.run(step, "exec bash -s", script.as_bytes(), TIMEOUT).await?;
         match parse(&output.stdout) {
             Some(figures) => Ok((remote.name(), figures)),
-            None => Err(remote.failure(step, output.complaint())),
+            None => Err(remote.failure(step, output.error_summary())),
         }
     }))
     .await
 }
 
 /// Parses the output of [`SCRIPT`]. Returns `None` if it is truncated.
-pub(super) fn parse(text: &str) -> Option<Figures> {
-    let mut figures = Figures::default();
+pub(super) fn parse(text: &str) -> Option<Measurements> {
+    let mut figures = Measurements::default();
     for line in text.lines() {
         match line.split('\t').collect::<Vec<_>>().as_slice() {
             ["trip", address, micros] => {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use pgha_core::lease::timing::{Profile, Timing};
 
 use crate::inventory::model::Cluster;
-use crate::output::measurements::Figures;
+use crate::output::measurements::Measurements;
 use crate::roles::{HealthCheck, registry};
 
 /// A write to ZooKeeper must fit this many times into the margin of a lease renewal, to allow for latency spikes.
@@ -22,7 +22,7 @@ pub(crate) struct Verdict {
     pub(crate) timing: Option<Profile>,
 }
 
-pub(crate) fn evaluate(cluster: &Cluster, all: &BTreeMap<String, Figures>) -> Verdict {
+pub(crate) fn evaluate(cluster: &Cluster, all: &BTreeMap<String, Measurements>) -> Verdict {
     let (mut closed, mut remarks) = (Vec::new(), Vec::new());
     let name = |address: &str| {
         let host = cluster.hosts.iter().find(|host| host.cluster_address == address);
@@ -59,7 +59,7 @@ pub(crate) fn evaluate(cluster: &Cluster, all: &BTreeMap<String, Figures>) -> Ve
 }
 
 /// A lease renewal travels to the ZooKeeper leader, on to its followers, and to the disks of both.
-fn fastest(cluster: &Cluster, all: &BTreeMap<String, Figures>) -> Option<Profile> {
+fn fastest(cluster: &Cluster, all: &BTreeMap<String, Measurements>) -> Option<Profile> {
     let figures = || all.values();
     let trip = figures().flat_map(|figures| figures.round_trips.values()).copied().fold(0.0, f64::max);
     let voters = registry::ALL.iter().filter(|role| role.health_check() == Some(HealthCheck::Quorum));

@@ -9,7 +9,7 @@ use crate::host::facts::Facts;
 use crate::host::manifest::{self, Manifest};
 use crate::host::operation::{Access, Operation, WriteFile};
 use crate::inventory::model::Host;
-use crate::resource::{Before, Change, ChangeKind, Danger};
+use crate::resource::{Change, ChangeKind, Danger, Preceding};
 use crate::roles::cluster_settings::defaults;
 use crate::roles::descriptor::StopOrder;
 use crate::roles::template::RenderError;
@@ -50,9 +50,9 @@ impl HostPlan {
         let access = legacy::kept(&blueprint.cluster, all);
         let wanted = Manifest::new(&blueprint.cluster, &blueprint.secrets, resources, access, defaults::revision(all))
             .remembering(&Manifest::all_of(facts));
-        let mut before = Before::default();
+        let mut before = Preceding::default();
         let mut items = Vec::new();
-        let mut plan = |phase, id: String, change, before: &mut Before| {
+        let mut plan = |phase, id: String, change, before: &mut Preceding| {
             before.changed.insert(id.clone());
             items.push(Item { phase, id, change });
         };
@@ -68,7 +68,7 @@ impl HostPlan {
             // Such a service keeps running, with its files, until the last phase.
             let reload = ("systemd".to_owned(), Change::new(ChangeKind::Update, Operation::ReloadSystemd));
             for (id, change) in leftovers.chain([reload]) {
-                plan(Phase::Cluster, id, change, &mut Before::default());
+                plan(Phase::Cluster, id, change, &mut Preceding::default());
             }
         } else {
             for (id, change) in leftovers {
@@ -118,7 +118,7 @@ fn leftovers(installed: &Manifest, wanted: &Manifest) -> Vec<(String, Change)> {
         let danger = Danger::Disturbance(format!(
             "{unit} will be stopped and disabled: the inventory no longer needs it on this host"
         ));
-        Some((id.clone(), Change::new(ChangeKind::Remove, Operation::StopUnit { unit }).endangers(Some(danger))))
+        Some((id.clone(), Change::new(ChangeKind::Remove, Operation::StopUnit { unit }).with_danger(Some(danger))))
     });
     let files = gone().filter_map(|(id, sum)| {
         let path = id.strip_prefix("file ")?.to_owned();

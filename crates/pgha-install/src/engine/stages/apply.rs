@@ -33,7 +33,7 @@ pub(crate) async fn begin_apply<'a>(
 }
 
 fn save_credentials(blueprint: &Blueprint, plan: &Plan) -> Result<(), String> {
-    let saved = blueprint.secrets.save().and_then(|()| blueprint.secrets.owe(&plan.database.passwords));
+    let saved = blueprint.secrets.save().and_then(|()| blueprint.secrets.mark_pending(&plan.database.passwords));
     saved.map_err(|error| error.to_string())?;
     blueprint.pki.save().map_err(|error| error.to_string())
 }

@@ -26,7 +26,7 @@ pub(crate) async fn connect<'a>(
         hosts.remark(remark);
     }
     let attempts = blueprint.cluster.hosts.iter().chain(&blueprint.leaving.hosts).map(|host| async move {
-        reporter.say(&Event::Connecting { host: host.name.to_string(), address: host.address.clone() });
+        reporter.report(&Event::Connecting { host: host.name.to_string(), address: host.address.clone() });
         (host, Session::connect(host, trust, keyring).await)
     });
     // A host that refuses the login may still be running a member, so it cannot count as removed.
@@ -66,7 +66,7 @@ pub(crate) async fn lock(hosts: &Hosts<'_>) -> Result<Vec<HostLock>, Outcome> {
     let locks = hosts.remotes.iter().map(|remote| {
         remote.lock(hosts.options.operator, |why: &str| {
             let (host, step, why) = (remote.name(), "take the lock".to_owned(), why.to_owned());
-            hosts.reporter.say(&Event::StepWaits { host, step, why });
+            hosts.reporter.report(&Event::StepWaits { host, step, why });
         })
     });
     hosts.require_all(join_all(locks).await)

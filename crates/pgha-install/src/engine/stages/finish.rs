@@ -13,14 +13,14 @@ use crate::roles::{Blueprint, registry};
 pub(crate) fn finish(hosts: &Hosts<'_>, facts: &BTreeMap<String, Facts>, changes: usize) -> Outcome {
     // An unreachable host may still have the previous passwords, so they are kept.
     if hosts.all_reachable()
-        && let Err(error) = hosts.blueprint.secrets.are_known()
+        && let Err(error) = hosts.blueprint.secrets.remove_previous()
     {
         hosts.remark(error.to_string());
     }
     for remote in &hosts.remotes {
-        hosts.reporter.say(&Event::HostDone { host: remote.name() });
+        hosts.reporter.report(&Event::HostDone { host: remote.name() });
     }
-    hosts.reporter.say(&Event::Finished {
+    hosts.reporter.report(&Event::Finished {
         changes,
         milliseconds: u64::try_from(hosts.started.elapsed().as_millis()).unwrap_or(u64::MAX),
         next: next_steps(hosts.blueprint, facts),

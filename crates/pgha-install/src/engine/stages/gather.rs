@@ -40,7 +40,7 @@ pub(crate) async fn gather(hosts: &Hosts<'_>) -> Result<BTreeMap<String, Facts>,
             FactsError::Ssh(error) => remote.broken(step, &error),
             error @ FactsError::Cut { .. } => remote.failure(step, error.to_string()),
         })?;
-        hosts.reporter.say(&Event::Gathered { host: remote.name() });
+        hosts.reporter.report(&Event::Gathered { host: remote.name() });
         Ok((remote.name(), facts))
     });
     Ok(hosts.require_all(join_all(results).await)?.into_iter().collect())

@@ -37,12 +37,12 @@ impl Hosts<'_> {
     }
 
     pub(crate) fn remark(&self, text: impl Into<String>) {
-        self.reporter.say(&Event::Remark { text: text.into() });
+        self.reporter.report(&Event::Remark { text: text.into() });
     }
 
     pub(crate) fn report(&self, failures: impl IntoIterator<Item = Failure>) {
         for failure in failures {
-            self.reporter.say(&Event::Failed(failure));
+            self.reporter.report(&Event::Failed(failure));
         }
     }
 

@@ -43,7 +43,7 @@ pub(crate) async fn show_plan(
     plan: &mut Plan,
 ) -> Result<(), Outcome> {
     unlogged::warn(plan, hosts.blueprint, &hosts.remotes, facts).await;
-    hosts.reporter.say(&Event::planned(plan.changes(), plan));
+    hosts.reporter.report(&Event::planned(plan.changes(), plan));
     if !hosts.options.read_only {
         return Ok(());
     }

@@ -29,11 +29,12 @@ pub(crate) async fn schedule<T>(
         Previous::Ignored(progress, why) => Some(format!("ignoring the progress of {}: {why}", describe(progress))),
     };
     if let Some(text) = note {
-        reporter.say(&Event::Remark { text });
+        reporter.report(&Event::Remark { text });
     }
     let steps = schedule.steps.iter();
     let steps = steps.map(|(step, state)| WorkflowStep { name: step.name.clone(), done: *state == StepState::Done });
-    reporter.say(&Event::WorkflowPlanned { workflow: schedule.progress.workflow.to_string(), steps: steps.collect() });
+    reporter
+        .report(&Event::WorkflowPlanned { workflow: schedule.progress.workflow.to_string(), steps: steps.collect() });
     schedule
 }
 
@@ -54,7 +55,7 @@ pub(crate) async fn execute<W: Workflow>(
     let Schedule { steps, mut progress, .. } = schedule;
     let report = |event: Event| {
         if !store.read_only {
-            reporter.say(&event);
+            reporter.report(&event);
         }
     };
     for (step, state) in steps.iter().filter(|(_, state)| *state != StepState::Done) {
@@ -91,7 +92,7 @@ async fn save(progress: &mut Progress, store: &Store<'_>, reporter: &Reporter) {
     progress.sequence = progress.sequence.saturating_add(1);
     progress.updated = Timestamp::now();
     if let Err(failure) = store.save(progress).await {
-        reporter.say(&Event::Remark { text: format!("cannot save the progress on any host: {failure}") });
+        reporter.report(&Event::Remark { text: format!("cannot save the progress on any host: {failure}") });
     }
 }
 

@@ -34,7 +34,7 @@ pub async fn gather(session: &Session, probes: &Probes) -> Result<Facts, FactsEr
     let asked_at = SystemTime::now();
     let output = session.run("exec /bin/sh -s", script.as_bytes(), TIMEOUT).await?;
     let mut facts = Facts::parse(&output.stdout, asked_at..=SystemTime::now())
-        .ok_or_else(|| FactsError::Cut { status: output.status, said: output.complaint() })?;
+        .ok_or_else(|| FactsError::Cut { status: output.status, said: output.error_summary() })?;
     report.add_to(&mut facts);
     Ok(facts)
 }

@@ -24,14 +24,14 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     if encrypted {
         let pki = &context.blueprint.pki;
         let certificate = pki.of(CERTIFICATE, context.host).map(Pair::joined).unwrap_or_default();
-        steps.file(File::public(CERTIFICATE_FILE, certificate).unshown().owned(0o640, "root", "haproxy"));
-        steps.file(File::public(CA_FILE, pki.authority(Authority::Cluster)).unshown());
+        steps.file(File::public(CERTIFICATE_FILE, certificate).without_diff().owned(0o640, "root", "haproxy"));
+        steps.file(File::public(CA_FILE, pki.authority(Authority::Cluster)).without_diff());
     }
     steps.file(clients::file(context, context.facts.files.contains_key(DROP_IN)));
     steps.file(File::public(SCRIPT, include_str!("../../../../../units/haproxy/pgha.lua")));
     steps.file(
         File::public(CONFIG, config)
-            .unshown()
+            .without_diff()
             .owned(0o640, "root", "haproxy")
             .replaces_conffile_of(PACKAGE)
             .checked_by("haproxy -c -q -f \"$new\""),
@@ -39,7 +39,7 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     let unit = Unit::new(UNIT)
         .restart_on([DROP_IN])
         .reload_on([CONFIG, SCRIPT, clients::PATH, CERTIFICATE_FILE, CA_FILE])
-        .restart_hurts("a restart of haproxy.service closes every connection that runs through it");
+        .restart_impact("a restart of haproxy.service closes every connection that runs through it");
     steps.add(Phase::Services, unit);
     if context.cluster.with(Role::Postgres).any(|host| Network::parse(&host.cluster_address).is_none()) {
         resolver(steps);

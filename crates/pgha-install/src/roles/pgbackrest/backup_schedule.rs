@@ -54,7 +54,7 @@ fn first_backup(stanza: &str, steps: &mut StepBuilder) {
                 !running && !facts.files.contains_key(&newest)
             },
         )
-        .looks_at([looked_at])
+        .reads_files([looked_at])
         .unit(BACKUP),
     );
 }

@@ -88,7 +88,7 @@ fn values<'a>(context: &'a HostContext<'_>, repository_host: &'a str, keep_full:
     Values {
         repository,
         keep_full,
-        passphrase: encrypt.then(|| context.blueprint.secrets.of_archive()),
+        passphrase: encrypt.then(|| context.blueprint.secrets.repository_passphrase()),
         archive_address: cluster
             .hosts
             .iter()

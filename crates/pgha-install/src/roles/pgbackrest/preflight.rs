@@ -15,7 +15,7 @@ pub(super) fn check_encryption(blueprint: &Blueprint, known: &[(&Host, &Facts)],
     for (host, facts) in known.iter().filter(|(host, _)| host.name.as_str() == repository_host) {
         let Some(known) = passphrase(cluster, facts) else { continue };
         let is = !known.is_empty();
-        if *encrypt && is && known != blueprint.secrets.of_archive() {
+        if *encrypt && is && known != blueprint.secrets.repository_passphrase() {
             findings.refuse(
                 host,
                 "the repository's passphrase differs from the one in the secrets file: the backups would become unreadable",

@@ -28,13 +28,13 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     let certificates = [CA_FILE.to_owned(), CERTIFICATE_FILE.to_owned(), format!("{TLS}/host.key")];
     if let Some(pair) = context.blueprint.pki.of(CERTIFICATE, context.host) {
         let [authority, certificate, key] = &certificates;
-        steps.file(File::public(authority, context.blueprint.pki.authority(Authority::Cluster)).unshown());
-        steps.file(File::public(certificate, &pair.certificate).unshown());
+        steps.file(File::public(authority, context.blueprint.pki.authority(Authority::Cluster)).without_diff());
+        steps.file(File::public(certificate, &pair.certificate).without_diff());
         // pgBackRest refuses a key that others may read.
-        steps.file(File::public(key, &pair.key).unshown().owned(0o600, "postgres", "postgres"));
+        steps.file(File::public(key, &pair.key).without_diff().owned(0o600, "postgres", "postgres"));
     }
     let config = config::render(context, repository_host, *keep_full, *encrypt)?;
-    steps.file(File::public(CONFIG, config).hides(PASSPHRASE).owned(0o640, "root", "postgres"));
+    steps.file(File::public(CONFIG, config).redacts(PASSPHRASE).owned(0o640, "root", "postgres"));
     steps.file(File::public(
         format!("/etc/systemd/system/{UNIT}"),
         include_str!("../../../../../units/systemd/system/pgha-pgbackrest.service"),
@@ -65,7 +65,7 @@ fn create_stanza(stanza: &str, steps: &mut StepBuilder) {
             ),
             move |facts, _before| !facts.files.contains_key(&info),
         )
-        .looks_at([looked_at])
+        .reads_files([looked_at])
         .unit(UNIT)
         .timeout(Duration::from_secs(120)),
     );

@@ -65,16 +65,16 @@ fn configuration(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(
     }))?;
     let pki = &context.blueprint.pki;
     steps.directory(TLS, 0o755, "root", "root");
-    steps.file(File::public(CA_FILE, pki.authority(Authority::Cluster)).unshown());
-    steps.file(File::public(ZOOKEEPER_CA_FILE, pki.authority(Authority::Ensemble)).unshown());
+    steps.file(File::public(CA_FILE, pki.authority(Authority::Cluster)).without_diff());
+    steps.file(File::public(ZOOKEEPER_CA_FILE, pki.authority(Authority::Ensemble)).without_diff());
     let postgres = postgres_files(context).map(|_| POSTGRES_CERTIFICATE);
     for kind in [AGENT_CERTIFICATE, ZOOKEEPER_CLIENT_CERTIFICATE].into_iter().chain(postgres) {
         let file = TlsFiles::of(kind, false).file;
         let text = pki.of(kind, context.host).map(Pair::joined).unwrap_or_default();
         // PostgreSQL and libpq refuse a key that others may read.
-        steps.file(File::public(file, text).unshown().owned(0o600, "postgres", "postgres"));
+        steps.file(File::public(file, text).without_diff().owned(0o600, "postgres", "postgres"));
     }
-    steps.file(File::public(SECRETS, secrets).unshown().owned(0o640, "root", "postgres"));
+    steps.file(File::public(SECRETS, secrets).without_diff().owned(0o640, "root", "postgres"));
     steps.file(File::public(CONFIG, config).owned(0o640, "root", "postgres"));
     steps.file(File::public("/etc/pgha/pghactl.toml", pghactl));
     Ok(())

@@ -81,7 +81,7 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
                 waiting.join(", ")
             )
         };
-        unit = unit.restart_hurts(format!("it is the primary: {how}{}", hba::changes(context)));
+        unit = unit.restart_impact(format!("it is the primary: {how}{}", hba::changes(context)));
     }
     if is_format_1(context.facts) && !context.facts.is_primary() && context.facts.runs(POSTGRES_UNIT) {
         unit = restart_standby(unit, steps);
@@ -102,5 +102,5 @@ fn restart_standby(agent: Unit, steps: &mut StepBuilder) -> Unit {
     steps.add(Phase::Agents, stop.timeout(Duration::from_secs(300)));
     agent
         .restart_because(Some("the standby is stopped for the upgrade"))
-        .restart_hurts("its standby is restarted, which closes its read-only sessions")
+        .restart_impact("its standby is restarted, which closes its read-only sessions")
 }

@@ -73,7 +73,7 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     steps.directory(DATA, 0o750, "zookeeper", "zookeeper");
     steps.directory(&format!("{DATA}/conf"), 0o750, "zookeeper", "zookeeper");
     certificates(context, steps);
-    let config = File::public(CONFIG, config).hides("DigestAuthenticationProvider.superDigest=");
+    let config = File::public(CONFIG, config).redacts("DigestAuthenticationProvider.superDigest=");
     steps.file(config.owned(0o640, "root", "zookeeper"));
     steps.file(File::public(SERVERS, initial_servers(context, &voters, own)));
     steps.file(File::public(ID, format!("{own}\n")).owned(0o644, "zookeeper", "zookeeper"));
@@ -99,7 +99,7 @@ fn certificates(context: &HostContext<'_>, steps: &mut StepBuilder) {
     let pki = &context.blueprint.pki;
     let own = pki.of(CERTIFICATE, context.host).map(Pair::joined).unwrap_or_default();
     for (path, text) in [(CERTIFICATE_FILE, own), (CA_FILE, pki.authority(Authority::Ensemble).to_owned())] {
-        steps.file(File::public(path, text).unshown().owned(0o640, "root", "zookeeper"));
+        steps.file(File::public(path, text).without_diff().owned(0o640, "root", "zookeeper"));
     }
 }
 

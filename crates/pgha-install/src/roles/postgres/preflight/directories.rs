@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::host::facts::Facts;
 use crate::inventory::model::{Archive, Cluster, Host};
-use crate::inventory::unfit;
+use crate::inventory::unsuitable;
 use crate::roles::descriptor::{Findings, Refusal};
 use crate::roles::postgres::names::SECRETS;
 
@@ -19,7 +19,7 @@ pub(super) fn check(cluster: &Cluster, known: &[(&Host, &Facts)], findings: &mut
     let tablespaces = cluster.tablespaces.iter().map(|path| ("postgres.tablespaces", path.as_str()));
     let others = [("postgres.wal_dir", cluster.wal_dir.as_deref()), ("archive.path", archive)];
     for (key, path) in tablespaces.chain(others.into_iter().filter_map(|(key, path)| Some((key, path?)))) {
-        let Some((what, help)) = unfit(Path::new(path)) else { continue };
+        let Some((what, help)) = unsuitable(Path::new(path)) else { continue };
         let what = format!("{key}: `{path}` {what}");
         if members.iter().any(|facts| is_in_use(facts, path)) {
             findings.remarks.push(format!("{what}; it is accepted because the cluster already uses it"));
