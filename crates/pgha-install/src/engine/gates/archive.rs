@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures_util::future::join_all;
 
+use super::backlog::Backlog;
 use super::poll::{Schedule, Verdict, poll};
 use crate::host::remote::Remote;
 use crate::host::shell::Shell;
@@ -17,6 +18,8 @@ use crate::ssh::quote;
 const STEP: &str = "check the archive";
 const ARCHIVER: Schedule = Schedule::attempts(60, Duration::from_millis(500));
 const SHARED_FILE: Schedule = Schedule::attempts(10, Duration::from_millis(500));
+const BACKLOG: Schedule = Schedule::timeout(Duration::from_secs(60), Duration::from_secs(2));
+const PGBACKREST_TIMEOUT: Duration = Duration::from_secs(150);
 const FILE_TIMEOUT: Duration = Duration::from_secs(30);
 const QUERY_TIMEOUT: Duration = Duration::from_secs(90);
 
@@ -27,14 +30,22 @@ const ARCHIVER_STATUS: &str = "select archived_count, \
 impl Remote<'_> {
     /// Runs `pgbackrest check`, which follows a WAL segment into the repository on this host.
     pub(crate) async fn check_repository(&self, cluster: &Cluster) -> Result<(), Failure> {
-        let command = format!(
-            "runuser -u postgres -- pgbackrest --config={} --stanza={} check",
+        let program = format!(
+            "runuser -u postgres -- pgbackrest --config={} --stanza={}",
             pgbackrest::names::CONFIG,
             cluster.name
         );
-        let output = self.run(STEP, &command, &[], Duration::from_secs(150)).await?;
+        let output = self.run(STEP, &format!("{program} check"), &[], PGBACKREST_TIMEOUT).await?;
         if output.ok() {
             return Ok(());
+        }
+        if let Some(mut backlog) = Backlog::after_check(output.status, &format!("{} {}", output.stdout, output.stderr))
+        {
+            let info = format!("{program} --output=json info");
+            let check = async || Ok(backlog.observe(&self.run(STEP, &info, &[], PGBACKREST_TIMEOUT).await?.stdout));
+            if poll(BACKLOG, check).await?.is_ok() {
+                return Ok(());
+            }
         }
         let cause = format!("{}{}", output.error_summary(), self.journal(pgbackrest::names::UNIT).await);
         Err(self.failure(STEP, cause))

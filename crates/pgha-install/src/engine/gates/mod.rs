@@ -4,6 +4,7 @@
 //! Verdicts depend on status codes, typed fields and reason codes, which are the same in all releases, and never on sentences.
 
 mod archive;
+mod backlog;
 mod balancer;
 mod catch_up;
 mod copy_progress;
