@@ -122,6 +122,7 @@ pub(crate) fn applications() -> Group {
 
 pub(crate) fn upgrade() -> Group {
     let after_upgrade = [
+        Section::new("no-changes-after", upgrade::no_changes_after),
         Section::new("rows-and-settings", upgrade::data::rows_and_settings),
         Section::new("restore-old-backup", upgrade::data::restore),
         Section::new("replay-journals", upgrade::data::replay),
@@ -132,6 +133,7 @@ pub(crate) fn upgrade() -> Group {
     ];
     let mut sections = vec![
         Section::new("install-release", upgrade::install_release),
+        Section::new("no-changes-before", upgrade::no_changes_before).after("install-release"),
         Section::new("write", upgrade::data::write).after("install-release"),
         Section::new("failover-before", upgrade::failover).after("write"),
         Section::new("calls-before", upgrade::calls::record).after("failover-before"),

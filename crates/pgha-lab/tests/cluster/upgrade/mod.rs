@@ -5,7 +5,11 @@
 pub(crate) mod calls;
 pub(crate) mod data;
 
-use std::{env, fs, path::PathBuf};
+use std::{
+    env, fs,
+    path::{Path, PathBuf},
+    time::Instant,
+};
 
 use anyhow::{Context as _, Result, ensure};
 use pgha_lab::{
@@ -39,6 +43,28 @@ pub(crate) fn install_release(site: &Site<'_>) -> Result<String> {
     succeeded(site.install_by(&release, &[])?)?;
     site.cluster()?.await_complete(CONVERGED)?;
     Ok(release.file_name().unwrap_or_default().to_string_lossy().into_owned())
+}
+
+pub(crate) fn no_changes_before(site: &Site<'_>) -> Result<String> {
+    runs_without_changes(site, &release()?)
+}
+
+pub(crate) fn no_changes_after(site: &Site<'_>) -> Result<String> {
+    runs_without_changes(site, &Site::programs())
+}
+
+/// Repeated runs change nothing. Their duration is reported for the comparison of the two versions, but not checked.
+fn runs_without_changes(site: &Site<'_>, binaries: &Path) -> Result<String> {
+    const RUNS: usize = 5;
+    let mut durations = Vec::new();
+    for _ in 0..RUNS {
+        let started = Instant::now();
+        let output = succeeded(site.install_by(binaries, &[])?)?;
+        durations.push(started.elapsed());
+        ensure!(output.contains("Nothing to change"), "{output}");
+    }
+    durations.sort();
+    Ok(format!("median of {RUNS} runs: {:.2} s", durations[RUNS / 2].as_secs_f64()))
 }
 
 /// Cuts the primary's power while an application writes.
