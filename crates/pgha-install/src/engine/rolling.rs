@@ -177,6 +177,10 @@ impl<'a> Run<'a> {
         let items: Vec<&Item> = plan.items.iter().collect();
         self.gate_before(target, &items).await?;
         let (packages, restarts): (Vec<&Item>, Vec<&Item>) = items.into_iter().partition(|item| item.id == PACKAGES);
+        // Before the packages, so that a refused switchover is not taken for a broken version and rolled back.
+        for item in &restarts {
+            self.switch_over_before(target, item).await?;
+        }
         let mut upgraded = Vec::new();
         for item in packages {
             self.step(target.remote, &item.change).await?;
@@ -202,18 +206,25 @@ impl<'a> Run<'a> {
         target.observer().await_healthy(target.agents, HEALTH_BEFORE, SETTLE).await
     }
 
+    /// Moves the primary to another member if `item` would stop it.
+    async fn switch_over_before(&self, target: &Target<'a, '_>, item: &Item) -> Result<(), Failure> {
+        let Target { remote, member, .. } = *target;
+        let stops_primary = (item.id == REBOOT || managed_unit(item).is_some())
+            && HealthCheck::Member.applies_to(remote.host)
+            && self.member(remote, true).await? == MemberRole::Primary;
+        if stops_primary && let Some(member) = member {
+            self.hand_over(member, remote).await?;
+            self.member(remote, false).await?;
+        }
+        Ok(())
+    }
+
     /// Restarts services or reboots, after a switchover if that stops the primary. Returns the new lock after a reboot.
     async fn restart_items(&self, target: &Target<'a, '_>, items: &[&Item]) -> Result<Option<HostLock>, Failure> {
-        let Target { remote, member, .. } = *target;
+        let remote = target.remote;
         let mut lock = None;
         for item in items {
-            let stops_primary = (item.id == REBOOT || managed_unit(item).is_some())
-                && HealthCheck::Member.applies_to(remote.host)
-                && self.member(remote, true).await? == MemberRole::Primary;
-            if stops_primary && let Some(member) = member {
-                self.hand_over(member, remote).await?;
-                self.member(remote, false).await?;
-            }
+            self.switch_over_before(target, item).await?;
             if item.id == REBOOT {
                 self.check_interrupt(remote, &item.change.summary)?;
                 lock = Some(self.reboot(remote).await?);

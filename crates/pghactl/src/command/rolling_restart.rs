@@ -238,7 +238,15 @@ impl Run<'_> {
         let body = SwitchoverBody { leader: Some(name(from)?), candidate: Some(name(to)?), scheduled_at: None };
         self.progress(&format!("{from}: switching over to {to}"));
         self.begin_step(from, format!("switched over to {to} and restarted"), "streaming");
-        let answer = hand_over(self.settings, self.credentials, snapshot.member(from)?, body).await;
+        let primary = snapshot.member(from)?;
+        let answer = match hand_over(self.settings, self.credentials, primary, body.clone()).await {
+            // The primary knows more about the candidates, such as which of them has copied the logical slots.
+            Err(Failure::Agent(error)) if error.status() == Some(412) => {
+                self.progress(&format!("{from}: {error}; letting the cluster choose a standby"));
+                hand_over(self.settings, self.credentials, primary, SwitchoverBody { candidate: None, ..body }).await
+            }
+            answer => answer,
+        };
         let answer = answer
             .map_err(|failure| Failure::Stopped(format!("the switchover from {from} to {to} failed: {failure}")))?;
         self.progress(&format!("{from}: {}", answer.text));

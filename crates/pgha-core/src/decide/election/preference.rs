@@ -25,9 +25,10 @@ pub(super) fn is_preferred(view: &View<'_>, cluster: &Cluster, peer: &NodeName) 
     // Copies of the logical slots that the former primary published count before both.
     let has_slots =
         |name| slot_copies::missing(cluster, name, |slot| cluster.status.slots.contains_key(slot)).is_empty();
-    let rank = |name, priority: u32| {
-        (cluster.epoch.released && has_slots(name), backlog_counts && has_replayed(name), priority)
-    };
+    // An older agent neither publishes its copies nor ranks by them, so the two would yield to each other.
+    let publishes_slots = |name| cluster.members.get(name).is_some_and(|member| member.logical_slots.is_some());
+    let slots_count = cluster.epoch.released && publishes_slots(peer) && publishes_slots(view.me());
+    let rank = |name, priority: u32| (slots_count && has_slots(name), backlog_counts && has_replayed(name), priority);
     rank(peer, theirs.failover_priority) > rank(view.me(), view.settings.failover_priority)
 }
 

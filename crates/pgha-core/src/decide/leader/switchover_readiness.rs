@@ -48,7 +48,9 @@ pub(super) fn check(
     let mut awaited: Vec<&NodeName> = candidates.iter().copied().filter(has_slots).collect();
     let all_lack_slots = awaited.is_empty();
     if all_lack_slots && may_replace {
-        let substitutes = cluster.members.iter().filter(|(_, member)| is_substitute(member, primary));
+        let stalled = view.stalled();
+        let substitutes =
+            cluster.members.iter().filter(|(name, member)| is_substitute(member, primary) && !stalled.contains(*name));
         awaited = substitutes.map(|(name, _)| name).filter(has_slots).collect();
     }
     // A shutdown cannot be refused.

@@ -48,3 +48,18 @@ fn in_a_handover_a_replay_backlog_counts_before_the_priority() {
         assert_eq!(said(&answered(all, 1000, 0))[0], code);
     }
 }
+
+#[test]
+fn slot_copies_count_only_if_both_agents_publish_them() {
+    let cdc = SlotName::parse("cdc").unwrap();
+    let kind = PermanentSlot::Logical { database: "app".to_owned(), plugin: "pgoutput".to_owned() };
+    for (theirs, code) in [(Some([cdc.clone()].into()), "peer_preferred"), (None, "taking_leadership")] {
+        let mut all = vacant(SynchronousMode::Off, 1);
+        all.config =
+            configured(ClusterSettings { slots: [(cdc.clone(), kind.clone())].into(), ..all.settings().clone() });
+        all.status.slots.insert(cdc.clone(), Lsn(900));
+        all.members.get_mut(&name("me")).unwrap().logical_slots = Some([].into());
+        all.members.get_mut(&name("third")).unwrap().logical_slots = theirs;
+        assert_eq!(said(&answered(all, 1000, 0))[0], code);
+    }
+}
