@@ -81,7 +81,10 @@ impl Replacement<'_> {
     async fn require_new_host(&self, cluster: &Cluster) -> Result<(), CommandError> {
         let new = find_host(cluster, &self.new.name)?;
         if probe(self.context, cluster, new).await? == HostState::Unreachable {
-            let message = format!("{} is unreachable at {}: nothing was changed", new.name, new.address);
+            let message = format!(
+                "cannot connect to {} at {} with SSH: check --address, and that the host is running. Nothing was changed",
+                new.name, new.address
+            );
             return Err(CommandError::Usage(message));
         }
         Ok(())

@@ -35,10 +35,8 @@ pub(super) fn render(host: &str, figures: &Measurements) -> String {
     let syncs =
         figures.syncs.iter().map(|(disk, millis)| format!("a synchronous write to {disk} takes up to {millis:.1} ms"));
     let mut parts: Vec<String> = syncs.collect();
-    let trips = || figures.round_trips.values().copied();
-    if let Some(longest) = trips().max_by(f64::total_cmp) {
-        let shortest = trips().fold(longest, f64::min);
-        parts.push(format!("round trips take {shortest:.2} to {longest:.2} ms"));
+    if let Some(longest) = figures.round_trips.values().copied().max_by(f64::total_cmp) {
+        parts.push(format!("a round trip to another host takes up to {longest:.2} ms"));
     }
     format!("{host}: {}", parts.join("; "))
 }

@@ -146,7 +146,9 @@ impl Resource for Unit {
         };
         let old = known.iter().flat_map(|known| known.keys()).filter(|path| !inputs.contains_key(*path));
         let of_start = inputs.keys().filter(|path| !self.reload_on.contains(path)).chain(old);
-        let newer = of_start.filter(other).map(|path| format!(" because {path} changed"));
+        // A part is recorded as `PATH (DESCRIPTION)`; only the path is of interest here.
+        let file = |input: &'_ String| input.split(" (").next().unwrap_or_default().to_owned();
+        let newer = of_start.filter(other).map(|input| format!(" because {} changed", file(input)));
         let newer: Vec<String> =
             newer.chain(self.restart_because.iter().map(|why| format!(" because {why}"))).collect();
         if !newer.is_empty() || (known.is_none() && !inputs.is_empty()) {

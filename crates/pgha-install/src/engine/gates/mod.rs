@@ -20,3 +20,4 @@ mod zookeeper;
 pub(crate) use copy_progress::CopyProgress;
 pub(crate) use member::MemberRole;
 pub(crate) use primary::await_primary;
+pub(crate) use settings::Warnings;

@@ -7,14 +7,14 @@ use crate::output::event::Failure;
 use crate::roles::HealthCheck;
 
 impl Run<'_> {
-    /// Only a run with changes forces a WAL switch: through `pgbackrest check`, or else directly.
-    pub(super) async fn verify_archive(&self, primary: &Remote<'_>) -> Result<(), Failure> {
+    /// Returns whether archiving was checked. Only a run with changes forces a WAL switch: through `pgbackrest check`, or else directly.
+    pub(super) async fn verify_archive(&self, primary: &Remote<'_>) -> Result<bool, Failure> {
         let cluster = &self.blueprint.cluster;
         let mut switch_wal = self.plan.changes() > 0;
         if let Archive::Pgbackrest { host, .. } = &cluster.archive {
             let Some(repository) = self.remotes.iter().find(|remote| remote.host.name.as_str() == host) else {
                 self.remark(format!("{host} is unreachable: WAL is not archived until it is back"));
-                return Ok(());
+                return Ok(false);
             };
             if std::mem::take(&mut switch_wal) {
                 repository.check_repository(cluster).await?;
@@ -28,6 +28,6 @@ impl Run<'_> {
         }
         let segments = primary.check_archiver(cluster, switch_wal).await?;
         self.verified(format!("WAL archiving works ({segments} segments so far)"));
-        Ok(())
+        Ok(true)
     }
 }

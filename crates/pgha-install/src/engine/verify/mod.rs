@@ -6,6 +6,7 @@ mod balancer;
 use futures_util::future::join_all;
 
 use crate::engine::apply::Run;
+use crate::engine::gates::Warnings;
 use crate::engine::outcome::Outcome;
 use crate::host::remote::Remote;
 use crate::output::event::Failure;
@@ -15,27 +16,32 @@ impl Run<'_> {
     /// Runs all checks concurrently.
     pub(crate) async fn verify(&self, primary: &Remote<'_>) -> Result<(), Outcome> {
         let standbys = self.with(HealthCheck::Member).count() - 1;
-        self.verified(format!("{} is the primary; standbys: {standbys}", primary.name()));
+        let plural = if standbys == 1 { "" } else { "s" };
+        self.verified(format!("{} is the primary, with {standbys} standby{plural}", primary.name()));
         let balancers = self.with(HealthCheck::Routing);
+        let has_changes = self.plan.changes() > 0;
         let (mut results, members, archive) = tokio::join!(
             join_all(balancers.map(|balancer| self.verify_balancer(balancer, primary, standbys > 0))),
-            join_all(self.with(HealthCheck::Member).map(|member| self.report_warnings(member))),
+            join_all(self.with(HealthCheck::Member).map(|member| member.warnings(has_changes))),
             Box::pin(self.verify_archive(primary))
         );
-        results.extend(members);
-        results.push(archive);
+        let archiving_works = matches!(archive, Ok(true));
+        for (member, warnings) in self.with(HealthCheck::Member).zip(members) {
+            results.push(warnings.map(|warnings| self.report_warnings(member, warnings, archiving_works)));
+        }
+        results.push(archive.map(drop));
         self.judge(&results)
     }
 
-    async fn report_warnings(&self, member: &Remote<'_>) -> Result<(), Failure> {
-        let (name, warnings) = (member.name(), member.warnings(self.plan.changes() > 0).await?);
+    fn report_warnings(&self, member: &Remote<'_>, warnings: Warnings, archiving_works: bool) {
+        let name = member.name();
         if warnings.pending_restart {
             let how = "`sudo pghactl restart --cluster --pending` restarts the affected members, one at a time";
             self.remark(format!("{name}: some settings take effect only after PostgreSQL is restarted: {how}"));
         }
-        for finding in warnings.findings {
+        // A new primary fails to archive until the stanza exists, and its finding can be older than the check.
+        for finding in warnings.findings.iter().filter(|it| !(archiving_works && it.code == "archiving_fails")) {
             self.remark(format!("{name}: {} ({})", finding.text, finding.advice));
         }
-        Ok(())
     }
 }
