@@ -23,13 +23,13 @@ pub fn least(timing: &Timing) -> Millis {
 
 /// The part of a turn in which it acts.
 #[derive(Debug, Clone, Copy)]
-pub struct Acting {
+pub struct ActionDeadline {
     ends: Instant,
     least: Millis,
     disk: Millis,
 }
 
-impl Acting {
+impl ActionDeadline {
     /// Begins.
     pub fn begin(now: Instant, timing: &Timing) -> Self {
         let whole = timing.heartbeat;
@@ -92,7 +92,7 @@ mod tests {
     #[test]
     fn a_disk_that_hangs_leaves_time_for_a_turn_within_a_heartbeat() {
         for timing in PROFILES.map(Timing::of) {
-            let acting = Acting::begin(Instant(7), &timing);
+            let acting = ActionDeadline::begin(Instant(7), &timing);
             assert!(acting.disk(Instant(7)).0 <= timing.heartbeat.0 / 2);
             assert!(acting.patience(Instant(7)) <= timing.heartbeat && !acting.is_over(Instant(7)));
         }
@@ -101,7 +101,7 @@ mod tests {
     #[test]
     fn a_step_that_is_begun_late_gets_its_part_and_none_is_begun_after_that() {
         let timing = Timing::default();
-        let mut acting = Acting::begin(Instant(7), &timing);
+        let mut acting = ActionDeadline::begin(Instant(7), &timing);
         let late = Instant(7) + timing.heartbeat;
         assert!(acting.is_over(late));
         assert_eq!(acting.patience(late), least(&timing));

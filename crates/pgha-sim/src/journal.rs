@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use pgha_core::types::name::NodeName;
 use pgha_core::types::time::Instant;
 use pgha_member::journal::{Course, Head, Recorder, Turn};
-use pgha_member::member::{Came, Effect, Member};
+use pgha_member::member::{Effect, EffectResult, Member};
 use pgha_member::promise::Promises;
 
 use crate::time::Time;
@@ -36,11 +36,11 @@ impl Journals {
         &mut self,
         (now, number): (Time, u32),
         member: &mut Member,
-        (clock, came): (Instant, Came),
+        (clock, came): (Instant, EffectResult),
         promises: &mut Promises,
     ) -> Effect {
         let journal = self.of(member);
-        let memory = matches!(came, Came::Looked(_)).then(|| member.memory().clone());
+        let memory = matches!(came, EffectResult::Looked(_)).then(|| member.memory().clone());
         let effect = journal.recorder.step(member, clock, came, promises);
         if let (Some(memory), Some(turn)) = (memory, member.turn()) {
             journal.text.extend(Turn::new(number.into(), wall_clock(now), memory, turn).render());

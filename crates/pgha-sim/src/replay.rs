@@ -14,7 +14,7 @@ use pgha_core::observation::{Cluster, Dcs};
 use pgha_core::wire::{ClusterConfig, Initialize};
 use pgha_member::decode::{Decoder, Documents};
 use pgha_member::journal::{Course, Head, JournalError, Line, Turn, format1, lines, torn};
-use pgha_member::member::{Came, Effect, Look, Member};
+use pgha_member::member::{Effect, EffectResult, Look, Member};
 use pgha_member::promise::Promises;
 use pgha_member::snapshot::Snapshot;
 use serde::Serialize;
@@ -223,7 +223,7 @@ impl<W: Write> Replay<'_, W> {
             writing: false,
             observation: observation.into(),
         };
-        member.step(look.observation.now, Came::Looked(look), &mut promises);
+        member.step(look.observation.now, EffectResult::Looked(look), &mut promises);
         let Some(today) = member.turn() else { return Ok(()) };
         if today.reason.code() != code || !today.actions.iter().eq(&actions) {
             self.summary.otherwise += 1;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use pgha_core::lease::timing::Timing;
 use pgha_core::observation::Ensemble;
 use pgha_core::types::time::{Instant, Millis};
-use pgha_core::wire::rest::{EnsembleView, ServerView, ServerWord};
+use pgha_core::wire::rest::{EnsembleView, ServerHealth, ServerView};
 use pgha_zookeeper::{ServerState, ServerStatus};
 
 /// The state of the ZooKeeper servers.
@@ -38,10 +38,10 @@ impl Health {
 
 fn view(status: &ServerStatus) -> ServerView {
     let (state, mode, error) = match &status.state {
-        ServerState::Unknown => (ServerWord::Unknown, None, None),
-        ServerState::Serves(mode) => (ServerWord::Serving, *mode, None),
-        ServerState::Idle => (ServerWord::Idle, None, None),
-        ServerState::Unreachable(why) => (ServerWord::Unreachable, None, Some(why.clone())),
+        ServerState::Unknown => (ServerHealth::Unknown, None, None),
+        ServerState::Serves(mode) => (ServerHealth::Serving, *mode, None),
+        ServerState::Idle => (ServerHealth::Idle, None, None),
+        ServerState::Unreachable(why) => (ServerHealth::Unreachable, None, Some(why.clone())),
     };
     ServerView {
         address: status.address.clone(),

@@ -12,7 +12,7 @@ use pgha_core::observation::{Dcs, JobKind, Postgres, Role};
 use pgha_core::types::name::{NodeName, SlotName};
 use pgha_core::wire::{Initialize, Member};
 use pgha_host::clock;
-use pgha_member::member::Came;
+use pgha_member::member::EffectResult;
 
 use super::agent::Agent;
 use super::config_writer::{ConfigTask, TaskOutput};
@@ -38,10 +38,10 @@ const REMOVAL_RETRY: Duration = Duration::from_secs(60);
 const PREPARATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Agent {
-    pub(super) async fn act(&mut self, action: Action, input: &LoopInput) -> anyhow::Result<Came> {
+    pub(super) async fn act(&mut self, action: Action, input: &LoopInput) -> anyhow::Result<EffectResult> {
         match action {
             Action::RenewByPromise { epoch, members } => self.ask_for_promises(epoch, &members).await,
-            Action::AskPeers(names) => return Ok(Came::Answered(self.ask_peers(&names, input).await)),
+            Action::AskPeers(names) => return Ok(EffectResult::Answered(self.ask_peers(&names, input).await)),
             Action::Fence => self.fence().await?,
             Action::ForgetLease => self.lease_file.forget()?,
             Action::Bootstrap => {
@@ -133,7 +133,7 @@ impl Agent {
             Action::DisarmWatchdog => self.watchdog.disarm(),
             Action::Exit | Action::Write(_) => anyhow::bail!("internal error: this action is not a local one"),
         }
-        Ok(Came::Done)
+        Ok(EffectResult::Done)
     }
 
     fn begin<W>(&mut self, kind: JobKind, writes: bool, work: impl FnOnce(Permit) -> W) -> anyhow::Result<()>

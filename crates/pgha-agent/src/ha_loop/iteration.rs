@@ -7,11 +7,12 @@ use std::time::Duration;
 use pgha_core::config::{Supervisor, Tags};
 use pgha_core::decide::Memory;
 use pgha_core::decide::action::Action;
-use pgha_core::diagnostics::overrides::{Episodes, RunningSetting};
+use pgha_core::diagnostics::overrides::OverrideHistory;
 use pgha_core::diagnostics::reason::{Reason, Severity};
+use pgha_core::observation::RunningSetting;
 use pgha_core::observation::{Observation, Postgres};
 use pgha_host::clock;
-use pgha_member::member::{Came, Effect, Rest};
+use pgha_member::member::{Effect, EffectResult, Rest};
 use pgha_member::transaction::Transaction;
 
 use super::agent::Agent;
@@ -39,27 +40,27 @@ impl Agent {
             return LoopControl::Exit;
         }
         let memory = self.member.memory().clone();
-        let mut came = Came::Looked(input.look(self.zookeeper.is_writing()));
+        let mut came = EffectResult::Looked(input.look(self.zookeeper.is_writing()));
         loop {
             let effect = self.step(came);
             tracing::trace!(?effect, "next");
             came = match effect {
                 Effect::Decided => {
                     self.decided(&memory, &input).await;
-                    Came::Done
+                    EffectResult::Done
                 }
                 Effect::Write(write) => self.write(write).await,
                 Effect::Record(lease) => {
                     let recorded = self.record(lease);
-                    self.outcome("cannot write the lease file", recorded.map(|()| Came::Done))
+                    self.outcome("cannot write the lease file", recorded.map(|()| EffectResult::Done))
                 }
                 Effect::Serve(epoch) => {
                     self.context.data_dir_history.note(|it| it.leads(epoch));
-                    Came::Done
+                    EffectResult::Done
                 }
                 Effect::ReadHistory(timeline) => {
                     let history = self.write_config(ConfigTask::History(timeline)).await.and_then(TaskOutput::history);
-                    self.outcome("cannot read the timeline history file", history.map(Came::History))
+                    self.outcome("cannot read the timeline history file", history.map(EffectResult::History))
                 }
                 Effect::Act(Action::Exit) => {
                     self.zookeeper.leave().await;
@@ -72,7 +73,7 @@ impl Agent {
                 }
                 Effect::Announce => {
                     self.take_acknowledgements();
-                    Came::Announcing(Arc::new(self.publish(&input)))
+                    EffectResult::Announcing(Arc::new(self.publish(&input)))
                 }
                 Effect::Rest(rest) => {
                     self.journal.over(self.recorder.take());
@@ -83,7 +84,7 @@ impl Agent {
         }
     }
 
-    fn step(&mut self, came: Came) -> Effect {
+    fn step(&mut self, came: EffectResult) -> Effect {
         self.recorder.step(&mut self.member, clock::now(), came, &mut self.context.promises.lock())
     }
 
@@ -115,15 +116,15 @@ impl Agent {
         self.terminate_impostors(input).await;
     }
 
-    async fn write(&mut self, write: Transaction) -> Came {
+    async fn write(&mut self, write: Transaction) -> EffectResult {
         let timeout = self.member.acting().patience(clock::now()).duration();
         let done = self.zookeeper.write(write, timeout).await;
         self.take_acknowledgements();
         // The write was certainly not applied.
         let refused = matches!(&done, Err(DcsError::Changed(_) | DcsError::Disconnected | DcsError::InFlight));
-        let came =
-            self.outcome("a write to ZooKeeper failed; retrying in the next iteration", done.map(|()| Came::Done));
-        if refused { Came::Refused } else { came }
+        let came = self
+            .outcome("a write to ZooKeeper failed; retrying in the next iteration", done.map(|()| EffectResult::Done));
+        if refused { EffectResult::Refused } else { came }
     }
 
     /// Ends an iteration, and returns how long to wait for the next one.
@@ -165,10 +166,10 @@ impl Agent {
         }
     }
 
-    fn outcome<E: Into<anyhow::Error>>(&mut self, what: &'static str, came: Result<Came, E>) -> Came {
+    fn outcome<E: Into<anyhow::Error>>(&mut self, what: &'static str, came: Result<EffectResult, E>) -> EffectResult {
         came.unwrap_or_else(|error| {
             self.warn_once(what, &error.into());
-            Came::Failed
+            EffectResult::Failed
         })
     }
 
@@ -197,7 +198,7 @@ impl Agent {
 
     /// Restores overridden settings, at most once per heartbeat because they can be overridden repeatedly. `before` is
     /// what was overridden before this iteration.
-    fn restore_settings(&mut self, before: &Episodes, observation: &Observation) {
+    fn restore_settings(&mut self, before: &OverrideHistory, observation: &Observation) {
         let pause = self.member.settings().timing.heartbeat;
         let due = self.restored.is_none_or(|at| observation.now.since(at) >= pause);
         if due && observation.settings.iter().any(RunningSetting::can_be_undone) {

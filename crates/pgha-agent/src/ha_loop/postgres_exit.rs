@@ -7,7 +7,7 @@ use futures_util::FutureExt as _;
 use jiff::Timestamp;
 use pgha_core::diagnostics::failure::{Class, Failure};
 use pgha_core::diagnostics::reason::Reason;
-use pgha_core::observation::Death;
+use pgha_core::observation::LastExit;
 use pgha_core::types::time::{Instant, Millis};
 use pgha_host::clock;
 use pgha_host::fence_record::FenceRecord;
@@ -34,7 +34,7 @@ pub(super) struct Exits {
 struct Exit {
     postmaster: Postmaster,
     noticed: Instant,
-    death: Death,
+    death: LastExit,
 }
 
 #[derive(Debug)]
@@ -47,7 +47,7 @@ impl Exits {
     /// The agent has killed this postmaster.
     pub(super) fn fenced(&mut self, postmaster: Postmaster, reason: &Reason) {
         let failure = Failure::new(Class::Other, format!("pgha-agent stopped it: {reason}"));
-        let death = Death { at: this_second(), failure, fenced: true };
+        let death = LastExit { at: this_second(), failure, fenced: true };
         self.last = Some(Exit { postmaster, noticed: clock::now(), death });
     }
 
@@ -67,11 +67,11 @@ impl Exits {
         let (context, wake, noticed) = (context.clone(), wake.clone(), clock::now());
         let task = tokio::spawn(async move {
             let death = match log.end(&context.config, !was_primary).await {
-                Some(failure) => Some(Death { at, failure, fenced: false }),
+                Some(failure) => Some(LastExit { at, failure, fenced: false }),
                 // The guard of an earlier version leaves no fence record, only a shutdown request in the server log.
                 None => (lease_expired && was_primary).then(|| by_guard(at, "the lease had expired")),
             };
-            if let Some(Death { failure: Failure { class, why }, .. }) = &death {
+            if let Some(LastExit { failure: Failure { class, why }, .. }) = &death {
                 tracing::error!(?class, %why, "PostgreSQL exited");
             }
             wake.notify_one();
@@ -88,7 +88,7 @@ impl Exits {
     }
 
     /// The last exit within [`REPORTED`]. It includes a fence by the guard while no agent was running.
-    pub(super) fn last(&self, run_dir: &Path, now: Instant) -> Option<Death> {
+    pub(super) fn last(&self, run_dir: &Path, now: Instant) -> Option<LastExit> {
         // The log of a server that the guard had to kill with SIGKILL looks like that of a crash.
         let is_current = |record: &FenceRecord| {
             self.last.as_ref().is_none_or(|own| own.postmaster == record.postmaster || own.noticed <= record.at)
@@ -104,8 +104,8 @@ impl Exits {
     }
 }
 
-fn by_guard(at: Timestamp, why: &str) -> Death {
-    Death { at, failure: Failure::new(Class::Other, format!("pgha-guard stopped it: {why}")), fenced: true }
+fn by_guard(at: Timestamp, why: &str) -> LastExit {
+    LastExit { at, failure: Failure::new(Class::Other, format!("pgha-guard stopped it: {why}")), fenced: true }
 }
 
 #[cfg(test)]
@@ -122,7 +122,7 @@ mod tests {
         FenceRecord::new(postmaster(1), "no renewal").write(dir.path()).unwrap();
         let later = clock::now() + Millis(1000);
         let crashed = |pid| {
-            let death = Death { at: this_second(), failure: Failure::new(Class::Other, "signal 9"), fenced: false };
+            let death = LastExit { at: this_second(), failure: Failure::new(Class::Other, "signal 9"), fenced: false };
             Exits { last: Some(Exit { postmaster: postmaster(pid), noticed: later, death }), analysis: None }
         };
         let report = |exits: Exits, now| exits.last(dir.path(), now).map(|death| (death.fenced, death.failure.why));

@@ -6,10 +6,10 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 
 use pgha_core::config::{Config, Reloadable, Tls};
-use pgha_core::diagnostics::overrides::Origin;
 use pgha_core::diagnostics::reason::Reason;
+use pgha_core::observation::Origin;
 use pgha_core::observation::{Dcs, Observation, Postgres, Role, Watchdog};
-use pgha_core::postgres::capacity::WithoutPlace;
+use pgha_core::postgres::capacity::OutOfCapacity;
 use pgha_core::types::name::NodeName;
 use pgha_core::wire::Member;
 use pgha_host::clock;
@@ -142,7 +142,7 @@ fn without_place(me: &NodeName, input: &LoopInput) -> BTreeSet<NodeName> {
     let (Role::Primary(primary), Some(places)) = (&running.role, &observation.places) else {
         return BTreeSet::new();
     };
-    let WithoutPlace { slot, sender } = WithoutPlace::of(me, cluster, primary, places);
+    let OutOfCapacity { slot, sender } = OutOfCapacity::of(me, cluster, primary, places);
     let streams = |name: &NodeName| primary.senders.iter().any(|sender| cluster.standby_at(sender) == Some(name));
     let others = cluster.members.keys().filter(|name| places.is_full() && *name != me && !streams(name)).cloned();
     slot.into_iter().chain(sender).chain(others).collect()

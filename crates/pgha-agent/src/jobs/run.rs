@@ -34,7 +34,7 @@ impl RunError {
             Self::Status { program, status, stderr } if stderr.is_empty() || was_killed(*status) => {
                 Failure::new(Class::Other, format!("{program} failed with {status}"))
             }
-            Self::Status { stderr, .. } => failure::of_run(stderr, unknown),
+            Self::Status { stderr, .. } => failure::from_program_output(stderr, unknown),
         }
     }
 

@@ -14,7 +14,7 @@ use pgha_core::types::name::NodeName;
 use pgha_core::types::time::{Instant, Millis};
 use pgha_core::wire::ClusterSettings;
 use pgha_member::journal::{Course, Head, Line, Turn, lines};
-use pgha_member::member::{Came, Look, Member};
+use pgha_member::member::{EffectResult, Look, Member};
 use pgha_member::promise::Promises;
 
 use super::handle::{Entry, Journal, Thread};
@@ -48,7 +48,7 @@ fn decided(observation: &Observation) -> Member {
     let mut member = member();
     let (observation, documents) = (Arc::new(observation.clone()), Arc::default());
     let look = Look { observation, documents, snapshot: None, own_member: None, writing: false };
-    member.step(Instant(0), Came::Looked(look), &mut Promises::default());
+    member.step(Instant(0), EffectResult::Looked(look), &mut Promises::default());
     member
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use pgha_core::diagnostics::finding::Finding;
-use pgha_core::observation::{Observation, Places, Postgres};
+use pgha_core::observation::{Capacity, Observation, Postgres};
 use pgha_core::types::time::{Instant, Millis};
 use tokio::task::JoinHandle;
 
@@ -39,7 +39,7 @@ impl Databases {
         }
         let runs = matches!(observation.postgres, Postgres::Running(_));
         // The last connection slots are left for urgent work.
-        let has_place = observation.places.as_ref().is_some_and(|places| !Places::is_full(places));
+        let has_place = observation.places.as_ref().is_some_and(|places| !Capacity::is_full(places));
         if self.looking.is_none() && runs && has_place && now >= self.again {
             let (context, survey) = (context.clone(), self.survey.take().unwrap_or_default());
             self.looking = Some(tokio::spawn(async move { survey.advance(&context.config).await }));

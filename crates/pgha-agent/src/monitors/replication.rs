@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use jiff::Timestamp;
-use pgha_core::diagnostics::failure::{of_archive_command, of_walreceiver};
+use pgha_core::diagnostics::failure::{archive_command_error, walreceiver_error};
 use pgha_core::observation::{Failing, Postgres, Role};
 use pgha_core::types::time::{Instant, Millis};
 use tokio::sync::Notify;
@@ -125,7 +125,7 @@ async fn read(context: &Context, task: Task) -> Option<LoggedError> {
     let log = async { Log::newest(config, None).await.read(data_dir).await };
     match task {
         Task::Streaming => {
-            let complaint = of_walreceiver(&log.await?)?;
+            let complaint = walreceiver_error(&log.await?)?;
             Some(LoggedError { failing: Failing::Streaming(complaint.failure), mark: Some(complaint.prefix) })
         }
         Task::Archiving { archived } => {
@@ -138,7 +138,7 @@ async fn read(context: &Context, task: Task) -> Option<LoggedError> {
             if !waits.await.ok()? {
                 return None;
             }
-            let why = log.await.as_deref().and_then(of_archive_command);
+            let why = log.await.as_deref().and_then(archive_command_error);
             let why = why.unwrap_or_else(|| format!("the archive command fails; {}", log::hint(config)));
             let last = i64::try_from(archived).ok().filter(|seconds| *seconds > 0);
             let last = last.and_then(|seconds| Timestamp::from_second(seconds).ok());

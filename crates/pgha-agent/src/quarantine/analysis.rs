@@ -6,7 +6,7 @@ use std::process::Stdio;
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use pgha_core::postgres::waldump::{Changes, Tally};
+use pgha_core::postgres::waldump::{Changes, CommitSummary};
 use pgha_core::wire::rest::{Discarded, DiscardedTransaction};
 use pgha_host::files;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
@@ -99,7 +99,7 @@ async fn read(context: &Context, dir: &Path, divergence: DivergencePoint) -> any
 }
 
 /// Runs `pg_waldump` to the end of the WAL, which it reports as an error.
-async fn tally(context: &Context, dir: &Path, divergence: DivergencePoint) -> anyhow::Result<Tally> {
+async fn tally(context: &Context, dir: &Path, divergence: DivergencePoint) -> anyhow::Result<CommitSummary> {
     // At low priority, because PostgreSQL is starting at the same time.
     let mut child = tokio::process::Command::new("nice")
         .args(["-n", "19"])
@@ -116,7 +116,7 @@ async fn tally(context: &Context, dir: &Path, divergence: DivergencePoint) -> an
         .kill_on_drop(true)
         .spawn()
         .context("cannot run pg_waldump")?;
-    let mut tally = Tally::default();
+    let mut tally = CommitSummary::default();
     if let Some(stdout) = child.stdout.take() {
         let mut lines = BufReader::new(stdout).split(b'\n');
         while let Some(line) = lines.next_segment().await? {

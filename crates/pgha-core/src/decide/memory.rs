@@ -11,7 +11,7 @@ use super::login_repair::LoginRepair;
 use super::standby::memory::StandbyMemory;
 use crate::decide::rejoin_method::RejoinStep;
 use crate::diagnostics::failure::Failure;
-use crate::diagnostics::overrides::Episodes;
+use crate::diagnostics::overrides::OverrideHistory;
 use crate::diagnostics::reason::Reason;
 use crate::observation::JobKind;
 use crate::types::lsn::{Lsn, Timeline};
@@ -60,7 +60,7 @@ pub struct Memory {
     /// The time of the last observation.
     pub looked: Option<Instant>,
     /// Settings that were overridden recently.
-    pub overrides: Episodes,
+    pub overrides: OverrideHistory,
 }
 
 impl Memory {

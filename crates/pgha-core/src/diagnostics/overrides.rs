@@ -8,8 +8,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-pub use crate::observation::{CAPACITIES, Expected, Origin, RunningSetting};
-pub use crate::postgres::parameters::risks::{WATCHED, silence, weakness};
+use crate::observation::{Origin, RunningSetting};
 use crate::types::lsn::Lsn;
 use crate::types::time::{Instant, Millis};
 
@@ -37,7 +36,7 @@ pub struct Override {
 /// The overrides of the last hour.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Episodes {
+pub struct OverrideHistory {
     /// Keyed by parameter name.
     pub by_setting: BTreeMap<String, Override>,
     /// The end of a primary's flushed WAL at the previous observation.
@@ -56,7 +55,7 @@ pub struct Unarchived {
     pub to: Lsn,
 }
 
-impl Episodes {
+impl OverrideHistory {
     /// Records an observation of a running server. `flushed` is the end of a primary's WAL, and `last` the time of the
     /// previous observation.
     pub fn learn(&mut self, settings: &[RunningSetting], flushed: Option<Lsn>, last: Option<Instant>, now: Instant) {
@@ -98,6 +97,7 @@ impl Episodes {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::observation::Expected;
 
     fn archiving(value: &str, origin: Origin) -> RunningSetting {
         let (name, expected) = ("archive_command".to_owned(), Expected::Value("put %p".to_owned()));
@@ -106,8 +106,8 @@ mod tests {
 
     #[test]
     fn an_override_records_the_wal_written_during_it() {
-        let mut episodes = Episodes::default();
-        let look = |episodes: &mut Episodes, overridden: bool, flushed, at: u64| {
+        let mut episodes = OverrideHistory::default();
+        let look = |episodes: &mut OverrideHistory, overridden: bool, flushed, at: u64| {
             let before = episodes.clone();
             let settings = if overridden { vec![archiving("/bin/true", Origin::AlterSystem)] } else { vec![] };
             let last = at.checked_sub(1000).map(Instant);

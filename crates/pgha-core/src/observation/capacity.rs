@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// The limits and usage of a running server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Places {
+pub struct Capacity {
     /// `superuser_reserved_connections`.
     pub reserved: u32,
     /// `max_wal_senders`.
@@ -21,7 +21,7 @@ pub struct Places {
     pub clients: u32,
 }
 
-impl Places {
+impl Capacity {
     /// How many more slots can be created.
     pub fn free_slots(&self) -> usize {
         usize::try_from(self.slots.saturating_sub(self.slots_taken)).unwrap_or(usize::MAX)

@@ -41,7 +41,7 @@ pub enum Failing {
 
 /// An unexpected exit of PostgreSQL, or its fencing.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Death {
+pub struct LastExit {
     /// The wall-clock time at which the exit was detected.
     pub at: Timestamp,
     /// The last error in the log, or the reason for the fencing.

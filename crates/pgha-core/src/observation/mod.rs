@@ -23,13 +23,13 @@ mod snapshot;
 mod standby;
 mod watchdog;
 
-pub use capacity::Places;
+pub use capacity::Capacity;
 pub use cluster::{Cluster, Dcs, Leader, Member};
 pub use control_file::{Control, ControlState};
 pub use data_dir::DataDirHistory;
 pub use disk::Disk;
 pub use ensemble::Ensemble;
-pub use errors::{Death, Failing, Refusal};
+pub use errors::{Failing, LastExit, Refusal};
 pub use history::History;
 pub use job::{EndedJob, JobKind, Outcome, RunningJob};
 pub use lineage::Lineage;
@@ -41,7 +41,7 @@ pub use request::Request;
 pub use settings::{Expected, Origin, RunningSetting};
 pub use slots::{Slot, Slots};
 pub use snapshot::Observation;
-pub use standby::{Attachment, CAPACITIES, Shortage, Standby};
+pub use standby::{Attachment, STANDBY_MINIMUMS, Shortage, Standby};
 pub use watchdog::Watchdog;
 
 pub use crate::postgres::synchronous_commit::SynchronousCommit;

@@ -3,12 +3,12 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::capacity::Places;
+use super::capacity::Capacity;
 use super::cluster::Dcs;
 use super::data_dir::DataDirHistory;
 use super::disk::Disk;
 use super::ensemble::Ensemble;
-use super::errors::{Death, Failing};
+use super::errors::{Failing, LastExit};
 use super::job::{EndedJob, RunningJob};
 use super::logins::LoginFailure;
 use super::peers::{PeerAnswers, Promise};
@@ -47,7 +47,7 @@ pub struct Observation {
     pub death: Option<Failure>,
     /// The last crash or fencing of PostgreSQL in any role, for an hour.
     #[serde(default)]
-    pub last_death: Option<Death>,
+    pub last_death: Option<LastExit>,
     /// A failure of streaming or archiving on the running server.
     #[serde(default)]
     pub failing: Option<Failing>,
@@ -83,7 +83,7 @@ pub struct Observation {
     pub settings: Vec<RunningSetting>,
     /// Connection, WAL sender and slot limits of the running server.
     #[serde(default)]
-    pub places: Option<Places>,
+    pub places: Option<Capacity>,
     /// The availability of the ZooKeeper servers.
     #[serde(default)]
     pub ensemble: Ensemble,

@@ -39,7 +39,7 @@ pub struct Standby {
 
 /// Parameters that must be at least as high on a standby as on its primary; otherwise its replay pauses
 /// (`CheckRequiredParameterValues`).
-pub const CAPACITIES: [&str; 5] = [
+pub const STANDBY_MINIMUMS: [&str; 5] = [
     "max_connections",
     "max_locks_per_transaction",
     "max_prepared_transactions",

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::decide::streaming_from;
-use crate::observation::{Cluster, Member, Places, Primary, Slot, Slots};
+use crate::observation::{Capacity, Cluster, Member, Primary, Slot, Slots};
 use crate::types::name::{NodeName, SlotName};
 
 /// The minimum of `max_wal_senders` and `max_replication_slots`, so that a small cluster can grow without a restart.
@@ -40,21 +40,21 @@ pub fn needed(cluster: &Cluster) -> u32 {
 
 /// The members that should stream from a primary, but for which it has no slot or WAL sender.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct WithoutPlace {
+pub struct OutOfCapacity {
     /// They have no slot, and none is free.
     pub slot: BTreeSet<NodeName>,
     /// They are running without a WAL sender, and none is free.
     pub sender: BTreeSet<NodeName>,
 }
 
-impl WithoutPlace {
+impl OutOfCapacity {
     /// Whether that member is one of them.
     pub fn contains(&self, name: &NodeName) -> bool {
         self.slot.contains(name) || self.sender.contains(name)
     }
 
     /// Determines them for the primary `me`.
-    pub fn of(me: &NodeName, cluster: &Cluster, primary: &Primary, places: &Places) -> Self {
+    pub fn of(me: &NodeName, cluster: &Cluster, primary: &Primary, places: &Capacity) -> Self {
         let members = || streaming_from(cluster, me, me);
         let served = |member: &Member| {
             let stream = member.stream.as_ref();

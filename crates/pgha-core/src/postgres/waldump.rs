@@ -53,7 +53,7 @@ pub struct Committed {
 
 /// What the lines so far have told.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Tally {
+pub struct CommitSummary {
     open: BTreeMap<u32, Changes>,
     /// The first [`MAX_LISTED`] committed transactions, in the order of their commits.
     pub committed: Vec<Committed>,
@@ -65,7 +65,7 @@ pub struct Tally {
     pub last: Option<Lsn>,
 }
 
-impl Tally {
+impl CommitSummary {
     /// Takes one line.
     pub fn line(&mut self, line: &str) {
         let Some((head, description)) = line.split_once("desc: ") else { return };
@@ -169,7 +169,7 @@ rmgr: Heap        len (rec/tot):     61/    61, tx:        736, lsn: 0/0152A700,
 
     #[test]
     fn committed_transactions_are_told_with_what_they_changed() {
-        let mut tally = Tally::default();
+        let mut tally = CommitSummary::default();
         MAX_LISTED_BY_POSTGRES.lines().for_each(|line| tally.line(line));
         let (t, u) = (Relation::parse("1663/5/16384").unwrap(), Relation::parse("1663/5/16391").unwrap());
         let told: Vec<_> = tally.committed.iter().map(|it| (it.xid, it.at.as_str(), it.changes.clone())).collect();
@@ -190,7 +190,7 @@ rmgr: Heap        len (rec/tot):     61/    61, tx:        736, lsn: 0/0152A700,
 
     #[test]
     fn of_many_only_the_sum_is_told() {
-        let mut tally = Tally::default();
+        let mut tally = CommitSummary::default();
         for xid in 0..1500 {
             tally.line(&format!(
                 "rmgr: Transaction len (rec/tot): 34/34, tx: {xid}, lsn: 0/1, prev 0/0, desc: COMMIT x"
@@ -202,7 +202,7 @@ rmgr: Heap        len (rec/tot):     61/    61, tx:        736, lsn: 0/0152A700,
     proptest! {
         #[test]
         fn any_line_is_survived(line in ".{0,200}", xid: u32) {
-            let mut tally = Tally::default();
+            let mut tally = CommitSummary::default();
             tally.line(&line);
             tally.line(&format!("rmgr: Heap tx: {xid}, lsn: 0/1, desc: {line}"));
             tally.line(&format!("rmgr: Transaction tx: {xid}, lsn: 0/1, desc: COMMIT {line}"));

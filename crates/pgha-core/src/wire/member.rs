@@ -64,7 +64,7 @@ pub struct Member {
     /// pgha's own: something about it keeps it from leading; `GET /pgha` says what.
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "codec::is_false")]
     pub pgha_cannot_lead: bool,
-    /// pgha's own: what its Postgres runs with of [`crate::diagnostics::overrides::CAPACITIES`].
+    /// pgha's own: what its Postgres runs with of [`crate::observation::STANDBY_MINIMUMS`].
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "BTreeMap::is_empty")]
     pub pgha_capacity: BTreeMap<String, u64>,
     /// pgha's own: names of `postgresql.conf` settings that it has for itself, whatever the cluster's say.

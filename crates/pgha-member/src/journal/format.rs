@@ -12,7 +12,7 @@ use pgha_core::types::time::Instant;
 use pgha_core::wire::ClusterConfig;
 use serde::{Deserialize, Serialize, Serializer};
 
-use crate::member::{self, Came, Effect};
+use crate::member::{self, Effect, EffectResult};
 use crate::snapshot::Snapshot;
 
 /// The format version. A new field with a default does not need a new version.
@@ -85,7 +85,7 @@ pub struct Step {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub promise: Option<Promise>,
     /// The result of the previous effect.
-    pub came: Came,
+    pub came: EffectResult,
     /// The next effect.
     pub effect: Effect,
 }

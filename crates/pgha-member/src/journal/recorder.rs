@@ -3,7 +3,7 @@
 use pgha_core::types::time::Instant;
 
 use super::format::Step;
-use crate::member::{Came, Effect, Member};
+use crate::member::{Effect, EffectResult, Member};
 use crate::promise::Promises;
 
 /// Sits between a member and its driver, and records each step.
@@ -14,8 +14,8 @@ pub struct Recorder {
 
 impl Recorder {
     /// See [`Member::step`].
-    pub fn step(&mut self, member: &mut Member, now: Instant, came: Came, promises: &mut Promises) -> Effect {
-        if matches!(came, Came::Looked(_)) {
+    pub fn step(&mut self, member: &mut Member, now: Instant, came: EffectResult, promises: &mut Promises) -> Effect {
+        if matches!(came, EffectResult::Looked(_)) {
             // The observation is in the iteration's own line.
             self.steps.clear();
             return member.step(now, came, promises);

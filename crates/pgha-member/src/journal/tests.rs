@@ -11,7 +11,7 @@ use pgha_core::types::lsn::Lsn;
 use pgha_core::types::time::{Instant, Millis};
 
 use super::*;
-use crate::member::{Came, Effect, Look, Member as Stepped};
+use crate::member::{Effect, EffectResult, Look, Member as Stepped};
 use crate::promise::Promises;
 use crate::snapshot::{Snapshot, Stored};
 use crate::transaction::{Step as Change, Transaction};
@@ -21,16 +21,16 @@ use pgha_core::decide::{
     StandbyMemory,
 };
 use pgha_core::diagnostics::failure::{Class, Failure};
-use pgha_core::diagnostics::overrides::{Expected, Origin, RunningSetting};
 use pgha_core::lease::Lease;
 use pgha_core::lease::renewal::LastRenewal;
 use pgha_core::lease::timing::Timing;
-use pgha_core::observation::Places;
+use pgha_core::observation::Capacity;
 use pgha_core::observation::{
-    Attachment, Cluster, DataDirHistory, Death, Disk, EndedJob, Ensemble, Failing, History, JobKind, Leader, Member,
+    Attachment, Cluster, DataDirHistory, Disk, EndedJob, Ensemble, Failing, History, JobKind, LastExit, Leader, Member,
     Outcome, PeerAnswers, PeerPosition, Primary, Promise, Request, Running, RunningJob, Sender, Slot, Slots, Standby,
     Watchdog,
 };
+use pgha_core::observation::{Expected, Origin, RunningSetting};
 use pgha_core::sync::SyncMethod;
 use pgha_core::types::lsn::{Switch, Timeline, TimelineHistory};
 use pgha_core::types::name::{Epoch, NodeName, SystemId};
@@ -138,7 +138,7 @@ fn observation(role: Role) -> Observation {
         job: Some(RunningJob { kind: JobKind::Clone, since: Instant(1), writes: true, abandoned: false }),
         ended: Some(EndedJob { kind: JobKind::Rewind, outcome: Outcome::Failed(Failure::new(Class::Data, "x")) }),
         death: Some(Failure::new(Class::Environment, "x")),
-        last_death: Some(Death {
+        last_death: Some(LastExit {
             at: jiff::Timestamp::UNIX_EPOCH,
             failure: Failure::new(Class::Other, "x"),
             fenced: false,
@@ -167,7 +167,7 @@ fn observation(role: Role) -> Observation {
             needs_restart: false,
         }],
         archived_timeline: None,
-        places: Some(Places { reserved: 3, senders: 10, slots: 10, slots_taken: 4, connections: 100, clients: 9 }),
+        places: Some(Capacity { reserved: 3, senders: 10, slots: 10, slots_taken: 4, connections: 100, clients: 9 }),
         ensemble: Ensemble {
             servers: BTreeMap::from([("10.0.0.1:2181".to_owned(), true), ("10.0.0.2:2181".to_owned(), false)]),
             slowest: Millis(7),
@@ -271,7 +271,7 @@ fn turn(memory: &Memory, observation: &Observation) -> Turn {
     let snapshot = Some(Arc::new(Snapshot { session: 5, znodes, strangers: vec!["..".to_owned()] }));
     let observation = Arc::new(observation.clone());
     let look = Look { observation, documents: Arc::default(), snapshot, own_member: None, writing: false };
-    member.step(Instant(0), Came::Looked(look), &mut Promises::default());
+    member.step(Instant(0), EffectResult::Looked(look), &mut Promises::default());
     Turn::new(17, at(250), memory.clone(), member.turn().unwrap())
 }
 
@@ -279,7 +279,10 @@ fn course() -> Course {
     let data = b"{\"optime\": 5}"[..].into();
     let write = Transaction::of([Change::Set { znode: Znode::Status, data, version: None }]);
     let step = |came, effect| Step { at: Instant(7), lease: None, promise: None, came, effect };
-    Course { number: 17, steps: vec![step(Came::Done, Effect::Write(write)), step(Came::Refused, Effect::Announce)] }
+    Course {
+        number: 17,
+        steps: vec![step(EffectResult::Done, Effect::Write(write)), step(EffectResult::Refused, Effect::Announce)],
+    }
 }
 
 fn read(file: &[u8]) -> Result<Vec<Line>, JournalError> {

@@ -36,7 +36,7 @@ pub struct Look {
 pub enum Effect {
     /// Log and publish the decision ([`Member::turn`](super::Member::turn)). None of its actions has run yet.
     Decided,
-    /// Send this to ZooKeeper, and wait at most [`Acting::patience`](crate::deadlines::Acting::patience) for the
+    /// Send this to ZooKeeper, and wait at most [`ActionDeadline::patience`](crate::deadlines::ActionDeadline::patience) for the
     /// response.
     Write(Transaction),
     /// Rewrite the lease file, because the members that this leader needs in failsafe mode are about to change.
@@ -56,7 +56,7 @@ pub enum Effect {
 /// The result of an effect.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Came {
+pub enum EffectResult {
     /// A new observation, which starts an iteration.
     #[serde(skip)]
     Looked(Look),

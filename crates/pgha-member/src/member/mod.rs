@@ -14,6 +14,6 @@ mod effect;
 mod iteration;
 mod state_machine;
 
-pub use effect::{Came, Effect, Look, Rest};
+pub use effect::{Effect, EffectResult, Look, Rest};
 pub use iteration::Turn;
 pub use state_machine::{Member, Stopping};

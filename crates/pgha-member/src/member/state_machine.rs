@@ -15,11 +15,11 @@ use pgha_core::types::name::Epoch;
 use pgha_core::types::time::{Instant, Millis};
 use pgha_core::wire::{self, ClusterConfig};
 
-use super::effect::{Came, Effect, Look, Rest};
+use super::effect::{Effect, EffectResult, Look, Rest};
 use super::iteration::Turn;
 use crate::acknowledgement::Acknowledgement;
 use crate::announcement::{Announcement, Standing};
-use crate::deadlines::{Acting, is_instant};
+use crate::deadlines::{ActionDeadline, is_instant};
 use crate::promise::Promises;
 use crate::records::{self, Begun};
 use crate::service::Service;
@@ -60,7 +60,7 @@ pub struct Member {
     ended: Option<EndedJob>,
     service: Service,
     announcement: Announcement,
-    acting: Acting,
+    acting: ActionDeadline,
     turn: Option<Turn>,
     awaited: Awaited,
     /// The number of consecutive iterations with a failure.
@@ -77,7 +77,7 @@ impl Member {
     /// settings if it bootstraps a cluster.
     pub fn new(settings: Settings, first_settings: ClusterConfig, memory: Memory, lease: Option<Lease>) -> Self {
         Self {
-            acting: Acting::begin(Instant::default(), &settings.timing),
+            acting: ActionDeadline::begin(Instant::default(), &settings.timing),
             service: Service::inherited(lease),
             settings,
             first_settings,
@@ -125,25 +125,25 @@ impl Member {
     }
 
     /// Takes the result of the last effect and returns the next effect.
-    pub fn step(&mut self, now: Instant, came: Came, promises: &mut Promises) -> Effect {
+    pub fn step(&mut self, now: Instant, came: EffectResult, promises: &mut Promises) -> Effect {
         let awaited = std::mem::replace(&mut self.awaited, Awaited::Other);
-        let fails = matches!(came, Came::Refused | Came::Failed);
+        let fails = matches!(came, EffectResult::Refused | EffectResult::Failed);
         match (awaited, came) {
-            (_, Came::Looked(look)) => return self.decide(look, promises),
-            (Awaited::Announcement, Came::Announcing(member)) => return self.announce(now, member),
+            (_, EffectResult::Looked(look)) => return self.decide(look, promises),
+            (Awaited::Announcement, EffectResult::Announcing(member)) => return self.announce(now, member),
             (Awaited::Look | Awaited::Announcement | Awaited::Announcing, _) => return self.rest(now),
-            (Awaited::Publishing, _) => self.acting = Acting::begin(now, &self.settings.timing),
-            (Awaited::Write { bids: true, .. }, Came::Refused) => promises.withdraw(),
-            (Awaited::Write { bids: true, .. }, Came::Done) => {
+            (Awaited::Publishing, _) => self.acting = ActionDeadline::begin(now, &self.settings.timing),
+            (Awaited::Write { bids: true, .. }, EffectResult::Refused) => promises.withdraw(),
+            (Awaited::Write { bids: true, .. }, EffectResult::Done) => {
                 if let Some(turn) = &mut self.turn {
                     turn.won = true;
                 }
             }
-            (Awaited::Write { reowns: Some(epoch), .. }, Came::Done) => return Effect::Serve(epoch),
-            (Awaited::History { version }, Came::History(history)) => self.write_history(version, history),
+            (Awaited::Write { reowns: Some(epoch), .. }, EffectResult::Done) => return Effect::Serve(epoch),
+            (Awaited::History { version }, EffectResult::History(history)) => self.write_history(version, history),
             (Awaited::Fence(since), _) => self.acting.extend(now.since(since)),
-            (Awaited::Forgetting, Came::Done) => self.lease = None,
-            (_, Came::Answered(answers)) => self.peers = Some(answers),
+            (Awaited::Forgetting, EffectResult::Done) => self.lease = None,
+            (_, EffectResult::Answered(answers)) => self.peers = Some(answers),
             _ => {}
         }
         if let Some(turn) = self.turn.as_mut().filter(|_| fails) {
@@ -392,7 +392,7 @@ impl Member {
     }
 
     /// The deadline for the current actions.
-    pub fn acting(&self) -> &Acting {
+    pub fn acting(&self) -> &ActionDeadline {
         &self.acting
     }
 

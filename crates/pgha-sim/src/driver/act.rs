@@ -5,7 +5,7 @@ use std::rc::Rc;
 use pgha_core::decide::action::Action;
 use pgha_core::types::name::NodeName;
 use pgha_member::acknowledgement::Acknowledgement;
-use pgha_member::member::Came;
+use pgha_member::member::EffectResult;
 use pgha_member::transaction::{Proof, Transaction};
 
 use super::agent::{InFlight, Order, Work};
@@ -18,7 +18,7 @@ use crate::world::World;
 
 impl World {
     /// Does an action. `None`: what comes of it is told later, or the process has ended.
-    pub(super) fn act(&mut self, who: Who, action: Action) -> Option<Came> {
+    pub(super) fn act(&mut self, who: Who, action: Action) -> Option<EffectResult> {
         let host = who.host;
         if let Some(work) = Work::of(&action, |name| self.number(name)) {
             return Some(self.begin_job(who, work));
@@ -60,15 +60,15 @@ impl World {
             // No client reads from a standby here, and an archive is asked at once.
             Action::EndConflict | Action::LeaveArchive => {}
             // A job without a source, or what the member writes by itself.
-            _ => return Some(Came::Failed),
+            _ => return Some(EffectResult::Failed),
         }
-        Some(Came::Done)
+        Some(EffectResult::Done)
     }
 
-    fn fence(&mut self, who: Who) -> Option<Came> {
+    fn fence(&mut self, who: Who) -> Option<EffectResult> {
         let reason = self.hosts[who.host].agent.as_deref().and_then(|agent| agent.last.clone());
         invariant::no_needless_kill::check(self, who.host, reason.as_ref());
-        let Some(takes) = self.kill_postgres(who.host, "fencing") else { return Some(Came::Done) };
+        let Some(takes) = self.kill_postgres(who.host, "fencing") else { return Some(EffectResult::Done) };
         let id = self.agent(who)?.wait();
         // It returns when no process is left.
         self.later(Span(takes.0 + 100), Event::Waited { who, id });
@@ -155,9 +155,9 @@ impl World {
             in_flight.awaited = false;
         }
         let came = match answer {
-            Some(Answer::Done) => Came::Done,
-            Some(Answer::Refused) => Came::Refused,
-            Some(Answer::Lost) | None => Came::Failed,
+            Some(Answer::Done) => EffectResult::Done,
+            Some(Answer::Refused) => EffectResult::Refused,
+            Some(Answer::Lost) | None => EffectResult::Failed,
         };
         self.take_acknowledgements(who);
         self.go_on(who, came);

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use pgha_core::observation::{PeerAnswers, PeerPosition};
 use pgha_core::types::name::{Epoch, NodeName};
 use pgha_member::deadlines::PEERS;
-use pgha_member::member::Came;
+use pgha_member::member::EffectResult;
 
 use super::agent::Asking;
 use crate::event::{Event, Who};
@@ -16,7 +16,7 @@ use crate::world::World;
 
 impl World {
     /// Asks members how far they are.
-    pub(super) fn ask_peers(&mut self, who: Who, names: &BTreeSet<NodeName>) -> Option<Came> {
+    pub(super) fn ask_peers(&mut self, who: Who, names: &BTreeSet<NodeName>) -> Option<EffectResult> {
         let asked: Vec<usize> = names.iter().filter_map(|name| self.number(name)).collect();
         let all = asked.iter().all(|peer| self.network.talks(who.host, *peer));
         let takes = if all { self.between(1, 20) } else { Span::millis(PEERS.0) };
@@ -53,7 +53,7 @@ impl World {
         let mute = asked.iter().filter(|peer| self.is_mute(who.host, **peer)).map(|peer| self.names[*peer].clone());
         let mute = mute.collect();
         if self.agent(who).is_some_and(|agent| agent.waits == Some(id)) {
-            self.go_on(who, Came::Answered(PeerAnswers { asked: since, positions, silent, mute }));
+            self.go_on(who, EffectResult::Answered(PeerAnswers { asked: since, positions, silent, mute }));
         }
     }
 
@@ -69,7 +69,12 @@ impl World {
     }
 
     /// Asks members for their word not to lead.
-    pub(super) fn ask_for_promises(&mut self, who: Who, epoch: Epoch, members: &BTreeSet<NodeName>) -> Option<Came> {
+    pub(super) fn ask_for_promises(
+        &mut self,
+        who: Who,
+        epoch: Epoch,
+        members: &BTreeSet<NodeName>,
+    ) -> Option<EffectResult> {
         let asked = self.clock(who.host);
         let left: BTreeSet<usize> = members.iter().filter_map(|name| self.number(name)).collect();
         let agent = self.agent(who)?;
@@ -77,7 +82,7 @@ impl World {
         agent.asking = Some(Asking { id, asked, epoch, left: left.clone() });
         if left.is_empty() {
             self.renewed_by_promise(who);
-            return Some(Came::Done);
+            return Some(EffectResult::Done);
         }
         for peer in left {
             if self.network.talks(who.host, peer) {

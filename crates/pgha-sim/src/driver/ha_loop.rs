@@ -12,7 +12,7 @@ use pgha_core::types::time::{Instant, Millis};
 use pgha_core::wire;
 use pgha_member::acknowledgement::Acknowledgement;
 use pgha_member::announcement::Standing;
-use pgha_member::member::{Came, Effect, Member, Rest};
+use pgha_member::member::{Effect, EffectResult, Member, Rest};
 use pgha_member::promise::Promises;
 use pgha_member::transaction::Transaction;
 
@@ -164,11 +164,11 @@ impl World {
         if let Some(agent) = self.agent(who) {
             agent.phase = Phase::Acting;
         }
-        self.go_on(who, Came::Looked(look));
+        self.go_on(who, EffectResult::Looked(look));
     }
 
     /// Says what has come of the last effect, and does what follows, up to the first that has to be waited for.
-    pub(super) fn go_on(&mut self, who: Who, came: Came) {
+    pub(super) fn go_on(&mut self, who: Who, came: EffectResult) {
         let mut came = Some(came);
         while let Some(this) = came {
             if self.violation.is_some() {
@@ -187,7 +187,7 @@ impl World {
     }
 
     /// Tells the member, unless its agent is gone.
-    fn step(&mut self, who: Who, came: Came) -> Option<Effect> {
+    fn step(&mut self, who: Who, came: EffectResult) -> Option<Effect> {
         let (now, clock) = (self.now, self.clock(who.host));
         self.agent(who)?.waits = None;
         let Agent { member, promises, turn, .. } = self.hosts[who.host].agent.as_deref_mut()?;
@@ -198,7 +198,7 @@ impl World {
     }
 
     /// Does what the member asks for, at once or after a while. Anything may happen before.
-    fn perform_in_time(&mut self, who: Who, effect: Effect) -> Option<Came> {
+    fn perform_in_time(&mut self, who: Who, effect: Effect) -> Option<EffectResult> {
         let Some(delay) = self.delay_of_effect(who) else { return self.perform(who, effect) };
         self.reached.mark("effect late");
         let agent = self.agent(who)?;
@@ -229,7 +229,7 @@ impl World {
         agent.waits = None;
         let came = match agent.put_off.take() {
             Some(effect) => self.perform(who, effect),
-            None => Some(Came::Done),
+            None => Some(EffectResult::Done),
         };
         if let Some(came) = came {
             self.go_on(who, came);
@@ -237,20 +237,20 @@ impl World {
     }
 
     /// Does what the member asks for. `None`: what comes of it is told later, or the process has ended.
-    fn perform(&mut self, who: Who, effect: Effect) -> Option<Came> {
+    fn perform(&mut self, who: Who, effect: Effect) -> Option<EffectResult> {
         match effect {
             Effect::Write(write) => self.write(who, write),
             Effect::Record(lease) => {
                 self.record(who.host, lease);
-                Some(Came::Done)
+                Some(EffectResult::Done)
             }
             Effect::Serve(epoch) => {
                 self.hosts[who.host].pg.data_dir_history.leads(epoch);
-                Some(Came::Done)
+                Some(EffectResult::Done)
             }
             Effect::ReadHistory(_) => {
                 let data = self.hosts[who.host].pg.data.as_ref();
-                Some(data.map_or(Came::Failed, |data| Came::History(self.wal.history(data.at.branch))))
+                Some(data.map_or(EffectResult::Failed, |data| EffectResult::History(self.wal.history(data.at.branch))))
             }
             Effect::Act(action) => {
                 self.reached.acted(&action);
@@ -258,15 +258,15 @@ impl World {
             }
             Effect::Announce => {
                 self.take_acknowledgements(who);
-                self.announcement(who).map(Came::Announcing)
+                self.announcement(who).map(EffectResult::Announcing)
             }
             // Done where the turn goes on.
-            Effect::Decided | Effect::Rest(_) => Some(Came::Done),
+            Effect::Decided | Effect::Rest(_) => Some(EffectResult::Done),
         }
     }
 
     /// A member has decided, after it had this memory.
-    fn decided(&mut self, who: Who) -> Option<Came> {
+    fn decided(&mut self, who: Who) -> Option<EffectResult> {
         let host = who.host;
         let at = &mut self.hosts[host];
         let agent = at.agent.as_deref_mut()?;
@@ -302,11 +302,11 @@ impl World {
             let mark = if reason.severity() == Severity::Warning { "!" } else { "" };
             self.say(|world| format!("{}: {mark}{reason}", world.names[host]));
         }
-        Some(Came::Done)
+        Some(EffectResult::Done)
     }
 
     /// Sends what a member writes.
-    fn write(&mut self, who: Who, mut write: Transaction) -> Option<Came> {
+    fn write(&mut self, who: Who, mut write: Transaction) -> Option<EffectResult> {
         if let Some(mutant) = self.mutant {
             mutant.spoil(&mut write);
         }
@@ -316,7 +316,7 @@ impl World {
             }
             self.spring(Moment::Bid, who.host);
         }
-        if self.begin_write(who, write) { None } else { Some(Came::Refused) }
+        if self.begin_write(who, write) { None } else { Some(EffectResult::Refused) }
     }
 
     /// Whether an operator wants this member to be the primary, whatever it has, as far as it has seen.

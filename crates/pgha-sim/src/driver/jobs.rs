@@ -9,7 +9,7 @@ use pgha_core::observation::{ControlState, JobKind, Outcome, RunningJob};
 use pgha_core::types::lsn::Timeline;
 use pgha_core::types::name::{Epoch, SlotName};
 use pgha_core::types::time::{Instant, Millis};
-use pgha_member::member::Came;
+use pgha_member::member::EffectResult;
 
 use super::agent::{Job, Late, Work};
 use crate::event::{Event, Who};
@@ -34,14 +34,14 @@ const NOT_STARTED: u8 = 9;
 const LOOK: Span = Span::millis(20);
 
 impl World {
-    pub(super) fn begin_job(&mut self, who: Who, what: Work) -> Came {
+    pub(super) fn begin_job(&mut self, who: Who, what: Work) -> EffectResult {
         let (kind, since) = (what.kind(), self.clock(who.host));
         let writes = matches!(what, Work::StartPrimary { .. } | Work::Promote { .. });
-        let Some(agent) = self.agent(who).filter(|agent| agent.job.is_none()) else { return Came::Failed };
+        let Some(agent) = self.agent(who).filter(|agent| agent.job.is_none()) else { return EffectResult::Failed };
         // A late order writes files that this one does, too.
         let apart = matches!(kind, JobKind::Stop | JobKind::Prepare);
         if agent.late.as_ref().is_some_and(Late::is_under_way) && !apart {
-            return Came::Failed;
+            return EffectResult::Failed;
         }
         agent.late.take_if(|late| !late.is_under_way());
         let id = agent.next_id();
@@ -53,7 +53,7 @@ impl World {
             timer: StallTimer::default(),
         });
         self.later(Span(200), Event::Job { who, id, step: 0 });
-        Came::Done
+        EffectResult::Done
     }
 
     pub(crate) fn job_step(&mut self, who: Who, id: u32, step: u8) {

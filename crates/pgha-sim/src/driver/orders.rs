@@ -1,6 +1,6 @@
 //! A simulated agent's changes to the PostgreSQL configuration. On a slow disk they time out, and take effect later.
 
-use pgha_member::member::Came;
+use pgha_member::member::EffectResult;
 
 use super::agent::{Late, Order};
 use crate::event::{Event, Who};
@@ -9,32 +9,32 @@ use crate::world::World;
 
 impl World {
     /// Gives an order.
-    pub(super) fn order(&mut self, who: Who, order: Order) -> Came {
+    pub(super) fn order(&mut self, who: Who, order: Order) -> EffectResult {
         let slow = self.hosts[who.host].slow_disk_until > self.now;
         let takes = match self.rng.u8(0..if slow { 4 } else { 64 }) {
             // Where one link is cut nothing else is wrong.
             0 if !self.scenario.one_link => self.between(300, 8000),
             _ => Span(0),
         };
-        let Some(agent) = self.agent(who).filter(|agent| agent.job.is_none()) else { return Came::Failed };
+        let Some(agent) = self.agent(who).filter(|agent| agent.job.is_none()) else { return EffectResult::Failed };
         if let Some(late) = agent.late.take() {
             if !late.done {
                 agent.late = Some(late);
-                return Came::Failed;
+                return EffectResult::Failed;
             }
             if late.order == order {
-                return Came::Done;
+                return EffectResult::Done;
             }
         }
         if takes == Span(0) {
             self.carry_out(who.host, order);
-            return Came::Done;
+            return EffectResult::Done;
         }
         let id = agent.next_id();
         agent.late = Some(Late { id, order, done: false });
         self.reached.mark("order late");
         self.later(takes, Event::Order { who, id });
-        Came::Failed
+        EffectResult::Failed
     }
 
     /// The disk answers.

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use pgha_core::diagnostics::finding::Finding;
-use pgha_core::diagnostics::overrides::weakness;
 use pgha_core::observation::SynchronousCommit;
+use pgha_core::postgres::parameters::risks::durability_risk;
 use pgha_core::postgres::parameters::{Catalog, Checked, Row};
 
 use super::connection::Connection;
@@ -51,7 +51,7 @@ pub(crate) struct SessionDefault {
 impl SessionDefault {
     /// A finding if the setting weakens pgha's durability guarantees.
     pub(crate) fn finding(&self, synchronous: bool) -> Option<Finding> {
-        let why = weakness(&self.setting, &self.value, synchronous)?;
+        let why = durability_risk(&self.setting, &self.value, synchronous)?;
         let (setting, value, whose) = (self.setting.clone(), self.value.clone(), self.whose.clone());
         Some(Finding::WeakSetting { setting, value, whose, why })
     }

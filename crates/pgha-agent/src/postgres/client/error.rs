@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use pgha_core::diagnostics::failure::{Class, Failure, of_words};
+use pgha_core::diagnostics::failure::{Class, Failure, classify};
 use pgha_core::observation::Refusal;
 use tokio_postgres::error::{DbError, SqlState};
 
@@ -68,7 +68,7 @@ impl QueryError {
         let code = if let Self::Postgres(error) = self { error.as_db_error().map(DbError::code) } else { None };
         let damage = code.is_some_and(|code| DAMAGE.iter().any(|class| code.code().starts_with(class)));
         let unknown = if damage { Class::Data } else { Class::Other };
-        Failure { class: of_words(&why).unwrap_or(unknown), why }
+        Failure { class: classify(&why).unwrap_or(unknown), why }
     }
 
     /// The error, if it shows that the server is alive and rejects the agent.

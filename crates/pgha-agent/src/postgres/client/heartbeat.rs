@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use pgha_core::observation::{Places, Primary, Standby};
+use pgha_core::observation::{Capacity, Primary, Standby};
 use pgha_core::types::lsn::Timeline;
 use pgha_core::types::name::{SlotName, SystemId};
 
@@ -22,7 +22,7 @@ pub(crate) struct Heartbeat {
     /// Settings that are watched, or that `ALTER SYSTEM` has set.
     pub(crate) settings: Vec<Setting>,
     pub(crate) archiver: Archiver,
-    pub(crate) places: Places,
+    pub(crate) places: Capacity,
     /// Rows of `pg_stat_replication`, for `GET /patroni`. They have role OIDs instead of names, because `pg_authid` may
     /// be locked.
     pub(crate) replication: Vec<pgha_core::wire::rest::Replication>,

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use pgha_core::diagnostics::overrides;
-use pgha_core::observation::{Attachment, Places, Primary, Sender, Slot, Slots, Standby, SynchronousCommit};
+use pgha_core::observation::STANDBY_MINIMUMS;
+use pgha_core::observation::{Attachment, Capacity, Primary, Sender, Slot, Slots, Standby, SynchronousCommit};
 use pgha_core::sync::SyncMethod;
 use pgha_core::types::lsn::{Lsn, Timeline};
 use pgha_core::types::name::{SlotName, StreamName, SystemId};
@@ -92,7 +92,7 @@ pub(super) fn read(state: &Row, senders: &[Row], slots: &[Row], settings: &[Row]
         started: state.try_get("started")?,
         loaded: state.try_get("loaded")?,
         version: number("version")?,
-        places: Places {
+        places: Capacity {
             reserved: number("reserved")?,
             senders: number("wal_senders")?,
             slots: number("slots")?,
@@ -136,7 +136,7 @@ fn synchronous_commit(settings: &[Setting]) -> Option<SynchronousCommit> {
 }
 
 fn capacity(settings: &[Setting]) -> BTreeMap<String, u64> {
-    let known = settings.iter().filter(|setting| overrides::CAPACITIES.contains(&setting.name.as_str()));
+    let known = settings.iter().filter(|setting| STANDBY_MINIMUMS.contains(&setting.name.as_str()));
     known.filter_map(|setting| Some((setting.name.clone(), setting.value.parse().ok()?))).collect()
 }
 

@@ -4,8 +4,9 @@
 //! block while `pg_authid` or `pg_database` is locked, for example by `VACUUM FULL`. The statements are prepared,
 //! because planning them costs more than running them, and reads catalogs.
 
-use pgha_core::diagnostics::overrides;
+use pgha_core::observation::STANDBY_MINIMUMS;
 use pgha_core::postgres::parameters::OWNED_PARAMETERS;
+use pgha_core::postgres::parameters::risks;
 
 /// An SQL condition: replay is blocked by a client session (`standby.c`).
 pub(crate) const REPLAY_WAITS: &str = "EXISTS (SELECT FROM pg_stat_get_activity(NULL) WHERE backend_type = 'startup'
@@ -87,7 +88,7 @@ SELECT usesysid AS role, application_name, client_addr::text AS client_addr,
 
 /// Prepares the heartbeat statements. It can be repeated after a partial failure.
 pub(super) fn preparation() -> String {
-    let others = overrides::WATCHED.iter().chain(&overrides::CAPACITIES).chain(&["wal_level"]);
+    let others = risks::WATCHED.iter().chain(&STANDBY_MINIMUMS).chain(&["wal_level"]);
     let watched = OWNED_PARAMETERS.iter().chain(others).copied().collect::<Vec<_>>().join(",");
     let settings = SETTINGS.replace("$1", &format!("'{{{watched}}}'::text[]"));
     let state = STATE.replace("$1", REPLAY_WAITS).replace("$2", FETCHES);

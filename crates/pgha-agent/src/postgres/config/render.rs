@@ -21,7 +21,7 @@ pub(super) struct Rendered {
     pub(super) asked: RequestedCapacity,
 }
 
-/// The defaults of PostgreSQL 15 for [`pgha_core::diagnostics::overrides::CAPACITIES`].
+/// The defaults of PostgreSQL 15 for [`pgha_core::observation::STANDBY_MINIMUMS`].
 const BUILT_IN: [(&str, u64); 5] = [
     ("max_connections", 100),
     ("max_locks_per_transaction", 64),

@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
-use pgha_core::diagnostics::overrides::{Expected, Origin, RunningSetting, weakness};
+use pgha_core::observation::{Expected, Origin, RunningSetting};
 use pgha_core::postgres::parameters::OWNED_PARAMETERS;
+use pgha_core::postgres::parameters::risks::durability_risk;
 
 use super::auto_conf;
 use super::files::{ConfigFiles, SYNC, UPSTREAM, UPSTREAM_SETTINGS};
@@ -30,7 +31,7 @@ impl ConfigFiles {
                 origin: origin(setting, [&self.config.postgres.data_dir, real_data_dir]),
                 needs_restart: setting.at_start,
             };
-            let weak = weakness(&look.name, &look.value, true).is_some();
+            let weak = durability_risk(&look.name, &look.value, true).is_some();
             let altered = look.expected == Expected::Anything && look.origin == Origin::AlterSystem;
             (look.is_overridden() || look.awaits_restart() || weak || altered).then_some(look)
         };

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use pgha_core::config::{Config, Secrets, Tls};
-use pgha_core::diagnostics::overrides::Origin;
+use pgha_core::observation::Origin;
 use pgha_core::types::lsn::{SegmentSize, Timeline};
 use pgha_core::types::name::SlotName;
 

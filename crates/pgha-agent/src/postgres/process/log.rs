@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use pgha_core::config::{Config, Supervisor};
-use pgha_core::diagnostics::failure::{Failure, SILENT, of_csv, of_end, of_json};
+use pgha_core::diagnostics::failure::{Failure, SILENT, csvlog_to_text, from_server_log, jsonlog_to_text};
 use tokio::process::Command;
 
 use crate::system::{command, systemd};
@@ -64,11 +64,11 @@ impl Log {
         }
     }
 
-    /// Why the server exited; `None` after a shutdown request. See [`of_end`].
+    /// Why the server exited; `None` after a shutdown request. See [`from_server_log`].
     pub(crate) async fn end(&self, config: &Config, recovers: bool) -> Option<Failure> {
         let begun = Instant::now();
         loop {
-            let end = of_end(self.read(&config.postgres.data_dir).await.as_deref(), recovers);
+            let end = from_server_log(self.read(&config.postgres.data_dir).await.as_deref(), recovers);
             // A log file is complete at once, but the journal may lag.
             let late = matches!(self, Self::Journal(_)) && begun.elapsed() < TIMEOUT;
             match end {
@@ -136,7 +136,7 @@ async fn journal(number: &str) -> Option<String> {
 type Plain = fn(&str) -> String;
 
 /// The forms in which a collector writes, the easiest first.
-const FORMS: [(&str, Plain); 3] = [("stderr", str::to_owned), ("jsonlog", of_json), ("csvlog", of_csv)];
+const FORMS: [(&str, Plain); 3] = [("stderr", str::to_owned), ("jsonlog", jsonlog_to_text), ("csvlog", csvlog_to_text)];
 
 /// The collector's file.
 fn collected(data_dir: &Path) -> Option<(PathBuf, Plain)> {

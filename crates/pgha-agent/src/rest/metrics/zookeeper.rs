@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use pgha_core::config::Config;
-use pgha_core::wire::rest::{ServerView, ServerWord};
+use pgha_core::wire::rest::{ServerHealth, ServerView};
 
 use crate::ha_loop::StatusSnapshot;
 
@@ -21,7 +21,7 @@ pub(super) fn render(config: &Config, published: &StatusSnapshot) -> String {
         }
     };
     metric("pgha_zookeeper_serving", "1 if this ZooKeeper server is reachable and serving.", &|server| {
-        Some(u64::from(server.state == ServerWord::Serving))
+        Some(u64::from(server.state == ServerHealth::Serving))
     });
     metric("pgha_zookeeper_leader", "1 if this server is the leader of the ZooKeeper ensemble.", &|server| {
         Some(u64::from(matches!(server.mode.as_deref(), Some("leader" | "standalone"))))

@@ -79,7 +79,8 @@ fn a_primary_tells_of_its_disk_its_archive_and_its_last_death() {
     let at = jiff::Timestamp::UNIX_EPOCH;
     obs.disk = Disk::Full;
     obs.failing = Some(Failing::Archiving { why: "cp: no room".to_owned(), last: Some(at) });
-    obs.last_death = Some(Death { at, failure: Failure::new(Class::Other, "terminated by signal 11"), fenced: false });
+    obs.last_death =
+        Some(LastExit { at, failure: Failure::new(Class::Other, "terminated by signal 11"), fenced: false });
     assert_eq!(decided(&obs).reason.code(), "leading");
     let found = found(&Memory::default(), &obs);
     for text in [

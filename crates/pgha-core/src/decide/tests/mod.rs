@@ -26,18 +26,18 @@ use super::*;
 use crate::decide::action::{Action, ExpiredLease, StartAs, Write};
 use crate::decide::rejoin_method::RejoinStep;
 use crate::diagnostics::failure::{Class, Failure};
-use crate::diagnostics::overrides::{Expected, Origin, RunningSetting};
 use crate::diagnostics::reason::Reason;
 use crate::lease::Lease;
 use crate::lease::renewal::LastRenewal;
 use crate::lease::timing::Timing;
-use crate::observation::Places;
+use crate::observation::Capacity;
 use crate::observation::{
-    Attachment, Cluster, Control, ControlState, DataDirHistory, Death, Disk, EndedJob, Ensemble, Failing, History,
-    JobKind, Leader, Member, Outcome, PeerAnswers, PeerPosition, PermanentSlot, Postgres, Primary, Promise, Refusal,
+    Attachment, Cluster, Control, ControlState, DataDirHistory, Disk, EndedJob, Ensemble, Failing, History, JobKind,
+    LastExit, Leader, Member, Outcome, PeerAnswers, PeerPosition, PermanentSlot, Postgres, Primary, Promise, Refusal,
     Request, Role, Running, RunningJob, Sender, Shortage, Slot, Slots, Standby, SynchronousCommit, Watchdog,
 };
 use crate::observation::{Dcs, Observation};
+use crate::observation::{Expected, Origin, RunningSetting};
 use crate::sync::{StandbyNames, SyncMethod};
 use crate::types::lsn::{Lsn, Switch, Timeline, TimelineHistory};
 use crate::types::name::{Epoch, NodeName, SlotName, StreamName, SystemId};
@@ -242,8 +242,8 @@ fn said(obs: &Observation) -> Vec<String> {
     std::iter::once(decision.reason.code().to_owned()).chain(decision.actions.iter().map(word)).collect()
 }
 
-fn places(slots: u32, slots_taken: u32) -> Places {
-    Places { reserved: 3, senders: 1, slots, slots_taken, connections: 100, clients: 9 }
+fn places(slots: u32, slots_taken: u32) -> Capacity {
+    Capacity { reserved: 3, senders: 1, slots, slots_taken, connections: 100, clients: 9 }
 }
 
 fn may_lead_in_failsafe(members: impl IntoIterator<Item = NodeName>) -> Document<FailsafeRecord> {

@@ -161,7 +161,7 @@ const DATA: &[&str] = &[
 ];
 
 /// The class that this error message indicates, if any.
-pub fn of_words(words: &str) -> Option<Class> {
+pub fn classify(words: &str) -> Option<Class> {
     let says = |signs: &[&str]| signs.iter().any(|sign| words.contains(sign));
     if says(UNARCHIVED) && !says(ENVIRONMENT) {
         // Any other error is about the archive, or a consequence of that.

@@ -1,7 +1,7 @@
 //! Determines why PostgreSQL or one of its programs exited.
 
 use super::cause::Failure;
-use super::class::{Class, of_words};
+use super::class::{Class, classify};
 use super::message::{program_error, server_error, was_shut_down};
 
 /// The message for an exit that left no error in the log.
@@ -12,7 +12,7 @@ pub const SILENT: &str = "it exited without logging an error";
 ///
 /// `recovers` means that the server was seen in recovery. By then it has its parameters, memory and port, so an
 /// unclassified error is attributed to its data. Without a readable log that cannot be assumed.
-pub fn of_end(log: Option<&str>, recovers: bool) -> Option<Failure> {
+pub fn from_server_log(log: Option<&str>, recovers: bool) -> Option<Failure> {
     let unknown = if recovers { Class::Data } else { Class::Other };
     let Some(log) = log else { return Some(Failure::new(Class::Other, "")) };
     let Some(why) = server_error(log) else {
@@ -20,7 +20,7 @@ pub fn of_end(log: Option<&str>, recovers: bool) -> Option<Failure> {
     };
     // A crashed backend stops the whole server, but does not indicate damaged data.
     let own = why.starts_with("FATAL: ") || why.starts_with("PANIC: ");
-    let class = of_words(&why).unwrap_or(if own { unknown } else { Class::Other });
+    let class = classify(&why).unwrap_or(if own { unknown } else { Class::Other });
     Some(Failure { class, why })
 }
 
@@ -34,8 +34,8 @@ fn killed(log: &str) -> Option<Failure> {
 
 /// Why a program such as `pg_rewind` failed, according to its output. The class is `unknown` if the output does not
 /// determine it.
-pub fn of_run(stderr: &str, unknown: Class) -> Failure {
+pub fn from_program_output(stderr: &str, unknown: Class) -> Failure {
     let why = program_error(stderr);
-    let class = of_words(&why).or_else(|| of_words(stderr)).unwrap_or(unknown);
+    let class = classify(&why).or_else(|| classify(stderr)).unwrap_or(unknown);
     Failure { class, why }
 }

@@ -13,7 +13,7 @@ mod records;
 mod tests;
 
 pub use cause::Failure;
-pub use class::{Class, of_words};
-pub use exit::{SILENT, of_end, of_run};
-pub use message::{WalReceiverError, of_archive_command, of_walreceiver};
-pub use records::{of_csv, of_json};
+pub use class::{Class, classify};
+pub use exit::{SILENT, from_program_output, from_server_log};
+pub use message::{WalReceiverError, archive_command_error, walreceiver_error};
+pub use records::{csvlog_to_text, jsonlog_to_text};

@@ -14,7 +14,7 @@ struct Record {
 }
 
 /// A file of `csvlog`. Its beginning may be cut off.
-pub fn of_csv(text: &str) -> String {
+pub fn csvlog_to_text(text: &str) -> String {
     // Texts of several lines go on; each entry begins with a time.
     let begins = |line: &str| line.starts_with(|letter: char| letter.is_ascii_digit()) && line.get(4..5) == Some("-");
     let mut entries: Vec<String> = Vec::new();
@@ -32,7 +32,7 @@ pub fn of_csv(text: &str) -> String {
 }
 
 /// A file of `jsonlog`. Its beginning may be cut off.
-pub fn of_json(text: &str) -> String {
+pub fn jsonlog_to_text(text: &str) -> String {
     text.lines().filter_map(|line| serde_json::from_str(line).ok()).map(|record| plain(&record)).collect()
 }
 

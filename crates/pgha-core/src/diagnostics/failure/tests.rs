@@ -184,7 +184,7 @@ const STARTS: &[(&str, Class, &str)] = &[
 fn a_start_that_failed_is_told_by_its_own_words() {
     for (log, class, why) in STARTS {
         let expected = Failure::new(*class, *why);
-        assert_eq!(of_end(Some(log), false), Some(expected), "{log}");
+        assert_eq!(from_server_log(Some(log), false), Some(expected), "{log}");
     }
 }
 
@@ -326,19 +326,19 @@ const RUNS: &[(&str, Class, &str)] = &[
 #[test]
 fn a_program_that_failed_is_told_by_its_own_words() {
     for (stderr, class, why) in RUNS {
-        assert_eq!(of_run(stderr, Class::Other), Failure::new(*class, *why), "{stderr}");
+        assert_eq!(from_program_output(stderr, Class::Other), Failure::new(*class, *why), "{stderr}");
     }
 }
 
 #[test]
 fn words_that_tell_nothing_count_as_the_caller_says() {
-    assert_eq!(of_run("pg_rewind: error: unexpected page modification", Class::Data).class, Class::Data);
+    assert_eq!(from_program_output("pg_rewind: error: unexpected page modification", Class::Data).class, Class::Data);
     let log = "1 [7] FATAL:  something new\n1 [3] LOG:  startup process (PID 7) exited with exit code 1\n\
                1 [3] LOG:  terminating any other active server processes\n";
-    let end = |recovers| of_end(Some(log), recovers).map(|failure| failure.class);
+    let end = |recovers| from_server_log(Some(log), recovers).map(|failure| failure.class);
     assert_eq!([end(true), end(false)], [Some(Class::Data), Some(Class::Other)]);
     // What nobody can read may have told.
-    assert_eq!(of_end(None, true).map(|failure| failure.class), Some(Class::Other));
+    assert_eq!(from_server_log(None, true).map(|failure| failure.class), Some(Class::Other));
 }
 
 #[test]
@@ -348,7 +348,7 @@ fn the_sqlstate_before_a_message_changes_nothing() {
         for severity in ["LOG", "FATAL", "PANIC", "WARNING"] {
             verbose = verbose.replace(&format!("{severity}:  "), &format!("{severity}:  XX000: "));
         }
-        assert_eq!(of_end(Some(&verbose), false), Some(Failure::new(*class, *why)), "{verbose}");
+        assert_eq!(from_server_log(Some(&verbose), false), Some(Failure::new(*class, *why)), "{verbose}");
     }
 }
 
@@ -370,7 +370,10 @@ const JSON: &str = r#""message":"cut off","backend_type":"postmaster","query_id"
 fn a_log_for_programs_is_read_like_one_for_people() {
     let why = r#"FATAL: directory "/srv/ts" does not exist (HINT: Create this directory for the tablespace before restarting the server)"#;
     let expected = Some(Failure::new(Class::Environment, why));
-    assert_eq!([of_csv(CSV), of_json(JSON)].map(|log| of_end(Some(&log), true)), [expected.clone(), expected]);
+    assert_eq!(
+        [csvlog_to_text(CSV), jsonlog_to_text(JSON)].map(|log| from_server_log(Some(&log), true)),
+        [expected.clone(), expected]
+    );
 }
 
 #[test]
@@ -378,9 +381,9 @@ fn the_words_of_clients_are_no_cause() {
     let log = "1 [3] LOG:  database system is ready to accept read-only connections\n\
                1 [9] a@b FATAL:  role \"a\" does not exist\n1 [10] FATAL:  terminating walreceiver process due to administrator command\n\
                1 [3] LOG:  received immediate shutdown request\n1 [3] LOG:  database system is shut down\n";
-    assert_eq!(of_end(Some(log), true), None, "it was told to end");
+    assert_eq!(from_server_log(Some(log), true), None, "it was told to end");
     let died = log.replace("received immediate shutdown request", "nothing of interest");
-    assert_eq!(of_end(Some(&died), true), Some(Failure::new(Class::Other, SILENT)));
+    assert_eq!(from_server_log(Some(&died), true), Some(Failure::new(Class::Other, SILENT)));
     // A backend that crashed.
     let log = "1 [3] LOG:  database system is ready to accept read-only connections\n\
                1 [3] LOG:  server process (PID 9) was terminated by signal 11: Segmentation fault\n\
@@ -388,7 +391,7 @@ fn the_words_of_clients_are_no_cause() {
                1 [3] LOG:  terminating any other active server processes\n\
                1 [3] LOG:  shutting down because restart_after_crash is off\n";
     let crash = "server process was terminated by signal 11: Segmentation fault";
-    assert_eq!(of_end(Some(log), true), Some(Failure::new(Class::Other, crash)));
+    assert_eq!(from_server_log(Some(log), true), Some(Failure::new(Class::Other, crash)));
 }
 
 #[test]
@@ -397,10 +400,10 @@ fn a_postmaster_that_was_killed_leaves_the_words_to_systemd() {
                pgha-postgres.service: Main process exited, code=killed, status=9/KILL\n\
                pgha-postgres.service: Failed with result 'signal'.\n";
     let why = "pgha-postgres.service: Main process exited, code=killed, status=9/KILL";
-    assert_eq!(of_end(Some(log), false), Some(Failure::new(Class::Other, why)));
+    assert_eq!(from_server_log(Some(log), false), Some(Failure::new(Class::Other, why)));
     let oom = "pgha-postgres.service: A process of this unit has been killed by the OOM killer.";
-    assert_eq!(of_end(Some(&format!("{oom}\n{log}")), false), Some(Failure::new(Class::Environment, oom)));
-    assert_eq!(of_end(Some(&format!("1 [3] LOG:  received immediate shutdown request\n{log}")), false), None);
+    assert_eq!(from_server_log(Some(&format!("{oom}\n{log}")), false), Some(Failure::new(Class::Environment, oom)));
+    assert_eq!(from_server_log(Some(&format!("1 [3] LOG:  received immediate shutdown request\n{log}")), false), None);
 }
 
 #[test]
@@ -422,14 +425,14 @@ fn a_prefix_of_any_form_is_understood() {
 proptest::proptest! {
     #[test]
     fn whatever_is_printed_is_read(log in "(?s).{0,400}") {
-        let _ = of_end(Some(&log), true);
-        let _ = of_run(&log, Class::Other);
-        let _ = (of_csv(&log), of_json(&log));
+        let _ = from_server_log(Some(&log), true);
+        let _ = from_program_output(&log, Class::Other);
+        let _ = (csvlog_to_text(&log), jsonlog_to_text(&log));
     }
 
     #[test]
     fn what_is_told_is_short(words in "[ -~]{0,3000}") {
-        let told = of_run(&format!("pg_rewind: error: {words}"), Class::Other).why;
+        let told = from_program_output(&format!("pg_rewind: error: {words}"), Class::Other).why;
         proptest::prop_assert!(told.len() < 1000);
     }
 }

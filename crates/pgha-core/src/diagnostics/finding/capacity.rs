@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use super::join::join_names;
 use super::table::Finding;
-use crate::observation::{Cluster, Observation, Places, Primary, Standby};
-use crate::postgres::capacity::{self, WithoutPlace};
+use crate::observation::{Capacity, Cluster, Observation, Primary, Standby};
+use crate::postgres::capacity::{self, OutOfCapacity};
 use crate::types::name::{NodeName, SlotName};
 
 /// Replication slots and WAL senders that a primary has run out of, or soon will.
-pub(super) fn exhausted(me: &NodeName, cluster: &Cluster, primary: &Primary, has: &Places) -> Vec<Finding> {
-    let without = WithoutPlace::of(me, cluster, primary, has);
+pub(super) fn exhausted(me: &NodeName, cluster: &Cluster, primary: &Primary, has: &Capacity) -> Vec<Finding> {
+    let without = OutOfCapacity::of(me, cluster, primary, has);
     let mut found = Vec::new();
     if !without.slot.is_empty() {
         let (members, unused) = (join_names(&without.slot), join_names(capacity::unused(cluster, &primary.slots)));
@@ -36,7 +36,7 @@ pub(super) fn upstream_exhausted(cluster: &Cluster, observation: &Observation, s
 }
 
 /// Limits that are too low for the members, even without other clients.
-pub(super) fn too_low(cluster: &Cluster, has: &Places) -> impl Iterator<Item = Finding> {
+pub(super) fn too_low(cluster: &Cluster, has: &Capacity) -> impl Iterator<Item = Finding> {
     let needed = capacity::needed(cluster);
     let places = [
         ("max_wal_senders", has.senders, needed),

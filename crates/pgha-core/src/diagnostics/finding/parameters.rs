@@ -4,7 +4,7 @@ use super::table::Finding;
 use crate::decide::Memory;
 use crate::diagnostics::overrides::Override;
 use crate::observation::{Dcs, Observation, Origin};
-use crate::postgres::parameters::risks::weakness;
+use crate::postgres::parameters::risks::durability_risk;
 
 pub(super) fn check(memory: &Memory, observation: &Observation) -> impl Iterator<Item = Finding> {
     let synchronous = match &observation.dcs {
@@ -20,7 +20,7 @@ pub(super) fn check(memory: &Memory, observation: &Observation) -> impl Iterator
     });
     let users = observation.settings.iter().filter(|setting| !setting.is_overridden()).flat_map(move |it| {
         let (setting, value) = (it.name.clone(), it.value.clone());
-        let weak = weakness(&setting, &value, synchronous).map(|why| Finding::WeakSetting {
+        let weak = durability_risk(&setting, &value, synchronous).map(|why| Finding::WeakSetting {
             setting: setting.clone(),
             value: value.clone(),
             whose: String::new(),

@@ -2,7 +2,7 @@
 
 use crate::postgres::synchronous_commit::SynchronousCommit;
 
-/// The parameters that [`weakness`] checks.
+/// The parameters that [`durability_risk`] checks.
 pub const WATCHED: &[&str] = &[
     "data_sync_retry",
     "fsync",
@@ -17,7 +17,7 @@ pub const WATCHED: &[&str] = &[
 ];
 
 /// How this value of a user's parameter weakens pgha's guarantees, if it does.
-pub fn weakness(name: &str, value: &str, synchronous: bool) -> Option<&'static str> {
+pub fn durability_risk(name: &str, value: &str, synchronous: bool) -> Option<&'static str> {
     let zero = value == "0";
     Some(match (name, value) {
         ("fsync", "off") => "a power failure can corrupt the data directory",
@@ -38,7 +38,7 @@ pub fn weakness(name: &str, value: &str, synchronous: bool) -> Option<&'static s
 }
 
 /// How this value prevents the diagnosis of a crash, if it does. The agent needs English messages in plain log lines.
-pub fn silence(name: &str, value: &str) -> Option<&'static str> {
+pub fn logging_risk(name: &str, value: &str) -> Option<&'static str> {
     let value = value.to_ascii_lowercase();
     let is_english = || ["c", "posix", "en"].iter().any(|begin| value.split(['_', '.', '-']).next() == Some(begin));
     match name {
@@ -66,19 +66,19 @@ mod tests {
             ("log_destination", &["stderr", "csvlog, STDERR"], &["csvlog", "syslog,jsonlog"]),
             ("log_min_messages", &["debug1", "error", "log"], &["fatal", "panic"]),
         ] {
-            assert!(plain.iter().all(|value| silence(name, value).is_none()), "{name}");
-            assert!(silent.iter().all(|value| silence(name, value).is_some()), "{name}");
+            assert!(plain.iter().all(|value| logging_risk(name, value).is_none()), "{name}");
+            assert!(silent.iter().all(|value| logging_risk(name, value).is_some()), "{name}");
         }
     }
 
     #[test]
     fn every_watched_setting_has_a_weak_value() {
         for name in WATCHED {
-            assert!(["off", "on", "0"].iter().any(|value| weakness(name, value, true).is_some()), "{name}");
+            assert!(["off", "on", "0"].iter().any(|value| durability_risk(name, value, true).is_some()), "{name}");
         }
-        assert_eq!(weakness("synchronous_commit", "off", false), None);
+        assert_eq!(durability_risk("synchronous_commit", "off", false), None);
         for (value, weak) in [("LOCAL", true), ("false", true), ("on", false), ("remote_write", false)] {
-            assert_eq!(weakness("synchronous_commit", value, true).is_some(), weak, "{value}");
+            assert_eq!(durability_risk("synchronous_commit", value, true).is_some(), weak, "{value}");
         }
     }
 }

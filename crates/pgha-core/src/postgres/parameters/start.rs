@@ -10,7 +10,7 @@ use super::{Catalog, Refusal};
 
 /// A parameter with which PostgreSQL would not start.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Misfit {
+pub struct StartupProblem {
     /// The responsible parameter.
     pub name: String,
     /// Why the start would fail.
@@ -75,7 +75,7 @@ const OWNER_WRITES: i32 = 0o200;
 
 /// Every parameter that would prevent a start or replication. `settings` is the complete configuration, with lower-case
 /// names. Values that [`Catalog::check`] rejects are ignored.
-pub fn misfits(catalog: &Catalog, settings: &BTreeMap<String, String>, host: &impl Host) -> Vec<Misfit> {
+pub fn misfits(catalog: &Catalog, settings: &BTreeMap<String, String>, host: &impl Host) -> Vec<StartupProblem> {
     let number = |name: &str| {
         let given = settings.get(name).and_then(|text| catalog.integer(name, text));
         let boot = || BOOT.iter().find(|(boot, _)| *boot == name).map(|(_, number)| *number);
@@ -84,7 +84,7 @@ pub fn misfits(catalog: &Catalog, settings: &BTreeMap<String, String>, host: &im
     let text = |name: &str| settings.get(name).map_or("", String::as_str);
     let mut misfits = Vec::new();
     let mut misfit = |name: &str, instead, why: String| {
-        misfits.push(Misfit { name: name.to_owned(), refusal: Refusal::Start(why), instead });
+        misfits.push(StartupProblem { name: name.to_owned(), refusal: Refusal::Start(why), instead });
     };
     // Of several conflicting parameters, one that is set explicitly is reported.
     let is_set = |name: &&&str| settings.contains_key(**name);
@@ -225,7 +225,7 @@ mod tests {
         }
     }
 
-    fn found(settings: &[(&str, &str)]) -> Vec<Misfit> {
+    fn found(settings: &[(&str, &str)]) -> Vec<StartupProblem> {
         let settings = settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
         misfits(&Catalog::built_in(), &settings, &Plain)
     }

@@ -19,7 +19,7 @@ pub struct ServerView {
     /// Its `host:port`.
     pub address: String,
     /// How it is.
-    pub state: ServerWord,
+    pub state: ServerHealth,
     /// `leader`, `follower`, `observer` or `standalone`, where it serves and says so.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mode: Option<String>,
@@ -37,7 +37,7 @@ pub struct ServerView {
 /// How a server is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum ServerWord {
+pub enum ServerHealth {
     /// It serves.
     Serving,
     /// It answers, and has no leader.

@@ -21,7 +21,7 @@ pub use cluster::{
     ClusterDocs, ClusterView, Lag, MemberView, Position, RefusedSwitchover, ScheduledSwitchover, ViewRole,
 };
 pub use discarded::{Discarded, DiscardedList, DiscardedTransaction};
-pub use ensemble::{EnsembleView, ServerView, ServerWord};
+pub use ensemble::{EnsembleView, ServerHealth, ServerView};
 pub use pgha::{FindingView, PghaStatus, Takeover};
 pub use request::{FailsafeBody, RestartBody, SwitchoverBody, WitnessBody};
 pub use source::SourceReport;

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use pgha_core::diagnostics::reason::{Reason, Severity};
 use pgha_core::types::time::Millis;
 use pgha_core::wire::PghaStatus;
-use pgha_core::wire::rest::{EnsembleView, FindingView, Lag, MemberView, ServerView, ServerWord, ViewRole};
+use pgha_core::wire::rest::{EnsembleView, FindingView, Lag, MemberView, ServerHealth, ServerView, ViewRole};
 
 /// What is known of one member.
 pub(super) enum State<'a> {
@@ -138,9 +138,9 @@ fn details(status: &PghaStatus) -> Vec<String> {
 
 fn ensemble(view: &EnsembleView) -> String {
     let of = |state| view.servers.iter().filter(move |server| server.state == state);
-    let mut facts = vec![format!("{} of {} servers available", of(ServerWord::Serving).count(), view.servers.len())];
-    facts.extend(of(ServerWord::Idle).map(|server| format!("{} has no quorum", server.address)));
-    facts.extend(of(ServerWord::Unreachable).map(|server| {
+    let mut facts = vec![format!("{} of {} servers available", of(ServerHealth::Serving).count(), view.servers.len())];
+    facts.extend(of(ServerHealth::Idle).map(|server| format!("{} has no quorum", server.address)));
+    facts.extend(of(ServerHealth::Unreachable).map(|server| {
         format!("{} is unreachable ({})", server.address, server.error.as_deref().unwrap_or("no response"))
     }));
     facts.join(", ")

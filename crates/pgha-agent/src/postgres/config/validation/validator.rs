@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use pgha_core::postgres::parameters::start::{LIBRARIES, Misfit, libraries, misfits};
+use pgha_core::postgres::parameters::start::{LIBRARIES, StartupProblem, libraries, misfits};
 use pgha_core::postgres::parameters::value::{Unit, parse_int};
 use pgha_core::postgres::parameters::{Catalog, Checked, Refusal, owned};
 
@@ -68,8 +68,8 @@ impl<'a> Validator<'a> {
 
     /// Removes or replaces entries of `settings` until the member could start. Entries of `base` stay unless `settings`
     /// overrides them.
-    pub(super) fn settle(&mut self, base: &Settings, settings: &mut Settings) -> Vec<Misfit> {
-        let mut left_out: Vec<Misfit> = Vec::new();
+    pub(super) fn settle(&mut self, base: &Settings, settings: &mut Settings) -> Vec<StartupProblem> {
+        let mut left_out: Vec<StartupProblem> = Vec::new();
         // Removing one setting can make another valid or invalid.
         while let Some(misfit) = self.misfits(base, settings).into_iter().find(|it| settings.contains_key(&it.name)) {
             match misfit.instead.clone().filter(|value| settings.get(&misfit.name) != Some(value)) {
@@ -82,7 +82,7 @@ impl<'a> Validator<'a> {
         left_out
     }
 
-    fn misfits(&mut self, base: &Settings, settings: &Settings) -> Vec<Misfit> {
+    fn misfits(&mut self, base: &Settings, settings: &Settings) -> Vec<StartupProblem> {
         let all = with(base, settings);
         let effective = self.context.conf.effective(&all);
         let by_rule = misfits(&self.catalog, &effective, &ThisHost(&self.context.config));
@@ -94,7 +94,7 @@ impl<'a> Validator<'a> {
     }
 
     /// The settings that make a trial start fail.
-    fn culprits(&mut self, base: &Settings, settings: &Settings) -> Vec<Misfit> {
+    fn culprits(&mut self, base: &Settings, settings: &Settings) -> Vec<StartupProblem> {
         let (mut base, mut pieces) = (base.clone(), Vec::new());
         for (name, value) in settings {
             base.remove(name);
@@ -121,7 +121,7 @@ impl<'a> Validator<'a> {
                 "ssl" => Some("off".to_owned()),
                 _ => None,
             };
-            Misfit { name, refusal, instead }
+            StartupProblem { name, refusal, instead }
         };
         found.into_iter().map(misfit).collect()
     }
@@ -148,7 +148,7 @@ impl<'a> Validator<'a> {
     }
 
     /// A lack of huge pages prevents a start only with `huge_pages = on`.
-    fn huge_pages(&mut self, settings: &Settings, effective: &Settings) -> Option<Misfit> {
+    fn huge_pages(&mut self, settings: &Settings, effective: &Settings) -> Option<StartupProblem> {
         let name = "huge_pages";
         let asked = self.catalog.check(name, effective.get(name)?);
         asked.is_ok_and(|it| it == Checked::Known("on".to_owned())).then_some(())?;
@@ -157,7 +157,7 @@ impl<'a> Validator<'a> {
         let has = host::huge_pages(size.ok()?.try_into().ok()?);
         let why = format!("PostgreSQL would need {needed} huge pages, but this host has {has} (vm.nr_hugepages)");
         let instead = Some("try".to_owned());
-        (needed > has).then(|| Misfit { name: name.to_owned(), refusal: Refusal::Start(why), instead })
+        (needed > has).then(|| StartupProblem { name: name.to_owned(), refusal: Refusal::Start(why), instead })
     }
 
     /// The `ALTER SYSTEM` settings that would make the next start fail.

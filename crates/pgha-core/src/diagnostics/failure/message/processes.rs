@@ -3,7 +3,7 @@
 use super::log_entry::{SEVERITIES, describe, entries, split};
 use super::program::program_error;
 use crate::diagnostics::failure::cause::Failure;
-use crate::diagnostics::failure::class::{Class, of_words};
+use crate::diagnostics::failure::class::{Class, classify};
 
 /// Why a WAL receiver exited.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,7 +43,7 @@ const WAL_UNAVAILABLE: [&str; 5] = [
 ];
 
 /// Why a standby is not streaming; `None` if its log has no error since it last streamed.
-pub fn of_walreceiver(log: &str) -> Option<WalReceiverError> {
+pub fn walreceiver_error(log: &str) -> Option<WalReceiverError> {
     let entries = entries(log);
     let begins = |message: &str, signs: &[&str]| signs.iter().any(|sign| message.starts_with(sign));
     let since = entries.iter().rposition(|it| begins(&it.message, &NEW_ATTEMPT)).map_or(0, |at| at + 1);
@@ -66,12 +66,12 @@ fn class(message: &str) -> Class {
     } else if message.contains("due to timeout") {
         Class::Unreachable
     } else {
-        of_words(cause).unwrap_or_default()
+        classify(cause).unwrap_or_default()
     }
 }
 
 /// Why archiving fails: the output of the archive command before the server logged its failure (`shell_archive_file`).
-pub fn of_archive_command(log: &str) -> Option<String> {
+pub fn archive_command_error(log: &str) -> Option<String> {
     let lines: Vec<&str> = log.lines().collect();
     let message = |line: &&str| {
         let (_, message) = ["LOG", "FATAL"].iter().find_map(|severity| split(line, severity))?;
@@ -150,14 +150,14 @@ mod tests {
                  2026-12-18 15:11:35.668 UTC [23650] a@b FATAL:  role \"a\" does not exist\n\
                  2026-12-18 15:11:35.669 UTC [23619] LOG:  waiting for WAL to become available at 0/3000018\n"
             );
-            let said = of_walreceiver(&log).unwrap();
+            let said = walreceiver_error(&log).unwrap();
             assert_eq!(said.failure, Failure::new(*class, *why));
             assert_eq!(said.prefix, "2026-12-18 15:11:35.667 UTC [23645] ");
             for (what, over) in [
                 ("it streams again", "started streaming WAL from primary at 0/3000000 on timeline 1"),
                 ("another server is asked", "parameter \"primary_conninfo\" changed to \"host=b\""),
             ] {
-                assert_eq!(of_walreceiver(&format!("{log}1 [7] LOG:  {over}\n")), None, "{what}");
+                assert_eq!(walreceiver_error(&format!("{log}1 [7] LOG:  {over}\n")), None, "{what}");
             }
         }
     }
@@ -165,7 +165,7 @@ mod tests {
     #[test]
     fn an_archive_command_has_printed_why_it_has_failed() {
         let failed = |printed: &str| {
-            of_archive_command(&format!(
+            archive_command_error(&format!(
                 "1 [7] WARNING:  archiving write-ahead log file \"1\" failed too many times, will try again later\n\
                  \tgoes on\n{printed}1 [7] LOG:  archive command failed with exit code 1\n\
                  1 [7] DETAIL:  The failed archive command was: cp pg_wal/1 /nosuch/1\n1 [9] LOG:  checkpoint starting: time\n"
@@ -181,6 +181,6 @@ mod tests {
             "pgBackRest: [103]: unable to find a valid repository: repo1: [HostConnectError] unable to connect to 'a'",
         );
         says("", "archive command failed with exit code 1");
-        assert_eq!(of_archive_command("1 [7] LOG:  checkpoint starting: time\n"), None);
+        assert_eq!(archive_command_error("1 [7] LOG:  checkpoint starting: time\n"), None);
     }
 }
