@@ -9,7 +9,6 @@ use crate::engine::apply::Run;
 use crate::engine::gates::Warnings;
 use crate::engine::outcome::Outcome;
 use crate::host::remote::Remote;
-use crate::output::event::Failure;
 use crate::roles::HealthCheck;
 
 impl Run<'_> {

@@ -70,5 +70,5 @@ pub(super) fn compared(gap: f64, plain: f64) -> String {
 /// How many rewinds and clones a member's agent has logged.
 fn rewinds(host: &Host) -> Result<usize> {
     let log = host.run("journalctl --no-pager --output=cat --unit=pgha-agent")?;
-    Ok(log.matches("rewound source=").count() + log.matches("copied source=").count())
+    Ok(log.matches("rewound source=").count() + log.matches("cloned source=").count())
 }
