@@ -248,7 +248,7 @@ impl Keeper {
                 self.refused_since = refused.then(|| self.refused_since.unwrap_or(begun));
                 if self.refused_since.is_some_and(|since| since.elapsed() > self.asked_for * 2) {
                     tracing::warn!(
-                        "ZooKeeper's servers have seen less than this client, as after a restore: beginning anew"
+                        "ZooKeeper's last zxid is older than this client's, as after a restore; creating a new session"
                     );
                     self.session = unborn(self.asked_for);
                     self.shared.zxid.store(0, Ordering::Relaxed);

@@ -2,7 +2,7 @@
 
 /// Bytes that are not what they should be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("ZooKeeper sent something that cannot be read: {0}")]
+#[error("ZooKeeper sent a malformed message: {0}")]
 pub struct Malformed(pub(crate) &'static str);
 
 /// A message in the making. It begins with its own length.

@@ -18,7 +18,7 @@ use crate::stream::{Received, Stream, exchange};
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The request may have been done, or may still be.
-    #[error("the connection to ZooKeeper ended before the answer came")]
+    #[error("the connection to ZooKeeper was lost before the response arrived")]
     Lost,
     /// Nothing was done.
     #[error("ZooKeeper refused: {0}")]
@@ -324,11 +324,11 @@ enum Ending {
     Closed,
     #[error("{0}")]
     Broken(#[from] io::Error),
-    #[error("no answer for {0:?}")]
+    #[error("no response for {0:?}")]
     Silent(Duration),
     #[error(transparent)]
     Malformed(#[from] Malformed),
-    #[error("nobody needs it")]
+    #[error("the client closed it")]
     Unused,
 }
 
@@ -362,7 +362,7 @@ impl Conversation {
         if let Ending::Unused = ending {
             tracing::debug!(server, "closing a connection to ZooKeeper that was left");
         } else {
-            tracing::info!(server, "the connection to ZooKeeper has ended: {ending}");
+            tracing::info!(server, "the connection to ZooKeeper was closed: {ending}");
         }
         // All that wait for an answer or an event hear that none will come; the condition says why.
         self.condition.send_if_modified(|condition| raise(condition, Condition::Ended));

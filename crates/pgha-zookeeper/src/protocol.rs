@@ -44,7 +44,7 @@ pub enum Refusal {
     #[error("the znode exists")]
     NodeExists,
     /// It belongs to somebody else.
-    #[error("this client has no right to the znode")]
+    #[error("the znode's ACL denies access")]
     NoAuth,
     /// Anything else, by its code (`KeeperException.Code`).
     #[error("error {0}")]

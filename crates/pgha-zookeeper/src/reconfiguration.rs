@@ -22,16 +22,16 @@ const SESSION: i32 = 10_000;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Unchanged {
     /// Most of the new servers have to follow the leader first.
-    #[error("most of the servers that it would have do not follow its leader")]
+    #[error("a majority of the new servers is not connected to the leader")]
     NewServersAway,
     /// Another change comes first.
-    #[error("another change of its servers is under way")]
+    #[error("another reconfiguration is in progress")]
     UnderWay,
     /// It is no longer the ensemble that was looked at.
-    #[error("its servers have changed since they were looked at")]
+    #[error("the ensemble was reconfigured concurrently")]
     Changed,
     /// The password is not that of the servers' administrator.
-    #[error("it does not know the password")]
+    #[error("authentication failed")]
     Password,
     /// Anything else, by its code (`KeeperException.Code`).
     #[error("error {0}")]
