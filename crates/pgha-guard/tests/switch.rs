@@ -148,7 +148,7 @@ fn a_lease_that_holds_is_left_alone_and_one_that_ends_is_not() {
 #[test]
 fn who_does_not_listen_is_killed_all_the_same() {
     let mut deaf = Command::new("sh");
-    deaf.args(["-c", "trap '' QUIT; while :; do sleep 600 & wait; done"]);
+    deaf.args(["-c", "trap '' QUIT; while :; do sleep 1 & wait; done"]);
     let mut member = Member::with(&mut deaf, false, |file, it| file.write(&lease(Millis(1500), it)).unwrap());
     let mut stopped = Member::new(false, |file, it| file.write(&lease(Millis(1500), it)).unwrap());
     let pid = nix::unistd::Pid::from_raw(stopped.postmaster.id().cast_signed());

@@ -60,15 +60,15 @@ pub struct World {
     pub consumers: Vec<Consumer>,
     /// What was reached.
     pub reached: Reached,
-    /// Since when nobody leads.
+    /// Since when there has been no leader.
     pub vacant_since: Option<Time>,
     /// When a leadership was last taken or renewed.
     pub renewed: Time,
-    /// Somebody has led.
+    /// There has been a leader.
     pub led_once: bool,
     /// When a link was last cut every other member streamed.
     pub whole_when_cut: bool,
-    /// From then on nothing stands still: neither a host nor an agent nor a Postgres.
+    /// From then on no host, agent or PostgreSQL hangs.
     pub frozen_until: Time,
     /// Promotions have WAL to replay until then.
     pub slow_promotion: Option<(Replay, Time)>,
@@ -80,7 +80,7 @@ pub struct World {
     pub begun: BTreeMap<usize, Fault>,
     /// The host that runs under the name of a member, while it does.
     pub namesake: Option<usize>,
-    /// The name under which somebody else's receiver of WAL streams from every primary.
+    /// The name under which a foreign WAL receiver streams from every primary.
     pub impostor: Option<String>,
     /// What people have put aside by mistake.
     pub(crate) aside: Aside,
@@ -234,13 +234,13 @@ impl World {
             && at.pg.server.as_ref().is_some_and(|server| server.writable() && server.stuck_until <= self.now)
     }
 
-    /// Whether a member's agent would answer somebody who connects.
+    /// Whether a member's agent would accept a connection.
     pub fn has_live_agent(&self, host: usize) -> bool {
         let at = &self.hosts[host];
         at.on && at.agent.is_some() && at.frozen_until.max(at.agent_frozen_until) <= self.now
     }
 
-    /// Whether a member's Postgres would answer somebody who connects.
+    /// Whether a member's Postgres would accept a connection.
     pub fn has_live_postgres(&self, host: usize) -> bool {
         let at = &self.hosts[host];
         let moves = at.on && at.frozen_until <= self.now;
@@ -253,7 +253,7 @@ impl World {
             return false;
         };
         if !self.scenario.settings.early_failover {
-            // Nobody else may lead before this one is dead, whoever it waits for.
+            // No other member may lead before this one is dead, whichever standbys it waits for.
             return true;
         }
         if server.altered && !self.is_alone_on_record(host) {
@@ -275,7 +275,7 @@ impl World {
         })
     }
 
-    /// Until the record says that a primary is alone, commits that somebody has kept from waiting are nobody's promise.
+    /// Until `sync` records that a primary is alone, commits whose wait was bypassed are not guaranteed.
     pub fn is_alone_on_record(&self, host: usize) -> bool {
         let record = &self.zk.committed.cluster.sync;
         record.standbys.is_empty() && record.leader.as_ref() == Some(&self.names[host])
