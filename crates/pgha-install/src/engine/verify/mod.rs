@@ -26,13 +26,13 @@ impl Run<'_> {
         );
         let archiving_works = matches!(archive, Ok(true));
         for (member, warnings) in self.with(HealthCheck::Member).zip(members) {
-            results.push(warnings.map(|warnings| self.report_warnings(member, warnings, archiving_works)));
+            results.push(warnings.map(|warnings| self.report_warnings(member, &warnings, archiving_works)));
         }
         results.push(archive.map(drop));
         self.judge(&results)
     }
 
-    fn report_warnings(&self, member: &Remote<'_>, warnings: Warnings, archiving_works: bool) {
+    fn report_warnings(&self, member: &Remote<'_>, warnings: &Warnings, archiving_works: bool) {
         let name = member.name();
         if warnings.pending_restart {
             let how = "`sudo pghactl restart --cluster --pending` restarts the affected members, one at a time";
