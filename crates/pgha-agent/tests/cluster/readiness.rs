@@ -176,7 +176,7 @@ async fn a_member_keeps_its_own_settings_and_logs_through_a_rewind_and_a_clone()
     world.member(&primary).start();
     let data = world.member(&primary).dir.join("data");
     for job in ["rewound source=", "cloned source="] {
-        if job.starts_with("copied") {
+        if job.starts_with("cloned") {
             // Only the log of this clone counts.
             fs::write(world.member(&primary).dir.join("agent.log"), "").unwrap();
             world.member(&primary).authorized().reinitialize().await.unwrap();
