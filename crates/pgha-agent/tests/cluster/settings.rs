@@ -209,7 +209,7 @@ async fn what_alter_system_has_set_keeps_no_member_down() {
         let begun = Instant::now();
         loop {
             let findings = world.member(name).why().await.map(|why| why.findings).unwrap_or_default();
-            let of_it = |text: &str| text.starts_with(setting) && text.contains(why);
+            let of_it = |text: &str| text.contains(&format!("{setting} = ")) && text.contains(why);
             if findings.iter().any(|it| it.code == "alter_system_refused" && of_it(&it.text)) {
                 break;
             }
