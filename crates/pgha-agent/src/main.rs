@@ -36,7 +36,7 @@ use crate::system::runtime;
 /// Runs as the systemd service pgha-agent. It holds the leader lock in ZooKeeper, starts, promotes, fences and rejoins
 /// the local PostgreSQL, and serves health checks and the REST API. See also: pghactl.
 #[derive(Debug, Parser)]
-#[command(version)]
+#[command(version = env!("PGHA_VERSION"))]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -93,7 +93,7 @@ enum ArchiveCommand {
 
 fn main() -> ExitCode {
     match Cli::parse().command {
-        Command::Run { config: path } => program::with_config(&path, |config| run(config, &path)),
+        Command::Run { config: path } => program::with_matching_config(&path, |config| run(config, &path)),
         Command::CheckConfig { config } => program::check_config(&config),
         Command::Forget { cluster, config } => program::with_config(&config, |config| forget(&config, &cluster)),
         Command::Archive { command } => program::outcome(match command {
@@ -130,7 +130,7 @@ fn run(config: Config, path: &std::path::Path) -> anyhow::Result<()> {
     let (commands, inbox) = tokio::sync::mpsc::channel(16);
     rest::serve(&context, kept.rest, published, commands)?;
     tracing::info!(
-        version = env!("CARGO_PKG_VERSION"),
+        version = env!("PGHA_VERSION"),
         cluster = %context.config.cluster,
         name = %context.config.name,
         "pgha-agent started"
@@ -142,4 +142,13 @@ fn run(config: Config, path: &std::path::Path) -> anyhow::Result<()> {
     // A read from a failed disk may never return, so the process does not wait for it.
     runtime.shutdown_background();
     ended
+}
+
+#[cfg(test)]
+mod tests {
+    /// Jitter measurements would delay the first handshake of a restarted agent; see `pgha-build/src/entropy.rs`.
+    #[test]
+    fn tls_is_seeded_without_cpu_jitter() {
+        assert!(aws_lc_rs::try_fips_cpu_jitter_entropy().is_err());
+    }
 }

@@ -26,7 +26,7 @@ use crate::strays::{ScanRequest, StrayScanner};
 ///
 /// Runs as the systemd service pgha-guard and reads the configuration of pgha-agent.
 #[derive(Debug, Parser)]
-#[command(version)]
+#[command(version = env!("PGHA_VERSION"))]
 struct Cli {
     /// Configuration file of the agent.
     #[arg(long, default_value = "/etc/pgha/agent.toml")]

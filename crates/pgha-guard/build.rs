@@ -1,0 +1,5 @@
+//! Sets the text of `--version`.
+
+fn main() {
+    pgha_build::export_version();
+}
