@@ -3,5 +3,5 @@
 #![forbid(unsafe_code)]
 
 fn main() -> std::process::ExitCode {
-    pgha_install::cli::main()
+    pgha_install::cli::main(env!("PGHA_VERSION"))
 }

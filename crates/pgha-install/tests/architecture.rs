@@ -28,6 +28,7 @@ const DEFINITIONS: [&str; 3] = ["roles/", "inventory/role.rs", "inventory/valida
 
 /// Files whose subject is one role, with the reason. All others must read descriptors.
 const SUBJECTS: &[(&str, &str)] = &[
+    ("commands/init/layout.rs", "decides which host of a new inventory gets which role"),
     ("engine/gates/", "each gate implements the health check of one role"),
     ("engine/verify/balancer.rs", "logs in through HAProxy"),
     ("engine/control.rs", "runs pghactl: pause, switchover, cluster settings"),

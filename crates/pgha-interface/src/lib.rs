@@ -6,11 +6,13 @@
 #![expect(clippy::missing_panics_doc, reason = "only tests call this crate, and a panic is how they fail")]
 
 mod command_line;
+mod json_schema;
 mod list;
 mod schema;
 mod source;
 
 pub use command_line::command_line;
+pub use json_schema::json_schema;
 pub use list::check;
 pub use schema::{Schema, json_keys};
 pub use source::string_literals;

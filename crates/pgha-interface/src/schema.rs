@@ -72,7 +72,7 @@ impl Schema {
     }
 
     /// Resolves a type name: the definition in the same file, or else the nearest one that derives the serde trait.
-    fn resolve(&self, from: &Path, name: &str) -> Option<&(PathBuf, Item)> {
+    pub(crate) fn resolve(&self, from: &Path, name: &str) -> Option<&(PathBuf, Item)> {
         let definitions = self.types.get(name)?;
         if let Some(local) = definitions.iter().find(|(file, _)| file == from) {
             return self.is_derived(&local.1).then_some(local);
@@ -162,7 +162,7 @@ impl Schema {
     }
 
     /// The names of a field or variant in a document; none if it is skipped.
-    fn names(&self, serde: &Serde, default: String) -> Vec<String> {
+    pub(crate) fn names(&self, serde: &Serde, default: String) -> Vec<String> {
         if serde.has("skip") || serde.has(if self.is_input { "skip_deserializing" } else { "skip_serializing" }) {
             return Vec::new();
         }
@@ -194,10 +194,10 @@ impl Schema {
 }
 
 /// The `#[serde]` options of a container, variant or field.
-struct Serde(Vec<(String, String)>);
+pub(crate) struct Serde(Vec<(String, String)>);
 
 impl Serde {
-    fn of(attributes: &[Attribute]) -> Self {
+    pub(crate) fn of(attributes: &[Attribute]) -> Self {
         let serde = Self(options(attributes, "serde"));
         // These change key names in ways that are not modelled here.
         for option in ["content", "rename_all_fields", "remote"] {
@@ -206,11 +206,11 @@ impl Serde {
         serde
     }
 
-    fn value(&self, option: &str) -> Option<&str> {
+    pub(crate) fn value(&self, option: &str) -> Option<&str> {
         self.0.iter().find(|(name, _)| name == option).map(|(_, value)| value.as_str())
     }
 
-    fn has(&self, option: &str) -> bool {
+    pub(crate) fn has(&self, option: &str) -> bool {
         self.value(option).is_some()
     }
 
@@ -236,7 +236,7 @@ fn options(attributes: &[Attribute], attribute: &str) -> Vec<(String, String)> {
 }
 
 /// Applies `rename_all` to the name of a variant.
-fn recase(variant: &Ident, rule: Option<&str>) -> String {
+pub(crate) fn recase(variant: &Ident, rule: Option<&str>) -> String {
     let name = variant.to_string();
     let separator = match rule {
         None => return name,

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use pgha_core::types::name::NodeName;
 use pgha_core::types::time::Millis;
+use pgha_help::Generate;
 
 use crate::config_key::Assignment;
 use crate::table::Format;
@@ -32,7 +33,7 @@ Examples:
 #[derive(Debug, Parser)]
 #[command(
     name = "pghactl",
-    version,
+    version = env!("PGHA_VERSION"),
     after_long_help = FILES,
     max_term_width = 100,
     subcommand_required = true,
@@ -112,6 +113,8 @@ pub(crate) enum Command {
     History(History),
     /// Show the versions of pghactl, the agents and PostgreSQL
     Version,
+    #[command(flatten)]
+    Generate(Generate),
 }
 
 /// Arguments of `history`.

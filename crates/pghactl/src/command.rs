@@ -16,12 +16,17 @@ mod unlogged;
 mod version;
 mod why;
 
+use clap::CommandFactory as _;
+
 use crate::cli::{Cli, Command};
 use crate::failure::Failure;
 use crate::settings::Settings;
 
 /// Does what the command line asks for.
 pub(crate) async fn run(cli: &Cli) -> Result<(), Failure> {
+    if let Command::Generate(generate) = &cli.command {
+        return Ok(generate.run(Cli::command())?);
+    }
     let settings = Settings::load(cli)?;
     match &cli.command {
         Command::List(list) => list::list(&settings, list).await,
@@ -30,6 +35,7 @@ pub(crate) async fn run(cli: &Cli) -> Result<(), Failure> {
         Command::Why(why) => why::why(&settings, why).await,
         Command::Discarded(arguments) => discarded::discarded(&settings, arguments).await,
         Command::Version => version::version(&settings).await,
+        Command::Generate(_) => unreachable!("handled above, because it needs no configuration file"),
         Command::Switchover(arguments) => switchover::switchover(&settings, arguments).await,
         Command::Failover(arguments) => failover::failover(&settings, arguments).await,
         Command::Pause => pause::pause(&settings, true).await,

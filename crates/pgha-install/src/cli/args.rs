@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Parser, Subcommand};
 
+use super::local::LocalVerb;
 use crate::inventory::Role;
 
 const AFTER_HELP: &str = "\
@@ -33,6 +34,7 @@ EXIT STATUS
      again (status: the cluster needs attention)
 
 EXAMPLES
+  pgha-install init --postgres 17 HOST...        write inventory.toml
   pgha-install check inventory.toml              run the preflight checks
   pgha-install inventory.toml                    install or update the cluster
   pgha-install status inventory.toml             show the state of the hosts
@@ -217,6 +219,8 @@ pub(crate) enum Verb {
         #[arg(long, conflicts_with_all = ["passwords", "role"])]
         host_keys: bool,
     },
+    #[command(flatten)]
+    Local(LocalVerb),
 }
 
 impl Cli {
@@ -238,8 +242,8 @@ impl Cli {
                 _,
             )
             | (None, Some(inventory)) => inventory,
-            // clap rejects a command line without an inventory.
-            (None, None) => Path::new(""),
+            // clap rejects any other command line without an inventory.
+            (Some(Verb::Local(_)), _) | (None, None) => Path::new(""),
         }
     }
 
@@ -247,6 +251,7 @@ impl Cli {
     pub(crate) fn verb_name(&self) -> &'static str {
         match &self.verb {
             None => "apply",
+            Some(Verb::Local(_)) => "local",
             Some(Verb::Check { .. }) => "check",
             Some(Verb::Status { .. }) => "status",
             Some(Verb::Restart { .. }) => "restart",

@@ -3,21 +3,24 @@
 use std::io::Write as _;
 use std::process::ExitCode;
 
-use clap::Parser as _;
+use clap::{CommandFactory as _, FromArgMatches as _};
 use tokio::runtime::Runtime;
 
 use super::args::{Cli, Verb};
 use super::exit::ExitStatus;
+use super::local::LocalVerb;
 use super::{interrupt, prompt};
 use crate::commands::{
     CommandError, Context, Options, check, destroy, install, reboot, remove, replace, restart, rotate, status, upgrade,
 };
+use crate::commands::{init, schema};
 use crate::engine::outcome::Outcome;
 use crate::inventory::edit::Successor;
 
-/// Runs `pgha-install` with the arguments of the process.
-pub fn main() -> ExitCode {
-    let cli = Cli::parse();
+/// Runs `pgha-install` with the arguments of the process. `version` is what `--version` prints.
+pub fn main(version: &'static str) -> ExitCode {
+    let cli =
+        Cli::from_arg_matches(&Cli::command().version(version).get_matches()).unwrap_or_else(|error| error.exit());
     let runtime = match Runtime::new() {
         Ok(runtime) => runtime,
         Err(error) => {
@@ -27,7 +30,7 @@ pub fn main() -> ExitCode {
     };
     let status = runtime.block_on(async {
         let context = Context::new(options(&cli), prompt::TERMINAL, interrupt::listen());
-        match Box::pin(dispatch(&context, cli.verb.as_ref())).await {
+        match Box::pin(dispatch(&context, &cli)).await {
             Ok(outcome) => ExitStatus::of(outcome, cli.check),
             Err(error) => {
                 context.report(&error);
@@ -53,9 +56,10 @@ fn options(cli: &Cli) -> Options {
     }
 }
 
-async fn dispatch(context: &Context, verb: Option<&Verb>) -> Result<Outcome, CommandError> {
-    match verb {
+async fn dispatch(context: &Context, cli: &Cli) -> Result<Outcome, CommandError> {
+    match &cli.verb {
         None => install::run(context).await,
+        Some(Verb::Local(verb)) => local(verb, cli),
         Some(Verb::Check { .. }) => check::run(context).await,
         Some(Verb::Status { .. }) => status::run(context).await,
         Some(Verb::Restart { hosts, role, .. }) => restart::run(context, hosts, role).await,
@@ -72,5 +76,19 @@ async fn dispatch(context: &Context, verb: Option<&Verb>) -> Result<Outcome, Com
             rotate::passwords(context, *passwords, role).await
         }
         Some(Verb::Rotate { announce, .. }) => rotate::ca(context, *announce).await,
+    }
+}
+
+fn local(verb: &LocalVerb, cli: &Cli) -> Result<Outcome, CommandError> {
+    let printed = match verb {
+        LocalVerb::Init(_) if cli.json => return Err(CommandError::usage("init prints no events; omit --json")),
+        LocalVerb::Init(arguments) => return init::run(&arguments.request(), &arguments.output, cli.plan),
+        LocalVerb::Generate(_) if cli.plan => return Err(CommandError::usage("this command has no plan; omit --plan")),
+        LocalVerb::Generate(generate) => generate.run(Cli::command()),
+        LocalVerb::Schema => schema::run(),
+    };
+    match printed {
+        Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => Err(CommandError::failed(error)),
+        _ => Ok(Outcome::Done(0)),
     }
 }

@@ -4,6 +4,7 @@ mod args;
 mod dispatch;
 mod exit;
 mod interrupt;
+mod local;
 mod prompt;
 #[cfg(test)]
 mod released;

@@ -2,12 +2,14 @@
 
 pub(crate) mod check;
 pub(crate) mod destroy;
+pub(crate) mod init;
 pub(crate) mod install;
 pub(crate) mod reboot;
 pub(crate) mod remove;
 pub(crate) mod replace;
 pub(crate) mod restart;
 pub(crate) mod rotate;
+pub(crate) mod schema;
 pub(crate) mod status;
 mod support;
 pub(crate) mod upgrade;

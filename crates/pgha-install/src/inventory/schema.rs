@@ -15,29 +15,29 @@ use super::time_limit::TimeLimit;
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Inventory {
-    /// Section `[cluster]`.
+    /// Section `[cluster]`: name, PostgreSQL version and failover behavior.
     #[serde(default)]
     pub cluster: ClusterSection,
-    /// Section `[ssh]`.
+    /// Section `[ssh]`: how the installer logs in to the hosts.
     #[serde(default)]
     pub ssh: SshSection,
-    /// Section `[archive]`.
+    /// Section `[archive]`: where WAL and backups are stored.
     pub archive: Option<Spanned<ArchiveSection>>,
-    /// Section `[haproxy]`.
+    /// Section `[haproxy]`: the ports and limits of the load balancer.
     #[serde(default)]
     pub haproxy: HaproxySection,
-    /// Section `[rest]`.
+    /// Section `[rest]`: access to the agents' REST API.
     #[serde(default)]
     pub rest: RestSection,
-    /// Section `[postgres]`.
+    /// Section `[postgres]`: client access, parameters, packages and directories.
     #[serde(default)]
     pub postgres: PostgresSection,
-    /// Section `[zookeeper]`.
+    /// Section `[zookeeper]`: access to ZooKeeper.
     #[serde(default)]
     pub zookeeper: ZookeeperSection,
-    /// Entries `[[databases]]`; one `app` owned by role `app` when the file names none.
+    /// Entries `[[databases]]`. Without any, there is one database `app`, owned by the role `app`.
     pub databases: Option<Vec<DatabaseSection>>,
-    /// Entries `[[hosts]]`.
+    /// Entries `[[hosts]]`: the hosts and their roles.
     #[serde(default)]
     pub hosts: Vec<HostSection>,
 }
@@ -226,6 +226,18 @@ pub struct PostgresSection {
     /// Whether members may have different versions of the C library.
     #[serde(default)]
     pub mixed_glibc: bool,
+    /// An apt repository with PostgreSQL packages, for versions that the hosts' distribution lacks.
+    pub repository: Option<Spanned<RepositorySection>>,
+}
+
+/// Section `[postgres.repository]`: apt.postgresql.org, or a mirror of it.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RepositorySection {
+    /// URL of the repository. Defaults to `https://apt.postgresql.org/pub/repos/apt`.
+    pub url: Option<Spanned<String>>,
+    /// File with the repository's public OpenPGP key, relative to the inventory. Optional for the default URL.
+    pub key: Option<Spanned<PathBuf>>,
 }
 
 /// Whether connections to PostgreSQL use TLS.

@@ -22,7 +22,11 @@ pub struct Programs {
 #[derive(Debug, thiserror::Error)]
 pub enum ProgramError {
     /// A binary cannot be read.
-    #[error("cannot read {}: {source}; put it next to pgha-install, or pass its directory with --programs", path.display())]
+    #[error(
+        "cannot read {}: {source}; put it next to pgha-install, or pass its directory with --programs. With cargo, \
+         install all four programs: cargo install --locked --git URL pgha-install pgha-agent pgha-guard pghactl",
+        path.display()
+    )]
     Unreadable {
         /// The expected path.
         path: PathBuf,
@@ -44,7 +48,8 @@ pub enum ProgramError {
 }
 
 impl Programs {
-    /// Reads them from `directory`, which defaults to that of pgha-install itself.
+    /// Reads them from `directory`, which defaults to that of pgha-install itself. Symbolic links to pgha-install are
+    /// resolved, so in the Debian package that is `/usr/lib/pgha`.
     pub fn load(directory: Option<&Path>) -> Result<Self, ProgramError> {
         let directory = match directory {
             Some(directory) => directory.to_owned(),

@@ -1,0 +1,106 @@
+//! Assigns roles and names to the hosts of a new inventory.
+
+use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
+
+use super::host::HostArgument;
+use crate::inventory::Role;
+
+/// The hosts of a new cluster, in the order of the command line.
+pub(super) struct Layout<'a> {
+    pub(super) hosts: Vec<PlacedHost<'a>>,
+}
+
+pub(super) struct PlacedHost<'a> {
+    pub(super) name: String,
+    pub(super) argument: &'a HostArgument,
+    pub(super) roles: Vec<Role>,
+}
+
+impl<'a> Layout<'a> {
+    pub(super) fn of(arguments: &'a [HostArgument]) -> Self {
+        let wanted: Vec<Option<&str>> = arguments.iter().map(|host| own_name(host, arguments)).collect();
+        let mut taken: BTreeSet<String> = wanted.iter().flatten().map(|name| name.to_ascii_lowercase()).collect();
+        let place = |(index, argument): (usize, _)| {
+            let roles = roles(index, arguments.len());
+            let name = wanted[index].map_or_else(|| numbered_name(&roles, &mut taken), str::to_owned);
+            PlacedHost { name, argument, roles }
+        };
+        Self { hosts: arguments.iter().enumerate().map(place).collect() }
+    }
+
+    /// Whether HAProxy needs other ports than its defaults, one of which is PostgreSQL's.
+    pub(super) fn has_haproxy_on_members(&self) -> bool {
+        self.member_with(Role::Haproxy).is_some()
+    }
+
+    /// The failures that this layout does not survive.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let availability = match &self.hosts[..] {
+            [_] => Some("one host cannot fail over; use at least 3 hosts in production".to_owned()),
+            [first, second] => Some(format!(
+                "the cluster survives the loss of {}, but not of {}, which runs the only ZooKeeper server; use at least \
+                 3 hosts in production",
+                first.name, second.name
+            )),
+            _ => None,
+        };
+        let backups = self.member_with(Role::Archive).map(|host| {
+            format!(
+                "{} is a database host and holds the only copy of the backups; with 4 or more hosts they are kept apart",
+                host.name
+            )
+        });
+        availability.into_iter().chain(backups).collect()
+    }
+
+    fn member_with(&self, role: Role) -> Option<&PlacedHost<'a>> {
+        self.hosts.iter().find(|host| host.roles.contains(&Role::Postgres) && host.roles.contains(&role))
+    }
+}
+
+/// Redundancy comes first: three members with ZooKeeper, then an archive apart from them, then two HAProxy hosts.
+fn roles(index: usize, hosts: usize) -> Vec<Role> {
+    let members = if hosts <= 3 { hosts } else { (hosts - 3).max(3) };
+    let zookeeper = match members {
+        // A second server would tolerate no failure either. The first host becomes the primary, so it gets none.
+        ..=2 => members - 1..members,
+        3 | 4 => 0..3,
+        _ => 0..5,
+    };
+    // A single HAProxy host would be a single point of failure.
+    let haproxy = if hosts - members >= 2 { members..members + 2 } else { 0..members };
+    let ranges = [
+        (Role::Postgres, 0..members),
+        (Role::Zookeeper, zookeeper),
+        (Role::Haproxy, haproxy),
+        (Role::Archive, hosts - 1..hosts),
+    ];
+    ranges.into_iter().filter(|(_, range)| range.contains(&index)).map(|(role, _)| role).collect()
+}
+
+/// The given name, or else the first label of a DNS name, or all of it if that label is ambiguous.
+fn own_name<'a>(host: &'a HostArgument, all: &[HostArgument]) -> Option<&'a str> {
+    fn short(host: &HostArgument) -> &str {
+        host.name.as_deref().or_else(|| host.address.split('.').next()).unwrap_or_default()
+    }
+    if host.name.is_some() || host.address.parse::<Ipv4Addr>().is_ok() {
+        return host.name.as_deref();
+    }
+    let is_unique = all.iter().filter(|other| short(other).eq_ignore_ascii_case(short(host))).count() == 1;
+    Some(if is_unique { short(host) } else { &host.address })
+}
+
+/// The first free name such as `db1`, `lb1` or `backup1`.
+fn numbered_name(roles: &[Role], taken: &mut BTreeSet<String>) -> String {
+    let prefix = match roles.first() {
+        Some(Role::Postgres) => "db",
+        Some(Role::Haproxy) => "lb",
+        _ => "backup",
+    };
+    let mut number = 1;
+    while !taken.insert(format!("{prefix}{number}")) {
+        number += 1;
+    }
+    format!("{prefix}{number}")
+}

@@ -1,0 +1,104 @@
+//! The text of a new inventory, with comments.
+
+use std::path::PathBuf;
+
+use pgha_core::postgres::version::PgVersion;
+
+use super::host::HostArgument;
+use super::layout::{Layout, PlacedHost};
+
+/// What the operator asked for.
+pub(crate) struct Request<'a> {
+    pub(crate) hosts: &'a [HostArgument],
+    pub(crate) name: &'a str,
+    pub(crate) postgres: Option<PgVersion>,
+    pub(crate) ssh_user: Option<&'a str>,
+    pub(crate) ssh_key: Option<PathBuf>,
+    pub(crate) database: &'a str,
+    pub(crate) clients: &'a [String],
+}
+
+/// Which version needs no additional package source.
+pub(super) const SHIPPED_VERSIONS: &str = "Debian 12 ships PostgreSQL 15, and Debian 13 ships 17";
+
+const HAPROXY_PORTS: &str = "
+# PostgreSQL uses port 5432 on the same hosts, so HAProxy needs other ports: one for the primary, one for the standbys.
+[haproxy]
+port = 5000
+read_port = 5001
+";
+
+/// `schema` is the path of the JSON Schema, for editors.
+pub(super) fn render(request: &Request<'_>, layout: &Layout<'_>, schema: Option<&str>) -> String {
+    let schema = schema.map(|path| format!("#:schema {path}\n")).unwrap_or_default();
+    // Names are not validated yet, and must not end the comment.
+    let warnings: String =
+        layout.warnings().iter().map(|text| format!("# Warning: {}.\n", text.escape_debug())).collect();
+    let (name, postgres, database) =
+        (quote(request.name), request.postgres.unwrap_or_default(), quote(request.database));
+    let user = setting("user", request.ssh_user.map(quote), r#""admin""#);
+    let key = request.ssh_key.as_ref().map(|key| quote(&key.to_string_lossy()));
+    let key = setting("key", key, r#""~/.ssh/id_ed25519""#);
+    let haproxy = if layout.has_haproxy_on_members() { HAPROXY_PORTS } else { "" };
+    let clients = (!request.clients.is_empty()).then(|| list(request.clients.iter().map(String::as_str)));
+    let clients = setting("clients", clients, r#"["192.0.2.0/24"]"#);
+    let hosts: String = layout.hosts.iter().map(host).collect();
+    format!(
+        r#"{schema}# An inventory for pgha-install. All keys are described in docs/reference/inventory.md.
+{warnings}
+[cluster]
+name = {name}
+# The major version cannot be changed after the installation. {SHIPPED_VERSIONS};
+# other versions need the section [postgres.repository].
+postgres = {postgres}
+# Leader lease: "fast" (one rack), "balanced" or "wide" (several sites). `pgha-install check` measures what suits.
+# timing = "balanced"
+# Commits wait for: a standby if one is available ("on"), a standby in any case ("strict"), the fastest standby
+# ("quorum"), or none ("off").
+# synchronous = "on"
+
+# The user must be root or have sudo. The defaults come from ~/.ssh/config, ssh-agent and your OpenSSH keys.
+[ssh]
+{user}
+{key}
+{haproxy}
+[postgres]
+# Networks that may connect, directly or through HAProxy. Without this key, HAProxy accepts every network.
+{clients}
+
+# Install PostgreSQL from apt.postgresql.org.
+# [postgres.repository]
+
+# Settings of postgresql.conf.
+# [postgres.parameters]
+# max_connections = 300
+
+# The installer creates each database and its owner, and writes the password to the secrets file beside this one.
+[[databases]]
+name = {database}
+
+# Keep the number of ZooKeeper hosts odd. The host with the role `archive` stores the backups and the WAL archive.
+# Add `cluster_address` if the hosts reach each other at another address than the one for SSH.{hosts}"#
+    )
+}
+
+fn host(host: &PlacedHost<'_>) -> String {
+    let HostArgument { user, address, port, .. } = host.argument;
+    let (name, roles) = (quote(&host.name), list(host.roles.iter().map(|role| role.as_str())));
+    let user = user.as_deref().map(|user| format!("ssh.user = {}\n", quote(user))).unwrap_or_default();
+    let port = port.map(|port| format!("ssh.port = {port}\n")).unwrap_or_default();
+    format!("\n[[hosts]]\nname = {name}\naddress = {}\nroles = {roles}\n{user}{port}", quote(address))
+}
+
+/// A key with its value, or else commented out with an example.
+fn setting(key: &str, value: Option<String>, example: &str) -> String {
+    value.map_or_else(|| format!("# {key} = {example}"), |value| format!("{key} = {value}"))
+}
+
+fn quote(text: &str) -> String {
+    toml::Value::from(text).to_string()
+}
+
+fn list<'a>(items: impl Iterator<Item = &'a str>) -> String {
+    format!("[{}]", items.map(quote).collect::<Vec<_>>().join(", "))
+}
