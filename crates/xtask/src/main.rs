@@ -7,6 +7,7 @@ mod demo;
 mod faults;
 mod interrupt;
 mod operator;
+mod package;
 mod packages;
 mod provenance;
 mod publish;
@@ -21,6 +22,7 @@ use std::{path::PathBuf, process::ExitCode};
 
 use anyhow::{Context, Result};
 use clap::{Parser, Subcommand};
+use pgha_lab::release::{self, Debian};
 
 /// Run the demo, the tests and the benchmarks of pgha.
 #[derive(Parser)]
@@ -28,6 +30,9 @@ use clap::{Parser, Subcommand};
 struct Cli {
     #[command(subcommand)]
     task: Task,
+    /// Debian release of the lab hosts
+    #[arg(long, global = true, value_enum, default_value_t, value_name = "RELEASE")]
+    debian: Debian,
 }
 
 #[derive(Subcommand)]
@@ -56,6 +61,8 @@ enum Task {
     Bench(bench::Options),
     /// Generate the figures of the manual and the README from a report of `bench` or `faults`
     Publish(publish::Options),
+    /// Build a Debian package and a tarball, with checksums
+    Package(package::Options),
     /// Find import cycles between source files
     Circles,
     /// Measure the line coverage of pgha-core by unit tests and the simulator; fail below 95%
@@ -70,7 +77,8 @@ enum Task {
 }
 
 fn main() -> ExitCode {
-    let task = Cli::parse().task;
+    let Cli { task, debian } = Cli::parse();
+    release::select(debian);
     // The lab logs its progress to standard error.
     tracing_subscriber::fmt().with_writer(std::io::stderr).without_time().with_target(false).with_level(false).init();
     match act(task) {
@@ -91,12 +99,16 @@ fn act(task: Task) -> Result<ExitCode> {
         Task::Interrupt(options) => interrupt::run(&options),
         Task::Bench(options) => bench::run(&options),
         Task::Publish(options) => publish::run(&options),
+        Task::Package(options) => package::run(&options),
         Task::Circles => circles::run().map(|()| ExitCode::SUCCESS),
         Task::Coverage => coverage::run(),
         Task::Lab { arguments } => {
             let built = shell::programs(shell::cargo().args(["build", "--quiet", "--package", "pgha-lab"]))?;
             let program = built.first().context("cargo built no pgha-lab")?;
-            let status = shell::as_root(program).args(arguments).status()?;
+            let status = shell::as_root(program)
+                .arg(format!("--debian={}", release::current().number()))
+                .args(arguments)
+                .status()?;
             Ok(if status.success() { ExitCode::SUCCESS } else { ExitCode::from(shell::code(status)) })
         }
     }
