@@ -79,6 +79,7 @@ pub fn renew(
         status.optime = primary.flushed;
         status.slots = cluster.positions_from(*timeline, senders.chain([own]).chain(permanent));
         status.logical_slots = cluster.established_slots(*timeline, slots);
+        status.failover_slots = slots.failover().cloned().collect();
         status.timeline = Some(*timeline);
     }
     status.retain_slots.clone_from(retain);

@@ -182,6 +182,12 @@ pub enum Mutant {
     HandOverWithoutSlots,
     /// After a handover, standbys ignore which of them have copied the logical slots.
     ElectWithoutSlots,
+    /// The primary does not set `synchronized_standby_slots`.
+    ConsumersRunAhead,
+    /// Standbys do not start the slot sync worker, and stop it if it runs.
+    NoSlotSync,
+    /// A standby takes synchronized slots for its own copies.
+    TouchSyncedSlots,
 }
 
 impl Mutant {
@@ -229,6 +235,7 @@ impl Mutant {
             }
             Self::KeepStaleSlotCopy => scenario.focus == Some(Focus::ChangedSlot),
             Self::HandOverWithoutSlots | Self::ElectWithoutSlots => scenario.focus == Some(Focus::SlotHandover),
+            Self::ConsumersRunAhead | Self::NoSlotSync | Self::TouchSyncedSlots => scenario.has_failover_slots(),
             Self::PromiseBriefly | Self::ForgetElectorate => failsafe,
             Self::FollowStrayTimeline | Self::ReuseStrayTimeline => has(|fault| *fault == Fault::StrayTimeline),
             Self::IgnoreIdentity => has(|fault| matches!(fault, Fault::Mistake(Mistake::WrongData(_)))),
@@ -307,6 +314,13 @@ impl Mutant {
                 if observation.postgres.primary().is_some() == (self == Self::HandOverWithoutSlots) =>
             {
                 cluster.members.values_mut().for_each(|member| member.logical_slots = None);
+            }
+            Self::TouchSyncedSlots => {
+                if let Postgres::Running(running) = &mut observation.postgres
+                    && let Role::Standby(standby) = &mut running.role
+                {
+                    standby.slots.logical.values_mut().for_each(|slot| slot.synced = false);
+                }
             }
             Self::ForgetPromise => observation.promise = None,
             Self::IgnoreFailsafeRecord if observation.lease.is_none() => cluster.failsafe.members.clear(),
@@ -457,6 +471,13 @@ impl Mutant {
                 }
             }
             Self::RecreateInvalidatedSlots => recreate_invalidated(turn),
+            Self::ConsumersRunAhead => turn.actions.retain(|action| !matches!(action, Action::SetAwaitedSlots(_))),
+            Self::NoSlotSync => {
+                turn.actions.retain(|action| !matches!(action, Action::SetSlotSync(_)));
+                if turn.observation.postgres.standby().is_some_and(|standby| standby.slots.sync_enabled) {
+                    turn.actions.push_back(Action::SetSlotSync(false));
+                }
+            }
             Self::ForgetOrders => memory.order = None,
             Self::ForgetMembers => {
                 if let Some(known) = &mut memory.known {

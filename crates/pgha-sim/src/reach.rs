@@ -98,6 +98,8 @@ fn name(action: &Action) -> &'static str {
         Action::CreateLogicalSlots(_) => "CreateLogicalSlots",
         Action::AdvanceSlots(_) => "AdvanceSlots",
         Action::CopySlots(..) => "CopySlots",
+        Action::SetSlotSync(_) => "SetSlotSync",
+        Action::SetAwaitedSlots(_) => "SetAwaitedSlots",
         Action::DropSlots(_) => "DropSlots",
         Action::Checkpoint => "Checkpoint",
         Action::Rewind(_) => "Rewind",

@@ -330,6 +330,9 @@ impl Scenario {
         let mut rng = fastrand::Rng::with_seed(seed ^ 0x5EED_F98D_F59D_C887);
         let is_focused = rng.u32(0..24) == 0 && wanted > 0 && !one_link && !calm;
         let focus = is_focused.then(|| Focus::draw(&mut rng, members));
+        // No seed that was in seeds.txt or mutants.txt before has this remainder.
+        let has_failover_slots = seed % 34 == 16 && focus.is_none() && wanted > 0 && !one_link && !calm;
+        let focus = focus.or(has_failover_slots.then_some(Focus::FailoverSlots));
         let is_isolated = focus.is_some_and(|focus| rng.bool() || focus.excludes_other_faults());
         if is_isolated {
             faults.clear();
@@ -381,6 +384,11 @@ impl Scenario {
     /// Whether some permanent slot is a logical one.
     pub fn has_logical_slots(&self) -> bool {
         self.settings.slots.values().any(|slot| *slot != PermanentSlot::Physical)
+    }
+
+    /// Whether the servers are new enough for failover slots.
+    pub fn has_failover_slots(&self) -> bool {
+        self.focus == Some(Focus::FailoverSlots)
     }
 
     /// Whether the cluster starts with a permanent slot for this member.

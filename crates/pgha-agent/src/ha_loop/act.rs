@@ -85,6 +85,12 @@ impl Agent {
                 let (context, source) = (self.context.clone(), source(input, &leader)?);
                 self.begin(JobKind::CopySlots, false, |_| jobs::copy_slots(context, source, slots))?;
             }
+            Action::SetSlotSync(enabled) => {
+                self.write_config(ConfigTask::SlotSync(enabled)).await?;
+            }
+            Action::SetAwaitedSlots(slots) => {
+                self.write_config(ConfigTask::AwaitedSlots(slots)).await?;
+            }
             Action::DropSlots(slots) => {
                 self.drop_slots(&slots).await?;
                 if let Postgres::Running(running) = &input.observation.postgres
@@ -317,9 +323,11 @@ fn source(input: &LoopInput, name: &NodeName) -> anyhow::Result<Upstream> {
 async fn remove_leftovers(context: Arc<Context>) {
     let alone = context.copying.lock().await;
     let (directories, data_dir) = (context.leftovers(), context.config.postgres.data_dir.clone());
+    let version = context.config.postgres.version;
     let removed = tokio::task::spawn_blocking(move || {
-        let remove =
-            |dir: &PathBuf| external::remove(dir, &[&data_dir]).map_err(|error| format!("{}: {error}", dir.display()));
+        let remove = |dir: &PathBuf| {
+            external::remove(dir, &[&data_dir], version).map_err(|error| format!("{}: {error}", dir.display()))
+        };
         directories.iter().try_for_each(remove)
     });
     let removed = removed.await;

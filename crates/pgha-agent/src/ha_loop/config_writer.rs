@@ -4,13 +4,14 @@
 //! counts as failed, but may still complete. So no job starts in the data directory until it has, and a standby that it
 //! may attach to an upstream counts as attached.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
 use pgha_core::types::lsn::{Timeline, TimelineHistory};
+use pgha_core::types::name::SlotName;
 use pgha_host::postmaster::Postmaster;
 use tokio::sync::Notify;
 
@@ -31,6 +32,10 @@ pub(super) enum ConfigTask {
     SkipArchive,
     /// Set `synchronous_standby_names`.
     SyncNames(String),
+    /// Sets `sync_replication_slots`.
+    SlotSync(bool),
+    /// Sets `synchronized_standby_slots`.
+    AwaitedSlots(BTreeSet<SlotName>),
     /// Updates `postgresql.conf` if PostgreSQL is running.
     Settings {
         /// The settings of the cluster and the member.
@@ -123,6 +128,8 @@ fn carry_out(context: &Context, task: ConfigTask) -> anyhow::Result<TaskOutput> 
             return Ok(TaskOutput::Done);
         }
         ConfigTask::SyncNames(names) => context.conf.write_sync_names(&names)?,
+        ConfigTask::SlotSync(enabled) => context.conf.write_slot_sync(enabled)?,
+        ConfigTask::AwaitedSlots(slots) => context.conf.write_awaited_slots(&slots)?,
         ConfigTask::Settings { validated, ceilings, floors, force_reload } => {
             if Postmaster::find(data_dir).is_none() {
                 return Ok(TaskOutput::Done);

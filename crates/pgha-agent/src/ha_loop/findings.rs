@@ -46,9 +46,9 @@ impl Agent {
         held.collect()
     }
 
-    /// Lost logical slots that are not permanent. Permanent ones are copied again, or are no longer wanted.
+    /// Lost logical slots that are neither permanent nor failover slots. Those come back, or are no longer wanted.
     fn lost_slots(&self) -> Option<Finding> {
-        let lost = self.context.lost_slots();
+        let lost = self.context.lost_slots(&self.publisher.borrow().documents.status.failover_slots);
         let permanent = &self.member.memory().permanent;
         let lost: Vec<_> = lost.difference(permanent).map(pgha_core::types::name::SlotName::as_str).collect();
         (!lost.is_empty()).then(|| Finding::LogicalSlotsDropped { slots: lost.join(", ") })

@@ -79,12 +79,13 @@ impl SlotWork {
     pub(super) fn create_logical(&mut self, context: &Arc<Context>, slots: BTreeMap<SlotName, PermanentSlot>) {
         let context = context.clone();
         self.begin(SlotOperation::Create, async move {
+            let failover = if context.config.postgres.version.has_failover_slots() { ", failover => true" } else { "" };
             let mut outcomes = Outcomes::new();
             for (name, kind) in slots {
                 let PermanentSlot::Logical { database, plugin } = kind else { continue };
                 let mut connection = Connection::to(&context.config, &database, Duration::from_secs(5));
                 let sql = format!(
-                    "SET statement_timeout = 0; SELECT pg_create_logical_replication_slot('{name}', {})",
+                    "SET statement_timeout = 0; SELECT pg_create_logical_replication_slot('{name}', {}{failover})",
                     escape_literal(&plugin)
                 );
                 let done = connection.execute(&sql, TIMEOUT).await;

@@ -1,8 +1,8 @@
 //! Copies permanent logical slots from the leader to a standby, as files, while PostgreSQL is stopped.
 //!
-//! A PostgreSQL 15 standby cannot create a logical slot. It does load one from `pg_replslot` at startup, and can
-//! advance it with `pg_replication_slot_advance`; Patroni does the same. After a failover, consumers may receive again
-//! what they confirmed since the slot was last advanced.
+//! A running standby cannot create a logical slot at an earlier position. It does load one from `pg_replslot` at startup, and
+//! can advance it with `pg_replication_slot_advance`; Patroni does the same. After a failover, consumers may receive again
+//! what they confirmed since the slot was last advanced. The next start hands a copied failover slot to the slot sync worker.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -40,6 +40,11 @@ const FETCH: Duration = Duration::from_secs(15);
 /// then.
 const NEEDLESS_FETCH: Duration = Duration::from_millis(30);
 
+/// An SQL condition that terminates the slot sync worker. A promotion waits for its exit, and in some minor versions it does not
+/// notice that while it waits for a lost primary.
+const STOP_SLOT_SYNC: &str = "EXISTS (SELECT FROM pg_stat_get_activity(NULL)
+    WHERE CASE WHEN backend_type = 'slotsync worker' THEN pg_terminate_backend(pid) END)";
+
 /// The parameters of a promotion.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Promotion {
@@ -112,7 +117,8 @@ async fn promoted(config: &Config, connection: &mut Connection) -> Result<(), Jo
     let progress = format!(
         "SELECT CASE WHEN NOT pg_is_in_recovery() THEN 'done' WHEN pg_get_wal_replay_pause_state() = 'paused' THEN 'paused'
                      WHEN {REPLAY_WAITS} THEN 'conflict'
-                     WHEN {FETCHES} THEN 'fetching after ' || pg_last_wal_replay_lsn() ELSE 'under way' END"
+                     WHEN {FETCHES} THEN 'fetching after ' || pg_last_wal_replay_lsn()
+                     WHEN {STOP_SLOT_SYNC} THEN 'stopping slot sync' ELSE 'under way' END"
     );
     let (mut known, mut since) = (None, StdInstant::now());
     loop {

@@ -13,6 +13,7 @@ pub(crate) mod readiness;
 pub(crate) mod registry;
 pub(crate) mod replication;
 pub(crate) mod slot_consumers;
+mod slot_sync;
 pub(crate) mod staleness;
 pub(crate) mod stray_timelines;
 pub(crate) mod writable_paths;

@@ -9,6 +9,7 @@ use pgha_core::types::name::SlotName;
 use pgha_core::wire::ClusterConfig;
 use tokio::task::JoinHandle;
 
+use super::slot_sync::SlotSyncWaker;
 use crate::context::Context;
 use crate::postgres::client::connection::Connection;
 use crate::postgres::client::heartbeat::Heartbeat;
@@ -26,6 +27,7 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Debug, Default)]
 pub(crate) struct ConsumerWatch {
     unblocking: Option<JoinHandle<()>>,
+    slot_sync: SlotSyncWaker,
 }
 
 impl ConsumerWatch {
@@ -41,6 +43,7 @@ impl ConsumerWatch {
         if is_blocked && self.unblocking.as_ref().is_none_or(JoinHandle::is_finished) {
             self.unblocking = Some(tokio::spawn(unblock(context.clone())));
         }
+        self.slot_sync.poll(heartbeat, observation.now);
         let mut consumers = context.consumers();
         consumers.learn(observation);
         let is_primary = observation.postgres.primary().is_some();

@@ -24,7 +24,9 @@ const HAS_SLOT: &str =
 const BULK: &str = "CREATE TABLE bulk AS SELECT repeat('x', 1000) FROM generate_series(1, 12000)";
 
 /// `one` leads, `two` is its standby, and both have the permanent slot `cdc`. No timeout of Postgres ends a stalled client.
-async fn with_slot(synchronous: bool) -> World {
+///
+/// It is a `failover` slot if that is asked for and the server has them; otherwise the agent copies it.
+async fn with_slot(synchronous: bool, failover: bool) -> World {
     let mut world = World::new();
     for name in ["one", "two"] {
         world.add(name);
@@ -35,8 +37,15 @@ async fn with_slot(synchronous: bool) -> World {
     }
     // A standby can copy only a slot whose WAL it has.
     world.await_standbys(&["two"], SOON).await;
+    let failover = failover && crate::server::postgres_version().has_failover_slots();
+    if !failover {
+        run(&mut world, "one", "SELECT pg_create_logical_replication_slot('cdc', 'test_decoding')").await;
+    }
     let slots = json!({"cdc": {"type": "logical", "database": "postgres", "plugin": "test_decoding"}});
     world.configure("one", json!({"slots": slots, "synchronous_mode": synchronous})).await;
+    if failover {
+        super::failover_slots::await_synchronized(&mut world, "one", "two", "cdc").await;
+    }
     await_answer(&mut world, "two", HAS_SLOT, "1").await;
     world.await_standbys(&["two"], SOON).await;
     world
@@ -82,8 +91,7 @@ impl Receiver {
     fn start(world: &mut World, name: &str, tcp: bool, line: &str) -> Self {
         let member = world.member(name);
         let (program, arguments) = line.split_once(' ').unwrap();
-        let mut command: Command =
-            place::as_postgres(&std::path::Path::new("/usr/lib/postgresql/15/bin").join(program));
+        let mut command: Command = place::as_postgres(&crate::server::postgres_bin().join(program));
         command.args(arguments.split(' ')).current_dir(member.dir.join("state"));
         command.env("PGPORT", member.postgres_port.to_string()).env("PGUSER", "postgres");
         command.env("PGHOST", member.dir.join("run"));
@@ -128,7 +136,7 @@ async fn stalled_replication_clients_do_not_delay_a_switchover() {
     if !world::is_possible() {
         return;
     }
-    let mut world = with_slot(true).await;
+    let mut world = with_slot(true, true).await;
     let undeclared =
         "SELECT pg_create_logical_replication_slot(name, 'test_decoding') FROM unnest('{a,b}'::text[]) name";
     run(&mut world, "one", undeclared).await;
@@ -167,7 +175,7 @@ async fn a_lost_slot_gives_errors_until_an_operator_recreates_it() {
     if !world::is_possible() {
         return;
     }
-    let mut world = with_slot(true).await;
+    let mut world = with_slot(true, false).await;
     let limits = json!({"max_slot_wal_keep_size": "32MB", "wal_keep_size": "0"});
     world.configure("one", json!({"postgresql": {"parameters": limits}})).await;
     for name in ["one", "two"] {
@@ -191,7 +199,7 @@ async fn a_lost_slot_gives_errors_until_an_operator_recreates_it() {
     world.member("one").authorized().restart(&RestartBody::default()).await.unwrap();
     assert_eq!(world.await_primary(&[], SOON).await, "one");
     await_finding(&mut world, "one", "logical_slot_lost").await;
-    assert!(changes(&mut world, "one").await.unwrap_err().contains("can no longer get changes"));
+    assert!(changes(&mut world, "one").await.unwrap_err().contains("can no longer"));
 
     // A restartpoint invalidates the copy, so the next primary has none.
     world.await_standbys(&["two"], SOON).await;
@@ -221,7 +229,7 @@ async fn a_consumer_that_is_ahead_after_a_failover_is_reported() {
     if !world::is_possible() {
         return;
     }
-    let mut world = with_slot(false).await;
+    let mut world = with_slot(false, false).await;
     world.configure("one", json!({"maximum_lag_on_failover": 1 << 30})).await;
     world.await_async("one", SOON).await;
     make_worms(&mut world, "one", 1).await;

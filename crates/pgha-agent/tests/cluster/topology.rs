@@ -22,7 +22,7 @@ pub(super) async fn three_members(more: [&str; 3]) -> World {
 }
 
 /// An error is an answer too: a member that is coming up has no other.
-async fn ask(world: &mut World, name: &str, sql: &str) -> String {
+pub(super) async fn ask(world: &mut World, name: &str, sql: &str) -> String {
     let answer = async {
         let client = world.member(name).connect().await?;
         client.query_one(sql, &[]).await?.try_get(0)
@@ -196,6 +196,19 @@ async fn permanent_slots_survive_a_failover() {
     let body = pgha_core::wire::rest::RestartBody::default();
     world.member("one").authorized().restart(&body).await.unwrap();
     assert_eq!(world.await_primary(&[], SOON).await, "one");
+    let synchronizes = crate::server::postgres_version().has_failover_slots();
+    if synchronizes {
+        // Otherwise the restart for the copy would apply wal_level.
+        await_answer(
+            &mut world,
+            "two",
+            "SELECT pending_restart::text FROM pg_settings WHERE name = 'wal_level'",
+            "true",
+        )
+        .await;
+        world.member("two").authorized().restart(&body).await.unwrap();
+        world.await_standbys(&["two"], SOON).await;
+    }
     // While a transaction is open the slot is only being made, and nobody copies it.
     world.await_sync(SOON).await;
     let mut client = world.member("one").connect().await.unwrap();
@@ -209,6 +222,9 @@ async fn permanent_slots_survive_a_failover() {
     let names = "SELECT coalesce(string_agg(slot_name::text, ',' ORDER BY slot_name), '') FROM pg_replication_slots";
     await_answer(&mut world, "one", names, "backup,cdc,two").await;
     await_answer(&mut world, "two", names, "backup,cdc").await;
+    if synchronizes {
+        super::failover_slots::await_synchronized(&mut world, "one", "two", "cdc").await;
+    }
     make_worms(&mut world, "one", 3).await;
     assert_eq!(ask(&mut world, "one", CHANGES).await, "3");
     // What was consumed is known to the standby soon.

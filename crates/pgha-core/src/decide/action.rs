@@ -169,6 +169,10 @@ pub enum Action {
     AdvanceSlots(BTreeMap<SlotName, Lsn>),
     /// Copy these logical slots from this member, while Postgres is stopped; as a job, which leaves it stopped.
     CopySlots(NodeName, BTreeSet<SlotName>),
+    /// Set `sync_replication_slots` on a standby; a reload.
+    SetSlotSync(bool),
+    /// Set `synchronized_standby_slots` on the primary; a reload.
+    SetAwaitedSlots(BTreeSet<SlotName>),
     /// Drop these slots: an unused slot retains WAL forever.
     DropSlots(BTreeSet<SlotName>),
     /// Write a checkpoint so that `pg_rewind` on others sees the new timeline; in the background.

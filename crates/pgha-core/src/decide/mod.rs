@@ -13,6 +13,7 @@ pub mod archive_conflict;
 mod candidacy;
 mod early_failover;
 mod election;
+mod failover_slots;
 mod fencing;
 mod identity;
 pub mod job_timeout;

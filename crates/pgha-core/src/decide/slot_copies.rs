@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::failover_slots::{can_synchronize, is_synchronized};
 use super::memory::SlotCopying;
 use super::view::View;
 use crate::observation::{Cluster, Dcs, JobKind, Observation, PermanentSlot, Slot, Standby};
@@ -9,20 +10,29 @@ use crate::types::lsn::Lsn;
 use crate::types::name::{NodeName, SlotName};
 use crate::types::time::Millis;
 
+/// How long the slot sync worker gets for a permanent slot before the standby copies it. The worker can create a slot only once the
+/// consumer has advanced it beyond the standby's oldest transaction, which takes up to two `xl_running_xacts` records, 15 s apart.
+const SYNC_TIMEOUT: Millis = Millis::from_secs(45);
+
 /// The permanent logical slots in the cluster settings.
 fn declared(cluster: &Cluster) -> impl Iterator<Item = &SlotName> {
     cluster.permanent_slots().into_iter().filter(|(_, kind)| **kind != PermanentSlot::Physical).map(|(name, _)| name)
 }
 
-/// The permanent logical slots that this member would have as the primary, for its znode. `None` if the cluster declares none.
+/// The logical slots that a change of the primary must keep: the permanent ones and the failover slots.
+fn protected(cluster: &Cluster) -> BTreeSet<&SlotName> {
+    declared(cluster).chain(&cluster.status.failover_slots).collect()
+}
+
+/// The protected slots that this member would have as the primary, for its znode. `None` if the cluster has none.
 pub fn usable_logical_slots(obs: &Observation) -> Option<BTreeSet<SlotName>> {
     let Dcs::Seen(cluster) = &obs.dcs else { return None };
-    cluster.settings().logical_slots().next()?;
+    cluster.settings().logical_slots().next().or(cluster.status.failover_slots.first())?;
     let slots = obs.postgres.standby().map(|it| &it.slots).or(obs.postgres.primary().map(|it| &it.slots));
     let is_usable = |name: &&SlotName| {
         slots.and_then(|slots| slots.logical.get(*name)).is_some_and(|copy| !is_stale(cluster, name, copy))
     };
-    Some(declared(cluster).filter(is_usable).cloned().collect())
+    Some(protected(cluster).into_iter().filter(is_usable).cloned().collect())
 }
 
 /// The slots that a promotion of `member` would lose, of those that are usable `on_primary`. An agent of an older version does not
@@ -35,7 +45,7 @@ pub(super) fn missing<'a>(
     let Some(copies) = cluster.members.get(member).and_then(|member| member.logical_slots.as_ref()) else {
         return Vec::new();
     };
-    declared(cluster).filter(|slot| on_primary(slot) && !copies.contains(*slot)).collect()
+    protected(cluster).into_iter().filter(|slot| on_primary(slot) && !copies.contains(*slot)).collect()
 }
 
 /// The positions of the leader's slots. `None` while `status` is still the previous leader's, which may have had WAL
@@ -82,7 +92,7 @@ pub(super) fn to_copy(
     }
     let leaders = positions(cluster, leader);
     let position = |slot: &SlotName| leaders.and_then(|it| it.get(slot));
-    let now = view.now();
+    let (now, settings) = (view.now(), view.settings);
     let place = cluster.members.keys().filter(|name| *name < view.me()).count() as u64;
     let turn = Millis(view.timing().ttl.0 * place);
     let (pause, free) = (view.settings.stall_timeout, view.free_slots());
@@ -91,7 +101,9 @@ pub(super) fn to_copy(
     view.memory.slot_copies = declared(cluster)
         .filter_map(|slot| {
             let known = known.get(slot).copied().unwrap_or_default();
-            let lacks = !standby.slots.has(slot) && position(slot).is_some();
+            // Nothing advances a synchronized slot after the member's tags have changed.
+            let is_stuck = !can_synchronize(settings) && standby.slots.logical.get(slot).is_some_and(|it| it.synced);
+            let lacks = (!standby.slots.has(slot) || is_stuck) && position(slot).is_some();
             let missing = lacks.then(|| known.missing.unwrap_or(now));
             let ordered = known.ordered.filter(|ordered| now.since(*ordered) < pause);
             (missing.is_some() || ordered.is_some()).then(|| (slot.clone(), SlotCopying { missing, ordered }))
@@ -99,9 +111,12 @@ pub(super) fn to_copy(
         .collect();
     // A slot that is temporarily ahead of this standby does not lose its turn.
     let usable = |slot: &SlotName| position(slot).is_some_and(|position| standby.replayed >= *position);
-    let missing = |(slot, copying): &(&SlotName, &SlotCopying)| copying.missing.is_some() && usable(slot);
-    let is_due = |(_, copying): (&SlotName, &SlotCopying)| {
-        let waits = copying.missing.map_or(Millis(0), |since| now.since(since));
+    let head_start = |slot: &SlotName| if is_synchronized(settings, cluster, slot) { SYNC_TIMEOUT } else { Millis(0) };
+    let missing = |(slot, copying): &(&SlotName, &SlotCopying)| {
+        copying.missing.is_some_and(|since| now.since(since) >= head_start(slot)) && usable(slot)
+    };
+    let is_due = |(slot, copying): (&SlotName, &SlotCopying)| {
+        let waits = copying.missing.map_or(Millis(0), |since| now.since(since + head_start(slot)));
         copying.ordered.is_none() && waits >= turn && (relieved || waits >= pause)
     };
     if !view.memory.slot_copies.iter().filter(missing).any(is_due) {

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::slot_copies::{is_stale, positions};
-use super::topology;
 use super::view::View;
+use super::{failover_slots, topology};
 use crate::decide::action::Action;
-use crate::observation::{Cluster, PermanentSlot, Primary, Slots, Standby};
+use crate::observation::{Cluster, PermanentSlot, Primary, Slot, Slots, Standby};
 use crate::types::lsn::{Lsn, Timeline};
 use crate::types::name::{NodeName, SlotName};
 use crate::types::time::Millis;
@@ -149,15 +149,20 @@ pub(super) fn of_standby(view: &mut View<'_>, cluster: &Cluster, leader: &NodeNa
     let (slots, permanent) = (&standby.slots, cluster.permanent_slots());
     let wanted = physical(cluster, &permanent, leader, view.me());
     let mut unused = unused(view, cluster, &permanent, &wanted, slots);
-    // A standby may have only pgha's copies. A slot left over from a time as primary retains WAL forever, and catalog
+    // A standby may have only pgha's copies and synchronized slots. A slot left over from a time as primary retains WAL forever, and catalog
     // rows that its consumer needs may be gone, which Postgres 15 does not notice on a standby.
     unused.extend(slots.logical.keys().filter(|slot| !is_logical(&permanent, slot)).cloned());
-    unused.extend(
-        slots.logical.iter().filter(|(name, copy)| is_stale(cluster, name, copy)).map(|(name, _)| name.clone()),
-    );
+    // The slot sync worker exits if an unsynchronized slot has the name of a failover slot.
+    let must_go = |name: &SlotName, copy: &Slot| {
+        is_stale(cluster, name, copy) || failover_slots::is_synchronized(view.settings, cluster, name)
+    };
+    unused.extend(slots.logical.iter().filter(|(name, copy)| must_go(name, copy)).map(|(name, _)| name.clone()));
+    let is_synced = |name: &SlotName| slots.logical.get(name).is_some_and(|slot| slot.synced);
+    unused.retain(|name| !is_synced(name));
     let mut actions = exchange(unused, wanted, slots, view.free_slots());
     // Unused slots would retain WAL forever unless they are advanced. The slot of an absent member stays where it is.
     let behind: BTreeMap<SlotName, Lsn> = (permanent.into_keys().chain(kept_for_members(cluster, leader, view.me())))
+        .filter(|name| !is_synced(name) && !failover_slots::is_synchronized(view.settings, cluster, name))
         .filter_map(|name| {
             let slot = slots.physical.get(name).or_else(|| slots.logical.get(name)).filter(|slot| !slot.active)?;
             let leaders = positions(cluster, leader)?.get(name).filter(|_| !slot.invalidated)?;
@@ -169,5 +174,6 @@ pub(super) fn of_standby(view: &mut View<'_>, cluster: &Cluster, leader: &NodeNa
     if !behind.is_empty() && is_due(view, 1) {
         actions.push(Action::AdvanceSlots(behind));
     }
+    actions.extend(failover_slots::of_standby(view, cluster, standby));
     actions
 }

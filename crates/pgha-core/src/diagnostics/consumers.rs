@@ -1,6 +1,6 @@
 //! Detects logical consumers that a failover left ahead of the cluster.
 //!
-//! A primary sends a commit to consumers as soon as it has flushed it, without waiting for a standby. PostgreSQL 15 cannot prevent that.
+//! A primary sends a commit to consumers as soon as it has flushed it, without waiting for a standby. Only failover slots prevent that.
 
 use std::collections::BTreeMap;
 

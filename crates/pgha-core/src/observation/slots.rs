@@ -1,6 +1,6 @@
 //! The replication slots of the local server.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -13,8 +13,14 @@ use crate::types::name::SlotName;
 pub struct Slots {
     /// Physical slots.
     pub physical: BTreeMap<SlotName, Slot>,
-    /// Logical slots. A PostgreSQL 15 standby has only those that its agent has copied from a primary.
+    /// Logical slots, except temporary ones. A standby's are its agent's copies, or synchronized by PostgreSQL.
     pub logical: BTreeMap<SlotName, Slot>,
+    /// `sync_replication_slots`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub sync_enabled: bool,
+    /// `synchronized_standby_slots`: consumers of failover slots get only WAL that all of these slots have confirmed.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub awaited: BTreeSet<SlotName>,
 }
 
 /// A replication slot.
@@ -23,19 +29,31 @@ pub struct Slots {
 pub struct Slot {
     /// A client is streaming from it.
     pub active: bool,
-    /// Its WAL has been removed, or it holds back vacuum on a primary that does not know its consumer.
+    /// WAL or catalog rows that it needs have been removed, or it holds back vacuum on a primary that does not know its consumer.
     pub invalidated: bool,
     /// `confirmed_flush_lsn` of a logical slot, `restart_lsn` of a physical one. Earlier WAL is no longer needed.
     pub position: Lsn,
     /// A hash of a logical slot's database and plugin.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source: Option<i32>,
+    /// It is a failover slot, which PostgreSQL can synchronize to standbys.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub failover: bool,
+    /// On a standby, only the slot sync worker can advance or drop it. It means nothing on a primary.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub synced: bool,
 }
 
 impl Slots {
     /// Whether a slot of either kind has this name.
     pub fn has(&self, name: &SlotName) -> bool {
         self.physical.contains_key(name) || self.logical.contains_key(name)
+    }
+
+    /// The failover slots that can be synchronized: they are neither invalidated nor still being created.
+    pub fn failover(&self) -> impl Iterator<Item = &SlotName> {
+        let is_usable = |slot: &Slot| slot.failover && !slot.invalidated && slot.position != Lsn::INVALID;
+        self.logical.iter().filter(move |(_, slot)| is_usable(slot)).map(|(name, _)| name)
     }
 
     /// Inactive physical slots.

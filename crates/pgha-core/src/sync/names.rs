@@ -49,7 +49,7 @@ impl StandbyNames {
     }
 
     /// The names in it.
-    pub(super) fn streams(&self) -> impl Iterator<Item = &StreamName> {
+    pub(crate) fn streams(&self) -> impl Iterator<Item = &StreamName> {
         let streams = if let Self::Of(_, _, streams) = self { Some(streams) } else { None };
         streams.into_iter().flatten()
     }

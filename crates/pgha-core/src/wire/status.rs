@@ -34,6 +34,14 @@ pub struct Status {
         skip_serializing_if = "BTreeMap::is_empty"
     )]
     pub logical_slots: BTreeMap<SlotName, Option<i32>>,
+    /// The primary's failover slots, permanent or not. Patroni does not have this key.
+    #[serde(
+        default,
+        rename = "pgha_failover_slots",
+        deserialize_with = "names",
+        skip_serializing_if = "BTreeSet::is_empty"
+    )]
+    pub failover_slots: BTreeSet<SlotName>,
 }
 
 impl Status {

@@ -171,7 +171,14 @@ impl Member {
         // From here on the memory tracks the request.
         self.request.take_if(|request| *request == Request::Reinitialize);
         let is_aside = |action: &Action| {
-            matches!(action, Action::CreateLogicalSlots(_) | Action::AdvanceSlots(_) | Action::RemoveOldData)
+            matches!(
+                action,
+                Action::CreateLogicalSlots(_)
+                    | Action::AdvanceSlots(_)
+                    | Action::SetSlotSync(_)
+                    | Action::SetAwaitedSlots(_)
+                    | Action::RemoveOldData
+            )
         };
         self.turn = Some(Turn {
             observation,

@@ -1,5 +1,6 @@
 //! Performs a simulated agent's actions on its host, and sends its writes to ZooKeeper.
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use pgha_core::decide::action::Action;
@@ -44,8 +45,16 @@ impl World {
             Action::CreateLogicalSlots(slots) => {
                 self.begin_slot_work(who, SlotWork::Create(slots.into_keys().collect()));
             }
-            Action::AdvanceSlots(slots) => self.begin_slot_work(who, SlotWork::Advance(slots)),
-            Action::DropSlots(slots) => self.drop_slots(host, &slots),
+            Action::AdvanceSlots(slots) => {
+                invariant::failover_slots::check_untouched(self, host, slots.keys());
+                self.begin_slot_work(who, SlotWork::Advance(slots));
+            }
+            Action::DropSlots(slots) => {
+                invariant::failover_slots::check_untouched(self, host, slots.iter());
+                self.drop_slots(host, &slots);
+            }
+            Action::SetSlotSync(enabled) => self.configure_failover_slots(host, enabled, BTreeSet::new()),
+            Action::SetAwaitedSlots(slots) => self.configure_failover_slots(host, false, slots),
             Action::Checkpoint => {
                 if let Some(server) = &self.hosts[host].pg.server {
                     let number = server.number;

@@ -413,7 +413,7 @@ impl World {
                 if let Some(data) = &mut self.hosts[host].pg.data {
                     for (name, original) in copies {
                         let position = if ahead { data.at.lsn } else { original.position };
-                        data.slots.create(name, Slot::logical(position, original.source));
+                        data.slots.create(name, Slot::logical(position, original.source, original.failover));
                     }
                 }
                 Step::End(outcome)

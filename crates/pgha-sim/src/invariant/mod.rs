@@ -4,6 +4,7 @@ pub mod archiving;
 pub mod caught_up;
 pub mod consumer;
 pub mod durability;
+pub mod failover_slots;
 pub mod failsafe_promise;
 pub mod fenced;
 pub mod former_leader;

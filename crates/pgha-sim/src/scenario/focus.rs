@@ -21,6 +21,8 @@ pub enum Focus {
     ChangedSlot,
     /// A switchover keeps the logical slots.
     SlotHandover,
+    /// PostgreSQL synchronizes the logical slots, and holds their consumers back.
+    FailoverSlots,
 }
 
 impl Focus {
@@ -36,7 +38,7 @@ impl Focus {
 
     /// Whether its invariant holds only without other faults. A failover, for example, may lose a slot.
     pub(super) fn excludes_other_faults(self) -> bool {
-        matches!(self, Self::SlowPromotion | Self::SlotHandover)
+        matches!(self, Self::SlowPromotion | Self::SlotHandover | Self::FailoverSlots)
     }
 
     /// Sets what the rule needs.
@@ -48,7 +50,7 @@ impl Focus {
                 settings.maximum_lag_on_failover = 300;
                 settings.maximum_lag_on_syncnode = None;
             }
-            Self::ChangedSlot | Self::SlotHandover => {
+            Self::ChangedSlot | Self::SlotHandover | Self::FailoverSlots => {
                 let logical = PermanentSlot::Logical { database: "app".to_owned(), plugin: "pgoutput".to_owned() };
                 settings.slots.extend(SlotName::parse("cdc").map(|name| (name, logical)));
             }
@@ -77,6 +79,14 @@ impl Focus {
                     plan(rng.u64(0..15), 30, Fault::BlockArchiver(obstacle));
                 }
                 Self::ChangedSlot => plan(0, 1, Fault::ChangeSlotPlugin),
+                Self::FailoverSlots => {
+                    // The consumer still reaches the primary when its standbys no longer do.
+                    (0..members).for_each(|member| plan(0, 10, Fault::Part(LEADER, member)));
+                    plan(rng.u64(1..3), 20, Fault::Power(LEADER));
+                    plan(60, 1, Fault::Switchover(None));
+                    // A standby that has failed must not hold the consumer back.
+                    plan(90, 30, Fault::Power(rng.usize(0..members)));
+                }
                 Self::SlotHandover => {
                     let member = rng.usize(0..members);
                     plan(0, 1, Fault::DropSlotCopies(member));

@@ -21,6 +21,7 @@ mod mistakes;
 pub(crate) mod postgres;
 mod replication;
 mod settings;
+mod slot_sync;
 mod slot_work;
 mod state;
 

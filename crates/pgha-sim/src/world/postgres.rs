@@ -19,6 +19,9 @@ pub(crate) const MISSING: &str = "FATAL: directory \"/srv/ts\" does not exist";
 impl World {
     /// A new server on the data of a host.
     pub(crate) fn start_postgres(&mut self, host: usize, primary: bool, upstream: Option<usize>) {
+        if !primary {
+            self.prepare_failover_slots(host);
+        }
         let members = self.scenario.members;
         let now = self.now;
         let pg = &mut self.hosts[host].pg;

@@ -73,7 +73,7 @@ impl World {
             SlotWork::Create(slots) if server.primary => {
                 let at = data.at;
                 for name in &slots {
-                    data.slots.create(name.clone(), Slot::new(Kind::Logical, at.lsn));
+                    data.slots.create(name.clone(), Slot::logical(at.lsn, 0, self.scenario.has_failover_slots()));
                 }
                 self.say(|world| format!("{}: makes {slots:?} at {at:?}", world.names[host]));
                 for consumer in self.consumers.iter_mut().filter(|it| it.ordered_as_new && slots.contains(&it.slot)) {
@@ -97,6 +97,7 @@ impl World {
         let away = self.rng.u8(0..48) == 0 && !self.faults_over;
         let again = if away { self.between(5000, 60_000) } else { self.between(300, 1500) };
         self.later(again, Event::Consume(index));
+        self.synchronize_slots();
         let now = self.now;
         let name = self.consumers[index].slot.clone();
         let reads = self.consumers[index].reads.filter(|who| self.is_read(*who));
@@ -121,7 +122,7 @@ impl World {
             return;
         };
         self.consumers[index].errors = 0;
-        let (number, from, at) = (server.number, slot.position, data.at);
+        let (number, from, at, limit) = (server.number, slot.position, data.at, data.slots.sendable(slot));
         data.slots.attach(&name, Some(number));
         if reads.is_none() {
             self.consumers[index].reads = Some(Who { host, start: number });
@@ -130,8 +131,10 @@ impl World {
                 format!("{name} is read on {} from {from} on; its consumer has {has:?}", world.names[host])
             });
             invariant::consumer::check(self, index, host, from);
+            invariant::failover_slots::check_consumer(self, index, host);
         }
         let end = if self.rng.u8(0..4) == 0 { from + (at.lsn.saturating_sub(from)) / 2 } else { at.lsn };
+        let end = end.min(limit.max(from));
         if let Some(data) = &mut self.hosts[host].pg.data {
             data.slots.consumed(&name, number, end);
         }
@@ -155,7 +158,7 @@ impl World {
             return;
         }
         let (name, at) = (consumer.slot.clone(), data.at);
-        data.slots.recreate(name.clone(), Slot::new(Kind::Logical, at.lsn));
+        data.slots.recreate(name.clone(), Slot::logical(at.lsn, 0, self.scenario.has_failover_slots()));
         consumer.made.push(at);
         self.say(|world| format!("{}: an operator recreates {name} at {at:?}", world.names[host]));
     }
@@ -167,7 +170,7 @@ impl World {
         let Some(data) = pg.data.as_mut().filter(|_| pg.server.as_ref().is_some_and(Server::writable)) else { return };
         for consumer in self.consumers.iter_mut().filter(|consumer| consumer.logical) {
             let Some(source) = data.slots.usable(&consumer.slot).map(|slot| slot.source) else { continue };
-            data.slots.recreate(consumer.slot.clone(), Slot::logical(data.at.lsn, source + 1));
+            data.slots.recreate(consumer.slot.clone(), Slot::logical(data.at.lsn, source + 1, false));
             consumer.made.push(data.at);
             consumer.reads = None;
         }

@@ -32,6 +32,15 @@ pub(crate) struct Heartbeat {
     pub(crate) slot_details: BTreeMap<SlotName, SlotDetails>,
     /// A checkpoint waits for the walsender of a slot that it invalidates.
     pub(crate) invalidation_waits: bool,
+    pub(crate) slot_sync_worker: Option<SlotSyncWorker>,
+}
+
+/// The process that synchronizes failover slots to a standby.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SlotSyncWorker {
+    pub(crate) pid: i32,
+    /// A slot is still temporary, because the primary's slot has not caught up with it.
+    pub(crate) is_retrying: bool,
 }
 
 /// More columns of `pg_replication_slots`.

@@ -9,7 +9,7 @@ use pgha_core::types::lsn::{Lsn, Timeline};
 use pgha_core::types::name::{SlotName, StreamName, SystemId};
 
 use super::error::QueryError;
-use super::heartbeat::{Archiver, Heartbeat, ServerRole, Setting, SlotDetails};
+use super::heartbeat::{Archiver, Heartbeat, ServerRole, Setting, SlotDetails, SlotSyncWorker};
 use super::row::Row;
 
 pub(super) fn read(state: &Row, senders: &[Row], slots: &[Row], settings: &[Row]) -> Result<Heartbeat, QueryError> {
@@ -32,7 +32,11 @@ pub(super) fn read(state: &Row, senders: &[Row], slots: &[Row], settings: &[Row]
     let checkpoint_timeline: i32 = state.try_get("checkpoint_timeline")?;
     let replication = senders.iter().map(replication_row).collect::<Result<Vec<_>, _>>()?;
     let impostors = impostors(senders)?;
-    let (slots, slot_details) = read_slots(slots)?;
+    let (mut slots, slot_details) = read_slots(slots)?;
+    slots.sync_enabled = state.try_get("slot_sync")?;
+    slots.awaited = state.try_get::<String>("awaited_slots")?.split(',').filter_map(SlotName::parse).collect();
+    let (worker, is_retrying): (Option<i32>, bool) =
+        (state.try_get("slot_sync_worker")?, state.try_get("temporary_slots")?);
     let (timeline, role) = if standby {
         let recovery: Option<i32> = state.try_get("recovery_timeline")?;
         let received: Option<i32> = state.try_get("received_timeline")?;
@@ -113,6 +117,7 @@ pub(super) fn read(state: &Row, senders: &[Row], slots: &[Row], settings: &[Row]
         impostors,
         slot_details,
         invalidation_waits: state.try_get("invalidation_waits")?,
+        slot_sync_worker: worker.map(|pid| SlotSyncWorker { pid, is_retrying }),
     })
 }
 
@@ -196,6 +201,8 @@ fn read_slots(rows: &[Row]) -> Result<(Slots, BTreeMap<SlotName, SlotDetails>), 
             invalidated: row.try_get("spoilt")?,
             position,
             source: row.try_get("source")?,
+            failover: row.try_get("failover")?,
+            synced: row.try_get("synced")?,
         };
         let (plugin, safe_bytes) = (row.try_get("plugin")?, row.try_get("safe_wal_size")?);
         details.insert(name.clone(), SlotDetails { plugin, safe_bytes, at_risk: row.try_get("at_risk")? });

@@ -35,7 +35,8 @@ SELECT pg_is_in_recovery() AS standby,
        current_setting('server_version_num')::int AS version,
        current_setting('max_connections')::int AS connections,
        (SELECT count(*) FROM pg_stat_get_activity(NULL) WHERE backend_type = 'client backend')::int AS clients,
-       current_setting('superuser_reserved_connections')::int AS reserved,
+       current_setting('superuser_reserved_connections')::int
+         + coalesce(current_setting('reserved_connections', true)::int, 0) AS reserved,
        current_setting('max_wal_senders')::int AS wal_senders,
        current_setting('max_replication_slots')::int AS slots,
        (SELECT count(*) FROM pg_get_replication_slots())::int AS slots_taken,
@@ -50,6 +51,10 @@ SELECT pg_is_in_recovery() AS standby,
        EXISTS (SELECT FROM pg_stat_get_activity(NULL) WHERE wait_event = 'RecoveryApplyDelay') AS delayed,
        EXISTS (SELECT FROM pg_stat_get_activity(NULL)
                 WHERE backend_type = 'checkpointer' AND wait_event = 'ReplicationSlotDrop') AS invalidation_waits,
+       coalesce(current_setting('sync_replication_slots', true) = 'on', false) AS slot_sync,
+       coalesce(current_setting('synchronized_standby_slots', true), '') AS awaited_slots,
+       (SELECT min(pid) FROM pg_stat_get_activity(NULL) WHERE backend_type = 'slotsync worker') AS slot_sync_worker,
+       EXISTS (SELECT FROM pg_get_replication_slots() WHERE temporary AND slot_type = 'logical') AS temporary_slots,
        $1 AS conflict,
        $2 AS fetches,
        CASE WHEN NOT pg_is_in_recovery() THEN pg_current_wal_flush_lsn()::text END AS flushed";
@@ -65,14 +70,17 @@ SELECT name, source, sourcefile AS file, context = 'postmaster' AS at_start, pen
   FROM pg_show_all_settings() AS own
  WHERE pending_restart OR name = ANY ($1) OR sourcefile LIKE '%/postgresql.auto.conf'";
 
+// `wal_status` is 'lost' whatever has invalidated a slot, a recovery conflict too. On a server that lacks the columns `failover`
+// and `synced`, those names resolve to the outer `fallback`.
 const SLOTS: &str = "
-SELECT slot_name::text AS name, slot_type = 'logical' AS logical, active,
+SELECT slot.* FROM (SELECT false AS failover, false AS synced) AS fallback, LATERAL (
+SELECT slot_name::text AS name, slot_type = 'logical' AS logical, active, failover, synced,
        (CASE slot_type WHEN 'logical' THEN confirmed_flush_lsn ELSE restart_lsn END)::text AS position,
        coalesce(wal_status = 'lost' OR (slot_type = 'physical' AND xmin IS NOT NULL AND pg_is_in_recovery()), false)
          AS spoilt,
        plugin::text AS plugin, hashtext(datoid::text || ' ' || plugin::text) AS source, safe_wal_size,
        coalesce(safe_wal_size < pg_size_bytes(current_setting('max_slot_wal_keep_size')) / 2, false) AS at_risk
-  FROM pg_get_replication_slots() WHERE NOT temporary";
+  FROM pg_get_replication_slots() WHERE NOT temporary) AS slot";
 
 const SENDERS: &str = "
 SELECT usesysid AS role, application_name, client_addr::text AS client_addr,

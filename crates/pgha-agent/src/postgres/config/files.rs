@@ -51,6 +51,13 @@ pub(super) const BASE: &str = "postgresql.base.conf";
 /// Holds `synchronous_standby_names`.
 pub(super) const SYNC: &str = "pgha.sync.conf";
 
+/// Holds the settings for failover slots.
+pub(super) const SLOTS: &str = "pgha.slots.conf";
+
+/// The settings in [`SLOTS`].
+pub(super) const SLOT_SETTINGS: [&str; 3] =
+    ["sync_replication_slots", "hot_standby_feedback", "synchronized_standby_slots"];
+
 /// Holds a standby's upstream.
 pub(super) const UPSTREAM: &str = "pgha.upstream.conf";
 

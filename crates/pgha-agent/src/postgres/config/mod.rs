@@ -6,14 +6,16 @@
 //! | `postgresql.conf` | includes the others; settings of cluster and member | with the settings |
 //! | `pgha.sync.conf` | `synchronous_standby_names` | with the synchronous standbys |
 //! | `pgha.upstream.conf` | `primary_conninfo`, `primary_slot_name`, a standby's `wal_receiver_timeout` | with the leader |
+//! | `pgha.slots.conf` | `sync_replication_slots` or `synchronized_standby_slots`, if the server has them | with the failover slots and the standbys |
 //! | `pg_hba.conf` | client authentication | with the settings |
 //!
-//! The agent uses three small files instead of one, so that a change to one concern cannot undo another.
+//! The agent uses several small files instead of one, so that a change to one concern cannot undo another.
 
 pub(crate) mod application_name;
 mod archive;
 pub(crate) mod auto_conf;
 pub(crate) mod bounds;
+mod failover_slots;
 pub(crate) mod files;
 mod hba;
 pub(super) mod line;

@@ -9,7 +9,7 @@ use pgha_core::postgres::parameters::value::{Unit, parse_int};
 
 use super::auto_conf;
 use super::bounds::{Bounds, LOGICAL, listed};
-use super::files::{BASE, ConfigFiles, HEADER, RequestedCapacity, SYNC, UPSTREAM};
+use super::files::{BASE, ConfigFiles, HEADER, RequestedCapacity, SLOTS, SYNC, UPSTREAM};
 use super::line::{number, number_for, quote, setting_in};
 use crate::postgres::datadir::slots;
 
@@ -64,6 +64,9 @@ impl ConfigFiles {
             text.push_str(&format!("{name} = {}\n", quote(&value)));
         }
         text.push_str(&format!("include_if_exists '{SYNC}'\ninclude_if_exists '{UPSTREAM}'\n"));
+        if self.config.postgres.version.has_failover_slots() {
+            text.push_str(&format!("include_if_exists '{SLOTS}'\n"));
+        }
         Rendered { text, raised, asked }
     }
 
@@ -143,9 +146,9 @@ impl ConfigFiles {
     }
 
     /// The settings that the agent derives from `agent.toml`, and that nothing may override.
-    pub(super) fn owned(&self) -> [(&'static str, String); 15] {
+    pub(super) fn owned(&self) -> Vec<(&'static str, String)> {
         let postgres = &self.config.postgres;
-        [
+        let mut owned = vec![
             ("listen_addresses", postgres.listen.clone()),
             ("port", postgres.port.to_string()),
             ("unix_socket_directories", postgres.socket_dir.display().to_string()),
@@ -165,6 +168,9 @@ impl ConfigFiles {
             ("archive_cleanup_command", String::new()),
             // A promotion would wait for it.
             ("recovery_end_command", String::new()),
-        ]
+        ];
+        // The slots of absent members and permanent slots are idle by design.
+        owned.extend(postgres.version.has_idle_slot_timeout().then(|| ("idle_replication_slot_timeout", "0".into())));
+        owned
     }
 }

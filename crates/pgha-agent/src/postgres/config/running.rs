@@ -7,7 +7,7 @@ use pgha_core::postgres::parameters::OWNED_PARAMETERS;
 use pgha_core::postgres::parameters::risks::durability_risk;
 
 use super::auto_conf;
-use super::files::{ConfigFiles, SYNC, UPSTREAM, UPSTREAM_SETTINGS};
+use super::files::{ConfigFiles, SLOT_SETTINGS, SLOTS, SYNC, UPSTREAM, UPSTREAM_SETTINGS};
 use crate::postgres::client::heartbeat::Setting;
 
 impl ConfigFiles {
@@ -50,6 +50,7 @@ fn home(setting: &str) -> &'static str {
     match setting {
         "synchronous_standby_names" => SYNC,
         _ if UPSTREAM_SETTINGS.contains(&setting) => UPSTREAM,
+        _ if SLOT_SETTINGS.contains(&setting) => SLOTS,
         _ => "postgresql.conf",
     }
 }

@@ -76,7 +76,10 @@ impl ConfigFiles {
     /// The `primary_conninfo` that streams from `upstream`, without the sender's timeout.
     pub(crate) fn conninfo(&self, upstream: &Upstream) -> String {
         // See [`application_name`]: the name under which it streams is not in the data directory.
-        self.replication(upstream, &format!("service={}", application_name::SERVICE), STREAM_TCP)
+        let service = application_name::SERVICE;
+        // The slot sync worker needs a database. The walreceiver ignores it.
+        let database = if self.config.postgres.version.has_failover_slots() { " dbname=postgres" } else { "" };
+        self.replication(upstream, &format!("service={service}{database}"), STREAM_TCP)
     }
 
     /// Connection string for `pg_basebackup`. It streams too, and no commit may wait for it.
@@ -105,7 +108,7 @@ impl ConfigFiles {
             tls = self.verified(upstream),
             user = self.config.postgres.rewind_user,
             // Between quotation marks a backslash stands before a backslash.
-            options = session::options().replace('\\', "\\\\"),
+            options = session::options(self.config.postgres.version).replace('\\', "\\\\"),
             passfile = self.passfile().display(),
             host = upstream.host,
             port = upstream.port,

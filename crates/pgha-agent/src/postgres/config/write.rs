@@ -8,7 +8,7 @@ use pgha_core::postgres::parameters::OWNED_PARAMETERS;
 use pgha_host::files;
 
 use super::bounds::Bounds;
-use super::files::{BASE, ConfigFiles, HEADER, SYNC, write_if_changed};
+use super::files::{BASE, ConfigFiles, HEADER, SLOT_SETTINGS, SLOTS, SYNC, write_if_changed};
 use super::line::{quote, setting_in};
 use super::render::Rendered;
 use super::restore_gate::Mark;
@@ -48,6 +48,9 @@ impl ConfigFiles {
         let conf = write_if_changed(&main, &text)?;
         let hba = self.write_hba()?;
         let mut overridden = self.purge_own(SYNC, &["synchronous_standby_names"])?;
+        if self.config.postgres.version.has_failover_slots() {
+            overridden |= self.purge_own(SLOTS, &SLOT_SETTINGS)?;
+        }
         overridden |= self.refresh_upstream()?;
         // ALTER SYSTEM, and tools that restore backups, leave settings here that would override ours.
         overridden |= self.purge_auto_conf()?;

@@ -1,5 +1,5 @@
 //! Reads and writes the state files of replication slots, `pg_replslot/<name>/state` (`ReplicationSlotOnDisk` in
-//! PostgreSQL 15's `slot.c`).
+//! `slot.c`). The fields that are read here have the same offsets in all supported versions.
 //!
 //! An incomplete state file makes every start panic, and a logical slot makes it fail if `wal_level` is too low. On a
 //! standby such slots are only copies, and can be removed.
@@ -22,6 +22,13 @@ const DATABASE: usize = HEADER + 64;
 const PERSISTENCY: usize = DATABASE + 4;
 /// After the persistency come two transaction IDs, `restart_lsn` and `invalidated_at`.
 const CONFIRMED: usize = PERSISTENCY + 28;
+/// The checksum covers everything after itself.
+const CHECKSUM: std::ops::Range<usize> = 4..8;
+/// The format that has the next two flags (`SLOT_VERSION`).
+const VERSION_WITH_FAILOVER: u32 = 5;
+/// After `confirmed_flush_lsn` come `two_phase_at`, `two_phase` and the plugin's name.
+const SYNCED: usize = CONFIRMED + 8 + 8 + 1 + 64;
+const FAILOVER: usize = SYNCED + 1;
 
 /// A complete state file.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,6 +65,21 @@ impl State {
         Lsn(bytes.map_or(0, u64::from_ne_bytes))
     }
 
+    fn flag(&self, at: usize) -> bool {
+        self.word(CHECKSUM.end) == VERSION_WITH_FAILOVER && self.bytes.get(at).is_some_and(|byte| *byte != 0)
+    }
+
+    /// Sets `synced`, and returns whether that changed anything. A damaged file does not get a valid checksum.
+    fn set_synced(&mut self, synced: bool) -> bool {
+        if self.flag(SYNCED) == synced || self.word(CHECKSUM.start) != crc32c(&self.bytes[CHECKSUM.end..]) {
+            return false;
+        }
+        self.bytes[SYNCED] = synced.into();
+        let checksum = crc32c(&self.bytes[CHECKSUM.end..]);
+        self.bytes[CHECKSUM].copy_from_slice(&checksum.to_ne_bytes());
+        true
+    }
+
     /// Installs the slot atomically for the next start. PostgreSQL must be stopped.
     pub(crate) fn write(&self, data_dir: &Path, name: &SlotName) -> io::Result<()> {
         let dir = data_dir.join("pg_replslot").join(name.as_str());
@@ -70,6 +92,28 @@ impl State {
         std::fs::rename(&temporary, &dir)?;
         files::sync_parent(&dir)
     }
+}
+
+fn crc32c(bytes: &[u8]) -> u32 {
+    let bit = |crc: u32, _| (crc >> 1) ^ if crc & 1 == 1 { 0x82F6_3B78 } else { 0 };
+    !bytes.iter().fold(!0, |crc, byte| (0..8).fold(crc ^ u32::from(*byte), bit))
+}
+
+/// Hands the failover slots of a stopped standby to the slot sync worker if it `can_synchronize`, and otherwise takes them back.
+/// Returns whether the worker has any.
+///
+/// The worker exits if it finds a former primary's own slot, or a copy. It could not recreate them while their consumers are idle.
+pub(crate) fn mark_synced(data_dir: &Path, can_synchronize: bool) -> io::Result<bool> {
+    let mut has_synced = false;
+    for name in logical(data_dir) {
+        let path = data_dir.join("pg_replslot").join(name.as_str()).join("state");
+        let Some(mut state) = State::parse(std::fs::read(&path)?) else { continue };
+        if state.set_synced(can_synchronize && state.flag(FAILOVER)) {
+            files::replace(&path, &state.bytes)?;
+        }
+        has_synced |= state.flag(SYNCED);
+    }
+    Ok(has_synced)
 }
 
 /// The number of slots. A server does not start with more than `max_replication_slots` (`RestoreSlotFromDisk`).
@@ -135,6 +179,28 @@ mod tests {
         for torn in [vec![], vec![7; 200], state(5, 0)[..100].to_vec()] {
             assert_eq!(State::parse(torn), None);
         }
+    }
+
+    #[test]
+    fn only_intact_failover_slots_are_marked_as_synced() {
+        assert_eq!(crc32c(b"123456789"), 0xE306_9283);
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::create_dir(dir.path().join("pg_replslot")).unwrap();
+        let slots = [("failover", 5_u32, 1, 0), ("plain", 5, 0, 0), ("older", 3, 1, 0), ("damaged", 5, 1, 1)];
+        let originals = slots.map(|(name, version, failover, damage)| {
+            let mut bytes = state(5, 0);
+            bytes[8..12].copy_from_slice(&version.to_ne_bytes());
+            bytes[FAILOVER] = failover;
+            let checksum = crc32c(&bytes[8..]) ^ damage;
+            bytes[CHECKSUM].copy_from_slice(&checksum.to_ne_bytes());
+            State::parse(bytes.clone()).unwrap().write(dir.path(), &SlotName::parse(name).unwrap()).unwrap();
+            (dir.path().join("pg_replslot").join(name).join("state"), bytes)
+        });
+        let changed = || originals.each_ref().map(|(path, bytes)| std::fs::read(path).unwrap() != *bytes);
+        assert!(mark_synced(dir.path(), true).unwrap());
+        assert_eq!(changed(), [true, false, false, false]);
+        assert!(!mark_synced(dir.path(), false).unwrap());
+        assert_eq!(changed(), [false; 4]);
     }
 
     #[test]

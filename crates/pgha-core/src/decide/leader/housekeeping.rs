@@ -3,8 +3,8 @@
 use std::collections::btree_set::Difference;
 
 use crate::decide::action::{Action, Write};
-use crate::decide::slots;
 use crate::decide::view::{SETTLING, Verdict, View};
+use crate::decide::{failover_slots, slots};
 use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, Member, Primary, Running};
 use crate::sync::{self, StandbyHealth, Step};
@@ -37,6 +37,7 @@ pub(super) fn housekeeping(
     let barrier = std::mem::take(&mut view.memory.leading.sync_barrier);
     let (step, barrier) = sync::step(view.me(), settings, &cluster.sync, primary, &cluster.members, &health, barrier);
     view.memory.leading.sync_barrier = barrier;
+    let awaited_slots = failover_slots::of_leader(&view, cluster, primary, &step);
     let (reason, step_action, settling) = match step {
         Step::Settled => (settled(settings, &cluster.sync, primary), None, false),
         Step::Claim(record) => (Reason::ClaimingSync, Some(write(record)), true),
@@ -57,6 +58,7 @@ pub(super) fn housekeeping(
     }
     let mut slots = slots::of_leader(&mut view, cluster, running.timeline, primary);
     actions.append(&mut slots);
+    actions.extend(awaited_slots);
     actions.extend(reserve_stray(&view, cluster, version));
     let others = |(name, member): (&NodeName, &Member)| name != view.me() && member.is_running;
     let lonely = settings.is_synchronous() && cluster.sync.standbys.is_empty() && cluster.members.iter().any(others);

@@ -103,7 +103,7 @@ fn is_substitute(member: &Member, primary: &Primary) -> bool {
     member.is_running && member.can_lead && !is_excluded && member.sender_in(primary).is_some()
 }
 
-/// The permanent logical slots that are usable on the primary, and of which `member` has no copy.
+/// The permanent logical slots and failover slots that are usable on the primary, and of which `member` has no copy.
 fn missing_slots<'a>(cluster: &'a Cluster, primary: &Primary, member: &NodeName) -> Vec<&'a SlotName> {
     // A slot that is being created has no position yet.
     let is_usable = |slot: &Slot| !slot.invalidated && slot.position != Lsn::INVALID;
@@ -114,7 +114,7 @@ fn missing_slots<'a>(cluster: &'a Cluster, primary: &Primary, member: &NodeName)
 fn would_lose_slots(cluster: &Cluster, primary: &Primary, candidate: &NodeName) -> Readiness {
     let slots: Vec<_> = missing_slots(cluster, primary, candidate).into_iter().map(SlotName::as_str).collect();
     Readiness::Refused(format!(
-        "{candidate} has no copy of permanent logical slots ({}), so they would be lost; try again when it has copied them \
+        "{candidate} has no copy of logical slots ({}), so they would be lost; try again when it has copied them \
          (`pghactl why {candidate}` shows any obstacle), or give them up with `pghactl failover --candidate {candidate}`",
         slots.join(", ")
     ))

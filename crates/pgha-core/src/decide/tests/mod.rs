@@ -3,6 +3,7 @@
 mod any;
 mod bootstrap;
 mod election;
+mod failover_slots;
 mod fencing;
 mod findings;
 mod handover;
@@ -107,7 +108,7 @@ fn slots(of: &[(&str, bool)]) -> Slots {
     let slot = |(it, active): &(&str, bool)| {
         (name(it).slot(), Slot { active: *active, position: Lsn(900), ..Slot::default() })
     };
-    Slots { physical: of.iter().map(slot).collect(), logical: BTreeMap::new() }
+    Slots { physical: of.iter().map(slot).collect(), ..Slots::default() }
 }
 
 fn standby() -> Postgres {

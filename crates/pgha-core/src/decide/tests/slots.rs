@@ -196,7 +196,11 @@ fn permanent_slots_of_a_standby_move_with_the_leaders_and_are_made_anew_when_spo
         if let Postgres::Running(running) = &mut obs.postgres
             && let Role::Standby(standby) = &mut running.role
         {
-            standby.slots = Slots { physical: [(slot("backup"), backup)].into(), logical: [(slot("cdc"), cdc)].into() };
+            standby.slots = Slots {
+                physical: [(slot("backup"), backup)].into(),
+                logical: [(slot("cdc"), cdc)].into(),
+                ..Slots::default()
+            };
         }
         decided(&obs).actions
     };
@@ -259,7 +263,7 @@ fn slots_do_not_move_by_what_the_leader_before_has_told() {
     {
         let at = Slot { position: Lsn(900), ..Slot::default() };
         let [backup, cdc] = ["backup", "cdc"].map(|it| SlotName::parse(it).unwrap());
-        standby.slots = Slots { physical: [(backup, at)].into(), logical: [(cdc, at)].into() };
+        standby.slots = Slots { physical: [(backup, at)].into(), logical: [(cdc, at)].into(), ..Slots::default() };
     }
     assert_eq!(decided(&obs).actions, []);
 }

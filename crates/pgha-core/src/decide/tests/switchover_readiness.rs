@@ -107,7 +107,7 @@ fn with_slot(mut all: Cluster, copies: &[(&str, Option<bool>)]) -> Observation {
 fn a_switchover_that_would_lose_a_logical_slot_is_refused() {
     let switchover = |has_copy| with_slot(asked(Some("me"), Some("peer")), &[("peer", has_copy)]);
     let refusal = decided(&switchover(Some(false))).reason.to_string();
-    assert!(refusal.contains("peer has no copy of permanent logical slots (cdc)"), "{refusal}");
+    assert!(refusal.contains("peer has no copy of logical slots (cdc)"), "{refusal}");
     assert_eq!(said(&switchover(Some(true)))[0], "handing_over");
     assert_eq!(said(&switchover(None))[0], "handing_over", "an agent of an older version");
     let lacks = [("peer", Some(false))];

@@ -10,8 +10,9 @@ use crate::types::time::Instant;
 /// Logical slots that a failover would lose.
 pub(super) fn undeclared(cluster: &Cluster, primary: &Primary) -> Option<Finding> {
     let permanent = cluster.permanent_slots();
-    let declared = |slot: &&SlotName| permanent.contains_key(*slot);
-    let slots: Vec<&SlotName> = primary.slots.logical.keys().filter(|slot| !declared(slot)).collect();
+    let unprotected =
+        primary.slots.logical.iter().filter(|(name, slot)| !slot.failover && !permanent.contains_key(*name));
+    let slots: Vec<&SlotName> = unprotected.map(|(name, _)| name).collect();
     (!slots.is_empty()).then(|| Finding::LogicalSlotsUndeclared { slots: join_names(slots) })
 }
 

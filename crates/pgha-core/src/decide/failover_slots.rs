@@ -1,0 +1,67 @@
+//! Failover slots: logical slots that PostgreSQL synchronizes to the standbys itself, and whose consumers it holds back until the
+//! standbys have the WAL. A server that is too old for them shows none, so these rules order nothing there.
+
+use std::collections::BTreeSet;
+
+use super::settings::Settings;
+use super::view::View;
+use crate::decide::action::Action;
+use crate::observation::{Cluster, Primary, Standby};
+use crate::sync::{StandbyNames, Step};
+use crate::types::name::{NodeName, SlotName, StreamName};
+
+/// Whether PostgreSQL can synchronize slots to this member, which needs a direct connection to the primary. The tags decide rather
+/// than the current upstream, because only a restart turns a synchronized slot into a copy that the agent can advance.
+pub(super) fn can_synchronize(settings: &Settings) -> bool {
+    settings.replicatefrom.is_none() && !settings.nostream
+}
+
+/// Whether this standby leaves the slot to PostgreSQL's slot sync worker.
+pub(super) fn is_synchronized(settings: &Settings, cluster: &Cluster, slot: &SlotName) -> bool {
+    can_synchronize(settings) && cluster.status.failover_slots.contains(slot)
+}
+
+/// Runs the slot sync worker only while it has work, because it needs `hot_standby_feedback`. Nothing else can drop a synchronized
+/// slot, so it runs until the last one is gone.
+pub(super) fn of_standby(view: &View<'_>, cluster: &Cluster, standby: &Standby) -> Option<Action> {
+    let needs_slots = !view.settings.nofailover && !cluster.status.failover_slots.is_empty();
+    let has_slots = standby.slots.logical.values().any(|slot| slot.synced);
+    let wanted = can_synchronize(view.settings) && (needs_slots || has_slots);
+    (wanted != standby.slots.sync_enabled).then_some(Action::SetSlotSync(wanted))
+}
+
+/// Keeps `synchronized_standby_slots` at the standbys that may be promoted. PostgreSQL waits for every listed slot, so a failed
+/// standby must leave the list. `step` is this iteration's change of the synchronous standbys.
+pub(super) fn of_leader(view: &View<'_>, cluster: &Cluster, primary: &Primary, step: &Step) -> Option<Action> {
+    let candidates = if !primary.slots.logical.values().any(|slot| slot.failover) {
+        Vec::new()
+    } else if cluster.settings().is_synchronous() {
+        synchronous_candidates(cluster, primary, step)
+    } else {
+        asynchronous_candidates(view, cluster, primary)
+    };
+    let wanted: BTreeSet<SlotName> =
+        candidates.iter().map(NodeName::slot).filter(|slot| primary.slots.physical.contains_key(slot)).collect();
+    (wanted != primary.slots.awaited).then_some(Action::SetAwaitedSlots(wanted))
+}
+
+/// Consumers wait for a standby as soon as commits do, so it has all that they have when it is added to `sync`.
+fn synchronous_candidates(cluster: &Cluster, primary: &Primary, step: &Step) -> Vec<NodeName> {
+    let current = StandbyNames::parse(&primary.sync_names);
+    let names = if let Step::SetNames(names) = step { names } else { &current };
+    names.streams().map(StreamName::member).chain(&cluster.sync.standbys).cloned().collect()
+}
+
+/// A stalled standby stays listed for a whole lease: if the primary is the one that is cut off, it is fenced by then.
+fn asynchronous_candidates(view: &View<'_>, cluster: &Cluster, primary: &Primary) -> Vec<NodeName> {
+    let is_stalled = |name: &NodeName| {
+        view.memory
+            .leading
+            .unconfirmed
+            .get(name)
+            .is_some_and(|stall| view.now().since(stall.since) >= view.timing().ttl)
+    };
+    let streaming =
+        cluster.members.iter().filter(|(_, member)| !member.nofailover && member.sender_in(primary).is_some());
+    streaming.map(|(name, _)| name).filter(|name| !is_stalled(name)).cloned().collect()
+}

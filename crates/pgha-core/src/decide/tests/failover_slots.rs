@@ -1,0 +1,117 @@
+//! Tests of the rules for slots that PostgreSQL synchronizes itself.
+
+use super::*;
+
+fn cdc() -> SlotName {
+    SlotName::parse("cdc").unwrap()
+}
+
+/// The leader has the failover slot `cdc`, which is permanent if it is `declared`.
+fn with_failover_slot(leader: &str, declared: bool) -> Cluster {
+    let mut all = cluster(Some(leader));
+    let logical = PermanentSlot::Logical { database: "app".into(), plugin: "pgoutput".into() };
+    let slots = declared.then(|| (cdc(), logical)).into_iter().collect();
+    all.config = configured(ClusterSettings { slots, ..all.settings().clone() });
+    all.status.timeline = Some(Timeline(1));
+    all.status.slots = [(cdc(), Lsn(950))].into();
+    all.status.failover_slots = [cdc()].into();
+    all
+}
+
+fn with_slots(mut postgres: Postgres, change: impl FnOnce(&mut Slots)) -> Postgres {
+    let Postgres::Running(running) = &mut postgres else { unreachable!() };
+    change(match &mut running.role {
+        Role::Primary(primary) => &mut primary.slots,
+        Role::Standby(standby) => &mut standby.slots,
+    });
+    postgres
+}
+
+/// A standby whose slot sync worker runs.
+fn synchronizing(slot: Option<Slot>) -> Postgres {
+    with_slots(standby(), |slots| {
+        slots.sync_enabled = true;
+        slots.logical.extend(slot.map(|slot| (cdc(), slot)));
+    })
+}
+
+fn synced() -> Slot {
+    Slot { position: Lsn(900), failover: true, synced: true, ..Slot::default() }
+}
+
+#[test]
+fn the_worker_runs_from_the_first_failover_slot_until_the_last_synchronized_one_is_gone() {
+    let actions = |all, postgres| decided(&observe(all, postgres)).actions;
+    assert_eq!(actions(with_failover_slot("peer", false), standby()), [Action::SetSlotSync(true)]);
+    assert_eq!(actions(cluster(Some("peer")), synchronizing(Some(synced()))), []);
+    assert_eq!(actions(cluster(Some("peer")), synchronizing(None)), [Action::SetSlotSync(false)]);
+}
+
+#[test]
+fn a_synchronized_slot_is_neither_advanced_nor_dropped() {
+    for declared in [false, true] {
+        for slot in [synced(), Slot { invalidated: true, ..synced() }] {
+            assert_eq!(decided(&observe(with_failover_slot("peer", declared), synchronizing(Some(slot)))).actions, []);
+        }
+    }
+}
+
+#[test]
+fn a_copy_that_would_stop_the_worker_is_dropped() {
+    let obs = observe(with_failover_slot("peer", true), synchronizing(Some(Slot { synced: false, ..synced() })));
+    assert_eq!(decided(&obs).actions, [Action::DropSlots([cdc()].into())]);
+}
+
+#[test]
+fn a_standby_restarts_only_for_a_permanent_slot_that_the_worker_does_not_synchronize_in_time() {
+    let copies_after = |seconds, declared| {
+        let mut obs = observe(with_failover_slot("peer", declared), synchronizing(None));
+        let mut memory = decided(&obs).memory;
+        obs.now = NOW + Millis::from_secs(seconds);
+        memory.looked = Some(obs.now);
+        obs.last_renewal = None;
+        decide(&settings(), &memory, &obs).actions.contains(&Action::CopySlots(name("peer"), [cdc()].into()))
+    };
+    assert_eq!([copies_after(44, true), copies_after(45, true), copies_after(45, false)], [false, true, false]);
+}
+
+#[test]
+fn a_cascading_standby_keeps_using_copies() {
+    let cascading = Settings { replicatefrom: Some(name("third")), ..settings() };
+    let actions = |slot| {
+        let obs = observe(with_failover_slot("peer", true), synchronizing(Some(slot)));
+        decide(&cascading, &Memory::default(), &obs).actions
+    };
+    let advance = Action::AdvanceSlots([(cdc(), Lsn(950))].into());
+    assert_eq!(actions(Slot { synced: false, ..synced() }), [advance, Action::SetSlotSync(false)]);
+    assert_eq!(actions(synced()), [Action::CopySlots(name("peer"), [cdc()].into())]);
+}
+
+#[test]
+fn consumers_wait_for_the_standbys_that_may_be_promoted() {
+    let awaited = |all: &Cluster, postgres: Postgres| {
+        let postgres = with_slots(postgres, |slots| {
+            slots.logical.insert(cdc(), synced());
+            slots.awaited = [name("gone").slot()].into();
+        });
+        decided(&observe(all.clone(), postgres)).actions.into_iter().find_map(|action| match action {
+            Action::SetAwaitedSlots(slots) => Some(slots.iter().map(ToString::to_string).collect::<Vec<_>>()),
+            _ => None,
+        })
+    };
+    let disconnected = || {
+        let mut postgres = primary();
+        let Postgres::Running(running) = &mut postgres else { unreachable!() };
+        let Role::Primary(primary) = &mut running.role else { unreachable!() };
+        primary.senders.clear();
+        postgres
+    };
+    let mut all = with_failover_slot("me", true);
+    assert_eq!(awaited(&all, primary()).unwrap(), ["peer"]);
+    assert_eq!(awaited(&all, disconnected()).unwrap(), ["peer"], "it is still listed in `sync`");
+    all.config = configured(ClusterSettings { synchronous_mode: SynchronousMode::Off, ..all.settings().clone() });
+    assert_eq!(awaited(&all, primary()).unwrap(), ["peer"]);
+    assert_eq!(awaited(&all, disconnected()), Some(Vec::new()));
+    all.members.get_mut(&name("peer")).unwrap().nofailover = true;
+    assert_eq!(awaited(&all, primary()), Some(Vec::new()));
+}

@@ -1,0 +1,33 @@
+//! The consumer of a failover slot is never ahead of a synchronous standby that takes over, and the agent leaves synchronized slots
+//! to PostgreSQL.
+//!
+//! Source: docs/internals/safety.md, K4.
+
+use pgha_core::types::name::SlotName;
+
+use crate::violation::Violation;
+use crate::world::World;
+
+/// A consumer has just connected to `host`.
+pub fn check_consumer(world: &mut World, index: usize, host: usize) {
+    let consumer = &world.consumers[index];
+    let Some(data) = &world.hosts[host].pg.data else { return };
+    let is_protected =
+        world.scenario.has_failover_slots() && world.scenario.settings.is_synchronous() && consumer.logical;
+    if let Some(ahead) = consumer.has.iter().find(|has| is_protected && !world.wal.contains(data.at, **has)) {
+        let text = format!("{} has read up to {ahead:?}, which {} does not have", consumer.slot, world.names[host]);
+        world.violate(Violation::new("consumer not ahead", text));
+    }
+}
+
+/// The agent on `host` orders that these slots be advanced or dropped.
+pub fn check_untouched<'a>(world: &mut World, host: usize, mut slots: impl Iterator<Item = &'a SlotName>) {
+    let pg = &world.hosts[host].pg;
+    let Some(data) = pg.data.as_ref().filter(|_| pg.server.as_ref().is_some_and(|server| !server.primary)) else {
+        return;
+    };
+    if let Some(slot) = slots.find(|slot| data.slots.is_synced(slot)) {
+        let text = format!("{} advances or drops {slot}, which PostgreSQL synchronizes", world.names[host]);
+        world.violate(Violation::new("synchronized slots", text));
+    }
+}
