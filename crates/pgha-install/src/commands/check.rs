@@ -17,7 +17,8 @@ use crate::output::measurements::SavedMeasurements;
 pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
     let blueprint = context.blueprint()?;
     let run = context.with_hosts(&blueprint, async |hosts| {
-        let facts = stages::gather_reachable(hosts).await?;
+        let mut facts = stages::gather_reachable(hosts).await?;
+        stages::query_sources(hosts, &mut facts).await?;
         // The hosts are measured even if a check has failed, so that one run shows all problems.
         let failures = stages::preflight_failures(hosts, &facts);
         let survey = measure(hosts, &facts, &measurements::path(&context.options.inventory)).await;

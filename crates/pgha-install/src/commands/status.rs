@@ -9,7 +9,7 @@ use crate::engine::plan::{HostPlan, Plan};
 use crate::engine::{measurements, stages};
 use crate::host::facts::Facts;
 use crate::host::run_log;
-use crate::inventory::model::Host;
+use crate::inventory::model::{Cluster, Host};
 use crate::output::event::Event;
 use crate::output::status::HostStatus;
 use crate::preflight;
@@ -27,7 +27,7 @@ pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
         let plans = Plan::make(&blueprint, &facts).map(|plan| plan.hosts).unwrap_or_default();
         let status = |host: &Host| {
             let name = host.name.as_str();
-            HostStatus::of(host, facts.get(name), plans.iter().find(|plan| plan.host == name))
+            HostStatus::of(&blueprint.cluster, host, facts.get(name), plans.iter().find(|plan| plan.host == name))
         };
         let statuses: Vec<HostStatus> = blueprint.cluster.hosts.iter().map(status).collect();
         let warnings = preflight::warnings(&blueprint, &facts);
@@ -50,7 +50,7 @@ pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
 
 impl HostStatus {
     /// `facts` is `None` for an unreachable host.
-    fn of(host: &Host, facts: Option<&Facts>, plan: Option<&HostPlan>) -> Self {
+    fn of(cluster: &Cluster, host: &Host, facts: Option<&Facts>, plan: Option<&HostPlan>) -> Self {
         let mut status = Self { host: host.name.to_string(), answers: facts.is_some(), ..Self::default() };
         let mut roles = registry::ALL.to_vec();
         roles.sort_by_key(|role| role.own_role());
@@ -58,7 +58,7 @@ impl HostStatus {
             // Every host has every column, which is empty without the role.
             let facts = facts.filter(|_| role.own_role().is_some_and(|own| host.has(own)));
             for column in role.status_columns() {
-                status.add(*column, host, facts);
+                status.add(*column, cluster, host, facts);
             }
             let Some(facts) = facts else { continue };
             let units = role.services().iter().filter(|service| service.in_status).map(|service| service.unit);
@@ -73,7 +73,7 @@ impl HostStatus {
         status
     }
 
-    fn add(&mut self, column: StatusColumn, host: &Host, facts: Option<&Facts>) {
+    fn add(&mut self, column: StatusColumn, cluster: &Cluster, host: &Host, facts: Option<&Facts>) {
         match column {
             StatusColumn::State(name, read) => {
                 let state = facts.map(|facts| read(host, facts));
@@ -81,7 +81,7 @@ impl HostStatus {
                 self.states.insert(name, state.map(State::text));
             }
             StatusColumn::Version(name, package) => {
-                self.versions.insert(name, facts.and_then(|facts| facts.packages.get(package).cloned()));
+                self.versions.insert(name, facts.and_then(|facts| facts.packages.get(&package(cluster)).cloned()));
             }
         }
     }
@@ -109,7 +109,7 @@ mod tests {
         let status = |finding: Finding| {
             let facts =
                 Facts { findings: vec![FindingView::new(&finding, jiff::Timestamp::UNIX_EPOCH)], ..Facts::default() };
-            HostStatus { has_unhealthy_state: false, ..HostStatus::of(&cluster.hosts[0], Some(&facts), None) }
+            HostStatus { has_unhealthy_state: false, ..HostStatus::of(&cluster, &cluster.hosts[0], Some(&facts), None) }
         };
         assert!(
             status(Finding::RoleRepaired { role: "replicator".to_owned(), what: "password".to_owned() }).is_healthy()
@@ -130,9 +130,9 @@ mod tests {
             crate::host::ensemble::Ensemble::read("server.1=10.0.0.1:2888:3888:participant;2181\nversion=1");
         facts.agent.insert("primary".to_owned(), 200);
         facts.units.insert("pgha-pgbackrest.service".to_owned(), UnitFact::default());
-        let known = HostStatus::of(&cluster.hosts[0], Some(&facts), None);
+        let known = HostStatus::of(&cluster, &cluster.hosts[0], Some(&facts), None);
         assert!(!known.is_healthy());
-        let unreachable = HostStatus::of(&cluster.hosts[1], None, None);
+        let unreachable = HostStatus::of(&cluster, &cluster.hosts[1], None, None);
         assert_eq!(
             serde_json::to_string(&unreachable).unwrap(),
             concat!(

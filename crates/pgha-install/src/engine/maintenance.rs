@@ -159,7 +159,7 @@ impl Maintenance {
             add(Phase::Prepare, PACKAGES, upgrade);
         }
         let is_due = |service: &&Service| {
-            let is_upgraded = updates.upgrades.iter().any(|it| service.restart_for.contains(&it.name.as_str()));
+            let is_upgraded = updates.upgrades.iter().any(|it| (service.restart_for)(cluster, &it.name));
             facts.runs(service.unit) && (!upgrades || is_upgraded || updates.is_stale(service.unit))
         };
         let selected = roles.iter().filter(|role| self.selects_role(**role, host));

@@ -9,6 +9,7 @@ const KNOWN: &[(&str, &str)] = &[
         "Unable to locate package",
         "the package is not in the host's repositories: check /etc/apt/sources.list and run apt-get update",
     ),
+    ("is not signed", "apt cannot verify a repository: check its key, which for [postgres.repository] is in `key`"),
     ("Could not resolve", "the host cannot resolve the package repository: check /etc/resolv.conf and the network"),
     ("Failed to fetch", "the host cannot reach its package repository: check the proxy and mirror settings"),
     ("No space left on device", "free disk space on the host"),

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use pgha_core::postgres::version::PgVersion;
 use serde::{Deserialize, Serialize};
 
 use crate::credentials::secrets::Secrets;
@@ -34,6 +35,9 @@ pub struct Manifest {
     /// The revision of the stored defaults that the cluster has been migrated to.
     #[serde(default)]
     pub defaults: u32,
+    /// The cluster's major version of PostgreSQL. Releases that did not record it had only the default.
+    #[serde(default)]
+    pub postgres: PgVersion,
 }
 
 impl Manifest {
@@ -45,8 +49,9 @@ impl Manifest {
         legacy_access: BTreeSet<LegacyAccess>,
         defaults: u32,
     ) -> Self {
+        let postgres = cluster.version;
         let (installation, cluster) = (secrets.installation().to_owned(), cluster.name.to_string());
-        Self { installation, cluster, resources, legacy_access, defaults }
+        Self { installation, cluster, resources, legacy_access, defaults, postgres }
     }
 
     /// Keeps the masks and directories of earlier manifests. They stay on the host until it leaves the cluster.
@@ -67,6 +72,11 @@ impl Manifest {
     /// Whether it lists this unit.
     pub(crate) fn has_unit(&self, unit: &str) -> bool {
         self.resources.contains_key(&format!("unit {unit}"))
+    }
+
+    /// Whether it lists this file.
+    pub(crate) fn has_file(&self, path: &str) -> bool {
+        self.resources.contains_key(&format!("file {path}"))
     }
 
     /// The manifests of the last completed run and of an interrupted one.

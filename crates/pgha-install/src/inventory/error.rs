@@ -20,6 +20,14 @@ pub enum InventoryError {
         /// The I/O error.
         source: io::Error,
     },
+    /// The key file of `[postgres.repository]` cannot be used.
+    #[error("error: cannot use postgres.repository.key {}: {why}", path.display())]
+    RepositoryKey {
+        /// The file.
+        path: PathBuf,
+        /// What is wrong with it.
+        why: String,
+    },
     /// The file is invalid. Contains the rendered report.
     #[error("{0}")]
     Invalid(String),

@@ -40,6 +40,10 @@ pub fn load_text(path: &Path, text: &str) -> Result<Cluster, InventoryError> {
     for file in keys.chain(cluster.known_hosts.as_mut()) {
         *file = directory.join(&file);
     }
+    if let Some(key) = cluster.repository.as_mut().and_then(|repository| repository.key.as_mut()) {
+        key.path = directory.join(&key.path);
+        key.read().map_err(|why| InventoryError::RepositoryKey { path: key.path.clone(), why })?;
+    }
     // The key for the hosts usually works on their jump hosts, too.
     for login in cluster.hosts.iter_mut().map(|host| &mut host.ssh) {
         if let (Some(key), Route::ProxyJump(jump_hosts)) = (&login.key, &mut login.route) {

@@ -15,6 +15,7 @@ pub mod model;
 pub(crate) mod network;
 mod paths;
 mod problem;
+mod repository;
 mod role;
 mod schema;
 mod time_limit;
@@ -24,9 +25,10 @@ pub use error::InventoryError;
 pub use file::{load, load_text, parse, read, write};
 pub use legacy_access::LegacyAccess;
 pub(crate) use paths::unsuitable;
+pub use repository::{Repository, RepositoryKey};
 pub use role::Role;
 pub use schema::{
     ArchiveSection, ClusterSection, DatabaseSection, HaproxySection, HostSection, Inventory, PostgresSection,
-    ReadBalance, RestSection, SshSection, Synchronous, Tls, ZookeeperSection, ZookeeperTls,
+    ReadBalance, RepositorySection, RestSection, SshSection, Synchronous, Tls, ZookeeperSection, ZookeeperTls,
 };
 pub use time_limit::TimeLimit;

@@ -5,9 +5,11 @@ use std::path::PathBuf;
 
 use pgha_core::config::{Clear, Tags, VerifyClient, WatchdogMode};
 use pgha_core::lease::timing::{Profile, Timing};
+use pgha_core::postgres::version::PgVersion;
 use pgha_core::types::name::{ClusterName, NodeName};
 
 use super::legacy_access::LegacyAccess;
+use super::repository::Repository;
 use super::role::Role;
 use super::schema::{ReadBalance, Synchronous, Tls};
 use crate::ssh::{Login, Target};
@@ -37,7 +39,7 @@ pub struct Cluster {
     /// Failsafe mode: whether a primary keeps running without ZooKeeper while all members promise not to take over.
     pub failsafe: Option<bool>,
     /// Major version of PostgreSQL.
-    pub version: u16,
+    pub version: PgVersion,
     /// TCP port of PostgreSQL.
     pub port: u16,
     /// Whether a primary needs the kernel watchdog.
@@ -64,6 +66,8 @@ pub struct Cluster {
     pub undecided: BTreeSet<LegacyAccess>,
     /// Extension packages for the database hosts.
     pub packages: Vec<String>,
+    /// An additional source of PostgreSQL's packages.
+    pub repository: Option<Repository>,
     /// Whether a firewall admits only the connections that the roles need.
     pub firewall: bool,
     /// OS users, or groups prefixed with `%`, that may manage the cluster with `sudo`. The rule grants nothing else.
@@ -223,7 +227,12 @@ impl Cluster {
 
     /// `PGDATA`.
     pub fn data_dir(&self) -> String {
-        format!("/var/lib/postgresql/{}/pgha", self.version)
+        self.version.data_dir().display().to_string()
+    }
+
+    /// The directory of PostgreSQL's programs.
+    pub fn bin_dir(&self) -> String {
+        self.version.bin_dir().display().to_string()
     }
 
     /// Roles that own databases, each once.

@@ -2,9 +2,11 @@
 
 use std::path::{Component, Path};
 
+use pgha_core::postgres::version::PgVersion;
+
 /// The installer assigns a directory to `postgres` with mode 0700, which would break the host for these and their
 /// parents.
-const SHARED: [&str; 8] = [
+const SHARED: [&str; 7] = [
     "/usr/local",
     "/var/log",
     "/var/cache",
@@ -12,31 +14,29 @@ const SHARED: [&str; 8] = [
     "/var/lib/pgha",
     "/var/lib/pgha-install",
     "/var/lib/pgha-zookeeper",
-    "/var/lib/postgresql/15",
 ];
 /// The agent's unit hides these, or they hold no data.
 const HIDDEN: [&str; 10] =
     ["/home", "/root", "/run/user", "/tmp", "/var/tmp", "/boot", "/dev", "/etc", "/proc", "/sys"];
 
-/// The data directory, and its siblings during a clone.
-const DATA_DIRS: [&str; 3] =
-    ["/var/lib/postgresql/15/pgha", "/var/lib/postgresql/15/pgha.new", "/var/lib/postgresql/15/pgha.old"];
-
-pub(super) fn overlaps_data_dir(path: &Path) -> Option<(&'static str, &'static str)> {
-    let overlaps = DATA_DIRS.iter().any(|data| path.starts_with(data) || Path::new(data).starts_with(path));
+pub(super) fn overlaps_data_dir(path: &Path, version: PgVersion) -> Option<(&'static str, &'static str)> {
+    // The data directory has siblings during a clone.
+    let directories = ["", "new", "old"].map(|extension| version.data_dir().with_extension(extension));
+    let overlaps = directories.iter().any(|data| path.starts_with(data) || data.starts_with(path));
     overlaps.then_some(("overlaps the data directory", "cloning replaces the data directory: use a path outside it"))
 }
 
 /// Why an absolute path is unsuitable, and what to do. Earlier releases accepted these paths, so the preflight checks
 /// them instead of the validation.
-pub(crate) fn unsuitable(path: &Path) -> Option<(&'static str, &'static str)> {
+pub(crate) fn unsuitable(path: &Path, version: PgVersion) -> Option<(&'static str, &'static str)> {
+    let data_dir = version.data_dir();
     if path.components().any(|part| part == Component::ParentDir) {
         Some(("contains `..`", "systemd ignores such paths: write it without `..`"))
-    } else if SHARED.iter().any(|shared| Path::new(shared).starts_with(path)) {
+    } else if SHARED.iter().map(Path::new).chain(data_dir.parent()).any(|shared| shared.starts_with(path)) {
         Some(("is a system directory", "only `postgres` would have access to it: use a subdirectory"))
     } else if HIDDEN.iter().any(|hidden| path.starts_with(hidden)) {
         Some(("is not available to the agent's systemd unit", "use a directory below /srv, /mnt or /var/lib"))
     } else {
-        overlaps_data_dir(path)
+        overlaps_data_dir(path, version)
     }
 }

@@ -10,10 +10,15 @@ mod format1;
 mod ownership;
 mod platform;
 mod ports;
+mod sources;
 #[cfg(test)]
 mod tests;
+mod version;
 
 use std::collections::BTreeMap;
+
+pub(crate) use platform::is_supported;
+pub(crate) use version::check_version;
 
 use crate::host::facts::Facts;
 pub use crate::roles::descriptor::{Findings, Refusal};
@@ -25,6 +30,7 @@ pub fn check(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> Findings {
     let reachable = blueprint.reachable(all);
     for (host, facts) in &reachable {
         platform::check(host, facts, &mut findings);
+        sources::check(&blueprint.cluster, host, facts, &mut findings);
         disks::check(host, facts, &mut findings);
         ports::check(&blueprint.cluster, host, facts, &mut findings);
         for role in registry::on(&blueprint.cluster, host) {
@@ -33,6 +39,7 @@ pub fn check(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> Findings {
         let unmanaged = |unit: &String| format!("{}: {unit} is not managed by pgha and is left unchanged", host.name);
         findings.remarks.extend(facts.clusters.iter().map(unmanaged));
     }
+    findings.remarks.extend(platform::untested(blueprint.cluster.version, &reachable));
     duplicates::check(&reachable, &mut findings);
     clocks::check(&reachable, &mut findings);
     credentials::check(blueprint, &reachable, &mut findings);

@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use super::check;
+use super::{check, check_version};
 use crate::credentials::pki::Pki;
 use crate::credentials::secrets::Secrets;
 use crate::host::content::Content;
-use crate::host::facts::{ClockAhead, DiskFact, Facts, FileFact, ListenerFact, UnitFact};
+use crate::host::facts::{ClockAhead, DiskFact, Facts, FileFact, ListenerFact, RepositoryError, Sources, UnitFact};
+use crate::host::manifest;
 use crate::inventory;
 use crate::inventory::model::{Cluster, Leaving};
 use crate::roles::binaries::Programs;
@@ -70,10 +71,9 @@ type Case = (fn(&mut Facts), &'static str);
 
 #[test]
 fn each_bad_fact_is_refused() {
-    let cases: [Case; 13] = [
+    let cases: [Case; 12] = [
         (|facts| facts.os_version = "11".to_owned(), "too old"),
         (|facts| facts.os = "fedora".to_owned(), "is not supported"),
-        (|facts| facts.os_version = "13".to_owned(), "does not ship postgresql-15"),
         (|facts| facts.machine = "aarch64".to_owned(), "is built for x86_64"),
         (|facts| facts.disks[0].free = 1024, "not enough disk space: /var needs 2048 MiB, but 1 MiB"),
         (|facts| facts.machine_id = "id-b".to_owned(), "the same machine-id"),
@@ -176,4 +176,153 @@ fn pghas_own_listeners_are_no_conflict() {
         });
     };
     assert_eq!(found(ours), [""; 0]);
+}
+
+fn with_sections(sections: &str) -> Blueprint {
+    blueprint(inventory::parse("t", &format!("{INVENTORY}\n{sections}")).unwrap())
+}
+
+fn with_text(mut facts: Facts, path: &str, text: &str) -> Facts {
+    let sum = Content::new(text.as_bytes()).sum().to_owned();
+    facts.files.insert(path.to_owned(), FileFact { sum, text: Some(text.to_owned()), ..FileFact::default() });
+    facts
+}
+
+/// The refusals of host `a`, each with its help.
+fn refusals(sections: &str, facts: Facts) -> Vec<String> {
+    let findings = check(&with_sections(sections), &BTreeMap::from([("a".to_owned(), facts)]));
+    findings.refusals.into_iter().map(|refusal| format!("{}: {}", refusal.what, refusal.help)).collect()
+}
+
+#[test]
+fn a_missing_package_is_refused_only_after_a_query_of_the_sources() {
+    let lacking = |package: &str, update_errors: &[&str]| {
+        let (unavailable, servers) = ([package.to_owned()].into(), [17, 19].into());
+        let update_errors = update_errors.iter().map(|error| (*error).to_owned()).collect();
+        let sources = Some(Sources { unavailable, servers, update_errors, ..Sources::default() });
+        refusals("", Facts { sources, ..good("a") }).concat()
+    };
+    assert_eq!(refusals("", Facts { os_version: "13".to_owned(), ..good("a") }), [""; 0]);
+    let server = lacking("postgresql-15", &[]);
+    assert!(server.contains("do not have postgresql-15; they have PostgreSQL 17, 19"), "{server}");
+    assert!(server.contains("`postgres = 17`") && server.contains("[postgres.repository]"), "{server}");
+    assert!(lacking("postgresql-15-typo", &[]).contains("postgresql-15-typo: check the names in postgres.packages"));
+    assert!(lacking("postgresql-15", &["Failed to fetch"]).contains("cannot update its lists: Failed to fetch"));
+}
+
+#[test]
+fn an_unusable_repository_is_refused_with_apts_reason() {
+    for (message, help) in [
+        ("The following signatures couldn't be verified: NO_PUBKEY 1234", "set postgres.repository.key"),
+        ("Conflicting values set for option Signed-By", "already has a source"),
+        ("Failed to fetch: Connection refused", "check postgres.repository.url"),
+    ] {
+        let repository_error = Some(RepositoryError::Rejected(vec![message.to_owned()]));
+        let sources = Some(Sources { repository_error, ..Sources::default() });
+        let refusal = refusals("[postgres.repository]", Facts { sources, ..good("a") }).concat();
+        assert!(refusal.contains(message) && refusal.contains(help), "{refusal}");
+    }
+}
+
+#[test]
+fn sources_are_queried_only_if_the_lists_leave_doubt() {
+    let is_queried = |sections: &str, facts: &Facts| {
+        let blueprint = with_sections(sections);
+        blueprint.source_query(&blueprint.cluster.hosts[0], facts).is_some()
+    };
+    let offering = |name: &str, version: &str| Facts {
+        missing: [name.to_owned()].into(),
+        candidates: [(name.to_owned(), version.to_owned())].into(),
+        ..good("a")
+    };
+    let complete = Facts { missing: BTreeSet::new(), os_codename: "bookworm".to_owned(), ..good("a") };
+    assert!(is_queried("", &good("a")), "empty lists");
+    assert!(!is_queried("", &complete) && !is_queried("", &offering("pgbackrest", "2.45-1")));
+    assert!(is_queried("[cluster]\npostgres = 17", &offering("pgbackrest", "2.45-1")));
+
+    let blueprint = with_sections("[postgres.repository]");
+    let query = blueprint.source_query(&blueprint.cluster.hosts[0], &complete).unwrap();
+    assert!(query.source.contains("URIs: https://apt.postgresql.org/pub/repos/apt\nSuites: bookworm-pgdg\n"));
+    assert!(blueprint.source_query(&blueprint.cluster.hosts[1], &complete).is_none(), "a balancer");
+    assert!(!is_queried("[postgres.repository]", &with_text(complete, query.source_file, &query.source)));
+}
+
+#[test]
+fn the_repository_is_added_between_its_prerequisites_and_the_packages() {
+    let blueprint = with_sections("[postgres.repository]");
+    let steps = blueprint.steps(&blueprint.cluster.hosts[0], &BTreeMap::new()).unwrap();
+    let ids: Vec<String> = steps.iter().map(|step| step.resource.id()).collect();
+    let expected = ["prerequisites", "file /etc/apt/sources.list.d/pgha-postgresql.sources", "packages"];
+    assert!(ids.windows(3).any(|window| window == expected), "{ids:?}");
+}
+
+#[test]
+fn a_pgbackrest_that_is_too_old_for_the_server_is_refused() {
+    let refused = |major: u16, facts: &Facts| refusals(&format!("[cluster]\npostgres = {major}"), facts.clone());
+    let mut installed = good("a");
+    installed.pgbackrest.installed = Some("2.53".to_owned());
+    assert_eq!(refused(16, &installed), [""; 0]);
+    assert!(refused(17, &installed)[0].starts_with("it has pgBackRest 2.53, but PostgreSQL 17 needs 2.53.1 or newer"));
+    let offered = |version: &str| {
+        let candidates = [("pgbackrest".to_owned(), version.to_owned())].into();
+        Facts { sources: Some(Sources { candidates, ..Sources::default() }), ..good("a") }
+    };
+    assert!(refused(18, &offered("2.45-1"))[0].contains("2.45-1, but PostgreSQL 18 needs 2.55 or newer"));
+    assert_eq!(refused(18, &offered("2.55.1-1.pgdg120+1")), [""; 0]);
+}
+
+#[test]
+fn a_changed_version_is_refused() {
+    let refused = |major: u16, path: &str, text: &str| {
+        let blueprint = with_sections(&format!("[cluster]\npostgres = {major}"));
+        let facts = with_text(good("a"), path, &text.replace("ID", blueprint.secrets.installation()));
+        let refusals = check_version(&blueprint, &BTreeMap::from([("a".to_owned(), facts)]));
+        refusals.into_iter().map(|refusal| refusal.help).collect::<String>()
+    };
+    let released = r#"{"installation": "ID", "cluster": "main", "resources": {}}"#;
+    let newer = released.replace("{}", r#"{}, "postgres": 17"#);
+    for (installed, path, text) in [
+        (15, manifest::PATH, released),
+        (17, manifest::PATH, &newer),
+        (15, "/etc/pgha/agent.toml", &rendered("", "/etc/pgha/agent.toml")),
+        (16, "/etc/pgha/agent.toml", &rendered("[cluster]\npostgres = 16", "/etc/pgha/agent.toml")),
+        (15, "/var/lib/postgresql/15/pgha/PG_VERSION", "15\n"),
+        (16, "/var/lib/postgresql/16/pgha/data/PG_VERSION", "16\n"),
+    ] {
+        assert_eq!(refused(installed, path, text), "", "{path}");
+        assert!(refused(18, path, text).contains(&format!("`postgres = {installed}`")), "{path}");
+    }
+}
+
+/// The content that a new host `a` gets for a file.
+fn rendered(sections: &str, path: &str) -> String {
+    let blueprint = with_sections(sections);
+    let steps = blueprint.steps(&blueprint.cluster.hosts[0], &BTreeMap::new()).unwrap();
+    let step = steps.iter().find(|step| step.resource.id() == format!("file {path}")).unwrap();
+    let change = step.resource.diff(&Facts::default(), &crate::resource::Preceding::default()).unwrap();
+    String::from_utf8(crate::host::script::Script::from(&change.operation).input.to_vec()).unwrap()
+}
+
+#[test]
+fn the_files_of_a_member_follow_the_version() {
+    let unit = "/etc/systemd/system/pgha-postgres.service";
+    for path in [unit, "/etc/systemd/system/pgha-agent.service", "/etc/pgha/agent.toml"] {
+        let text = rendered("[cluster]\npostgres = 17", path);
+        assert!(
+            text.contains("/var/lib/postgresql/17/pgha") && !text.contains("/15") && text.ends_with('\n'),
+            "{text}"
+        );
+    }
+    assert!(rendered("", unit).contains("\nExecStart=/usr/lib/postgresql/15/bin/postgres\n"));
+    assert!(!rendered("", "/etc/pgha/agent.toml").contains("\nversion"), "released agents reject the key");
+}
+
+#[test]
+fn an_untested_combination_is_a_remark() {
+    let is_remarked = |major: u16, release: &str| {
+        let facts = BTreeMap::from([("a".to_owned(), Facts { os_version: release.to_owned(), ..good("a") })]);
+        let findings = check(&with_sections(&format!("[cluster]\npostgres = {major}")), &facts);
+        findings.remarks.iter().any(|remark| remark.contains("expected to work"))
+    };
+    assert!(!is_remarked(15, "12") && !is_remarked(17, "13") && is_remarked(18, "13"));
 }

@@ -39,6 +39,11 @@ impl File {
         }
     }
 
+    /// A world-readable file that need not be text, owned by root.
+    pub fn binary(path: impl Into<String>, content: Content) -> Self {
+        Self { content, shown: false, ..Self::public(path, "") }
+    }
+
     /// An executable, owned by root.
     pub fn program(path: impl Into<String>, content: Content) -> Self {
         Self { content, access: Access::new(0o755, "root", "root"), shown: false, ..Self::public(path, "") }

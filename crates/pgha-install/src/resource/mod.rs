@@ -14,6 +14,6 @@ pub use change::{Change, ChangeKind, Danger};
 pub use command::Command;
 pub use file::{Directory, File, MARK};
 pub use interface::{Preceding, Resource};
-pub use package::Packages;
+pub use package::{Packages, Prerequisites};
 pub use unit::{DaemonReload, Mask, Unit};
 pub use user::SystemUser;

@@ -25,3 +25,21 @@ impl Resource for Packages {
         (!names.is_empty()).then(|| Change::new(ChangeKind::Create, Operation::InstallPackages { names }))
     }
 }
+
+/// Packages that a package source needs, and that are installed before it is added.
+#[derive(Debug, Clone)]
+pub struct Prerequisites(pub Packages);
+
+impl Resource for Prerequisites {
+    fn id(&self) -> String {
+        "prerequisites".to_owned()
+    }
+
+    fn probe(&self, probes: &mut Probes) {
+        self.0.probe(probes);
+    }
+
+    fn diff(&self, facts: &Facts, before: &Preceding) -> Option<Change> {
+        self.0.diff(facts, before)
+    }
+}

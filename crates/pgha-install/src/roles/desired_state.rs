@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::blueprint::{Blueprint, HostContext};
+use super::package_sources::repository;
 use super::postgres::tls;
 use super::steps::{Step, StepBuilder};
 use super::template::RenderError;
@@ -24,6 +25,8 @@ impl Blueprint {
             steps.packages(&role.packages(&self.cluster));
             role.resources(&context, &mut steps)?;
         }
+        // After the roles, which keep packages from starting their own services.
+        repository::add(&context, &mut steps);
         Ok(steps.finish())
     }
 

@@ -30,8 +30,9 @@ const ARCHIVER_STATUS: &str = "select archived_count, \
 impl Remote<'_> {
     /// Runs `pgbackrest check`, which follows a WAL segment into the repository on this host.
     pub(crate) async fn check_repository(&self, cluster: &Cluster) -> Result<(), Failure> {
+        // Since 2.53, errors go to standard output by default.
         let program = format!(
-            "runuser -u postgres -- pgbackrest --config={} --stanza={}",
+            "runuser -u postgres -- pgbackrest --config={} --stanza={} --log-level-stderr=warn",
             pgbackrest::names::CONFIG,
             cluster.name
         );
@@ -93,8 +94,9 @@ impl Remote<'_> {
     /// a segment to archive.
     pub(crate) async fn check_archiver(&self, cluster: &Cluster, switch_wal: bool) -> Result<u64, Failure> {
         let psql = format!(
-            "runuser -u postgres -- /usr/lib/postgresql/{}/bin/psql -XAtq -h /var/run/postgresql -p {} -d postgres",
-            cluster.version, cluster.port
+            "runuser -u postgres -- {}/psql -XAtq -h /var/run/postgresql -p {} -d postgres",
+            cluster.bin_dir(),
+            cluster.port
         );
         let mut shell = Shell::open(self, STEP).await?;
         if switch_wal {

@@ -43,9 +43,9 @@ impl Remote<'_> {
         );
         // By its path, because Debian's wrapper takes longer to start than the query takes.
         let command = format!(
-            "PGPASSWORD={} /usr/lib/postgresql/{}/bin/psql -XAtq -c 'select pg_is_in_recovery()' {} 2>&1",
+            "PGPASSWORD={} {}/psql -XAtq -c 'select pg_is_in_recovery()' {} 2>&1",
             quote(secrets.role_password(&database.owner)),
-            cluster.version,
+            cluster.bin_dir(),
             quote(&target)
         );
         let mut shell = Shell::open(self, &step).await?;

@@ -142,6 +142,8 @@ fn write_manifest(manifest: &Manifest) -> Change {
 mod tests {
     use std::collections::BTreeSet;
 
+    use pgha_core::postgres::version::PgVersion;
+
     use super::*;
 
     #[test]
@@ -152,6 +154,7 @@ mod tests {
             resources: ids.iter().map(|id| ((*id).to_owned(), "sum".to_owned())).collect(),
             legacy_access: BTreeSet::new(),
             defaults: 0,
+            postgres: PgVersion::DEFAULT,
         };
         let before =
             manifest(&["directory /data", "file /etc/a", "file /etc/b", "packages", "unit a.service", "user u"]);

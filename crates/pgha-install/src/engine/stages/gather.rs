@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use futures_util::future::join_all;
 
 use super::hosts::Hosts;
+use super::preflight::require_installed_version;
+use super::sources::query_sources;
 use crate::engine::outcome::Outcome;
 use crate::host::facts::{self, Facts, FactsError};
 use crate::host::manifest::Manifest;
@@ -15,18 +17,23 @@ use crate::ssh::SshError;
 /// The first facts of a run that changes the hosts. The first installation needs all hosts; later runs do without an
 /// unreachable one.
 pub(crate) async fn inspect(hosts: &Hosts<'_>) -> Result<BTreeMap<String, Facts>, Outcome> {
-    let facts = gather_reachable(hosts).await?;
+    let mut facts = gather_reachable(hosts).await?;
     let is_installed = facts.values().any(|facts| Manifest::of(facts).is_some());
-    if hosts.all_reachable() || is_installed { Ok(facts) } else { Err(Outcome::Failed) }
+    if !hosts.all_reachable() && !is_installed {
+        return Err(Outcome::Failed);
+    }
+    query_sources(hosts, &mut facts).await?;
+    Ok(facts)
 }
 
-/// The first facts of any run. Also reports legacy access and the unreachable hosts.
+/// The first facts of any run. Also reports legacy access and the unreachable hosts, and refuses a changed version.
 pub(crate) async fn gather_reachable(hosts: &Hosts<'_>) -> Result<BTreeMap<String, Facts>, Outcome> {
     let facts = gather(hosts).await?;
     for access in legacy::kept(&hosts.blueprint.cluster, &facts) {
         hosts.remark(access.notice());
     }
     hosts.report(hosts.unreachable.clone());
+    require_installed_version(hosts, &facts)?;
     Ok(facts)
 }
 

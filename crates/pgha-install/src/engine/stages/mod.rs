@@ -16,6 +16,7 @@ mod gather;
 mod hosts;
 mod plan;
 mod preflight;
+mod sources;
 
 pub(crate) use apply::begin_apply;
 pub(crate) use confirm::Confirmation;
@@ -25,3 +26,4 @@ pub(crate) use gather::{gather, gather_reachable, inspect};
 pub(crate) use hosts::{Hosts, RunOptions};
 pub(crate) use plan::{MAX_PASSES, plan, plan_maintenance, show_plan};
 pub(crate) use preflight::{preflight, preflight_failures};
+pub(crate) use sources::query_sources;

@@ -6,6 +6,7 @@ use super::hosts::Hosts;
 use crate::engine::outcome::Outcome;
 use crate::host::facts::Facts;
 use crate::output::event::Failure;
+use crate::preflight::Refusal;
 
 /// Ends the run if a check fails.
 pub(crate) fn preflight(hosts: &Hosts<'_>, facts: &BTreeMap<String, Facts>) -> Result<(), Outcome> {
@@ -18,7 +19,16 @@ pub(crate) fn preflight_failures(hosts: &Hosts<'_>, facts: &BTreeMap<String, Fac
     for remark in findings.remarks {
         hosts.remark(remark);
     }
-    let failures = findings.refusals.into_iter().map(|refusal| Failure {
+    failures(findings.refusals)
+}
+
+/// Ends the run if the inventory has another version of PostgreSQL than the hosts.
+pub(super) fn require_installed_version(hosts: &Hosts<'_>, facts: &BTreeMap<String, Facts>) -> Result<(), Outcome> {
+    hosts.require_none(failures(crate::preflight::check_version(hosts.blueprint, facts)))
+}
+
+fn failures(refusals: Vec<Refusal>) -> Vec<Failure> {
+    let failures = refusals.into_iter().map(|refusal| Failure {
         host: refusal.host,
         step: "check".to_owned(),
         cause: refusal.what,

@@ -5,7 +5,9 @@ mod gather;
 mod model;
 mod parse;
 mod probes;
+mod sources;
 
 pub use gather::{FactsError, gather};
 pub use model::{ClockAhead, DataDir, DiskFact, Facts, FileFact, ListenerFact, PgbackrestVersions, UnitFact};
 pub use probes::Probes;
+pub use sources::{RepositoryError, SourceQuery, Sources};

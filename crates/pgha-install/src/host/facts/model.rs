@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use pgha_core::wire::ClusterConfig;
 use pgha_core::wire::rest::FindingView;
 
+use super::sources::Sources;
 use crate::host::ensemble::Ensemble;
 
 /// The actual state of a host. Files, units, packages and users appear only if a probe has requested them.
@@ -16,6 +17,8 @@ pub struct Facts {
     pub os_version: String,
     /// `PRETTY_NAME` of os-release.
     pub os_name: String,
+    /// `VERSION_CODENAME` of os-release.
+    pub os_codename: String,
     /// `uname -m`.
     pub machine: String,
     /// `uname -n`.
@@ -70,6 +73,8 @@ pub struct Facts {
     pub missing: BTreeSet<String>,
     /// The versions that apt offers for missing packages; empty on a host without package lists.
     pub candidates: BTreeMap<String, String>,
+    /// What the package sources offer now, if they had to be queried.
+    pub sources: Option<Sources>,
     /// IPv4 addresses of the interfaces, each with its prefix length.
     pub interfaces: Vec<String>,
     /// TCP listeners.

@@ -27,6 +27,7 @@ impl Facts {
                     (facts.os, facts.os_version) = ((*id).to_owned(), (*version).to_owned());
                     (*name).clone_into(&mut facts.os_name);
                 }
+                ["codename", name] => (*name).clone_into(&mut facts.os_codename),
                 ["machine", machine, name, id] => {
                     (facts.machine, facts.hostname) = ((*machine).to_owned(), (*name).to_owned());
                     (*id).clone_into(&mut facts.machine_id);

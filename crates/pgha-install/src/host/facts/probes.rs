@@ -32,6 +32,8 @@ pub struct Probes {
     pub peer_certificates: BTreeSet<String>,
     /// PostgreSQL's port, on hosts with a member.
     pub port: Option<u16>,
+    /// The directory of PostgreSQL's programs, on hosts with a member.
+    pub bin_dir: Option<String>,
     /// Data directory, on hosts with a member.
     pub data_dir: Option<String>,
 }
@@ -61,6 +63,7 @@ impl Probes {
         list("certificates", &self.certificates);
         list("peer_certificates", &self.peer_certificates);
         let _infallible = writeln!(script, "port={}", self.port.map(|port| port.to_string()).unwrap_or_default());
+        let _infallible = writeln!(script, "bin={}", quote(self.bin_dir.as_deref().unwrap_or_default()));
         let _infallible = writeln!(script, "data={}", quote(self.data_dir.as_deref().unwrap_or_default()));
         script + SCRIPT
     }

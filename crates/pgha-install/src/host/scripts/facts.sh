@@ -1,5 +1,5 @@
 # Prints what is true of this host, one fact per line, fields parted by tabs. Changes nothing. The installer puts
-# `files`, `shown`, `units`, `packages`, `users`, `parameters`, `port`, `data`, `conffiles`, `disks`, `certificates` and
+# `files`, `shown`, `units`, `packages`, `users`, `parameters`, `port`, `bin`, `data`, `conffiles`, `disks`, `certificates` and
 # `peer_certificates` in front.
 export LC_ALL=C TZ=UTC PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 tab=$(printf '\t')
@@ -7,7 +7,7 @@ say() { first=$1; shift; printf '%s' "$first"; for field; do printf '\t%s' "$fie
 
 say clock "$(date +%s%N)"
 say uid "$(id -u)"
-( . /etc/os-release && say os "${ID:-}" "${VERSION_ID:-}" "${PRETTY_NAME:-}" )
+( . /etc/os-release && say os "${ID:-}" "${VERSION_ID:-}" "${PRETTY_NAME:-}" && say codename "${VERSION_CODENAME:-}" )
 say machine "$(uname -m)" "$(uname -n)" "$(cat /etc/machine-id 2>/dev/null)"
 say container "$(systemd-detect-virt -c 2>/dev/null)"
 [ -d /run/systemd/system ] && say systemd yes
@@ -36,7 +36,7 @@ if command -v pgbackrest >/dev/null; then
 fi
 locale -a 2>/dev/null | while read -r name; do say locale "$name"; done
 for name in $parameters; do
-    /usr/lib/postgresql/15/bin/postgres -C "$name" -D / --config-file=/dev/null 2>&1 </dev/null |
+    "$bin/postgres" -C "$name" -D / --config-file=/dev/null 2>&1 </dev/null |
         grep -q 'unrecognized configuration parameter' && say unknown_parameter "$name"
 done
 # Only looked at from outside: whoever opens a watchdog arms it.
@@ -132,7 +132,7 @@ if command -v openssl >/dev/null; then
     for file in $certificates; do [ -s "$file" ] && expiry "$file"; done
 fi
 
-[ -n "$port" ] && runuser -u postgres -- /usr/lib/postgresql/15/bin/psql -XAtq -h /var/run/postgresql -p "$port" -d postgres \
+[ -n "$port" ] && runuser -u postgres -- "$bin/psql" -XAtq -h /var/run/postgresql -p "$port" -d postgres \
     -c "select 'role', rolname from pg_roles where rolname !~ '[[:cntrl:]]'
         union all select 'database', datname from pg_database where datname !~ '[[:cntrl:]]'
         union all select 'ssl', current_setting('ssl')::name" \

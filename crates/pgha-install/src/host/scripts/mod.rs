@@ -6,6 +6,7 @@ pub(crate) const CHECK_PARAMETERS: ScriptFile = ScriptFile(include_str!("check-p
 pub(crate) const DELETE_DATA: ScriptFile = ScriptFile(include_str!("delete-data.sh"));
 pub(crate) const LOCK: ScriptFile = ScriptFile(include_str!("lock.sh"));
 pub(crate) const PACKAGE_LOCK_HOLDER: ScriptFile = ScriptFile(include_str!("package-lock-holder.sh"));
+pub(crate) const PACKAGE_SOURCES: ScriptFile = ScriptFile(include_str!("package-sources.sh"));
 pub(crate) const PACKAGES: ScriptFile = ScriptFile(include_str!("packages.sh"));
 pub(crate) const PROCESS_ACTIVITY: ScriptFile = ScriptFile(include_str!("process-activity.sh"));
 pub(crate) const RELAY: ScriptFile = ScriptFile(include_str!("relay.sh"));

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use pgha_core::lease::timing::Timing;
+use pgha_core::postgres::version::PgVersion;
 use pgha_core::types::name::ClusterName;
 
 use super::values;
@@ -10,9 +11,6 @@ use crate::inventory::model::{Host, WATCHDOG};
 use crate::inventory::problem::Problems;
 use crate::inventory::role::Role;
 use crate::inventory::schema::{ClusterSection, Inventory};
-
-/// The one major version that is installed and tested.
-const POSTGRES_VERSION: u16 = 15;
 
 pub(super) fn name(inventory: &Inventory, problems: &mut Problems) -> Option<ClusterName> {
     let Some(name) = &inventory.cluster.name else {
@@ -31,18 +29,17 @@ pub(super) fn name(inventory: &Inventory, problems: &mut Problems) -> Option<Clu
     }
 }
 
-pub(super) fn version(section: &ClusterSection, problems: &mut Problems) -> u16 {
-    if let Some(version) = &section.postgres
-        && *version.get_ref() != POSTGRES_VERSION
-    {
+pub(super) fn version(section: &ClusterSection, problems: &mut Problems) -> PgVersion {
+    let Some(major) = &section.postgres else { return PgVersion::DEFAULT };
+    PgVersion::try_from(*major.get_ref()).unwrap_or_else(|_| {
         problems.at(
-            version.span(),
-            format!("PostgreSQL {} is not supported", version.get_ref()),
+            major.span(),
+            format!("PostgreSQL {} is not supported", major.get_ref()),
             "this version",
-            format!("expected {POSTGRES_VERSION}"),
+            format!("expected one of {}", PgVersion::ALL.map(|version| version.to_string()).join(", ")),
         );
-    }
-    POSTGRES_VERSION
+        PgVersion::DEFAULT
+    })
 }
 
 pub(super) fn timing(section: &ClusterSection, problems: &mut Problems) {

@@ -9,6 +9,7 @@ mod legacy;
 mod parameters;
 mod ports;
 mod postgres;
+mod repository;
 mod rest;
 mod ssh;
 mod topology;
@@ -35,17 +36,18 @@ pub(super) fn validate(inventory: &Inventory, ssh_config: Lookup<'_>) -> Result<
     let archive = archive::archive(inventory, &mut problems);
     ports::conflicts(inventory, port, &haproxy, archive.as_ref(), &mut problems);
     let watchdog_device = cluster::watchdog_device(&inventory.cluster, &mut problems);
-    let parameters = parameters::parameters(&inventory.postgres, &mut remarks, &mut problems);
-    let hba = postgres::hba(&inventory.postgres, &mut problems);
+    let parameters = parameters::parameters(&inventory.postgres, version, &mut remarks, &mut problems);
+    let hba = postgres::hba(&inventory.postgres, version, &mut problems);
     let clients = postgres::clients(&inventory.postgres, &mut problems);
     let tls = postgres::tls(&inventory.postgres, &mut remarks, &mut problems);
-    let (tablespaces, wal_dir) = postgres::directories(&inventory.postgres, &mut problems);
+    let (tablespaces, wal_dir) = postgres::directories(&inventory.postgres, version, &mut problems);
     let locales = postgres::locales(&inventory.postgres, &mut problems);
     let databases = databases::databases(inventory, &mut problems);
     let rest = rest::rest(&inventory.rest, &mut problems);
     let firewall = cluster::firewall(&inventory.cluster, &hosts, &mut problems);
     let superuser = postgres::superuser(&inventory.postgres, &mut problems);
-    let packages = postgres::packages(&inventory.postgres, &mut remarks, &mut problems);
+    let packages = postgres::packages(&inventory.postgres, version, &mut remarks, &mut problems);
+    let repository = repository::repository(&inventory.postgres, &mut problems);
     let operators = cluster::operators(&inventory.cluster, &mut remarks, &mut problems);
     match (name, archive) {
         (Some(name), Some(archive)) if problems.0.is_empty() => Ok(Cluster {
@@ -71,6 +73,7 @@ pub(super) fn validate(inventory: &Inventory, ssh_config: Lookup<'_>) -> Result<
             superuser,
             undecided: legacy::undecided(inventory, tls),
             packages,
+            repository,
             operators,
             firewall,
             databases,

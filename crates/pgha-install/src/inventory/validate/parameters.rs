@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use pgha_core::postgres::parameters::start::{UnknownHost, misfits};
 use pgha_core::postgres::parameters::{Catalog, Checked, Refusal, owned};
+use pgha_core::postgres::version::PgVersion;
 
 use crate::inventory::problem::Problems;
 use crate::inventory::schema::PostgresSection;
@@ -11,13 +12,14 @@ use crate::inventory::schema::PostgresSection;
 /// Settings that pgha owns, and that a release accepted in `[postgres.parameters]`. Its inventories must still load.
 const ONCE_ACCEPTED: [&str; 3] = ["archive_cleanup_command", "recovery_end_command", "update_process_title"];
 
-/// Checks the settings against the built-in catalog of PostgreSQL 15, because no server may exist yet.
+/// Checks the settings against the built-in catalog of `version`, because no server may exist yet.
 pub(super) fn parameters(
     section: &PostgresSection,
+    version: PgVersion,
     remarks: &mut Vec<String>,
     problems: &mut Problems,
 ) -> BTreeMap<String, String> {
-    let catalog = Catalog::built_in();
+    let catalog = Catalog::built_in(version);
     let mut parameters = BTreeMap::new();
     for (name, value) in &section.parameters {
         let key = format!("postgres.parameters.{}", name.get_ref());
@@ -48,7 +50,7 @@ pub(super) fn parameters(
         match catalog.check(name.get_ref(), &text) {
             Ok(Checked::Known(_)) => {}
             Ok(Checked::Placeholder) => remarks.push(format!(
-                "{key} is not a parameter of PostgreSQL 15 or its bundled modules; it has no effect unless an extension defines it"
+                "{key} is not a parameter of PostgreSQL {version} or its bundled modules; it has no effect unless an extension defines it"
             )),
             // It resembles no known name, so it is probably not a typo: a newer minor release may have it.
             Err(Refusal::Unknown { nearest: None }) if catalog.lacks(name.get_ref()) => remarks.push(format!(

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use pgha_core::config;
 use pgha_core::postgres::hba;
+use pgha_core::postgres::version::PgVersion;
 use toml::Spanned;
 
 use super::values::{self, is_plain_path};
@@ -11,7 +12,7 @@ use crate::inventory::paths::overlaps_data_dir;
 use crate::inventory::problem::Problems;
 use crate::inventory::schema::{PostgresSection, Tls};
 
-pub(super) fn hba(section: &PostgresSection, problems: &mut Problems) -> Vec<String> {
+pub(super) fn hba(section: &PostgresSection, version: PgVersion, problems: &mut Problems) -> Vec<String> {
     let mut hba = Vec::new();
     for line in &section.hba {
         if line.get_ref().contains(['\n', '\0']) {
@@ -21,7 +22,7 @@ pub(super) fn hba(section: &PostgresSection, problems: &mut Problems) -> Vec<Str
                 "this entry",
                 "expected one line of pg_hba.conf per entry",
             );
-        } else if let Err(error) = hba::check(line.get_ref()) {
+        } else if let Err(error) = hba::check(line.get_ref(), version) {
             problems.at(
                 line.span(),
                 "invalid pg_hba.conf line",
@@ -42,9 +43,22 @@ pub(super) fn superuser(section: &PostgresSection, problems: &mut Problems) -> V
     values::networks(section.superuser.as_ref(), "postgres.superuser", &[], problems)
 }
 
-pub(super) fn packages(section: &PostgresSection, remarks: &mut Vec<String>, problems: &mut Problems) -> Vec<String> {
-    let key = "postgres.packages";
-    let names = values::names(&section.packages, key, b"+-.", "postgresql-15-pgvector", problems);
+pub(super) fn packages(
+    section: &PostgresSection,
+    version: PgVersion,
+    remarks: &mut Vec<String>,
+    problems: &mut Problems,
+) -> Vec<String> {
+    let (key, server) = ("postgres.packages", version.server_package());
+    let names = values::names(&section.packages, key, b"+-.", &format!("{server}-pgvector"), problems);
+    for other in PgVersion::ALL.into_iter().filter(|other| *other != version) {
+        for extension in names.iter().filter_map(|name| name.strip_prefix(&format!("{}-", other.server_package()))) {
+            remarks.push(format!(
+                "{key}: {}-{extension} is for PostgreSQL {other}, but the cluster has {version}: use {server}-{extension}",
+                other.server_package()
+            ));
+        }
+    }
     values::ignore_invalid(names, key, is_apt_syntax, remarks)
 }
 
@@ -78,7 +92,11 @@ pub(super) fn tls(section: &PostgresSection, remarks: &mut Vec<String>, problems
 }
 
 /// The directories outside the data directory: the tablespaces, and that of `pg_wal`.
-pub(super) fn directories(section: &PostgresSection, problems: &mut Problems) -> (Vec<String>, Option<String>) {
+pub(super) fn directories(
+    section: &PostgresSection,
+    version: PgVersion,
+    problems: &mut Problems,
+) -> (Vec<String>, Option<String>) {
     let tablespaces = section.tablespaces.iter().map(|path| ("tablespaces", path));
     let all: Vec<_> = tablespaces.chain(section.wal_dir.iter().map(|path| ("wal_dir", path))).collect();
     for (index, (key, spanned)) in all.iter().enumerate() {
@@ -88,7 +106,7 @@ pub(super) fn directories(section: &PostgresSection, problems: &mut Problems) ->
             ("cannot be used", "expected an absolute path of letters, digits, and `/ . _ -`")
         } else if all[..index].iter().any(|(_, other)| overlaps(other.get_ref())) {
             ("overlaps another of these directories", "use a separate directory for WAL and for each tablespace")
-        } else if let Some(why) = overlaps_data_dir(path) {
+        } else if let Some(why) = overlaps_data_dir(path, version) {
             why
         } else {
             continue;

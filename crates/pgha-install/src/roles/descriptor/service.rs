@@ -1,6 +1,6 @@
 //! A long-running systemd unit of a role, and how maintenance and removal treat it.
 
-use crate::inventory::model::Host;
+use crate::inventory::model::{Cluster, Host};
 use crate::roles::steps::Phase;
 
 /// A long-running systemd unit.
@@ -10,8 +10,8 @@ pub struct Service {
     pub unit: &'static str,
     /// The phase in which maintenance restarts it.
     pub phase: Phase,
-    /// `upgrade` restarts it if one of these packages changes.
-    pub restart_for: &'static [&'static str],
+    /// Whether `upgrade` restarts it if this package changes.
+    pub restart_for: fn(&Cluster, &str) -> bool,
     /// How to restart it if another program controls it. If `None`, the installer and operators use `systemctl`.
     pub managed: Option<ManagedRestart>,
     /// Whether `status` reports that it is stopped.
@@ -23,7 +23,7 @@ pub struct Service {
 impl Service {
     /// A unit that `systemctl` restarts in `phase`, and that `status` expects to run.
     pub const fn new(unit: &'static str, phase: Phase) -> Self {
-        Self { unit, phase, restart_for: &[], managed: None, in_status: true, stop: StopOrder::Any }
+        Self { unit, phase, restart_for: |_, _| false, managed: None, in_status: true, stop: StopOrder::Any }
     }
 }
 

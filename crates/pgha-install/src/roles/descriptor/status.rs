@@ -1,7 +1,7 @@
 //! What a role contributes to `pgha-install status`.
 
 use crate::host::facts::Facts;
-use crate::inventory::model::Host;
+use crate::inventory::model::{Cluster, Host};
 
 /// A column of the status table. The name is its JSON key and, in capitals, its heading.
 #[derive(Debug, Clone, Copy)]
@@ -9,7 +9,7 @@ pub enum StatusColumn {
     /// The role's state on a host.
     State(&'static str, fn(&Host, &Facts) -> State),
     /// The installed version of this package.
-    Version(&'static str, &'static str),
+    Version(&'static str, fn(&Cluster) -> String),
 }
 
 /// The state of a role on one host.

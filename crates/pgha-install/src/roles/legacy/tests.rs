@@ -32,7 +32,8 @@ fn format_1() -> Facts {
 fn with_manifest(path: &str, access: &[LegacyAccess]) -> Facts {
     let (installation, cluster) = ("i".to_owned(), "main".to_owned());
     let legacy_access = access.iter().copied().collect();
-    with_file(path, Manifest { installation, cluster, resources: BTreeMap::new(), legacy_access, defaults: 0 }.text())
+    let (resources, postgres) = (BTreeMap::new(), pgha_core::postgres::version::PgVersion::DEFAULT);
+    with_file(path, Manifest { installation, cluster, resources, legacy_access, defaults: 0, postgres }.text())
 }
 
 fn hosts(facts: [Facts; 3]) -> BTreeMap<String, Facts> {

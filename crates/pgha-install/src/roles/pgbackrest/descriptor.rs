@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::names::{BACKUP_TIMER, CA_FILE, CERTIFICATE, CERTIFICATE_FILE, PACKAGE, REPOSITORY, UNIT};
 use super::version_skew::version_skew;
-use super::{preflight, repository, resources};
+use super::{minimum_version, preflight, repository, resources};
 use crate::credentials::pki::{Authority, Subject};
 use crate::host::facts::{Facts, Probes};
 use crate::inventory::Role;
@@ -15,7 +15,8 @@ use crate::roles::steps::{Phase, StepBuilder};
 use crate::roles::template::RenderError;
 
 /// The server must run the same version as its clients.
-const SERVICES: &[Service] = &[Service { restart_for: &[PACKAGE], ..Service::new(UNIT, Phase::Services) }];
+const SERVICES: &[Service] =
+    &[Service { restart_for: |_, package| package == PACKAGE, ..Service::new(UNIT, Phase::Services) }];
 
 pub(crate) struct Pgbackrest;
 
@@ -72,6 +73,10 @@ impl Descriptor for Pgbackrest {
     fn probe(&self, _blueprint: &Blueprint, _host: &Host, probes: &mut Probes) {
         probes.disks.insert(REPOSITORY.to_owned());
         probes.certificates.insert(CERTIFICATE_FILE.to_owned());
+    }
+
+    fn check_host(&self, blueprint: &Blueprint, host: &Host, facts: &Facts, findings: &mut Findings) {
+        minimum_version::check(&blueprint.cluster, host, facts, findings);
     }
 
     fn check_cluster(&self, blueprint: &Blueprint, all: &BTreeMap<String, Facts>, findings: &mut Findings) {

@@ -3,6 +3,7 @@
 mod backup_schedule;
 mod config;
 mod descriptor;
+pub(super) mod minimum_version;
 pub(crate) mod names;
 mod preflight;
 mod repository;

@@ -61,7 +61,7 @@ fn create_stanza(stanza: &str, steps: &mut StepBuilder) {
             "stanza",
             format!("create the pgBackRest stanza {stanza}"),
             format!(
-                "runuser -u postgres -- pgbackrest --config={CONFIG} --stanza={stanza} --log-level-console=warn stanza-create"
+                "runuser -u postgres -- pgbackrest --config={CONFIG} --stanza={stanza} --log-level-stderr=warn stanza-create"
             ),
             move |facts, _before| !facts.files.contains_key(&info),
         )

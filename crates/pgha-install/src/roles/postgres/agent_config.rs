@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use pgha_core::config::{Clear, VerifyClient, WatchdogMode};
 use pgha_core::lease::timing::Profile;
+use pgha_core::postgres::version::PgVersion;
 use pgha_core::wire::MemberTags;
 use serde::Serialize;
 
@@ -31,6 +32,8 @@ struct Values<'a> {
     clear: Clear,
     verify_client: VerifyClient,
     allowlist: Vec<String>,
+    /// Omitted for the default, because earlier agents reject the key.
+    version: Option<PgVersion>,
     bin_dir: String,
     data_dir: String,
     wal_dir: Option<&'a str>,
@@ -103,7 +106,8 @@ fn values<'a>(context: &'a HostContext<'_>) -> Values<'a> {
         },
         verify_client: cluster.rest.verify_client,
         allowlist: allowlist(cluster),
-        bin_dir: format!("/usr/lib/postgresql/{}/bin", cluster.version),
+        version: Some(cluster.version).filter(|version| *version != PgVersion::DEFAULT),
+        bin_dir: cluster.bin_dir(),
         data_dir: cluster.data_dir(),
         wal_dir: cluster.wal_dir.as_deref(),
         tablespaces: &cluster.tablespaces,

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use super::installed_version::InstalledVersion;
 use super::names::{
-    AGENT_CERTIFICATE, AGENT_UNIT, CA_FILE, GUARD_UNIT, PACKAGE, PGHACTL, POSTGRES_CERTIFICATE, POSTGRES_HOME,
-    POSTGRES_UNIT, RUN, SECRETS, STATE, ZOOKEEPER_CLIENT_CERTIFICATE,
+    AGENT_CERTIFICATE, AGENT_UNIT, CA_FILE, GUARD_UNIT, PGHACTL, POSTGRES_CERTIFICATE, POSTGRES_HOME, POSTGRES_UNIT,
+    RUN, SECRETS, STATE, ZOOKEEPER_CLIENT_CERTIFICATE,
 };
 use super::{directories, files, packages, parameters, preflight, services, tls, watchdog};
 use crate::credentials::pki::{Authority, Subject};
@@ -23,7 +24,7 @@ use crate::roles::template::RenderError;
 const SERVICES: &[Service] = &[
     Service { stop: StopOrder::First, ..Service::new(AGENT_UNIT, Phase::Agents) },
     Service {
-        restart_for: &[PACKAGE],
+        restart_for: |cluster, package| package == cluster.version.server_package(),
         managed: Some(ManagedRestart {
             id: "postgres",
             summary: "restart PostgreSQL",
@@ -55,7 +56,8 @@ impl Descriptor for Postgres {
     }
 
     fn packages(&self, cluster: &Cluster) -> Vec<String> {
-        [PACKAGE, "locales", "polkitd"].map(str::to_owned).into_iter().chain(cluster.packages.iter().cloned()).collect()
+        let own = [cluster.version.server_package(), "locales".to_owned(), "polkitd".to_owned()];
+        own.into_iter().chain(cluster.packages.iter().cloned()).collect()
     }
 
     fn resources(&self, context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(), RenderError> {
@@ -92,6 +94,8 @@ impl Descriptor for Postgres {
         let cluster = &blueprint.cluster;
         if host.has(Role::Postgres) || blueprint.leaving.has(host) {
             (probes.port, probes.data_dir) = (Some(cluster.port), Some(cluster.data_dir()));
+            probes.bin_dir = Some(cluster.bin_dir());
+            InstalledVersion::probe(probes);
         }
         if host.has(Role::Postgres) {
             // A name with a dot belongs to an extension.
@@ -135,7 +139,10 @@ impl Descriptor for Postgres {
     }
 
     fn status_columns(&self) -> &'static [StatusColumn] {
-        &[StatusColumn::State("member", state), StatusColumn::Version("postgres", PACKAGE)]
+        &[
+            StatusColumn::State("member", state),
+            StatusColumn::Version("postgres", |cluster| cluster.version.server_package()),
+        ]
     }
 
     fn impact(&self, of: Interruption<'_>, cluster: &Cluster, facts: &Facts) -> Option<String> {

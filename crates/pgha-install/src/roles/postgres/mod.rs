@@ -6,6 +6,7 @@ mod directories;
 mod files;
 pub(crate) mod hba;
 pub(super) mod installed;
+pub(super) mod installed_version;
 mod memory;
 pub(crate) mod names;
 mod packages;

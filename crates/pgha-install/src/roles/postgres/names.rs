@@ -1,8 +1,6 @@
-//! The package, units, files and certificates of a member.
+//! The units, files and certificates of a member.
 
 use crate::credentials::pki::{AddressNames, Authority, CertificateKind, CommonName};
-
-pub(super) const PACKAGE: &str = "postgresql-15";
 
 pub(crate) const AGENT_UNIT: &str = "pgha-agent.service";
 pub(super) const GUARD_UNIT: &str = "pgha-guard.service";

@@ -9,17 +9,16 @@ use crate::roles::steps::StepBuilder;
 
 /// The check runs after the packages are installed, and before any configuration is written.
 pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) {
-    let catalog = Catalog::built_in();
+    let version = context.cluster.version;
+    let catalog = Catalog::built_in(version);
     let names: Vec<&str> =
         context.cluster.parameters.keys().map(String::as_str).filter(|name| catalog.lacks(name)).collect();
     if names.is_empty() {
         return;
     }
-    let version = context.cluster.version;
-    let postgres = format!("/usr/lib/postgresql/{version}/bin/postgres");
+    let postgres = format!("{}/postgres", context.cluster.bin_dir());
     let script = CHECK_PARAMETERS.command([postgres.as_str()].iter().chain(&names));
-    let (summary, package) =
-        (format!("check that PostgreSQL knows {}", names.join(", ")), format!("postgresql-{version}"));
+    let (summary, package) = (format!("check that PostgreSQL knows {}", names.join(", ")), version.server_package());
     steps.user(Command::new("parameters", summary, script, move |facts, _before| {
         !facts.packages.contains_key(&package)
     }));

@@ -39,7 +39,7 @@ pub(super) fn awaiting_restart(context: &HostContext<'_>) -> Result<Vec<String>,
         settings
     };
     let (before, after) = (settings(before), settings(after));
-    let catalog = Catalog::built_in();
+    let catalog = Catalog::built_in(context.cluster.version);
     let names: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
     let differs = |name: &&String| before.get(*name) != after.get(*name) && catalog.awaits_restart(name);
     Ok(names.into_iter().filter(differs).cloned().collect())

@@ -17,6 +17,10 @@ use crate::roles::legacy::is_format_1;
 use crate::roles::steps::{Phase, StepBuilder};
 use crate::roles::template::{RenderError, Template};
 
+static AGENT_SERVICE: Template =
+    Template::new(AGENT_UNIT, include_str!("../../../../../units/systemd/system/pgha-agent.service"));
+static POSTGRES_SERVICE: Template =
+    Template::new(POSTGRES_UNIT, include_str!("../../../../../units/systemd/system/pgha-postgres.service"));
 static AGENT_ARCHIVE_CONF: Template =
     Template::new("pgha-agent-archive.conf", include_str!("../../../templates/pgha-agent-archive.conf.tera"));
 static PLACES_CONF: Template =
@@ -28,10 +32,13 @@ const DROP_IN: &str = "/etc/systemd/system/pgha-agent.service.d/archive.conf";
 const PLACES: &str = "/etc/systemd/system/pgha-agent.service.d/places.conf";
 
 pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(), RenderError> {
+    let cluster = context.cluster;
+    let paths =
+        serde_json::json!({ "version": cluster.version, "bin_dir": cluster.bin_dir(), "data_dir": cluster.data_dir() });
     for (name, text) in [
-        (AGENT_UNIT, include_str!("../../../../../units/systemd/system/pgha-agent.service")),
-        (GUARD_UNIT, include_str!("../../../../../units/systemd/system/pgha-guard.service")),
-        (POSTGRES_UNIT, include_str!("../../../../../units/systemd/system/pgha-postgres.service")),
+        (AGENT_UNIT, AGENT_SERVICE.render(&paths)?),
+        (GUARD_UNIT, include_str!("../../../../../units/systemd/system/pgha-guard.service").to_owned()),
+        (POSTGRES_UNIT, POSTGRES_SERVICE.render(&paths)?),
     ] {
         steps.file(File::public(format!("/etc/systemd/system/{name}"), text));
     }

@@ -17,7 +17,7 @@ use crate::roles::steps::{Phase, StepBuilder};
 use crate::roles::template::RenderError;
 
 const SERVICES: &[Service] = &[Service {
-    restart_for: &["zookeeper", "libzookeeper-java"],
+    restart_for: |_, package| ["zookeeper", "libzookeeper-java"].contains(&package),
     stop: StopOrder::Last,
     ..Service::new(UNIT, Phase::Ensemble)
 }];

@@ -23,18 +23,18 @@ fn has_all(list: &[Token]) -> bool {
     list.iter().any(|token| token.is_keyword("all"))
 }
 
-/// Whether the list may match `name`; groups, files and keywords such as `sameuser` count as a match.
+/// Whether the list may match `name`; groups, files, regular expressions and keywords such as `sameuser` count as a match.
 fn may_match(list: &[Token], name: &str) -> bool {
     let is_indirect = |token: &Token| {
         ["all", "sameuser", "samerole", "samegroup"].iter().any(|word| token.is_keyword(word))
-            || token.text.starts_with(['+', '@'])
+            || token.text.starts_with(['+', '@', '/'])
     };
     list.iter().any(|token| token.text == name || is_indirect(token))
 }
 
 impl Rule {
     pub(crate) fn parse(line: &str) -> Option<Self> {
-        let mut fields = fields(line).ok()?.into_iter();
+        let mut fields = fields(line).into_iter();
         let (kind, databases, users) = (fields.next()?.pop()?.text, fields.next()?, fields.next()?);
         let mut words = fields.filter_map(|mut field| field.pop()).map(|token| token.text).peekable();
         let mut address = if kind == "local" { String::new() } else { words.next()? };

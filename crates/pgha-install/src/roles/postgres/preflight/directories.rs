@@ -19,7 +19,7 @@ pub(super) fn check(cluster: &Cluster, known: &[(&Host, &Facts)], findings: &mut
     let tablespaces = cluster.tablespaces.iter().map(|path| ("postgres.tablespaces", path.as_str()));
     let others = [("postgres.wal_dir", cluster.wal_dir.as_deref()), ("archive.path", archive)];
     for (key, path) in tablespaces.chain(others.into_iter().filter_map(|(key, path)| Some((key, path?)))) {
-        let Some((what, help)) = unsuitable(Path::new(path)) else { continue };
+        let Some((what, help)) = unsuitable(Path::new(path), cluster.version) else { continue };
         let what = format!("{key}: `{path}` {what}");
         if members.iter().any(|facts| is_in_use(facts, path)) {
             findings.remarks.push(format!("{what}; it is accepted because the cluster already uses it"));

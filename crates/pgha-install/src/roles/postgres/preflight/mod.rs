@@ -15,10 +15,9 @@ use crate::roles::blueprint::Blueprint;
 use crate::roles::descriptor::Findings;
 
 pub(super) fn check_host(blueprint: &Blueprint, host: &Host, facts: &Facts, findings: &mut Findings) {
-    platform::check_package(host, facts, findings);
     platform::check_architecture(host, facts, &blueprint.programs, findings);
     watchdog::check(&blueprint.cluster, host, facts, findings);
-    parameters::check(host, facts, findings);
+    parameters::check(&blueprint.cluster, host, facts, findings);
     identity::check(blueprint, host, facts, findings);
 }
 

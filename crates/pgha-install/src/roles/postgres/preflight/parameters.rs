@@ -4,14 +4,14 @@
 use pgha_core::postgres::parameters::Catalog;
 
 use crate::host::facts::Facts;
-use crate::inventory::model::Host;
+use crate::inventory::model::{Cluster, Host};
 use crate::roles::descriptor::Findings;
 
 /// A parameter of a newer minor release is only a remark: a refusal would also block the upgrade to that release.
-pub(super) fn check(host: &Host, facts: &Facts, findings: &mut Findings) {
+pub(super) fn check(cluster: &Cluster, host: &Host, facts: &Facts, findings: &mut Findings) {
     for name in &facts.unknown_parameters {
         let what = format!("its PostgreSQL has no parameter {name}, which postgres.parameters sets");
-        if Catalog::built_in().lacks(name) {
+        if Catalog::built_in(cluster.version).lacks(name) {
             findings.refuse(host, what, "correct or remove it in the inventory, or upgrade PostgreSQL first");
         } else {
             findings.remarks.push(format!("{}: {what}; the agent omits it until PostgreSQL is upgraded", host.name));

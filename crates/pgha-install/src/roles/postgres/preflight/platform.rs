@@ -1,25 +1,10 @@
-//! Checks that a host can run a member: PostgreSQL's package, the CPU architecture and the C library.
+//! Checks that a host can run a member: the CPU architecture and the C library.
 
 use crate::host::facts::Facts;
 use crate::inventory::Role;
 use crate::inventory::model::{Cluster, Host};
 use crate::roles::binaries::Programs;
 use crate::roles::descriptor::Findings;
-use crate::roles::postgres::names::PACKAGE;
-
-/// The supported distributions (`ID`, `VERSION_ID`) that ship another major version of PostgreSQL.
-const WITHOUT_PACKAGE: [(&str, &str); 2] = [("debian", "13"), ("ubuntu", "24.04")];
-
-pub(super) fn check_package(host: &Host, facts: &Facts, findings: &mut Findings) {
-    let is_available = facts.packages.contains_key(PACKAGE) || facts.candidates.contains_key(PACKAGE);
-    if !is_available && WITHOUT_PACKAGE.contains(&(facts.os.as_str(), facts.os_version.as_str())) {
-        findings.refuse(
-            host,
-            format!("{} does not ship {PACKAGE}, and no configured repository provides it", facts.os_name),
-            "on the host: apt-get install postgresql-common && /usr/share/postgresql-common/pgdg/apt.postgresql.org.sh -y",
-        );
-    }
-}
 
 pub(super) fn check_architecture(host: &Host, facts: &Facts, programs: &Programs, findings: &mut Findings) {
     if let Some(machine) = programs.machine

@@ -1,0 +1,65 @@
+//! The apt source and key of `[postgres.repository]`.
+
+use crate::host::content::Content;
+use crate::host::facts::Facts;
+use crate::inventory::model::{Cluster, Host};
+use crate::inventory::{Repository, Role};
+use crate::resource::{File, Packages, Prerequisites};
+use crate::roles::blueprint::HostContext;
+use crate::roles::steps::StepBuilder;
+
+pub(super) const SOURCE_FILE: &str = "/etc/apt/sources.list.d/pgha-postgresql.sources";
+/// apt needs this package for an HTTPS source.
+pub(super) const CERTIFICATES_PACKAGE: &str = "ca-certificates";
+/// This package of the distribution provides [`PACKAGED_KEY`], the key of apt.postgresql.org.
+const KEY_PACKAGE: &str = "postgresql-common";
+const PACKAGED_KEY: &str = "/usr/share/postgresql-common/pgdg/apt.postgresql.org.gpg";
+
+/// The repository that `host` gets. The archive host needs the same version of pgBackRest as the members.
+pub(super) fn of<'a>(cluster: &'a Cluster, host: &Host) -> Option<&'a Repository> {
+    cluster.repository.as_ref().filter(|_| host.has(Role::Postgres) || host.has(Role::Archive))
+}
+
+pub(in crate::roles) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) {
+    let Some(repository) = of(context.cluster, context.host) else { return };
+    let needed = [(uses_https(repository), CERTIFICATES_PACKAGE), (repository.key.is_none(), KEY_PACKAGE)];
+    let names = needed.into_iter().filter(|(is_needed, _)| *is_needed).map(|(_, name)| name.to_owned());
+    steps.first(Prerequisites(Packages(names.collect())));
+    if let Some(key) = &repository.key {
+        steps.first(File::binary(key_file(repository), Content::new(key.content.clone())));
+    }
+    steps.first(File::public(SOURCE_FILE, source(repository, context.facts)));
+}
+
+pub(super) fn uses_https(repository: &Repository) -> bool {
+    repository.url.starts_with("https:")
+}
+
+/// apt tells the format of a key by its extension.
+pub(super) fn key_file(repository: &Repository) -> &'static str {
+    match &repository.key {
+        Some(key) if key.is_armored() => "/etc/pgha/repository.asc",
+        Some(_) => "/etc/pgha/repository.gpg",
+        None => PACKAGED_KEY,
+    }
+}
+
+/// The content of [`SOURCE_FILE`].
+pub(super) fn source(repository: &Repository, facts: &Facts) -> String {
+    format!(
+        "# Managed by pgha-install: changes made here are undone by its next run.\n\
+         Types: deb\nURIs: {}\nSuites: {}-pgdg\nComponents: main\nSigned-By: {}\n",
+        repository.url,
+        facts.os_codename,
+        key_file(repository)
+    )
+}
+
+/// Whether the host has the source and the key already.
+pub(super) fn is_installed(repository: &Repository, facts: &Facts) -> bool {
+    let has = |path: &str, content: Vec<u8>| {
+        facts.files.get(path).is_some_and(|file| file.sum == Content::new(content).sum())
+    };
+    has(SOURCE_FILE, source(repository, facts).into_bytes())
+        && repository.key.as_ref().is_none_or(|key| has(key_file(repository), key.content.clone()))
+}
