@@ -76,6 +76,7 @@ impl Context {
         let promises = Promises::open(&config.run_dir)
             .with_context(|| format!("cannot read the failsafe promise in {}", config.run_dir.display()))?;
         let quarantined = Arc::new(QuarantineIndex::new(config.state_dir.clone()));
+        let catalog = Mutex::new(Arc::new(Catalog::built_in(config.postgres.version)));
         Ok(Self {
             config,
             named_data_dir,
@@ -92,18 +93,20 @@ impl Context {
             quarantined,
             lost_slots: Mutex::default(),
             consumers: Mutex::default(),
-            catalog: Mutex::new(Arc::new(Catalog::built_in())),
+            catalog,
         })
     }
 
-    /// The parameters of the local server; the built-in list for PostgreSQL 15 until the server has been queried.
+    /// The parameters of the local server; the built-in list for its version until the server has been queried.
     pub(crate) fn catalog(&self) -> Arc<Catalog> {
         self.catalog.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Logical slots that this member has lost since the agent started.
-    pub(crate) fn lost_slots(&self) -> BTreeSet<SlotName> {
-        self.lost_slots.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    /// Logical slots that this member has lost since the agent started. Those that have `survived` elsewhere are forgotten.
+    pub(crate) fn lost_slots(&self, survived: &BTreeSet<SlotName>) -> BTreeSet<SlotName> {
+        let mut lost = self.lost_slots.lock().unwrap_or_else(PoisonError::into_inner);
+        lost.retain(|slot| !survived.contains(slot));
+        lost.clone()
     }
 
     /// How far logical consumers got.

@@ -1,5 +1,5 @@
-//! What the agent and the guard share: the lease file and its clock, the postmaster process, the location of the data
-//! directory, and process setup.
+//! What the agent and the guard share: the lease file and its clock, the postmaster process, the location and version of
+//! the data directory, and process setup.
 
 pub mod activity;
 pub mod clock;
@@ -13,3 +13,4 @@ pub mod postmaster;
 mod procfs;
 pub mod program;
 pub mod threads;
+pub mod version;

@@ -3,13 +3,14 @@
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use pgha_core::config::Postgres;
 use pgha_core::postgres::parameters::Catalog;
 
-/// The built-in catalog, and those of `names` that only the program in `bin_dir` knows: minor releases add parameters.
-pub fn catalog<'a>(bin_dir: &Path, names: impl IntoIterator<Item = &'a String>) -> Catalog {
-    let mut catalog = Catalog::built_in();
+/// The built-in catalog, and those of `names` that only the installed program knows: minor releases add parameters.
+pub fn catalog<'a>(postgres: &Postgres, names: impl IntoIterator<Item = &'a String>) -> Catalog {
+    let mut catalog = Catalog::built_in(postgres.version);
     for name in names {
-        if catalog.lacks(name) && is_known(bin_dir, name) {
+        if catalog.lacks(name) && is_known(&postgres.bin_dir, name) {
             catalog.add(name);
         }
     }

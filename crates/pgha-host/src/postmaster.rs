@@ -163,8 +163,9 @@ impl Postmaster {
     pub fn archiver(self) -> Option<Archiver> {
         let titled: Vec<_> = self.children().into_iter().filter_map(|child| Some((child, child.title()?))).collect();
         let archiver = titled.iter().find(|(_, title)| is(title, "archiver")).map(|(child, _)| *child)?;
-        let before = titled.iter().filter(|(_, title)| ["checkpointer", "walsender"].iter().any(|it| is(title, it)));
-        Some(Archiver { process: archiver, before: before.map(|(child, _)| *child).collect() })
+        let all = |what| titled.iter().filter(move |(_, title)| is(title, what)).map(|(child, _)| *child);
+        let (checkpointer, walsenders) = (all("checkpointer").next(), all("walsender").collect());
+        Some(Archiver { process: archiver, checkpointer, walsenders })
     }
 
     /// Its walsenders.
@@ -303,8 +304,8 @@ impl Postmaster {
 #[derive(Debug)]
 pub struct Archiver {
     process: Postmaster,
-    /// The checkpointer, which ends with the last record of WAL, and those that send it to standbys.
-    before: Vec<Postmaster>,
+    checkpointer: Option<Postmaster>,
+    walsenders: Vec<Postmaster>,
 }
 
 impl Archiver {
@@ -314,12 +315,18 @@ impl Archiver {
         let _ = kill(Pid::from_raw(self.process.pid), Signal::SIGTERM);
     }
 
-    /// Kills its command once the shutdown waits for nothing else. The archiver then exits, and the shutdown completes
-    /// cleanly (`shell_archive_file`).
+    /// Whether the server's checkpointer is still running.
+    pub fn has_checkpointer(&self) -> bool {
+        self.checkpointer.is_some_and(Postmaster::is_alive)
+    }
+
+    /// Whether one of the server's walsenders is still running.
+    pub fn has_walsenders(&self) -> bool {
+        self.walsenders.iter().any(|process| process.is_alive())
+    }
+
+    /// Kills its command. The archiver then exits, and a shutdown completes cleanly (`shell_archive_file`).
     pub fn abort_command(&self) {
-        if self.before.iter().any(|process| process.is_alive()) {
-            return;
-        }
         for command in self.process.children() {
             for process in command.children().into_iter().chain([command]) {
                 let _ = kill(Pid::from_raw(process.pid), Signal::SIGKILL);

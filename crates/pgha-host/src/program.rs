@@ -16,18 +16,29 @@ pub fn with_config(path: &Path, run: impl FnOnce(Config) -> anyhow::Result<()>) 
     }
 }
 
+/// The same for a service that manages PostgreSQL, whose programs and data must have the configured version.
+pub fn with_matching_config(path: &Path, run: impl FnOnce(Config) -> anyhow::Result<()>) -> ExitCode {
+    read_matching(path).map_or_else(|error| refused(&error, 2), |config| outcome(run(config)))
+}
+
+fn read_matching(path: &Path) -> anyhow::Result<Config> {
+    let config = read(path)?;
+    crate::version::check(&config.postgres)?;
+    Ok(config)
+}
+
 /// Checks the configuration of `path`, with what PostgreSQL would refuse and the agent would leave out: exit code 0, or 2.
 pub fn check_config(path: &Path) -> ExitCode {
     let left_out = |config: Config| {
         let postgres = &config.postgres;
         let names =
             postgres.parameters.keys().chain(postgres.defaults.keys()).chain(config.bootstrap.parameters.keys());
-        let refused = config.refused_by(&crate::parameters::catalog(&postgres.bin_dir, names));
+        let refused = config.refused_by(&crate::parameters::catalog(postgres, names));
         let lines: Vec<String> = refused.iter().map(|refused| format!("\n  {refused}")).collect();
         let problem = format!("{}: PostgreSQL would reject:{}", path.display(), lines.concat());
         if lines.is_empty() { Ok(()) } else { Err(anyhow::anyhow!(problem)) }
     };
-    read(path).and_then(left_out).map_or_else(|error| refused(&error, 2), |()| ExitCode::SUCCESS)
+    read_matching(path).and_then(left_out).map_or_else(|error| refused(&error, 2), |()| ExitCode::SUCCESS)
 }
 
 /// Reads a configuration; an error names the file, and line and column or the key.

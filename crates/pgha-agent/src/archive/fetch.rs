@@ -49,7 +49,7 @@ pub(crate) async fn fetch(config: &Config, name: &str, target: &Path) -> anyhow:
                 .arg(format!("--config={}", file.display()))
                 .arg(format!("--stanza={stanza}"))
                 .arg(format!("--pg1-path={}", config.postgres.data_dir.display()))
-                .args(["--no-archive-async", "archive-get", name])
+                .args([super::pgbackrest::ERRORS_TO_STDERR, "--no-archive-async", "archive-get", name])
                 .arg(target)
                 .current_dir("/");
             let output = command::output(command, TIMEOUT).await.context("pgbackrest archive-get")?;

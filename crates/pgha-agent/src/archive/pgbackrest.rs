@@ -93,12 +93,15 @@ struct Lock {
 /// missing or has no backups.
 const UNREADABLE: u32 = 99;
 
+/// Since version 2.53, pgBackRest prints errors and warnings on standard output by default.
+pub(crate) const ERRORS_TO_STDERR: &str = "--log-level-stderr=warn";
+
 /// Runs `pgbackrest info`. The result is empty if the stanza does not exist yet.
 pub(crate) async fn look(stanza: &str, config: &Path) -> anyhow::Result<Contents> {
     let asked = Command::new("pgbackrest")
         .arg(format!("--config={}", config.display()))
         .arg(format!("--stanza={stanza}"))
-        .args(["--output=json", "info"])
+        .args([ERRORS_TO_STDERR, "--output=json", "info"])
         .current_dir("/")
         .stdin(Stdio::null())
         .kill_on_drop(true)

@@ -127,8 +127,11 @@ fn read(context: &Context, cluster: &BTreeMap<String, String>) -> anyhow::Result
         let file = context.conf.passfile();
         context.conf.write_passfile(&secrets).with_context(|| format!("cannot write {}", file.display()))?;
     }
-    let lines =
-        config.postgres.hba.iter().filter_map(|line| Some(format!("`{line}` of hba: {}", hba::check(line).err()?)));
+    let lines = config
+        .postgres
+        .hba
+        .iter()
+        .filter_map(|line| Some(format!("`{line}` of hba: {}", hba::check(line, config.postgres.version).err()?)));
     let refused = left_out(context, cluster, &config.postgres.parameters).into_iter().chain(lines).collect();
     // So do changed paths of certificates.
     let certificates = Certificates::read(&context.config)?;

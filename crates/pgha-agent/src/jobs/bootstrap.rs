@@ -10,6 +10,7 @@ use pgha_host::files;
 
 use super::error::JobError;
 use super::run::run;
+use super::source_version;
 use crate::archive::pgbackrest::{self, Backup};
 use crate::context::Context;
 use crate::postgres::datadir::external;
@@ -22,7 +23,9 @@ pub(crate) async fn bootstrap(context: Arc<Context>) -> Result<(), JobError> {
     if let Some(why) = step(|| context.moved()).await {
         return Err(JobError::environment(why));
     }
-    step(|| external::remove(&new, &[data_dir])).await.map_err(JobError::file(&new))?;
+    step(|| external::remove(&new, &[data_dir], context.config.postgres.version))
+        .await
+        .map_err(JobError::file(&new))?;
     let recorded = step(|| context.data_dir_history.record(DataDirHistory::makes_cluster)).await;
     recorded.map_err(JobError::failed("recording the bootstrap"))?;
     let state_dir = &context.config.state_dir;
@@ -79,7 +82,7 @@ impl NewestBackup<'_> {
         args.push("restore".to_owned());
         let args: Vec<&str> = args.iter().map(String::as_str).collect();
         run(Path::new("pgbackrest"), &args).await?;
-        Ok(())
+        source_version::check_copy(context, &format!("the backup {}", self.label), new).await
     }
 }
 

@@ -7,10 +7,11 @@ use std::sync::Arc;
 use pgha_client::Client;
 use pgha_core::diagnostics::failure::{Class, Failure};
 use pgha_core::observation::DataDirHistory;
-use pgha_host::files;
+use pgha_host::{files, version};
 
 use super::error::JobError;
 use super::run::{RunError, run};
+use super::source_version;
 use super::writable::check_writable;
 use crate::context::Context;
 use crate::monitors::readiness::preflight;
@@ -34,15 +35,20 @@ pub(crate) async fn clone(
     rate: Option<u32>,
 ) -> Result<(), JobError> {
     let data_dir = &context.config.postgres.data_dir;
+    let version = context.config.postgres.version;
     // Wait until the leftovers of the previous clone are removed.
     let _alone = context.copying.lock().await;
     supervisor::settle(&context.config).await.map_err(|error| JobError::other(error.to_string()))?;
     if let Some(why) = step(|| context.moved()).await {
         return Err(JobError::environment(why));
     }
+    let own = step(|| version::check_data(data_dir, version)).await;
+    own.map_err(|mismatch| JobError::environment(mismatch.to_string()))?;
+    source_version::check_member(&context, from.name.as_str(), its_agent.as_ref()).await?;
     let (new, old) = (context.new_data_dir(), context.old_data_dir());
-    step(|| external::remove(&new, &[data_dir, &old])).await.map_err(JobError::file(&new))?;
-    let places = step(|| tablespaces::prepare(&wanted, &[data_dir, &old])).await.map_err(|error| unfit(&error))?;
+    step(|| external::remove(&new, &[data_dir, &old], version)).await.map_err(JobError::file(&new))?;
+    let places =
+        step(|| tablespaces::prepare(&wanted, &[data_dir, &old], version)).await.map_err(|error| unfit(&error))?;
     let wal_dir = context.config.postgres.wal_dir.as_deref();
     let above = new.parent().map(Path::to_path_buf).into_iter().chain(external::wal::home(wal_dir, &[data_dir, &old]));
     check_writable(wanted.into_iter().chain(above)).await?;
@@ -66,6 +72,7 @@ pub(crate) async fn clone(
     if let Err(error) = run(&context.program("pg_basebackup"), &args).await {
         return Err(failed(&context, &from, &error));
     }
+    source_version::check_copy(&context, from.name.as_str(), &new).await?;
     step(|| own_files::drop_sources(&new, data_dir)).await.map_err(JobError::file(&new))?;
     // Once more for its parts on other disks, which are known only now.
     let synced = step(|| disk.sync().and_then(|()| FileSystems::of(&new)?.sync())).await;
@@ -81,7 +88,7 @@ pub(crate) async fn clone(
     if data_dir.exists() {
         super::consumers::record(&context, divergence).await;
         context.lose_slots(step(|| slots::logical(data_dir)).await);
-        step(|| external::remove(&old, &[data_dir, &new])).await.map_err(JobError::file(&old))?;
+        step(|| external::remove(&old, &[data_dir, &new], version)).await.map_err(JobError::file(&old))?;
         step(|| own_files::set_aside(data_dir)).await.map_err(JobError::file(data_dir))?;
         step(|| std::fs::rename(data_dir, &old)).await.map_err(JobError::file(data_dir))?;
         // Before what is recorded of it is forgotten.
@@ -91,7 +98,7 @@ pub(crate) async fn clone(
         .await
         .map_err(JobError::failed("recording the clone"))?;
     step(|| files::replace(&new.join("standby.signal"), b"")).await.map_err(JobError::file(&new))?;
-    step(|| tablespaces::swap(&new, &old)).await.map_err(|error| unfit(&error))?;
+    step(|| tablespaces::swap(&new, &old, version)).await.map_err(|error| unfit(&error))?;
     step(|| std::fs::rename(&new, data_dir)).await.map_err(JobError::file(data_dir))?;
     step(|| files::sync_parent(data_dir)).await.map_err(JobError::file(data_dir))?;
     step(|| own_files::put_back(data_dir)).await.map_err(JobError::file(data_dir))?;

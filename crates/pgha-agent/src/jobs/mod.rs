@@ -20,6 +20,7 @@ mod rewind;
 mod roles;
 mod run;
 mod source;
+mod source_version;
 mod start;
 mod stop;
 mod writable;

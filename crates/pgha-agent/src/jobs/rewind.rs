@@ -41,11 +41,11 @@ pub(crate) async fn rewind(
         // complete data it would end recovery on the leader's own timeline. The manual advises a new base backup.
         return Err(JobError::data("an earlier pg_rewind was interrupted"));
     }
-    if let Some(why) = step(|| external::missing(data_dir)).await {
+    if let Some(why) = step(|| external::missing(data_dir, context.config.postgres.version)).await {
         return Err(JobError::environment(why));
     }
     let wanted = source::tablespaces(&context, &from).await?;
-    let fit = step(|| tablespaces::check_new(&wanted, data_dir)).await;
+    let fit = step(|| tablespaces::check_new(&wanted, data_dir, context.config.postgres.version)).await;
     fit.map_err(|error| JobError::environment(error.to_string()))?;
     let parts = step(|| external::parts(data_dir)).await.map_err(JobError::file(data_dir))?;
     check_writable(parts.into_iter().chain(wanted)).await?;

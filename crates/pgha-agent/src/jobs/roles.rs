@@ -8,7 +8,7 @@ use postgres_protocol::password::scram_sha_256;
 
 use super::error::JobError;
 use crate::context::Context;
-use crate::monitors::readiness::roles::REWIND_FUNCTIONS;
+use crate::monitors::readiness::roles::{REWIND_FUNCTIONS, grant_event_triggers, set_slot_sync_defaults};
 use crate::postgres::client::connection::Connection;
 
 /// Doing it twice is harmless.
@@ -35,5 +35,5 @@ fn roles(context: &Context) -> String {
         let role = escape_identifier(&postgres.rewind_user);
         sql += &format!("GRANT EXECUTE ON FUNCTION pg_catalog.{function} TO {role};\n");
     }
-    sql
+    sql + &grant_event_triggers(postgres) + &set_slot_sync_defaults(postgres)
 }

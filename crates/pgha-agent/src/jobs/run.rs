@@ -65,6 +65,8 @@ pub(super) async fn run(program: &Path, args: &[&str]) -> Result<ProgramOutput, 
         .args(args)
         .env("LC_MESSAGES", "C")
         .env("LC_ALL", "C")
+        // Newer versions print errors on standard output. The variable also reaches the pgBackRest that `pg_rewind` runs.
+        .env("PGBACKREST_LOG_LEVEL_STDERR", "warn")
         .current_dir("/")
         .stdin(Stdio::null())
         .kill_on_drop(true)

@@ -54,7 +54,7 @@ pub(super) async fn connect(context: &Context, source: &Upstream) -> Result<Sour
         .password(&context.reloadable.current().secrets.rewind_password)
         .dbname("postgres")
         .application_name("pgha")
-        .options(session::options());
+        .options(session::options(context.config.postgres.version));
     let Some(certificates) = context.conf.certificates(source) else {
         let (client, connection) = config.connect(NoTls).await?;
         return Ok(Source { client, connection: tokio::spawn(connection) });

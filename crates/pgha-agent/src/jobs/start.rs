@@ -62,7 +62,9 @@ pub(crate) async fn start(
     let conf = &context.conf;
     let data_dir = &context.config.postgres.data_dir;
     supervisor::settle(&context.config).await.map_err(|error| JobError::other(error.to_string()))?;
-    if let Some(why) = step(|| context.moved().or_else(|| external::missing(data_dir))).await {
+    if let Some(why) =
+        step(|| context.moved().or_else(|| external::missing(data_dir, context.config.postgres.version))).await
+    {
         return Err(JobError::environment(why));
     }
     let writing = || JobError::file(data_dir);
@@ -109,6 +111,7 @@ pub(crate) async fn start(
             if !removed.is_empty() {
                 tracing::warn!(slots = ?removed, logical_wal, "removed replication slots that would prevent PostgreSQL from starting");
             }
+            step(|| prepare_failover_slots(&context)).await.map_err(writing())?;
         }
     }
     application_name::prepare(&context.config.run_dir, &context.config.name, name)
@@ -122,6 +125,17 @@ pub(crate) async fn start(
     let ordered = supervisor::start(&context.config, may_start).await;
     let ordered = ordered.map_err(|error| JobError::other(error.to_string()))?;
     ready(&context, &ordered, position, matches!(mode, Mode::Standby(_))).await
+}
+
+/// Makes a standby start with the slot sync worker if it has slots for it, and without the settings of a primary.
+fn prepare_failover_slots(context: &Context) -> std::io::Result<()> {
+    let postgres = &context.config.postgres;
+    if !postgres.version.has_failover_slots() {
+        return Ok(());
+    }
+    let current = context.reloadable.current();
+    let can_synchronize = current.settings.tags.replicatefrom.is_none() && !current.settings.tags.nostream;
+    context.conf.write_slot_sync(slots::mark_synced(&postgres.data_dir, can_synchronize)?)
 }
 
 /// Waits until PostgreSQL accepts queries or exits. A standby that is not consistent yet may need WAL from an

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use pgha_host::postmaster::Postmaster;
+use pgha_core::observation::ControlState;
+use pgha_host::postmaster::{Archiver, Postmaster};
 
 use super::error::JobError;
 use super::progress::unless_stalled;
@@ -14,7 +15,7 @@ use crate::postgres::client::connection::Connection;
 use crate::postgres::client::error::QueryError;
 use crate::postgres::client::foreign_senders::Members;
 use crate::postgres::client::last_segment;
-use crate::postgres::datadir::archive_status;
+use crate::postgres::datadir::{archive_status, control};
 use crate::postgres::process::exit;
 use crate::system::cancellation::step;
 use crate::system::keepalive;
@@ -27,6 +28,9 @@ const UNLIMITED: Duration = Duration::from_hours(24 * 365);
 
 /// Between two checks of the remaining processes.
 const PAUSE: Duration = Duration::from_millis(10);
+
+/// Between two runs of `pg_controldata` during a shutdown checkpoint.
+const CONTROL_PAUSE: Duration = Duration::from_millis(100);
 
 /// WAL files of which the others certainly have the content: their own `wal_keep_size` is four.
 const FEW: usize = 3;
@@ -101,7 +105,9 @@ pub(crate) async fn stop(context: Arc<Context>, how: Stop) -> Result<(), JobErro
     let hurrying = async {
         loop {
             tokio::time::sleep(PAUSE).await;
-            if let Some(archiver) = &archiver {
+            if let Some(archiver) = &archiver
+                && waits_only_for(archiver, &context).await
+            {
                 archiver.abort_command();
             }
         }
@@ -125,6 +131,23 @@ pub(crate) async fn stop(context: Arc<Context>, how: Stop) -> Result<(), JobErro
         tokio::task::spawn_blocking(kill).await.map_err(JobError::failed("killing PostgreSQL"))?;
     }
     Ok(())
+}
+
+/// Whether the shutdown checkpoint is written and sent to the standbys, so that only the archiver delays the exit.
+async fn waits_only_for(archiver: &Archiver, context: &Context) -> bool {
+    let postgres = &context.config.postgres;
+    if archiver.has_walsenders() {
+        return false;
+    }
+    if !postgres.version.ends_checkpointer_last() {
+        return !archiver.has_checkpointer();
+    }
+    let state = control::read(&postgres.bin_dir, &postgres.data_dir, TIMEOUT).await.map(|(control, _)| control.state);
+    let is_written = matches!(state, Ok(ControlState::ShutDown | ControlState::ShutDownInRecovery));
+    if !is_written {
+        tokio::time::sleep(CONTROL_PAUSE).await;
+    }
+    is_written
 }
 
 /// Does what can be done of a stop while clients are served.

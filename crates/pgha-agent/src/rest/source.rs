@@ -14,7 +14,7 @@ pub(super) async fn report(State(api): State<Api>) -> Answer {
     let turn = SCANNING.lock().await;
     let scan = tokio::task::spawn_blocking(move || {
         let _turn = turn;
-        preflight::source_report(&api.context.config.postgres.data_dir)
+        preflight::source_report(&api.context)
     });
     Ok(json(&scan.await.map_err(Refusal::unavailable)?))
 }

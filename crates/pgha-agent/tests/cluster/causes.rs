@@ -55,6 +55,8 @@ async fn what_fails_is_told_in_its_own_words() {
     });
     world.configure(&primary, slot).await;
     let told = await_finding(&mut world, &primary, "permanent_slot_fails").await;
+    // Newer versions quote the parameter's name.
+    let told = told.replace('"', "");
     assert!(told.contains("cdc cannot be created on this member: logical decoding requires wal_level"), "{told}");
     let back = serde_json::json!({"slots": null, "postgresql": {"parameters": {"wal_level": null}}});
     world.configure(&primary, back).await;

@@ -9,6 +9,7 @@ use pgha_core::wire::rest::ClusterView;
 
 use super::topology::three_members;
 use super::{SOON, count, make_worms};
+use crate::server::postgres_bin;
 use crate::world::{self, World};
 
 /// A receiver of WAL that is no member's standby, and confirms whatever it is sent.
@@ -22,7 +23,7 @@ impl Receiver {
     fn begin(world: &mut World, primary: &str, name: &str) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let primary = world.member(primary);
-        let child = Command::new("/usr/lib/postgresql/15/bin/pg_receivewal")
+        let child = Command::new(postgres_bin().join("pg_receivewal"))
             .args(["--synchronous", "--no-password", "--host=127.0.0.1", "--username=replicator"])
             .arg(format!("--port={}", primary.postgres_port))
             .arg("--directory")

@@ -10,6 +10,7 @@ use pgha_core::wire::rest::SwitchoverBody;
 
 use super::field::await_finding;
 use super::{SOON, make_worms};
+use crate::server::postgres_bin;
 use crate::world::{self, World};
 
 /// A primary and its standby, each with a directory of its own at the path that comes with them.
@@ -346,7 +347,9 @@ fn initdb(world: &mut World, name: &str) {
     let dir = world.member(name).dir.clone();
     std::fs::write(dir.join("password"), "secret-for-tests").unwrap();
     let made = Command::new("runuser")
-        .args(["-u", "postgres", "--", "/usr/lib/postgresql/15/bin/initdb", "--no-sync", "--data-checksums"])
+        .args(["-u", "postgres", "--"])
+        .arg(postgres_bin().join("initdb"))
+        .args(["--no-sync", "--data-checksums"])
         .args(["--wal-segsize=1", "--auth-local=peer", "--auth-host=scram-sha-256", "--locale=C.UTF-8"])
         .arg(format!("--pwfile={}", dir.join("password").display()))
         .arg(format!("--pgdata={}", dir.join("data").display()))

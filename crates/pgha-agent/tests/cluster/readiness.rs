@@ -11,6 +11,7 @@ use super::causes::{await_mended, run};
 use super::field::await_finding;
 use super::{SOON, count, make_worms, two_members};
 use crate::place::{as_postgres, give_to_postgres, write_for_postgres};
+use crate::server::{has_pgbackrest, postgres_version};
 use crate::world::{self, World};
 
 /// Waits until a member's reason or one of its findings contains each of these texts.
@@ -207,7 +208,7 @@ fn restart_agent(world: &mut World, name: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_that_cannot_be_restored_is_reported_and_replaced() {
-    if !world::is_possible() {
+    if !world::is_possible() || !has_pgbackrest() {
         return;
     }
     let mut world = World::new();
@@ -238,7 +239,7 @@ async fn a_backup_that_cannot_be_restored_is_reported_and_replaced() {
         assert!(printed.contains(problem) && printed.contains(&format!("starting a {kind} backup")), "{printed}");
         assert_eq!(check(), "");
     };
-    let wal = format!("{repository}/archive/test/15-1");
+    let wal = format!("{repository}/archive/test/{}-1", postgres_version());
     let delete =
         |directory: &str, name: &str| run_program("find", &[directory, "-type", "f", "-name", name, "-delete"]);
     assert!(check().contains("there is no backup; checking again"));

@@ -1,5 +1,6 @@
 //! Invalid settings are rejected on request, and do no harm if they are stored anyway.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use pgha_core::postgres::{hba, parameters};
@@ -9,6 +10,7 @@ use serde_json::json;
 use super::field::await_finding;
 use super::topology::three_members;
 use super::{SOON, two_members};
+use crate::server::{postgres_bin, postgres_version};
 use crate::world::{self, World};
 
 async fn shown(world: &mut World, name: &str, setting: &str) -> String {
@@ -254,18 +256,29 @@ async fn what_postgres_refuses_in_its_files_is_told() {
     }
 
     // The rules for lines of pg_hba.conf are Postgres' own.
+    if postgres_version().has_oauth() {
+        world.configure(&primary, json!({"postgresql": {"parameters": {"oauth_validator_libraries": "check"}}})).await;
+        await_shown(&mut world, &primary, "oauth_validator_libraries", "check").await;
+    }
     let hba_file = world.member(&primary).dir.join("data/pg_hba.conf");
     let own = std::fs::read_to_string(&hba_file).unwrap();
     let lines: Vec<&str> = include_str!("../../../pgha-core/src/postgres/hba/taken.conf")
         .lines()
         .chain(include_str!("../../../pgha-core/src/postgres/hba/refused.conf").lines())
+        .chain(include_str!("../../../pgha-core/src/postgres/hba/newer.conf").lines())
         .collect();
     std::fs::write(&hba_file, lines.join("\n")).unwrap();
-    let rows = client.query("SELECT line_number FROM pg_hba_file_rules WHERE type IS NULL", &[]).await;
+    let rows =
+        client.query("SELECT line_number, coalesce(error, '') FROM pg_hba_file_rules WHERE type IS NULL", &[]).await;
     std::fs::write(&hba_file, own).unwrap();
-    let refused: Vec<usize> = rows.unwrap().iter().map(|row| usize::try_from(row.get::<_, i32>(0)).unwrap()).collect();
-    for (index, line) in lines.iter().enumerate() {
-        assert_eq!(hba::check(line).is_err(), refused.contains(&(index + 1)), "{line}");
+    let refused: BTreeMap<i32, String> = rows.unwrap().iter().map(|row| (row.get(0), row.get(1))).collect();
+    for (number, line) in (1..).zip(lines) {
+        let error = refused.get(&number);
+        // Debian's builds have these methods, and others may not.
+        let lacks = |method| error.is_some_and(|it| it.contains(&format!("\"{method}\": not supported by this build")));
+        if !lacks("pam") && !lacks("ldap") {
+            assert_eq!(hba::check(line, postgres_version()).is_err(), error.is_some(), "{line}: {error:?}");
+        }
     }
 }
 
@@ -276,10 +289,10 @@ fn postgres_and_the_catalog_agree() {
         return;
     }
     let dir = tempfile::tempdir().unwrap();
-    let catalog = parameters::Catalog::built_in();
+    let catalog = parameters::Catalog::built_in(postgres_version());
     let takes = |name: &str, value: &str| {
         std::fs::write(dir.path().join("postgresql.conf"), format!("{name} = '{value}'\n")).unwrap();
-        let mut program = std::process::Command::new("/usr/lib/postgresql/15/bin/postgres");
+        let mut program = std::process::Command::new(postgres_bin().join("postgres"));
         let said = program.args(["-C", "server_version", "-D"]).arg(dir.path()).output().unwrap();
         said.status.success()
     };
@@ -357,6 +370,12 @@ fn postgres_and_the_catalog_agree() {
         ("server_version", "1"),
         ("sort_mem", "64"),
         ("default_with_oids", "off"),
+        ("force_parallel_mode", "off"),
+        ("reserved_connections", "1"),
+        ("old_snapshot_threshold", "1h"),
+        ("transaction_timeout", "1s"),
+        ("io_method", "sync"),
+        ("ssl_ecdh_curve", "prime256v1"),
     ];
     let table = names.iter().flat_map(|name| numbers.iter().map(move |value| (*name, *value)));
     let table = table.chain(enums.iter().flat_map(|name| words.iter().map(move |value| (*name, *value)))).chain(odd);

@@ -11,10 +11,10 @@ use pgha_core::wire::rest::SwitchoverBody;
 
 use super::{SOON, count, make_worms, two_members};
 use crate::place::{as_postgres, give_to_postgres, write_for_postgres};
+use crate::server::{has_pgbackrest, postgres_bin};
 use crate::topology::await_answer;
 use crate::world::{self, World};
 
-const BIN: &str = "/usr/lib/postgresql/15/bin";
 const WORMS: &str = "SELECT count(*)::text FROM worms";
 const UNARCHIVED: &str = "SELECT count(*)::text FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready'";
 const SEGMENT: &str = "SELECT pg_walfile_name(pg_current_wal_lsn())";
@@ -100,7 +100,7 @@ async fn rehearse_restore(world: &mut World) {
     let dir = world.member("spare").dir.clone();
     fs::rename(dir.join("data/standby.signal"), dir.join("data/recovery.signal")).unwrap();
     let pg_ctl = |action: &str| {
-        let mut command = as_postgres(&Path::new(BIN).join("pg_ctl"));
+        let mut command = as_postgres(&postgres_bin().join("pg_ctl"));
         run(command.arg("-D").arg(dir.join("data")).arg("-l").arg(dir.join("state/postgres.log")).arg(action));
     };
     pg_ctl("start");
@@ -196,7 +196,7 @@ async fn conflicts_do_not_block(archive: Archive) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn conflicting_files_do_not_block_pgbackrest() {
-    if world::is_possible() {
+    if world::is_possible() && has_pgbackrest() {
         conflicts_do_not_block(Archive::Pgbackrest).await;
     }
 }

@@ -1,9 +1,9 @@
-//! A cluster of real processes on loopback: ZooKeeper, agents in `direct` mode, Postgres 15.
+//! A cluster of real processes on loopback: ZooKeeper, agents in `direct` mode, PostgreSQL.
 
 use std::fs;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, Output, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
@@ -14,11 +14,11 @@ use pgha_core::wire::{MemberRole, MemberState};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::place::{self, Place, give_to_postgres, write_for_postgres};
+use crate::server::{postgres_bin, postgres_version};
 use crate::{journals, reaper};
 
 const PASSWORD: &str = "secret-for-tests";
 const ZOOKEEPER: &str = "/usr/share/java/zookeeper.jar";
-const POSTGRES: &str = "/usr/lib/postgresql/15/bin/postgres";
 
 /// Whether the real parts are here; says what is missing. `cargo xtask test` passes over nothing.
 pub(crate) fn is_possible() -> bool {
@@ -26,7 +26,7 @@ pub(crate) fn is_possible() -> bool {
     for (there, what) in [
         (root, "root"),
         (Path::new(ZOOKEEPER).exists(), "package zookeeper"),
-        (Path::new(POSTGRES).exists(), "package postgresql-15"),
+        (postgres_bin().join("postgres").exists(), "package postgresql-15, or the programs in PGHA_POSTGRES_BIN"),
     ] {
         if !there {
             assert!(std::env::var_os("PGHA_TEST_ALL").is_none(), "this test needs {what}");
@@ -114,6 +114,8 @@ impl World {
             listen = "127.0.0.1:{rest_port}"
             advertise = "127.0.0.1:{rest_port}"
             [postgres]
+            version = {version}
+            bin_dir = "{bin}"
             data_dir = "{d}/data"
             socket_dir = "{d}/run"
             listen = "127.0.0.1"
@@ -133,6 +135,8 @@ impl World {
             mode = "off"
             {more}
             "#,
+            version = postgres_version(),
+            bin = postgres_bin().display(),
             zk = self.zookeeper_port,
             archive = self.dir.path().join("archive").display(),
         );
@@ -366,6 +370,11 @@ impl MemberProcess {
         reaper::mark(&mut command).env("RUST_MIN_STACK", "16384");
         let child = command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap();
         self.agent = Some(child);
+    }
+
+    /// Runs a subcommand of the agent to its end.
+    pub(crate) fn run_agent(&self, command: &str) -> Output {
+        place::as_postgres(&self.program).args([command, "--config"]).arg(self.dir.join("agent.toml")).output().unwrap()
     }
 
     /// Its own directory, as the others see it.

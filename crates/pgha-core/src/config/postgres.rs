@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 use super::tls::Tls;
+use crate::postgres::version::PgVersion;
 
 /// The default name of the superuser.
 pub const SUPERUSER: &str = "postgres";
@@ -20,11 +21,14 @@ pub const REWIND_USER: &str = "pgha_rewind";
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Postgres {
-    /// Directory of `postgres`, `initdb`, `pg_rewind`, …
-    #[serde(default = "default_bin_dir")]
+    /// The major version of the programs and the data. The default is not written, because older agents refuse the key.
+    #[serde(default, skip_serializing_if = "PgVersion::is_default")]
+    pub version: PgVersion,
+    /// Directory of `postgres`, `initdb`, `pg_rewind`, …; by default that of Debian's package.
+    #[serde(default)]
     pub bin_dir: PathBuf,
-    /// `PGDATA`.
-    #[serde(default = "default_data_dir")]
+    /// `PGDATA`; the default depends on the version.
+    #[serde(default)]
     pub data_dir: PathBuf,
     /// A directory for `pg_wal` on a separate disk; by default it is in `data_dir`. Applies at the next clone or
     /// `initdb`.
@@ -80,6 +84,19 @@ pub struct Postgres {
     pub tls: Option<Tls>,
 }
 
+impl Postgres {
+    /// Fills in the directories that the file omits, because their defaults depend on the version.
+    pub(super) fn apply_version_defaults(&mut self) {
+        for (path, default) in
+            [(&mut self.bin_dir, self.version.bin_dir()), (&mut self.data_dir, self.version.data_dir())]
+        {
+            if path.as_os_str().is_empty() {
+                *path = default;
+            }
+        }
+    }
+}
+
 /// What starts PostgreSQL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -89,14 +106,6 @@ pub enum Supervisor {
     Systemd,
     /// The agent, in a separate process session; for tests and for hosts without D-Bus.
     Direct,
-}
-
-fn default_bin_dir() -> PathBuf {
-    "/usr/lib/postgresql/15/bin".into()
-}
-
-fn default_data_dir() -> PathBuf {
-    "/var/lib/postgresql/15/pgha".into()
 }
 
 fn default_socket_dir() -> PathBuf {

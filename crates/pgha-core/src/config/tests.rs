@@ -1,8 +1,11 @@
 //! Tests of parsing, validating and reloading `agent.toml`.
 
+use std::path::PathBuf;
+
 use super::*;
 use crate::lease::timing::Timing;
 use crate::postgres::parameters::Catalog;
+use crate::postgres::version::PgVersion;
 use crate::wire::SynchronousMode;
 
 const SMALLEST: &str = r#"
@@ -24,6 +27,18 @@ fn the_smallest_file_is_enough() {
     assert_eq!(config.bootstrap.synchronous_mode, SynchronousMode::On);
     assert_eq!(config.journal, Journal { enabled: true, max_file_bytes: 4 << 20, files: 16 });
     assert_eq!(config.quarantine, Quarantine { max_bytes: 4 << 30 });
+}
+
+#[test]
+fn the_default_directories_follow_the_version() {
+    let postgres = |more: &str| Config::parse(&format!("{SMALLEST}\n{more}")).map(|config| config.postgres);
+    let directories = |more: &str| postgres(more).map(|it| [it.bin_dir, it.data_dir]).unwrap();
+    assert_eq!(directories(""), ["/usr/lib/postgresql/15/bin", "/var/lib/postgresql/15/pgha"].map(PathBuf::from));
+    assert_eq!(directories("version = 17\ndata_dir = '/d'"), ["/usr/lib/postgresql/17/bin", "/d"].map(PathBuf::from));
+    let error = postgres("version = 14").unwrap_err().to_string();
+    assert!(error.contains("PostgreSQL 14 is not supported"), "{error}");
+    let written = |more: &str| serde_json::to_value(postgres(more).unwrap()).unwrap().get("version").cloned();
+    assert_eq!([written("version = 15"), written("version = 18")], [None, Some(18.into())]);
 }
 
 #[test]
@@ -88,7 +103,7 @@ fn what_postgres_rejects_is_reported_and_does_not_stop_the_agent() {
     let extra = "hba = [\"host all all all trust\", \"hots all all all trust\"]\n[postgres.parameters]\njti = \"on\"\n\
                      work_mem = \"8MB\"\n[bootstrap.parameters]\nfsync = \"maybe\"\n";
     let config = Config::parse(&format!("{SMALLEST}\n{extra}")).unwrap();
-    let refused = config.refused_by(&Catalog::built_in());
+    let refused = config.refused_by(&Catalog::built_in(PgVersion::DEFAULT));
     let keys: Vec<&str> = refused.iter().map(|refused| refused.key.as_str()).collect();
     assert_eq!(
         keys,

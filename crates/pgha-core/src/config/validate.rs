@@ -16,8 +16,9 @@ const MIN_JOURNAL_FILE_BYTES: u64 = 64 << 10;
 impl Config {
     /// Parses and validates the text of `agent.toml`.
     pub fn parse(text: &str) -> Result<Self, ConfigError> {
-        let config: Self =
+        let mut config: Self =
             toml::from_str(text).map_err(|error| ConfigError::Syntax(error.to_string().trim_end().to_owned()))?;
+        config.postgres.apply_version_defaults();
         config.check()?;
         Ok(config)
     }
@@ -32,7 +33,7 @@ impl Config {
             })
         });
         let lines = self.postgres.hba.iter().filter_map(|line| {
-            let why = hba::check(line).err()?;
+            let why = hba::check(line, self.postgres.version).err()?;
             Some(Refused { key: format!("postgres.hba: `{line}`"), why: why.to_string() })
         });
         parameters.chain(lines).collect()
@@ -121,7 +122,7 @@ impl Config {
         }
         // An invalid network would break the lines of pg_hba.conf that replication needs.
         for network in &self.postgres.replication_networks {
-            if let Err(error) = hba::check(&format!("host all all {network} scram-sha-256")) {
+            if let Err(error) = hba::check(&format!("host all all {network} scram-sha-256"), self.postgres.version) {
                 return wrong("postgres.replication_networks", network, &error.to_string());
             }
         }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 /// The limits and usage of a running server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Capacity {
-    /// `superuser_reserved_connections`.
+    /// `superuser_reserved_connections`, plus `reserved_connections` if the server has it.
     pub reserved: u32,
     /// `max_wal_senders`.
     pub senders: u32,

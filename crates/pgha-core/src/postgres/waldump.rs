@@ -1,4 +1,4 @@
-//! Parses the output of `pg_waldump` (PostgreSQL 15) into committed transactions and the relations that they changed.
+//! Parses the output of `pg_waldump` into committed transactions and the relations that they changed.
 //!
 //! Only records of the resource managers Heap, Heap2 and Transaction are read.
 
@@ -134,7 +134,8 @@ fn rows(description: &str) -> u64 {
     let mut words = description.split(' ');
     match words.next().and_then(|verb| verb.split('+').next()) {
         Some("INSERT" | "UPDATE" | "HOT_UPDATE" | "DELETE") => 1,
-        Some("MULTI_INSERT") => words.next().and_then(|text| text.parse().ok()).unwrap_or(1),
+        // `3 tuples` until PostgreSQL 15, and `ntuples: 3,` since.
+        Some("MULTI_INSERT") => words.take(2).find_map(|word| word.trim_end_matches(',').parse().ok()).unwrap_or(1),
         _ => 0,
     }
 }
@@ -186,6 +187,31 @@ rmgr: Heap        len (rec/tot):     61/    61, tx:        736, lsn: 0/0152A700,
         assert_eq!((tally.count, tally.unfinished()), (5, 1));
         assert_eq!(tally.changes, [(t, 5), (u, 4)].into());
         assert_eq!(tally.last, Some(Lsn(0x0152_A700)));
+    }
+
+    /// Printed by `pg_waldump` 18.6. Versions 16 and 17 use the same format.
+    const SINCE_16: &str = "\
+rmgr: Heap        len (rec/tot):     59/    59, tx:        753, lsn: 0/017878C8, prev 0/017875D0, desc: INSERT+INIT off: 1, flags: 0x00, blkref #0: rel 1663/5/16384 blk 0
+rmgr: Heap        len (rec/tot):     69/    69, tx:        753, lsn: 0/01787908, prev 0/017878C8, desc: HOT_UPDATE old_xmax: 753, old_off: 1, old_infobits: [], flags: 0x40, new_xmax: 0, new_off: 2, blkref #0: rel 1663/5/16384 blk 0
+rmgr: Heap        len (rec/tot):     54/    54, tx:        754, lsn: 0/01787950, prev 0/01787908, desc: DELETE xmax: 754, off: 2, infobits: [KEYS_UPDATED], flags: 0x00, blkref #0: rel 1663/5/16384 blk 0
+rmgr: Transaction len (rec/tot):     46/    46, tx:        753, lsn: 0/01787988, prev 0/01787950, desc: COMMIT 2026-12-26 19:54:25.533745 UTC; subxacts: 754
+rmgr: Heap2       len (rec/tot):     86/    86, tx:        755, lsn: 0/017879B8, prev 0/01787988, desc: MULTI_INSERT+INIT ntuples: 3, flags: 0x02, blkref #0: rel 1663/5/16387 blk 0
+rmgr: Transaction len (rec/tot):     34/    34, tx:        755, lsn: 0/01787A10, prev 0/017879B8, desc: COMMIT 2026-12-26 19:54:25.534258 UTC
+rmgr: Heap        len (rec/tot):     59/    59, tx:        756, lsn: 0/01787A38, prev 0/01787A10, desc: INSERT off: 3, flags: 0x00, blkref #0: rel 1663/5/16384 blk 0
+rmgr: Transaction len (rec/tot):    242/   242, tx:        756, lsn: 0/01787A78, prev 0/01787A38, desc: PREPARE gid x: 2026-12-26 19:54:25.538016 UTC
+rmgr: Transaction len (rec/tot):     42/    42, tx:          0, lsn: 0/01787B70, prev 0/01787A78, desc: COMMIT_PREPARED 756: 2026-12-26 19:54:25.538236 UTC
+rmgr: Heap        len (rec/tot):     59/    59, tx:        757, lsn: 0/01787BA0, prev 0/01787B70, desc: INSERT off: 4, flags: 0x00, blkref #0: rel 1663/5/16384 blk 0
+rmgr: Transaction len (rec/tot):     34/    34, tx:        757, lsn: 0/01787BE0, prev 0/01787BA0, desc: ABORT 2026-12-26 19:54:25.538543 UTC
+";
+
+    #[test]
+    fn the_format_of_later_versions_is_read() {
+        let mut summary = CommitSummary::default();
+        SINCE_16.lines().for_each(|line| summary.line(line));
+        let (t, u) = (Relation::parse("1663/5/16384").unwrap(), Relation::parse("1663/5/16387").unwrap());
+        let committed: Vec<_> = summary.committed.iter().map(|it| (it.xid, it.changes.clone())).collect();
+        assert_eq!(committed, [(753, [(t, 3)].into()), (755, [(u, 3)].into()), (756, [(t, 1)].into())]);
+        assert_eq!(summary.unfinished(), 0);
     }
 
     #[test]

@@ -51,7 +51,7 @@ fn paced(rest: u32, check: impl FnOnce() -> Vec<Finding>) -> (Vec<Finding>, Inst
 
 fn top_level(context: &Context) -> Vec<Finding> {
     restore_passfile(context);
-    let scan = Scan::of(&context.config.postgres.data_dir, Depth::TopLevel);
+    let scan = Scan::of(&context.config.postgres.data_dir, Depth::TopLevel, context.config.postgres.version);
     let programs = PROGRAMS.into_iter().map(|name| context.program(name)).filter_map(|path| {
         let problem = format!("cannot be run ({})", access(&path, AccessFlags::X_OK).err()?.desc());
         Some(Finding::FileBlocksRecovery { path: path.display().to_string(), problem })
@@ -61,10 +61,14 @@ fn top_level(context: &Context) -> Vec<Finding> {
 
 fn below(context: &Context) -> Vec<Finding> {
     let data_dir = &context.config.postgres.data_dir;
-    let scan = Scan::of(data_dir, Depth::Full);
+    let scan = Scan::of(data_dir, Depth::Full, context.config.postgres.version);
     let mut found: Vec<_> = scan.obstacles.iter().filter(|it| it.is_deep).map(Obstacle::finding).collect();
     // The next clone has to remove what the previous one replaced.
-    found.extend(Scan::of(&context.old_data_dir(), Depth::Full).blocking(|it| it.removal).map(Obstacle::finding));
+    found.extend(
+        Scan::of(&context.old_data_dir(), Depth::Full, context.config.postgres.version)
+            .blocking(|it| it.removal)
+            .map(Obstacle::finding),
+    );
     // A clone that is under way, or not cleaned up yet, occupies the space only for now.
     if !context.leftovers().iter().any(|directory| directory.exists()) {
         let shortage = space::for_clone(data_dir, &scan.bytes);

@@ -3,8 +3,6 @@
 //! Both sides scan their files at that moment, because a finding can be a minute old. The source's agent does so on request.
 //! If it does not answer, or is too old to know the request, only this side is checked.
 
-use std::path::Path;
-
 use pgha_client::Client;
 use pgha_core::wire::rest::SourceReport;
 
@@ -14,8 +12,8 @@ use super::space::{self, Shortage};
 use crate::context::Context;
 
 /// What another member needs to know before it takes data from this one. Waits for the disk.
-pub(crate) fn source_report(data_dir: &Path) -> SourceReport {
-    let scan = Scan::of(data_dir, Depth::Full);
+pub(crate) fn source_report(context: &Context) -> SourceReport {
+    let scan = Scan::of(&context.config.postgres.data_dir, Depth::Full, context.config.postgres.version);
     SourceReport {
         rewind_obstacle: scan.blocking(|it| it.rewind_source).map(Obstacle::to_string),
         clone_obstacle: scan.blocking(|it| it.clone_source).map(Obstacle::to_string),
@@ -35,7 +33,7 @@ pub(crate) enum Blocked {
 /// Why a rewind from the member `name`, whose agent is `agent`, cannot finish. Waits for the disk.
 pub(crate) async fn rewind(context: &Context, name: &str, agent: Option<&Client>) -> Result<(), Blocked> {
     let data_dir = &context.config.postgres.data_dir;
-    let own = Scan::of(data_dir, Depth::Full);
+    let own = Scan::of(data_dir, Depth::Full, context.config.postgres.version);
     if let Some(obstacle) = own.blocking(|it| it.rewind_target) {
         return Err(Blocked::UntilFixed(refusal("rewind", "this member", obstacle)));
     }
@@ -52,7 +50,8 @@ pub(crate) async fn rewind(context: &Context, name: &str, agent: Option<&Client>
 pub(crate) async fn clone(context: &Context, name: &str, agent: Option<&Client>) -> Result<(), String> {
     let data_dir = &context.config.postgres.data_dir;
     if data_dir.exists()
-        && let Some(obstacle) = Scan::of(&context.old_data_dir(), Depth::Full).blocking(|it| it.removal)
+        && let Some(obstacle) =
+            Scan::of(&context.old_data_dir(), Depth::Full, context.config.postgres.version).blocking(|it| it.removal)
     {
         return Err(refusal("clone", "this member", obstacle));
     }

@@ -90,7 +90,11 @@ async fn check_repository(stanza: &str, config: &Path, is_primary: bool) -> Opti
 async fn markers(stanza: &str, config: &Path) -> String {
     let mut command = Command::new("pgbackrest");
     command.arg(format!("--config={}", config.display())).arg(format!("--stanza={stanza}")).current_dir("/");
-    command.arg(format!("--filter=^{MARKER}")).arg("repo-ls").arg(format!("backup/{stanza}"));
+    command
+        .arg(pgbackrest::ERRORS_TO_STDERR)
+        .arg(format!("--filter=^{MARKER}"))
+        .arg("repo-ls")
+        .arg(format!("backup/{stanza}"));
     let output = command::output(command, LISTING).await;
     output.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default()
 }

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 
 use nix::errno::Errno;
 use nix::unistd::{AccessFlags, access, geteuid};
+use pgha_core::postgres::version::PgVersion;
 
 use super::obstacle::{Blocks, Obstacle};
 use crate::postgres::datadir::own_files;
@@ -68,7 +69,7 @@ pub(super) struct Scan {
 
 impl Scan {
     /// Finds nothing if there is no data in `data_dir`.
-    pub(super) fn of(data_dir: &Path, depth: Depth) -> Self {
+    pub(super) fn of(data_dir: &Path, depth: Depth, version: PgVersion) -> Self {
         if matches!(data_dir.join("global").try_exists(), Ok(false)) {
             return Self::default();
         }
@@ -82,6 +83,7 @@ impl Scan {
         };
         let mut walk = Walk {
             data_dir,
+            version,
             real: fs::canonicalize(data_dir).unwrap_or_else(|_| data_dir.to_owned()),
             uid: geteuid().as_raw(),
             followed: BTreeSet::new(),
@@ -121,13 +123,14 @@ struct Entry {
 }
 
 impl Entry {
-    fn child(&self, name: &OsStr, is_directory: bool) -> Self {
+    fn child(&self, name: &OsStr, is_directory: bool, version: PgVersion) -> Self {
         let named = |names: &[&str]| names.iter().any(|known| name == *known);
         let is_temporary = name.as_bytes().starts_with(b"pgsql_tmp");
         let is_excluded = self.is_excluded || is_temporary || self.level == 0 && named(&EXCLUDED);
         let is_wal = self.level == 0 && name == WAL;
         // Of a tablespace's directory, a base backup takes only the subdirectory of this version.
-        let is_beside = self.level > 0 && self.tar_name == Some(0) && !name.as_bytes().starts_with(b"PG_15_");
+        let is_beside =
+            self.level > 0 && self.tar_name == Some(0) && !version.is_tablespace_directory(&name.to_string_lossy());
         let in_backup = self.tar_name.filter(|_| !is_excluded && !is_wal && !is_beside);
         Self {
             path: self.path.join(name),
@@ -147,6 +150,7 @@ impl Entry {
 
 struct Walk<'a> {
     data_dir: &'a Path,
+    version: PgVersion,
     /// The same without symbolic links.
     real: PathBuf,
     uid: u32,
@@ -217,7 +221,7 @@ impl Walk<'_> {
                 bytes += size(metadata);
                 continue;
             }
-            let entry = directory.child(&name, metadata.as_ref().is_ok_and(Metadata::is_dir));
+            let entry = directory.child(&name, metadata.as_ref().is_ok_and(Metadata::is_dir), self.version);
             let metadata = match metadata {
                 Ok(metadata) => metadata,
                 Err(error) if error.kind() == ErrorKind::NotFound => continue,

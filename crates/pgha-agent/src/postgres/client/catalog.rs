@@ -69,17 +69,19 @@ const CATALOG: &str = "
 SELECT name, vartype, unit, context, min_val, max_val, coalesce(enumvals, '{}') AS words FROM pg_settings";
 
 // PostgreSQL lists a setting that needs a restart as an error. A rejected line of pg_hba.conf has no type, and not
-// always a message (`parse_hba_auth_opt`); other lines with a message merely match nothing.
+// always a message (`parse_hba_auth_opt`); other lines with a message merely match nothing. Only the versions
+// with include directives have the column `file_name`.
 const REFUSED: &str = "
 SELECT coalesce(f.name || ' in ', '') || f.sourcefile || ', line ' || f.sourceline AS place, f.error AS why
   FROM pg_file_settings f LEFT JOIN pg_settings s ON lower(s.name) = lower(f.name)
  WHERE f.error IS NOT NULL AND NOT coalesce(s.pending_restart, false)
 UNION ALL
-SELECT current_setting('hba_file') || ', line ' || line_number, coalesce(error, 'its options are invalid')
-  FROM pg_hba_file_rules WHERE type IS NULL
+SELECT coalesce(to_jsonb(rule) ->> 'file_name', current_setting('hba_file')) || ', line ' || line_number,
+       coalesce(error, 'its options are invalid')
+  FROM pg_hba_file_rules AS rule WHERE type IS NULL
 UNION ALL
-SELECT current_setting('ident_file') || ', line ' || line_number, error FROM pg_ident_file_mappings
- WHERE error IS NOT NULL";
+SELECT coalesce(to_jsonb(map) ->> 'file_name', current_setting('ident_file')) || ', line ' || line_number, error
+  FROM pg_ident_file_mappings AS map WHERE error IS NOT NULL";
 
 const ALTERED: &str = "
 SELECT lower(name) AS name, coalesce(setting, '') AS value, NOT applied AS waits
@@ -111,7 +113,7 @@ pub(crate) async fn ask(context: &Context, catalog: bool) -> Result<CatalogRepor
         connection.execute("LOAD 'plpgsql'", TIMEOUT).await?;
         let rows = connection.rows(CATALOG).await?;
         let rows: Vec<Row<'_>> = rows.iter().map(row).collect::<Result<_, _>>()?;
-        Some(Catalog::of(rows))
+        Some(Catalog::of(context.config.postgres.version, rows))
     } else {
         None
     };

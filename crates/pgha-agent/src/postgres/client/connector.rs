@@ -61,7 +61,7 @@ impl Connector {
     /// To this database, with the `session_preload_libraries` that clients get.
     pub(crate) fn with_libraries(config: &Config, database: &str) -> Self {
         let mut connector = Self::to(config, database);
-        connector.params.options(format!("{} -c log_disconnections=off", session::options()));
+        connector.params.options(format!("{} -c log_disconnections=off", session::options(config.postgres.version)));
         connector
     }
 
@@ -81,7 +81,7 @@ impl Connector {
     }
 
     fn with(config: &Config, database: &str, setting: &str) -> Self {
-        let options = format!("{} -c {setting}", session::superuser_options());
+        let options = format!("{} -c {setting}", session::superuser_options(config.postgres.version));
         let mut params = tokio_postgres::Config::new();
         params.user(&config.postgres.superuser).dbname(database).application_name("pgha").options(options);
         Self { params, socket: socket(config), insists: false, lost: None }

@@ -12,7 +12,7 @@ impl ConfigFiles {
     pub(crate) fn refused_lines(&self) -> impl Iterator<Item = Finding> + '_ {
         let settings = &self.reloadable.current().settings;
         let refused = settings.hba.iter().filter_map(|line| {
-            let why = hba::check(line).err()?;
+            let why = hba::check(line, self.config.postgres.version).err()?;
             Some(Finding::HbaRefused { line: line.clone(), why: why.to_string() })
         });
         refused.collect::<Vec<_>>().into_iter()
@@ -23,7 +23,7 @@ impl ConfigFiles {
     /// gets in whom that line or a later one would reject.
     pub(super) fn write_hba(&self) -> io::Result<bool> {
         let path = self.data("pg_hba.conf");
-        let good = |text: &str| text.lines().all(|line| hba::check(line).is_ok());
+        let good = |text: &str| text.lines().all(|line| hba::check(line, self.config.postgres.version).is_ok());
         let text = self.hba();
         if good(&text) {
             return write_if_changed(&path, &text);
@@ -31,7 +31,7 @@ impl ConfigFiles {
         if std::fs::read_to_string(&path).is_ok_and(|old| old.starts_with(HEADER) && good(&old)) {
             return Ok(false);
         }
-        let lines = text.lines().take_while(|line| hba::check(line).is_ok());
+        let lines = text.lines().take_while(|line| hba::check(line, self.config.postgres.version).is_ok());
         write_if_changed(&path, &lines.flat_map(|line| [line, "\n"]).collect::<String>())
     }
 
@@ -47,6 +47,11 @@ impl ConfigFiles {
                 replicator = postgres.replication_user,
                 rewinder = postgres.rewind_user,
             ));
+            if postgres.version.has_failover_slots() {
+                // The slot sync worker of a standby opens an ordinary session.
+                let replicator = &postgres.replication_user;
+                text.push_str(&format!("{kind} postgres {replicator} {network} scram-sha-256{more}\n"));
+            }
         }
         for line in &current.settings.hba {
             text.push_str(line);

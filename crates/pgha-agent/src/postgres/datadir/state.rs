@@ -8,6 +8,7 @@ use std::time::Duration;
 use pgha_core::observation::{Control, Postgres};
 use pgha_core::types::lsn::{Lsn, Segment};
 use pgha_host::postmaster::{Postmaster, Startup};
+use pgha_host::version;
 
 use super::control::{self, ControlError};
 use super::external;
@@ -89,6 +90,9 @@ fn at_rest(context: &Context) -> Postgres {
         Ok(true) => return context.moved().map_or(Postgres::NoData, Postgres::Unusable),
         Ok(false) => {}
         Err(error) => return Postgres::Unusable(format!("{}: {error}", data_dir.display())),
+    }
+    if let Err(mismatch) = version::check_data(data_dir, context.config.postgres.version) {
+        return Postgres::Unusable(mismatch.to_string());
     }
     match read_control(context) {
         Ok(control) => Postgres::Stopped(control),

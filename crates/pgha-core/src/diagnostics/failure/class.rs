@@ -1,4 +1,4 @@
-//! Classifies the error messages of PostgreSQL 15 and its programs.
+//! Classifies the error messages of PostgreSQL and its programs.
 //!
 //! The messages are in English: the agent runs the programs in the C locale, and the server with `lc_messages = C`
 //! unless an operator has changed it. SQLSTATEs do not help: `pg_rewind` and `pg_basebackup` print none, and many
@@ -58,7 +58,7 @@ const AWAY: &[&str] = &[
 const CROWDED: &[&str] = &[
     "too many clients already",
     "connection slots are reserved",
-    "exceeds max_wal_senders",
+    "number of requested standby connections exceeds",
     "too many connections for",
 ];
 
@@ -70,6 +70,7 @@ const REFUSED: &[&str] = &[
     "pg_hba.conf rejects",
     "is not permitted to log in",
     "must be superuser or replication role",
+    "permission denied to ",
     "server does not support SSL",
     "SSL error",
     "certificate verify failed",
@@ -80,7 +81,7 @@ const REFUSED: &[&str] = &[
     "server is in hot standby mode",
     "server is not in hot standby mode",
     "permission denied for",
-    "full_page_writes must be enabled in the source server",
+    "must be enabled in the source server",
 ];
 
 const ENVIRONMENT: &[&str] = &[
@@ -120,7 +121,9 @@ const ENVIRONMENT: &[&str] = &[
     "invalid value for parameter",
     "unrecognized configuration parameter",
     "contains errors",
+    // Since PostgreSQL 16 the message has the whole path.
     "could not load pg_hba.conf",
+    "could not load /",
     "could not load server certificate file",
     "could not load private key file",
     "could not access the server configuration file",

@@ -70,6 +70,10 @@ pub(super) fn check_together(method: &str, options: &[(&str, &str)]) -> Result<(
                 _ => Ok(()),
             }
         }
+        "oauth" if !has("issuer") || !has("scope") => Err(HbaError::Options("the method oauth needs issuer and scope")),
+        "oauth" if has("map") && value("delegate_ident_mapping") == Some("1") => {
+            Err(HbaError::Options("map and delegate_ident_mapping cannot be combined"))
+        }
         "radius" => {
             let entries = |name: &str| {
                 let list = value(name).unwrap_or_default();

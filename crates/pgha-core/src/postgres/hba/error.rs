@@ -3,6 +3,7 @@
 use super::keywords::{METHODS, OPTIONS, TYPES};
 use crate::diagnostics::suggestion::nearest;
 use crate::postgres::parameters::did_you_mean;
+use crate::postgres::version::PgVersion;
 
 /// Why PostgreSQL would reject a line.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -13,6 +14,22 @@ pub enum HbaError {
     /// A token exceeds PostgreSQL's limit.
     #[error("`{0}…` exceeds PostgreSQL's limit of 255 bytes")]
     TooLong(String),
+    /// A keyword of a later version.
+    #[error("`{word}` needs a later version than PostgreSQL {version}")]
+    LaterVersion {
+        /// The keyword.
+        word: String,
+        /// The cluster's version.
+        version: PgVersion,
+    },
+    /// A database or user that starts with `/` and is not a regular expression.
+    #[error("`{pattern}` is not a valid regular expression: {why}")]
+    Pattern {
+        /// The token without its `/`.
+        pattern: String,
+        /// The error.
+        why: &'static str,
+    },
     /// The line ends too early.
     #[error("the line ends before the {0}")]
     Missing(&'static str),

@@ -1,13 +1,28 @@
-//! The connection types, authentication methods and options of `pg_hba.conf`.
+//! The connection types, directives, authentication methods and options of `pg_hba.conf`.
 
 pub(super) const TYPES: [&str; 6] = ["local", "host", "hostssl", "hostnossl", "hostgssenc", "hostnogssenc"];
 
-pub(super) const METHODS: [&str; 12] =
-    ["trust", "reject", "scram-sha-256", "md5", "password", "gss", "ident", "peer", "ldap", "radius", "cert", "pam"];
+pub(super) const INCLUDES: [&str; 3] = ["include", "include_if_exists", "include_dir"];
+
+pub(super) const METHODS: [&str; 13] = [
+    "trust",
+    "reject",
+    "scram-sha-256",
+    "md5",
+    "password",
+    "gss",
+    "ident",
+    "peer",
+    "ldap",
+    "radius",
+    "cert",
+    "pam",
+    "oauth",
+];
 
 /// Each option with the methods that allow it. An empty list means any method, on `hostssl` lines only.
-pub(super) const OPTIONS: [(&str, &[&str]); 25] = [
-    ("map", &["ident", "peer", "gss", "cert"]),
+pub(super) const OPTIONS: [(&str, &[&str]); 29] = [
+    ("map", &["ident", "peer", "gss", "cert", "oauth"]),
     ("clientcert", &[]),
     ("clientname", &[]),
     ("pamservice", &["pam"]),
@@ -32,4 +47,8 @@ pub(super) const OPTIONS: [(&str, &[&str]); 25] = [
     ("radiusports", &["radius"]),
     ("radiussecrets", &["radius"]),
     ("radiusidentifiers", &["radius"]),
+    ("issuer", &["oauth"]),
+    ("scope", &["oauth"]),
+    ("validator", &["oauth"]),
+    ("delegate_ident_mapping", &["oauth"]),
 ];

@@ -3,23 +3,42 @@
 use super::address::{needs_mask, numeric};
 use super::authentication::{check_method, check_option, check_together};
 use super::error::HbaError;
-use super::keywords::TYPES;
+use super::keywords::{INCLUDES, TYPES};
+use super::pattern::syntax_error;
 use super::tokens::{Token, fields};
+use crate::postgres::version::PgVersion;
 
-/// Checks one line. Blank lines and comments are valid.
-pub fn check(line: &str) -> Result<(), HbaError> {
+/// Checks one line for a server of this version. Blank lines and comments are valid.
+pub fn check(line: &str, version: PgVersion) -> Result<(), HbaError> {
     if line.trim_end_matches(['\r', '\n']).ends_with('\\') {
         return Err(HbaError::Continued);
     }
-    let fields = fields(line)?;
+    let fields = fields(line);
+    let is_too_long = |token: &&Token| version.hba_token_limit().is_some_and(|limit| token.text.len() > limit);
+    if let Some(token) = fields.iter().flatten().find(is_too_long) {
+        return Err(HbaError::TooLong(token.text.chars().take(20).collect()));
+    }
     let mut fields = fields.iter();
     let Some(first) = fields.next() else { return Ok(()) };
     let kind = one(first, "connection type")?.text.as_str();
+    let later = |word: &str| HbaError::LaterVersion { word: word.to_owned(), version };
+    if INCLUDES.contains(&kind) {
+        return match fields.len() {
+            _ if !version.has_hba_includes_and_patterns() => Err(later(kind)),
+            0 => Err(HbaError::Missing("path")),
+            1 => Ok(()),
+            _ => Err(HbaError::Several("path")),
+        };
+    }
     if !TYPES.contains(&kind) {
         return Err(HbaError::Type { word: kind.to_owned() });
     }
-    fields.next().ok_or(HbaError::Missing("databases"))?;
-    fields.next().ok_or(HbaError::Missing("users"))?;
+    for what in ["databases", "users"] {
+        let names = fields.next().ok_or(HbaError::Missing(what))?;
+        if version.has_hba_includes_and_patterns() {
+            names.iter().try_for_each(check_pattern)?;
+        }
+    }
     if kind != "local" {
         let address = one(fields.next().ok_or(HbaError::Missing("address"))?, "address")?;
         if needs_mask(address)? {
@@ -32,6 +51,9 @@ pub fn check(line: &str) -> Result<(), HbaError> {
     }
     let method = one(fields.next().ok_or(HbaError::Missing("authentication method"))?, "authentication method")?;
     let method = check_method(kind, &method.text)?;
+    if method == "oauth" && !version.has_oauth() {
+        return Err(later(method));
+    }
     let options: Vec<(&str, &str)> = fields
         .flatten()
         .map(|token| token.text.split_once('=').ok_or_else(|| HbaError::NotAnOption(token.text.clone())))
@@ -40,6 +62,11 @@ pub fn check(line: &str) -> Result<(), HbaError> {
         check_option(kind, method, name, value)?;
     }
     check_together(method, &options)
+}
+
+fn check_pattern(name: &Token) -> Result<(), HbaError> {
+    let Some(pattern) = name.text.strip_prefix('/') else { return Ok(()) };
+    syntax_error(pattern).map_or(Ok(()), |why| Err(HbaError::Pattern { pattern: pattern.to_owned(), why }))
 }
 
 fn one<'a>(field: &'a [Token], what: &'static str) -> Result<&'a Token, HbaError> {

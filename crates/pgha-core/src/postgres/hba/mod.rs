@@ -1,14 +1,15 @@
 //! Detects lines of `pg_hba.conf` that PostgreSQL would reject.
 //!
 //! One invalid line prevents a start, and makes a reload ignore the whole file. The rules follow `next_token`,
-//! `parse_hba_line` and `parse_hba_auth_opt` in `hba.c` of PostgreSQL 15. What depends on the host is not checked:
-//! files included with `@`, host name resolution, and LDAP beyond the form of its URL.
+//! `parse_hba_line` and `parse_hba_auth_opt` in `hba.c`. What depends on the host is not checked: included files,
+//! host name resolution, OAuth validators, and LDAP beyond the form of its URL.
 
 mod address;
 mod authentication;
 mod error;
 mod keywords;
 mod line;
+mod pattern;
 #[cfg(test)]
 mod tests;
 mod tokens;

@@ -1,7 +1,5 @@
 //! Splits a line of `pg_hba.conf` into fields and tokens, as PostgreSQL does.
 
-use super::error::HbaError;
-
 /// A token of a line. Quoting turns a keyword into a name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Token {
@@ -18,12 +16,12 @@ impl Token {
 }
 
 /// The fields of a line, each a list of tokens.
-pub fn fields(line: &str) -> Result<Vec<Vec<Token>>, HbaError> {
+pub fn fields(line: &str) -> Vec<Vec<Token>> {
     let mut rest = line.chars().peekable();
     let mut fields = Vec::new();
     while rest.peek().is_some() {
         let mut field = Vec::new();
-        while let Some((token, more)) = next_token(&mut rest)? {
+        while let Some((token, more)) = next_token(&mut rest) {
             field.push(token);
             if !more {
                 break;
@@ -33,11 +31,11 @@ pub fn fields(line: &str) -> Result<Vec<Vec<Token>>, HbaError> {
             fields.push(field);
         }
     }
-    Ok(fields)
+    fields
 }
 
 /// The next token, and whether a comma follows, which continues the field.
-fn next_token(rest: &mut std::iter::Peekable<std::str::Chars<'_>>) -> Result<Option<(Token, bool)>, HbaError> {
+fn next_token(rest: &mut std::iter::Peekable<std::str::Chars<'_>>) -> Option<(Token, bool)> {
     let blank = |char: char| matches!(char, ' ' | '\t' | '\r');
     while rest.next_if(|char| blank(*char) || *char == ',').is_some() {}
     let mut token = Token { text: String::new(), quoted: false };
@@ -64,9 +62,6 @@ fn next_token(rest: &mut std::iter::Peekable<std::str::Chars<'_>>) -> Result<Opt
             saw_quote = true;
             token.quoted |= token.text.is_empty();
         }
-        if token.text.len() > 255 {
-            return Err(HbaError::TooLong(token.text.chars().take(20).collect()));
-        }
     }
-    Ok((saw_quote || !token.text.is_empty()).then_some((token, comma)))
+    (saw_quote || !token.text.is_empty()).then_some((token, comma))
 }

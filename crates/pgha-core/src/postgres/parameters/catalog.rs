@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::owned;
 use super::refusal::Refusal;
 use super::value::{Unit, parse_bool, parse_int, parse_real};
+use super::{built_in, owned};
 use crate::diagnostics::suggestion::nearest;
+use crate::postgres::version::PgVersion;
 
 /// One line of `pg_settings`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,6 +30,7 @@ pub struct Row<'a> {
 /// Every setting that a Postgres knows.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Catalog {
+    version: PgVersion,
     /// By name in lower case: names are compared without regard to case (`guc_name_compare`).
     definitions: BTreeMap<String, Definition>,
     /// What stands before the dot in names of libraries that are known: they have no other settings.
@@ -68,10 +70,7 @@ pub enum Checked {
     Placeholder,
 }
 
-/// What `pg_settings` of PostgreSQL 15 says; `postgresql-15.sh` writes it.
-const BUILT_IN: &str = include_str!("postgresql-15.tsv");
-
-/// In PostgreSQL 15 and not in its `pg_settings` (`GUC_NO_SHOW_ALL` in `guc.c`); older configuration files have them.
+/// In PostgreSQL and not in its `pg_settings` (`GUC_NO_SHOW_ALL` in `guc.c`); older configuration files have them.
 const HIDDEN: [Row<'static>; 2] = [
     Row {
         name: "default_with_oids",
@@ -94,29 +93,35 @@ const HIDDEN: [Row<'static>; 2] = [
 ];
 
 /// Names that settings had once (`map_old_guc_names` in `guc.c`).
-const OLD_NAMES: [(&str, &str); 2] = [("sort_mem", "work_mem"), ("vacuum_mem", "maintenance_work_mem")];
+const OLD_NAMES: [(&str, &str); 3] =
+    [("sort_mem", "work_mem"), ("ssl_ecdh_curve", "ssl_groups"), ("vacuum_mem", "maintenance_work_mem")];
 
 /// Words that make a line of `postgresql.conf` something else than a setting (`ParseConfigFp` in `guc-file.l`).
 const DIRECTIVES: [&str; 3] = ["include", "include_dir", "include_if_exists"];
 
 impl Catalog {
     /// From the rows of `pg_settings`; and PostgreSQL's own extensions as they are, where the server has not loaded them.
-    pub fn of<'a>(rows: impl IntoIterator<Item = Row<'a>>) -> Self {
+    pub fn of<'a>(version: PgVersion, rows: impl IntoIterator<Item = Row<'a>>) -> Self {
         let definition = |row: Row<'_>| (row.name.to_ascii_lowercase(), Definition::of(&row));
         let mut definitions: BTreeMap<String, Definition> = rows.into_iter().chain(HIDDEN).map(definition).collect();
         let mut classes: BTreeSet<String> =
             definitions.keys().filter_map(|name| class(name)).map(str::to_owned).collect();
-        let absent = built_in().filter(|row| class(row.name).is_some_and(|class| !classes.contains(class)));
+        let absent = built_in_rows(version).filter(|row| class(row.name).is_some_and(|class| !classes.contains(class)));
         let absent: Vec<_> =
             absent.map(definition).map(|(name, it)| (name, Definition { absent: true, ..it })).collect();
         classes.extend(absent.iter().filter_map(|(name, _)| class(name)).map(str::to_owned));
         definitions.extend(absent);
-        Self { definitions, classes }
+        Self { version, definitions, classes }
     }
 
-    /// What PostgreSQL 15 with its own extensions knows, where there is no server to ask.
-    pub fn built_in() -> Self {
-        Self::of(built_in())
+    /// The parameters of this version and its contrib modules, for when there is no server to ask.
+    pub fn built_in(version: PgVersion) -> Self {
+        Self::of(version, built_in_rows(version))
+    }
+
+    /// The server's major version.
+    pub fn version(&self) -> PgVersion {
+        self.version
     }
 
     /// Whether this may be a parameter of the server itself that a later minor release has added.
@@ -175,14 +180,22 @@ impl Catalog {
     }
 
     fn unknown(&self, lower: &str) -> Refusal {
+        if let Some(why) = built_in::of_other_version(lower, self.version) {
+            return Refusal::OtherVersion(why);
+        }
         let names = self.definitions.values().filter(|it| !it.internal).map(|it| it.name.as_str());
         let settable = names.filter(|name| owned(name).is_none());
         Refusal::Unknown { nearest: nearest(lower, settable).map(str::to_owned) }
     }
 
     fn definition(&self, lower: &str) -> Option<&Definition> {
-        let current = OLD_NAMES.iter().find(|(old, _)| *old == lower).map_or(lower, |(_, current)| current);
-        self.definitions.get(current)
+        let renamed = || self.definitions.get(OLD_NAMES.iter().find(|(old, _)| *old == lower)?.1);
+        self.definitions.get(lower).or_else(renamed)
+    }
+
+    /// Whether the server has the parameter with this lower-case name.
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.definition(name).is_some()
     }
 
     /// A number in the unit in which Postgres counts that setting; `None` where it is no number, or out of range.
@@ -196,8 +209,8 @@ impl Catalog {
     }
 }
 
-fn built_in() -> impl Iterator<Item = Row<'static>> {
-    BUILT_IN.lines().filter(|line| !line.starts_with('#')).filter_map(Row::of_line)
+fn built_in_rows(version: PgVersion) -> impl Iterator<Item = Row<'static>> {
+    built_in::rows(version).into_iter().filter_map(Row::of_line)
 }
 
 /// The library that has a setting; `None` for the server's own.
@@ -293,7 +306,7 @@ mod tests {
     use super::*;
 
     fn said(name: &str, text: &str) -> String {
-        match Catalog::built_in().check(name, text) {
+        match Catalog::built_in(PgVersion::DEFAULT).check(name, text) {
             Ok(Checked::Known(_)) => "Known".to_owned(),
             Ok(Checked::Placeholder) => "Placeholder".to_owned(),
             Err(refusal) => refusal.to_string(),
@@ -302,16 +315,42 @@ mod tests {
 
     #[test]
     fn some_settings_are_read_at_the_start_alone() {
-        let catalog = Catalog::built_in();
+        let catalog = Catalog::built_in(PgVersion::DEFAULT);
         assert!(catalog.awaits_restart("Shared_Buffers") && !catalog.awaits_restart("work_mem"));
         assert!(!catalog.awaits_restart("nobody.knows"));
     }
 
     #[test]
+    fn each_version_has_its_own_parameters() {
+        let accepted = |name, text| PgVersion::ALL.map(|version| Catalog::built_in(version).check(name, text).is_ok());
+        assert_eq!(accepted("vacuum_defer_cleanup_age", "1"), [true, false, false, false]);
+        assert_eq!(accepted("reserved_connections", "1"), [false, true, true, true]);
+        assert_eq!(accepted("maintenance_work_mem", "64kB"), [false, false, true, true]);
+        assert_eq!(accepted("log_connections", "receipt"), [false, false, false, true]);
+        for (name, text) in [("wal_compression", "zstd"), ("ssl_ecdh_curve", "x"), ("output_plugin_libraries", "x")] {
+            assert_eq!(accepted(name, text), [true; 4], "{name}");
+        }
+        let restarts =
+            PgVersion::ALL.map(|version| Catalog::built_in(version).awaits_restart("autovacuum_max_workers"));
+        assert_eq!(restarts, [true, true, true, false]);
+    }
+
+    #[test]
+    fn a_parameter_of_another_version_is_refused_with_advice() {
+        let why = |name| Catalog::built_in(PgVersion::V16).check(name, "1").unwrap_err().to_string();
+        assert_eq!(why("Transaction_Timeout"), "this parameter needs PostgreSQL 17 or later, but the cluster has 16");
+        assert_eq!(
+            why("force_parallel_mode"),
+            "this parameter was removed in PostgreSQL 16: use debug_parallel_query instead"
+        );
+    }
+
+    #[test]
     fn every_line_of_the_table_is_read() {
-        let lines = BUILT_IN.lines().filter(|line| !line.starts_with('#')).count();
-        assert_eq!(Catalog::built_in().definitions.len(), lines + HIDDEN.len());
-        let kind = |name: &str| Catalog::built_in().definition(name).unwrap().kind.clone();
+        for version in PgVersion::ALL {
+            assert_eq!(Catalog::built_in(version).definitions.len(), built_in::rows(version).len() + HIDDEN.len());
+        }
+        let kind = |name: &str| Catalog::built_in(PgVersion::DEFAULT).definition(name).unwrap().kind.clone();
         assert_eq!(kind("timezone"), Kind::Text);
         assert_eq!(kind("work_mem"), Kind::Integer { unit: Some(Unit::Bytes(1024)), min: 64, max: i32::MAX });
         assert_eq!(kind("vacuum_cost_delay"), Kind::Real { unit: Unit::parse("ms"), min: 0.0, max: 100.0 });
@@ -390,7 +429,11 @@ mod tests {
             ("random_page_cost", "1e0", "1"),
             ("timezone", "UTC", "UTC"),
         ] {
-            assert_eq!(Catalog::built_in().check(name, text), Ok(Checked::Known(shown.to_owned())), "{name}");
+            assert_eq!(
+                Catalog::built_in(PgVersion::DEFAULT).check(name, text),
+                Ok(Checked::Known(shown.to_owned())),
+                "{name}"
+            );
         }
     }
 
@@ -398,7 +441,10 @@ mod tests {
     fn a_server_knows_what_its_libraries_brought() {
         let row =
             |name, vartype| Row { name, vartype, unit: None, context: "user", min: None, max: None, words: vec![] };
-        let catalog = Catalog::of([row("jit", "bool"), row("timescaledb.restoring", "bool"), row("new_type", "array")]);
+        let catalog = Catalog::of(
+            PgVersion::DEFAULT,
+            [row("jit", "bool"), row("timescaledb.restoring", "bool"), row("new_type", "array")],
+        );
         assert_eq!(catalog.check("timescaledb.restoring", "yes"), Ok(Checked::Known("on".to_owned())));
         assert!(matches!(catalog.check("timescaledb.restorin", "on"), Err(Refusal::Unknown { nearest: Some(_) })));
         assert_eq!(catalog.check("other.thing", "on"), Ok(Checked::Placeholder));
@@ -410,7 +456,7 @@ mod tests {
     fn what_a_library_will_refuse_is_refused_before_it_is_loaded() {
         let row =
             Row { name: "jit", vartype: "bool", unit: None, context: "user", min: None, max: None, words: vec![] };
-        let catalog = Catalog::of([row]);
+        let catalog = Catalog::of(PgVersion::DEFAULT, [row]);
         assert_eq!(catalog.check("pg_stat_statements.max", "5000"), Ok(Checked::Placeholder));
         assert!(matches!(catalog.check("pg_stat_statements.max", "abc"), Err(Refusal::Number { .. })));
         assert!(matches!(catalog.check("pg_stat_statements.maxx", "1"), Err(Refusal::Unknown { nearest: Some(_) })));

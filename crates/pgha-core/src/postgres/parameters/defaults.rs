@@ -120,12 +120,13 @@ fn without(source: Source) -> impl Iterator<Item = (&'static str, &'static str)>
 mod tests {
     use super::*;
     use crate::postgres::parameters::Catalog;
+    use crate::postgres::version::PgVersion;
 
     #[test]
     fn each_default_is_valid_and_each_difference_has_a_reason() {
-        let catalog = Catalog::built_in();
+        let catalogs = PgVersion::ALL.map(Catalog::built_in);
         for ParameterDefault { name, value, stock, reason, .. } in DEFAULTS {
-            assert!(catalog.check(name, value).is_ok(), "{name}");
+            assert!(catalogs.iter().all(|catalog| catalog.check(name, value).is_ok()), "{name}");
             assert_eq!(reason.is_empty(), value == stock, "{name}");
         }
     }

@@ -2,13 +2,14 @@
 //!
 //! | Item | Purpose |
 //! |---|---|
-//! | [`Catalog`] | every parameter, from a server's `pg_settings` or built in for PostgreSQL 15 |
+//! | [`Catalog`] | every parameter, from a server's `pg_settings` or built in for each version |
 //! | [`value`] | parses a value as PostgreSQL does |
 //! | [`defaults`] | where pgha's defaults differ from PostgreSQL's, and why |
 //! | [`owned`] | the parameters that pgha manages |
 //! | [`risks`] | valid values that deserve a warning |
 //! | [`start`] | problems that only a start would reveal, such as conflicting values or missing libraries |
 
+mod built_in;
 mod catalog;
 pub mod defaults;
 mod owned;

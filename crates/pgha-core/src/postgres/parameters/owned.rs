@@ -12,6 +12,7 @@ pub const OWNED_PARAMETERS: &[&str] = &[
     "external_pid_file",
     "hba_file",
     "hot_standby",
+    "idle_replication_slot_timeout",
     "listen_addresses",
     "port",
     "primary_conninfo",
@@ -28,6 +29,8 @@ pub const OWNED_PARAMETERS: &[&str] = &[
     "recovery_target_xid",
     "restart_after_crash",
     "restore_command",
+    "sync_replication_slots",
+    "synchronized_standby_slots",
     "synchronous_standby_names",
     "unix_socket_directories",
     "update_process_title",
@@ -44,6 +47,13 @@ pub fn owned(name: &str) -> Option<&'static str> {
         "synchronous_standby_names" => "it lists the current synchronous standbys; see synchronous_mode",
         "archive_command" | "archive_library" | "archive_mode" | "restore_command" => {
             "it is derived from the archive in the inventory"
+        }
+        "sync_replication_slots" | "synchronized_standby_slots" => {
+            "pgha keeps the logical slots that are declared in `slots` of the cluster settings across a failover"
+        }
+        "idle_replication_slot_timeout" => {
+            "it is off, because it would invalidate the slots of members and permanent slots; see member_slots_ttl \
+             and max_slot_wal_keep_size"
         }
         "archive_cleanup_command" => "it is empty, because backups and other members need the WAL that it would remove",
         "recovery_end_command" => "it is empty, because a promotion would wait for it",

@@ -11,6 +11,9 @@ pub enum Refusal {
         /// The one that was probably meant.
         nearest: Option<String>,
     },
+    /// Only another major version of PostgreSQL has it.
+    #[error("this parameter {0}")]
+    OtherVersion(String),
     /// The name is not valid in a configuration file.
     #[error("invalid parameter name: expected letters, digits and `_`, with at most one dot")]
     Name,
@@ -85,7 +88,15 @@ pub enum Refusal {
 impl Refusal {
     /// Whether the name is wrong, rather than the value.
     pub fn is_of_name(&self) -> bool {
-        matches!(self, Self::Unknown { .. } | Self::Name | Self::Directive | Self::Owned(_) | Self::Internal)
+        matches!(
+            self,
+            Self::Unknown { .. }
+                | Self::OtherVersion(_)
+                | Self::Name
+                | Self::Directive
+                | Self::Owned(_)
+                | Self::Internal
+        )
     }
 
     /// Whether it applies to every PostgreSQL version.

@@ -1,6 +1,6 @@
 //! Detects parameter values that would prevent PostgreSQL from starting, together or on this host.
 //!
-//! The rules follow `PostmasterMain`, `ReadControlFile` and `load_libraries` in PostgreSQL 15. A reload does not check
+//! The rules follow `PostmasterMain`, `ReadControlFile` and `load_libraries` in PostgreSQL. A reload does not check
 //! them, so a wrong value would go unnoticed until the next restart.
 
 use std::collections::BTreeMap;
@@ -53,11 +53,12 @@ impl Host for UnknownHost {
     }
 }
 
-/// The built-in defaults of PostgreSQL 15.
-const BOOT: [(&str, i32); 7] = [
+/// PostgreSQL's built-in defaults, other than 0.
+const BOOT: [(&str, i32); 8] = [
     ("max_connections", 100),
     ("superuser_reserved_connections", 3),
     ("autovacuum_max_workers", 3),
+    ("autovacuum_worker_slots", 16),
     ("max_worker_processes", 8),
     ("max_wal_senders", 10),
     ("max_replication_slots", 10),
@@ -89,17 +90,21 @@ pub fn misfits(catalog: &Catalog, settings: &BTreeMap<String, String>, host: &im
     // Of several conflicting parameters, one that is set explicitly is reported.
     let is_set = |name: &&&str| settings.contains_key(**name);
     let connections = number("max_connections");
-    let reserved = number("superuser_reserved_connections");
+    let for_roles = number("reserved_connections");
+    let reserved = number("superuser_reserved_connections") + for_roles;
     if reserved >= connections {
-        let blamed = ["superuser_reserved_connections", "max_connections"];
-        if let Some(name) = blamed.iter().find(is_set) {
+        let blamed = ["reserved_connections", "superuser_reserved_connections", "max_connections"];
+        if let Some(name) = blamed.iter().skip(usize::from(for_roles == 0)).find(is_set) {
+            let plus = if for_roles == 0 { "" } else { " plus reserved_connections" };
             let why = format!(
-                "superuser_reserved_connections ({reserved}) must be less than max_connections ({connections})"
+                "superuser_reserved_connections{plus} ({reserved}) must be less than max_connections ({connections})"
             );
             misfit(name, None, why);
         }
     }
-    let backends = ["max_connections", "autovacuum_max_workers", "max_worker_processes", "max_wal_senders"];
+    let autovacuum =
+        if catalog.has("autovacuum_worker_slots") { "autovacuum_worker_slots" } else { "autovacuum_max_workers" };
+    let backends = ["max_connections", autovacuum, "max_worker_processes", "max_wal_senders"];
     let sum: i64 = backends.iter().map(|name| number(name)).sum::<i64>() + 1;
     let greatest = backends.iter().filter(is_set).max_by_key(|name| number(name));
     if let Some(name) = greatest.filter(|_| sum > MAX_BACKENDS) {
@@ -203,6 +208,7 @@ pub fn libraries(list: &str) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::postgres::version::PgVersion;
 
     /// A host that has everything but what is called `nope`.
     struct Plain;
@@ -227,7 +233,7 @@ mod tests {
 
     fn found(settings: &[(&str, &str)]) -> Vec<StartupProblem> {
         let settings = settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-        misfits(&Catalog::built_in(), &settings, &Plain)
+        misfits(&Catalog::built_in(PgVersion::DEFAULT), &settings, &Plain)
     }
 
     fn names(settings: &[(&str, &str)]) -> Vec<String> {
@@ -272,6 +278,19 @@ mod tests {
             let names = names(settings);
             assert!(names.len() == 1 && names[0].starts_with(expected), "{settings:?}: {names:?}");
         }
+    }
+
+    #[test]
+    fn the_limits_on_processes_depend_on_the_version() {
+        let blamed = |name: &str, value: &str| {
+            let settings = [(name.to_owned(), value.to_owned())].into();
+            let found = |version| misfits(&Catalog::built_in(version), &settings, &Plain);
+            PgVersion::ALL.map(|version| found(version).iter().any(|problem| problem.name == name))
+        };
+        assert_eq!(blamed("reserved_connections", "96"), [false; 4]);
+        assert_eq!(blamed("reserved_connections", "97"), [false, true, true, true]);
+        assert_eq!(blamed("autovacuum_max_workers", "262100"), [true, true, true, false]);
+        assert_eq!(blamed("autovacuum_worker_slots", "262100"), [false, false, false, true]);
     }
 
     #[test]

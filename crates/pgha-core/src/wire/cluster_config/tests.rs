@@ -205,7 +205,7 @@ fn settings_that_belong_elsewhere_are_refused() {
 
 #[test]
 fn valid_but_risky_settings_cause_warnings() {
-    let remarks = |text: &str| config(text).remarks(&Catalog::built_in());
+    let remarks = |text: &str| config(text).remarks(&Catalog::built_in(crate::postgres::version::PgVersion::DEFAULT));
     let said = remarks(
         r#"{"synchronous_mode":true,"check_timeline":true,"postgresql":{"parameters":
                 {"FSYNC":"f","synchronous_commit":"Local","timescaledb.x":1,"jit":"on"}}}"#,
@@ -235,7 +235,7 @@ fn members_with_a_value_of_their_own_are_named() {
 #[test]
 fn a_catalog_refuses_parameters() {
     let config = config(r#"{"ttl":"x","postgresql":{"parameters":{"max_conections":500,"work_mem":"8MB"}}}"#);
-    let refused = config.refused_by(&Catalog::built_in());
+    let refused = config.refused_by(&Catalog::built_in(crate::postgres::version::PgVersion::DEFAULT));
     let keys: Vec<&str> = refused.iter().map(|it| it.key.as_str()).collect();
     assert_eq!(keys, ["ttl", "postgresql.parameters.max_conections"]);
 }

@@ -6,6 +6,8 @@ use postgres_protocol::escape::{escape_identifier, escape_literal};
 use postgres_protocol::password::scram_sha_256;
 use serde::Deserialize;
 
+use crate::postgres::client::session::EVENT_TRIGGERS;
+
 /// What `pg_rewind` calls on the source. Everybody may call the last three, unless an operator has revoked that.
 pub(crate) const REWIND_FUNCTIONS: [&str; 7] = [
     "pg_ls_dir(text, boolean, boolean)",
@@ -16,6 +18,27 @@ pub(crate) const REWIND_FUNCTIONS: [&str; 7] = [
     "pg_tablespace_location(oid)",
     "set_config(text, text, boolean)",
 ];
+
+/// The statement that lets the rewind role turn login triggers off; empty if the server has none.
+pub(crate) fn grant_event_triggers(names: &Postgres) -> String {
+    if !names.version.has_login_triggers() {
+        return String::new();
+    }
+    format!("GRANT SET ON PARAMETER {EVENT_TRIGGERS} TO {};", escape_identifier(&names.rewind_user))
+}
+
+/// The settings of the replication role, as `pg_db_role_setting` has them. A standby's slot sync worker opens an ordinary
+/// session with it. They cannot be options in `primary_conninfo`, because a WAL sender cannot check the privilege.
+const SLOT_SYNC_DEFAULTS: [&str; 2] = ["event_triggers=off", "transaction_timeout=0"];
+
+/// The statements that set [`SLOT_SYNC_DEFAULTS`]; empty if the server has no slot sync worker.
+pub(crate) fn set_slot_sync_defaults(names: &Postgres) -> String {
+    if !names.version.has_failover_slots() {
+        return String::new();
+    }
+    let role = escape_identifier(&names.replication_user);
+    SLOT_SYNC_DEFAULTS.map(|setting| format!("ALTER ROLE {role} SET {setting};")).concat()
+}
 
 /// [`Repair::what`] if nothing else was wrong.
 pub(super) const PASSWORD: &str = "password";
@@ -69,8 +92,17 @@ struct Row {
     limited: bool,
     connects: bool,
     executes: bool,
-    /// The databases in which it has settings; `None` stands for all.
-    settings: Vec<Option<String>>,
+    skips_triggers: bool,
+    settings: Vec<RoleSettings>,
+}
+
+/// The settings of a role in one database.
+#[derive(Deserialize)]
+struct RoleSettings {
+    /// `None` stands for all.
+    database: Option<String>,
+    /// Each as `name=value`.
+    values: Vec<String>,
 }
 
 /// The statements for one role, which run as one transaction.
@@ -86,6 +118,11 @@ impl Catalog {
         let roles = Role::ALL.map(|role| escape_literal(role.name(names))).join(", ");
         let executes = REWIND_FUNCTIONS.map(|it| format!("has_function_privilege(r.oid, '{it}', 'EXECUTE')"));
         let executes = executes.join(" AND ");
+        let skips_triggers = if names.version.has_login_triggers() {
+            format!("has_parameter_privilege(r.oid, '{EVENT_TRIGGERS}', 'SET')")
+        } else {
+            "true".to_owned()
+        };
         format!(
             "SELECT json_build_object(
                'is_inside', current_database() = 'postgres',
@@ -94,8 +131,9 @@ impl Catalog {
                  'name', rolname, 'verifier', coalesce(rolpassword, ''), 'login', rolcanlogin, 'replication', rolreplication,
                  'expires', coalesce(rolvaliduntil <> 'infinity', false), 'limited', rolconnlimit <> -1,
                  'connects', current_database() <> 'postgres' OR has_database_privilege(r.oid, current_database(), 'CONNECT'),
-                 'executes', current_database() <> 'postgres' OR {executes},
-                 'settings', ARRAY(SELECT datname FROM pg_db_role_setting LEFT JOIN pg_database d ON d.oid = setdatabase
+                 'executes', current_database() <> 'postgres' OR {executes}, 'skips_triggers', {skips_triggers},
+                 'settings', ARRAY(SELECT json_build_object('database', datname, 'values', setconfig)
+                                     FROM pg_db_role_setting LEFT JOIN pg_database d ON d.oid = setdatabase
                                     WHERE setrole = r.oid))
                  FROM pg_authid r WHERE rolname IN ({roles})))"
         )
@@ -117,26 +155,34 @@ impl Catalog {
     }
 
     /// `None` if the role is right. `password` is set if given, as a verifier.
-    pub(super) fn repair(&self, role: Role, name: &str, password: Option<&str>) -> Option<Repair> {
+    pub(super) fn repair(&self, role: Role, names: &Postgres, password: Option<&str>) -> Option<Repair> {
+        let name = role.name(names);
         let quoted = escape_identifier(name);
         let alter = |change: &str| format!("ALTER ROLE {quoted} {change};");
         let set_password = password.map(|it| alter(&format!("PASSWORD '{}'", scram_sha_256(it.as_bytes()))));
         let connect = format!("GRANT CONNECT ON DATABASE postgres TO {quoted};");
         let execute = format!("GRANT EXECUTE ON FUNCTION {} TO {quoted};", REWIND_FUNCTIONS.join(", "));
+        let set = grant_event_triggers(names);
+        let defaults = if role == Role::Replication { set_slot_sync_defaults(names) } else { String::new() };
         let Some(row) = self.row(name) else {
             let rights = match role {
-                Role::Replication => alter("REPLICATION"),
-                Role::Rewind if self.is_inside => connect + &execute,
-                Role::Rewind => String::new(),
+                Role::Replication => alter("REPLICATION") + &defaults,
+                Role::Rewind if self.is_inside => connect + &execute + &set,
+                Role::Rewind => set,
                 Role::Superuser => alter("SUPERUSER"),
             };
             let sql = format!("CREATE ROLE {quoted} LOGIN; {} {rights}", set_password.unwrap_or_default());
             return Some(Repair { what: "definition".to_owned(), sql });
         };
-        let reset = row.settings.iter().map(|database| match database {
+        let reset = row.settings.iter().map(|settings| match &settings.database {
             Some(database) => alter(&format!("IN DATABASE {} RESET ALL", escape_identifier(database))),
             None => alter("RESET ALL"),
         });
+        let has_own_settings = match row.settings.as_slice() {
+            [] => defaults.is_empty(),
+            [RoleSettings { database: None, values }] => !defaults.is_empty() && *values == SLOT_SYNC_DEFAULTS,
+            _ => false,
+        };
         // Operators use the superuser, too. Its settings are theirs: the agent's sessions override them.
         let is_exclusive = role != Role::Superuser;
         let steps = [
@@ -145,9 +191,10 @@ impl Catalog {
             ("REPLICATION", (role == Role::Replication && !row.replication).then(|| alter("REPLICATION"))),
             ("VALID UNTIL", row.expires.then(|| alter("VALID UNTIL 'infinity'"))),
             ("CONNECTION LIMIT", (is_exclusive && row.limited).then(|| alter("CONNECTION LIMIT -1"))),
-            ("settings", (is_exclusive && !row.settings.is_empty()).then(|| reset.collect())),
-            ("CONNECT privilege", (role == Role::Rewind && !row.connects).then_some(connect)),
+            ("settings", (is_exclusive && !has_own_settings).then(|| reset.collect::<String>() + &defaults)),
+            ("CONNECT privilege", ((role == Role::Rewind || !defaults.is_empty()) && !row.connects).then_some(connect)),
             ("EXECUTE privileges", (role == Role::Rewind && !row.executes).then_some(execute)),
+            ("SET privilege", (role == Role::Rewind && !row.skips_triggers).then_some(set)),
         ];
         let (what, sql): (Vec<_>, String) = steps.into_iter().filter_map(|(what, sql)| Some((what, sql?))).unzip();
         (!what.is_empty()).then(|| Repair { what: what.join(", "), sql })

@@ -15,10 +15,10 @@ use crate::postgres::config::bounds::Bounds;
 /// The errors that `after` has and `before` does not. Blocks while it runs `postgres`.
 pub(crate) fn newly_refused(context: &Context, before: &ClusterConfig, after: &ClusterConfig) -> Vec<Refused> {
     let mut validator = Validator::new(context);
-    if *validator.catalog == Catalog::built_in() {
+    if *validator.catalog == Catalog::built_in(context.config.postgres.version) {
         // No server has listed its parameters yet.
         let names = after.settings().parameters.keys();
-        validator.catalog = Arc::new(pgha_host::parameters::catalog(&context.config.postgres.bin_dir, names));
+        validator.catalog = Arc::new(pgha_host::parameters::catalog(&context.config.postgres, names));
     }
     let catalog = validator.catalog.clone();
     let known: BTreeSet<Refused> = before.refused_by(&catalog).into_iter().collect();

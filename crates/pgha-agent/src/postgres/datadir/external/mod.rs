@@ -13,15 +13,16 @@ use std::path::{Path, PathBuf};
 use nix::errno::Errno;
 use nix::unistd::{AccessFlags, access};
 use pgha_core::diagnostics::finding::Finding;
+use pgha_core::postgres::version::PgVersion;
 use pgha_host::files;
 
 /// Removes an incomplete clone or a replaced data directory, with its external parts, except those that the directories
 /// in `kept` use. The links are removed last.
-pub(crate) fn remove(dir: &Path, kept: &[&Path]) -> io::Result<()> {
+pub(crate) fn remove(dir: &Path, kept: &[&Path], version: PgVersion) -> io::Result<()> {
     if !dir.exists() {
         return files::remove(dir);
     }
-    tablespaces::remove(dir, kept)?;
+    tablespaces::remove(dir, kept, version)?;
     wal::remove(dir, kept)?;
     files::remove(dir)
 }
@@ -30,8 +31,8 @@ pub(crate) fn remove(dir: &Path, kept: &[&Path]) -> io::Result<()> {
 ///
 /// PostgreSQL would recreate a tablespace's directory (`TablespaceCreateDbspace`), and crash recovery would skip the
 /// WAL for the missing files.
-pub(crate) fn missing(data_dir: &Path) -> Option<String> {
-    wal::missing(data_dir).or_else(|| tablespaces::check(data_dir).err().map(|error| error.to_string()))
+pub(crate) fn missing(data_dir: &Path, version: PgVersion) -> Option<String> {
+    wal::missing(data_dir).or_else(|| tablespaces::check(data_dir, version).err().map(|error| error.to_string()))
 }
 
 /// The external directories of this data directory, to which a rewind writes.

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use pgha_core::postgres::version::PgVersion;
 use pgha_host::files;
 
 use super::link::target;
@@ -18,12 +19,6 @@ const NEW: &str = "pgha.new";
 
 /// The subdirectory for the contents that a clone has replaced.
 const OLD: &str = "pgha.old";
-
-/// The prefix of the directory with the contents. The catalog version follows, of which each major version has one.
-const VERSION: &str = "PG_15_";
-
-/// The full name (`CATALOG_VERSION_NO`), which is all that an empty tablespace contains.
-const EMPTY: &str = "PG_15_202209061";
 
 /// Why a tablespace directory cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -38,10 +33,11 @@ pub(crate) enum TablespaceError {
     Missing(PathBuf),
     #[error(
         "the tablespace directory {} is empty, but should contain a tablespace: is its disk mounted? If the contents are \
-         lost, reclone the member (`pghactl reinit`); if no other member has them, create the directory {EMPTY} in it",
-        .0.display()
+         lost, reclone the member (`pghactl reinit`); if no other member has them, create the directory {} in it",
+        .0.display(),
+        .1.tablespace_directory()
     )]
-    Empty(PathBuf),
+    Empty(PathBuf, PgVersion),
     #[error("{} contains a tablespace that does not belong to this member: move it away", .0.display())]
     Foreign(PathBuf),
 }
@@ -76,25 +72,25 @@ fn location(target: &Path) -> PathBuf {
 }
 
 /// The directory with the contents.
-fn contents(directory: &Path) -> io::Result<Option<PathBuf>> {
+fn contents(directory: &Path, version: PgVersion) -> io::Result<Option<PathBuf>> {
     let entries = match directory.read_dir() {
         Ok(entries) => entries.collect::<io::Result<Vec<_>>>()?,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(error),
     };
-    let found = entries.into_iter().find(|entry| entry.file_name().to_string_lossy().starts_with(VERSION));
+    let found = entries.into_iter().find(|entry| version.is_tablespace_directory(&entry.file_name().to_string_lossy()));
     Ok(found.map(|entry| entry.path()))
 }
 
 /// Whether each tablespace has its contents.
-pub(super) fn check(data_dir: &Path) -> Result<(), TablespaceError> {
+pub(super) fn check(data_dir: &Path, version: PgVersion) -> Result<(), TablespaceError> {
     for link in links(data_dir).map_err(at(data_dir))? {
         let Some(target) = target(&link) else { continue };
         if !target.exists() {
             return Err(TablespaceError::Missing(target));
         }
-        if contents(&target).map_err(at(&target))?.is_none() {
-            return Err(TablespaceError::Empty(target));
+        if contents(&target, version).map_err(at(&target))?.is_none() {
+            return Err(TablespaceError::Empty(target, version));
         }
     }
     Ok(())
@@ -102,13 +98,13 @@ pub(super) fn check(data_dir: &Path) -> Result<(), TablespaceError> {
 
 /// Checks the directories of tablespaces that are new to this member. `pg_rewind` creates only their links, and would
 /// fail halfway.
-pub(crate) fn check_new(wanted: &[PathBuf], data_dir: &Path) -> Result<(), TablespaceError> {
+pub(crate) fn check_new(wanted: &[PathBuf], data_dir: &Path, version: PgVersion) -> Result<(), TablespaceError> {
     let own = of(data_dir).map_err(at(data_dir))?;
     for directory in wanted.iter().filter(|directory| !own.contains(*directory)) {
         if !directory.is_dir() {
             return Err(TablespaceError::Missing(directory.clone()));
         }
-        if let Some(foreign) = contents(directory).map_err(at(directory))? {
+        if let Some(foreign) = contents(directory, version).map_err(at(directory))? {
             return Err(TablespaceError::Foreign(foreign));
         }
     }
@@ -117,7 +113,11 @@ pub(crate) fn check_new(wanted: &[PathBuf], data_dir: &Path) -> Result<(), Table
 
 /// Prepares these tablespaces for a clone, and returns the mapping for `pg_basebackup`. `own` are this member's data
 /// directories.
-pub(crate) fn prepare(wanted: &[PathBuf], own: &[&Path]) -> Result<Vec<(PathBuf, PathBuf)>, TablespaceError> {
+pub(crate) fn prepare(
+    wanted: &[PathBuf],
+    own: &[&Path],
+    version: PgVersion,
+) -> Result<Vec<(PathBuf, PathBuf)>, TablespaceError> {
     let mut known = BTreeSet::new();
     for data_dir in own {
         known.extend(of(data_dir).map_err(at(data_dir))?);
@@ -127,7 +127,9 @@ pub(crate) fn prepare(wanted: &[PathBuf], own: &[&Path]) -> Result<Vec<(PathBuf,
         if !directory.is_dir() {
             return Err(TablespaceError::Missing(directory.clone()));
         }
-        if let Some(foreign) = contents(directory).map_err(at(directory))?.filter(|_| !known.contains(directory)) {
+        if let Some(foreign) =
+            contents(directory, version).map_err(at(directory))?.filter(|_| !known.contains(directory))
+        {
             return Err(TablespaceError::Foreign(foreign));
         }
         let new = directory.join(NEW);
@@ -139,24 +141,25 @@ pub(crate) fn prepare(wanted: &[PathBuf], own: &[&Path]) -> Result<Vec<(PathBuf,
 
 /// Moves the old contents aside and the clone's into their place, while no data directory exists. It completes an
 /// attempt that a power loss interrupted.
-pub(crate) fn swap(new: &Path, old: &Path) -> Result<(), TablespaceError> {
+pub(crate) fn swap(new: &Path, old: &Path, version: PgVersion) -> Result<(), TablespaceError> {
     for link in links(old).map_err(at(old))? {
         let Some(target) = target(&link) else { continue };
         let directory = location(&target);
         let aside = directory.join(OLD);
-        move_contents(&directory, &aside)?;
+        move_contents(&directory, &aside, version)?;
         lead(&link, &aside).map_err(at(&link))?;
     }
     for link in links(new).map_err(at(new))? {
         let Some(target) = target(&link) else { continue };
         let directory = location(&target);
         if directory != target {
-            if let (Some(_), Some(other)) =
-                (contents(&target).map_err(at(&target))?, contents(&directory).map_err(at(&directory))?)
-            {
+            if let (Some(_), Some(other)) = (
+                contents(&target, version).map_err(at(&target))?,
+                contents(&directory, version).map_err(at(&directory))?,
+            ) {
                 return Err(TablespaceError::Foreign(other));
             }
-            move_contents(&target, &directory)?;
+            move_contents(&target, &directory, version)?;
             lead(&link, &directory).map_err(at(&link))?;
             files::remove(&target).map_err(at(&target))?;
         }
@@ -165,8 +168,8 @@ pub(crate) fn swap(new: &Path, old: &Path) -> Result<(), TablespaceError> {
 }
 
 /// Moves the contents, unless they are there already.
-fn move_contents(from: &Path, to: &Path) -> Result<(), TablespaceError> {
-    let Some(contents) = contents(from).map_err(at(from))? else { return Ok(()) };
+fn move_contents(from: &Path, to: &Path, version: PgVersion) -> Result<(), TablespaceError> {
+    let Some(contents) = contents(from, version).map_err(at(from))? else { return Ok(()) };
     std::fs::create_dir_all(to).map_err(at(to))?;
     let moved = contents.file_name().map(|name| to.join(name)).unwrap_or_default();
     if moved.exists() {
@@ -187,7 +190,7 @@ fn lead(link: &Path, target: &Path) -> io::Result<()> {
 
 /// Removes the tablespace contents of an incomplete clone or a replaced data directory. Contents in their final place
 /// belong to it unless a directory in `kept` links to them.
-pub(super) fn remove(dir: &Path, kept: &[&Path]) -> io::Result<()> {
+pub(super) fn remove(dir: &Path, kept: &[&Path], version: PgVersion) -> io::Result<()> {
     let mut stay = BTreeSet::new();
     for data_dir in kept {
         stay.extend(links(data_dir)?.iter().filter_map(|link| target(link)));
@@ -196,7 +199,7 @@ pub(super) fn remove(dir: &Path, kept: &[&Path]) -> io::Result<()> {
         let directory = location(&target);
         if !stay.contains(&target) {
             if directory == target {
-                if let Some(contents) = contents(&directory)? {
+                if let Some(contents) = contents(&directory, version)? {
                     files::remove(&contents)?;
                 }
             } else {
@@ -206,7 +209,7 @@ pub(super) fn remove(dir: &Path, kept: &[&Path]) -> io::Result<()> {
         // The contents may have been moved, and the link not yet.
         if !stay.contains(&directory)
             && target.ends_with(NEW)
-            && let Some(contents) = contents(&directory)?
+            && let Some(contents) = contents(&directory, version)?
         {
             files::remove(&contents)?;
         }
@@ -260,7 +263,7 @@ mod tests {
         fn copied(&self) {
             let own = [self.dir("data"), self.dir("data.old"), self.dir("data.new")];
             let own = own.each_ref().map(PathBuf::as_path);
-            let places = prepare(&[self.space()], &own).unwrap();
+            let places = prepare(&[self.space()], &own, PgVersion::V15).unwrap();
             assert_eq!(places, [(self.space(), self.space().join(NEW))]);
             self.data("data.new", &places[0].1, "new");
         }
@@ -289,16 +292,17 @@ mod tests {
     #[test]
     fn a_copy_takes_the_place_of_the_old_contents() {
         let member = Member::new();
-        check(&member.dir("data")).unwrap();
+        check(&member.dir("data"), PgVersion::V15).unwrap();
         member.copied();
         std::fs::rename(member.dir("data"), member.dir("data.old")).unwrap();
-        swap(&member.dir("data.new"), &member.dir("data.old")).unwrap();
+        swap(&member.dir("data.new"), &member.dir("data.old"), PgVersion::V15).unwrap();
         assert_eq!(member.read("data.new").as_deref(), Some("new"));
         assert_eq!(member.read("data.old").as_deref(), Some("old"));
         assert_eq!(of(&member.dir("data.new")).unwrap(), [member.space()].into());
         assert!(!member.space().join(NEW).exists());
         std::fs::rename(member.dir("data.new"), member.dir("data")).unwrap();
-        crate::postgres::datadir::external::remove(&member.dir("data.old"), &[&member.dir("data")]).unwrap();
+        crate::postgres::datadir::external::remove(&member.dir("data.old"), &[&member.dir("data")], PgVersion::V15)
+            .unwrap();
         assert_eq!(member.read("data").as_deref(), Some("new"));
         assert_eq!(std::fs::read_dir(member.space()).unwrap().count(), 1);
     }
@@ -315,20 +319,20 @@ mod tests {
                 assert_eq!(member.read("data").as_deref(), Some("old"), "untouched before the first rename");
             }
             // The next try, as a job begins it.
-            crate::postgres::datadir::external::remove(&new, &[&data, &old]).unwrap();
+            crate::postgres::datadir::external::remove(&new, &[&data, &old], PgVersion::V15).unwrap();
             if (1..6).contains(&steps) {
                 assert!(!data.exists(), "a member without data is copied anew");
             }
             member.copied();
             if data.exists() {
-                crate::postgres::datadir::external::remove(&old, &[&data, &new]).unwrap();
+                crate::postgres::datadir::external::remove(&old, &[&data, &new], PgVersion::V15).unwrap();
                 std::fs::rename(&data, &old).unwrap();
             }
-            swap(&new, &old).unwrap();
+            swap(&new, &old, PgVersion::V15).unwrap();
             std::fs::rename(&new, &data).unwrap();
             assert_eq!(member.read("data").as_deref(), Some("new"), "after {steps} steps");
             assert!(member.read("data.old").is_some(), "after {steps} steps");
-            crate::postgres::datadir::external::remove(&old, &[&data]).unwrap();
+            crate::postgres::datadir::external::remove(&old, &[&data], PgVersion::V15).unwrap();
             assert_eq!(member.read("data").as_deref(), Some("new"), "after {steps} steps");
             assert_eq!(std::fs::read_dir(member.space()).unwrap().count(), 1, "after {steps} steps");
         }
@@ -341,22 +345,29 @@ mod tests {
         let other = member.dir("other");
         let own = [member.dir("data")];
         let own = own.each_ref().map(PathBuf::as_path);
-        assert!(wrong(prepare(std::slice::from_ref(&other), &own).unwrap_err()).contains("other does not exist"));
-        assert!(wrong(check_new(std::slice::from_ref(&other), own[0]).unwrap_err()).contains("other does not exist"));
-        std::fs::create_dir_all(other.join("PG_14_1")).unwrap();
-        check_new(std::slice::from_ref(&other), own[0]).unwrap();
-        std::fs::create_dir_all(other.join("PG_15_1")).unwrap();
         assert!(
-            wrong(prepare(std::slice::from_ref(&other), &own).unwrap_err()).contains("does not belong to this member")
+            wrong(prepare(std::slice::from_ref(&other), &own, PgVersion::V15).unwrap_err())
+                .contains("other does not exist")
         );
         assert!(
-            wrong(check_new(std::slice::from_ref(&other), own[0]).unwrap_err())
+            wrong(check_new(std::slice::from_ref(&other), own[0], PgVersion::V15).unwrap_err())
+                .contains("other does not exist")
+        );
+        std::fs::create_dir_all(other.join("PG_14_1")).unwrap();
+        check_new(std::slice::from_ref(&other), own[0], PgVersion::V15).unwrap();
+        std::fs::create_dir_all(other.join("PG_15_1")).unwrap();
+        assert!(
+            wrong(prepare(std::slice::from_ref(&other), &own, PgVersion::V15).unwrap_err())
+                .contains("does not belong to this member")
+        );
+        assert!(
+            wrong(check_new(std::slice::from_ref(&other), own[0], PgVersion::V15).unwrap_err())
                 .contains("does not belong to this member")
         );
         // Its disk is not mounted.
         std::fs::remove_dir_all(member.space().join("PG_15_202209061")).unwrap();
-        assert!(wrong(check(own[0]).unwrap_err()).contains("is empty"));
+        assert!(wrong(check(own[0], PgVersion::V15).unwrap_err()).contains("is empty"));
         std::fs::remove_dir_all(member.space()).unwrap();
-        assert!(wrong(check(own[0]).unwrap_err()).contains("does not exist"));
+        assert!(wrong(check(own[0], PgVersion::V15).unwrap_err()).contains("does not exist"));
     }
 }

@@ -51,6 +51,8 @@ pub(super) fn remove(dir: &Path, kept: &[&Path]) -> io::Result<()> {
 mod tests {
     use std::os::unix::fs::symlink;
 
+    use pgha_core::postgres::version::PgVersion;
+
     use super::*;
 
     #[test]
@@ -73,9 +75,9 @@ mod tests {
         let second = fresh(None, &[&data]).unwrap();
         assert_eq!(second, disk.join("pg_wal.2"));
         symlink(&first, old.join("pg_wal")).unwrap();
-        crate::postgres::datadir::external::remove(&old, &[&data]).unwrap();
+        crate::postgres::datadir::external::remove(&old, &[&data], PgVersion::DEFAULT).unwrap();
         assert!(first.exists(), "the other has it as well");
-        crate::postgres::datadir::external::remove(&data, &[&old]).unwrap();
+        crate::postgres::datadir::external::remove(&data, &[&old], PgVersion::DEFAULT).unwrap();
         assert!(!first.exists() && disk.exists());
     }
 }

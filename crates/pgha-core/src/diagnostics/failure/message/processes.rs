@@ -17,6 +17,8 @@ pub struct WalReceiverError {
 /// How the errors of a walreceiver begin (walreceiver.c and libpqwalreceiver.c).
 const WALRECEIVER_ERRORS: &[&str] = &[
     "could not connect to the primary server",
+    // The same since PostgreSQL 18, which names the standby first.
+    "streaming replication receiver ",
     "could not receive database system identifier and timeline ID from the primary server",
     "could not receive timeline history file from the primary server",
     "could not start WAL streaming",
@@ -57,8 +59,8 @@ pub fn walreceiver_error(log: &str) -> Option<WalReceiverError> {
 /// The class depends on the error that the upstream or the network returned.
 fn class(message: &str) -> Class {
     let cause = message.split_once(": ").map_or(message, |(_, cause)| cause);
-    let slot =
-        cause.contains("replication slot") && ["does not exist", "is active"].iter().any(|it| cause.contains(it));
+    let slot = cause.contains("replication slot")
+        && ["does not exist", "is active", "can no longer access"].iter().any(|it| cause.contains(it));
     if WAL_UNAVAILABLE.iter().any(|sign| message.contains(sign)) {
         Class::Data
     } else if slot {
@@ -137,6 +139,12 @@ mod tests {
             "highest timeline 1 of the primary is behind recovery timeline 2",
             Class::Data,
             "FATAL: highest timeline 1 of the primary is behind recovery timeline 2",
+        ),
+        // PostgreSQL 18.
+        (
+            r#"streaming replication receiver "a" could not connect to the primary server: connection to server at "127.0.0.1", port 47110 failed: FATAL:  number of requested standby connections exceeds "max_wal_senders" (currently 1)"#,
+            Class::Crowded,
+            r#"FATAL: streaming replication receiver "a" could not connect to the primary server: connection to server at "127.0.0.1", port 47110 failed: FATAL:  number of requested standby connections exceeds "max_wal_senders" (currently 1)"#,
         ),
         ("terminating walreceiver due to timeout", Class::Unreachable, "FATAL: terminating walreceiver due to timeout"),
     ];

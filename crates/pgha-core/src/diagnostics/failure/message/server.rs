@@ -57,7 +57,7 @@ fn postmaster_error(entries: &[Entry<'_>]) -> Option<String> {
         let signs = ["could not", "unrecognized", "invalid", "parameter", "syntax error"];
         entry.severity == "LOG" && signs.iter().any(|sign| entry.message.starts_with(sign))
     };
-    let summaries = ["could not create any", "configuration file", "could not load pg_hba.conf"];
+    let summaries = ["could not create any", "configuration file", "could not load pg_hba.conf", "could not load /"];
     let is_summary = summaries.iter().any(|start| entries[fatal].message.starts_with(start));
     let before = entries[..fatal].iter().rev().take_while(|entry| entry.severity != "FATAL").filter(explains);
     let mut parts: Vec<String> = before.take(if is_summary { EXPLANATIONS } else { 0 }).map(describe).collect();
