@@ -236,7 +236,7 @@ pub struct PostgresSection {
 pub struct RepositorySection {
     /// URL of the repository. Defaults to `https://apt.postgresql.org/pub/repos/apt`.
     pub url: Option<Spanned<String>>,
-    /// File with the repository's public OpenPGP key, relative to the inventory. Optional for the default URL.
+    /// File with the repository's public signing key, relative to the inventory. Optional for the default URL.
     pub key: Option<Spanned<PathBuf>>,
 }
 
