@@ -17,7 +17,8 @@ pub fn disable_jitter_entropy() -> Result<(), String> {
     }
     let prefix = symbol_prefix().ok_or("aws-lc-rs did not report its library; build with --locked")?;
     let (condition, one) = (format!("{prefix}CRYPTO_get_vm_ube_supported"), format!("{prefix}CRYPTO_num_locks"));
-    println!("cargo::rustc-link-arg=-Wl,--undefined={one},--wrap={condition},--defsym=__wrap_{condition}={one}");
+    // Only for the program and its unit tests: an integration test may not link AWS-LC at all.
+    println!("cargo::rustc-link-arg-bins=-Wl,--undefined={one},--wrap={condition},--defsym=__wrap_{condition}={one}");
     Ok(())
 }
 
