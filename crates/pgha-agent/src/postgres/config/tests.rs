@@ -361,5 +361,6 @@ fn members_with_certificates_know_each_other_by_them() {
     }
     let lines = |required| with(required).hba().lines().filter(|line| line.contains(" clientcert=verify-ca")).count();
     assert_eq!([lines(true), lines(false)], [2, 0]);
-    assert!(with(true).hba().lines().all(|line| pgha_core::postgres::hba::check(line).is_ok()));
+    let version = with(true).config.postgres.version;
+    assert!(with(true).hba().lines().all(|line| pgha_core::postgres::hba::check(line, version).is_ok()));
 }
