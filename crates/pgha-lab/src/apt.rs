@@ -5,6 +5,7 @@ use std::process::Command;
 use crate::{
     command,
     error::{Error, Result},
+    release::Debian,
     requirements::SUITE,
 };
 
@@ -17,8 +18,8 @@ pub(crate) struct Settings {
     pub(crate) options: Vec<String>,
 }
 
-/// Reads them.
-pub(crate) fn settings() -> Result<Settings> {
+/// The settings for a release, which this machine's mirrors are expected to serve, too.
+pub(crate) fn settings(release: Debian) -> Result<Settings> {
     let targets = command::run(Command::new("apt-get").args([
         "indextargets",
         "--format",
@@ -26,8 +27,8 @@ pub(crate) fn settings() -> Result<Settings> {
         "Identifier: Packages",
     ]))?;
     let dump = command::run(Command::new("apt-config").args(["dump", "Acquire"]))?;
-    let settings = Settings { sources: sources(&targets), options: options(&dump) };
-    if settings.sources.iter().any(|line| line.split(' ').nth(2) == Some(SUITE)) {
+    let settings = Settings { sources: sources(&targets, release), options: options(&dump) };
+    if settings.sources.iter().any(|line| line.split(' ').nth(2) == Some(release.codename())) {
         Ok(settings)
     } else {
         Err(Error::Unsupported(format!(
@@ -37,7 +38,7 @@ pub(crate) fn settings() -> Result<Settings> {
     }
 }
 
-fn sources(targets: &str) -> Vec<String> {
+fn sources(targets: &str, wanted: Debian) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for target in targets.lines() {
         let fields: Vec<&str> = target.split(' ').collect();
@@ -46,9 +47,9 @@ fn sources(targets: &str) -> Vec<String> {
         };
         // The code name is known only after an update; until then the release's own name has to do.
         let name = if codename.starts_with("$(") { release } else { codename };
-        let wanted = name.strip_prefix(SUITE).is_some_and(|rest| matches!(rest, "" | "-updates" | "-security"));
-        let line = format!("deb {uri} {release} main");
-        if wanted && !lines.contains(&line) {
+        let Some(suffix @ ("" | "-updates" | "-security")) = name.strip_prefix(SUITE) else { continue };
+        let line = format!("deb {uri} {}{suffix} main", wanted.codename());
+        if !lines.contains(&line) {
             lines.push(line);
         }
     }
@@ -80,8 +81,12 @@ mod tests {
                        https://other/pg/ bookworm-pgdg main bookworm-pgdg\n\
                        https://other/docker/ bookworm stable bookworm\n";
         assert_eq!(
-            sources(targets),
-            ["deb http://mirror/debian/ bookworm main", "deb http://mirror/security/ stable-security main"]
+            sources(targets, Debian::Bookworm),
+            ["deb http://mirror/debian/ bookworm main", "deb http://mirror/security/ bookworm-security main"]
+        );
+        assert_eq!(
+            sources(targets, Debian::Trixie),
+            ["deb http://mirror/debian/ trixie main", "deb http://mirror/security/ trixie-security main"]
         );
     }
 

@@ -271,13 +271,23 @@ impl Host {
         if !self.is_on().map_err(|error| error.to_string())? {
             return Err("it has no init process".to_owned());
         }
-        let banner = netns::within(|| banner(self.node.address)).map_err(|error| error.to_string())?;
-        banner.map_err(|error| format!("sshd: {error}"))?;
+        let sshd = || {
+            let banner = netns::within(|| banner(self.node.address)).map_err(|error| error.to_string())?;
+            banner.map_err(|error| format!("sshd: {error}"))
+        };
         // sshd listens a little before systemd lets users in.
-        let state = self.exec("systemctl is-system-running --wait").map_err(|error| error.to_string())?;
-        match state.stdout.trim() {
-            "running" | "degraded" => Ok(()),
-            other => Err(format!("systemd reports `{other}` {}", state.stderr.trim())),
+        let systemd = || {
+            let state = self.exec("systemctl is-system-running --wait").map_err(|error| error.to_string())?;
+            match state.stdout.trim() {
+                "running" | "degraded" => Ok(()),
+                other => Err(format!("systemd reports `{other}` {}", state.stderr.trim())),
+            }
+        };
+        match self.kind() {
+            // OpenSSH 10 blocks an address after repeated connections without a login.
+            Kind::Container => systemd().and_then(|()| sshd()),
+            // Its commands run over SSH.
+            Kind::Machine => sshd().and_then(|()| systemd()),
         }
     }
 

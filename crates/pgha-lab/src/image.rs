@@ -19,7 +19,7 @@ use crate::{
     error::{Error, Result},
     lock::Lock,
     mount, process,
-    requirements::SUITE,
+    release::{self, Debian},
     topology::CACHE,
 };
 
@@ -38,7 +38,7 @@ const INCLUDED: [&str; 12] = [
     "systemd",
     "systemd-sysv",
 ];
-/// What installers may ask for; fetched with all that it depends on.
+/// The packages that hosts can install, with their dependencies; named as on the default release.
 const OFFERED: [&str; 23] = [
     "acl",
     "chrony",
@@ -77,8 +77,8 @@ const DPKG: [&str; 4] = [
 const FORMAT: &str = "1";
 const CUSTOMISE: Hook = Hook { stage: "customize", name: "customise.sh", text: include_str!("../image/customise.sh") };
 const MACHINE: Hook = Hook { stage: "essential", name: "machine.sh", text: include_str!("../image/machine.sh") };
-/// Begins the names of virtual machines' images, which are kept beside those of containers.
-const PREFIX: &str = "machine-";
+/// The kind of the virtual machines' image. That of a containers' image is its release's codename.
+const MACHINES: &str = "machine";
 /// Apart from the hosts' group: an image may be built while they run.
 const GROUP: &str = "/pgha-lab-image";
 
@@ -91,34 +91,39 @@ struct Hook {
 
 /// What an image is made of.
 struct Recipe {
-    prefix: &'static str,
+    /// The cache keeps one image of each kind.
+    kind: &'static str,
+    release: Debian,
     included: Vec<&'static str>,
-    offered: &'static [&'static str],
+    offered: Vec<String>,
     hooks: &'static [Hook],
 }
 
 impl Recipe {
-    fn containers() -> Self {
-        Self { prefix: "", included: INCLUDED.to_vec(), offered: &OFFERED, hooks: &[CUSTOMISE] }
+    fn containers(release: Debian) -> Self {
+        let offered = OFFERED.iter().map(|package| release.adapt(package)).collect();
+        Self { kind: release.codename(), release, included: INCLUDED.to_vec(), offered, hooks: &[CUSTOMISE] }
     }
 
     /// The packages are those of the containers' image.
     fn machines() -> Self {
         let included = [&INCLUDED[..], &KERNEL].concat();
-        Self { prefix: PREFIX, included, offered: &[], hooks: &[CUSTOMISE, MACHINE] }
+        Self { kind: MACHINES, release: Debian::default(), included, offered: Vec::new(), hooks: &[CUSTOMISE, MACHINE] }
     }
 
     /// The name of the image: a digest of everything that it is made of.
     fn name(&self) -> String {
         let mut hasher = Sha256::new();
         let scripts: Vec<_> = self.hooks.iter().map(|hook| hook.text).collect();
-        for part in [&[FORMAT, SUITE, std::env::consts::ARCH], &scripts[..], &self.included, self.offered, &DPKG] {
+        let offered: Vec<_> = self.offered.iter().map(String::as_str).collect();
+        let platform = [FORMAT, self.release.codename(), std::env::consts::ARCH];
+        for part in [&platform, &scripts[..], &self.included, &offered, &DPKG] {
             for text in part {
                 hasher.update(text.len().to_le_bytes());
                 hasher.update(text);
             }
         }
-        hasher.finalize()[..8].iter().fold(self.prefix.to_owned(), |mut text, byte| {
+        hasher.finalize()[..8].iter().fold(format!("{}-", self.kind), |mut text, byte| {
             // Writing to a String cannot fail.
             let _ = write!(text, "{byte:02x}");
             text
@@ -133,9 +138,9 @@ pub struct Image {
 }
 
 impl Image {
-    /// Finds the containers' image, building it first where the cache lacks it.
+    /// Finds the containers' image of the current release, and builds it first if the cache lacks it.
     pub fn ensure() -> Result<Self> {
-        Self::ensure_by(&Recipe::containers())
+        Self::ensure_by(&Recipe::containers(release::current()))
     }
 
     /// The same for the image from which virtual machines' disks are made.
@@ -158,7 +163,7 @@ impl Image {
         if !image.dir.is_dir() {
             image.build(recipe)?;
             cgroup::remove(GROUP)?;
-            forget_others(cache, &image.dir)?;
+            forget_others(cache, &image.dir, recipe.kind)?;
         }
         Ok(image)
     }
@@ -176,12 +181,12 @@ impl Image {
     /// Builds beside the final place and moves there in one step, so that a killed build leaves no half image.
     fn build(&self, recipe: &Recipe) -> Result<()> {
         let started = Instant::now();
-        let whose = if recipe.prefix == PREFIX { "virtual machines'" } else { "hosts'" };
-        tracing::info!("building the {whose} image (once; about a minute)");
+        let whose = if recipe.kind == MACHINES { "virtual machines" } else { "hosts" };
+        tracing::info!("building the image of Debian {} {whose} (once; about a minute)", recipe.release.number());
         let temporary = self.dir.with_extension("building");
         let packages = temporary.join("packages");
         fs::create_dir_all(&packages).map_err(Error::io("creating", &packages))?;
-        let apt = apt::settings()?;
+        let apt = apt::settings(recipe.release)?;
         let mut bootstrap = vec!["--variant=important".to_owned(), format!("--include={}", recipe.included.join(","))];
         for hook in recipe.hooks {
             let script = temporary.join(hook.name);
@@ -192,7 +197,7 @@ impl Image {
         }
         bootstrap.extend(DPKG.iter().map(|option| format!("--dpkgopt={option}")));
         bootstrap.extend(apt.options.iter().map(|option| format!("--aptopt={option}")));
-        bootstrap.extend([SUITE.to_owned(), temporary.join("root").display().to_string()]);
+        bootstrap.extend([recipe.release.codename().to_owned(), temporary.join("root").display().to_string()]);
         bootstrap.extend(apt.sources);
         follow(
             grouped("mmdebstrap")?.args(&bootstrap).env("packages", &packages).env("wanted", recipe.offered.join(" ")),
@@ -242,10 +247,13 @@ fn clean(cache: &Path) -> Result<()> {
 }
 
 /// Drops images of the same kind and of earlier versions, unless a host still runs on one.
-fn forget_others(cache: &Path, current: &Path) -> Result<()> {
-    let kind = |dir: &Path| dir.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(PREFIX.as_bytes()));
+fn forget_others(cache: &Path, current: &Path, kind: &str) -> Result<()> {
+    let is_of_kind = |dir: &Path| {
+        let name = dir.file_name().unwrap_or_default().to_string_lossy();
+        name.split_once('-').is_none_or(|(other, _)| other == kind)
+    };
     for entry in entries(cache)? {
-        let outdated = entry != current && kind(&entry) == kind(current) && entry.is_dir();
+        let outdated = entry != current && is_of_kind(&entry) && entry.is_dir();
         if outdated && !mount::in_use(&entry)? {
             let doomed = entry.with_extension("deleting");
             fs::rename(&entry, &doomed).map_err(Error::io("removing", &entry))?;

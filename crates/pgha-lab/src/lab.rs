@@ -23,7 +23,9 @@ use crate::{
     image::{self, Image},
     init, keys,
     lock::Lock,
-    mount, net, process, requirements,
+    mount, net, process,
+    release::{self, Debian},
+    requirements,
     sql::runtime,
     topology::{HostSpec, Kind, NAMESPACE, Node, STATE, layout_hosts},
 };
@@ -42,6 +44,8 @@ struct Record {
     hosts: Vec<HostSpec>,
     /// What the hosts run on; a newer program would choose another one.
     image: Image,
+    #[serde(default)]
+    release: Debian,
     /// Left running on purpose; otherwise it ends with its owner.
     kept: bool,
     /// After a restart of the machine nothing of the lab is left but files.
@@ -109,13 +113,14 @@ impl Lab {
         Ok(lab)
     }
 
-    /// Finds the running lab; its owner, if it has one, stays the owner.
+    /// Finds the running lab and selects its release. Its owner, if it has one, stays the owner.
     pub fn attach() -> Result<Self> {
         requirements::check_root()?;
         let record = read_record()?
             .filter(|record| record.boot == boot_id())
             .ok_or_else(|| Error::State("no lab is running; `cargo xtask lab up` starts one".to_owned()))?;
-        Ok(Self { nodes: layout_hosts(&record.hosts)?, image: Image::ensure()?, lock: None })
+        release::select(record.release);
+        Ok(Self { nodes: layout_hosts(&record.hosts)?, image: record.image, lock: None })
     }
 
     /// Leaves the lab running when this process ends.
@@ -208,7 +213,8 @@ impl Lab {
         let state = Path::new(STATE);
         fs::create_dir_all(state).map_err(Error::io("creating", state))?;
         let hosts = self.nodes.iter().map(|node| HostSpec { name: node.name.clone(), kind: node.kind }).collect();
-        let text = serde_json::to_string(&Record { hosts, image: self.image.clone(), kept, boot: boot_id() })
+        let record = Record { hosts, image: self.image.clone(), release: release::current(), kept, boot: boot_id() };
+        let text = serde_json::to_string(&record)
             .map_err(|source| Error::Io { what: "describing the lab".to_owned(), source: source.into() })?;
         // Replaced in one step: a killed writer leaves the old record.
         let temporary = state.join("lab.json.new");

@@ -14,6 +14,7 @@ use std::{
 use clap::{Args, Parser, Subcommand};
 use pgha_lab::{
     Direction, Error, Host, HostSpec, Image, Kind, Lab, Result, Target,
+    release::{self, Debian},
     sql::Server,
     workload::{Settings, Workload},
 };
@@ -24,6 +25,9 @@ use pgha_lab::{
 struct Cli {
     #[command(subcommand)]
     action: Action,
+    /// Debian release of new hosts
+    #[arg(long, global = true, overrides_with = "debian", value_enum, default_value_t, value_name = "RELEASE")]
+    debian: Debian,
 }
 
 #[derive(Subcommand)]
@@ -190,7 +194,9 @@ impl Processes {
 
 fn main() -> ExitCode {
     tracing_subscriber::fmt().with_writer(std::io::stderr).without_time().with_target(false).with_level(false).init();
-    match act(Cli::parse().action) {
+    let cli = Cli::parse();
+    release::select(cli.debian);
+    match act(cli.action) {
         Ok(code) => code,
         Err(error) => {
             tracing::error!("pgha-lab: {error}");

@@ -14,6 +14,9 @@ use crate::{
 /// What a real host has beyond nspawn's own set: locked memory, a packet filter, real-time priority, limits raised at will.
 const CAPABILITIES: &str = "CAP_IPC_LOCK,CAP_NET_ADMIN,CAP_SYS_NICE,CAP_SYS_RESOURCE";
 
+/// Without these, the systemd of Debian 13 refuses to boot on a machine with cgroup v1. They have no effect with cgroup v2.
+const ALLOW_CGROUP_V1: [&str; 2] = ["systemd.unified_cgroup_hierarchy=0", "SYSTEMD_CGROUP_ENABLE_LEGACY_FORCE=1"];
+
 /// The host's PID namespace, while it is on; a virtual machine's processes are in none of ours.
 pub(crate) fn space(node: &Node) -> Result<Option<u64>> {
     match node.kind {
@@ -64,6 +67,7 @@ pub(crate) fn prepare(node: &Node, image: &Image) -> Result<Command> {
         .arg(format!("--network-namespace-path={netns}"))
         .arg(format!("--capability={CAPABILITIES}"))
         .arg(format!("--bind-ro={}:/srv/packages", image.packages().display()))
-        .args(disks.iter().map(|disk| &disk.bind));
+        .args(disks.iter().map(|disk| &disk.bind))
+        .args(ALLOW_CGROUP_V1);
     Ok(shell)
 }

@@ -4,6 +4,7 @@ use std::{env, fs, path::Path};
 
 use crate::{
     error::{Error, Result},
+    release::{self, Debian},
     topology::{Kind, Node},
 };
 
@@ -23,7 +24,7 @@ const TOOLS: [(&str, &str); 11] = [
 ];
 /// What virtual machines need beyond that.
 const MACHINE_TOOLS: [(&str, &str); 1] = [("qemu-system-x86_64", "qemu-system-x86")];
-/// The release that hosts run, and that the machine must run for its mirrors to serve them.
+/// The release that this machine must run: binaries built on it run on the hosts of every release.
 pub(crate) const SUITE: &str = "bookworm";
 
 /// Debian packages whose commands are missing here.
@@ -70,6 +71,9 @@ pub fn check_root() -> Result<()> {
 
 /// Whether virtual machines run here: they have this machine's architecture, and one is known.
 fn check_machines() -> Result<()> {
+    if release::current() != Debian::default() {
+        return Err(Error::Unsupported("the lab's virtual machines run only Debian 12".to_owned()));
+    }
     if env::consts::ARCH != "x86_64" {
         return Err(Error::Unsupported(format!("virtual machines of the lab need x86_64, not {}", env::consts::ARCH)));
     }

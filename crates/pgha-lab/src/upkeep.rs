@@ -1,6 +1,6 @@
 //! Builds newer package versions for lab hosts, which have no mirror.
 
-use crate::{error::Result, host::Host};
+use crate::{error::Result, host::Host, release};
 
 /// Puts a newer version of a package into a repository of the host's own.
 const NEWER: &str = "set -eu
@@ -16,17 +16,19 @@ dpkg-deb --build -Zgzip -z1 tree newer.deb > /dev/null && rm -r tree
   echo SHA256: $(sha256sum newer.deb | cut -d' ' -f1); echo; } > Packages
 echo 'deb [trusted=yes] file:/srv/newer ./' > /etc/apt/sources.list.d/newer.list";
 
-/// Offers a host a newer version of a package: the same files, with `+newerNUMBER` behind the version; the number is 1 or more.
-pub fn offer_newer(host: &Host, package: &str, number: usize) -> Result<()> {
-    offer(host, package, number, "")
+/// Offers a host a newer PostgreSQL package: the same files, with `+newerNUMBER` behind the version; the number is 1 or more.
+pub fn offer_newer_postgres(host: &Host, number: usize) -> Result<()> {
+    offer(host, number, "")
 }
 
-/// Offers a host a newer version of a package, `+newer0`, in which a program does nothing but fail.
-pub fn offer_broken(host: &Host, package: &str, program: &str) -> Result<()> {
-    offer(host, package, 0, &format!("printf '#!/bin/sh\\necho broken >&2\\nexit 1\\n' > tree{program}"))
+/// Offers a host a newer PostgreSQL package, `+newer0`, whose server does not start.
+pub fn offer_broken_postgres(host: &Host) -> Result<()> {
+    let bin_dir = release::current().bin_dir();
+    offer(host, 0, &format!("printf '#!/bin/sh\\necho broken >&2\\nexit 1\\n' > tree{bin_dir}/postgres"))
 }
 
-fn offer(host: &Host, package: &str, number: usize, change: &str) -> Result<()> {
-    let script = NEWER.replace("PACKAGE", package).replace("NUMBER", &number.to_string()).replace("CHANGE", change);
+fn offer(host: &Host, number: usize, change: &str) -> Result<()> {
+    let package = release::current().postgres_package();
+    let script = NEWER.replace("PACKAGE", &package).replace("NUMBER", &number.to_string()).replace("CHANGE", change);
     host.run(&script).map(drop)
 }

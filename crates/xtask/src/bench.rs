@@ -13,6 +13,7 @@ use pgha_lab::{
     cluster::{self, Cluster},
     faults::{PGHA, Software},
     peer::{Model, PATRONI, Peer, Profile, Programs},
+    release::{self, Debian},
 };
 
 use crate::{packages, report, shell, stage};
@@ -31,6 +32,9 @@ pub(crate) struct Options {
     /// Compare with the pgha binaries in this directory instead of with Patroni
     #[arg(long, value_name = "DIRECTORY")]
     baseline: Option<PathBuf>,
+    /// Compare with pgha on hosts of this Debian release instead of with Patroni
+    #[arg(long, value_name = "RELEASE")]
+    baseline_debian: Option<Debian>,
     #[command(flatten)]
     place: report::Place,
     #[command(flatten)]
@@ -41,11 +45,21 @@ pub(crate) struct Options {
 pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     let subjects = chosen(&options.only)?;
     let baseline = options.baseline.as_deref().map(baseline).transpose()?;
+    let with_patroni = baseline.is_none() && options.baseline_debian.is_none();
+    ensure!(
+        !with_patroni || release::current() == Debian::default(),
+        "Patroni is measured only on Debian 12; to compare two releases, add --baseline-debian 12"
+    );
     pgha_lab::requirements::check_system()?;
     let directory = options.place.directory("bench")?;
     let programs = options.programs.ready()?;
     // Root reuses the calling user's installation of Patroni, or retries and reports why it fails.
-    let other = baseline.map_or_else(|| Other::Patroni(peer(&directory)), Other::Baseline);
+    let other = if with_patroni {
+        Other::Patroni(peer(&directory))
+    } else {
+        let debian = options.baseline_debian.unwrap_or_else(release::current);
+        Other::Baseline(baseline.unwrap_or_else(|| programs.clone()), debian)
+    };
     if !shell::is_root() {
         let mut words = vec!["bench".to_owned(), format!("--programs={}", programs.display())];
         words.push(format!("--into={}", directory.display()));
@@ -53,8 +67,9 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
         if !options.only.is_empty() {
             words.push(format!("--only={}", options.only.join(",")));
         }
-        if let Other::Baseline(baseline) = &other {
+        if let Other::Baseline(baseline, debian) = &other {
             words.push(format!("--baseline={}", baseline.display()));
+            words.push(format!("--baseline-debian={}", debian.number()));
         }
         return shell::again(&words);
     }
@@ -62,7 +77,7 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     let bench = Bench { subjects, programs: &programs, directory: &directory, times: options.times };
     let report = match other {
         Other::Patroni(peer) => bench.against_patroni(peer)?,
-        Other::Baseline(baseline) => bench.against_baseline(&baseline)?,
+        Other::Baseline(baseline, debian) => bench.against_baseline(&baseline, debian)?,
     };
     report::write(&directory, report.markdown(), &report)?;
     println!("\n{}\nwritten to {}", report.markdown(), directory.display());
@@ -74,8 +89,8 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
 /// What this build is compared with.
 enum Other {
     Patroni(Result<Programs>),
-    /// The directory of another build.
-    Baseline(PathBuf),
+    /// The directory of a build of pgha, and the release of its hosts.
+    Baseline(PathBuf, Debian),
 }
 
 /// The absolute path of a directory that has all of pgha's binaries.
@@ -126,9 +141,11 @@ impl Bench<'_> {
     }
 
     /// The baseline comes first, so that a ratio above 1 means that this build is slower.
-    fn against_baseline(&self, baseline: &Path) -> Result<Report> {
-        let mut report = Report::default();
+    fn against_baseline(&self, baseline: &Path, debian: Debian) -> Result<Report> {
+        let (mut report, selected) = (Report::default(), release::current());
+        release::select(debian);
         self.ours(&mut report, "baseline", baseline, |_| Ok(()))?;
+        release::select(selected);
         self.ours(&mut report, PGHA.name, self.programs, |_| Ok(()))?;
         Ok(report)
     }

@@ -150,7 +150,7 @@ impl Rounds<'_> {
     fn upgrade(&mut self, round: usize) -> Result<()> {
         let free = self.free()?;
         for name in HOSTS.into_iter().filter(|name| *name != free) {
-            upkeep::offer_newer(&self.operator.lab.host(name)?, "postgresql-15", round)?;
+            upkeep::offer_newer_postgres(&self.operator.lab.host(name)?, round)?;
         }
         self.interrupt("upgrade", "upgrade", &[], |_| false)
     }

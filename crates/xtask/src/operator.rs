@@ -10,7 +10,7 @@ use pgha_lab::cluster::Cluster;
 use pgha_lab::workload::{Settings, Workload};
 use tempfile::TempDir;
 
-use crate::{shell, stage};
+use crate::stage;
 
 /// A host of the lab that the inventory does not have at first.
 pub(crate) const SPARE: &str = "host5";
@@ -25,7 +25,7 @@ pub(crate) struct Operator<'a> {
 impl<'a> Operator<'a> {
     pub(crate) fn new(lab: &'a Lab, programs: &Path) -> Result<Self> {
         let operator = Self { lab, program: programs.join("pgha-install"), place: tempfile::tempdir()? };
-        fs::copy(shell::root().join(stage::INVENTORY), operator.inventory())?;
+        fs::copy(stage::inventory(), operator.inventory())?;
         Ok(operator)
     }
 

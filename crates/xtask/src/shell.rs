@@ -13,6 +13,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail};
+use pgha_lab::release::{self, Debian};
 use serde::Deserialize;
 
 /// Where cargo may be told to put what it builds.
@@ -20,7 +21,8 @@ const TARGETS: [&str; 2] = ["CARGO_TARGET_DIR", "CARGO_BUILD_TARGET_DIR"];
 /// Before a command that needs root's rights. Of the caller's environment, root sees what is named here.
 const SUDO: [&str; 3] = [
     "sudo",
-    "--preserve-env=PGHA_BIN_DIR,PGHA_RELEASE,PGHA_SECTION,PGHA_SIM,PGHA_TEST_ALL,RUST_BACKTRACE,TERM,NO_COLOR",
+    "--preserve-env=PGHA_BIN_DIR,PGHA_DEBIAN,PGHA_PACKAGE,PGHA_POSTGRES_BIN,PGHA_RELEASE,PGHA_SEAWEEDFS,\
+     PGHA_SECTION,PGHA_SIM,PGHA_TEST_ALL,RUST_BACKTRACE,TERM,NO_COLOR",
     "--",
 ];
 
@@ -68,7 +70,9 @@ pub(crate) fn git() -> Command {
 /// This program once more, through sudo; its exit code is ours.
 pub(crate) fn again(arguments: &[String]) -> Result<ExitCode> {
     let this = env::current_exe().context("finding the xtask binary")?;
-    let status = as_root(this).args(arguments).status().context("starting sudo")?;
+    let release = Some(release::current()).filter(|release| *release != Debian::default());
+    let release = release.map(|release| format!("--debian={}", release.number()));
+    let status = as_root(this).args(arguments).args(release).status().context("starting sudo")?;
     Ok(if status.success() { ExitCode::SUCCESS } else { ExitCode::from(code(status)) })
 }
 

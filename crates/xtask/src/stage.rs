@@ -1,15 +1,13 @@
-//! Builds the binaries and installs the cluster of `inventory/lab.toml`, for the tasks that need one.
+//! Builds the binaries and installs the cluster of the lab's inventory, for the tasks that need one.
 
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use clap::Args;
-use pgha_lab::{HostSpec, Lab, cluster::Cluster};
+use pgha_lab::{HostSpec, Lab, cluster::Cluster, release};
 
 use crate::{packages, shell};
 
-/// The cluster.
-pub(crate) const INVENTORY: &str = "inventory/lab.toml";
 /// What runs on the hosts, what installs it, and what operators use.
 pub(crate) const PROGRAMS: [&str; 4] = ["pgha-agent", "pgha-guard", INSTALLER, "pghactl"];
 const INSTALLER: &str = "pgha-install";
@@ -102,7 +100,9 @@ pub(crate) fn cluster<'a>(lab: &'a Lab, programs: Option<&Path>) -> Result<Clust
 
 /// Installs the cluster on the hosts of a lab.
 pub(crate) fn install<'a>(lab: &'a Lab, programs: &Path) -> Result<Cluster<'a>> {
-    let installed = shell::run(lab.controller(programs.join(INSTALLER)).arg(INVENTORY).current_dir(shell::root()));
+    let installed = shell::run(
+        lab.controller(programs.join(INSTALLER)).arg(release::current().inventory()).current_dir(shell::root()),
+    );
     // What root has written beside the inventory belongs to the clone's owner, who could not even remove it otherwise.
     for written in [secrets(), inventory().with_extension("pki")] {
         if written.exists() {
@@ -114,8 +114,9 @@ pub(crate) fn install<'a>(lab: &'a Lab, programs: &Path) -> Result<Cluster<'a>> 
     Ok(Cluster::open(lab, &secrets())?)
 }
 
-fn inventory() -> PathBuf {
-    shell::root().join(INVENTORY)
+/// The inventory for the hosts' release.
+pub(crate) fn inventory() -> PathBuf {
+    shell::root().join(release::current().inventory())
 }
 
 /// The installer writes its secrets beside the inventory.

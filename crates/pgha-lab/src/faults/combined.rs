@@ -6,7 +6,7 @@ use super::{
     fault::{Fault, Impact},
     limits::{CONVERGED, SOON},
     scene::Scene,
-    software::{DATA, PGHA},
+    software::{PGHA, data_dir},
 };
 use crate::{Error, Host, Result, Target, cluster::BALANCER, quote, wait::until};
 
@@ -85,7 +85,7 @@ fn during_promotion(scene: &Scene<'_>) -> Result<String> {
     let (primary, sync) = (scene.primary()?, scene.host(&scene.before.sync)?);
     primary.power_off()?;
     // Postgres removes the file when recovery has ended, before it takes writes (xlogrecovery.c, FinishWalRecovery).
-    await_moment(&sync, "the promotion", &format!("! test -e {DATA}/standby.signal"))?;
+    await_moment(&sync, "the promotion", &format!("! test -e {}/standby.signal", data_dir()))?;
     sync.power_off()?;
     for host in [&primary, &sync] {
         host.power_on()?;

@@ -4,7 +4,7 @@ use super::{
     fault::{Fault, Impact},
     limits::{CONVERGED, SOON},
     scene::{Scene, lead},
-    software::DATA,
+    software::data_dir,
 };
 use crate::{Disk, Error, Host, Kind, Result, wait::until};
 
@@ -125,7 +125,7 @@ fn on_own_disk<'a>(scene: &Scene<'a>, disk: Disk) -> Result<Scene<'a>> {
 
 /// Puts `pg_wal` on the disk for it, unless it is there.
 fn move_wal(host: &Host) -> Result<()> {
-    let (wal, disk) = (format!("{DATA}/pg_wal"), Disk::Wal.mount_point());
+    let (wal, disk) = (format!("{}/pg_wal", data_dir()), Disk::Wal.mount_point());
     let moved = host.run(&format!(
         "test -L {wal} || {{ systemctl stop pgha-agent && rm --recursive --force {disk}/pg_wal && mv {wal} {disk}/ && \
          ln --symbolic {disk}/pg_wal {wal} && chown --no-dereference postgres:postgres {disk} {wal} && \

@@ -6,7 +6,7 @@ use super::{
     fault::{Fault, Impact},
     limits::{CONVERGED, SOON},
     scene::Scene,
-    software::{DATA, lose_power},
+    software::{data_dir, lose_power},
 };
 use crate::{Error, Host, Result, wait::until};
 
@@ -146,7 +146,7 @@ fn namesake(scene: &Scene<'_>) -> Result<String> {
     let receive = format!(
         "mkdir -p /tmp/namesake && chown postgres /tmp/namesake && systemd-run --quiet --unit=namesake --uid=postgres \
          --setenv=PGAPPNAME={} --setenv=PGPASSFILE=/run/pgha/pgpass \
-         --setenv=PGSSLCERT=/etc/pgha/tls/postgres.pem --setenv=PGSSLKEY=/etc/pgha/tls/postgres.pem /usr/lib/postgresql/15/bin/pg_receivewal \
+         --setenv=PGSSLCERT=/etc/pgha/tls/postgres.pem --setenv=PGSSLKEY=/etc/pgha/tls/postgres.pem pg_receivewal \
          --synchronous --no-password --host={} --username=replicator --directory=/tmp/namesake",
         sync.name(),
         primary.address()
@@ -353,8 +353,11 @@ fn read_only_by_default(scene: &Scene<'_>) -> Result<String> {
     let successor = scene.successor_of_lost(&host);
     host.power_on()?;
     let back = until(&format!("{} as a standby", host.name()), CONVERGED, || {
-        let signal =
-            host.exec(&format!("test -e {DATA}/standby.signal && pghactl why {} | grep -q following", host.name()))?;
+        let signal = host.exec(&format!(
+            "test -e {}/standby.signal && pghactl why {} | grep -q following",
+            data_dir(),
+            host.name()
+        ))?;
         Ok(if signal.success() { Ok(()) } else { Err(host.exec(&format!("pghactl why {}", host.name()))?.stdout) })
     });
     scene.set("postgresql.parameters.default_transaction_read_only=null")?;

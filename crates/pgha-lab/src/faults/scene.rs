@@ -7,7 +7,7 @@ use std::{
 
 use super::{
     limits::{CONVERGED, MORE_ROWS, SOON},
-    software::{DATA, lose_power},
+    software::{data_dir, lose_power},
 };
 use crate::{
     Error, Host, Result,
@@ -118,7 +118,7 @@ pub(super) fn lead(cluster: &Cluster<'_>, host: &Host, limit: Duration) -> Resul
 
 /// What tells one run of Postgres from another: its number and when it started.
 fn postmaster(host: &Host) -> Result<String> {
-    let seen = host.run(&format!("sed --quiet '1p;3p' {DATA}/postmaster.pid"))?;
+    let seen = host.run(&format!("sed --quiet '1p;3p' {}/postmaster.pid", data_dir()))?;
     Ok(seen.split_whitespace().collect::<Vec<_>>().join(" since "))
 }
 

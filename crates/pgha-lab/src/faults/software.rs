@@ -6,10 +6,12 @@ use std::{
     time::Duration,
 };
 
-use crate::{Host, Result, Target};
+use crate::{Host, Result, Target, release};
 
 /// The data directory of the installed cluster.
-pub(super) const DATA: &str = "/var/lib/postgresql/15/pgha";
+pub(super) fn data_dir() -> String {
+    release::current().data_dir()
+}
 
 /// What of a cluster's software faults must know.
 #[derive(Debug, Clone, Copy)]
@@ -23,7 +25,7 @@ pub struct Software {
     /// All processes that are needed beside Postgres and the ensemble.
     pub resident: fn() -> Vec<Target>,
     /// Postgres' data directory.
-    pub data: &'static str,
+    pub data: fn() -> String,
     /// What follows from a fault has happened after this: longer than a session with `ZooKeeper` and a turn of the loop.
     pub aftermath: Duration,
     /// An operator's command that hands over from one member to another.
@@ -36,7 +38,7 @@ pub const PGHA: Software = Software {
     units: &["pgha-zookeeper", "pgha-agent"],
     agent: || Target::unit("pgha-agent"),
     resident: || vec![Target::unit("pgha-agent"), Target::unit("pgha-guard")],
-    data: DATA,
+    data: data_dir,
     aftermath: Duration::from_secs(15),
     switchover: |_from, to| format!("pghactl switchover --candidate {to} --yes"),
 };
@@ -49,7 +51,7 @@ impl Software {
 
     /// The postmaster alone: what it has started ends when it finds that out.
     pub(crate) fn kill_postmaster(&self, host: &Host) -> Result<()> {
-        host.run(&format!("kill -KILL $(head --lines=1 {}/postmaster.pid)", self.data)).map(drop)
+        host.run(&format!("kill -KILL $(head --lines=1 {}/postmaster.pid)", (self.data)())).map(drop)
     }
 
     /// Whatever starts it again is not kept from that.

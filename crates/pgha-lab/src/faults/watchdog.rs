@@ -10,7 +10,7 @@ use super::{
     fault::{Fault, Impact},
     limits::SOON,
     scene::{SESSION, Scene, lead},
-    software::DATA,
+    software::data_dir,
 };
 use crate::{
     Error, Host, Kind, Result,
@@ -100,7 +100,8 @@ fn orphaned(scene: &Scene<'_>) -> Result<String> {
     armed(&host)?;
     // At once: an agent that finds its Postgres alive goes on leading.
     host.run(&format!(
-        "kill -s KILL $(systemctl show --property=MainPID --value pgha-agent) $(head --lines=1 {DATA}/postmaster.pid)"
+        "kill -s KILL $(systemctl show --property=MainPID --value pgha-agent) $(head --lines=1 {}/postmaster.pid)",
+        data_dir()
     ))?;
     let told = scene.successor()?;
     scene.writes()?;

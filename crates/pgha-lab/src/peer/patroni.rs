@@ -32,7 +32,7 @@ pub const PATRONI: Software = Software {
     units: &["pgha-zookeeper", "patroni"],
     agent: || Target::process("python3"),
     resident: || vec![Target::process("python3")],
-    data: DATA,
+    data: || DATA.to_owned(),
     aftermath: Duration::from_secs(45),
     switchover: |from, to| {
         format!(

@@ -24,7 +24,7 @@ const FILL: &str = "set -e; mkdir /run/small; mount -t tmpfs -o size=1g tmpfs /r
 const EMPTY: &str = "set -e; umount --lazy /var; umount --lazy /run/small; rmdir /run/small";
 
 /// Another name for the host's system, for as long as it is mounted.
-const AGE: &str = "sed -e s/12/11/ -e s/bookworm/bullseye/ /usr/lib/os-release > /run/os-release && \
+const AGE: &str = "sed -E -e s/1[23]/11/ -e 's/bookworm|trixie/bullseye/' /usr/lib/os-release > /run/os-release && \
                    mount --bind /run/os-release /usr/lib/os-release";
 const REJUVENATE: &str = "umount /usr/lib/os-release; rm /run/os-release";
 
@@ -113,7 +113,7 @@ pub(crate) fn unsupported_distribution(site: &Site<'_>) -> Result<String> {
 }
 
 /// Whether the installer ends with this status and says all of these words.
-fn refuses(site: &Site<'_>, inventory: &Path, code: i32, words: &[&str]) -> Result<()> {
+pub(crate) fn refuses(site: &Site<'_>, inventory: &Path, code: i32, words: &[&str]) -> Result<()> {
     let said = site.install(inventory, &["--yes"])?;
     let missing: Vec<_> = words.iter().filter(|word| !said.text.contains(**word)).collect();
     ensure!(
@@ -129,7 +129,7 @@ fn refuses(site: &Site<'_>, inventory: &Path, code: i32, words: &[&str]) -> Resu
 }
 
 /// Runs a case and compares all hosts before and after it.
-fn untouched(site: &Site<'_>, case: impl FnOnce(&Site<'_>) -> Result<()>) -> Result<String> {
+pub(crate) fn untouched(site: &Site<'_>, case: impl FnOnce(&Site<'_>) -> Result<()>) -> Result<String> {
     let look = || -> Result<Vec<(Host, String)>> {
         thread::scope(|scope| {
             let list = |host: Host| scope.spawn(|| host.run(LISTING).map(|listing| (host, listing)));

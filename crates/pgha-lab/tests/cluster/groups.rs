@@ -7,17 +7,20 @@ use crate::applications::{
 };
 use crate::sections::{Group, Section};
 use crate::site::Site;
-use crate::{archive, bad_input, ensemble, install, intruder, life, passwords, recovery, rollout, rough, tls, upgrade};
+use crate::{
+    archive, bad_input, ensemble, install, intruder, life, package, passwords, recovery, repository, rollout, rough,
+    tls, upgrade,
+};
 
 const INSTALL: &str = "install";
 /// The faults of the gate. Each ends when the former primary has rejoined and has all rows.
 const STORY: [&str; 3] = ["power-loss", "network-cut", "switchover"];
+/// Beyond the story: a crash, fencing, a rewind that discards WAL, and a clone.
+const MAIN_FAULTS: [&str; 4] = ["postmaster-killed", "agent-kept-frozen", "primary-diverged", "killed-during-copy"];
 
 pub(crate) fn story() -> Group {
-    let faults = STORY.map(|slug| faults::all().find(|fault| fault.slug == slug));
-    assert!(faults.iter().all(Option::is_some), "a fault of {STORY:?} was renamed");
     let second_run = Section::new("second-run", install::second_run);
-    Group::new(installed([second_run].into_iter().chain(faults.into_iter().flatten().map(fault)))).fail_fast()
+    Group::new(installed([second_run].into_iter().chain(named_faults(&STORY)))).fail_fast()
 }
 
 /// `cargo xtask faults` injects the other faults, too.
@@ -143,6 +146,35 @@ pub(crate) fn upgrade() -> Group {
     Group::new(sections)
 }
 
+/// What differs between Debian releases and PostgreSQL versions. The cluster's PostgreSQL comes from a signed repository.
+pub(crate) fn versions() -> Group {
+    let mut sections = vec![
+        Section::new("missing-version", repository::missing_version),
+        Section::new("serve-repository", repository::serve),
+        Section::new("refused-repository", repository::refused).after("serve-repository"),
+        Section::new("add-repository", repository::add).after("serve-repository"),
+    ];
+    let packages = [
+        Section::new("installed-from-repository", repository::installed_from_it).after("add-repository"),
+        Section::new("remove-repository", repository::remove).after("add-repository"),
+        Section::new("second-run", install::second_run),
+        Section::new("changed-version", repository::changed_version),
+        Section::new("confined-services", install::confined),
+    ];
+    let faults = named_faults(&STORY).chain(named_faults(&MAIN_FAULTS));
+    sections.extend(installed(packages.into_iter().chain(faults).chain([Section::new("pitr", recovery::pitr)])));
+    Group::new(sections)
+}
+
+/// `PGHA_PACKAGE` is the path of the Debian package.
+pub(crate) fn package() -> Group {
+    Group::new(vec![
+        Section::new("install-package", package::install_package),
+        Section::new("init-and-install", package::init_and_install).after("install-package"),
+        Section::new("install-on-member", package::install_on_member).after("init-and-install"),
+    ])
+}
+
 /// An installation, sections that use the cluster, and a search for passwords that they may have leaked.
 fn installed(sections: impl IntoIterator<Item = Section>) -> Vec<Section> {
     let first = [
@@ -153,6 +185,13 @@ fn installed(sections: impl IntoIterator<Item = Section>) -> Vec<Section> {
     first.into_iter().chain(sections.map(|section| section.after(INSTALL))).collect()
 }
 
+fn named_faults(slugs: &'static [&'static str]) -> impl Iterator<Item = Section> {
+    slugs.iter().map(|slug| {
+        let found = faults::all().find(|fault| fault.slug == *slug);
+        fault(found.unwrap_or_else(|| panic!("the fault {slug} was renamed")))
+    })
+}
+
 fn fault(fault: &'static Fault) -> Section {
     Section::new(fault.slug, |site: &Site<'_>| Ok(fault.run(&site.cluster()?)?.to_string()))
         .undone_by(|site| Ok(faults::repair(&site.cluster()?)?))
@@ -160,7 +199,8 @@ fn fault(fault: &'static Fault) -> Section {
 
 #[test]
 fn each_section_can_be_selected() {
-    for group in [story(), faults(), install(), lifecycle(), security(), recovery(), applications(), upgrade()] {
+    let groups = [story, faults, install, lifecycle, security, recovery, applications, upgrade, versions, package];
+    for group in groups.map(|group| group()) {
         for name in group.names() {
             let selected: Vec<_> = group.select(Some(name)).unwrap().iter().map(|section| section.name).collect();
             assert_eq!(selected.last(), Some(&name), "{selected:?}: a duplicate, or a later prerequisite");

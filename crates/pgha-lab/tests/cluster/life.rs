@@ -15,7 +15,7 @@ use crate::site::Site;
 pub(crate) const SPARE: &str = "host5";
 const ADDRESS: &str = "10.77.0.15";
 /// Prints which PostgreSQL a host has.
-const VERSION: &str = "dpkg-query --show --showformat='${Version}\n' postgresql-15";
+const VERSION: &str = "dpkg-query --show --showformat='${Version}\n' 'postgresql-[0-9][0-9]'";
 /// A planned change of the primary, generously.
 const HANDOVER: f64 = 5.0;
 /// All members are in their places again within this.
@@ -77,8 +77,7 @@ pub(crate) fn reboot(site: &Site<'_>) -> Result<String> {
 pub(crate) fn broken_minor_upgrade(site: &Site<'_>) -> Result<String> {
     let cluster = &site.cluster()?;
     for name in DATABASES {
-        let program = "/usr/lib/postgresql/15/bin/postgres";
-        upkeep::offer_broken(&cluster.host(name)?, "postgresql-15", program)?;
+        upkeep::offer_broken_postgres(&cluster.host(name)?)?;
     }
     let report = in_use(site, || {
         let said = site.order("upgrade", &[])?;
@@ -98,7 +97,7 @@ pub(crate) fn broken_minor_upgrade(site: &Site<'_>) -> Result<String> {
 pub(crate) fn minor_upgrade(site: &Site<'_>) -> Result<String> {
     let cluster = &site.cluster()?;
     for name in DATABASES {
-        upkeep::offer_newer(&cluster.host(name)?, "postgresql-15", 1)?;
+        upkeep::offer_newer_postgres(&cluster.host(name)?, 1)?;
     }
     let report = in_use(site, || done(site, "upgrade", &[]))?;
     ensure!(report.holds() && report.longest_gap < HANDOVER, "{report}");

@@ -12,8 +12,10 @@ mod groups;
 mod install;
 mod intruder;
 mod life;
+mod package;
 mod passwords;
 mod recovery;
+mod repository;
 mod rollout;
 mod rough;
 mod sections;
@@ -63,6 +65,18 @@ fn group_recovery() -> Result<()> {
 #[ignore = "needs root: cargo xtask test --long applications"]
 fn group_applications() -> Result<()> {
     groups::applications().run()
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test --long versions"]
+fn group_versions() -> Result<()> {
+    groups::versions().run()
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test --long package"]
+fn group_package() -> Result<()> {
+    groups::package().run()
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Runs a group of named sections on hosts of its own, and prints a table of the results.
 //!
 //! `PGHA_SECTION=NAME` runs one section and its prerequisites. `PGHA_LIST=1` prints the names and runs nothing.
+//! `PGHA_DEBIAN=13` selects the hosts' release.
 
 use std::{
     collections::BTreeSet,
@@ -10,6 +11,8 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
+use clap::ValueEnum as _;
+use pgha_lab::release::{self, Debian};
 use pgha_lab::{Lab, cluster};
 
 use crate::site::Site;
@@ -102,6 +105,9 @@ impl Group {
             return Ok(writeln!(std::io::stdout(), "{names}")?);
         }
         let sections = self.select(env::var("PGHA_SECTION").ok().as_deref())?;
+        if let Ok(number) = env::var("PGHA_DEBIAN") {
+            release::select(Debian::from_str(&number, false).map_err(anyhow::Error::msg).context("PGHA_DEBIAN")?);
+        }
         let lab = Lab::up(&self.hosts).context("starting the lab")?;
         let site = Site::new(&lab)?;
         let (mut rows, mut stopped) = (Vec::<Row>::new(), false);

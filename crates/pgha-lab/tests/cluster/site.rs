@@ -8,7 +8,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
-use pgha_lab::{Host, Lab, cluster::Cluster};
+use pgha_lab::{Host, Lab, cluster::Cluster, release};
 use tempfile::TempDir;
 
 const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
@@ -29,7 +29,7 @@ pub(crate) struct Said {
 impl<'a> Site<'a> {
     /// Copies the inventory, so that the secrets of a test do not become those of a demonstration.
     pub(crate) fn new(lab: &'a Lab) -> Result<Self> {
-        let original = Path::new(REPOSITORY).join("inventory/lab.toml");
+        let original = Path::new(REPOSITORY).join(release::current().inventory());
         let text = fs::read_to_string(&original).with_context(|| format!("reading {}", original.display()))?;
         let directory = tempfile::tempdir()?;
         fs::write(directory.path().join("lab.toml"), &text)?;

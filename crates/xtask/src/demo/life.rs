@@ -67,7 +67,7 @@ pub(super) fn run(lab: &Lab, programs: &Path, narrator: &mut Narrator) -> Result
     act("restart all services, host by host", &|| order("restart", &[]))?;
     act("upgrade PostgreSQL to a newer minor version", &|| {
         for name in cluster::DATABASES {
-            upkeep::offer_newer(&lab.host(name)?, "postgresql-15", 1)?;
+            upkeep::offer_newer_postgres(&lab.host(name)?, 1)?;
         }
         order("upgrade", &[])
     })?;

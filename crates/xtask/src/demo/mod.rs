@@ -14,6 +14,7 @@ use anyhow::Result;
 use pgha_lab::{
     Lab,
     cluster::{self, Cluster},
+    release,
 };
 
 use self::narrator::{Narrator, show_command, show_output};
@@ -46,7 +47,7 @@ pub(crate) fn run(keep: bool, life: bool, programs: Option<PathBuf>) -> Result<E
     }
 
     let hosts = if life { life::hosts() } else { cluster::HOSTS.to_vec() };
-    let lab = narrator.step("start fresh Debian hosts", || {
+    let lab = narrator.step(&format!("start fresh Debian {} hosts", release::current().number()), || {
         let lab = Lab::up(&hosts)?;
         show_output(
             &lab.hosts()
@@ -90,7 +91,7 @@ fn end(lab: Lab, narrator: &Narrator, result: Result<(bool, String)>, keep: bool
 
 fn install<'a>(lab: &'a Lab, programs: &Path, narrator: &mut Narrator) -> Result<Cluster<'a>> {
     narrator.step("install the cluster", || {
-        show_command(&format!("pgha-install {}", stage::INVENTORY));
+        show_command(&format!("pgha-install {}", release::current().inventory()));
         stage::install(lab, programs)
     })
 }

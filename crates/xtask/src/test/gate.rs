@@ -5,6 +5,7 @@
 use std::{collections::BTreeSet, process::ExitCode};
 
 use anyhow::{Result, ensure};
+use pgha_lab::release;
 
 use super::{
     shellcheck,
@@ -42,6 +43,7 @@ const AGENT_TESTS: &[&str] = &[
     "timeouts::only_members_get_the_short_replication_timeouts",
     "topology::permanent_slots_survive_a_failover",
     "unlogged::the_primary_names_unlogged_tables_of_all_databases",
+    "versions::the_agent_does_not_start_with_programs_or_data_of_another_version",
 ];
 
 /// Stops at the first failed stage.
@@ -64,7 +66,9 @@ fn all(stages: &Stages) -> Option<()> {
     stages.run("simulator", || integration(&suites, |suite| suite.package == SIMULATOR))?;
     stages.run("process tests", || process(&suites))?;
     stages.run("agent process tests", || agent(&suites))?;
-    stages.run("story on lab hosts", || shell::test(suites.cluster()?.group("story", &suites.binaries)))
+    stages.run("story on lab hosts", || {
+        shell::test(suites.cluster()?.group("story", release::current(), &suites.binaries))
+    })
 }
 
 fn clippy() -> Result<()> {

@@ -1,16 +1,23 @@
-//! The long groups: each takes at most 20 minutes, on release binaries and a cluster of its own.
+//! The long groups, which run on release binaries and on clusters of their own.
 
 use std::{path::Path, process::ExitCode, thread};
 
 use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
+use pgha_lab::release::{self, Debian};
 
 use super::{
+    cargo_install,
     releases::{RELEASES, Release},
     stages::{Stages, beside},
     suites::{self, Suite, Suites},
+    versions::POSTGRES,
 };
-use crate::{shell, stage};
+use crate::{package, shell, stage};
+
+/// The sections of the group `package`.
+const DEB: &str = "deb";
+const CARGO_INSTALL: &str = "cargo-install";
 
 /// A long group.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -31,6 +38,10 @@ pub(super) enum Group {
     Applications,
     /// From each release to this version, under load
     Upgrade,
+    /// A cluster on Debian 13 with PostgreSQL 17, and the agent's process tests on 16, 17 and 18
+    Versions,
+    /// A cluster installed from the Debian package, and one from `cargo install --git`
+    Package,
     /// 10,000 simulated histories whose seeds depend on the commit
     Simulation,
     /// The lab itself: containers, virtual machines, the workload
@@ -99,6 +110,19 @@ struct Run<'a> {
     section: Option<&'a str>,
 }
 
+impl Run<'_> {
+    fn includes(&self, section: &str) -> bool {
+        self.section.is_none_or(|only| only == section)
+    }
+
+    /// Runs a group of the cluster suite, or its selected section.
+    fn on_hosts(&self, group: &str, debian: Debian) -> Result<()> {
+        let mut test = self.suites.cluster()?.group(group, debian, self.binaries);
+        test.envs(self.section.map(|section| ("PGHA_SECTION", section)));
+        shell::test(test)
+    }
+}
+
 impl Group {
     fn name(self) -> String {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
@@ -108,6 +132,12 @@ impl Group {
         match self {
             Self::Agent => suites.agent()?.tests(&[]),
             Self::Upgrade => Ok(RELEASES.iter().map(|release| release.name().to_owned()).collect()),
+            Self::Versions => {
+                let mut sections = suites.cluster()?.sections(&self.name())?;
+                sections.extend(POSTGRES.map(|postgres| postgres.name()));
+                Ok(sections)
+            }
+            Self::Package => Ok([DEB, CARGO_INSTALL].map(str::to_owned).into()),
             Self::Simulation => Ok(Vec::new()),
             Self::Lab => Ok(lab_tests(suites)?.into_iter().flat_map(|(_, tests)| tests).collect()),
             Self::Faults | Self::Install | Self::Lifecycle | Self::Security | Self::Recovery | Self::Applications => {
@@ -126,27 +156,52 @@ impl Group {
                 shell::test(test)
             }),
             Self::Upgrade => {
-                for release in RELEASES.iter().filter(|release| run.section.is_none_or(|name| name == release.name())) {
+                for release in RELEASES.iter().filter(|release| run.includes(release.name())) {
                     upgrade(run, release);
                 }
             }
+            Self::Versions => versions(run),
+            Self::Package => packages(run),
             Self::Simulation => stage(&|| simulate(run.suites)),
             Self::Lab => stage(&|| lab(run)),
             Self::Faults | Self::Install | Self::Lifecycle | Self::Security | Self::Recovery | Self::Applications => {
-                stage(&|| {
-                    let mut test = run.suites.cluster()?.group(&name, run.binaries);
-                    test.envs(run.section.map(|section| ("PGHA_SECTION", section)));
-                    shell::test(test)
-                });
+                stage(&|| run.on_hosts(&name, release::current()));
             }
         }
     }
 }
 
+fn versions(run: &Run<'_>) {
+    let servers: Vec<_> = POSTGRES.iter().filter(|postgres| run.includes(&postgres.name())).collect();
+    if run.section.is_none() || servers.is_empty() {
+        run.stages.run("Debian 13", || run.on_hosts("versions", Debian::Trixie));
+    }
+    for postgres in servers {
+        run.stages.run(&postgres.name(), || postgres.test(run.suites.agent()?, run.binaries));
+    }
+}
+
+fn packages(run: &Run<'_>) {
+    if run.includes(DEB) {
+        run.stages.run(DEB, || {
+            let deb = package::build(run.binaries, &shell::target_directory()?.join("package"))?;
+            let mut test = run.suites.cluster()?.group("package", release::current(), run.binaries);
+            test.env("PGHA_PACKAGE", deb);
+            shell::test(test)
+        });
+    }
+    if run.includes(CARGO_INSTALL) {
+        run.stages.run(CARGO_INSTALL, || {
+            shell::test(run.suites.cluster()?.group("story", release::current(), &cargo_install::install()?))
+        });
+    }
+}
+
+/// The releases know only the default version of PostgreSQL.
 fn upgrade(run: &Run<'_>, release: &Release) -> Option<()> {
     let directory = run.stages.run(&format!("build {}", release.name()), || release.build())?;
     run.stages.run(&format!("upgrade from {}", release.name()), || {
-        let mut test = run.suites.cluster()?.group("upgrade", run.binaries);
+        let mut test = run.suites.cluster()?.group("upgrade", Debian::default(), run.binaries);
         test.env("PGHA_RELEASE", directory).env("PGHA_SIM", run.suites.binaries.join("pgha-sim"));
         shell::test(test)
     })
@@ -173,7 +228,7 @@ fn lab_tests(suites: &Suites) -> Result<Vec<(&Suite, Vec<String>)>> {
 /// One test at a time: a machine has one lab.
 fn lab(run: &Run<'_>) -> Result<()> {
     for (suite, mut tests) in lab_tests(run.suites)? {
-        tests.retain(|test| run.section.is_none_or(|section| section == test));
+        tests.retain(|test| run.includes(test));
         if !tests.is_empty() {
             let mut test = suite.as_root(run.binaries);
             test.args(["--ignored", "--test-threads=1", "--exact"]).args(tests);

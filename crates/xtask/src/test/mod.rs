@@ -1,11 +1,14 @@
 //! `cargo xtask test`: the gate, or with `--long` the groups that take too long for it.
 
+mod cargo_install;
+mod conda;
 mod gate;
 mod long;
 mod releases;
 mod shellcheck;
 mod stages;
 mod suites;
+mod versions;
 
 use std::process::ExitCode;
 

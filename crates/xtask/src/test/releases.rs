@@ -6,6 +6,7 @@ use std::{
 };
 
 use anyhow::{Context, Result};
+use pgha_lab::release::Debian;
 
 use crate::{shell, stage};
 
@@ -48,7 +49,7 @@ impl Release {
         let mut cargo = shell::cargo();
         cargo.current_dir(&source).envs(PROFILE).args(["build", "--release", "--locked", "--quiet", "--target-dir"]);
         cargo.arg(cache.join("build")).args(stage::PROGRAMS.iter().flat_map(|program| ["--package", program]));
-        for file in shell::programs(&mut cargo)?.into_iter().chain([source.join(stage::INVENTORY)]) {
+        for file in shell::programs(&mut cargo)?.into_iter().chain([source.join(Debian::default().inventory())]) {
             let copy = partial.join(file.file_name().unwrap_or_default());
             fs::copy(&file, copy).with_context(|| format!("copying {}", file.display()))?;
         }

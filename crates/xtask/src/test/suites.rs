@@ -9,6 +9,7 @@ use std::{
 };
 
 use anyhow::{Context, Result};
+use pgha_lab::release::Debian;
 
 use crate::{packages, shell};
 
@@ -91,9 +92,10 @@ impl Suite {
     }
 
     /// Runs one group of the cluster suite.
-    pub(super) fn group(&self, name: &str, binaries: &Path) -> Command {
+    pub(super) fn group(&self, name: &str, debian: Debian, binaries: &Path) -> Command {
         let mut command = self.as_root(binaries);
         command.args(group_arguments(name)).env_remove("PGHA_SECTION").env_remove("PGHA_LIST");
+        command.env("PGHA_DEBIAN", debian.number().to_string());
         command
     }
 

@@ -1,7 +1,7 @@
 //! The applications' host, outside the cluster: `psql`, Java, and a plain PostgreSQL server that the guide calls `old`.
 
 use anyhow::{Result, ensure};
-use pgha_lab::{Host, cluster, quote, wait::until};
+use pgha_lab::{Host, cluster, quote, release, wait::until};
 
 use super::{guide, job::LIMIT};
 use crate::site::{Site, feed};
@@ -20,6 +20,7 @@ pub(super) const FOREIGN: &str = "host=old user=postgres dbname=shop";
 pub(super) const PASSWORD: &str = "secret";
 
 const INSTALL: &str = "set -e; export DEBIAN_FRONTEND=noninteractive; apt-get --quiet=2 update
+mkdir -p /usr/share/man/man1
 apt-get --quiet=2 --no-install-recommends install postgresql-15 default-jre-headless libpostgresql-jdbc-java
 pg_conftool set listen_addresses '*'
 pg_conftool set wal_level logical
@@ -31,7 +32,7 @@ const COMPILE: &str = "cd; cat > Client.java && java --module jdk.compiler/com.s
 
 pub(crate) fn set_up(site: &Site<'_>) -> Result<String> {
     let client = Client::of(site)?;
-    client.host.run(INSTALL)?;
+    client.host.run(&release::current().adapt(INSTALL))?;
     let foreign = format!("old:*:*:*:{PASSWORD}\n");
     for host in site.lab.hosts() {
         host.run(&format!("echo '{} old' >> /etc/hosts", client.host.address()))?;

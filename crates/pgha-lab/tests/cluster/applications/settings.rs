@@ -3,7 +3,7 @@
 use std::fs;
 
 use anyhow::{Result, ensure};
-use pgha_lab::faults::CONVERGED;
+use pgha_lab::{faults::CONVERGED, release};
 use toml::{Table, Value};
 
 use super::{
@@ -16,7 +16,7 @@ use crate::site::{Said, Site};
 pub(crate) fn apply(site: &Site<'_>) -> Result<String> {
     let (cluster, client) = (site.cluster()?, Client::of(site)?);
     for addition in guide::inventory() {
-        extend_inventory(site, addition)?;
+        extend_inventory(site, &release::current().adapt(addition))?;
     }
     install(site)?;
     let primary = cluster.host(&cluster.await_complete(CONVERGED)?.primary)?;

@@ -1,0 +1,31 @@
+//! Installs the committed code with `cargo install --git`, as a user without a checkout does.
+
+use std::{fs, path::PathBuf};
+
+use anyhow::{Context, Result, ensure};
+
+use crate::{shell, stage};
+
+/// Returns the directory of the installed programs, each of which names the commit in its `--version`.
+pub(super) fn install() -> Result<PathBuf> {
+    let target = shell::target_directory()?;
+    let root = target.join("cargo-install");
+    fs::create_dir_all(&root).with_context(|| format!("creating {}", root.display()))?;
+    let commit = shell::read(shell::git().args(["rev-parse", "HEAD"]))?;
+    let commit = commit.trim();
+
+    let mut cargo = shell::cargo();
+    // Outside the checkout and without its environment, neither of which a user has.
+    cargo.current_dir("/").env_remove("AWS_LC_SYS_NO_JITTER_ENTROPY");
+    cargo.args(["install", "--locked", "--force", "--rev", commit, "--git"]);
+    cargo.arg(format!("file://{}", shell::root().display())).arg("--root").arg(&root).arg("--target-dir").arg(&target);
+    shell::run(cargo.args(stage::PROGRAMS))?;
+
+    let bin = root.join("bin");
+    let abbreviated = commit.get(..7).context("reading the commit hash")?;
+    for program in stage::PROGRAMS {
+        let version = shell::read(shell::command(bin.join(program)).arg("--version"))?;
+        ensure!(version.contains(abbreviated), "{program} --version does not name commit {abbreviated}: {version}");
+    }
+    Ok(bin)
+}
