@@ -17,7 +17,8 @@ impl World {
 
     /// Before it starts a standby, the agent hands its failover slots to the slot sync worker, if that can run.
     pub(crate) fn prepare_failover_slots(&mut self, host: usize) {
-        let can_synchronize = self.scenario.nostream != Some(self.member(host));
+        let member = self.member(host);
+        let can_synchronize = self.scenario.nostream != Some(member) && self.scenario.relayed(member).is_none();
         if let Some(data) = &mut self.hosts[host].pg.data {
             data.slots.mark_synced(can_synchronize);
         }
