@@ -17,7 +17,7 @@ pub(super) fn build(root: &Path, version: &Version, into: &Path) -> Result<Strin
         "Package: pgha
 Version: {version}
 Architecture: {architecture}
-Maintainer: The pgha authors <pgha@packages.invalid>
+Maintainer: The pgha authors
 Installed-Size: {size}
 Depends: {libraries}
 Recommends: openssh-client

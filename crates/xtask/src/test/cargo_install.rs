@@ -15,8 +15,8 @@ pub(super) fn install() -> Result<PathBuf> {
     let commit = commit.trim();
 
     let mut cargo = shell::cargo();
-    // Outside the checkout and without its environment, neither of which a user has.
-    cargo.current_dir("/").env_remove("AWS_LC_SYS_NO_JITTER_ENTROPY");
+    // Outside the checkout, whose cargo configuration a user does not have.
+    cargo.current_dir("/");
     cargo.args(["install", "--locked", "--force", "--rev", commit, "--git"]);
     cargo.arg(format!("file://{}", shell::root().display())).arg("--root").arg(&root).arg("--target-dir").arg(&target);
     shell::run(cargo.args(stage::PROGRAMS))?;

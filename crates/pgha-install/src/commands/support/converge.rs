@@ -20,6 +20,7 @@ pub(crate) async fn converge_with(
     let run = context.with_hosts(blueprint, async |hosts| {
         let _locks = stages::lock(hosts).await?;
         let mut facts = stages::inspect(hosts).await?;
+        stages::query_sources(hosts, &mut facts).await?;
         let (mut confirmation, mut changes) = (Confirmation::new(confirm), 0);
         for pass in 1..=MAX_PASSES {
             stages::preflight(hosts, &facts)?;

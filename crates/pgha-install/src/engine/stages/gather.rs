@@ -6,7 +6,6 @@ use futures_util::future::join_all;
 
 use super::hosts::Hosts;
 use super::preflight::require_installed_version;
-use super::sources::query_sources;
 use crate::engine::outcome::Outcome;
 use crate::host::facts::{self, Facts, FactsError};
 use crate::host::manifest::Manifest;
@@ -17,12 +16,11 @@ use crate::ssh::SshError;
 /// The first facts of a run that changes the hosts. The first installation needs all hosts; later runs do without an
 /// unreachable one.
 pub(crate) async fn inspect(hosts: &Hosts<'_>) -> Result<BTreeMap<String, Facts>, Outcome> {
-    let mut facts = gather_reachable(hosts).await?;
+    let facts = gather_reachable(hosts).await?;
     let is_installed = facts.values().any(|facts| Manifest::of(facts).is_some());
     if !hosts.all_reachable() && !is_installed {
         return Err(Outcome::Failed);
     }
-    query_sources(hosts, &mut facts).await?;
     Ok(facts)
 }
 

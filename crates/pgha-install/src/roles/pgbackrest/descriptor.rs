@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::names::{BACKUP_TIMER, CA_FILE, CERTIFICATE, CERTIFICATE_FILE, PACKAGE, REPOSITORY, UNIT};
 use super::version_skew::version_skew;
-use super::{minimum_version, preflight, repository, resources};
+use super::{minimum_version, preflight, repository, resources, stanza_version};
 use crate::credentials::pki::{Authority, Subject};
 use crate::host::facts::{Facts, Probes};
 use crate::inventory::Role;
@@ -70,7 +70,8 @@ impl Descriptor for Pgbackrest {
         &[(Credential::Ca(Authority::Cluster), CA_FILE)]
     }
 
-    fn probe(&self, _blueprint: &Blueprint, _host: &Host, probes: &mut Probes) {
+    fn probe(&self, blueprint: &Blueprint, _host: &Host, probes: &mut Probes) {
+        probes.files.extend(stanza_version::wal_directories(&blueprint.cluster).map(|(_, path)| path));
         probes.disks.insert(REPOSITORY.to_owned());
         probes.certificates.insert(CERTIFICATE_FILE.to_owned());
     }
@@ -83,6 +84,7 @@ impl Descriptor for Pgbackrest {
         let reachable = blueprint.reachable(all);
         preflight::check_encryption(blueprint, &reachable, findings);
         preflight::announce_restore(&blueprint.cluster, &reachable, findings);
+        stanza_version::check(&blueprint.cluster, &reachable, findings);
     }
 
     fn warnings(&self, cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Vec<String> {

@@ -8,7 +8,7 @@ use crate::roles::descriptor::Findings;
 pub(super) fn check(cluster: &Cluster, host: &Host, facts: &Facts, findings: &mut Findings) {
     let offered = facts.sources.as_ref().and_then(|sources| sources.candidates.get(PACKAGE));
     let (subject, version, action) = match (&facts.pgbackrest.installed, offered) {
-        (Some(installed), _) => ("it has", installed, "upgrade the package pgbackrest on the host"),
+        (Some(installed), _) => ("it has", installed, "run `apt-get remove pgbackrest` on the host, so that the next run installs a newer one"),
         (None, Some(offered)) => ("its package sources have", offered, "make a newer package pgbackrest available"),
         (None, None) => return,
     };

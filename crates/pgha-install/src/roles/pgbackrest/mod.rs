@@ -8,6 +8,7 @@ pub(crate) mod names;
 mod preflight;
 mod repository;
 mod resources;
+mod stanza_version;
 mod version_skew;
 
 pub(super) use descriptor::Pgbackrest;
