@@ -86,7 +86,11 @@ impl Agent {
                 self.begin(JobKind::CopySlots, false, |_| jobs::copy_slots(context, source, slots))?;
             }
             Action::SetSlotSync(enabled) => {
-                self.write_config(ConfigTask::SlotSync(enabled)).await?;
+                // Early releases of PostgreSQL 17 exit if the worker is enabled without logical WAL.
+                let mut settings = input.heartbeat.iter().flat_map(|heartbeat| &heartbeat.settings);
+                if !enabled || settings.any(|it| it.name == "wal_level" && it.value == "logical") {
+                    self.write_config(ConfigTask::SlotSync(enabled)).await?;
+                }
             }
             Action::SetAwaitedSlots(slots) => {
                 self.write_config(ConfigTask::AwaitedSlots(slots)).await?;

@@ -80,7 +80,13 @@ async fn failover_slots_survive_a_switchover_and_a_failover_without_a_standby_re
     world.await_heir("one", "two", SOON).await;
     let (leader, candidate) = (Some("one".try_into().unwrap()), Some("two".try_into().unwrap()));
     let body = SwitchoverBody { leader, candidate, scheduled_at: None };
-    world.member("one").authorized().switchover(&body).await.unwrap();
+    // The standby publishes a synchronized slot in its next loop iteration; until then the switchover is refused.
+    let started = Instant::now();
+    while let Err(error) = world.member("one").authorized().switchover(&body).await {
+        let is_unpublished = error.to_string().contains("no copy of logical slots");
+        assert!(is_unpublished && started.elapsed() < SOON, "{error}\n{}", world.logs());
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
     assert_eq!(world.await_primary(&["one"], SOON).await, "two");
     assert_eq!(world.member("two").postmaster(), postmaster, "{}", world.logs());
 
