@@ -36,6 +36,7 @@ pub mod cluster;
 pub mod faults;
 pub mod http;
 pub mod peer;
+pub mod release;
 pub mod requirements;
 pub mod sql;
 pub mod undisturbed;

@@ -1,0 +1,103 @@
+//! The Debian release of the lab's hosts, and the PostgreSQL version that comes with it.
+//!
+//! A machine runs one lab at a time, so the release is a setting of the process: [`select`] it before the lab starts.
+
+use std::sync::{Mutex, PoisonError};
+
+use serde::{Deserialize, Serialize};
+
+/// A Debian release.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
+pub enum Debian {
+    /// Debian 12, with PostgreSQL 15
+    #[default]
+    #[value(name = "12")]
+    Bookworm,
+    /// Debian 13, with PostgreSQL 17
+    #[value(name = "13")]
+    Trixie,
+}
+
+static CURRENT: Mutex<Debian> = Mutex::new(Debian::Bookworm);
+
+/// The release of the running lab, or of the next one.
+pub fn current() -> Debian {
+    *CURRENT.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Sets the release of the next lab.
+pub fn select(release: Debian) {
+    *CURRENT.lock().unwrap_or_else(PoisonError::into_inner) = release;
+}
+
+impl Debian {
+    /// As in `--debian 13`.
+    pub fn number(self) -> u8 {
+        match self {
+            Self::Bookworm => 12,
+            Self::Trixie => 13,
+        }
+    }
+
+    /// Its name in apt's sources.
+    pub fn codename(self) -> &'static str {
+        match self {
+            Self::Bookworm => "bookworm",
+            Self::Trixie => "trixie",
+        }
+    }
+
+    /// The major version of its PostgreSQL.
+    pub fn postgres(self) -> u8 {
+        match self {
+            Self::Bookworm => 15,
+            Self::Trixie => 17,
+        }
+    }
+
+    /// The lab's inventory, relative to the repository's root.
+    pub fn inventory(self) -> &'static str {
+        match self {
+            Self::Bookworm => "inventory/lab.toml",
+            Self::Trixie => "inventory/lab-debian13.toml",
+        }
+    }
+
+    /// The package of its PostgreSQL server.
+    pub fn postgres_package(self) -> String {
+        format!("postgresql-{}", self.postgres())
+    }
+
+    /// The directory of PostgreSQL's programs.
+    pub fn bin_dir(self) -> String {
+        format!("/usr/lib/postgresql/{}/bin", self.postgres())
+    }
+
+    /// The data directory of a member.
+    pub fn data_dir(self) -> String {
+        format!("/var/lib/postgresql/{}/pgha", self.postgres())
+    }
+
+    /// Rewrites the paths, packages and units in a text that is written for the default release, as the manual is.
+    pub fn adapt(self, text: &str) -> String {
+        let (from, to) = (Self::default().postgres(), self.postgres());
+        ["postgresql/", "postgresql-", "postgresql-client-", "postgresql@"]
+            .iter()
+            .fold(text.to_owned(), |text, prefix| text.replace(&format!("{prefix}{from}"), &format!("{prefix}{to}")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_postgresql_versions_are_adapted() {
+        let text = "install postgresql-15-cron; cd /var/lib/postgresql/15; restart postgresql@15-main; sleep 15";
+        assert_eq!(Debian::Bookworm.adapt(text), text);
+        assert_eq!(
+            Debian::Trixie.adapt(text),
+            "install postgresql-17-cron; cd /var/lib/postgresql/17; restart postgresql@17-main; sleep 15"
+        );
+    }
+}
