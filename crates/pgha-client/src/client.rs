@@ -13,9 +13,12 @@ use hyper::{Method, Request};
 use pgha_core::config::split_host_port;
 use pgha_core::types::name::NodeName;
 use pgha_core::wire::rest::{
-    DiscardedList, FailsafeBody, RestartBody, SourceReport, SwitchoverBody, Unlogged, WitnessBody,
+    BackupBody, BackupId, BackupStatus, Backups, DiscardedList, FailsafeBody, LastRestoreTest, RestartBody,
+    RestorePoint, SourceReport, SwitchoverBody, Unlogged, WitnessBody,
 };
-use pgha_core::wire::{ClusterConfig, ClusterView, History, PatroniStatus, PghaStatus, WireError};
+use pgha_core::wire::{
+    ClusterConfig, ClusterView, History, PatroniStatus, PghaStatus, RestoreBody, RestoreRecord, WireError,
+};
 use serde_json::{Map, Value};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Mutex;
@@ -173,6 +176,36 @@ impl Client {
         self.read("/pgha/discarded", DiscardedList::parse).await
     }
 
+    /// `POST /pgha/backup`: asks the archive host for a backup, without waiting for it.
+    pub async fn request_backup(&self, body: BackupBody) -> Result<BackupStatus, ClientError> {
+        let response = self.call(Method::POST, "/pgha/backup", body.render().into(), self.deadlines.complete).await?;
+        self.parsed(&response, BackupStatus::parse)
+    }
+
+    /// `GET /pgha/backup`: the progress of a requested backup.
+    pub async fn backup_status(&self, id: BackupId) -> Result<BackupStatus, ClientError> {
+        let path = format!("/pgha/backup?id={id}");
+        let response = self.call(Method::GET, &path, Bytes::new(), self.deadlines.change).await?;
+        self.parsed(&response, BackupStatus::parse)
+    }
+
+    /// `GET /pgha/backups`: the backups and recovery windows. The agent reads the repositories, which may be slow.
+    pub async fn backups(&self) -> Result<Backups, ClientError> {
+        let response = self.call(Method::GET, "/pgha/backups", Bytes::new(), self.deadlines.complete).await?;
+        self.parsed(&response, Backups::parse)
+    }
+
+    /// `GET /pgha/restore-test`: the newest restore test that the member knows of.
+    pub async fn restore_test(&self) -> Result<LastRestoreTest, ClientError> {
+        self.read("/pgha/restore-test", LastRestoreTest::parse).await
+    }
+
+    /// `POST /pgha/restore-point`: makes a restore point on the primary, and has its segment archived.
+    pub async fn restore_point(&self) -> Result<RestorePoint, ClientError> {
+        let response = self.call(Method::POST, "/pgha/restore-point", Bytes::new(), self.deadlines.change).await?;
+        self.parsed(&response, RestorePoint::parse)
+    }
+
     /// `GET /pgha/unlogged`: the primary's unlogged tables and sequences that a switchover would reset.
     pub async fn unlogged(&self) -> Result<Unlogged, ClientError> {
         self.read("/pgha/unlogged", Unlogged::parse).await
@@ -221,6 +254,22 @@ impl Client {
     /// `DELETE /switchover`: cancels the scheduled switchover.
     pub async fn cancel_switchover(&self) -> Result<Answer, ClientError> {
         self.cancel("/switchover").await
+    }
+
+    /// `POST /pgha/restore`: makes a member's restored copy the primary. Returns once the request is recorded.
+    pub async fn restore(&self, body: &RestoreBody) -> Result<RestoreRecord, ClientError> {
+        let response = self.call(Method::POST, "/pgha/restore", body.render().into(), self.deadlines.change).await?;
+        self.parsed(&response, RestoreRecord::parse)
+    }
+
+    /// `GET /pgha/restore`: the current or most recent restore, if there has been one.
+    pub async fn restore_status(&self) -> Result<Option<RestoreRecord>, ClientError> {
+        self.read("/pgha/restore", |body| (body != b"null").then(|| RestoreRecord::parse(body)).transpose()).await
+    }
+
+    /// `DELETE /pgha/restore`: cancels the restore, unless the copy is already being moved into place.
+    pub async fn cancel_restore(&self) -> Result<Answer, ClientError> {
+        self.cancel("/pgha/restore").await
     }
 
     async fn cancel(&self, path: &'static str) -> Result<Answer, ClientError> {

@@ -122,7 +122,7 @@ fn state_and_role(postgres: &Postgres, job: Option<JobKind>) -> (MemberState, Me
         JobKind::Start => MemberState::Starting,
         JobKind::Stop => MemberState::Stopping,
         JobKind::Rewind | JobKind::Clone => MemberState::CreatingReplica,
-        JobKind::CopySlots => MemberState::Restarting,
+        JobKind::CopySlots | JobKind::InstallCopy => MemberState::Restarting,
         JobKind::Promote | JobKind::Prepare => MemberState::Running,
     });
     let (state, role) = match postgres {

@@ -10,7 +10,7 @@ use pgha_core::types::lsn::{Switch, Timeline, TimelineHistory};
 use pgha_core::types::name::{Epoch, NodeName, SlotName, SystemId};
 use pgha_core::wire::{
     self, ClusterConfig, Document, EpochRecord, FailsafeRecord, Initialize, MemberRole, MemberState, Refusal, Refused,
-    Status, SyncRecord, Timelines, WireError, Znode,
+    RestoreRecord, Status, SyncRecord, Timelines, WireError, Znode,
 };
 
 use crate::snapshot::{Snapshot, Stored};
@@ -38,6 +38,8 @@ pub struct Documents {
     pub history: Document<wire::History>,
     /// The timelines of primaries.
     pub timelines: Document<Option<Timelines>>,
+    /// The current or most recent restore.
+    pub restore: Document<Option<RestoreRecord>>,
     /// What the members say of themselves.
     pub members: BTreeMap<NodeName, Arc<wire::Member>>,
     /// This member's own znode.
@@ -83,6 +85,7 @@ pub struct Decoder {
     failsafe: Memo<FailsafeRecord>,
     history: Memo<wire::History>,
     timelines: Memo<Option<Timelines>>,
+    restore: Memo<Option<RestoreRecord>>,
     members: BTreeMap<NodeName, Memo<Announced>>,
     told: Told,
     /// The settings that were last read: they stand in for a znode that is garbage, or gone.
@@ -146,6 +149,8 @@ impl Decoder {
         let history = self.history.document(&mut garbage, stored(Znode::History), wire::History::parse);
         let parse_timelines = |bytes: &[u8]| Timelines::parse(bytes).map(Some);
         let timelines = self.timelines.document(&mut garbage, stored(Znode::Timelines), parse_timelines);
+        let parse_restore = |bytes: &[u8]| RestoreRecord::parse(bytes).map(Some);
+        let restore = self.restore.document(&mut garbage, stored(Znode::Restore), parse_restore);
         self.members.retain(|name, _| snapshot.get(&Znode::Member(name.clone())).is_some());
         let (mut members, mut views) = (BTreeMap::new(), BTreeMap::new());
         for (name, stored) in snapshot.members() {
@@ -169,6 +174,7 @@ impl Decoder {
             failover,
             history,
             timelines,
+            restore,
             garbage,
         };
         let cluster = Cluster {
@@ -182,6 +188,7 @@ impl Decoder {
             members: views,
             status: documents.status.clone(),
             history: self.told.history(&documents.history, &documents.timelines),
+            restore: documents.restore.clone(),
         };
         (cluster, documents)
     }
@@ -270,6 +277,7 @@ fn member_view(member: &wire::Member) -> Member {
         stream: member.pgha_stream.clone(),
         epoch: member.pgha_epoch,
         makes_cluster: member.pgha_makes_cluster,
+        knows_restore: member.pgha_knows_restore,
         replay_behind: member.pgha_replay_behind,
         logical_slots: member.pgha_logical_slots.clone(),
     }

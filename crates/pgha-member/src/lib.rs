@@ -8,7 +8,7 @@
 //! | [`deadlines`] | the timeouts within an iteration |
 //! | [`snapshot`], [`decode`] | the raw znodes, and their parsing |
 //! | [`transaction`] | a ZooKeeper write as a value |
-//! | `write`, [`leadership`], [`records`] | the transactions for the leader lock and the cluster state |
+//! | `write`, [`leadership`], [`records`], `restore` | the transactions for the leader lock and the cluster state |
 //! | [`announcement`] | the member's own znode |
 //! | [`acknowledgement`] | how an acknowledged write extends the lease |
 //! | [`service`] | whether clients may be routed here for writes |
@@ -28,6 +28,7 @@ pub mod leadership;
 pub mod member;
 pub mod promise;
 pub mod records;
+mod restore;
 pub mod schedule;
 pub mod service;
 pub mod snapshot;

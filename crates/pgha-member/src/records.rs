@@ -79,8 +79,11 @@ pub fn failover_done(version: i32, seen: i32, refused: Option<String>, documents
 
 /// The number of the timeline that a promotion will begin.
 pub fn reservation(version: i32, timeline: Timeline, cluster: &Cluster, documents: &Documents) -> Transaction {
-    let timelines = Timelines { reserved: Some(timeline), ..timelines(cluster) };
-    under(version, [put_timelines(&timelines, documents)])
+    under(version, [reserve(timeline, cluster, documents)])
+}
+
+pub(crate) fn reserve(timeline: Timeline, cluster: &Cluster, documents: &Documents) -> Step {
+    put_timelines(&Timelines { reserved: Some(timeline), ..timelines(cluster) }, documents)
 }
 
 /// A timeline that a primary has begun, and where those before it ended.

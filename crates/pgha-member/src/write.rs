@@ -7,7 +7,7 @@ use pgha_core::wire::ClusterConfig;
 
 use crate::decode::Documents;
 use crate::transaction::Transaction;
-use crate::{leadership, records};
+use crate::{leadership, records, restore};
 
 /// What a write is made from: who writes, and the look that the decision was made by.
 #[derive(Debug, Clone, Copy)]
@@ -58,7 +58,10 @@ impl Writer<'_> {
                 let identity = records::identity(*version, *system_id, timeline, cluster, documents);
                 return settings.into_iter().chain(identity).collect();
             }
-            Write::WriteHistory { .. } => return Vec::new(),
+            Write::UpdateRestore { restore, record, reserve } => {
+                restore::update(*restore, record, *reserve, cluster, documents)
+            }
+            Write::WriteHistory { .. } | Write::CompleteRestore { .. } => return Vec::new(),
         }]
     }
 }

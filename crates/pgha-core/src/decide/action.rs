@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::observation::PermanentSlot;
+use crate::restore::CopyId;
 use crate::types::lsn::{Lsn, Timeline};
 use crate::types::name::{Epoch, NodeName, SlotName, SystemId};
 use crate::types::time::Instant;
-use crate::wire::SyncRecord;
+use crate::wire::{RestoreRecord, SyncRecord};
 
 /// A lease that was not renewed in time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -103,6 +104,22 @@ pub enum Write {
         /// Version of `pgha/epoch`.
         version: i32,
     },
+    /// Write `pgha/restore`, if it still has this version.
+    UpdateRestore {
+        /// Version of `pgha/restore` that the decision saw.
+        restore: i32,
+        /// Its new content.
+        record: RestoreRecord,
+        /// Reserve this timeline in the same transaction.
+        reserve: Option<Timeline>,
+    },
+    /// Make the installed copy's timeline the cluster's, and mark the restore as done, if the epoch still has this version.
+    CompleteRestore {
+        /// Version of `pgha/epoch`.
+        version: i32,
+        /// The copy's timeline.
+        timeline: Timeline,
+    },
     /// Empty `failover`.
     ClearFailover {
         /// Version of `pgha/epoch`.
@@ -177,6 +194,15 @@ pub enum Action {
     Rewind(NodeName),
     /// Clone from the archive or from this member; as a job.
     Clone(NodeName),
+    /// Promote this restored copy to this timeline, out of reach of clients, and shut it down; in the background.
+    PromoteCopy(CopyId, Timeline),
+    /// Replace the data directory with the promoted copy; as a job.
+    InstallCopy {
+        /// The copy's timeline.
+        timeline: Timeline,
+        /// The cluster's timeline until now.
+        replaced: Timeline,
+    },
     /// Remove the data directory that a clone has replaced.
     RemoveOldData,
     /// Cancel the running job. It starts nothing new; the next observation shows whether it has ended.

@@ -8,6 +8,7 @@ use super::election::last_known_cluster::KnownCluster;
 use super::election::memory::ElectionMemory;
 use super::leader::memory::LeaderMemory;
 use super::login_repair::LoginRepair;
+use super::restore::memory::RestoreMemory;
 use super::standby::memory::StandbyMemory;
 use crate::decide::rejoin_method::RejoinStep;
 use crate::diagnostics::failure::Failure;
@@ -29,6 +30,9 @@ pub struct Memory {
     pub following: StandbyMemory,
     /// The state of the leader election.
     pub candidate: ElectionMemory,
+    /// The state of the rules for a restore.
+    #[serde(skip_serializing_if = "RestoreMemory::is_empty")]
+    pub restore: RestoreMemory,
     /// The cluster as ZooKeeper last showed it.
     pub known: Option<KnownCluster>,
     /// The job that failed last, and when it may be retried.

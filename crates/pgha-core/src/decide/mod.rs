@@ -3,9 +3,9 @@
 //! `rules.rs` tries the rules in this order, and the first that matches wins:
 //!
 //! ```text
-//! update_memory ─► fencing ─► shutdown ─► zookeeper_outage ─► running_job ─┬─► leader/    this member has the leader lock
-//!                                                                          ├─► standby/   another member has it
-//!                                                                          └─► election/  it is free, or the leader has failed
+//! update_memory ─► fencing ─► shutdown ─► zookeeper_outage ─► running_job ─► restore/ ─┬─► leader/    this member has the leader lock
+//!                                                                                      ├─► standby/   another member has it
+//!                                                                                      └─► election/  it is free, or the leader has failed
 //! ```
 
 pub mod action;
@@ -22,6 +22,7 @@ mod logins;
 mod memory;
 mod recent_maximum;
 pub mod rejoin_method;
+mod restore;
 mod rules;
 mod running_job;
 pub mod scheduled_restart;
@@ -48,6 +49,7 @@ pub use leader::failsafe_members::FailsafeMembers;
 pub use leader::memory::LeaderMemory;
 pub use memory::{Backoff, CheckpointOrder, DiskFault, Memory, PendingOperation, SlotCopying};
 pub use recent_maximum::RecentMaximum;
+pub use restore::memory::RestoreMemory;
 pub use rules::{Decision, decide, decide_with};
 pub use settings::Settings;
 pub use slot_copies::usable_logical_slots;

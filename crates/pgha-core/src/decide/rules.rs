@@ -7,7 +7,9 @@ use super::early_failover::leader_probe;
 use super::memory::Memory;
 use super::settings::Settings;
 use super::view::{SETTLING, SOON, Verdict, View};
-use super::{election, fencing, identity, leader, running_job, shutdown, standby, update_memory, zookeeper_outage};
+use super::{
+    election, fencing, identity, leader, restore, running_job, shutdown, standby, update_memory, zookeeper_outage,
+};
 use crate::decide::action::{Action, Write};
 use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, Dcs, Observation};
@@ -69,13 +71,16 @@ fn rules(view: View<'_>) -> ControlFlow<Verdict, Infallible> {
     };
     let view = fencing::deposed(view, cluster)?;
     let view = running_job::busy(view, cluster)?;
-    let view = identity::wrong_cluster(view, cluster)?;
-    Break(match &cluster.leader {
+    let view = restore::decide(view, cluster)?;
+    let restore_step = restore::next_step(&view, cluster);
+    let view = identity::wrong_cluster(view, cluster).map_break(|verdict| verdict.and(restore_step.clone()))?;
+    let verdict = match &cluster.leader {
         Some(leader) if leader.name == view.settings.me => leader::decide(view, cluster, leader.is_my_session),
         Some(_) if view.memory.candidate.is_vacant(view.settings, view.obs, cluster) => election::decide(view, cluster),
         Some(leader) => led(view, cluster, &leader.name),
         None => election::decide(view, cluster),
-    })
+    };
+    Break(verdict.and(restore_step))
 }
 
 /// Another member is the leader. If its renewal is late, it is probed.

@@ -80,7 +80,8 @@ fn at_rest(view: View<'_>, control: &Control) -> Verdict {
     let held = view.memory.held && !ordered || view.memory.is_to_be_copied();
     // Other data may be meant for a bootstrap, or be here by mistake.
     let belongs = view.obs.data_dir_history.cluster == Some(control.system_id);
-    if held || !belongs || view.obs.data_dir_history.rewind_unfinished {
+    let is_of_other_history = view.obs.data_dir_history.restoring_to.is_some() || view.memory.restore.abandoned;
+    if held || !belongs || is_of_other_history || view.obs.data_dir_history.rewind_unfinished {
         return view.verdict(Reason::SilentWaiting, vec![]);
     }
     if let Some(reason) = view.backing_off(JobKind::Start).map(Backoff::reason) {

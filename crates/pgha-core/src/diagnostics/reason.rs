@@ -260,6 +260,24 @@ reasons! {
     /// No leader.
     WaitingForCluster = "waiting_for_cluster", Info, "waiting for another member to bootstrap the cluster";
 
+    /// Restore.
+    StoppingForRestore { member: NodeName } = "stopping_for_restore", Notice, "stopping PostgreSQL and releasing the leader lock, so that the restored copy on {member} becomes the primary";
+    /// Restore.
+    AwaitingRestore { member: NodeName } = "awaiting_restore", Notice, "no leader; {member} is about to acquire the leader lock for its restored copy";
+    /// Restore.
+    TakingToRestore = "taking_to_restore", Notice, "acquiring the leader lock for the restored copy";
+    /// Restore.
+    InstallingCopy = "installing_copy", Notice, "replacing the data directory with the restored copy";
+    /// Restore.
+    StartingRestored = "starting_restored", Notice, "recording the timeline of the restored copy, and starting it as the primary";
+    /// Restore.
+    RestoreCanceled { why: String } = "restore_canceled", Warning, "the restore is canceled: {why}";
+    /// Restore.
+    RestoreInterrupted = "restore_interrupted", Warning, "the restore was interrupted after the copy had replaced the data directory: waiting to resume it, or for another primary to clone from";
+    /// Restore.
+    StoppingAfterRestore = "stopping_after_restore", Notice, "the cluster was restored: stopping PostgreSQL to follow the new timeline";
+    /// Restore.
+    AbandonedData = "abandoned_data", Warning, "no leader; the cluster was restored, and this member's data is from before: waiting for a primary to follow; `pghactl failover` to this member would undo the restore";
     /// Any role.
     Busy { job: JobKind } = "busy", Info, "in progress: {job}";
     /// Any role.

@@ -14,7 +14,7 @@ use crate::types::name::{Epoch, NodeName, SlotName, StreamName};
 use crate::types::time::Instant;
 use crate::wire::{
     ClusterConfig, ClusterSettings, Document, EpochRecord, FailoverRequest, FailsafeRecord, Initialize, PermanentSlot,
-    Status, SyncRecord,
+    RestoreRecord, Status, SyncRecord,
 };
 
 /// ZooKeeper, as far as it answers.
@@ -55,6 +55,8 @@ pub struct Cluster {
     pub members: BTreeMap<NodeName, Member>,
     /// The timelines of the cluster, and who began each.
     pub history: Arc<History>,
+    /// The current or most recent restore.
+    pub restore: Document<Option<RestoreRecord>>,
 }
 
 impl Cluster {
@@ -69,6 +71,12 @@ impl Cluster {
         let is_due = self.failover.scheduled_at.as_ref().is_none_or(|time| time.at <= now);
         let version = self.failover.version.filter(|_| is_due && !self.failover.is_empty())?;
         Some((&self.failover, version))
+    }
+
+    /// The timeline that the last restore began, unless a forced failover has left it since.
+    pub fn restored_timeline(&self) -> Option<Timeline> {
+        let restored = self.restore.as_ref()?.restored?;
+        (self.history.timeline() == restored || self.history.switches.end_of(restored).is_some()).then_some(restored)
     }
 
     /// Permanent slots of clients. A slot with a member's slot name stays that member's: a physical entry makes it one of
@@ -190,6 +198,8 @@ pub struct Member {
     pub epoch: Option<Epoch>,
     /// There is no cluster yet, and it has data for one, or is getting it.
     pub makes_cluster: bool,
+    /// Its agent is recent enough to take part in a restore.
+    pub knows_restore: bool,
     /// It has received so much more WAL than it has replayed that its promotion would be slow.
     pub replay_behind: bool,
     /// The permanent logical slots that it has. `None` if none are declared, or if its agent is too old to publish them.
@@ -216,6 +226,7 @@ impl Default for Member {
             stream: None,
             epoch: None,
             makes_cluster: false,
+            knows_restore: false,
             replay_behind: false,
             logical_slots: None,
         }

@@ -26,6 +26,9 @@ pub struct DataDirHistory {
     pub rewind_unfinished: bool,
     /// What a copy leaves behind is still there: the data directory that it replaced, or its own beginning.
     pub old_data_kept: bool,
+    /// It is, or is being replaced by, a restored copy on this timeline that has not been the primary yet.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restoring_to: Option<Timeline>,
 }
 
 impl DataDirHistory {
@@ -37,6 +40,7 @@ impl DataDirHistory {
     /// Before the first write can be accepted under this leadership.
     pub fn leads(&mut self, epoch: Epoch) {
         self.last_leader_epoch = Some(epoch);
+        self.restoring_to = None;
     }
 
     /// Before a promotion, which begins this timeline.
@@ -65,6 +69,17 @@ impl DataDirHistory {
     /// The data is the leader's now: rewound, or copied. What this member promoted before is not in it any more.
     pub fn rebased(&mut self) {
         *self = Self { last_leader_epoch: self.last_leader_epoch, cluster: self.cluster, ..Self::default() };
+    }
+
+    /// Before a restored copy on this timeline replaces the data.
+    pub fn restores(&mut self, timeline: Timeline) {
+        self.restoring_to = Some(timeline);
+    }
+
+    /// After it has.
+    pub fn restored(&mut self, timeline: Timeline) {
+        self.rebased();
+        (self.restoring_to, self.promoted_to) = (Some(timeline), Some(timeline));
     }
 
     /// Postgres runs on it, under this lease; `cluster` is the one that ZooKeeper has on record.

@@ -5,6 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::diagnostics::failure::Failure;
+use crate::types::lsn::Timeline;
 use crate::types::time::Instant;
 
 /// The kinds of background job.
@@ -27,6 +28,8 @@ pub enum JobKind {
     Clone,
     /// Copying of logical slots from the leader, while PostgreSQL is stopped.
     CopySlots,
+    /// Replacement of the data directory with a restored copy.
+    InstallCopy,
 }
 
 impl fmt::Display for JobKind {
@@ -40,6 +43,7 @@ impl fmt::Display for JobKind {
             Self::Rewind => "pg_rewind",
             Self::Clone => "cloning",
             Self::CopySlots => "copying logical slots",
+            Self::InstallCopy => "moving the restored copy into place",
         })
     }
 }
@@ -73,6 +77,15 @@ pub struct EndedJob {
     pub kind: JobKind,
     /// Its result.
     pub outcome: Outcome,
+}
+
+/// The promotion of a restored copy. It is not a job, because the member must go on managing its own server meanwhile.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CopyPromotion {
+    /// The new timeline.
+    pub timeline: Timeline,
+    /// `None` while it is running.
+    pub outcome: Option<Outcome>,
 }
 
 /// The result of a job.

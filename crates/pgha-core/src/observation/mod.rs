@@ -31,7 +31,7 @@ pub use disk::Disk;
 pub use ensemble::Ensemble;
 pub use errors::{Failing, LastExit, Refusal};
 pub use history::History;
-pub use job::{EndedJob, JobKind, Outcome, RunningJob};
+pub use job::{CopyPromotion, EndedJob, JobKind, Outcome, RunningJob};
 pub use lineage::Lineage;
 pub use logins::{LoginCause, LoginFailure};
 pub use peers::{PeerAnswers, PeerPosition, Promise};

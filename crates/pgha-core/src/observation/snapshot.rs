@@ -9,7 +9,7 @@ use super::data_dir::DataDirHistory;
 use super::disk::Disk;
 use super::ensemble::Ensemble;
 use super::errors::{Failing, LastExit};
-use super::job::{EndedJob, RunningJob};
+use super::job::{CopyPromotion, EndedJob, RunningJob};
 use super::logins::LoginFailure;
 use super::peers::{PeerAnswers, Promise};
 use super::postgres::{Postgres, Role};
@@ -54,6 +54,9 @@ pub struct Observation {
     /// The highest timeline that the last search of the archive found above the cluster's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archived_timeline: Option<Timeline>,
+    /// The latest promotion of a restored copy by this agent process.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy_promotion: Option<CopyPromotion>,
     /// Why new clients cannot log in to the running server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub logins: Option<LoginFailure>,

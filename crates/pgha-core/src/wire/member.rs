@@ -94,6 +94,9 @@ pub struct Member {
     /// pgha's own: its Postgres has a certificate of the cluster's authority for the address in `conn_url`.
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "codec::is_false")]
     pub pgha_tls: bool,
+    /// pgha's own: its agent follows the znode `pgha/restore`.
+    #[serde(default, deserialize_with = "or_default", skip_serializing_if = "codec::is_false")]
+    pub pgha_knows_restore: bool,
     /// Keys that pgha does not know.
     #[serde(flatten)]
     pub other: Map<String, Value>,
@@ -133,6 +136,7 @@ impl Member {
             pgha_replay_behind: false,
             pgha_logical_slots: None,
             pgha_tls: false,
+            pgha_knows_restore: false,
             other: Map::new(),
         }
     }

@@ -5,7 +5,7 @@
 //! | [`paths`] | the path of each znode |
 //! | [`plain`] | the text znodes `leader` and `initialize` |
 //! | [`member`], [`status`], [`sync`], [`failover`], [`history`], [`cluster_config`], [`failsafe`] | Patroni's JSON znodes |
-//! | [`epoch`], [`timelines`] | pgha's additional znodes |
+//! | [`epoch`], [`timelines`], [`restore`] | pgha's additional znodes |
 //! | [`state`], [`tags`], [`iso_time`] | values that several documents share |
 //! | [`merge`] | the merge behind `PATCH /config` |
 //! | [`rest`] | bodies of the REST API |
@@ -27,6 +27,7 @@ pub mod merge;
 pub mod paths;
 pub mod plain;
 pub mod rest;
+pub mod restore;
 pub mod state;
 pub mod status;
 pub mod sync;
@@ -46,6 +47,7 @@ pub use merge::merge_patch;
 pub use paths::{Paths, Znode};
 pub use plain::{Initialize, LeaderName};
 pub use rest::{ClusterView, PatroniStatus, PghaStatus};
+pub use restore::{RestoreBody, RestorePhase, RestoreRecord};
 pub use state::{MemberRole, MemberState};
 pub use status::Status;
 pub use sync::SyncRecord;

@@ -30,13 +30,15 @@ pub enum Znode {
     Epoch,
     /// pgha's own: the [timelines](super::Timelines).
     Timelines,
+    /// pgha's own: the [restore of the cluster](super::RestoreRecord).
+    Restore,
     /// Ephemeral: one [member](super::Member).
     Member(NodeName),
 }
 
 impl Znode {
     /// All but those of members.
-    pub const SHARED: [Self; 10] = [
+    pub const SHARED: [Self; 11] = [
         Self::Leader,
         Self::Initialize,
         Self::Config,
@@ -47,6 +49,7 @@ impl Znode {
         Self::History,
         Self::Epoch,
         Self::Timelines,
+        Self::Restore,
     ];
 }
 
@@ -63,6 +66,7 @@ impl fmt::Display for Znode {
             Self::History => "history",
             Self::Epoch => "pgha/epoch",
             Self::Timelines => "pgha/timelines",
+            Self::Restore => "pgha/restore",
             Self::Member(name) => return write!(f, "members/{name}"),
         })
     }

@@ -89,6 +89,7 @@ fn cluster() -> Cluster {
             4,
         ),
         failsafe: Document::new(FailsafeRecord { members: [(name("db-1"), "http://a/".to_owned())].into() }, 3),
+        restore: Document::default(),
         members: [(name("db-2"), Member { timeline: Some(Timeline(2)), ..Member::default() })].into(),
         status: Document::new(
             Status {
@@ -131,6 +132,7 @@ fn observation(role: Role) -> Observation {
         lease: Some(Lease { epoch: Epoch(3), sent: Instant(999_900), counted_from: Instant(998_900) }),
         postgres: Postgres::Running(Box::new(Running { system_id: SystemId(7), timeline: Timeline(2), role })),
         data_dir_history: DataDirHistory {
+            restoring_to: Some(Timeline(4)),
             promoted_to: Some(Timeline(2)),
             last_leader_epoch: Some(Epoch(3)),
             ..DataDirHistory::default()
@@ -167,6 +169,7 @@ fn observation(role: Role) -> Observation {
             needs_restart: false,
         }],
         archived_timeline: None,
+        copy_promotion: None,
         places: Some(Capacity { reserved: 3, senders: 10, slots: 10, slots_taken: 4, connections: 100, clients: 9 }),
         ensemble: Ensemble {
             servers: BTreeMap::from([("10.0.0.1:2181".to_owned(), true), ("10.0.0.2:2181".to_owned(), false)]),

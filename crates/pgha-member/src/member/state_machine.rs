@@ -22,6 +22,7 @@ use crate::announcement::{Announcement, Standing};
 use crate::deadlines::{ActionDeadline, is_instant};
 use crate::promise::Promises;
 use crate::records::{self, Begun};
+use crate::restore;
 use crate::service::Service;
 use crate::write::Writer;
 
@@ -117,6 +118,7 @@ impl Member {
             up_since: Instant::default(),
             namesake: None,
             archived_timeline: None,
+            copy_promotion: None,
             last_renewal: None,
             settings: Vec::new(),
             places: None,
@@ -234,6 +236,10 @@ impl Member {
             self.awaited = Awaited::History { version: *version };
             return Effect::ReadHistory(running.timeline);
         }
+        if let Write::CompleteRestore { version, timeline } = write {
+            self.awaited = Awaited::History { version: *version };
+            return Effect::ReadHistory(*timeline);
+        }
         let writer = Writer {
             me: &self.settings.me,
             cluster,
@@ -259,18 +265,20 @@ impl Member {
 
     fn write_history(&mut self, version: i32, history: TimelineHistory) {
         let Some(turn) = &mut self.turn else { return };
-        let (Dcs::Seen(cluster), Postgres::Running(running)) = (&turn.observation.dcs, &turn.observation.postgres)
-        else {
-            return;
+        let Dcs::Seen(cluster) = &turn.observation.dcs else { return };
+        let (reserved, by, now) = (self.memory.reserved, &self.settings.me, turn.observation.wall_clock);
+        let begun = |timeline| Begun { timeline, history, reserved, by, now };
+        let write = match &turn.observation.postgres {
+            Postgres::Running(running) => {
+                Some(records::history(version, begun(running.timeline), cluster, &turn.documents))
+            }
+            // The timeline of a restored copy is recorded before it starts.
+            Postgres::Stopped(control) => {
+                restore::completion(version, begun(control.timeline), control.checkpoint, cluster, &turn.documents)
+            }
+            _ => None,
         };
-        let begun = Begun {
-            timeline: running.timeline,
-            history,
-            reserved: self.memory.reserved,
-            by: &self.settings.me,
-            now: turn.observation.wall_clock,
-        };
-        turn.writes.push_back(records::history(version, begun, cluster, &turn.documents));
+        turn.writes.extend(write);
     }
 
     /// Writes the member's znode if it has changed, ZooKeeper is reachable, and time remains.

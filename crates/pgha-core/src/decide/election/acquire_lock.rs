@@ -11,7 +11,7 @@ use crate::wire::Initialize;
 const MAX_UNSEEN_EPOCHS: u64 = 8;
 
 /// With `initialize`, the write also starts a bootstrap.
-pub(super) fn acquire_lock(view: &View<'_>, cluster: &Cluster, initialize: bool) -> Action {
+pub(in crate::decide) fn acquire_lock(view: &View<'_>, cluster: &Cluster, initialize: bool) -> Action {
     // Epochs keep increasing even if `pgha/epoch` was deleted.
     let served = view.obs.data_dir_history.last_leader_epoch;
     let known = view.memory.known.as_ref().map(|known| known.epoch);

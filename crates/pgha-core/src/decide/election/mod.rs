@@ -1,6 +1,6 @@
 //! Leader election: rules for a member while the leader lock is free, its lease has expired, or the leader has failed.
 
-mod acquire_lock;
+pub(super) mod acquire_lock;
 pub(super) mod bootstrap;
 pub(super) mod last_known_cluster;
 mod lost_znodes;

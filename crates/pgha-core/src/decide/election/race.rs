@@ -51,7 +51,8 @@ pub(super) fn race(view: View<'_>, cluster: &Cluster, running: &Running, standby
         request,
         forced: request.is_some_and(|request| is_chosen(request) && request.leader.is_none()),
         may_live: cluster.leader.is_some() && !view.memory.candidate.has_lapsed(view.settings, view.obs, cluster),
-        led_last: cluster.epoch.leader.as_ref() == Some(view.me()),
+        led_last: cluster.epoch.leader.as_ref() == Some(view.me())
+            && !cluster.restore.as_ref().is_some_and(|it| it.explains_lock(view.me(), cluster.epoch.epoch)),
         patience: vacant_since.is_some_and(|since| view.now().since(since) < view.timing().ttl),
         synchronous: cluster.settings().is_synchronous() && (cluster.sync.leader.is_some() || cluster.sync.unreadable),
     };

@@ -93,6 +93,7 @@ prop_compose! {
                 }).collect()),
                 begun_by: BTreeMap::new(),
             }),
+            restore: Document::default(),
         }
     }
 }
@@ -163,6 +164,7 @@ prop_compose! {
             promise: promise.map(|(epoch, left)| Promise { to: name("peer"), epoch: Epoch(epoch), until: NOW + Millis(left) }),
             last_renewal: last_renewal.map(|(version, ago)| LastRenewal { version: Some(version), seen: NOW - Millis(ago) }),
             archived_timeline: None,
+            copy_promotion: None,
             settings: Vec::new(),
             places: None,
             ensemble: Ensemble::default(),

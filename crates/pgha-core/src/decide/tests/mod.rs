@@ -10,6 +10,7 @@ mod leader;
 mod logins;
 mod pause;
 mod preference;
+mod restore;
 mod slots;
 mod standby;
 mod switchover_readiness;
@@ -190,6 +191,7 @@ fn cluster(leader: Option<&str>) -> Cluster {
         members: [member("me"), member("peer")].into(),
         status: Document::new(Status { optime: Lsn(1000), ..Status::default() }, 7),
         history: Arc::default(),
+        restore: Document::default(),
     }
 }
 
@@ -222,6 +224,7 @@ fn observe(cluster: Cluster, postgres: Postgres) -> Observation {
         places: None,
         death: None,
         archived_timeline: None,
+        copy_promotion: None,
         last_death: None,
         failing: None,
         ensemble: Ensemble::default(),
