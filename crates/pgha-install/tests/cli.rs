@@ -99,3 +99,30 @@ fn the_plan_of_a_workflow_lists_its_steps_and_writes_nothing() {
     assert_eq!(events, ["started", "workflow_planned", "connecting", "failed"]);
     assert_eq!(left_behind(directory.path()), ["cluster.toml"]);
 }
+
+#[test]
+fn a_malformed_restore_is_status_2_and_reaches_no_host() {
+    let (directory, programs) = (tempfile::tempdir().unwrap(), programs());
+    let balancer = "[[hosts]]\nname = \"lb\"\naddress = \"127.0.0.2\"\nroles = [\"haproxy\"]\n";
+    std::fs::write(directory.path().join("cluster.toml"), format!("{INVENTORY}{balancer}")).unwrap();
+    for (arguments, message) in [
+        (&[][..], "--latest"),
+        (&["--time", "2027-01-31 12:34:56"], "has no time zone"),
+        (&["--time", "yesterday"], "is not a time"),
+        (&["--xid", "x"], "is not a transaction ID"),
+        (&["--latest", "--xid", "7"], "cannot be used with"),
+        (&["--latest", "--exclusive"], "cannot be used with"),
+        (&["--latest", "--copy", "a", "--in-place"], "cannot be used with"),
+        (&["--test", "--copy", "a"], "cannot be used with"),
+        (&["--latest", "--copy", "b"], "the inventory has no host b"),
+        (&["--latest", "--host", "lb"], "lb is not a member"),
+    ] {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_pgha-install"));
+        command.args(["restore", "cluster.toml", "--programs"]).arg(programs.path()).args(arguments);
+        let output = command.current_dir(directory.path()).output().unwrap();
+        let errors = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(output.status.code(), Some(2), "{arguments:?}: {errors}");
+        assert!(errors.contains(message), "{arguments:?}: {errors}");
+    }
+    assert_eq!(left_behind(directory.path()), ["cluster.toml"]);
+}

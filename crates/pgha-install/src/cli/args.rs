@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Parser, Subcommand};
 
+use super::restore_args::RestoreArgs;
 use crate::inventory::Role;
 
 const AFTER_HELP: &str = "\
@@ -39,6 +40,7 @@ EXAMPLES
   pgha-install inventory.toml --plan             show what would change
   pgha-install inventory.toml --plan --check     the same for scripts
   pgha-install replace inventory.toml db1 db4    replace a failed host
+  pgha-install restore inventory.toml --time T   point-in-time recovery
   pgha-install rotate inventory.toml             rotate the CA and certificates
   pgha-install rotate inventory.toml --passwords rotate the internal passwords
   pgha-install inventory.toml --accept-host-key  connect to new hosts
@@ -217,6 +219,8 @@ pub(crate) enum Verb {
         #[arg(long, conflicts_with_all = ["passwords", "role"])]
         host_keys: bool,
     },
+    /// Restore the cluster or a side copy to a point in time, or test that the backups restore
+    Restore(Box<RestoreArgs>),
 }
 
 impl Cli {
@@ -238,6 +242,7 @@ impl Cli {
                 _,
             )
             | (None, Some(inventory)) => inventory,
+            (Some(Verb::Restore(arguments)), _) => &arguments.inventory,
             // clap rejects a command line without an inventory.
             (None, None) => Path::new(""),
         }
@@ -256,6 +261,7 @@ impl Cli {
             Some(Verb::Replace { .. }) => "replace",
             Some(Verb::Destroy { .. }) => "destroy",
             Some(Verb::Rotate { .. }) => "rotate",
+            Some(Verb::Restore(_)) => "restore",
         }
     }
 }

@@ -10,7 +10,8 @@ use super::args::{Cli, Verb};
 use super::exit::ExitStatus;
 use super::{interrupt, prompt};
 use crate::commands::{
-    CommandError, Context, Options, check, destroy, install, reboot, remove, replace, restart, rotate, status, upgrade,
+    CommandError, Context, Options, check, destroy, install, reboot, remove, replace, restart, restore, rotate, status,
+    upgrade,
 };
 use crate::engine::outcome::Outcome;
 use crate::inventory::edit::Successor;
@@ -72,5 +73,11 @@ async fn dispatch(context: &Context, verb: Option<&Verb>) -> Result<Outcome, Com
             rotate::passwords(context, *passwords, role).await
         }
         Some(Verb::Rotate { announce, .. }) => rotate::ca(context, *announce).await,
+        Some(Verb::Restore(arguments)) => match (arguments.request(), &arguments.copy, arguments.host.as_deref()) {
+            (Some(request), Some(host), _) => restore::side_copy(context, &request, host).await,
+            (Some(request), None, host) => restore::cluster(context, &request, host).await,
+            (None, _, host) if arguments.test => restore::test(context, host).await,
+            (None, _, host) => restore::remove_copies(context, host).await,
+        },
     }
 }

@@ -7,5 +7,6 @@ mod interrupt;
 mod prompt;
 #[cfg(test)]
 mod released;
+mod restore_args;
 
 pub use dispatch::main;

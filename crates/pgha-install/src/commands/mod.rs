@@ -7,6 +7,7 @@ pub(crate) mod reboot;
 pub(crate) mod remove;
 pub(crate) mod replace;
 pub(crate) mod restart;
+pub(crate) mod restore;
 pub(crate) mod rotate;
 pub(crate) mod status;
 mod support;

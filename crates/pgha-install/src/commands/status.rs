@@ -1,20 +1,22 @@
 //! `pgha-install status`: shows the state of each host, and its differences from the inventory.
 
+use futures_util::future::{join, join_all};
 use pgha_core::diagnostics::finding::ENDANGER_RECOVERY;
 
 use super::support::context::Context;
 use super::support::error::CommandError;
 use crate::engine::outcome::Outcome;
 use crate::engine::plan::{HostPlan, Plan};
-use crate::engine::{measurements, stages};
+use crate::engine::{measurements, restore, stages};
 use crate::host::facts::Facts;
+use crate::host::remote::Remote;
 use crate::host::run_log;
 use crate::inventory::model::Host;
 use crate::output::event::Event;
 use crate::output::status::HostStatus;
 use crate::preflight;
 use crate::roles::descriptor::{State, StatusColumn};
-use crate::roles::registry;
+use crate::roles::{HealthCheck, registry};
 
 /// How many entries of the run log are shown.
 const RECENT_RUNS: usize = 5;
@@ -22,7 +24,11 @@ const RECENT_RUNS: usize = 5;
 pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
     let blueprint = context.blueprint()?;
     let run = context.with_hosts(&blueprint, async |hosts| {
-        let facts = stages::gather_reachable(hosts).await?;
+        let members = || hosts.remotes.iter().filter(|remote| HealthCheck::Member.applies_to(remote.host));
+        let (facts, copies) = join(stages::gather_reachable(hosts), join_all(members().map(Remote::copies))).await;
+        let facts = facts?;
+        let copies = || members().zip(&copies).filter_map(|(remote, copies)| Some((remote, copies.as_ref()?)));
+        let restore_test = copies().filter_map(|(_, it)| it.last_test.clone()).max_by_key(|test| test.started);
         // Without a plan there are no differences to show; an installation reports why it failed.
         let plans = Plan::make(&blueprint, &facts).map(|plan| plan.hosts).unwrap_or_default();
         let status = |host: &Host| {
@@ -31,7 +37,9 @@ pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
         };
         let statuses: Vec<HostStatus> = blueprint.cluster.hosts.iter().map(status).collect();
         let warnings = preflight::warnings(&blueprint, &facts);
-        let is_healthy = statuses.iter().all(HostStatus::is_healthy) && warnings.is_empty();
+        let is_healthy = statuses.iter().all(HostStatus::is_healthy)
+            && warnings.is_empty()
+            && restore_test.as_ref().is_none_or(|test| test.failure.is_none());
         hosts.reporter.report(&Event::Status {
             hosts: statuses,
             measured: measurements::load(&measurements::path(&context.options.inventory)),
@@ -39,6 +47,8 @@ pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
                 .values()
                 .find_map(|facts| registry::ALL.iter().find_map(|role| role.last_backup(&blueprint.cluster, facts))),
             runs: run_log::recent(facts.values(), RECENT_RUNS),
+            restore_test,
+            copies: copies().filter_map(|(remote, it)| Some(restore::side_copy(remote, it.requested()?))).collect(),
         });
         for warning in warnings {
             hosts.remark(warning);

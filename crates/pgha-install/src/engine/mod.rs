@@ -13,6 +13,8 @@ pub(crate) mod passwords;
 pub mod plan;
 pub(crate) mod reconfigure;
 pub(crate) mod removal;
+pub(crate) mod restore;
+pub(crate) mod restore_command;
 pub(crate) mod rolling;
 pub mod rollout;
 pub(crate) mod stages;

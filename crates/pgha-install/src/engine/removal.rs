@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::engine::restore_command;
 use crate::host::facts::Facts;
 use crate::host::manifest::{self, Manifest};
 use crate::host::operation::Operation;
@@ -34,6 +35,9 @@ pub(crate) fn changes(cluster: &Cluster, facts: &Facts, with_data: bool) -> Vec<
     early.extend(has(firewall::UNIT).then_some(firewall::UNIT));
     for unit in &early {
         add(Phase::Agents, format!("unit {unit}"), stop(unit));
+    }
+    if let Some(change) = restore_command::removal_on_uninstall(&manifests) {
+        add(Phase::Cluster, "side copy".to_owned(), change);
     }
     let resources = |kind: &'static str| -> BTreeSet<(&str, &String)> {
         let all = manifests.iter().flat_map(|manifest| &manifest.resources);

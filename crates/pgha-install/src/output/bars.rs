@@ -7,7 +7,7 @@ use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 
 use super::event::Event;
 use super::sink::Sink;
-use super::{measurements, status, summary, workflow};
+use super::{measurements, restore, status, summary, workflow};
 
 /// The interval between redraws.
 const TICK: Duration = Duration::from_millis(100);
@@ -74,11 +74,28 @@ impl Sink for Bars {
             Event::Measured { host, figures } => {
                 self.print(&format!("measured: {}", measurements::render(host, figures)));
             }
-            Event::Status { hosts, measured, last_backup, runs } => {
+            Event::Status { hosts, measured, last_backup, runs, restore_test, copies } => {
                 for bar in self.hosts.values() {
                     bar.finish_and_clear();
                 }
-                self.print(&status::render(hosts, measured.as_ref(), last_backup.as_deref(), runs));
+                self.print(&status::render(
+                    hosts,
+                    measured.as_ref(),
+                    last_backup.as_deref(),
+                    runs,
+                    restore_test.as_ref(),
+                    copies,
+                ));
+            }
+            Event::RestorePlanned(plan) => self.print(&plan.render()),
+            Event::RestoreProgress(it) => self.set(&it.host, format!("{} {}", it.bar(), it.render())),
+            Event::CopyReady(copy) => self.print(&copy.render()),
+            Event::RestoreDiscards(loss) => self.print(&loss.render()),
+            Event::RestoreTested(test) => {
+                for bar in self.hosts.values() {
+                    bar.finish_and_clear();
+                }
+                self.print(&restore::render_test(test));
             }
             Event::WorkflowPlanned { workflow, steps } => self.print(&workflow::render(workflow, steps)),
             Event::WorkflowStepStarted { step } => self.print(&format!("step: {step}")),

@@ -2,9 +2,11 @@
 
 use std::path::Path;
 
+use pgha_core::restore::TestResult;
 use serde::Serialize;
 
 use super::measurements::{Measurements, SavedMeasurements};
+use super::restore::{RestoreLoss, RestorePlan, RestoreProgress, RestoredCopy, SideCopy};
 use super::status::{HostStatus, RunRecord};
 use super::workflow::WorkflowStep;
 
@@ -55,7 +57,21 @@ pub enum Event {
         last_backup: Option<String>,
         /// The latest runs that made changes, newest first.
         runs: Vec<RunRecord>,
+        /// The newest restore test of the reachable members.
+        restore_test: Option<TestResult>,
+        /// The copies that `restore` has left on the members.
+        copies: Vec<SideCopy>,
     },
+    /// `restore` has chosen a member, a backup and a timeline.
+    RestorePlanned(RestorePlan),
+    /// A member is restoring a copy. Reported once a second.
+    RestoreProgress(RestoreProgress),
+    /// The copy has reached its target.
+    CopyReady(RestoredCopy),
+    /// What is lost if the copy becomes the primary. The confirmation follows.
+    RestoreDiscards(RestoreLoss),
+    /// A restore test has passed or failed.
+    RestoreTested(TestResult),
     /// The steps of a workflow are known.
     WorkflowPlanned {
         /// The verb and its arguments.

@@ -6,6 +6,7 @@ mod json;
 pub mod measurements;
 mod plain;
 mod reporter;
+pub mod restore;
 mod sink;
 pub mod status;
 mod summary;

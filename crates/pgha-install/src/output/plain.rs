@@ -1,19 +1,23 @@
 //! Prints events as plain lines, for logs and pipes.
 
 use std::io::Write as _;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::event::Event;
 use super::sink::Sink;
-use super::{measurements, status, summary, workflow};
+use super::{measurements, restore, status, summary, workflow};
+
+/// The least time between two lines about the progress of a restore.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) struct Plain {
     started: Instant,
+    last_progress: Option<Instant>,
 }
 
 impl Default for Plain {
     fn default() -> Self {
-        Self { started: Instant::now() }
+        Self { started: Instant::now(), last_progress: None }
     }
 }
 
@@ -23,9 +27,20 @@ impl Sink for Plain {
         let line = match event {
             Event::Remark { text } => format!("note: {text}"),
             Event::Measured { host, figures } => format!("measured: {}", measurements::render(host, figures)),
-            Event::Status { hosts, measured, last_backup, runs } => {
-                status::render(hosts, measured.as_ref(), last_backup.as_deref(), runs)
+            Event::Status { hosts, measured, last_backup, runs, restore_test, copies } => {
+                status::render(hosts, measured.as_ref(), last_backup.as_deref(), runs, restore_test.as_ref(), copies)
             }
+            Event::RestorePlanned(plan) => plan.render(),
+            Event::RestoreProgress(progress) => {
+                if self.last_progress.is_some_and(|last| last.elapsed() < PROGRESS_INTERVAL) {
+                    return;
+                }
+                self.last_progress = Some(Instant::now());
+                format!("[{seconds:6.1}s] {}: {}", progress.host, progress.render())
+            }
+            Event::CopyReady(copy) => copy.render(),
+            Event::RestoreDiscards(loss) => loss.render(),
+            Event::RestoreTested(test) => restore::render_test(test),
             Event::WorkflowPlanned { workflow, steps } => workflow::render(workflow, steps),
             Event::WorkflowStepStarted { step } => format!("step: {step}"),
             Event::Planned { text, .. } => text.trim_end().to_owned(),

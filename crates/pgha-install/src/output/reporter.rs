@@ -3,6 +3,7 @@
 use std::io::{self, IsTerminal as _};
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 use super::event::Event;
 use super::sink::Sink;
@@ -52,6 +53,21 @@ impl Reporter {
         if let Some(log) = &mut sinks.log {
             log.event(event);
         }
+    }
+
+    /// Runs `work`, and reports its start and, if it succeeds, its duration as a step of `host`.
+    pub(crate) async fn timed_step<T, E>(
+        &self,
+        host: String,
+        step: &str,
+        work: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, E> {
+        let (step, started) = (step.to_owned(), Instant::now());
+        self.report(&Event::StepStarted { host: host.clone(), step: step.clone() });
+        let done = work.await?;
+        let milliseconds = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
+        self.report(&Event::StepDone { host, step, milliseconds });
+        Ok(done)
     }
 
     /// A sink that panicked must not silence the rest of the run.

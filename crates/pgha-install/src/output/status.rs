@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use pgha_core::restore::TestResult;
 use pgha_core::wire::rest::FindingView;
 use serde::Serialize;
 
 use super::measurements::{self, SavedMeasurements};
+use super::restore::{self, SideCopy};
 
 /// The state of one host.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -48,16 +50,26 @@ pub struct RunRecord {
     pub hosts: usize,
 }
 
-/// The whole report: hosts, latest backup, recent runs and measurements.
+/// The whole report: hosts, latest backup and restore test, side copies, recent runs and measurements.
 pub(super) fn render(
     hosts: &[HostStatus],
     measured: Option<&SavedMeasurements>,
     last_backup: Option<&str>,
     runs: &[RunRecord],
+    restore_test: Option<&TestResult>,
+    copies: &[SideCopy],
 ) -> String {
     let mut text = table(hosts);
     if let Some(began) = last_backup {
         text.push_str(&format!("\n\nThe latest backup started at {began} (archive host time)."));
+    }
+    match restore_test {
+        Some(test) => text.push_str(&format!("\n{}", restore::render_test(test))),
+        None if last_backup.is_some() => text.push_str("\nNo restore test yet: run `pgha-install restore --test`."),
+        None => {}
+    }
+    for copy in copies {
+        text.push_str(&format!("\n{}", copy.render()));
     }
     if !runs.is_empty() {
         text.push_str("\n\nRecent runs that made changes:");

@@ -1,6 +1,6 @@
 //! Applies single changes to a host, and reports them.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::context::{Run, Work};
 use crate::engine::plan::HostPlan;
@@ -8,7 +8,7 @@ use crate::host::manifest::BEGUN;
 use crate::host::operation::{Operation, Verb};
 use crate::host::remote::Remote;
 use crate::host::script::{self, Script};
-use crate::output::event::{Event, Failure};
+use crate::output::event::Failure;
 use crate::resource::Change;
 use crate::roles::Phase;
 
@@ -38,12 +38,7 @@ impl Run<'_> {
         step: &str,
         work: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {
-        let (host, step, started) = (remote.name(), step.to_owned(), Instant::now());
-        self.reporter.report(&Event::StepStarted { host: host.clone(), step: step.clone() });
-        let done = work.await?;
-        let milliseconds = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
-        self.reporter.report(&Event::StepDone { host, step, milliseconds });
-        Ok(done)
+        self.reporter.timed_step(remote.name(), step, Box::pin(work)).await
     }
 
     /// Fails if the operator has pressed Ctrl-C.

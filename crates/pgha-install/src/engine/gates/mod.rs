@@ -14,10 +14,13 @@ mod poll;
 mod primary;
 #[cfg(test)]
 mod recorded;
+mod restore;
 mod settings;
 mod zookeeper;
 
 pub(crate) use copy_progress::CopyProgress;
 pub(crate) use member::MemberRole;
+pub(crate) use poll::{Schedule, Verdict, poll};
 pub(crate) use primary::await_primary;
+pub(crate) use restore::await_restored_primary;
 pub(crate) use settings::Warnings;

@@ -9,7 +9,7 @@ use crate::output::event::Failure;
 
 /// The result of one check. `W` says why the condition does not hold.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Verdict<T, W = String> {
+pub(crate) enum Verdict<T, W = String> {
     /// The condition holds.
     Passed(T),
     /// It does not hold yet.
@@ -24,7 +24,7 @@ pub(super) enum Verdict<T, W = String> {
 
 /// How a gate polls. It gives up once it has used both its attempts and its time.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Schedule {
+pub(crate) struct Schedule {
     pub(super) attempts: u32,
     pub(super) timeout: Duration,
     /// The pause between two checks.
@@ -37,22 +37,22 @@ impl Schedule {
         Self { attempts, timeout: Duration::ZERO, interval }
     }
 
-    pub(super) const fn timeout(timeout: Duration, interval: Duration) -> Self {
+    pub(crate) const fn timeout(timeout: Duration, interval: Duration) -> Self {
         Self { attempts: 1, timeout, interval }
     }
 }
 
 /// A condition that did not come to hold.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Unmet<W> {
+pub(crate) struct Unmet<W> {
     /// From the last check.
-    pub(super) why: W,
+    pub(crate) why: W,
     /// The time that counted towards the deadline.
     pub(super) waited: Duration,
 }
 
 /// Repeats `check` until it passes, fails or runs out of time. An error of `check`, such as a lost connection, ends it at once.
-pub(super) async fn poll<T, W>(
+pub(crate) async fn poll<T, W>(
     schedule: Schedule,
     mut check: impl AsyncFnMut() -> Result<Verdict<T, W>, Failure>,
 ) -> Result<Result<T, Unmet<W>>, Failure> {

@@ -6,7 +6,6 @@ use super::hosts::Hosts;
 use crate::credentials::secrets::owner_key;
 use crate::engine::outcome::Outcome;
 use crate::host::facts::Facts;
-use crate::output::event::Event;
 use crate::roles::{Blueprint, registry};
 
 /// Reports the end of a run that has made `changes` in all its passes.
@@ -17,14 +16,7 @@ pub(crate) fn finish(hosts: &Hosts<'_>, facts: &BTreeMap<String, Facts>, changes
     {
         hosts.remark(error.to_string());
     }
-    for remote in &hosts.remotes {
-        hosts.reporter.report(&Event::HostDone { host: remote.name() });
-    }
-    hosts.reporter.report(&Event::Finished {
-        changes,
-        milliseconds: u64::try_from(hosts.started.elapsed().as_millis()).unwrap_or(u64::MAX),
-        next: next_steps(hosts.blueprint, facts),
-    });
+    hosts.report_finished(changes, next_steps(hosts.blueprint, facts));
     if hosts.all_reachable() { Outcome::Done(changes) } else { Outcome::Partly }
 }
 

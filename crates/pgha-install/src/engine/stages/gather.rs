@@ -26,7 +26,7 @@ pub(crate) async fn gather_reachable(hosts: &Hosts<'_>) -> Result<BTreeMap<Strin
     for access in legacy::kept(&hosts.blueprint.cluster, &facts) {
         hosts.remark(access.notice());
     }
-    hosts.report(hosts.unreachable.clone());
+    hosts.report_unreachable();
     Ok(facts)
 }
 

@@ -46,6 +46,34 @@ impl Hosts<'_> {
         }
     }
 
+    pub(crate) fn report_unreachable(&self) {
+        self.report(self.unreachable.clone());
+    }
+
+    /// Reports what a step is waiting for.
+    pub(crate) fn report_wait(&self, remote: &Remote<'_>, step: &str, why: &str) {
+        self.reporter.report(&Event::StepWaits { host: remote.name(), step: step.to_owned(), why: why.to_owned() });
+    }
+
+    /// Runs `work`, and reports its start and its duration as a step.
+    pub(crate) async fn timed_step<T>(
+        &self,
+        remote: &Remote<'_>,
+        step: &str,
+        work: impl Future<Output = Result<T, Failure>>,
+    ) -> Result<T, Failure> {
+        self.reporter.timed_step(remote.name(), step, Box::pin(work)).await
+    }
+
+    /// Reports the end of a successful run. `next` are the lines that follow its summary.
+    pub(crate) fn report_finished(&self, changes: usize, next: Vec<String>) {
+        for remote in &self.remotes {
+            self.reporter.report(&Event::HostDone { host: remote.name() });
+        }
+        let milliseconds = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX);
+        self.reporter.report(&Event::Finished { changes, milliseconds, next });
+    }
+
     /// Reports `failures`, and ends the run if there are any.
     pub(crate) fn require_none(&self, failures: Vec<Failure>) -> Result<(), Outcome> {
         let result = if failures.is_empty() { Ok(()) } else { Err(Outcome::Failed) };
@@ -54,13 +82,13 @@ impl Hosts<'_> {
     }
 
     /// Reports a failure that ends the run.
-    pub(super) fn fail(&self, failure: Failure) -> Outcome {
+    pub(crate) fn fail(&self, failure: Failure) -> Outcome {
         self.report([failure]);
         Outcome::Failed
     }
 
     /// Returns all values, or ends the run after reporting every failure.
-    pub(super) fn require_all<T>(&self, results: Vec<Result<T, Failure>>) -> Result<Vec<T>, Outcome> {
+    pub(crate) fn require_all<T>(&self, results: Vec<Result<T, Failure>>) -> Result<Vec<T>, Outcome> {
         self.require_none(results.iter().filter_map(|result| result.as_ref().err().cloned()).collect())?;
         Ok(results.into_iter().flatten().collect())
     }

@@ -76,6 +76,11 @@ impl Progress {
         self.done.contains(step)
     }
 
+    /// Whether the step is done, or its marker has changed to `marker`.
+    pub(crate) fn has_taken_effect(&self, step: &str, marker: &str) -> bool {
+        self.is_done(step) || self.markers.get(step).is_some_and(|before| before != marker)
+    }
+
     /// Checks whether `workflow` may resume this progress. `runs` are the entries of the hosts' run logs.
     pub(super) fn check(&self, workflow: &Identity, runs: &[RunRecord], now: Timestamp) -> Result<(), Stale> {
         if (&self.workflow.verb, &self.workflow.arguments) != (&workflow.verb, &workflow.arguments) {

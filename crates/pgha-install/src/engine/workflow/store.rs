@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use jiff::Timestamp;
 
-use super::progress::{Progress, Stored};
+use super::progress::{Identity, Progress, Stored};
 use crate::host::content::Content;
 use crate::host::operation::{Access, Operation, WriteFile};
 use crate::host::remote::Remote;
@@ -33,6 +34,12 @@ impl<'a> Store<'a> {
         let reads = self.remotes.iter().map(|remote| remote.session.run(&command, &[], READ_TIMEOUT));
         let texts: Vec<String> = join_all(reads).await.into_iter().flatten().map(|output| output.stdout).collect();
         Stored::parse(texts.iter().flat_map(|text| text.lines()))
+    }
+
+    /// The progress of the interrupted run that `workflow` would resume, for a command whose steps depend on it.
+    pub(crate) async fn resumable(&self, workflow: &Identity) -> Option<Progress> {
+        let Stored { progress, runs } = self.load().await;
+        progress.filter(|it| !it.finished && it.check(workflow, &runs, Timestamp::now()).is_ok())
     }
 
     /// Fails only if no host has stored it: a host that is not installed yet lacks the directory.

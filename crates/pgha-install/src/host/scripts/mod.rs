@@ -7,6 +7,7 @@ pub(crate) const DELETE_DATA: ScriptFile = ScriptFile(include_str!("delete-data.
 pub(crate) const LOCK: ScriptFile = ScriptFile(include_str!("lock.sh"));
 pub(crate) const PACKAGE_LOCK_HOLDER: ScriptFile = ScriptFile(include_str!("package-lock-holder.sh"));
 pub(crate) const PACKAGES: ScriptFile = ScriptFile(include_str!("packages.sh"));
+pub(crate) const PREPARE_COPY: ScriptFile = ScriptFile(include_str!("prepare-copy.sh"));
 pub(crate) const PROCESS_ACTIVITY: ScriptFile = ScriptFile(include_str!("process-activity.sh"));
 pub(crate) const RELAY: ScriptFile = ScriptFile(include_str!("relay.sh"));
 pub(crate) const REMOVE_STATE: ScriptFile = ScriptFile(include_str!("remove-state.sh"));

@@ -1,0 +1,91 @@
+//! The arguments of `pgha-install restore`, and its help text.
+
+use std::path::PathBuf;
+
+use clap::{ArgGroup, Args};
+use pgha_core::restore::{Request, Target};
+use pgha_core::types::lsn::Timeline;
+
+const AFTER_HELP: &str = "\
+WHAT IT DOES
+  Restores a backup beside the data of one member and replays WAL up to the
+  target, while the cluster keeps serving. It then shows what would be
+  discarded and asks. The copy becomes the primary, the other members follow,
+  and a full backup starts. Run the same command again to resume it.
+
+  `pghactl backups` lists the times that can be restored.
+
+EXAMPLES
+  pgha-install restore inventory.toml --time '2027-01-31 12:34:56+00' --plan
+  pgha-install restore inventory.toml --time '2027-01-31 12:34:56+00'
+  pgha-install restore inventory.toml --xid 7403 --exclusive --copy db3
+  pgha-install restore inventory.toml --remove-copy
+  pgha-install restore inventory.toml --test";
+
+/// Exactly one target, `--remove-copy` or `--test`, and the options that apply to it.
+#[derive(Debug, Args)]
+#[command(after_help = AFTER_HELP)]
+#[command(group(ArgGroup::new("task").required(true)))]
+pub(crate) struct RestoreArgs {
+    /// The inventory: hosts, their roles and cluster options (TOML)
+    #[arg(value_name = "INVENTORY")]
+    pub(super) inventory: PathBuf,
+
+    /// Restore to this time, which needs a zone: '2027-01-31 12:34:56+00', 2027-01-31T12:34:56Z
+    #[arg(long, group = "task", value_parser = Target::time)]
+    time: Option<Target>,
+
+    /// Restore to this WAL position
+    #[arg(long, group = "task", value_parser = Target::lsn)]
+    lsn: Option<Target>,
+
+    /// Restore to the commit of this transaction
+    #[arg(long, group = "task", value_parser = Target::xid)]
+    xid: Option<Target>,
+
+    /// Restore to this named restore point
+    #[arg(long, group = "task", value_parser = Target::name)]
+    name: Option<Target>,
+
+    /// Restore to the end of the archived WAL
+    #[arg(long, group = "task")]
+    latest: bool,
+
+    /// Stop just before the time, position or transaction instead of just after it
+    #[arg(long, conflicts_with_all = ["name", "latest", "remove_copy", "test"])]
+    exclusive: bool,
+
+    /// Follow this timeline [default: the one that the cluster was on at --time, or else the current one]
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..), conflicts_with_all = ["remove_copy", "test"])]
+    timeline: Option<u32>,
+
+    /// The member to work on [default: a healthy standby with enough disk space]
+    #[arg(long)]
+    pub(super) host: Option<String>,
+
+    /// Overwrite that member's data instead of restoring beside it; the member is out of service meanwhile
+    #[arg(long, conflicts_with_all = ["copy", "remove_copy", "test"])]
+    in_place: bool,
+
+    /// Only restore a read-only side copy on this member and print how to connect; the cluster is not changed
+    #[arg(long, value_name = "HOST", conflicts_with_all = ["host", "remove_copy", "test"])]
+    pub(super) copy: Option<String>,
+
+    /// Remove the side copies, or only that of --host; this also cancels an unfinished restore
+    #[arg(long, group = "task")]
+    remove_copy: bool,
+
+    /// Run a restore test: restore the newest backup, check it and remove it
+    #[arg(long, group = "task")]
+    pub(super) test: bool,
+}
+
+impl RestoreArgs {
+    /// `None` for `--remove-copy` and `--test`.
+    pub(super) fn request(&self) -> Option<Request> {
+        let named = [&self.time, &self.lsn, &self.xid, &self.name].into_iter().flatten().next().cloned();
+        let target = named.or(self.latest.then_some(Target::Latest))?;
+        let (exclusive, timeline, in_place) = (self.exclusive, self.timeline.map(Timeline), self.in_place);
+        Some(Request { target, exclusive, timeline, in_place })
+    }
+}

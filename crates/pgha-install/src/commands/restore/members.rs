@@ -1,0 +1,35 @@
+//! The start of every form of `restore`: checks the arguments, then connects, locks and inspects the members.
+
+use crate::commands::support::context::Context;
+use crate::commands::support::error::CommandError;
+use crate::commands::support::inputs::find_host;
+use crate::engine::outcome::Outcome;
+use crate::engine::restore::{self, Member};
+use crate::engine::stages::{self, Hosts};
+use crate::inventory::model::Archive;
+use crate::roles::HealthCheck;
+
+/// `named` is the member that the command line names. `body` also gets the name of the archive host.
+pub(super) async fn with_members(
+    context: &Context,
+    named: Option<&str>,
+    body: impl AsyncFnOnce(&Hosts<'_>, &[Member<'_>], &str) -> Result<Outcome, Outcome>,
+) -> Result<Outcome, CommandError> {
+    let blueprint = context.blueprint()?;
+    if let Some(name) = named
+        && !HealthCheck::Member.applies_to(find_host(&blueprint.cluster, name)?)
+    {
+        return Err(CommandError::Usage(format!("{name} is not a member: choose a host with the role postgres")));
+    }
+    let Archive::Pgbackrest { host: archive_host, .. } = &blueprint.cluster.archive else {
+        return Err(CommandError::usage(
+            "a directory archive has no backups that pgha can restore; docs/guides/backup-and-restore.md describes the manual procedure",
+        ));
+    };
+    let run = context.with_hosts(&blueprint, async |hosts| {
+        let _locks = stages::lock(hosts).await?;
+        let members = Box::pin(restore::survey(hosts)).await?;
+        Box::pin(body(hosts, &members, archive_host)).await
+    });
+    Box::pin(run).await
+}

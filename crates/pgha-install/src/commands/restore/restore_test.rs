@@ -1,0 +1,25 @@
+//! `pgha-install restore --test`: runs a restore test now.
+
+use super::members::with_members;
+use crate::commands::support::context::Context;
+use crate::commands::support::error::CommandError;
+use crate::engine::outcome::Outcome;
+use crate::engine::restore::{self, Intent};
+use crate::output::event::Event;
+
+pub(crate) async fn run(context: &Context, host: Option<&str>) -> Result<Outcome, CommandError> {
+    with_members(context, host, async |hosts, members, _archive_host| {
+        let fail = |failure| hosts.fail(failure);
+        let candidates = restore::candidates(members, Intent::Test, host).map_err(fail)?;
+        let member = candidates.first().ok_or(Outcome::Failed)?;
+        if hosts.options.read_only {
+            hosts.remark(format!("{} would restore the newest backup, check it and remove it", member.remote.name()));
+            return Ok(Outcome::Planned(1));
+        }
+        let result = Box::pin(member.run_restore_test(hosts)).await.map_err(fail)?;
+        let outcome = if result.failure.is_none() { Outcome::Done(0) } else { Outcome::Failed };
+        hosts.reporter.report(&Event::RestoreTested(result));
+        Ok(outcome)
+    })
+    .await
+}

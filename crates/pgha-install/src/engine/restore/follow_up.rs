@@ -1,0 +1,39 @@
+//! What a restored cluster needs: today's roles, passwords and databases, and a full backup on its new timeline.
+
+use crate::credentials::secrets::ROLES;
+use crate::engine::plan::DatabasePlan;
+use crate::engine::stages::Hosts;
+use crate::host::remote::Remote;
+use crate::output::event::Failure;
+use crate::roles::Blueprint;
+
+const FULL_BACKUP_UNIT: &str = "pgha-backup-full.service";
+
+impl Remote<'_> {
+    /// Creates on this primary what the inventory has gained since the target, and sets the passwords that clients use now.
+    pub(crate) async fn reapply_databases(&self, blueprint: &Blueprint) -> Result<(), Failure> {
+        let Blueprint { cluster, secrets, .. } = blueprint;
+        let owners: Vec<String> = cluster.owners().into_iter().map(str::to_owned).collect();
+        // An interrupted rotation has not distributed these yet.
+        let pending = secrets.changed_roles(cluster);
+        let roles = ROLES.iter().map(|(role, _)| (*role).to_owned()).chain(owners.iter().cloned());
+        let passwords = roles.filter(|role| !pending.contains(role)).collect();
+        let plan = DatabasePlan { owners, passwords, other_passwords: false, databases: cluster.databases.clone() };
+        // No standby streams yet.
+        self.apply_database_plan(cluster, &plan, secrets, false).await
+    }
+}
+
+impl Hosts<'_> {
+    /// The backup continues in the background on `archive_host`.
+    pub(crate) async fn start_full_backup(&self, archive_host: &str) -> Result<(), Failure> {
+        let step = "start a full backup";
+        let Some(remote) = self.remotes.iter().find(|remote| remote.name() == archive_host) else {
+            let (host, cause) = (Some(archive_host.to_owned()), "the host is unreachable".to_owned());
+            let hint = Some("run `pghactl backup --full` when it is back".to_owned());
+            return Err(Failure { host, step: step.to_owned(), cause, hint });
+        };
+        let command = format!("systemctl start --no-block {FULL_BACKUP_UNIT}");
+        self.timed_step(remote, step, remote.run_checked(step, &command)).await
+    }
+}

@@ -1,0 +1,104 @@
+//! What a restore needs to know of each member. It takes one round trip, and none of the facts of an installation.
+
+use std::time::Duration;
+
+use futures_util::future::{join, join_all};
+use pgha_client::Client;
+use pgha_core::wire::{MemberTags, RestoreRecord};
+
+use crate::engine::outcome::Outcome;
+use crate::engine::restore_command::Copies;
+use crate::engine::stages::Hosts;
+use crate::host::agent::{Agent, Reply};
+use crate::host::manifest;
+use crate::host::remote::Remote;
+use crate::output::event::Failure;
+use crate::roles::HealthCheck;
+use crate::ssh::{SshError, quote};
+
+const STEP: &str = "inspect the member";
+const TIMEOUT: Duration = Duration::from_secs(60);
+const AGENT_TIMEOUT: Duration = Duration::from_secs(3);
+/// The exit status of an agent that has no `restore` command.
+const USAGE: u32 = 2;
+/// The exit status of the script on a host of another installation.
+const FOREIGN: u32 = 3;
+
+/// What a member does for the cluster, in the order of preference for a restore.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Service {
+    Standby,
+    SynchronousStandby,
+    Primary,
+    /// Its agent runs, but it is neither primary nor standby.
+    Unhealthy,
+    #[default]
+    AgentDown,
+}
+
+/// A reachable member.
+pub(crate) struct Member<'a> {
+    pub(crate) remote: &'a Remote<'a>,
+    pub(crate) state: MemberState,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct MemberState {
+    pub(crate) service: Service,
+    pub(crate) is_paused: bool,
+    pub(super) nofailover: bool,
+    /// Its release does not know restores.
+    pub(crate) is_outdated: bool,
+    /// Why its copy cannot be read.
+    pub(super) error: Option<String>,
+    pub(crate) copies: Copies,
+    /// The cluster's latest restore, as its agent knows it.
+    pub(crate) restore: Option<RestoreRecord>,
+}
+
+/// Inspects the reachable members, in the order of the inventory. Fails if one belongs to another installation.
+pub(crate) async fn survey<'a>(hosts: &'a Hosts<'a>) -> Result<Vec<Member<'a>>, Outcome> {
+    let remotes = hosts.remotes.iter().filter(|remote| HealthCheck::Member.applies_to(remote.host));
+    let members = hosts.require_all(join_all(remotes.map(|remote| inspect(hosts, remote))).await)?;
+    hosts.report_unreachable();
+    Ok(members)
+}
+
+async fn inspect<'a>(hosts: &Hosts<'_>, remote: &'a Remote<'a>) -> Result<Member<'a>, Failure> {
+    let secrets = &hosts.blueprint.secrets;
+    let (path, installation) = (manifest::PATH, quote(secrets.installation()));
+    let script =
+        format!("[ ! -e {path} ] || grep -qF -e {installation} {path} || exit {FOREIGN}; {}", Copies::command());
+    let (output, state) = join(remote.run(STEP, &script, &[], TIMEOUT), Box::pin(query_agent(remote))).await;
+    let (output, mut state) = (output?, state.map_err(|error| remote.broken(STEP, &error))?);
+    match (output.status, Copies::parse(&output.stdout)) {
+        (FOREIGN, _) => {
+            let cause = format!("the host was installed with another secrets file than {}", secrets.path().display());
+            let hint = Some("use the inventory and the secrets file of that installation".to_owned());
+            return Err(Failure { hint, ..remote.failure(STEP, cause) });
+        }
+        (USAGE, _) => state.is_outdated = true,
+        (_, Some(copies)) => state.copies = copies,
+        (_, None) => state.error = Some(output.error_summary()),
+    }
+    state.nofailover = MemberTags::from(&remote.host.tags).nofailover();
+    Ok(Member { remote, state })
+}
+
+async fn query_agent(remote: &Remote<'_>) -> Result<MemberState, SshError> {
+    let mut agent = Agent::new(&remote.session, AGENT_TIMEOUT);
+    let Some(status) = agent.query(Client::status).await?.answer() else { return Ok(MemberState::default()) };
+    let service = if agent.probe("/primary").await? == Reply::Answer(200) {
+        Service::Primary
+    } else if status.sync_standby || status.quorum_standby {
+        Service::SynchronousStandby
+    } else if status.replication_state.as_deref() == Some("streaming")
+        || agent.probe("/replica").await? == Reply::Answer(200)
+    {
+        Service::Standby
+    } else {
+        Service::Unhealthy
+    };
+    let restore = agent.query(Client::restore_status).await?.answer().flatten();
+    Ok(MemberState { service, is_paused: status.pause, restore, ..MemberState::default() })
+}

@@ -1,0 +1,77 @@
+//! Asks the cluster to make a copy its primary, or to cancel that. The agents do the rest, with or without the installer.
+
+use std::time::Duration;
+
+use pgha_client::{Client, ClientError};
+use pgha_core::restore::CopyState;
+use pgha_core::wire::RestoreBody;
+
+use crate::credentials::secrets::Secrets;
+use crate::engine::gates::{Schedule, Verdict, poll};
+use crate::host::agent::{Agent, Reply};
+use crate::host::remote::Remote;
+use crate::output::event::Failure;
+
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// An agent that has just started needs a moment to join the cluster.
+const JOINING: Schedule = Schedule::timeout(Duration::from_secs(30), Duration::from_millis(200));
+const PRECONDITION_FAILED: u16 = 412;
+const UNAVAILABLE: u16 = 503;
+
+impl Remote<'_> {
+    /// Requests that `copy`, which is on this member, become the primary. Repeating the request changes nothing.
+    pub(crate) async fn request_takeover(&self, secrets: &Secrets, copy: &CopyState) -> Result<(), Failure> {
+        let step = "request the change of primary";
+        let body = RestoreBody { member: self.host.name.clone(), copy: copy.id.clone() };
+        let is_joining =
+            |status| status == UNAVAILABLE || (copy.plan.request.in_place && status == PRECONDITION_FAILED);
+        let mut agent = Agent::new(&self.session, TIMEOUT);
+        let attempt = async || {
+            let reply =
+                agent.query(async |client| keep_refusal(authorized(client, secrets).restore(&body).await)).await;
+            Ok(match reply.map_err(|error| self.broken(step, &error))? {
+                Reply::Answer(Ok(_record)) => Verdict::Passed(()),
+                Reply::Answer(Err(error)) if error.status().is_some_and(is_joining) => Verdict::Pending(explain(error)),
+                Reply::Answer(Err(error)) => Verdict::Failed(explain(error)),
+                Reply::NotListening => Verdict::Pending("the agent is not running".to_owned()),
+                Reply::Failed => {
+                    Verdict::Pending("the agent does not answer; it may have accepted the request".to_owned())
+                }
+            })
+        };
+        let hint = Some("the copy is kept; fix the cause and run the same command again".to_owned());
+        Box::pin(poll(JOINING, attempt)).await?.map_err(|unmet| Failure { hint, ..self.failure(step, unmet.why) })
+    }
+
+    /// Fails if the copy is already replacing the member's data.
+    pub(crate) async fn cancel_takeover(&self, secrets: &Secrets) -> Result<(), Failure> {
+        let step = "cancel the restore";
+        let mut agent = Agent::new(&self.session, TIMEOUT);
+        let reply = agent.query(async |client| keep_refusal(authorized(client, secrets).cancel_restore().await)).await;
+        match reply.map_err(|error| self.broken(step, &error))? {
+            Reply::Answer(Ok(_answer)) => Ok(()),
+            Reply::Answer(Err(error)) => Err(self.failure(step, explain(error))),
+            Reply::NotListening | Reply::Failed => Err(self.failure(step, "the agent did not answer")),
+        }
+    }
+}
+
+fn authorized(client: &Client, secrets: &Secrets) -> Client {
+    client.clone().with_credentials(secrets.get("rest_username"), secrets.get("rest_password"))
+}
+
+/// Makes a refusal an answer, because [`Agent::query`] drops the cause of an error.
+fn keep_refusal<T>(result: Result<T, ClientError>) -> Result<Result<T, ClientError>, ClientError> {
+    match result {
+        Err(error) if error.status().is_none() => Err(error),
+        result => Ok(result),
+    }
+}
+
+fn explain(error: ClientError) -> String {
+    match error {
+        ClientError::Status { status: 401, .. } => "the agent rejects the REST password of the secrets file".to_owned(),
+        ClientError::Status { text, .. } => text,
+        error => error.to_string(),
+    }
+}
