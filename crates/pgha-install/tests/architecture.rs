@@ -31,6 +31,7 @@ const SUBJECTS: &[(&str, &str)] = &[
     ("engine/gates/", "each gate implements the health check of one role"),
     ("engine/verify/balancer.rs", "logs in through HAProxy"),
     ("engine/control.rs", "runs pghactl: pause, switchover, cluster settings"),
+    ("engine/restore_command.rs", "runs `pgha-agent restore`, and stops the agent for a restore in place"),
     ("engine/passwords.rs", "changes PostgreSQL's passwords and reloads the agents"),
     ("engine/unlogged.rs", "warns of the unlogged tables that a switchover empties"),
     ("engine/plan/database.rs", "plans PostgreSQL's roles and passwords"),

@@ -43,6 +43,20 @@ fn a_full_backup_is_taken_where_the_last_is_older_than_a_week() {
 }
 
 #[test]
+fn the_days_of_full_backups_can_be_chosen() {
+    let dir = tempfile::tempdir().unwrap();
+    has(dir.path(), "2 days ago");
+    let kind = |full_day: &str| {
+        let day = Command::new("date").arg(format!("--date={full_day}")).arg("+%u").output().unwrap().stdout;
+        let mut command = Command::new("sh");
+        command.args(["-c", SCRIPT, "backup"]).arg(dir.path()).args(["t", "echo"]);
+        String::from_utf8(command.env("FULL_ON", String::from_utf8(day).unwrap()).output().unwrap().stdout).unwrap()
+    };
+    assert_eq!(kind("yesterday"), "--type=full backup\n");
+    assert_eq!(kind("2 days ago"), "--type=diff backup\n");
+}
+
+#[test]
 fn what_a_failed_backup_has_left_goes_where_the_disk_is_full() {
     let dir = tempfile::tempdir().unwrap();
     has(dir.path(), "yesterday");

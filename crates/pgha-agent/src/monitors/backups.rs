@@ -1,5 +1,6 @@
 //! Checks on the primary that backups are recent and undamaged, and that WAL archiving keeps up.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
@@ -23,8 +24,8 @@ pub(crate) struct BackupWatch {
     found: Vec<Finding>,
 }
 
-/// The contents of the repository, and the number of files that wait for archiving.
-type Look = (anyhow::Result<Contents>, usize);
+/// The contents of each repository, and the number of files that wait for archiving.
+type Look = (anyhow::Result<Vec<Contents>>, usize);
 
 /// Between two checks, and before the first: a new primary is busy, and a new cluster is about to start its first
 /// backup.
@@ -53,7 +54,10 @@ impl BackupWatch {
             // A panic has been logged.
             if let Some(Ok((contents, waiting))) = looked.now_or_never() {
                 match contents {
-                    Ok(contents) => self.found = judge(&contents, Timestamp::now()),
+                    Ok(repositories) => {
+                        let found = repositories.iter().flat_map(|contents| judge(contents, Timestamp::now()));
+                        self.found = found.collect::<BTreeSet<_>>().into_iter().collect();
+                    }
                     // Archiving fails too, which is reported with the error of `archive_command`.
                     Err(error) => tracing::debug!(%error, "cannot list the backups"),
                 }
@@ -72,7 +76,8 @@ impl BackupWatch {
             self.looking = Some(tokio::spawn(async move {
                 let waiting = tokio::task::spawn_blocking(move || archive_status::waiting(&data_dir));
                 let waiting = waiting.await.ok().and_then(Result::ok).map_or(0, |waiting| waiting.len());
-                (pgbackrest::look(&stanza, &config).await, waiting)
+                let repositories = pgbackrest::look_each(&stanza, &config).await;
+                (repositories.and_then(|all| all.into_iter().map(|(_, contents)| contents).collect()), waiting)
             }));
         }
         self.found.clone()

@@ -2,8 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
+use super::backups::CaFile;
 use super::error::InventoryError;
-use super::model::Cluster;
+use super::model::{Archive, Cluster};
 use super::schema::Inventory;
 use super::validate::validate;
 use crate::atomic_file;
@@ -40,6 +41,11 @@ pub fn load_text(path: &Path, text: &str) -> Result<Cluster, InventoryError> {
     for file in keys.chain(cluster.known_hosts.as_mut()) {
         *file = directory.join(&file);
     }
+    if let Archive::Pgbackrest { backups, .. } = &mut cluster.archive
+        && let Some(ca) = backups.s3.as_mut().and_then(|s3| s3.ca.as_mut())
+    {
+        *ca = read_ca(directory.join(&ca.path))?;
+    }
     // The key for the hosts usually works on their jump hosts, too.
     for login in cluster.hosts.iter_mut().map(|host| &mut host.ssh) {
         if let (Some(key), Route::ProxyJump(jump_hosts)) = (&login.key, &mut login.route) {
@@ -49,6 +55,17 @@ pub fn load_text(path: &Path, text: &str) -> Result<Cluster, InventoryError> {
         }
     }
     Ok(cluster)
+}
+
+/// The file becomes world-readable on the hosts, so it must not contain a key.
+fn read_ca(path: PathBuf) -> Result<CaFile, InventoryError> {
+    let why = match std::fs::read_to_string(&path) {
+        Err(error) => format!("cannot be read: {error}"),
+        Ok(pem) if pem.contains("PRIVATE KEY") => "contains a private key: keep only the certificates".to_owned(),
+        Ok(pem) if !pem.contains("BEGIN CERTIFICATE") => "contains no certificate in PEM format".to_owned(),
+        Ok(pem) => return Ok(CaFile { path, pem }),
+    };
+    Err(InventoryError::Invalid(format!("error: archive.s3.ca_file {} {why}", path.display())))
 }
 
 /// Parses and validates an inventory without consulting OpenSSH. `name` is the file name for error messages.

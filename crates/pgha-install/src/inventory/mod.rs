@@ -7,6 +7,8 @@
 //! A new key is a field in `schema.rs`, its check and default in the file of its section in `validate/`, and a field in
 //! `model.rs`.
 
+mod backup_schema;
+pub mod backups;
 pub mod edit;
 mod error;
 mod file;
@@ -16,10 +18,12 @@ pub(crate) mod network;
 mod paths;
 mod problem;
 mod role;
+pub mod schedule;
 mod schema;
 mod time_limit;
 mod validate;
 
+pub use backup_schema::{RestoreTestSection, S3Section, UriStyle};
 pub use error::InventoryError;
 pub use file::{load, load_text, parse, read, write};
 pub use legacy_access::LegacyAccess;

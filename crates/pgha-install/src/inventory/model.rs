@@ -7,6 +7,7 @@ use pgha_core::config::{Clear, Tags, VerifyClient, WatchdogMode};
 use pgha_core::lease::timing::{Profile, Timing};
 use pgha_core::types::name::{ClusterName, NodeName};
 
+use super::backups::Backups;
 use super::legacy_access::LegacyAccess;
 use super::role::Role;
 use super::schema::{ReadBalance, Synchronous, Tls};
@@ -89,14 +90,12 @@ pub struct Cluster {
 /// Where WAL is archived.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Archive {
-    /// A pgBackRest repository on this host.
+    /// pgBackRest repositories, into which this host takes backups.
     Pgbackrest {
         /// Name of the host with role `archive`.
         host: String,
-        /// Number of full backups to retain.
-        keep_full: u32,
-        /// Whether WAL and backups are encrypted.
-        encrypt: bool,
+        /// The repositories and schedules.
+        backups: Box<Backups>,
     },
     /// A directory that every database host mounts.
     Directory {
@@ -214,6 +213,14 @@ impl Cluster {
     /// The hosts with a role, in the order of the inventory.
     pub fn with(&self, role: Role) -> impl Iterator<Item = &Host> {
         self.hosts.iter().filter(move |host| host.has(role))
+    }
+
+    /// The repositories and schedules; `None` with a directory archive.
+    pub fn backups(&self) -> Option<&Backups> {
+        match &self.archive {
+            Archive::Pgbackrest { backups, .. } => Some(backups),
+            Archive::Directory { .. } => None,
+        }
     }
 
     /// The timeouts of the timing profile.

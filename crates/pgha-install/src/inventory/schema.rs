@@ -1,6 +1,6 @@
 //! The sections and keys of an inventory, exactly as the operator writes them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use pgha_core::config::{Clear, Tags, VerifyClient, WatchdogMode};
@@ -8,7 +8,9 @@ use pgha_core::lease::timing::Profile;
 use serde::Deserialize;
 use toml::Spanned;
 
+use super::backup_schema::{RestoreTestSection, S3Section};
 use super::role::Role;
+use super::schedule::{TimeOfDay, Weekday};
 use super::time_limit::TimeLimit;
 
 /// The whole file.
@@ -111,21 +113,33 @@ pub enum ArchiveSection {
     /// A pgBackRest repository on the host with role `archive`.
     Pgbackrest {
         /// Number of full backups to retain.
-        #[serde(default = "default_keep_full")]
-        keep_full: u32,
+        keep_full: Option<u32>,
         /// Whether WAL and backups are encrypted.
         #[serde(default)]
         encrypt: bool,
+        /// Number of days to keep restorable, instead of `keep_full`.
+        keep_days: Option<u32>,
+        /// Number of differential backups to retain.
+        keep_diff: Option<u32>,
+        /// The times at which backups start every day.
+        schedule: Option<BTreeSet<TimeOfDay>>,
+        /// The days of full backups.
+        full_on: Option<BTreeSet<Weekday>>,
+        /// Number of processes that archive WAL.
+        processes: Option<u8>,
+        /// Whether the archive host has a repository on its own disk.
+        local: Option<bool>,
+        /// Section `[archive.s3]`.
+        s3: Option<Box<S3Section>>,
+        /// Section `[archive.restore_test]`.
+        #[serde(default)]
+        restore_test: RestoreTestSection,
     },
     /// A directory that every database host mounts.
     Directory {
         /// The directory.
         path: PathBuf,
     },
-}
-
-pub(super) fn default_keep_full() -> u32 {
-    2
 }
 
 /// Section `[haproxy]`.

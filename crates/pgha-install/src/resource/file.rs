@@ -17,7 +17,7 @@ pub struct File {
     content: Content,
     access: Access,
     shown: bool,
-    hidden: Option<&'static str>,
+    hidden: Vec<&'static str>,
     check: Option<String>,
     package: Option<String>,
     disturbance: Option<String>,
@@ -32,7 +32,7 @@ impl File {
             content: Content::new(text.into_bytes()),
             access: Access::new(0o644, "root", "root"),
             shown: true,
-            hidden: None,
+            hidden: Vec::new(),
             check: None,
             package: None,
             disturbance: None,
@@ -61,14 +61,17 @@ impl File {
     /// In plans, hides the rest of each line that starts with `prefix`.
     #[must_use]
     pub fn redacts(mut self, prefix: &'static str) -> Self {
-        self.hidden = Some(prefix);
+        self.hidden.push(prefix);
         self
     }
 
     /// The text with those lines redacted.
     fn redacted(&self, text: &str) -> String {
-        let Some(prefix) = self.hidden else { return text.to_owned() };
-        let line = |line: &str| if line.starts_with(prefix) { format!("{prefix}…") } else { line.to_owned() };
+        if self.hidden.is_empty() {
+            return text.to_owned();
+        }
+        let prefix = |line: &str| self.hidden.iter().find(|prefix| line.starts_with(**prefix));
+        let line = |line: &str| prefix(line).map_or_else(|| line.to_owned(), |prefix| format!("{prefix}…"));
         text.lines().map(|text| line(text) + "\n").collect()
     }
 

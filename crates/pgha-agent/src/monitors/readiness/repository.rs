@@ -1,5 +1,5 @@
 //! Checks that this member can use the archive, which it needs as soon as it is promoted, and on the primary that the newest
-//! backup can be restored.
+//! backup of each repository can be restored.
 //!
 //! `pgbackrest info` shows WAL that is missing at either end of the archive. Gaps and missing backup files are found on the
 //! repository's host by `archive-check`, which leaves a marker file in the repository and starts a new backup.
@@ -50,7 +50,7 @@ pub(super) async fn watch(
     while !findings.is_closed() {
         let (begun, is_primary) = (Instant::now(), *scope.borrow() != CheckScope::None);
         let problem = match archive {
-            Archive::Pgbackrest { stanza, config } => check_repository(stanza, config, is_primary).await,
+            Archive::Pgbackrest { stanza, config } => check_repositories(stanza, config, is_primary).await,
             Archive::Directory { path } => check_directory(path).await,
         };
         let same = |new: &Problem| known.as_ref().filter(|(old, _)| (old.0.code(), old.1) == (new.0.code(), new.1));
@@ -70,26 +70,41 @@ async fn check_directory(path: &Path) -> Option<Problem> {
     Some((Finding::RepositoryUnusable { why }, BRIEF))
 }
 
-async fn check_repository(stanza: &str, config: &Path, is_primary: bool) -> Option<Problem> {
-    let contents = match pgbackrest::look(stanza, config).await {
-        Ok(contents) => contents,
-        Err(error) => {
-            // Further lines count retries, and a finding's text must not change while it lasts.
-            let why = format!("{error:#}").lines().next().unwrap_or_default().to_owned();
-            return Some((Finding::RepositoryUnusable { why }, BRIEF));
-        }
+/// The first problem of any repository.
+async fn check_repositories(stanza: &str, config: &Path, is_primary: bool) -> Option<Problem> {
+    // Further lines count retries, and a finding's text must not change while it lasts.
+    let unusable = |why: String, grace| {
+        Some((Finding::RepositoryUnusable { why: why.lines().next().unwrap_or_default().to_owned() }, grace))
     };
-    if contents == Contents::default() {
-        let why = format!("with {}, pgBackRest finds neither WAL nor backups of the stanza {stanza}", config.display());
-        return Some((Finding::RepositoryUnusable { why }, INSTALLATION));
+    let empty = format!("with {}, pgBackRest finds neither WAL nor backups of the stanza {stanza}", config.display());
+    let mut repositories = match pgbackrest::look_each(stanza, config).await {
+        Ok(repositories) if repositories.is_empty() => return unusable(empty, INSTALLATION),
+        Ok(repositories) => repositories,
+        Err(error) => return unusable(format!("{error:#}"), BRIEF),
+    };
+    let is_alone = repositories.len() == 1;
+    // An unreadable repository blocks archiving, so it comes first.
+    repositories.sort_by_key(|(_, contents)| contents.is_ok());
+    for (number, contents) in repositories {
+        let name = if is_alone { String::new() } else { format!("repo{number}: ") };
+        let problem = match contents {
+            Err(error) => unusable(format!("{name}{error:#}"), BRIEF),
+            Ok(contents) if contents == Contents::default() => unusable(format!("{name}{empty}"), INSTALLATION),
+            Ok(contents) if is_primary => judge(&contents, &markers(stanza, config, number).await),
+            Ok(_) => None,
+        };
+        if problem.is_some() {
+            return problem;
+        }
     }
-    if is_primary { judge(&contents, &markers(stanza, config).await) } else { None }
+    None
 }
 
 /// One per line; none if the repository does not answer.
-async fn markers(stanza: &str, config: &Path) -> String {
+async fn markers(stanza: &str, config: &Path, repository: u32) -> String {
     let mut command = Command::new("pgbackrest");
     command.arg(format!("--config={}", config.display())).arg(format!("--stanza={stanza}")).current_dir("/");
+    command.arg(format!("--repo={repository}"));
     command.arg(format!("--filter=^{MARKER}")).arg("repo-ls").arg(format!("backup/{stanza}"));
     let output = command::output(command, LISTING).await;
     output.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default()

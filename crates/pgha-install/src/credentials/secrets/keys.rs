@@ -2,7 +2,8 @@
 
 use pgha_core::config::{REPLICATION_USER, REWIND_USER, SUPERUSER};
 
-use crate::inventory::model::{Archive, Cluster};
+use crate::inventory::backups::Backups;
+use crate::inventory::model::Cluster;
 
 /// The services that have a password, in addition to the database owners.
 pub(super) const SERVICES: [&str; 6] = ["superuser", "replication", "rewind", "rest", "haproxy_stats", "zookeeper"];
@@ -14,6 +15,10 @@ pub(super) const INSTALLATION: &str = "installation";
 pub(super) const TO_SET: &str = "to_set";
 /// The archive's passphrase. It never changes, because pgBackRest cannot re-encrypt a repository.
 pub(super) const REPOSITORY: &str = "repository_passphrase";
+/// The access key ID for the S3 repository, which the operator adds to the file.
+pub(crate) const S3_ACCESS_KEY: &str = "s3_access_key";
+/// The secret that belongs to it.
+pub(crate) const S3_SECRET_KEY: &str = "s3_secret_key";
 /// pgha's own database roles, and the keys of their passwords.
 pub(crate) const ROLES: [(&str, &str); 3] =
     [(SUPERUSER, "superuser_password"), (REPLICATION_USER, "replication_password"), (REWIND_USER, "rewind_password")];
@@ -26,7 +31,7 @@ pub(crate) fn owner_key(owner: &str) -> String {
 pub(super) fn keys(cluster: &Cluster) -> Vec<String> {
     let mut keys: Vec<String> = SERVICES.iter().map(|name| format!("{name}_password")).collect();
     keys.extend(cluster.owners().into_iter().map(owner_key));
-    keys.extend(matches!(cluster.archive, Archive::Pgbackrest { encrypt: true, .. }).then(|| REPOSITORY.to_owned()));
+    keys.extend(cluster.backups().is_some_and(Backups::is_encrypted).then(|| REPOSITORY.to_owned()));
     keys
 }
 

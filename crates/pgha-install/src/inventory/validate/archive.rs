@@ -1,10 +1,11 @@
 //! Section `[archive]`, and the host with the role `archive`.
 
+use super::backups::backups;
 use super::values::is_plain_path;
 use crate::inventory::model::Archive;
 use crate::inventory::problem::Problems;
 use crate::inventory::role::Role;
-use crate::inventory::schema::{ArchiveSection, HostSection, Inventory, default_keep_full};
+use crate::inventory::schema::{ArchiveSection, HostSection, Inventory};
 
 pub(super) fn archive(inventory: &Inventory, problems: &mut Problems) -> Option<Archive> {
     let holders: Vec<&HostSection> = inventory.hosts.iter().filter(|host| host.has(Role::Archive)).collect();
@@ -55,18 +56,9 @@ pub(super) fn archive(inventory: &Inventory, problems: &mut Problems) -> Option<
             }
             None
         }
-        (section, Some(holder)) => Some(Archive::Pgbackrest {
-            encrypt: matches!(section, Some((_, ArchiveSection::Pgbackrest { encrypt: true, .. }))),
+        (_, Some(holder)) => Some(Archive::Pgbackrest {
             host: holder.name.get_ref().clone(),
-            keep_full: match section {
-                Some((span, ArchiveSection::Pgbackrest { keep_full, .. })) => {
-                    if *keep_full == 0 {
-                        problems.at(span, "archive.keep_full cannot be 0", "this archive", "expected 1 or more");
-                    }
-                    *keep_full
-                }
-                _ => default_keep_full(),
-            },
+            backups: Box::new(backups(inventory.archive.as_ref(), problems)),
         }),
     }
 }

@@ -1,6 +1,7 @@
 //! Validates a parsed inventory and fills in the defaults, with one file per section.
 
 mod archive;
+mod backups;
 mod cluster;
 mod databases;
 mod haproxy;

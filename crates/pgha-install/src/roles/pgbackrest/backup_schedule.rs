@@ -1,47 +1,90 @@
-//! Scheduled backups and archive checks on the repository host, and the first backup.
+//! The backups of the archive host: scheduled and requested ones, the first one, and the checks of the archive.
 //!
-//! The times are in `units/systemd/system/pgha-backup.timer` and `pgha-archive-check.timer`. The script `units/lib/backup`
-//! chooses the backup type.
+//! The units run `units/lib/each-repository`, which reads the inventory's settings from `backup.env`.
 
 use serde_json::json;
 
-use super::names::BACKUP_TIMER;
+use super::config::members_in_order;
+use super::names::{BACKUP_TIMER, LIB, REPOSITORY, STANZA_COMMAND};
 use super::repository::newest_backup;
+use crate::inventory::backups::Backups;
+use crate::inventory::model::REST_PORT;
 use crate::resource::{Command, File, Unit};
+use crate::roles::blueprint::HostContext;
 use crate::roles::steps::{Phase, StepBuilder};
 use crate::roles::template::{RenderError, Template};
 
 static BACKUP_SERVICE: Template =
     Template::new("pgha-backup.service", include_str!("../../../templates/pgha-backup.service.tera"));
-static ARCHIVE_CHECK_SERVICE: Template =
-    Template::new("pgha-archive-check.service", include_str!("../../../templates/pgha-archive-check.service.tera"));
+static TIMER: Template = Template::new("pgha-backup.timer", include_str!("../../../templates/pgha-backup.timer.tera"));
+static ENVIRONMENT: Template = Template::new("backup.env", include_str!("../../../templates/backup.env.tera"));
 
 const BACKUP: &str = "pgha-backup.service";
-const CHECK: &str = "pgha-archive-check.service";
+const FULL_BACKUP: &str = "pgha-backup-full.service";
 const CHECK_TIMER: &str = "pgha-archive-check.timer";
+const REQUEST_PATH: &str = "pgha-backup-request.path";
 
-pub(super) fn add(stanza: &str, steps: &mut StepBuilder) -> Result<(), RenderError> {
+const SCRIPTS: [(&str, &str); 5] = [
+    ("take-backup", include_str!("../../../../../units/lib/take-backup")),
+    ("backup", include_str!("../../../../../units/lib/backup")),
+    ("archive-check", include_str!("../../../../../units/lib/archive-check")),
+    ("each-repository", include_str!("../../../../../units/lib/each-repository")),
+    ("backup-requests", include_str!("../../../../../units/lib/backup-requests")),
+];
+
+const FIXED_UNITS: [(&str, &str); 4] = [
+    ("pgha-archive-check.service", include_str!("../../../../../units/systemd/system/pgha-archive-check.service")),
+    (CHECK_TIMER, include_str!("../../../../../units/systemd/system/pgha-archive-check.timer")),
+    ("pgha-backup-request.service", include_str!("../../../../../units/systemd/system/pgha-backup-request.service")),
+    (REQUEST_PATH, include_str!("../../../../../units/systemd/system/pgha-backup-request.path")),
+];
+
+pub(super) fn add(context: &HostContext<'_>, backups: &Backups, steps: &mut StepBuilder) -> Result<(), RenderError> {
     let unit_file = |name: &str, text: &str| File::public(format!("/etc/systemd/system/{name}"), text);
-    let values = json!({ "stanza": stanza });
-    steps.file(unit_file(BACKUP, &BACKUP_SERVICE.render(&values)?));
-    steps.directory("/usr/local/lib/pgha", 0o755, "root", "root");
-    for (path, script) in [
-        ("/usr/local/lib/pgha/backup", include_str!("../../../../../units/lib/backup")),
-        ("/usr/local/lib/pgha/archive-check", include_str!("../../../../../units/lib/archive-check")),
-    ] {
-        steps.file(File::public(path, script).owned(0o755, "root", "root"));
+    for (name, script) in SCRIPTS {
+        steps.file(File::public(format!("{LIB}/{name}"), script).owned(0o755, "root", "root"));
     }
-    steps.file(unit_file(CHECK, &ARCHIVE_CHECK_SERVICE.render(&values)?));
-    steps.file(unit_file(CHECK_TIMER, include_str!("../../../../../units/systemd/system/pgha-archive-check.timer")));
-    steps.file(unit_file(BACKUP_TIMER, include_str!("../../../../../units/systemd/system/pgha-backup.timer")));
-    steps.add(Phase::Cluster, Unit::new(BACKUP_TIMER));
-    steps.add(Phase::Cluster, Unit::new(CHECK_TIMER));
-    first_backup(stanza, steps);
+    steps.file(File::public("/etc/pgbackrest/backup.env", environment(context, backups)?));
+    steps.directory("/run/pgbackrest/requests", 0o750, "postgres", "postgres");
+    for (name, full) in [(BACKUP, false), (FULL_BACKUP, true)] {
+        steps.file(unit_file(name, &BACKUP_SERVICE.render(&json!({ "full": full }))?));
+    }
+    for (name, text) in FIXED_UNITS {
+        steps.file(unit_file(name, text));
+    }
+    steps.file(unit_file(BACKUP_TIMER, &timer(backups)?));
+    for unit in [BACKUP_TIMER, CHECK_TIMER, REQUEST_PATH] {
+        steps.add(Phase::Cluster, Unit::new(unit));
+    }
+    first_backup(context.cluster.name.as_str(), backups, steps);
     Ok(())
 }
 
-fn first_backup(stanza: &str, steps: &mut StepBuilder) {
-    let newest = newest_backup(stanza);
+fn environment(context: &HostContext<'_>, backups: &Backups) -> Result<String, RenderError> {
+    let local = backups.local.map(|_| format!("1={REPOSITORY}"));
+    let repositories: Vec<String> = local.into_iter().chain(backups.s3.as_ref().map(|_| "2=s3".to_owned())).collect();
+    let full_on: Vec<String> = backups.full_on.iter().map(|day| (*day as u8).to_string()).collect();
+    let members = members_in_order(context);
+    let agents: Vec<String> =
+        members.iter().map(|host| format!("{}={}", host.name, host.endpoint(REST_PORT))).collect();
+    ENVIRONMENT.render(&json!({
+        "stanza": context.cluster.name.as_str(),
+        "repositories": repositories.join(" "),
+        "full_on": full_on.join(" "),
+        "agents": agents.join(" "),
+    }))
+}
+
+fn timer(backups: &Backups) -> Result<String, RenderError> {
+    let times: Vec<String> = match &backups.schedule {
+        Some(times) => times.iter().map(ToString::to_string).collect(),
+        None => vec!["02:30".to_owned()],
+    };
+    TIMER.render(&json!({ "times": times, "is_default": backups.schedule.is_none() }))
+}
+
+fn first_backup(stanza: &str, backups: &Backups, steps: &mut StepBuilder) {
+    let newest = backups.local.map(|_| newest_backup(stanza));
     let looked_at = newest.clone();
     steps.add(
         Phase::Cluster,
@@ -49,12 +92,14 @@ fn first_backup(stanza: &str, steps: &mut StepBuilder) {
             "first-backup",
             "start the first full backup (it continues in the background)",
             format!("systemctl start --no-block {BACKUP}"),
-            move |facts, _before| {
+            move |facts, before| {
                 let running = facts.units.get(BACKUP).is_some_and(|unit| unit.active == "activating");
-                !running && !facts.files.contains_key(&newest)
+                let has_new_repository = before.changed.contains(&format!("command {STANZA_COMMAND}"));
+                let lacks_local = newest.as_ref().is_some_and(|newest| !facts.files.contains_key(newest));
+                has_new_repository || (lacks_local && !running)
             },
         )
-        .reads_files([looked_at])
+        .reads_files(looked_at)
         .unit(BACKUP),
     );
 }

@@ -1,29 +1,62 @@
-//! Renders `pgbackrest.conf`, for the repository host and for members.
+//! Renders `pgbackrest.conf`, for the archive host and for members.
+//!
+//! The repository on the archive host is always `repo1`, and S3 is always `repo2`. Members reach the first through that
+//! host's TLS server, and S3 directly, so that it gets their WAL while the archive host is down.
 
 use serde::Serialize;
 
-use super::names::CONFIG;
+use super::names::{CONFIG, S3_CA_FILE};
+use crate::credentials::secrets::{S3_ACCESS_KEY, S3_SECRET_KEY, Secrets};
 use crate::host::facts::Facts;
-use crate::inventory::Role;
-use crate::inventory::model::{Host, PGBACKREST_PORT};
+use crate::inventory::backups::{Backups, Repository, Retention, S3};
+use crate::inventory::model::{Cluster, Host, PGBACKREST_PORT};
+use crate::inventory::{Role, UriStyle};
 use crate::roles::blueprint::HostContext;
 use crate::roles::template::{RenderError, Template};
 
 static PGBACKREST_CONF: Template =
     Template::new("pgbackrest.conf", include_str!("../../../templates/pgbackrest.conf.tera"));
+static REQUESTS_CONF: Template =
+    Template::new("backup-requests.conf", include_str!("../../../templates/backup-requests.conf.tera"));
 
 #[derive(Serialize)]
 struct Values<'a> {
-    repository: bool,
-    keep_full: u32,
-    /// Members obtain it from the repository host.
-    passphrase: Option<&'a str>,
-    archive_address: &'a str,
+    /// Whether `repo1` is on this host.
+    has_directory: bool,
+    /// Where it is otherwise.
+    archive_address: Option<&'a str>,
+    s3: Option<S3Values<'a>>,
+    stored: Vec<Stored<'a>>,
+    own_data_dir: Option<String>,
+    processes: u8,
     tls_port: u16,
     clients: Vec<&'a str>,
     stanza: &'a str,
     members: Vec<Member<'a>>,
     port: u16,
+}
+
+/// Retention and encryption of a repository that the host accesses directly. For `repo1`, members obtain them from its host.
+#[derive(Serialize)]
+struct Stored<'a> {
+    number: u8,
+    keep: u32,
+    by_days: bool,
+    keep_diff: Option<u32>,
+    passphrase: Option<&'a str>,
+}
+
+#[derive(Serialize)]
+struct S3Values<'a> {
+    endpoint: &'a str,
+    port: u16,
+    region: &'a str,
+    bucket: &'a str,
+    path: &'a str,
+    uri_style: UriStyle,
+    ca_file: Option<&'a str>,
+    access_key: &'a str,
+    secret_key: &'a str,
 }
 
 /// A member, as `pgN-*` options. It has no address if it is the local host.
@@ -37,10 +70,15 @@ struct Member<'a> {
 pub(super) fn render(
     context: &HostContext<'_>,
     repository_host: &str,
-    keep_full: u32,
-    encrypt: bool,
+    backups: &Backups,
 ) -> Result<String, RenderError> {
-    PGBACKREST_CONF.render(&values(context, repository_host, keep_full, encrypt))
+    PGBACKREST_CONF.render(&values(context, repository_host, backups))
+}
+
+/// The configuration with which a member's agent passes requests for backups to the archive host.
+pub(super) fn render_requests(context: &HostContext<'_>, repository_host: &str) -> Result<String, RenderError> {
+    let archive_address = address(context.cluster, repository_host);
+    REQUESTS_CONF.render(&serde_json::json!({ "archive_address": archive_address, "tls_port": PGBACKREST_PORT }))
 }
 
 /// The resolved path of a member's data directory. pgBackRest fails if PostgreSQL reports a different one.
@@ -61,43 +99,67 @@ fn configured_data_dir(facts: &Facts, host: &Host) -> Option<String> {
     settings.iter().find(|(key, _)| *key == path).map(|(_, value)| value.clone())
 }
 
-fn values<'a>(context: &'a HostContext<'_>, repository_host: &'a str, keep_full: u32, encrypt: bool) -> Values<'a> {
-    let cluster = context.cluster;
-    let repository = context.host.has(Role::Archive);
-    let members = if repository {
-        // The host's own PostgreSQL comes first: `archive-push` and `archive-get` work on pg1.
-        let mut hosts: Vec<_> = cluster.with(Role::Postgres).collect();
-        hosts.sort_by_key(|host| host.name != context.host.name);
-        hosts
-            .into_iter()
-            .enumerate()
-            .map(|(index, host)| Member {
-                number: index + 1,
-                address: (host.name != context.host.name).then_some(host.cluster_address.as_str()),
-                data_dir: data_dir(context, host),
-            })
-            .collect()
-    } else {
-        vec![Member { number: 1, address: None, data_dir: data_dir(context, context.host) }]
+/// The members in the order of their `pgN` options on the archive host. Its own PostgreSQL comes first, because
+/// `archive-push` and `archive-get` work on pg1.
+pub(super) fn members_in_order<'a>(context: &HostContext<'a>) -> Vec<&'a Host> {
+    let mut hosts: Vec<_> = context.cluster.with(Role::Postgres).collect();
+    hosts.sort_by_key(|host| host.name != context.host.name);
+    hosts
+}
+
+fn address<'a>(cluster: &'a Cluster, name: &str) -> &'a str {
+    cluster.hosts.iter().find(|host| host.name.as_str() == name).map_or("", |host| host.cluster_address.as_str())
+}
+
+fn stored(number: u8, repository: Repository, secrets: &Secrets) -> Stored<'_> {
+    let (keep, by_days) = match repository.retention {
+        Retention::Count(count) => (count, false),
+        Retention::Days(days) => (days, true),
     };
-    let clients = if repository {
+    let passphrase = repository.encrypt.then(|| secrets.repository_passphrase());
+    Stored { number, keep, by_days, keep_diff: repository.keep_diff, passphrase }
+}
+
+fn s3_values<'a>(s3: &'a S3, secrets: &'a Secrets) -> S3Values<'a> {
+    S3Values {
+        endpoint: &s3.endpoint,
+        port: s3.port,
+        region: &s3.region,
+        bucket: &s3.bucket,
+        path: &s3.path,
+        uri_style: s3.uri_style,
+        ca_file: s3.ca.as_ref().map(|_| S3_CA_FILE),
+        access_key: secrets.get(S3_ACCESS_KEY),
+        secret_key: secrets.get(S3_SECRET_KEY),
+    }
+}
+
+fn values<'a>(context: &'a HostContext<'_>, repository_host: &'a str, backups: &'a Backups) -> Values<'a> {
+    let (cluster, secrets) = (context.cluster, &context.blueprint.secrets);
+    let is_archive_host = context.host.has(Role::Archive);
+    let hosts = if is_archive_host { members_in_order(context) } else { vec![context.host] };
+    let members = hosts.into_iter().enumerate().map(|(index, host)| Member {
+        number: index + 1,
+        address: (host.name != context.host.name).then_some(host.cluster_address.as_str()),
+        data_dir: data_dir(context, host),
+    });
+    let clients = if is_archive_host {
         cluster.with(Role::Postgres).map(|host| host.name.as_str()).collect()
     } else {
         vec![repository_host]
     };
+    let local = backups.local.filter(|_| is_archive_host).map(|local| stored(1, local, secrets));
     Values {
-        repository,
-        keep_full,
-        passphrase: encrypt.then(|| context.blueprint.secrets.repository_passphrase()),
-        archive_address: cluster
-            .hosts
-            .iter()
-            .find(|host| host.name.as_str() == repository_host)
-            .map_or("", |host| host.cluster_address.as_str()),
+        has_directory: local.is_some(),
+        archive_address: backups.local.filter(|_| !is_archive_host).map(|_| address(cluster, repository_host)),
+        s3: backups.s3.as_ref().map(|s3| s3_values(s3, secrets)),
+        stored: local.into_iter().chain(backups.s3.as_ref().map(|s3| stored(2, s3.repository, secrets))).collect(),
+        own_data_dir: context.host.has(Role::Postgres).then(|| data_dir(context, context.host)),
+        processes: backups.processes,
         tls_port: PGBACKREST_PORT,
         clients,
         stanza: cluster.name.as_str(),
-        members,
+        members: members.collect(),
         port: cluster.port,
     }
 }

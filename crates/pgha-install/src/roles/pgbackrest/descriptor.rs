@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::names::{BACKUP_TIMER, CA_FILE, CERTIFICATE, CERTIFICATE_FILE, PACKAGE, REPOSITORY, UNIT};
 use super::version_skew::version_skew;
-use super::{preflight, repository, resources};
+use super::{preflight, repository, resources, s3};
 use crate::credentials::pki::{Authority, Subject};
 use crate::host::facts::{Facts, Probes};
 use crate::inventory::Role;
@@ -77,6 +77,9 @@ impl Descriptor for Pgbackrest {
     fn check_cluster(&self, blueprint: &Blueprint, all: &BTreeMap<String, Facts>, findings: &mut Findings) {
         let reachable = blueprint.reachable(all);
         preflight::check_encryption(blueprint, &reachable, findings);
+        if blueprint.cluster.backups().is_some_and(|backups| backups.s3.is_some()) {
+            s3::check_credentials(blueprint, findings);
+        }
         preflight::announce_restore(&blueprint.cluster, &reachable, findings);
     }
 

@@ -11,6 +11,11 @@ pub(crate) const CONFIG: &str = "/etc/pgbackrest/pgbackrest.conf";
 /// The start of the configuration line with the repository's passphrase.
 pub(super) const PASSPHRASE: &str = "repo1-cipher-pass=";
 pub(super) const REPOSITORY: &str = "/var/lib/pgbackrest";
+/// The directory of the scripts that units run.
+pub(super) const LIB: &str = "/usr/local/lib/pgha";
+/// The ID of the command that creates the stanza.
+pub(super) const STANZA_COMMAND: &str = "stanza";
+pub(super) const S3_CA_FILE: &str = "/etc/pgbackrest/tls/s3-ca.crt";
 pub(super) const TLS: &str = "/etc/pgbackrest/tls";
 pub(super) const CA_FILE: &str = "/etc/pgbackrest/tls/ca.crt";
 pub(super) const CERTIFICATE_FILE: &str = "/etc/pgbackrest/tls/host.crt";

@@ -3,6 +3,7 @@
 use super::repository::{newest_backup, passphrase};
 use crate::host::facts::Facts;
 use crate::inventory::Role;
+use crate::inventory::backups::Repository;
 use crate::inventory::model::{Archive, Cluster, Host};
 use crate::roles::blueprint::Blueprint;
 use crate::roles::descriptor::Findings;
@@ -11,7 +12,8 @@ use crate::roles::postgres::names::SECRETS;
 /// pgBackRest cannot change the encryption of an existing repository.
 pub(super) fn check_encryption(blueprint: &Blueprint, known: &[(&Host, &Facts)], findings: &mut Findings) {
     let cluster = &blueprint.cluster;
-    let Archive::Pgbackrest { host: repository_host, encrypt, .. } = &cluster.archive else { return };
+    let Archive::Pgbackrest { host: repository_host, backups } = &cluster.archive else { return };
+    let Some(Repository { encrypt, .. }) = &backups.local else { return };
     for (host, facts) in known.iter().filter(|(host, _)| host.name.as_str() == repository_host) {
         let Some(known) = passphrase(cluster, facts) else { continue };
         let is = !known.is_empty();
@@ -41,12 +43,23 @@ pub(super) fn check_encryption(blueprint: &Blueprint, known: &[(&Host, &Facts)],
 
 /// Announces the restore from backup that happens if all database hosts are new.
 pub(super) fn announce_restore(cluster: &Cluster, known: &[(&Host, &Facts)], findings: &mut Findings) {
-    let Archive::Pgbackrest { host: repository_host, .. } = &cluster.archive else { return };
+    let Archive::Pgbackrest { host: repository_host, backups } = &cluster.archive else { return };
     let has = |facts: &Facts, path: &str| facts.files.contains_key(path);
     let mut members = known.iter().filter(|(host, _)| host.has(Role::Postgres));
     let newest = newest_backup(cluster.name.as_str());
     let has_backups = known.iter().any(|(host, facts)| host.name.as_str() == repository_host && has(facts, &newest));
-    if !has_backups || members.any(|(_, facts)| has(facts, SECRETS)) {
+    if members.any(|(_, facts)| has(facts, SECRETS)) {
+        return;
+    }
+    if !has_backups {
+        findings.remarks.extend(backups.s3.as_ref().map(|s3| {
+            format!(
+                "all database hosts are new: if {} has backups of the cluster {}, it will be restored from the latest backup \
+                 and all WAL archived since",
+                s3.location(),
+                cluster.name
+            )
+        }));
         return;
     }
     findings.remarks.push(format!(

@@ -7,7 +7,7 @@ use crate::inventory::model::Cluster;
 /// The passphrase of the host's repository: empty if it is unencrypted, `None` if the host has no repository.
 pub(super) fn passphrase<'a>(cluster: &Cluster, facts: &'a Facts) -> Option<&'a str> {
     facts.files.get(&archive_info(cluster.name.as_str()))?;
-    let config = facts.files.get(CONFIG)?.text.as_ref()?;
+    let config = facts.files.get(CONFIG)?.text.as_ref().filter(|config| config.contains("repo1-path="))?;
     Some(config.lines().find_map(|line| line.strip_prefix(PASSPHRASE)).unwrap_or_default())
 }
 

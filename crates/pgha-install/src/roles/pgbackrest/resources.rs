@@ -2,11 +2,14 @@
 
 use std::time::Duration;
 
-use super::names::{CA_FILE, CERTIFICATE, CERTIFICATE_FILE, CONFIG, PASSPHRASE, REPOSITORY, TLS, UNIT};
+use super::names::{
+    CA_FILE, CERTIFICATE, CERTIFICATE_FILE, CONFIG, LIB, PASSPHRASE, REPOSITORY, STANZA_COMMAND, TLS, UNIT,
+};
 use super::repository::archive_info;
-use super::{backup_schedule, config};
+use super::{backup_schedule, config, restore_units, s3};
 use crate::credentials::pki::Authority;
 use crate::inventory::Role;
+use crate::inventory::backups::Backups;
 use crate::inventory::model::Archive;
 use crate::resource::{Command, File, Mask, Unit};
 use crate::roles::blueprint::HostContext;
@@ -14,7 +17,7 @@ use crate::roles::steps::{Phase, StepBuilder};
 use crate::roles::template::RenderError;
 
 pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(), RenderError> {
-    let Archive::Pgbackrest { host: repository_host, keep_full, encrypt } = &context.cluster.archive else {
+    let Archive::Pgbackrest { host: repository_host, backups } = &context.cluster.archive else {
         return Ok(());
     };
     steps.first(Mask("pgbackrest.service"));
@@ -33,8 +36,17 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         // pgBackRest refuses a key that others may read.
         steps.file(File::public(key, &pair.key).without_diff().owned(0o600, "postgres", "postgres"));
     }
-    let config = config::render(context, repository_host, *keep_full, *encrypt)?;
-    steps.file(File::public(CONFIG, config).redacts(PASSPHRASE).owned(0o640, "root", "postgres"));
+    if context.host.has(Role::Archive) || backups.s3.is_some() {
+        steps.directory(LIB, 0o755, "root", "root");
+    }
+    let config = config::render(context, repository_host, backups)?;
+    let file = File::public(CONFIG, &config).redacts(PASSPHRASE).owned(0o640, "root", "postgres");
+    // Also without S3, because the previous file may have these lines.
+    let mut file = s3::SECRET_LINES.into_iter().fold(file, File::redacts);
+    if let Some(repository) = &backups.s3 {
+        file = s3::add(context, repository, &config, file, steps);
+    }
+    steps.file(file);
     steps.file(File::public(
         format!("/etc/systemd/system/{UNIT}"),
         include_str!("../../../../../units/systemd/system/pgha-pgbackrest.service"),
@@ -43,29 +55,41 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         context.facts.pgbackrest.is_server_outdated().then_some("a different pgBackRest version is installed");
     let unit = Unit::new(UNIT).restart_on([CONFIG.to_owned()]).restart_on(certificates).restart_because(outdated);
     steps.add(Phase::Services, unit);
+    if context.host.has(Role::Postgres) {
+        let requests = config::render_requests(context, repository_host)?;
+        steps.file(File::public("/etc/pgbackrest/backup-requests.conf", requests));
+        restore_units::add(&backups.restore_test, steps)?;
+    }
     if context.host.has(Role::Archive) {
-        let stanza = context.cluster.name.as_str();
         steps.directory(REPOSITORY, 0o750, "postgres", "postgres");
-        create_stanza(stanza, steps);
-        backup_schedule::add(stanza, steps)?;
+        create_stanza(context.cluster.name.as_str(), backups, steps);
+        backup_schedule::add(context, backups, steps)?;
     }
     Ok(())
 }
 
-fn create_stanza(stanza: &str, steps: &mut StepBuilder) {
-    let info = archive_info(stanza);
-    let looked_at = info.clone();
+/// `stanza-create` fills the empty repositories, and only verifies the others. So it needs none of the locks that a
+/// running backup or `archive-push` holds, and gets a lock path of its own.
+fn create_stanza(stanza: &str, backups: &Backups, steps: &mut StepBuilder) {
+    let mut script = format!(
+        "runuser -u postgres -- pgbackrest --config={CONFIG} --stanza={stanza} --log-level-console=warn \
+         --lock-path=/run/pgbackrest/stanza-create stanza-create"
+    );
+    let record = backups.s3.as_ref().map(s3::stanza_record);
+    if let Some(record) = &record {
+        script = format!("{script} && install -D --mode=600 /dev/null {record}");
+    }
+    let proofs: Vec<String> = backups.local.map(|_| archive_info(stanza)).into_iter().chain(record).collect();
+    let looked_at = proofs.clone();
     steps.add(
         Phase::Cluster,
         Command::new(
-            "stanza",
+            STANZA_COMMAND,
             format!("create the pgBackRest stanza {stanza}"),
-            format!(
-                "runuser -u postgres -- pgbackrest --config={CONFIG} --stanza={stanza} --log-level-console=warn stanza-create"
-            ),
-            move |facts, _before| !facts.files.contains_key(&info),
+            script,
+            move |facts, _before| !proofs.iter().all(|proof| facts.files.contains_key(proof)),
         )
-        .reads_files([looked_at])
+        .reads_files(looked_at)
         .unit(UNIT)
         .timeout(Duration::from_secs(120)),
     );

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use pgha_core::config::{Clear, VerifyClient, WatchdogMode};
+use pgha_core::config::{Clear, Restore, VerifyClient, WatchdogMode};
 use pgha_core::lease::timing::Profile;
 use pgha_core::wire::MemberTags;
 use serde::Serialize;
@@ -13,6 +13,7 @@ use super::names::{AGENT_CERTIFICATE, ZOOKEEPER_CLIENT_CERTIFICATE};
 use super::tls::{TlsFiles, accepts_plaintext, agent_files, postgres_files};
 use super::{hba, memory};
 use crate::inventory::model::{Archive, Cluster, REST_PORT, ZOOKEEPER_PORT, ZOOKEEPER_TLS_PORT};
+use crate::inventory::schedule::longest_interval;
 use crate::inventory::{LegacyAccess, Role, Synchronous};
 use crate::roles::blueprint::HostContext;
 use crate::roles::cluster_settings::defaults;
@@ -50,6 +51,7 @@ struct Values<'a> {
     parameters: Vec<Setting>,
     stanza: Option<&'a str>,
     archive_path: Option<String>,
+    restore: Option<Restore>,
     watchdog: WatchdogMode,
     watchdog_device: &'a str,
     tags: Vec<Setting>,
@@ -117,6 +119,7 @@ fn values<'a>(context: &'a HostContext<'_>) -> Values<'a> {
         parameters: settings(cluster.parameters.clone()),
         stanza,
         archive_path,
+        restore: restore(cluster),
         watchdog: cluster.watchdog,
         watchdog_device: &cluster.watchdog_device,
         // JSON is also TOML here, except that it leaves DEL unescaped.
@@ -127,6 +130,18 @@ fn values<'a>(context: &'a HostContext<'_>) -> Values<'a> {
             .collect(),
         bootstrap: bootstrap(context),
     }
+}
+
+/// A restore test is overdue one day after the schedule's longest interval.
+fn restore(cluster: &Cluster) -> Option<Restore> {
+    let test = &cluster.backups()?.restore_test;
+    let restore = Restore {
+        test_query: test.query.clone(),
+        test_database: test.database.clone(),
+        test_overdue_hours: test.schedule.as_ref().map(|(days, _)| 24 * (longest_interval(days) + 1)),
+        ..Restore::default()
+    };
+    (!restore.is_default()).then_some(restore)
 }
 
 /// `rest.allowlist` plus the members, because not all of them can be identified by a certificate.

@@ -71,7 +71,9 @@ impl Descriptor for Postgres {
         let port = |number, unit| Port::new(number, unit).required_by(&[Role::Postgres, Role::Haproxy]);
         vec![
             port(cluster.port, POSTGRES_UNIT).allow_networks(&cluster.clients).allow_networks(&cluster.superuser),
+            // The archive host asks the agents which standby is healthy enough for a backup.
             port(REST_PORT, AGENT_UNIT)
+                .allow(&[Role::Archive])
                 .allow_networks(&cluster.haproxy.stats_networks)
                 .allow_networks(&cluster.rest.allowlist),
         ]

@@ -9,7 +9,7 @@ pub(super) const GUARD_UNIT: &str = "pgha-guard.service";
 /// Only the agent starts this unit.
 pub(crate) const POSTGRES_UNIT: &str = "pgha-postgres.service";
 
-pub(super) const AGENT_BINARY: &str = "/usr/local/bin/pgha-agent";
+pub(crate) const AGENT_BINARY: &str = "/usr/local/bin/pgha-agent";
 pub(super) const GUARD_BINARY: &str = "/usr/local/bin/pgha-guard";
 pub(crate) const PGHACTL: &str = "/usr/local/bin/pghactl";
 

@@ -1,0 +1,62 @@
+//! The tables below `[archive]`, exactly as the operator writes them.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+
+use super::schedule::{TimeOfDay, Weekday};
+
+/// Section `[archive.s3]`: a repository in an S3-compatible object store.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct S3Section {
+    /// DNS name of the server, without scheme, port or bucket.
+    pub endpoint: String,
+    /// Its HTTPS port.
+    pub port: Option<u16>,
+    /// The bucket's region.
+    pub region: Option<String>,
+    /// An existing bucket.
+    pub bucket: String,
+    /// The repository's directory in the bucket.
+    pub path: Option<String>,
+    /// Whether the bucket is part of the host name or of the path.
+    #[serde(default)]
+    pub uri_style: UriStyle,
+    /// The CA certificate of the server, if the hosts do not trust it yet.
+    pub ca_file: Option<PathBuf>,
+    /// Whether WAL and backups are encrypted. Defaults to `archive.encrypt`.
+    pub encrypt: Option<bool>,
+    /// Number of full backups to retain, if it differs from `[archive]`.
+    pub keep_full: Option<u32>,
+    /// Number of days to keep restorable, if it differs from `[archive]`.
+    pub keep_days: Option<u32>,
+}
+
+/// pgBackRest's `repo-s3-uri-style`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum UriStyle {
+    /// `https://BUCKET.ENDPOINT/`
+    #[default]
+    Host,
+    /// `https://ENDPOINT/BUCKET/`
+    Path,
+}
+
+/// Section `[archive.restore_test]`.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RestoreTestSection {
+    /// Whether the test runs on a schedule.
+    pub enabled: Option<bool>,
+    /// The days on which it runs.
+    pub days: Option<BTreeSet<Weekday>>,
+    /// The time at which it starts.
+    pub time: Option<TimeOfDay>,
+    /// A query that must succeed on the restored copy.
+    pub query: Option<String>,
+    /// The database of `query`.
+    pub database: Option<String>,
+}

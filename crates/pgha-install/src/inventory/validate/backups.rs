@@ -1,0 +1,171 @@
+//! The keys of `[archive]` for pgBackRest: repositories, retention, schedule and restore test.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::path::Path;
+
+use toml::Spanned;
+
+use super::values::is_plain_path;
+use crate::inventory::backup_schema::{RestoreTestSection, S3Section};
+use crate::inventory::backups::{Backups, CaFile, Repository, RestoreTest, Retention, S3};
+use crate::inventory::problem::Problems;
+use crate::inventory::schedule::{TimeOfDay, Weekday};
+use crate::inventory::schema::ArchiveSection;
+
+const DEFAULT_REPOSITORY: Repository = Repository { retention: Retention::Count(2), keep_diff: None, encrypt: false };
+const DEFAULT_PROCESSES: u8 = 4;
+const MAX_PROCESSES: u8 = 32;
+/// The limit of pgBackRest's retention options.
+const MAX_RETENTION: u32 = 9_999_999;
+const DEFAULT_TEST_TIME: TimeOfDay = TimeOfDay { hour: 5, minute: 0 };
+
+/// Reports problems at the section, because TOML gives no location for the keys of a tagged table.
+struct Checks<'a> {
+    span: Range<usize>,
+    problems: &'a mut Problems,
+}
+
+pub(super) fn backups(section: Option<&Spanned<ArchiveSection>>, problems: &mut Problems) -> Backups {
+    let mut checks = Checks { span: section.map_or(0..0, Spanned::span), problems };
+    let Some(ArchiveSection::Pgbackrest {
+        keep_full,
+        encrypt,
+        keep_days,
+        keep_diff,
+        schedule,
+        full_on,
+        processes,
+        local,
+        s3,
+        restore_test,
+    }) = section.map(Spanned::get_ref)
+    else {
+        return Backups {
+            local: Some(DEFAULT_REPOSITORY),
+            s3: None,
+            schedule: None,
+            full_on: [Weekday::Sun].into(),
+            processes: DEFAULT_PROCESSES,
+            restore_test: checks.restore_test(&RestoreTestSection::default()),
+        };
+    };
+    let retention = checks.retention("archive", *keep_full, *keep_days).unwrap_or(DEFAULT_REPOSITORY.retention);
+    let repository =
+        Repository { retention, keep_diff: checks.count("archive.keep_diff", *keep_diff), encrypt: *encrypt };
+    let local = local.unwrap_or(true);
+    checks.require(local || s3.is_some(), "archive.local = false leaves no repository", "add [archive.s3]");
+    checks.require(
+        schedule.as_ref().is_none_or(|times| !times.is_empty()),
+        "archive.schedule is empty",
+        "expected at least one time of day, as in [\"02:30\"]",
+    );
+    let processes = processes.unwrap_or(DEFAULT_PROCESSES);
+    checks.require(
+        (1..=MAX_PROCESSES).contains(&processes),
+        format!("archive.processes cannot be {processes}"),
+        format!("expected 1 to {MAX_PROCESSES}"),
+    );
+    Backups {
+        local: local.then_some(repository),
+        s3: s3.as_deref().map(|s3| checks.s3(s3, repository)),
+        schedule: schedule.clone(),
+        full_on: checks.days("archive.full_on", full_on.as_ref()),
+        processes,
+        restore_test: checks.restore_test(restore_test),
+    }
+}
+
+impl Checks<'_> {
+    fn require(&mut self, holds: bool, title: impl Into<String>, help: impl Into<String>) {
+        if !holds {
+            self.problems.at(self.span.clone(), title, "this archive", help);
+        }
+    }
+
+    fn count(&mut self, key: &str, count: Option<u32>) -> Option<u32> {
+        count.inspect(|count| {
+            let help = format!("expected 1 to {MAX_RETENTION}");
+            self.require((1..=MAX_RETENTION).contains(count), format!("{key} cannot be {count}"), help);
+        })
+    }
+
+    fn retention(&mut self, section: &str, full: Option<u32>, days: Option<u32>) -> Option<Retention> {
+        self.require(
+            full.is_none() || days.is_none(),
+            format!("{section} has both keep_full and keep_days"),
+            "keep one: pgBackRest retains full backups either by number or by age",
+        );
+        let full = self.count(&format!("{section}.keep_full"), full).map(Retention::Count);
+        full.or(self.count(&format!("{section}.keep_days"), days).map(Retention::Days))
+    }
+
+    fn days(&mut self, key: &str, days: Option<&BTreeSet<Weekday>>) -> BTreeSet<Weekday> {
+        let days = days.cloned().unwrap_or_else(|| [Weekday::Sun].into());
+        self.require(!days.is_empty(), format!("{key} is empty"), "expected at least one day, as in [\"Sun\"]");
+        days
+    }
+
+    /// A value that is safe in `pgbackrest.conf` and in a URL.
+    fn name(&mut self, key: &str, value: &str, expected: &str) -> String {
+        let is_plain = value.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
+        self.require(is_plain && !value.is_empty(), format!("invalid archive.s3.{key} {value:?}"), expected);
+        value.to_owned()
+    }
+
+    fn s3(&mut self, section: &S3Section, inherited: Repository) -> S3 {
+        let retention = self.retention("archive.s3", section.keep_full, section.keep_days);
+        self.require(section.port != Some(0), "archive.s3.port cannot be 0", "expected 1 to 65535, as in 443");
+        let given = section.path.as_deref().unwrap_or("/pgha");
+        let path = format!("/{}", given.trim_matches('/'));
+        self.require(
+            is_plain_path(Path::new(&path))
+                && (path == "/" || path.split('/').skip(1).all(|part| !matches!(part, "" | "." | ".."))),
+            format!("invalid archive.s3.path {given:?}"),
+            "expected directories of letters, digits, `.`, `_` and `-`, as in \"/pgha\"",
+        );
+        S3 {
+            repository: Repository {
+                retention: retention.unwrap_or(inherited.retention),
+                encrypt: section.encrypt.unwrap_or(inherited.encrypt),
+                ..inherited
+            },
+            endpoint: self.name(
+                "endpoint",
+                &section.endpoint,
+                "expected a DNS name without scheme or port, as in \"s3.eu-central-1.amazonaws.com\"; HTTPS is always used",
+            ),
+            port: section.port.unwrap_or(443),
+            region: self.name(
+                "region",
+                section.region.as_deref().unwrap_or("us-east-1"),
+                "expected a name such as \"eu-central-1\"",
+            ),
+            bucket: self.name("bucket", &section.bucket, "expected only its name; a directory belongs in `path`"),
+            path,
+            uri_style: section.uri_style,
+            ca: section.ca_file.clone().map(|path| CaFile { path, pem: String::new() }),
+        }
+    }
+
+    fn restore_test(&mut self, section: &RestoreTestSection) -> RestoreTest {
+        let days = self.days("archive.restore_test.days", section.days.as_ref());
+        for (key, value) in [("query", &section.query), ("database", &section.database)] {
+            self.require(
+                value.as_ref().is_none_or(|text| !text.trim().is_empty() && !text.contains('\0')),
+                format!("archive.restore_test.{key} is empty or contains a NUL character"),
+                "correct it, or remove the key",
+            );
+        }
+        self.require(
+            section.query.is_some() || section.database.is_none(),
+            "archive.restore_test has a database but no query",
+            "add `query`, or remove `database`: pg_amcheck covers all databases",
+        );
+        RestoreTest {
+            schedule: section.enabled.unwrap_or(true).then(|| (days, section.time.unwrap_or(DEFAULT_TEST_TIME))),
+            query: section.query.clone(),
+            database: section.database.clone(),
+        }
+    }
+}

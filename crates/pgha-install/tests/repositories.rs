@@ -1,0 +1,147 @@
+//! The keys of `[archive]`: what they put on the hosts, which values are refused, and that S3 credentials stay hidden.
+
+#![expect(clippy::unwrap_used, reason = "a test may panic")]
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+
+use pgha_core::config::Config;
+use pgha_install::credentials::pki::Pki;
+use pgha_install::credentials::secrets::Secrets;
+use pgha_install::engine::plan::HostPlan;
+use pgha_install::host::content::Content;
+use pgha_install::host::facts::{Facts, FileFact};
+use pgha_install::host::operation::{Operation, WriteFile};
+use pgha_install::inventory::model::Leaving;
+use pgha_install::roles::binaries::Programs;
+use pgha_install::roles::{Blueprint, registry};
+use pgha_install::{inventory, preflight};
+
+const HOSTS: &str = "hosts = [{ name = 'db1', address = '192.0.2.1', roles = ['postgres', 'zookeeper'] }, \
+                     { name = 'backup', address = '192.0.2.2', roles = ['archive'] }]\n[archive]\nkind = 'pgbackrest'\n";
+const S3: &str = "[archive.s3]\nendpoint = 's3.example.com'\nbucket = 'backups'\nencrypt = true\n";
+const CREDENTIALS: &str = "s3_access_key = 'hunter1'\ns3_secret_key = 'hunter2'\nrepository_passphrase = 'hunter3'\n";
+const CONFIG: &str = "/etc/pgbackrest/pgbackrest.conf";
+const MEMBER: usize = 0;
+const ARCHIVE_HOST: usize = 1;
+
+fn blueprint(keys: &str, secrets: &str) -> Blueprint {
+    let dir = tempfile::tempdir().unwrap();
+    let (path, secrets_file) = (dir.path().join("t.toml"), dir.path().join("t.secrets.toml"));
+    fs::write(&secrets_file, secrets).unwrap();
+    fs::set_permissions(&secrets_file, fs::Permissions::from_mode(0o600)).unwrap();
+    let cluster = inventory::parse("t", &format!("{HOSTS}{keys}")).unwrap();
+    let program = || Content::new(Vec::new());
+    Blueprint {
+        secrets: Secrets::load(&path, &cluster).unwrap(),
+        pki: Pki::load(&path, &cluster, &registry::certificates(&cluster)).unwrap(),
+        programs: Programs { agent: program(), guard: program(), pghactl: program(), machine: None },
+        leaving: Leaving::default(),
+        cluster,
+    }
+}
+
+/// The plan for a host that has nothing but `config` as its `pgbackrest.conf`.
+fn plan(blueprint: &Blueprint, host: usize, config: Option<String>) -> HostPlan {
+    let files = config.map(|text| (CONFIG.to_owned(), FileFact { text: Some(text), ..FileFact::default() }));
+    let host = &blueprint.cluster.hosts[host];
+    let facts = Facts { files: files.into_iter().collect(), ..Facts::default() };
+    HostPlan::make(blueprint, host, &BTreeMap::from([(host.name.to_string(), facts)])).unwrap()
+}
+
+fn files(plan: &HostPlan) -> impl Iterator<Item = &WriteFile> {
+    plan.items.iter().filter_map(|item| match &item.change.operation {
+        Operation::WriteFile(file) => Some(file),
+        _ => None,
+    })
+}
+
+fn text(plan: &HostPlan, path: &str) -> String {
+    let file = files(plan).find(|file| file.path.ends_with(path)).unwrap();
+    String::from_utf8(file.content.bytes().to_vec()).unwrap()
+}
+
+#[test]
+fn the_schedules_reach_systemd_and_the_agent() {
+    let default = blueprint("", "");
+    let timer = text(&plan(&default, ARCHIVE_HOST, None), "pgha-backup.timer");
+    assert!(timer.contains("[Timer]\nOnCalendar=*-*-* 02:30:00\nRandomizedDelaySec=30min\n"), "{timer}");
+    assert!(text(&plan(&default, MEMBER, None), "schedule.conf").ends_with("OnCalendar=Sun 05:00\n"));
+
+    let keys = "schedule = ['13:00', '1:00']\nfull_on = ['Sun', 'Wed']\nkeep_days = 30\n\
+                [archive.restore_test]\ndays = ['Mon', 'Thu']\ntime = '04:15'\nquery = 'SELECT \"a\"'\n";
+    let chosen = blueprint(keys, "");
+    let (member, archive) = (plan(&chosen, MEMBER, None), plan(&chosen, ARCHIVE_HOST, None));
+    assert!(text(&archive, "pgha-backup.timer").contains("01:00:00\nOnCalendar=*-*-* 13:00:00\nPersistent"));
+    assert!(text(&archive, "backup.env").contains("FULL_ON=\"3 7\"\nAGENTS=\"db1=192.0.2.1:8008\""));
+    assert!(text(&archive, CONFIG).contains("repo1-retention-full=30\nrepo1-retention-full-type=time\n"));
+    assert!(text(&member, "schedule.conf").ends_with("OnCalendar=Mon,Thu 04:15\n"));
+    let restore = Config::parse(&text(&member, "/agent.toml")).unwrap().restore;
+    assert_eq!((restore.test_query.as_deref(), restore.test_overdue_hours), (Some("SELECT \"a\""), Some(120)));
+
+    let off = plan(&blueprint("restore_test.enabled = false\n", ""), MEMBER, None);
+    assert!(off.items.iter().all(|item| item.id != "unit pgha-restore-test.timer"));
+    assert!(!text(&off, "/agent.toml").contains("[restore]"));
+}
+
+#[test]
+fn invalid_values_are_refused() {
+    for (keys, cause) in [
+        ("schedule = ['25:00']", "`25:00` is not a time of day"),
+        ("schedule = []", "archive.schedule is empty"),
+        ("full_on = ['Sunday']", "Sunday"),
+        ("keep_full = 0", "archive.keep_full cannot be 0"),
+        ("keep_full = 2\nkeep_days = 7", "both keep_full and keep_days"),
+        ("processes = 0", "archive.processes cannot be 0"),
+        ("local = false", "leaves no repository"),
+        ("s3 = { endpoint = 'https://s3.example.com', bucket = 'b' }", "invalid archive.s3.endpoint"),
+        ("s3 = { endpoint = 'e', bucket = \"b\\nrepo2-type=posix\" }", "invalid archive.s3.bucket"),
+        ("s3 = { endpoint = 'e', bucket = 'b', path = '/a/../b' }", "invalid archive.s3.path"),
+        ("restore_test.database = 'app'", "a database but no query"),
+    ] {
+        let error = inventory::parse("t", &format!("{HOSTS}{keys}")).unwrap_err().to_string();
+        assert!(error.contains(cause), "{keys}: {error}");
+    }
+}
+
+#[test]
+fn s3_is_repo2_even_if_it_is_alone() {
+    let alone = blueprint(&format!("local = false\n{S3}"), CREDENTIALS);
+    for host in [MEMBER, ARCHIVE_HOST] {
+        let config = text(&plan(&alone, host, None), CONFIG);
+        assert!(config.contains("repo2-cipher-pass=hunter3\n") && !config.contains("repo1-"), "{config}");
+        assert_eq!(config.contains("archive-async=y"), host == MEMBER);
+    }
+    assert!(text(&plan(&alone, ARCHIVE_HOST, None), "backup.env").contains("REPOSITORIES=\"2=s3\""));
+}
+
+#[test]
+fn s3_credentials_are_required_and_never_shown() {
+    let is_refused = |secrets| {
+        let refusals = preflight::check(&blueprint(S3, secrets), &BTreeMap::new()).refusals;
+        refusals.iter().any(|refusal| refusal.what.contains("s3_secret_key"))
+    };
+    assert_eq!(["", "s3_secret_key = \"a\\nb\"", CREDENTIALS].map(is_refused), [true, true, false]);
+    let (without, with) = (blueprint("", ""), blueprint(S3, CREDENTIALS));
+    let config = |blueprint| Some(text(&plan(blueprint, MEMBER, None), CONFIG));
+    for plan in [plan(&with, MEMBER, config(&without)), plan(&without, MEMBER, config(&with))] {
+        let shown = serde_json::to_string(&plan).unwrap();
+        assert!(shown.contains("repo2-s3-key-secret=…") && !shown.contains("hunter"), "{shown}");
+        for file in files(&plan).filter(|file| String::from_utf8_lossy(file.content.bytes()).contains("hunter")) {
+            assert_eq!((file.path.as_str(), file.access.mode), (CONFIG, 0o640));
+        }
+    }
+}
+
+#[test]
+fn only_new_s3_settings_are_tested() {
+    let installed = text(&plan(&blueprint(S3, CREDENTIALS), MEMBER, None), CONFIG);
+    let is_tested = |keys: &str, secrets: &str| {
+        let plan = plan(&blueprint(keys, secrets), MEMBER, Some(installed.clone()));
+        files(&plan).any(|file| file.path == CONFIG && file.check.is_some())
+    };
+    assert!(!is_tested(&format!("processes = 8\nkeep_full = 5\n{S3}"), CREDENTIALS));
+    assert!(is_tested(S3, &CREDENTIALS.replace("hunter2", "other")));
+    assert!(is_tested(&format!("{S3}path = '/other'"), CREDENTIALS));
+}
