@@ -75,6 +75,8 @@ fn released_rest_request_keys() {
         ("POST /restart", "RestartBody"),
         ("POST /failsafe", "FailsafeBody"),
         ("POST /witness", "WitnessBody"),
+        ("POST /pgha/restore", "RestoreBody"),
+        ("POST /pgha/backup", "BackupBody"),
     ];
     check("rest-requests", bodies(&Schema::input(&[CORE]), &types));
 }
@@ -87,7 +89,12 @@ fn released_rest_response_keys() {
         ("GET /pgha", "PghaStatus"),
         ("GET /pgha/discarded", "DiscardedList"),
         ("GET /pgha/unlogged", "Unlogged"),
+        ("GET /pgha/backup", "BackupStatus"),
+        ("GET /pgha/backups", "Backups"),
+        ("GET /pgha/restore-test", "LastRestoreTest"),
         ("POST /pgha/source", "SourceReport"),
+        ("GET /pgha/restore", "RestoreRecord"),
+        ("POST /pgha/restore-point", "RestorePoint"),
     ];
     let mut entries = bodies(&Schema::output(&[CORE]), &types);
     // These enums are converted to strings, so their values are not in the serde attributes.

@@ -71,6 +71,14 @@ pub(crate) enum Command {
         their WAL is saved in a directory on its host. In synchronous mode they were not acknowledged to clients."
     )]
     Discarded(Discarded),
+    /// List the backups, the recovery window of each timeline, and the last restore test
+    Backups(Backups),
+    /// Take a backup now, and show its progress
+    #[command(long_about = "Take a backup now, and show its progress.\n\n\
+        The archive host takes a differential backup in each repository, or a full one with --full or if there is none \
+        yet. It copies the files from a healthy standby, or else from the primary. The backup continues if this command \
+        is interrupted. The exit status is 0 if every repository has a new backup.")]
+    Backup(Backup),
     /// Make a standby the primary of a healthy cluster, without data loss
     #[command(long_about = "Make a standby the primary of a healthy cluster, without data loss.\n\n\
         The primary stops accepting writes, waits until the standby has received all WAL, and steps down. Without \
@@ -187,8 +195,16 @@ pub(crate) struct Why {
 pub(crate) enum Prose {
     /// Text for people
     Pretty,
-    /// A JSON array with one object per member
+    /// JSON for programs
     Json,
+}
+
+/// `pghactl backups`.
+#[derive(Debug, Args)]
+pub(crate) struct Backups {
+    /// Output format
+    #[arg(short, long, value_enum, default_value = "pretty")]
+    pub(crate) format: Prose,
 }
 
 /// `pghactl discarded`.
@@ -201,6 +217,14 @@ pub(crate) struct Discarded {
     /// List each transaction with its commit time and the tables that it changed
     #[arg(short, long)]
     pub(crate) transactions: bool,
+}
+
+/// `pghactl backup`.
+#[derive(Debug, Args)]
+pub(crate) struct Backup {
+    /// Take a full backup instead of a differential one
+    #[arg(long)]
+    pub(crate) full: bool,
 }
 
 /// `pghactl switchover`.

@@ -1,5 +1,7 @@
 //! A module a command.
 
+mod backup;
+mod backups;
 mod config;
 mod discarded;
 mod failover;
@@ -29,6 +31,8 @@ pub(crate) async fn run(cli: &Cli) -> Result<(), Failure> {
         Command::History(output) => history::history(&settings, output).await,
         Command::Why(why) => why::why(&settings, why).await,
         Command::Discarded(arguments) => discarded::discarded(&settings, arguments).await,
+        Command::Backup(arguments) => backup::backup(&settings, arguments).await,
+        Command::Backups(arguments) => backups::backups(&settings, arguments).await,
         Command::Version => version::version(&settings).await,
         Command::Switchover(arguments) => switchover::switchover(&settings, arguments).await,
         Command::Failover(arguments) => failover::failover(&settings, arguments).await,
