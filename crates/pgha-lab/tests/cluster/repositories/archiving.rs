@@ -1,0 +1,83 @@
+//! Asynchronous WAL archiving: its speed, and a repository that is full.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use pgha_lab::cluster::{BALANCER, Cluster};
+
+use super::support::{LIMIT, await_finding, ensure_archived, ensure_no_gap, write_segment};
+use crate::recovery::archived;
+use crate::site::Site;
+
+const BACKLOG_SEGMENTS: u32 = 40;
+/// About 10 MB of WAL.
+const ROWS_PER_SEGMENT: u32 = 110_000;
+const CONFIG: &str = "/etc/pgbackrest/pgbackrest.conf";
+const ARCHIVER: &str = "$(pgrep --full '^postgres: .*archiver')";
+
+/// Prints how much faster a backlog is archived than with synchronous pushing.
+pub(crate) fn backlog(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
+    let primary = cluster.await_complete(LIMIT)?.primary;
+    let host = cluster.host(&primary)?;
+    host.run(&format!("grep -qx archive-async=y {CONFIG} && sed -i 's/^archive-async=y/archive-async=n/' {CONFIG}"))?;
+    let synchronous = time_backlog(cluster, &primary);
+    host.run(&format!("sed -i 's/^archive-async=n/archive-async=y/' {CONFIG}"))?;
+    let (synchronous, asynchronous) = (synchronous?.as_secs_f64(), time_backlog(cluster, &primary)?.as_secs_f64());
+    ensure_no_gap(cluster)?;
+    Ok(format!(
+        "{BACKLOG_SEGMENTS} segments: synchronous {synchronous:.1} s, asynchronous {asynchronous:.1} s, ratio {:.1}",
+        synchronous / asynchronous
+    ))
+}
+
+/// Lets WAL pile up behind a suspended archiver, and measures how long it then needs.
+fn time_backlog(cluster: &Cluster<'_>, primary: &str) -> Result<Duration> {
+    let host = cluster.host(primary)?;
+    archived(cluster)?;
+    host.run(&format!("kill -STOP {ARCHIVER}"))?;
+    let written = (0..BACKLOG_SEGMENTS).try_for_each(|_| write_segment(cluster, ROWS_PER_SEGMENT).map(drop));
+    let begun = Instant::now();
+    host.run(&format!("kill -CONT {ARCHIVER}"))?;
+    written?;
+    let status = format!("{}/pg_wal/archive_status", pgha_lab::release::current().data_dir());
+    host.run(&format!("cd {status} && timeout 180 sh -c 'while ls | grep -q ready; do sleep 0.1; done'"))?;
+    let took = begun.elapsed();
+    cluster.write("TRUNCATE filler")?;
+    Ok(took)
+}
+
+/// WAL waits on the primary while the repository is full, and a switchover goes ahead.
+pub(crate) fn full_repository(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
+    let host = cluster.host(BALANCER)?;
+    let members = cluster.await_complete(LIMIT)?;
+    archived(cluster)?;
+    // A file system without free blocks covers the WAL directory. The server's mount namespace receives it at the restart.
+    let directory = host.run("ls --directory /var/lib/pgbackrest/archive/main/*-1")?;
+    let directory = directory.trim();
+    host.run(&format!(
+        "systemctl stop pgha-archive-check.timer pgha-archive-check \
+         && mount --types tmpfs --options size=4k,uid=$(id -u postgres) full {directory} \
+         && head --bytes=4096 /dev/zero > {directory}/ballast && systemctl restart pgha-pgbackrest"
+    ))?;
+    let during_outage = || {
+        let segment = write_segment(cluster, 1000)?;
+        await_finding(cluster, "archiving_fails", true)?;
+        let report = cluster.host("db1")?.run("pghactl why --format json")?;
+        ensure!(report.contains("No space left on device"), "the cause is missing: {report}");
+        cluster.host("db1")?.run("pghactl switchover --yes")?;
+        anyhow::Ok(segment)
+    };
+    let segment = during_outage();
+    host.run(&format!("umount {directory} && systemctl restart pgha-pgbackrest"))?;
+    let segment = segment?;
+    let successor = cluster.await_complete(LIMIT)?.primary;
+    ensure!(successor != members.primary, "{successor} is still the primary");
+    archived(cluster)?;
+    ensure_archived(cluster, 1, &segment)?;
+    await_finding(cluster, "archiving_fails", false)?;
+    ensure_no_gap(cluster)?;
+    host.run("systemctl start pgha-archive-check.timer")?;
+    Ok(format!("{successor} has archived the WAL of {}", members.primary))
+}

@@ -1,0 +1,7 @@
+//! Backup repositories: backups on request, asynchronous archiving, outages, and S3 on a real server.
+
+pub(crate) mod archiving;
+pub(crate) mod backups;
+mod object_store;
+pub(crate) mod s3;
+mod support;
