@@ -5,9 +5,12 @@ use pgha_lab::faults::{self, Fault};
 use crate::applications::{
     access, balancer, cdc, client, cron, dump, dumpall, jdbc, listen, prepared, replay, settings, stalls, subscription,
 };
+use crate::repositories::{archiving, backups, s3};
 use crate::sections::{Group, Section};
 use crate::site::Site;
-use crate::{archive, bad_input, ensemble, install, intruder, life, passwords, recovery, rollout, rough, tls, upgrade};
+use crate::{
+    archive, bad_input, ensemble, install, intruder, life, passwords, recovery, restore, rollout, rough, tls, upgrade,
+};
 
 const INSTALL: &str = "install";
 /// The faults of the gate. Each ends when the former primary has rejoined and has all rows.
@@ -82,10 +85,31 @@ pub(crate) fn security() -> Group {
 pub(crate) fn recovery() -> Group {
     Group::new(installed([
         Section::new("zookeeper-data-loss", recovery::zookeeper_data_loss),
+        Section::new("single-table", restore::side_copy::single_table),
+        Section::new("restore-bad-requests", restore::bad_requests::change_nothing),
+        Section::new("restore-test", restore::restore_test::passes_and_fails),
+        Section::new("restore-twice", restore::point_in_time::dropped_table_and_second_restore),
+        Section::new("restore-member-away", restore::point_in_time::member_away),
+        Section::new("restore-in-place", restore::point_in_time::in_place),
+        Section::new("restore-killed", restore::interrupted::killed_installer),
         Section::new("pitr", recovery::pitr),
-        Section::new("single-table", recovery::single_table).after("pitr"),
         Section::new("all-databases-lost", recovery::all_databases_lost).after("pitr"),
         Section::new("archive-timeline", archive::has_last_timeline).after("pitr"),
+        // Last, because every later backup and clone would copy its 2 GB.
+        Section::new("restore-2gb", restore::large::dropped_table_and_times),
+    ]))
+}
+
+pub(crate) fn repositories() -> Group {
+    Group::new(installed([
+        Section::new("backup-on-request", backups::on_request),
+        Section::new("backup-fallback", backups::fallback_to_primary),
+        Section::new("archive-backlog", archiving::backlog),
+        Section::new("full-repository", archiving::full_repository),
+        Section::new("add-s3", s3::add),
+        Section::new("s3-outage", s3::outage).after("add-s3"),
+        Section::new("every-host-lost", s3::every_host_lost).after("add-s3"),
+        Section::new("s3-alone", s3::alone).after("add-s3"),
     ]))
 }
 
@@ -160,7 +184,9 @@ fn fault(fault: &'static Fault) -> Section {
 
 #[test]
 fn each_section_can_be_selected() {
-    for group in [story(), faults(), install(), lifecycle(), security(), recovery(), applications(), upgrade()] {
+    for group in
+        [story(), faults(), install(), lifecycle(), security(), recovery(), repositories(), applications(), upgrade()]
+    {
         for name in group.names() {
             let selected: Vec<_> = group.select(Some(name)).unwrap().iter().map(|section| section.name).collect();
             assert_eq!(selected.last(), Some(&name), "{selected:?}: a duplicate, or a later prerequisite");

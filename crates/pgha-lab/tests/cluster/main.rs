@@ -14,6 +14,8 @@ mod intruder;
 mod life;
 mod passwords;
 mod recovery;
+mod repositories;
+mod restore;
 mod rollout;
 mod rough;
 mod sections;
@@ -57,6 +59,12 @@ fn group_security() -> Result<()> {
 #[ignore = "needs root: cargo xtask test --long recovery"]
 fn group_recovery() -> Result<()> {
     groups::recovery().run()
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test --long repositories"]
+fn group_repositories() -> Result<()> {
+    groups::repositories().run()
 }
 
 #[test]

@@ -83,9 +83,6 @@ fn healthy(said: &str) -> bool {
 
 pub(crate) fn pitr(site: &Site<'_>) -> Result<String> {
     let cluster = &site.cluster()?;
-    let mut steps = commands("Point-in-time recovery (PITR)")?;
-    ensure!(steps.len() == 7, "other steps: {steps:#?}");
-    let forget = steps.pop().context("no command")?;
     let first = cluster.await_complete(LIMIT)?.other;
     // The first start waits for the installation's backup, which may still run. Stopping it would leave its lock on the primary
     // for a moment.
@@ -101,15 +98,7 @@ pub(crate) fn pitr(site: &Site<'_>) -> Result<String> {
     // What was committed last must be in the archive, or the end of the time could not be told.
     archived(cluster)?;
     // In an order that the manual advises against: others take over, and what is restored ends before their timelines begin.
-    on_all(cluster, "systemctl stop pgha-agent pgha-guard")?;
-    let host = cluster.host(&first)?;
-    follow(&host, &steps, &then)?;
-    host.run(&forget)?;
-    host.run("systemctl start pgha-guard pgha-agent")?;
-    cluster.await_roles(0, LIMIT)?;
-    for name in DATABASES.into_iter().filter(|name| *name != first) {
-        cluster.host(name)?.run("systemctl start pgha-guard pgha-agent")?;
-    }
+    restore_by_hand(cluster, &DATABASES, &first, &then)?;
     let after = cluster.await_complete(LIMIT)?;
     ensure!(after.primary == first, "{} leads, not {first}", after.primary);
     for name in DATABASES {
@@ -121,26 +110,23 @@ pub(crate) fn pitr(site: &Site<'_>) -> Result<String> {
     Ok(format!("as it was at {then}, led by {first}"))
 }
 
-pub(crate) fn single_table(site: &Site<'_>) -> Result<String> {
-    let cluster = &site.cluster()?;
-    let application = cluster.application(&site.secrets())?;
-    let ask = |statements: &str| application.query(statements, Duration::from_secs(10));
-    ask("CREATE TABLE orders AS SELECT generate_series(1, 1000) AS id")?;
-    thread::sleep(Duration::from_secs(1));
-    let then = ask("SELECT now()::text")?;
-    let then = then[0][0].clone().context("no time")?;
-    thread::sleep(Duration::from_secs(1));
-    ask("DROP TABLE orders")?;
-    archived(cluster)?;
-    let standby = cluster.await_complete(LIMIT)?.other;
-    let steps = commands("Restore a single table")?;
+/// Follows the manual procedure: stops the members in `stop_order`, restores `first` to `time`, and starts the others.
+pub(crate) fn restore_by_hand(cluster: &Cluster<'_>, stop_order: &[&str], first: &str, time: &str) -> Result<()> {
+    let mut steps = commands("Manual recovery")?;
     ensure!(steps.len() == 7, "other steps: {steps:#?}");
-    let password = format!("PGPASSWORD='{}' psql 'postgresql://app@{}/", application.password, application.address);
-    let steps: Vec<_> = steps.iter().map(|step| step.replace("psql 'postgresql://app@balancer/", &password)).collect();
-    follow(&cluster.host(&standby)?, &steps, &then)?;
-    let rows = ask("SELECT count(*)::text FROM orders")?;
-    ensure!(rows == [[Some("1000".to_owned())]], "{rows:?}");
-    Ok(format!("as it was at {then}, by way of {standby}"))
+    let forget = steps.pop().context("no command")?;
+    for name in stop_order {
+        cluster.host(name)?.run("systemctl stop pgha-agent pgha-guard")?;
+    }
+    let host = cluster.host(first)?;
+    follow(&host, &steps, time)?;
+    host.run(&forget)?;
+    host.run("systemctl start pgha-guard pgha-agent")?;
+    cluster.await_roles(0, LIMIT)?;
+    for name in DATABASES.into_iter().filter(|name| *name != first) {
+        cluster.host(name)?.run("systemctl start pgha-guard pgha-agent")?;
+    }
+    Ok(())
 }
 
 /// The installer finds bare hosts, and an archive with backups.

@@ -1,0 +1,11 @@
+//! `pgha-install restore`: point-in-time recovery, side copies, refusals, interruptions and restore tests.
+
+pub(crate) mod bad_requests;
+mod data;
+mod installer;
+pub(crate) mod interrupted;
+pub(crate) mod large;
+pub(crate) mod point_in_time;
+mod repository;
+pub(crate) mod restore_test;
+pub(crate) mod side_copy;
