@@ -1,9 +1,13 @@
-//! Chooses the members on which a copy may be restored. No I/O.
+//! Chooses the members on which a copy may be restored.
 
-use pgha_core::restore::{Phase, Request};
+use jiff::{SignedDuration, Timestamp};
+use pgha_core::restore::{CopyState, Phase, Request, Target};
 
 use super::member::{Member, MemberState, Service};
 use crate::output::event::Failure;
+
+/// For so long, a finished copy of the end of the archive still counts as that.
+const LATEST_LIFETIME: SignedDuration = SignedDuration::from_mins(10);
 
 /// What a copy is for.
 #[derive(Debug, Clone, Copy)]
@@ -70,6 +74,12 @@ fn rank(member: &MemberState, intent: Intent<'_>, is_only_choice: bool) -> Resul
         if member.nofailover {
             return Err("is tagged nofailover, so it cannot become the primary".to_owned());
         }
+        if let Some(copy) = copy.filter(|copy| is_outdated(copy, Timestamp::now())) {
+            return Err(format!(
+                "has a copy of what was the latest state at {:.0}; remove it with `pgha-install restore INVENTORY --remove-copy`",
+                copy.started
+            ));
+        }
         // A restore in place starts the agent itself.
         if member.service == Service::AgentDown && !request.in_place {
             return Err("has no running agent; start it with `systemctl start pgha-agent`".to_owned());
@@ -81,9 +91,18 @@ fn rank(member: &MemberState, intent: Intent<'_>, is_only_choice: bool) -> Resul
     Ok(if existing.is_some() { Rank::HasTheCopy } else { Rank::Free(member.service) })
 }
 
+/// Whether using this copy for `--latest` would discard commits that were archived long after it was requested.
+fn is_outdated(copy: &CopyState, now: Timestamp) -> bool {
+    let request = &copy.plan.request;
+    let is_finished = !matches!(copy.phase, Phase::Restoring | Phase::Replaying) || !copy.is_running;
+    request.target == Target::Latest
+        && !request.in_place
+        && is_finished
+        && now.duration_since(copy.started) > LATEST_LIFETIME
+}
+
 #[cfg(test)]
 mod tests {
-    use pgha_core::restore::{CopyState, Target};
     use serde_json::json;
 
     use super::*;
@@ -94,7 +113,7 @@ mod tests {
     }
 
     fn with_copy(service: Service, request: &Request, phase: Phase) -> MemberState {
-        let time = "2027-01-31T12:00:00Z";
+        let time = Timestamp::now().to_string();
         let backup = json!({"label": "F", "repository": 1, "kind": "full", "timeline": 1, "started": time, "ended": time,
             "start_lsn": 1, "stop_lsn": 2, "database_bytes": 1, "stored_bytes": 1, "has_page_errors": false});
         let route = json!({"backup": backup, "timeline": 1, "wal_bytes": 1, "wal_end": 3, "ends_at_gap": false});
@@ -127,6 +146,16 @@ mod tests {
         let request = Request::to(Target::Latest);
         for intent in [Intent::Primary(&request), Intent::SideCopy(&request), Intent::Test] {
             assert!(rank(&member, intent, true).unwrap_err().starts_with("has a copy for `--xid=7`"));
+        }
+    }
+
+    #[test]
+    fn an_old_copy_is_not_the_latest_state() {
+        for (target, is_usable) in [(Target::Latest, false), (Target::Xid(7), true)] {
+            let request = Request::to(target);
+            let mut member = with_copy(Service::Standby, &request, Phase::Ready);
+            member.copies.state.as_mut().unwrap().started = Timestamp::UNIX_EPOCH;
+            assert_eq!(rank(&member, Intent::Primary(&request), true).is_ok(), is_usable);
         }
     }
 
