@@ -256,6 +256,8 @@ pub enum Event {
     Misses(Who),
     /// It has been promoted.
     Promoted(Who),
+    /// An agent has promoted its restored copy.
+    CopyPromoted(Who),
     /// A part of it takes a setting.
     Setting {
         /// The server.

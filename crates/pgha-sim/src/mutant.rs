@@ -15,13 +15,13 @@ use pgha_core::sync::{StandbyNames, SyncMethod};
 use pgha_core::types::lsn::Lsn;
 use pgha_core::types::name::SlotName;
 use pgha_core::types::time::Millis;
-use pgha_core::wire::{ClusterSettings, Initialize, Status, SynchronousMode, Znode};
+use pgha_core::wire::{ClusterSettings, Initialize, RestorePhase, Status, SynchronousMode, Znode};
 use pgha_member::member::Turn;
 use pgha_member::transaction::{Step, Transaction};
 
 use crate::mistake::Mistake;
 use crate::model::zookeeper::Damage;
-use crate::scenario::{Edit, Fault, Focus, LEADER, Planned, Scenario};
+use crate::scenario::{Edit, Fault, Focus, LEADER, Planned, RESTORE_SEEDS, Scenario};
 
 /// What is wrong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -182,6 +182,18 @@ pub enum Mutant {
     HandOverWithoutSlots,
     /// After a handover, standbys ignore which of them have copied the logical slots.
     ElectWithoutSlots,
+    /// The timeline of a restored copy is not reserved.
+    SkipRestoreReservation,
+    /// A member forgets that a copy has replaced its data when it loses the leader lock.
+    StartUnrecordedCopy,
+    /// An interrupted restore is never canceled.
+    KeepInterruptedRestore,
+    /// A restore is marked as done without the history and the synchronous standbys.
+    RecordRestoreAlone,
+    /// Members with data from before a restore follow only the usual rules.
+    ServeAbandonedData,
+    /// A standby that is behind the fork point of a restore replays whatever WAL it finds.
+    ReplayAbandonedWal,
 }
 
 impl Mutant {
@@ -193,6 +205,19 @@ impl Mutant {
     /// Whether the lease is counted without margins: they would catch what the mutant counts wrong.
     pub(crate) fn is_without_margins(self) -> bool {
         matches!(self, Self::CountNewestRenewal | Self::CountFromAnswer | Self::RenewOnRead)
+    }
+
+    /// The first seed of the histories that can show it.
+    pub fn first_seed(self) -> u64 {
+        match self {
+            Self::SkipRestoreReservation
+            | Self::StartUnrecordedCopy
+            | Self::KeepInterruptedRestore
+            | Self::RecordRestoreAlone
+            | Self::ServeAbandonedData
+            | Self::ReplayAbandonedWal => RESTORE_SEEDS,
+            _ => 0,
+        }
     }
 
     /// Whether a history has what it takes to show it.
@@ -247,6 +272,9 @@ impl Mutant {
 
     /// Changes what a decision sees.
     pub(crate) fn blind(self, observation: &mut Observation) {
+        if self == Self::StartUnrecordedCopy && observation.lease.is_none() {
+            observation.data_dir_history.restoring_to = None;
+        }
         if self == Self::BlameData {
             let ended = observation.ended.as_mut().and_then(|ended| match &mut ended.outcome {
                 Outcome::Failed(failure) => Some(failure),
@@ -279,6 +307,20 @@ impl Mutant {
                 }
             }
             Self::ReuseStrayTimeline => observation.archived_timeline = None,
+            // Only a member that is about to be promoted sees that nothing was reserved.
+            Self::SkipRestoreReservation => {
+                let promotes = observation.lease.is_some() && observation.postgres.standby().is_some();
+                let pending = cluster.restore.as_ref().filter(|record| {
+                    !record.phase.is_over() && (!promotes || record.phase == RestorePhase::Installing)
+                });
+                let reserved = cluster.history.reserved.max(pending.and_then(|record| record.timeline));
+                Arc::make_mut(&mut cluster.history).reserved = reserved;
+            }
+            Self::ServeAbandonedData => {
+                if let Some(record) = &mut *cluster.restore {
+                    record.restored = None;
+                }
+            }
             Self::TrustOldSession => observation.logins = None,
             Self::TrustStandbyLogins if observation.logins.is_some() => {
                 cluster.members.values_mut().for_each(|member| member.can_lead = true);
@@ -457,6 +499,16 @@ impl Mutant {
                 }
             }
             Self::RecreateInvalidatedSlots => recreate_invalidated(turn),
+            Self::SkipRestoreReservation => {
+                for action in &mut turn.actions {
+                    if let Action::Write(Write::UpdateRestore { reserve, .. }) = action {
+                        *reserve = None;
+                    }
+                }
+            }
+            Self::KeepInterruptedRestore => turn.actions.retain(|action| {
+                !matches!(action, Action::Write(Write::UpdateRestore { record, .. }) if record.phase.is_over())
+            }),
             Self::ForgetOrders => memory.order = None,
             Self::ForgetMembers => {
                 if let Some(known) = &mut memory.known {
@@ -486,6 +538,10 @@ impl Mutant {
 
     /// Changes what a member writes.
     pub(crate) fn spoil(self, write: &mut Transaction) {
+        let writes = |znode: Znode| write.steps.iter().any(|step| *step.znode() == znode);
+        if self == Self::RecordRestoreAlone && writes(Znode::Restore) && writes(Znode::History) {
+            write.steps.retain(|step| matches!(step.znode(), Znode::Epoch | Znode::Restore));
+        }
         for step in &mut write.steps {
             match step {
                 Step::Set { znode: Znode::Status, data, .. } if self == Self::RenewWithoutPositions => {

@@ -19,6 +19,12 @@ pub struct Oracle {
     pub promised: BTreeMap<BranchId, u64>,
     /// The branch of the newest promotion.
     pub newest: Option<BranchId>,
+    /// Where the copy was when the last restore was done.
+    pub restored: Option<Position>,
+    /// The last acknowledged commit before that restore.
+    pub abandoned: Option<Position>,
+    /// Branches of promoted copies whose restore is not done.
+    pub unrecorded_copies: Vec<BranchId>,
     /// Leaderships that members reached for because an operator had named them.
     pub forced: Vec<(usize, Epoch)>,
     /// Branches that were begun by members that did not lead any more.

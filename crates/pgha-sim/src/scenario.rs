@@ -4,6 +4,7 @@ mod candidates;
 mod focus;
 mod mistakes;
 mod plan;
+mod restores;
 
 use std::collections::BTreeMap;
 
@@ -16,6 +17,7 @@ use pgha_core::wire::{ClusterSettings, SynchronousMode};
 pub use focus::Focus;
 pub use plan::{Edit, FAULTS_OVER, Fault, LEADER, Moment, Planned, Replay, Strike};
 pub(crate) use plan::{FIRST_FAULT, HEALING, LAST_FAULT, QUIET};
+pub use restores::RESTORE_SEEDS;
 
 use crate::mistake::{self, Mistake};
 use crate::model::postgres::Breakage;
@@ -89,6 +91,15 @@ impl Scenario {
 
     /// The scenario of a seed.
     pub fn of(seed: u64) -> Self {
+        let drawn = Self::drawn(seed);
+        if seed < RESTORE_SEEDS {
+            return drawn;
+        }
+        let faults = restores::episodes(&mut fastrand::Rng::with_seed(!seed), drawn.members);
+        Self { relay: None, spare: None, one_link: false, calm: false, focus: None, faults, ..drawn }
+    }
+
+    fn drawn(seed: u64) -> Self {
         let mut rng = fastrand::Rng::with_seed(seed);
         let members = [3, 3, 3, 3, 2, 2, 4, 5][rng.usize(0..8)];
         let servers = [3, 3, 3, 1, 5][rng.usize(0..5)];

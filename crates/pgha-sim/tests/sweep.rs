@@ -7,10 +7,13 @@ use pgha_core::diagnostics::reason::Reason;
 use pgha_sim::history::{play, sweep};
 use pgha_sim::mutant::Mutant;
 use pgha_sim::reach::Reached;
-use pgha_sim::scenario::Scenario;
+use pgha_sim::scenario::{RESTORE_SEEDS, Scenario};
 
 /// Histories in which every decision is reached: the rarest one comes about once in 400.
 const ENOUGH: usize = 3000;
+
+/// The same for the histories with a restore.
+const RESTORES: usize = 300;
 
 /// Within so many histories every mutant is found: the best hidden one shows about once in 900.
 const FOUND_WITHIN: usize = 20_000;
@@ -47,7 +50,7 @@ fn a_seed_is_one_history() {
 /// The first seeds hold, and between them every decision is reached and none is a dead end.
 #[test]
 fn every_decision_is_reached_and_left() {
-    let sweep = sweep((0..).take(ENOUGH), threads(), None, 1, |_| {});
+    let sweep = sweep((0..).take(ENOUGH).chain((RESTORE_SEEDS..).take(RESTORES)), threads(), None, 1, |_| {});
     assert!(sweep.failed.is_empty(), "{:?}", sweep.failed);
     let never = sweep.reached.never();
     println!("never reached: {never:?}");
@@ -96,7 +99,11 @@ fn transitions_are_told(reached: &Reached) {
 
 /// The history that has found a mutant before comes first. A search takes minutes, and is needed only where that history has changed.
 fn histories(mutant: Mutant, known: Option<u64>) -> impl Iterator<Item = u64> + Send {
-    known.into_iter().chain(0..).filter(move |seed| mutant.may_show(&Scenario::of(*seed))).take(FOUND_WITHIN)
+    known
+        .into_iter()
+        .chain(mutant.first_seed()..)
+        .filter(move |seed| mutant.may_show(&Scenario::of(*seed)))
+        .take(FOUND_WITHIN)
 }
 
 /// `PGHA_BLESS=1` writes `mutants.txt` anew.

@@ -53,6 +53,7 @@ impl World {
                     self.later(takes, Event::Checkpointed(Who { host, start: number }));
                 }
             }
+            Action::PromoteCopy(_, timeline) => self.begin_copy_promotion(who, timeline),
             Action::RemoveOldData => self.hosts[host].pg.old = None,
             Action::CancelJob => self.give_up_job(who),
             Action::ArmWatchdog => self.arm_watchdog(who),

@@ -9,7 +9,7 @@ use pgha_core::decide::job_timeout::StallTimer;
 use pgha_core::diagnostics::failure::Failure;
 use pgha_core::diagnostics::reason::Reason;
 use pgha_core::lease::renewal::RenewalTracker;
-use pgha_core::observation::{Dcs, EndedJob, JobKind, Outcome, PeerPosition, Postgres, RunningJob};
+use pgha_core::observation::{CopyPromotion, Dcs, EndedJob, JobKind, Outcome, PeerPosition, Postgres, RunningJob};
 use pgha_core::types::lsn::Timeline;
 use pgha_core::types::name::{Epoch, NodeName, SlotName};
 use pgha_core::types::time::{Instant, Millis};
@@ -108,6 +108,7 @@ pub struct Agent {
     pub(super) in_flight: Option<InFlight>,
     pub(super) job: Option<Job>,
     pub(super) finished: Option<EndedJob>,
+    pub(super) copy_promotion: Option<CopyPromotion>,
     /// The last words of its Postgres are being read.
     pub(super) dying: Option<Failure>,
     pub(super) asking: Option<Asking>,
@@ -267,6 +268,7 @@ pub(super) enum Work {
     Promote { epoch: Epoch, not_after: Instant, timeline: Timeline },
     Rewind { source: usize },
     Clone { source: usize },
+    InstallCopy { timeline: Timeline },
     CopySlots { source: usize, slots: BTreeSet<SlotName>, copies: Vec<(SlotName, Slot)> },
 }
 
@@ -286,6 +288,7 @@ impl Work {
             Action::Promote { epoch, not_after, timeline } => {
                 Self::Promote { epoch: *epoch, not_after: *not_after, timeline: *timeline }
             }
+            Action::InstallCopy { timeline, .. } => Self::InstallCopy { timeline: *timeline },
             Action::Rewind(source) => Self::Rewind { source: number(source)? },
             Action::Clone(source) => Self::Clone { source: number(source)? },
             Action::CopySlots(source, slots) => {
@@ -305,6 +308,7 @@ impl Work {
             Self::Promote { .. } => JobKind::Promote,
             Self::Rewind { .. } => JobKind::Rewind,
             Self::Clone { .. } => JobKind::Clone,
+            Self::InstallCopy { .. } => JobKind::InstallCopy,
             Self::CopySlots { .. } => JobKind::CopySlots,
         }
     }

@@ -87,6 +87,7 @@ impl World {
             in_flight: None,
             job: None,
             finished: None,
+            copy_promotion: None,
             dying: None,
             asking: None,
             late: None,
@@ -294,6 +295,7 @@ impl World {
         invariant::caught_up::check(self, host, &reason);
         invariant::slot_handover::check_candidate(self, host, &reason);
         invariant::sync_lag::check(self, host);
+        invariant::restore::check_readers(self, host);
         for action in &writes {
             self.reached.acted(action);
             invariant::strict::check(self, who, action);
@@ -383,6 +385,7 @@ impl World {
         let mut member = wire::Member {
             tags: standing.tags(&tags),
             pgha_stream: stream,
+            pgha_knows_restore: true,
             ..wire::Member::at("postgres://host/", "http://host/")
         };
         standing.tell(&mut member);

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use pgha_core::decide::job_timeout::{PROMOTION_TIMEOUT, StallTimer};
 use pgha_core::diagnostics::failure::{Class, Failure};
+use pgha_core::diagnostics::reason::Reason;
 use pgha_core::observation::{ControlState, JobKind, Outcome, RunningJob};
 use pgha_core::types::lsn::Timeline;
 use pgha_core::types::name::{Epoch, SlotName};
@@ -81,6 +82,10 @@ impl World {
             Work::Promote { epoch, not_after, timeline } => self.promote(who.host, step, epoch, not_after, timeline),
             Work::Rewind { source } => self.rewind(who.host, step, source),
             Work::Clone { source } => self.copy(who.host, step, source),
+            Work::InstallCopy { timeline } => match self.install_copy(who.host, step, timeline) {
+                Some(outcome) => Step::End(outcome),
+                None => Step::Again(self.between(5, 300), step + 1),
+            },
             Work::CopySlots { source, slots, .. } if step < READ => self.read_slots(who, step, source, &slots),
             Work::CopySlots { copies, .. } => self.write_slots(who.host, step, copies, waited.0),
         };
@@ -164,6 +169,8 @@ impl World {
                 data.standby_signal = true;
             }
             self.hosts[host].pg.configured = String::new();
+            let reason = self.hosts[host].agent.as_deref().and_then(|agent| agent.last.as_ref());
+            self.hide_abandoned_wal(host, matches!(reason, Some(Reason::RejoinStart { .. })));
             return self.launch(host, false, upstream);
         }
         if waited > 5000 && self.hosts[host].pg.server.is_some() {
@@ -184,6 +191,7 @@ impl World {
             return failed(Class::Other, "Postgres ended in recovery");
         }
         invariant::rejoin::check_whole(self, host, "starts");
+        invariant::restore::check_start(self, host);
         self.start_postgres(host, primary, upstream);
         Step::Again(LOOK, 1)
     }

@@ -8,3 +8,4 @@ mod ha_loop;
 mod jobs;
 mod observe;
 mod orders;
+mod restore;

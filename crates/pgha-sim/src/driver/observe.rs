@@ -162,6 +162,7 @@ impl World {
             archived_timeline: self.archive.strays(self.now, Span::secs(10)).max(),
             data_dir_history: DataDirHistory { old_data_kept: at.pg.old.is_some(), ..at.pg.data_dir_history },
             job: agent.job.as_ref().map(|job| job.view),
+            copy_promotion: agent.copy_promotion.clone(),
             death,
             failing,
             logins,

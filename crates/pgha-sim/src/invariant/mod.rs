@@ -19,6 +19,7 @@ pub mod permanent_slots;
 pub mod preferred;
 pub mod promotion;
 pub mod rejoin;
+pub mod restore;
 pub mod slot_handover;
 pub mod stray;
 pub mod strict;

@@ -330,6 +330,10 @@ pub struct Postgres {
     pub data: Option<Data>,
     /// The data directory that a copy replaced.
     pub old: Option<Data>,
+    /// A restored copy beside the data directory.
+    pub copy: Option<Data>,
+    /// The restore whose abandoned WAL `restore_command` does not fetch.
+    pub restored: Option<Position>,
     /// What the agent noted of it.
     pub data_dir_history: DataDirHistory,
     /// The timelines that `restore_command` may fetch, once the agent knows them.

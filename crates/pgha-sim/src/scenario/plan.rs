@@ -3,6 +3,7 @@
 use std::fmt;
 
 use pgha_core::observation::Disk;
+use pgha_core::wire::RestorePhase;
 
 use crate::mistake::Mistake;
 use crate::model::archive::Obstacle;
@@ -50,6 +51,10 @@ pub enum Moment {
     Stop,
     /// A member is about to send for the leadership.
     Bid,
+    /// A member has written this phase of a restore.
+    Restore(RestorePhase),
+    /// A restored copy begins to replace a data directory.
+    InstallCopy,
 }
 
 /// What an ambush does to its host.
@@ -138,6 +143,10 @@ pub enum Fault {
     Missing(usize),
     /// A restored backup is promoted and abandoned, and leaves its timeline in the archive.
     StrayTimeline,
+    /// An operator has restored a copy on this member, and requests that it become the primary.
+    Restore(usize),
+    /// An operator cancels that.
+    CancelRestore,
     /// WAL reaches this standby steadily, but seconds late.
     ThrottleWal(usize),
     /// A promotion first has to replay WAL until this ends.

@@ -70,7 +70,8 @@ impl World {
         let pg = &mut self.hosts[host].pg;
         let (Some(server), Some(data)) = (&mut pg.server, &mut pg.data) else { return };
         let at = self.archive.replayed(&self.wal, data.at, pg.lineage.as_ref().filter(|_| is_filtered));
-        if server.promoting.is_none() && at != data.at {
+        let is_hidden = pg.restored.is_some_and(|it| !self.wal.contains(at, it) && !self.wal.contains(it, at));
+        if server.promoting.is_none() && at != data.at && !is_hidden {
             server.restored = self.now;
             data.at = at;
             data.catch_up(&self.wal);

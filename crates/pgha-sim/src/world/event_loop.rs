@@ -33,6 +33,7 @@ impl World {
             | Event::Order { who, .. }
             | Event::Job { who, .. }
             | Event::Search(who)
+            | Event::CopyPromoted(who)
             | Event::Offer { who, .. }
             | Event::Doubt { who, .. }
             | Event::LinkOver { who, .. } => host(who.host).max(self.hosts[who.host].agent_frozen_until),
@@ -124,6 +125,7 @@ impl World {
             Event::Died(who) => self.died(who),
             Event::Misses(who) => self.misses(who),
             Event::Promoted(who) => self.promoted(who),
+            Event::CopyPromoted(who) => self.copy_promoted(who),
             Event::Setting { who, setting, taker } => self.take_setting(who, setting, taker),
             Event::Follow(who) => self.follows(who),
             Event::Ship { from, to, lsn } => self.shipped(from, to, lsn),

@@ -58,6 +58,8 @@ impl Fault {
             | Self::Break(..)
             | Self::Missing(_)
             | Self::StrayTimeline
+            | Self::Restore(_)
+            | Self::CancelRestore
             | Self::SlowPromotion(_)
             | Self::BlockArchiver(_)
             | Self::ChangeSlotPlugin
@@ -228,6 +230,8 @@ impl World {
                 }
             }
             Fault::StrayTimeline => self.rehearse_restore(leader),
+            Fault::Restore(member) => self.request_restore(member, leader),
+            Fault::CancelRestore => self.cancel_restore(),
             Fault::ThrottleWal(host) => self.hosts[host].throttled_until = until,
             Fault::SlowPromotion(replay) => self.slow_promotion = Some((replay, until)),
             Fault::BlockArchiver(obstacle) => self.archive.block(obstacle),
@@ -370,6 +374,7 @@ impl World {
             Moment::Take => "struck after taking the leadership",
             Moment::Stop => "struck at a handover",
             Moment::Bid => "struck while reaching for the leadership",
+            Moment::Restore(_) | Moment::InstallCopy => "struck in a restore",
         });
         // A process that is killed at the very moment leaves other things behind than one that has a moment more.
         match strike {

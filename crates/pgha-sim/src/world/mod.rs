@@ -20,6 +20,7 @@ mod machine;
 mod mistakes;
 pub(crate) mod postgres;
 mod replication;
+mod restore;
 mod settings;
 mod slot_work;
 mod state;

@@ -122,6 +122,7 @@ impl World {
         }
         invariant::one_writer::check(self, who.host);
         invariant::durability::check_primary(self, who.host);
+        invariant::restore::check_primary(self, who.host);
     }
 
     /// A clean, fast shutdown begins.
