@@ -104,7 +104,8 @@ fn the_plan_of_a_workflow_lists_its_steps_and_writes_nothing() {
 fn a_malformed_restore_is_status_2_and_reaches_no_host() {
     let (directory, programs) = (tempfile::tempdir().unwrap(), programs());
     let balancer = "[[hosts]]\nname = \"lb\"\naddress = \"127.0.0.2\"\nroles = [\"haproxy\"]\n";
-    std::fs::write(directory.path().join("cluster.toml"), format!("{INVENTORY}{balancer}")).unwrap();
+    let inventory = format!("{INVENTORY}cluster_address = \"192.0.2.1\"\n{balancer}cluster_address = \"192.0.2.2\"\n");
+    std::fs::write(directory.path().join("cluster.toml"), inventory).unwrap();
     for (arguments, message) in [
         (&[][..], "--latest"),
         (&["--time", "2027-01-31 12:34:56"], "has no time zone"),
