@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use pgha_core::decide::action::{Action, StartAs};
 use pgha_core::diagnostics::reason::Reason;
-use pgha_core::observation::{Dcs, JobKind, Postgres, Role};
+use pgha_core::observation::{Dcs, JobKind, Lineage, Postgres, Role};
 use pgha_core::types::name::{NodeName, SlotName};
 use pgha_core::wire::{Initialize, Member};
 use pgha_host::clock;
@@ -16,6 +16,7 @@ use pgha_member::member::EffectResult;
 
 use super::agent::Agent;
 use super::config_writer::{ConfigTask, TaskOutput};
+use super::copy_promotion::CopyPromoter;
 use super::deadlines::fence_within;
 use super::observed::{LoopInput, upstream};
 use super::settings::cluster_parameters;
@@ -111,6 +112,13 @@ impl Agent {
                 let agent = self.agent_of(input, &leader);
                 self.begin(JobKind::Clone, false, |_| jobs::clone(context, source, agent, tablespaces, parted, rate))?;
             }
+            Action::PromoteCopy(copy, timeline) => {
+                self.copy_promoter = Some(CopyPromoter::start(self.context.clone(), self.wake.clone(), copy, timeline));
+            }
+            Action::InstallCopy { timeline, replaced } => {
+                let context = self.context.clone();
+                self.begin(JobKind::InstallCopy, false, |_| jobs::install_copy(context, timeline, replaced))?;
+            }
             Action::RemoveOldData => {
                 if self.removal.as_ref().is_none_or(tokio::task::JoinHandle::is_finished) {
                     self.removal = Some(tokio::spawn(remove_leftovers(self.context.clone())));
@@ -185,6 +193,7 @@ impl Agent {
         let streams = |member: &Member| member.replication_state.as_deref() == Some("streaming");
         let has_candidates = others.into_iter().any(|(_, member)| streams(member) && !member.tags.nofailover());
         let last_wal = match &self.reason {
+            Some((Reason::StoppingForRestore { .. }, _)) => LastWal::Abandoned,
             _ if !has_candidates => LastWal::Archived,
             Some((Reason::HandingOver { .. }, _)) => LastWal::LeftToSuccessor,
             _ => LastWal::LeftToOthers,
@@ -209,7 +218,12 @@ impl Agent {
             cluster_parameters(&self.context, self.decoder.config()),
             self.known.ceilings.clone(),
         );
-        self.begin(JobKind::Start, writes, |permit| jobs::start(context, permit, parameters, ceilings, mode, name))
+        // Only a rejoin has checked that the data has not diverged.
+        let rejoins = matches!(self.reason, Some((Reason::RejoinStart { .. }, _)));
+        let restored = if rejoins { until_restore(input) } else { Lineage::new() };
+        self.begin(JobKind::Start, writes, |permit| {
+            jobs::start(context, permit, parameters, ceilings, mode, name, restored)
+        })
     }
 
     /// Updates `postgresql.conf` and reloads PostgreSQL. If the disk is too slow, the next iteration tries again.
@@ -330,6 +344,13 @@ async fn remove_leftovers(context: Arc<Context>) {
     }
 }
 
+/// The cluster's timelines up to the one that its last restore began; none if there has been no restore.
+fn until_restore(input: &LoopInput) -> Lineage {
+    let Dcs::Seen(cluster) = &input.observation.dcs else { return Lineage::new() };
+    let restored = cluster.restored_timeline();
+    cluster.lineage().into_iter().flatten().filter(|(timeline, _)| Some(*timeline) <= restored).collect()
+}
+
 /// The point at which the local timeline diverged from the leader's.
 fn divergence(context: &Context, input: &LoopInput) -> Option<DivergencePoint> {
     let pgha_core::observation::Postgres::Stopped(control) = &input.observation.postgres else {
@@ -339,6 +360,10 @@ fn divergence(context: &Context, input: &LoopInput) -> Option<DivergencePoint> {
         return None;
     };
     if cluster.initialize != Initialize::Done(control.system_id) {
+        return None;
+    }
+    // WAL that a restore has abandoned is in the archive, and can be of any size.
+    if until_restore(input).values().last().is_some_and(|fork| fork.parent == control.timeline) {
         return None;
     }
     let at = cluster.history.switches.end_of(control.timeline)?;

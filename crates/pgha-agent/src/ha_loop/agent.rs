@@ -17,6 +17,7 @@ use pgha_member::member::Member;
 use pgha_member::schedule::Schedule;
 use tokio::sync::{Notify, watch};
 
+use super::copy_promotion::CopyPromoter;
 use super::postgres_exit::Exits;
 use super::snapshot::{FailedJob, StatusSnapshot};
 use super::{config_writer, member_settings, observed, probe, promotion_timing, reload, settings, slots, state_writer};
@@ -46,6 +47,7 @@ pub(crate) struct Agent {
     pub(super) lease_file: LeaseFile,
     pub(super) watchdog: Watchdog,
     pub(super) job: Option<Job>,
+    pub(super) copy_promoter: Option<CopyPromoter>,
     pub(super) config_writer: config_writer::ConfigWriter,
     pub(super) state_writer: state_writer::StateWriter,
     /// The last job that failed, unless a job of that kind has succeeded since.
@@ -119,6 +121,7 @@ impl Agent {
             lease_file,
             watchdog,
             job: None,
+            copy_promoter: None,
             config_writer: config_writer::ConfigWriter::new(&context, &wake),
             state_writer: state_writer::StateWriter::default(),
             failed_job: None,

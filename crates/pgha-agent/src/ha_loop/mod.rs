@@ -18,6 +18,7 @@ mod act;
 mod agent;
 mod command;
 mod config_writer;
+mod copy_promotion;
 mod deadlines;
 mod findings;
 mod iteration;

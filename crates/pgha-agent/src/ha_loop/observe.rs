@@ -22,6 +22,7 @@ use pgha_member::decode::Documents;
 use pgha_member::schedule::Due;
 
 use super::agent::Agent;
+use super::copy_promotion::CopyPromoter;
 use super::observed::{LoopInput, upstream};
 use super::probe::BRIEF;
 use crate::jobs;
@@ -95,6 +96,7 @@ impl Agent {
             last_death: self.exits.last(&self.context.config.run_dir, now),
             failing,
             archived_timeline: self.monitors.stray_timelines.poll(&self.context, &dcs, &postgres, now),
+            copy_promotion: self.copy_promoter.as_ref().map(CopyPromoter::view),
             logins,
             watchdog: self.watchdog.state(),
             guard_alive: heartbeat::is_alive(&self.context.config.run_dir, now),

@@ -94,6 +94,7 @@ pub(super) fn member(config: &Config, input: &LoopInput, status: &PatroniStatus)
         pgha_capacity: input.heartbeat.as_ref().map(|heartbeat| heartbeat.capacity.clone()).unwrap_or_default(),
         pgha_stream: application_name::current(&config.run_dir),
         pgha_tls: config.postgres.tls.is_some(),
+        pgha_knows_restore: true,
         tags: status.tags.clone(),
         pending_restart: status.pending_restart,
         xlog_location: status.xlog.as_ref().map(Xlog::furthest),

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant as StdInstant};
 
 use pgha_core::config::Config;
 use pgha_core::diagnostics::failure::{Class, Failure};
+use pgha_core::observation::Lineage;
 use pgha_core::types::name::Epoch;
 use pgha_core::types::time::Instant;
 use pgha_host::clock;
@@ -22,7 +23,9 @@ use crate::postgres::config::bounds::Bounds;
 use crate::postgres::config::upstream::Upstream;
 use crate::postgres::config::validation::member::validate;
 use crate::postgres::config::validation::validator::Reader;
-use crate::postgres::datadir::{control, external, own_files, own_timeline, slots, timeline_reservation};
+use crate::postgres::datadir::{
+    abandoned_wal, control, external, own_files, own_timeline, slots, timeline_reservation,
+};
 use crate::postgres::process::log::{self, Log};
 use crate::postgres::process::supervisor::{self, PendingStart};
 use crate::system::cancellation::step;
@@ -51,6 +54,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The same until recovery is seen, so that a crash right at its start is not missed.
 const FIRST_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
+/// A standby replays no WAL after the fork points in `restored`.
 pub(crate) async fn start(
     context: Arc<Context>,
     permit: Permit,
@@ -58,6 +62,7 @@ pub(crate) async fn start(
     ceilings: BTreeMap<String, u64>,
     mode: Mode,
     name: application_name::Name,
+    restored: Lineage,
 ) -> Result<(), JobError> {
     let conf = &context.conf;
     let data_dir = &context.config.postgres.data_dir;
@@ -85,7 +90,7 @@ pub(crate) async fn start(
         }
         Mode::Standby(upstream) => {
             let control = control::read(&context.config.postgres.bin_dir, data_dir, APPEARANCE).await;
-            let (control, _) = control.map_err(JobError::failed("reading the control file"))?;
+            let (control, size) = control.map_err(JobError::failed("reading the control file"))?;
             let state_dir = &context.config.state_dir;
             let is_led = upstream.is_some() && matches!(name, application_name::Name::Drawn);
             // Streaming does not need the list, so a full state disk must not prevent the start.
@@ -96,6 +101,10 @@ pub(crate) async fn start(
             if let Some(lineage) = context.lineage.known().filter(|_| is_led) {
                 let disowned = step(|| timeline_reservation::disown_strays(data_dir, control.timeline, &lineage)).await;
                 disowned.map_err(writing())?;
+            }
+            step(|| abandoned_wal::hide(state_dir, &restored, size)).await.map_err(JobError::file(state_dir))?;
+            if restored.keys().any(|timeline| *timeline > control.timeline) {
+                step(|| abandoned_wal::discard(data_dir, &restored, size)).await.map_err(writing())?;
             }
             step(|| timeline_reservation::forget_dangling(data_dir, control.timeline)).await.map_err(writing())?;
             timeline_reservation::forget_order(&context.config.run_dir).map_err(writing())?;

@@ -58,6 +58,15 @@ pub(crate) enum LastWal {
     LeftToOthers,
     /// The same, and a standby is about to be promoted, so the archiver does not even start on the last segment.
     LeftToSuccessor,
+    /// A restore abandons it, so no successor would archive it. The backlog is archived while clients are still served, and the
+    /// rest before PostgreSQL ends.
+    Abandoned,
+}
+
+impl LastWal {
+    fn delays_shutdown(self) -> bool {
+        matches!(self, Self::Archived | Self::Abandoned)
+    }
 }
 
 impl Stop {
@@ -78,7 +87,7 @@ pub(crate) async fn stop(context: Arc<Context>, how: Stop) -> Result<(), JobErro
     let members = Members::find(postmaster, &mut connection, &context.config.postgres.replication_user).await;
     drop(connection);
     context.stopping.store(true, Ordering::Relaxed);
-    let archiver = if how.last_wal == LastWal::Archived { None } else { postmaster.archiver() };
+    let archiver = if how.last_wal.delays_shutdown() { None } else { postmaster.archiver() };
     if let Some(archiver) = &archiver
         && how.last_wal == LastWal::LeftToSuccessor
         && unarchived(data_dir).await <= FEW
@@ -117,7 +126,7 @@ pub(crate) async fn stop(context: Arc<Context>, how: Stop) -> Result<(), JobErro
     let archives = |idle| {
         extend_service_timeout(idle);
         let before = std::mem::replace(&mut file, postmaster.file_of_archiver());
-        how.last_wal == LastWal::Archived && before.is_some() && before != file
+        how.last_wal.delays_shutdown() && before.is_some() && before != file
     };
     if unless_stalled(Some(postmaster), TIMEOUT, archives, stopped).await.is_none() {
         tracing::error!(seconds = TIMEOUT.as_secs(), "the shutdown of PostgreSQL makes no progress; killing it");

@@ -6,6 +6,8 @@
 
 mod access;
 mod api;
+mod backup_request;
+mod backups;
 mod configuration;
 mod connection_limiter;
 mod cut_off;
@@ -20,6 +22,8 @@ mod pgha_status;
 mod released;
 mod requests;
 mod restart;
+mod restore;
+mod restore_point;
 mod routes;
 mod server;
 mod source;

@@ -4,15 +4,22 @@ use axum::routing::{MethodRouter, get, patch, post};
 use axum::{Router, middleware};
 
 use super::api::Api;
-use super::{access, configuration, documents, failsafe, health, restart, source, switchover, unlogged, witness};
+use super::{
+    access, backup_request, backups, configuration, documents, failsafe, health, restart, restore, restore_point,
+    source, switchover, unlogged, witness,
+};
 
 /// All routes except the health checks.
 pub(super) fn router(api: Api) -> Router {
     let documents = [
         ("/patroni", get(documents::patroni)),
         ("/pgha", get(documents::pgha)),
+        ("/pgha/backup", get(backup_request::status)),
+        ("/pgha/backups", get(backups::backups)),
+        ("/pgha/restore-test", get(backups::restore_test)),
         ("/pgha/discarded", get(documents::discarded)),
         ("/pgha/unlogged", get(unlogged::unlogged)),
+        ("/pgha/restore", get(restore::status)),
         ("/cluster", get(documents::cluster)),
         ("/config", get(documents::config)),
         ("/failsafe", get(documents::failsafe)),
@@ -28,7 +35,10 @@ pub(super) fn router(api: Api) -> Router {
         ("/reinitialize", post(restart::reinitialize)),
         ("/failsafe", post(failsafe::promise)),
         ("/witness", post(witness::witness)),
+        ("/pgha/backup", post(backup_request::request)),
+        ("/pgha/restore-point", post(restore_point::create)),
         ("/pgha/source", post(source::report)),
+        ("/pgha/restore", post(restore::request).delete(restore::cancel)),
     ];
     let changes = routes(changes).route_layer(middleware::from_fn_with_state(api.clone(), access::check));
     let private = middleware::from_fn_with_state(api.clone(), access::private);

@@ -102,6 +102,12 @@ fn possible(published: &StatusSnapshot, asked: &SwitchoverBody, planned: bool) -
             Some(member) if member.tags.nofailover() => {
                 Err(format!("{what} is not possible: {candidate} is tagged nofailover"))
             }
+            // A member stays stopped while it has data that a restore has abandoned, until it is named here.
+            Some(_)
+                if documents.leader.is_none() && documents.restore.as_ref().is_some_and(|it| it.restored.is_some()) =>
+            {
+                Ok(())
+            }
             Some(member) if member.state != MemberState::Running => {
                 Err(format!("{what} is not possible: {candidate} is {}", member.state))
             }

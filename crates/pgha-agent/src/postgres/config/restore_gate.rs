@@ -18,7 +18,7 @@ use pgha_core::config::{Archive, Config};
 use pgha_host::files;
 use pgha_host::postmaster::Postmaster;
 
-use crate::postgres::datadir::{lineage, own_timeline, timeline_reservation};
+use crate::postgres::datadir::{abandoned_wal, lineage, own_timeline, timeline_reservation};
 
 const FRESH: Duration = Duration::from_secs(5);
 
@@ -96,6 +96,7 @@ pub(crate) fn script(config: &Config, fetch: &str) -> String {
         ("promotion", timeline_reservation::order_file(&config.run_dir)),
         ("own_timeline", own_timeline::file(&config.state_dir)),
         ("lineage", lineage::file(&config.state_dir)),
+        ("abandoned", abandoned_wal::file(&config.state_dir)),
     ];
     let files = files.map(|(name, path)| format!("{name}=\"{}\"\n", path.display())).concat();
     let (fresh, mark) = (FRESH.as_secs(), timeline_reservation::MARK);

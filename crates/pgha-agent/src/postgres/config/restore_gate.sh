@@ -39,6 +39,11 @@ case "$wanted" in
     fi
     ;;
 *)
+    # A standby must not replay what a restore of the cluster has abandoned. pg_rewind, which has no standby.signal, needs it.
+    [ -e standby.signal ] && [ -e "$abandoned" ] && while read -r first; do
+        [ "${first%????????????????}" = "${wanted%????????????????}" ] || continue
+        [ "$((0x${wanted#????????}))" -ge "$((0x${first#????????}))" ] && exit 1
+    done < "$abandoned"
     # A segment that was received just now is the one at which the stream has ended. Where Postgres asks for it again after a
     # while, and within a minute, something is wrong with what it receives.
     if younger "pg_wal/$wanted" "$fresh"; then

@@ -126,6 +126,7 @@ mod tests {
             cluster: None,
             rewind_unfinished: true,
             old_data_kept: true,
+            restoring_to: None,
         };
         assert_eq!(HistoryFile::open(dir.path()).unwrap().read(), expected);
     }

@@ -1,5 +1,6 @@
 //! The files of the data directory, read and written without a running server.
 
+pub(crate) mod abandoned_wal;
 pub(crate) mod archive_status;
 pub(crate) mod control;
 pub(crate) mod external;

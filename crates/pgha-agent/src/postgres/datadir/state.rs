@@ -12,6 +12,7 @@ use pgha_host::postmaster::{Postmaster, Startup};
 use super::control::{self, ControlError};
 use super::external;
 use crate::context::Context;
+use crate::restore::store;
 
 /// The state of the data directory.
 #[derive(Debug, Clone)]
@@ -86,7 +87,9 @@ pub(crate) fn look(context: &Context) -> DataDir {
 fn at_rest(context: &Context) -> Postgres {
     let data_dir = &context.config.postgres.data_dir;
     match is_empty(data_dir) {
-        Ok(true) => return context.moved().map_or(Postgres::NoData, Postgres::Unusable),
+        Ok(true) => {
+            return context.moved().or_else(|| restored_in_place(context)).map_or(Postgres::NoData, Postgres::Unusable);
+        }
         Ok(false) => {}
         Err(error) => return Postgres::Unusable(format!("{}: {error}", data_dir.display())),
     }
@@ -94,6 +97,12 @@ fn at_rest(context: &Context) -> Postgres {
         Ok(control) => Postgres::Stopped(control),
         Err(error) => Postgres::Unusable(context.moved().unwrap_or_else(|| error.to_string())),
     }
+}
+
+/// A clone must not fill the disk while the data directory serves as the copy of an in-place restore.
+fn restored_in_place(context: &Context) -> Option<String> {
+    let why = "it is being restored in place; complete that restore, or remove its copy to clone this member";
+    store::is_in_place(&context.config).then(|| why.to_owned())
 }
 
 /// Reads the control file, and learns from it how long segments are.

@@ -1,0 +1,43 @@
+//! Replaces the data directory with the restored copy that was promoted for the cluster. Clients are waiting meanwhile.
+
+use std::sync::Arc;
+
+use pgha_core::restore::Phase;
+use pgha_core::types::lsn::Timeline;
+
+use super::error::JobError;
+use crate::context::Context;
+use crate::postgres::datadir::slots;
+use crate::postgres::process::supervisor;
+use crate::quarantine::save::save_wal;
+use crate::restore::{install, store};
+use crate::system::cancellation::step;
+
+/// Repeating it after a crash completes it. The reserved `timeline` identifies the copy.
+pub(crate) async fn install_copy(
+    context: Arc<Context>,
+    timeline: Timeline,
+    replaced: Timeline,
+) -> Result<(), JobError> {
+    let config = &context.config;
+    let data_dir = &config.postgres.data_dir;
+    let _alone = context.copying.lock().await;
+    supervisor::settle(config).await.map_err(|error| JobError::other(error.to_string()))?;
+    if let Some(why) = step(|| context.moved()).await {
+        return Err(JobError::environment(why));
+    }
+    let copy = step(|| store::read(config)).await.map_err(JobError::file(&config.state_dir))?;
+    let copy = step(|| copy.filter(|copy| store::is_promoted(config, &copy.id, timeline))).await;
+    let copy = copy.ok_or_else(|| JobError::other("the restored copy has been removed"))?;
+    if copy.phase == Phase::Promoted {
+        if let Err(error) = save_wal(&context, None).await {
+            tracing::warn!(%error, "cannot save the unarchived WAL in quarantine");
+        }
+        context.lose_slots(step(|| slots::logical(data_dir)).await);
+    }
+    let history = &context.data_dir_history;
+    step(|| history.record(|it| it.restores(timeline))).await.map_err(JobError::failed("recording the restore"))?;
+    let installed = step(|| install::install(config, &copy.id, replaced)).await;
+    installed.map_err(|error| JobError::environment(format!("{error:#}")))?;
+    step(|| history.record(|it| it.restored(timeline))).await.map_err(JobError::failed("recording the restore"))
+}
