@@ -15,6 +15,7 @@ mod quarantine;
 #[cfg(test)]
 mod released;
 mod rest;
+mod restore;
 mod system;
 
 use std::path::PathBuf;
@@ -66,6 +67,17 @@ enum Command {
         #[arg(long, default_value = "/etc/pgha/agent.toml")]
         config: PathBuf,
     },
+    /// Restore a backup beside this member's data (used by `pgha-install restore`).
+    ///
+    /// Run it as the owner of the data directory. It prints one line of JSON: {"ok": ...}, or {"refused": ...} with exit
+    /// status 1.
+    Restore {
+        #[command(subcommand)]
+        command: restore::cli::Command,
+        /// Configuration file.
+        #[arg(long, global = true, default_value = "/etc/pgha/agent.toml")]
+        config: PathBuf,
+    },
     /// Access a WAL archive in a directory (used as `archive_command` and `restore_command`).
     Archive {
         #[command(subcommand)]
@@ -96,6 +108,9 @@ fn main() -> ExitCode {
         Command::Run { config: path } => program::with_config(&path, |config| run(config, &path)),
         Command::CheckConfig { config } => program::check_config(&config),
         Command::Forget { cluster, config } => program::with_config(&config, |config| forget(&config, &cluster)),
+        Command::Restore { command, config } => {
+            program::with_config(&config, |config| restore::cli::execute(command, config))
+        }
         Command::Archive { command } => program::outcome(match command {
             ArchiveCommand::Put { archive, segment } => directory::put(&archive, &segment),
             ArchiveCommand::Get { archived, target } => directory::get(&archived, &target),

@@ -11,6 +11,7 @@
 //! | [`config`] | `agent.toml`, which the installer writes and the agent reads |
 //! | [`wire`] | the formats of znodes and REST bodies, compatible with Patroni's |
 //! | [`postgres`] | PostgreSQL's own formats and limits: parameters, `pg_hba.conf`, `pg_waldump` |
+//! | [`restore`] | point-in-time recovery: targets, the recovery window, and the choice of backup and timeline |
 //! | [`types`] | validated names, WAL positions and monotonic time |
 
 #![forbid(unsafe_code)]
@@ -21,6 +22,7 @@ pub mod diagnostics;
 pub mod lease;
 pub mod observation;
 pub mod postgres;
+pub mod restore;
 pub mod sync;
 pub mod types;
 pub mod wire;

@@ -3,6 +3,7 @@
 use std::io;
 use std::path::Path;
 
+use pgha_core::restore::HistoryFile;
 use pgha_core::types::lsn::{Segment, SegmentSize, Timeline, TimelineHistory};
 
 use crate::postgres::datadir::archive_status::{is_ancestor, is_whole};
@@ -19,9 +20,11 @@ use crate::postgres::datadir::timeline_reservation;
 pub(crate) fn requeue(data_dir: &Path, timeline: Timeline, size: SegmentSize) -> io::Result<usize> {
     let wal = data_dir.join("pg_wal");
     let history = std::fs::read_to_string(wal.join(format!("{:08X}.history", timeline.0)))?;
-    let history = TimelineHistory::parse(&history).map_err(io::Error::other)?;
+    let HistoryFile { history, mark } = HistoryFile::parse(&history).map_err(io::Error::other)?;
     if let Some(parent) = history.0.last() {
-        timeline_reservation::archive(data_dir, parent.parent, timeline)?;
+        // A placeholder must not overwrite the history of a timeline that a restore has abandoned.
+        let used = mark.map_or(parent.parent, |mark| mark.replaced.max(parent.parent));
+        timeline_reservation::archive(data_dir, used, timeline)?;
     }
     leave_out(&wal, timeline, &history, size)?;
     let mut again = 0;
@@ -30,7 +33,8 @@ pub(crate) fn requeue(data_dir: &Path, timeline: Timeline, size: SegmentSize) ->
         let Some(name) = path.file_name().and_then(|name| name.to_str()).and_then(|n| n.strip_suffix(".done")) else {
             continue;
         };
-        if (is_whole(name, &history, size) || is_ancestor(name, &history)) && wal.join(name).exists() {
+        let is_real = || wal.join(name).exists() && !timeline_reservation::is_taken(&wal.join(name));
+        if (is_whole(name, &history, size) || is_ancestor(name, &history)) && is_real() {
             match std::fs::rename(&path, path.with_extension("ready")) {
                 Ok(()) => again += 1,
                 // A checkpoint has recycled the segment meanwhile.

@@ -1,7 +1,9 @@
-//! The WAL archive: its two kinds, fetching from it, and gaps in it.
+//! The WAL archive: its two kinds, listing it, fetching from it, and gaps in it.
 
 pub(crate) mod after_promotion;
 pub(crate) mod directory;
 pub(crate) mod fetch;
 pub(crate) mod gap;
+pub(crate) mod info;
+pub(crate) mod listing;
 pub(crate) mod pgbackrest;

@@ -1,16 +1,11 @@
-//! Lists the backups and the WAL range of a pgBackRest repository (`pgbackrest info`).
+//! Summarizes the backups and the WAL range of the pgBackRest repositories, for the agent's monitors.
 
 use std::path::Path;
-use std::process::Stdio;
-use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, anyhow};
 use jiff::Timestamp;
-use serde::Deserialize;
-use tokio::process::Command;
 
-/// Timeout of `pgbackrest info`, which itself gives up on an unreachable host after two minutes.
-const TIMEOUT: Duration = Duration::from_secs(150);
+use super::info::{Pgbackrest, Stanza};
 
 /// The backups and the WAL of one stanza.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -38,101 +33,51 @@ pub(crate) struct Backup {
     pub(crate) is_damaged: bool,
 }
 
-/// A stanza in the output of `pgbackrest info --output=json`.
-#[derive(Deserialize)]
-struct Stanza {
-    /// One for each database that had this name, the newest last.
-    archive: Vec<Archived>,
-    backup: Vec<Entry>,
-    status: Status,
-}
-
-#[derive(Deserialize)]
-struct Archived {
-    min: Option<String>,
-    max: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct Entry {
-    label: String,
-    archive: Wal,
-    timestamp: Times,
-    /// Nothing is known where PostgreSQL has no checksums.
-    error: Option<bool>,
-}
-
-/// In Unix time.
-#[derive(Deserialize)]
-struct Times {
-    stop: i64,
-}
-
-#[derive(Deserialize)]
-struct Wal {
-    start: String,
-}
-
-#[derive(Deserialize)]
-struct Status {
-    code: u32,
-    lock: Option<Locks>,
-}
-
-#[derive(Deserialize)]
-struct Locks {
-    backup: Lock,
-}
-
-#[derive(Deserialize)]
-struct Lock {
-    held: bool,
-}
-
-/// The status of an unreadable repository (`INFO_STANZA_STATUS_CODE_OTHER`). Other codes mean that the stanza is
-/// missing or has no backups.
-const UNREADABLE: u32 = 99;
-
-/// Runs `pgbackrest info`. The result is empty if the stanza does not exist yet.
+/// The contents of all repositories together; empty if the stanza does not exist yet. Fails if one cannot be read.
 pub(crate) async fn look(stanza: &str, config: &Path) -> anyhow::Result<Contents> {
-    let asked = Command::new("pgbackrest")
-        .arg(format!("--config={}", config.display()))
-        .arg(format!("--stanza={stanza}"))
-        .args(["--output=json", "info"])
-        .current_dir("/")
-        .stdin(Stdio::null())
-        .kill_on_drop(true)
-        .output();
-    let answer = tokio::time::timeout(TIMEOUT, asked).await.context("pgbackrest info timed out")?;
-    let output = answer.context("cannot run pgbackrest")?;
-    if !output.status.success() {
-        bail!("pgbackrest info: {}", String::from_utf8_lossy(&output.stderr).trim());
-    }
-    read(&output.stdout)
+    merge(look_each(stanza, config).await?)
 }
 
-fn read(info: &[u8]) -> anyhow::Result<Contents> {
-    let whole: serde_json::Value = serde_json::from_slice(info).context("pgbackrest info")?;
-    let stanzas = Vec::<Stanza>::deserialize(&whole).context("pgbackrest info")?;
-    if stanzas.iter().any(|stanza| stanza.status.code == UNREADABLE) {
-        let why = whole.pointer("/0/repo/0/status/message").and_then(serde_json::Value::as_str);
-        bail!("the archive cannot be read: {}", why.unwrap_or("pgbackrest info reports no cause"));
-    }
-    let backup = |it: Entry| Backup {
-        label: it.label,
-        start: it.archive.start,
-        ended: Timestamp::from_second(it.timestamp.stop).unwrap_or_default(),
-        is_damaged: it.error == Some(true),
+/// The contents of each repository, by its number.
+pub(crate) async fn look_each(stanza: &str, config: &Path) -> anyhow::Result<Vec<(u32, anyhow::Result<Contents>)>> {
+    Ok(split(&Pgbackrest { stanza, config }.info(&[]).await?))
+}
+
+fn split(stanza: &Stanza) -> Vec<(u32, anyhow::Result<Contents>)> {
+    let contents = |key| {
+        let backups = stanza.backups(key).map(|it| Backup {
+            label: it.label.clone(),
+            start: it.archive.start.clone(),
+            ended: Timestamp::from_second(it.timestamp.stop).unwrap_or_default(),
+            is_damaged: it.error == Some(true),
+        });
+        let (oldest, newest) = stanza.wal(key).map_or((None, None), |it| (it.min.clone(), it.max.clone()));
+        Contents { backups: backups.collect(), oldest, newest, is_begun: stanza.is_backing_up() }
     };
-    let Some(stanza) = stanzas.into_iter().next() else { return Ok(Contents::default()) };
-    let (oldest, newest) = stanza.archive.into_iter().next_back().map_or((None, None), |it| (it.min, it.max));
-    let is_begun = stanza.status.lock.is_some_and(|lock| lock.backup.held);
-    Ok(Contents { backups: stanza.backup.into_iter().map(backup).collect(), oldest, newest, is_begun })
+    let unreadable = |why| Err(anyhow!("the archive cannot be read: {why}"));
+    stanza.repo.iter().map(|repo| (repo.key, repo.error().map_or_else(|| Ok(contents(repo.key)), unreadable))).collect()
+}
+
+fn merge(repositories: Vec<(u32, anyhow::Result<Contents>)>) -> anyhow::Result<Contents> {
+    let (mut all, is_alone) = (Contents::default(), repositories.len() == 1);
+    for (key, contents) in repositories {
+        let contents = if is_alone { contents? } else { contents.with_context(|| format!("repo{key}"))? };
+        all.backups.extend(contents.backups);
+        all.oldest = all.oldest.into_iter().chain(contents.oldest).min();
+        all.newest = all.newest.max(contents.newest);
+        all.is_begun |= contents.is_begun;
+    }
+    all.backups.sort_by_key(|backup| backup.ended);
+    Ok(all)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn read(info: &[u8]) -> anyhow::Result<Contents> {
+        merge(split(&Stanza::parse(info)?))
+    }
 
     #[test]
     fn an_archive_without_backups_is_told_from_one_that_cannot_be_read() {
@@ -146,7 +91,8 @@ mod tests {
         };
         let (label, start) = ("20261224-165112F".to_owned(), "000000010000000000000005".to_owned());
         let backup = r#"{"archive":{"start":"000000010000000000000005","stop":"000000010000000000000007"},
-                         "error":false,"label":"20261224-165112F","prior":null,
+                         "database":{"id":1,"repo-key":1},"error":false,"label":"20261224-165112F","prior":null,
+                         "info":{"size":9,"repository":{"delta":1}},"lsn":{"start":"0/5000028","stop":"0/7000100"},
                          "timestamp":{"start":1798131072,"stop":1798131075},"type":"full"}"#;
         let archive = r#"{"database":{"id":1,"repo-key":1},"id":"15-1","max":"00000002000000010000001A","min":"000000010000000000000001"}"#;
         let (newest, ended) =

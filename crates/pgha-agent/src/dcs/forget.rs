@@ -2,31 +2,20 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, bail};
+use anyhow::bail;
 use pgha_core::config::Config;
 use pgha_core::wire::{Paths, Znode};
-use pgha_zookeeper::{Answer, Client, Link, Options, Query, Refusal, Step};
+use pgha_zookeeper::{Answer, Link, Query, Refusal, Step};
 
-use crate::config::tls;
+use super::one_off::{TIMEOUT, connect};
 
-/// Timeout for connecting to a server.
-const TIMEOUT: Duration = Duration::from_secs(10);
 /// Between two checks whether the agents' sessions have ended.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Deletes the znodes of the configured cluster. Its agents have to be stopped: their sessions are waited for.
 pub(crate) async fn forget(config: &Config) -> anyhow::Result<()> {
     let session = config.timing().session().duration();
-    let client = Client::start(&Options {
-        servers: config.zookeeper.hosts.clone(),
-        session_timeout: session,
-        patience: config.timing().late().duration(),
-        survey: TIMEOUT,
-        tls: config.zookeeper.tls.as_ref().map(tls::client).transpose()?.map(std::sync::Arc::new),
-    });
-    let found = tokio::time::timeout(TIMEOUT, client.links().next()).await;
-    let link = found.ok().flatten().context("cannot connect to any ZooKeeper server")?;
-    link.sync().await?;
+    let (_client, link) = connect(config).await?;
     let paths = Paths::new(&config.namespace, &config.cluster);
     let begun = Instant::now();
     while let Some(members) = at_work(&link, &paths).await? {

@@ -4,10 +4,12 @@ mod acl;
 mod error;
 mod forget;
 mod health;
+mod one_off;
 mod tree;
 mod zookeeper;
 
 pub(crate) use error::DcsError;
 pub(crate) use forget::forget;
 pub(crate) use health::Health;
+pub(crate) use one_off::leader;
 pub(crate) use zookeeper::ZooKeeper;

@@ -4,14 +4,17 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use pgha_core::config::Archive;
 use pgha_core::observation::DataDirHistory;
+use pgha_core::restore::{Backup, Branch, Refusal};
 use pgha_host::files;
 
 use super::error::JobError;
 use super::run::run;
-use crate::archive::pgbackrest::{self, Backup};
+use crate::archive::info::Pgbackrest;
+use crate::archive::listing;
+use crate::archive::pgbackrest::look;
 use crate::context::Context;
+use crate::postgres::config::auto_conf;
 use crate::postgres::datadir::external;
 use crate::system::cancellation::step;
 use crate::system::syncfs::FileSystems;
@@ -45,33 +48,59 @@ pub(crate) async fn bootstrap(context: Arc<Context>) -> Result<(), JobError> {
 
 /// The backup from which a cluster without data is restored.
 struct NewestBackup<'a> {
-    label: String,
-    stanza: &'a str,
-    config: &'a Path,
+    backup: Backup,
+    /// The branch that the cluster was on last. A newer backup may be on one that a restore has abandoned.
+    branch: Branch,
+    pgbackrest: Pgbackrest<'a>,
 }
 
-/// Fails if the repository cannot be read, so that the job is retried. An empty cluster in place of one with backups
+/// Fails if a repository cannot be read, so that the job is retried. An empty cluster in place of one with backups
 /// would lose the clients' data, and the archive would reject its WAL.
 async fn newest_backup(context: &Context) -> Result<Option<NewestBackup<'_>>, JobError> {
-    let Some(Archive::Pgbackrest { stanza, config }) = &context.config.archive else { return Ok(None) };
-    let contents = pgbackrest::look(stanza, config).await.map_err(|error| {
+    let Ok(pgbackrest) = Pgbackrest::of(&context.config) else { return Ok(None) };
+    let unreadable = |refusal: &Refusal| {
         JobError::environment(format!(
-            "{error:#}; no member has data, and the repository may hold backups of this cluster: restore access to it"
+            "the archive cannot be read: {refusal}; no member has data, and the repository may hold backups of this \
+             cluster: restore access to it"
         ))
-    })?;
-    Ok(contents.backups.into_iter().next_back().map(|Backup { label, .. }| NewestBackup { label, stanza, config }))
+    };
+    let listing = listing::read(&context.config).await.map_err(|refusal| unreadable(&refusal))?;
+    if let Some(refusal) = listing.repositories.iter().find_map(|repository| repository.error.as_ref()) {
+        return Err(unreadable(refusal));
+    }
+    let (branch, backups) = (listing.current_branch(), listing.repositories.iter().flat_map(|it| &it.backups));
+    if let Some(backup) = backups.filter(|backup| branch.follows(backup)).max_by_key(|backup| backup.stop_lsn) {
+        return Ok(Some(NewestBackup { backup: backup.clone(), branch, pgbackrest }));
+    }
+    // This also has the backups from before a `stanza-upgrade`.
+    let contents = look(pgbackrest.stanza, pgbackrest.config).await;
+    if contents.map_err(|error| JobError::environment(format!("{error:#}")))?.backups.is_empty() {
+        return Ok(None);
+    }
+    Err(JobError::environment(format!(
+        "no member has data, and none of the repository's backups leads to timeline {}, the last one in the archive",
+        branch.timeline
+    )))
 }
 
 impl NewestBackup<'_> {
     /// Restores it as a standby, which replays the whole archive and is then promoted.
     async fn restore(&self, context: &Context, new: &Path) -> Result<(), JobError> {
-        tracing::warn!(backup = self.label, "no member has data; restoring the cluster from its newest backup");
+        let Backup { label, repository, .. } = &self.backup;
+        tracing::warn!(backup = label, "no member has data; restoring the cluster from its newest backup");
+        // Otherwise PostgreSQL would follow the highest timeline in the archive, even a stray one.
+        context.lineage.learn(self.branch.switches().map(|(timeline, switch)| (timeline, switch.clone())).collect());
+        let state_dir = &context.config.state_dir;
+        step(|| context.lineage.flush(state_dir)).await.map_err(JobError::file(state_dir))?;
         let mut args = vec![
-            format!("--config={}", self.config.display()),
-            format!("--stanza={}", self.stanza),
-            format!("--set={}", self.label),
+            format!("--config={}", self.pgbackrest.config.display()),
+            format!("--stanza={}", self.pgbackrest.stanza),
+            format!("--repo={repository}"),
+            format!("--set={label}"),
             format!("--pg1-path={}", new.display()),
             "--type=standby".to_owned(),
+            // Otherwise newer versions check the backup against the highest timeline in the archive.
+            "--target-timeline=current".to_owned(),
             "--no-delta".to_owned(),
         ];
         let wal = external::wal::fresh(context.config.postgres.wal_dir.as_deref(), &[]);
@@ -79,7 +108,8 @@ impl NewestBackup<'_> {
         args.push("restore".to_owned());
         let args: Vec<&str> = args.iter().map(String::as_str).collect();
         run(Path::new("pgbackrest"), &args).await?;
-        Ok(())
+        let follow_later_timelines = [("recovery_target_timeline".to_owned(), None)].into();
+        step(|| auto_conf::change(new, &follow_later_timelines)).await.map_err(JobError::file(new))
     }
 }
 

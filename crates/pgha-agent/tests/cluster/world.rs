@@ -18,7 +18,7 @@ use crate::{journals, reaper};
 
 const PASSWORD: &str = "secret-for-tests";
 const ZOOKEEPER: &str = "/usr/share/java/zookeeper.jar";
-const POSTGRES: &str = "/usr/lib/postgresql/15/bin/postgres";
+pub(crate) const POSTGRES: &str = "/usr/lib/postgresql/15/bin/postgres";
 
 /// Whether the real parts are here; says what is missing. `cargo xtask test` passes over nothing.
 pub(crate) fn is_possible() -> bool {
@@ -64,7 +64,7 @@ pub(crate) struct World {
 /// One member.
 pub(crate) struct MemberProcess {
     pub(crate) name: String,
-    program: PathBuf,
+    pub(crate) program: PathBuf,
     pub(crate) dir: PathBuf,
     pub(crate) rest_port: u16,
     pub(crate) postgres_port: u16,

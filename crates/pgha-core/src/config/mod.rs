@@ -12,6 +12,7 @@ mod postgres;
 mod quarantine;
 mod reload;
 mod rest;
+mod restore;
 mod schema;
 mod secrets;
 mod tags;
@@ -32,6 +33,7 @@ pub use postgres::{Postgres, REPLICATION_USER, REWIND_USER, SUPERUSER, Superviso
 pub use quarantine::Quarantine;
 pub use reload::{Changes, Reloadable};
 pub use rest::{Clear, Rest, VerifyClient};
+pub use restore::Restore;
 pub use schema::Config;
 pub use secrets::Secrets;
 pub use tags::Tags;

@@ -7,6 +7,7 @@ use serde_json::{Map, Value};
 use super::bootstrap::Bootstrap;
 use super::postgres::Postgres;
 use super::quarantine::Quarantine;
+use super::restore::Restore;
 use super::schema::Config;
 use super::tags::Tags;
 
@@ -25,6 +26,8 @@ pub struct Reloadable {
     pub replication_networks: Vec<String>,
     /// See [`Config::quarantine`].
     pub quarantine: Quarantine,
+    /// See [`Config::restore`].
+    pub restore: Restore,
     /// See [`Config::bootstrap`].
     pub bootstrap: Bootstrap,
 }
@@ -48,6 +51,7 @@ impl Config {
             hba: self.postgres.hba.clone(),
             replication_networks: self.postgres.replication_networks.clone(),
             quarantine: self.quarantine,
+            restore: self.restore.clone(),
             bootstrap: self.bootstrap.clone(),
         }
     }
@@ -55,9 +59,10 @@ impl Config {
     /// This configuration with its reloadable values replaced.
     #[must_use]
     pub fn with(self, reloadable: Reloadable) -> Self {
-        let Reloadable { tags, defaults, parameters, hba, replication_networks, quarantine, bootstrap } = reloadable;
+        let Reloadable { tags, defaults, parameters, hba, replication_networks, quarantine, restore, bootstrap } =
+            reloadable;
         let postgres = Postgres { defaults, parameters, hba, replication_networks, ..self.postgres };
-        Self { postgres, tags, quarantine, bootstrap, ..self }
+        Self { postgres, restore, tags, quarantine, bootstrap, ..self }
     }
 
     /// The keys that differ in `newer`.

@@ -10,6 +10,7 @@ use super::journal::Journal;
 use super::postgres::Postgres;
 use super::quarantine::Quarantine;
 use super::rest::Rest;
+use super::restore::Restore;
 use super::tags::Tags;
 use super::timing::TimingSection;
 use super::tls::Tls;
@@ -53,6 +54,9 @@ pub struct Config {
     /// The WAL archive.
     #[serde(default)]
     pub archive: Option<Archive>,
+    /// Restored copies and the restore test.
+    #[serde(default, skip_serializing_if = "Restore::is_default")]
+    pub restore: Restore,
     /// The kernel watchdog.
     #[serde(default)]
     pub watchdog: Watchdog,

@@ -3,7 +3,7 @@
 use pgha_core::postgres::parameters::value::parse_int;
 
 /// A string of `postgresql.conf`.
-pub(in crate::postgres) fn quote(value: &str) -> String {
+pub(crate) fn quote(value: &str) -> String {
     format!("'{}'", value.replace('\\', "\\\\").replace('\'', "''").replace('\n', "\\n"))
 }
 

@@ -16,7 +16,7 @@ pub(crate) mod auto_conf;
 pub(crate) mod bounds;
 pub(crate) mod files;
 mod hba;
-pub(super) mod line;
+pub(crate) mod line;
 pub(crate) mod member_timeouts;
 mod render;
 pub(crate) mod restore_gate;

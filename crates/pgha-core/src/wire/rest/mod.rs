@@ -8,15 +8,20 @@
 /// several.
 pub const REMARK_HEADER: &str = "pgha-remark";
 
+mod backup_request;
+mod backups;
 mod cluster;
 mod discarded;
 mod ensemble;
 mod pgha;
 mod request;
+mod restore_point;
 mod source;
 mod status;
 mod unlogged;
 
+pub use backup_request::{BackupAttempt, BackupBody, BackupId, BackupState, BackupStatus};
+pub use backups::{Backups, LastRestoreTest};
 pub use cluster::{
     ClusterDocs, ClusterView, Lag, MemberView, Position, RefusedSwitchover, ScheduledSwitchover, ViewRole,
 };
@@ -24,6 +29,7 @@ pub use discarded::{Discarded, DiscardedList, DiscardedTransaction};
 pub use ensemble::{EnsembleView, ServerHealth, ServerView};
 pub use pgha::{FindingView, PghaStatus, Takeover};
 pub use request::{FailsafeBody, RestartBody, SwitchoverBody, WitnessBody};
+pub use restore_point::RestorePoint;
 pub use source::SourceReport;
 pub use status::{About, PatroniStatus, Replication, Xlog};
 pub use unlogged::Unlogged;

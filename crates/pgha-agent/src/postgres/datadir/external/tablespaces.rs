@@ -14,7 +14,7 @@ use pgha_host::files;
 use super::link::target;
 
 /// The subdirectory to which a clone writes.
-const NEW: &str = "pgha.new";
+pub(crate) const NEW: &str = "pgha.new";
 
 /// The subdirectory for the contents that a clone has replaced.
 const OLD: &str = "pgha.old";

@@ -1,0 +1,169 @@
+//! Lists the backups, segments and history files of all repositories, from which restores are planned.
+
+use std::collections::BTreeMap;
+
+use anyhow::Context as _;
+use futures_util::future::try_join_all;
+use jiff::Timestamp;
+use pgha_core::config::Config;
+use pgha_core::restore::{Backup, Catalog, Cause, HistoryFile, Listing, Refusal, RepositoryListing};
+use pgha_core::types::lsn::{Segment, SegmentSize, Timeline};
+use serde::Deserialize;
+
+use super::info::{self, Entry, Pgbackrest, Stanza};
+use crate::postgres::datadir::lineage;
+
+/// How many history files are fetched at once.
+const PARALLEL: usize = 8;
+
+type Histories = BTreeMap<Timeline, (HistoryFile, Timestamp)>;
+
+/// An entry in the output of `pgbackrest repo-ls`. Directories have no time.
+#[derive(Deserialize)]
+struct File {
+    time: Option<i64>,
+}
+
+/// The backups and recovery windows.
+pub(crate) async fn catalog(config: &Config) -> Result<Catalog, Refusal> {
+    let listing = read(config).await?;
+    let catalog = tokio::task::spawn_blocking(move || listing.catalog()).await;
+    catalog.map_err(|error| Refusal::new(Cause::Failed, error.to_string()))
+}
+
+/// Fails only if no repository can be read.
+pub(crate) async fn read(config: &Config) -> Result<Listing, Refusal> {
+    let pgbackrest = Pgbackrest::of(config)?;
+    let stanza = pgbackrest.info(&[]).await.map_err(|error| Refusal::new(Cause::Unreachable, format!("{error:#}")))?;
+    let (mut repositories, mut histories) = (Vec::new(), Histories::new());
+    for repo in &stanza.repo {
+        let listed = match repo.error() {
+            Some(why) => Err(why.to_owned()),
+            None => list(pgbackrest, &stanza, repo.key, &mut histories).await.map_err(|error| format!("{error:#}")),
+        };
+        let number = repo.key;
+        let failed =
+            |why: String| RepositoryListing { number, error: Some(unreadable(number, &why)), ..Default::default() };
+        repositories.push(listed.unwrap_or_else(failed));
+    }
+    if repositories.iter().all(|it| it.error.is_some())
+        && let Some(error) = repositories.first().and_then(|it| it.error.clone())
+    {
+        return Err(error);
+    }
+    let segment_size = segment_size(&stanza);
+    Ok(Listing { repositories, histories, own_timelines: own_timelines(config).await, segment_size })
+}
+
+/// Also adds the history files that `histories` lacks.
+async fn list(
+    pgbackrest: Pgbackrest<'_>,
+    stanza: &Stanza,
+    number: u32,
+    histories: &mut Histories,
+) -> anyhow::Result<RepositoryListing> {
+    let mut listing = RepositoryListing { number, ..Default::default() };
+    let backups = stanza.backups(number).filter(|it| stanza.wal(number).is_none_or(|wal| wal.database == it.database));
+    listing.backups = backups.map(|entry| backup(entry, number)).collect::<anyhow::Result<_>>()?;
+    let Some(wal) = stanza.wal(number) else { return Ok(listing) };
+    let (repo, directory) = (format!("--repo={number}"), format!("archive/{}/{}", pgbackrest.stanza, wal.id));
+    let output = pgbackrest.output(&[&repo, "--recurse", "--output=json", "repo-ls", &directory]).await?;
+    let files = tokio::task::spawn_blocking(move || info::parse_json::<BTreeMap<String, File>>(&output)).await??;
+    let mut wanted = Vec::new();
+    for (path, file) in files {
+        let Some(at) = file.time.and_then(|time| Timestamp::from_second(time).ok()) else { continue };
+        if let Some(segment) = segment_in(&path) {
+            listing.segments.insert(segment, at);
+        } else if let Some(timeline) = history_of(&path).filter(|timeline| !histories.contains_key(timeline)) {
+            wanted.push((timeline, at, format!("{directory}/{path}")));
+        }
+    }
+    for batch in wanted.chunks(PARALLEL) {
+        let mut fetches = Vec::new();
+        for (_, _, path) in batch {
+            fetches.push(history(pgbackrest, &repo, path));
+        }
+        for (file, (timeline, at, _)) in try_join_all(fetches).await?.into_iter().zip(batch) {
+            if !file.history.0.is_empty() {
+                histories.insert(*timeline, (file, *at));
+            }
+        }
+    }
+    Ok(listing)
+}
+
+async fn history(pgbackrest: Pgbackrest<'_>, repo: &str, path: &str) -> anyhow::Result<HistoryFile> {
+    let content = pgbackrest.output(&[repo, "repo-get", path]).await?;
+    HistoryFile::parse(&String::from_utf8_lossy(&content)).with_context(|| path.to_owned())
+}
+
+/// A segment is stored as `DIRECTORY/NAME-CHECKSUM.EXTENSION`.
+fn segment_in(path: &str) -> Option<Segment> {
+    let (name, rest) = path.split_once('/')?.1.split_once('-')?;
+    Segment::parse(name).filter(|_| !rest.contains(".tmp"))
+}
+
+fn history_of(name: &str) -> Option<Timeline> {
+    u32::from_str_radix(name.strip_suffix(".history")?, 16).ok().map(Timeline)
+}
+
+fn backup(entry: &Entry, repository: u32) -> anyhow::Result<Backup> {
+    let lacks = |what| format!("pgbackrest info shows no {what} for the backup {}", entry.label);
+    let lsn = entry.lsn.as_ref().with_context(|| lacks("WAL positions"))?;
+    Ok(Backup {
+        label: entry.label.clone(),
+        repository,
+        kind: entry.kind,
+        timeline: Segment::parse(&entry.archive.start).with_context(|| lacks("first segment"))?.timeline,
+        started: Timestamp::from_second(entry.timestamp.start)?,
+        ended: Timestamp::from_second(entry.timestamp.stop)?,
+        start_lsn: lsn.start.parse()?,
+        stop_lsn: lsn.stop.parse()?,
+        database_bytes: entry.info.size,
+        stored_bytes: entry.info.repository.delta,
+        has_page_errors: entry.error == Some(true),
+    })
+}
+
+/// The size with which the backups' positions match their segment names. A member without data has no other source.
+fn segment_size(stanza: &Stanza) -> SegmentSize {
+    let start = |entry: &Entry| Some((Segment::parse(&entry.archive.start)?, entry.lsn.as_ref()?.start.parse().ok()?));
+    let starts: Vec<_> = stanza.repo.iter().flat_map(|repo| stanza.backups(repo.key)).filter_map(start).collect();
+    let mut sizes =
+        [SegmentSize::USUAL].into_iter().chain((20..=30).filter_map(|bits| SegmentSize::of_bytes(1 << bits)));
+    sizes.find(|size| starts.iter().all(|(segment, lsn)| segment.covers(*lsn, *size))).unwrap_or(SegmentSize::USUAL)
+}
+
+/// The timelines that the agent has learned from ZooKeeper.
+async fn own_timelines(config: &Config) -> Vec<Timeline> {
+    let Ok(text) = tokio::fs::read_to_string(lineage::file(&config.state_dir)).await else { return Vec::new() };
+    let later = text.lines().filter_map(|line| history_of(line.split(' ').next()?));
+    [Timeline(1)].into_iter().chain(later).collect()
+}
+
+fn unreadable(number: u32, why: &str) -> Refusal {
+    // A wrong passphrase yields a padding error, or random bytes that do not parse.
+    if why.contains("CryptoError") || why.starts_with("[FormatError] unable to load info file") {
+        let message = format!(
+            "repo{number} cannot be decrypted: the passphrase is wrong, or its info files are damaged; put the passphrase \
+             that it was created with into the secrets file, and run pgha-install"
+        );
+        return Refusal::new(Cause::WrongPassphrase, message);
+    }
+    let why = why.lines().next().unwrap_or_default();
+    Refusal::new(Cause::Unreachable, format!("repo{number} cannot be read: {why}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_complete_segments_count() {
+        let path = |name: &str| format!("0000000100000000/000000010000000000000002{name}");
+        assert_eq!(segment_in(&path("-8d5f.lz4")), Segment::parse("000000010000000000000002"));
+        for other in [".00000028.backup", ".partial-8d5f.lz4", "-8d5f.lz4.pgbackrest.tmp"] {
+            assert_eq!(segment_in(&path(other)), None, "{other}");
+        }
+    }
+}

@@ -1,0 +1,31 @@
+//! `POST /pgha/restore-point`, by which another member gets the primary's newest WAL into the archive.
+
+use std::time::Duration;
+
+use anyhow::Context as _;
+use axum::extract::State;
+use jiff::Timestamp;
+use pgha_core::config::Config;
+use pgha_core::wire::rest::RestorePoint;
+
+use super::api::{Answer, Api, Now, Refusal, json};
+use crate::postgres::client::connection::Connection;
+
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(super) async fn create(State(api): State<Api>, Now(published): Now) -> Answer {
+    if !published.service.leads {
+        return Err(Refusal::unavailable("only the primary can make a restore point"));
+    }
+    let made = make(&api.context.config).await;
+    Ok(json(&made.map_err(|error| Refusal::unavailable(format_args!("cannot make a restore point: {error:#}")))?))
+}
+
+async fn make(config: &Config) -> anyhow::Result<RestorePoint> {
+    let mut connection = Connection::new(config, TIMEOUT);
+    let name = format!("pgha-{}", Timestamp::now().as_microsecond());
+    let lsn = connection.text(&format!("SELECT pg_create_restore_point('{name}')")).await?;
+    let xid = connection.text("SELECT pg_current_xact_id()::xid").await?;
+    connection.execute("SELECT pg_switch_wal()", TIMEOUT).await?;
+    Ok(RestorePoint { name, lsn: lsn.context("no position")?.parse()?, xid: xid.context("no transaction")?.parse()? })
+}

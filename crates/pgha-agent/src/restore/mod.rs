@@ -1,0 +1,20 @@
+//! A restored copy of the cluster beside this member's data: to read it, to test the backups, or to become the primary.
+//!
+//! `pgha-agent restore prepare` plans it and records the request. A worker in its own systemd unit restores the backup,
+//! replays WAL to the target, and keeps the copy paused there. The agent promotes and installs it when the cluster has
+//! decided so.
+
+mod backup;
+pub(crate) mod cli;
+mod cluster;
+pub(crate) mod install;
+mod layout;
+mod planning;
+pub(crate) mod promotion;
+mod removal;
+mod replay;
+mod server;
+mod space;
+pub(crate) mod store;
+mod verification;
+mod worker;

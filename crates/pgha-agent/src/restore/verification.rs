@@ -1,0 +1,93 @@
+//! `pgha-agent restore test`: proves that the newest backup and the WAL since then restore to a sound database.
+
+use std::process::Output;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, bail, ensure};
+use jiff::Timestamp;
+use pgha_core::config::Config;
+use pgha_core::restore::{Cause, Plan, Purpose, Refusal, Request, Target, TestResult};
+use tokio::process::Command;
+
+use super::{cluster, layout, planning, removal, server, store, worker};
+use crate::archive::info::Pgbackrest;
+
+/// How many lines of a failed check are kept.
+const LINES: usize = 3;
+
+/// Runs a test and stores its result. A test that cannot start, or that gives way to an operator, has none.
+pub(super) async fn test(config: &Config) -> anyhow::Result<TestResult> {
+    Pgbackrest::of(config)?;
+    let busy = || Refusal::new(Cause::Busy, format!("a restore or a restore test is running on {}", config.name));
+    let _claim = store::claim(config, Duration::from_secs(1)).await?.ok_or_else(busy)?;
+    ensure_no_copy(config)?;
+    let (started, clock, mut backup) = (Timestamp::now(), Instant::now(), None);
+    let outcome = async {
+        removal::delete_files(config).await?;
+        let plan = planning::plan(config, &Request::to(Target::Latest)).await?;
+        backup = Some(plan.route.backup.label.clone());
+        let point = cluster::restore_point(config).await.context("cannot make a restore point on the primary")?;
+        let record = planning::new_record(config, Plan { fallbacks: Vec::new(), ..plan }, Purpose::Test, Some(point));
+        let id = record.state.id.clone();
+        ensure_no_copy(config)?;
+        store::create(config, &record)?;
+        let work = async {
+            worker::build(config, record).await?;
+            // `pg_amcheck` has to create its extension.
+            server::promote(config).await?;
+            amcheck(config).await?;
+            query(config).await
+        };
+        let outcome = worker::watched(config, &id, false, work).await;
+        removal::delete_files(config).await?;
+        store::forget(config)?;
+        outcome
+    };
+    let failure = match Box::pin(outcome).await.map_err(worker::refusal) {
+        Err(refusal) if refusal.cause == Cause::Busy => bail!(refusal),
+        outcome => outcome.err().map(|refusal| refusal.message),
+    };
+    let duration_seconds = clock.elapsed().as_secs();
+    let result = TestResult { member: config.name.clone(), started, duration_seconds, backup, failure };
+    store::save_test(config, &result)?;
+    Ok(result)
+}
+
+fn ensure_no_copy(config: &Config) -> anyhow::Result<()> {
+    match store::read(config)?.filter(|state| planning::is_in_use(state) || store::is_in_place(config)) {
+        Some(state) => bail!(planning::busy(config, &state)),
+        None => Ok(()),
+    }
+}
+
+/// Runs a client program on the copy, and returns its output.
+async fn client(config: &Config, program: &str, arguments: &[&str], database: Option<&str>) -> anyhow::Result<String> {
+    let connection = layout::connection(config);
+    let mut command = Command::new(config.postgres.bin_dir.join(program));
+    command.args(arguments).env("PGHOST", connection.socket_dir).env("PGPORT", connection.port.to_string());
+    command.env("PGUSER", connection.user).envs(database.map(|name| ("PGDATABASE", name)));
+    // A database may have defaults and event triggers that are meant for applications.
+    let options = "-c statement_timeout=0 -c default_transaction_read_only=off -c session_replication_role=replica";
+    command.env("PGOPTIONS", options).current_dir("/");
+    let ended = command.kill_on_drop(true).output().await;
+    let Output { status, stdout, stderr } = ended.with_context(|| format!("cannot run {program}"))?;
+    let (stdout, stderr) = (String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr));
+    let first: Vec<&str> = stdout.lines().chain(stderr.lines()).map(str::trim).take(LINES).collect();
+    ensure!(status.success(), "{}", first.join(" "));
+    Ok(stdout.into_owned())
+}
+
+async fn amcheck(config: &Config) -> anyhow::Result<()> {
+    client(config, "pg_amcheck", &["--all", "--install-missing"], None).await.map(drop).context("pg_amcheck failed")
+}
+
+async fn query(config: &Config) -> anyhow::Result<()> {
+    let Some(query) = &config.restore.test_query else { return Ok(()) };
+    let command = format!("--command={query}");
+    let arguments = ["--no-psqlrc", "--quiet", "--no-align", "--tuples-only", "--pset=null=f", &command];
+    let database = config.restore.test_database.as_deref().unwrap_or("postgres");
+    let output = client(config, "psql", &arguments, Some(database)).await.context("the test query failed")?;
+    let row = output.lines().next().context("the test query returned no rows")?;
+    ensure!(row.split('|').next() != Some("f"), "the test query returned false or null");
+    Ok(())
+}

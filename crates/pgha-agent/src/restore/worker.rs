@@ -1,0 +1,153 @@
+//! `pgha-agent restore run`: builds the requested copy, and keeps it readable. After a kill it resumes.
+
+use std::time::Duration;
+
+use anyhow::bail;
+use jiff::SignedDuration;
+use pgha_core::config::Config;
+use pgha_core::restore::{BackupKind, Cause, CopyId, Phase, Progress, Purpose, Refusal, Target};
+use pgha_host::files;
+
+use super::store::{self, Record};
+use super::{backup, layout, removal, replay, server, space};
+use crate::archive::listing;
+use crate::system::syncfs::FileSystems;
+
+/// The phases in which the copy belongs to the worker.
+const WORKING: [Phase; 3] = [Phase::Restoring, Phase::Replaying, Phase::Ready];
+
+/// How often the free space and the record are checked.
+const WATCH: Duration = Duration::from_millis(200);
+
+/// An error makes systemd start it again. A copy that cannot be built is no error here: its state says why.
+pub(super) async fn run(config: &Config) -> anyhow::Result<()> {
+    let Some(_claim) = store::claim(config, Duration::from_secs(5)).await? else {
+        bail!("another process is working on the copy");
+    };
+    let is_wanted = |record: &Record| record.state.purpose == Purpose::Restore && WORKING.contains(&record.state.phase);
+    let Some(record) = store::record(config)?.filter(is_wanted) else { return Ok(()) };
+    let (id, in_place) = (record.state.id.clone(), record.state.plan.request.in_place);
+    let work = async {
+        build(config, record).await?;
+        while server::is_running(config) {
+            tokio::time::sleep(WATCH).await;
+        }
+        Ok(())
+    };
+    let outcome = watched(config, &id, in_place, work).await;
+    let is_own = store::record(config)?.is_some_and(|it| it.state.id == id && WORKING.contains(&it.state.phase));
+    match outcome {
+        Ok(()) if is_own => bail!(server::why_stopped(config)),
+        Err(error) if is_own => fail(config, &id, in_place, refusal(error)).await,
+        // The agent is promoting it, or it is being removed.
+        _ => Ok(()),
+    }
+}
+
+/// The refusal in an error, or else its text.
+pub(super) fn refusal(error: anyhow::Error) -> Refusal {
+    error.downcast().unwrap_or_else(|error| Refusal::new(Cause::Failed, format!("{error:#}")))
+}
+
+async fn fail(config: &Config, id: &CopyId, in_place: bool, failure: Refusal) -> anyhow::Result<()> {
+    tracing::error!("{failure}");
+    if in_place { server::kill(config).await } else { removal::delete_files(config).await }?;
+    store::update(config, id, &WORKING, |it| (it.state.phase, it.state.failure) = (Phase::Failed, Some(failure)))?;
+    Ok(())
+}
+
+/// Runs `work` until it ends, the copy is removed, or a disk runs low. In place, no member shares the disk.
+pub(super) async fn watched(
+    config: &Config,
+    id: &CopyId,
+    in_place: bool,
+    work: impl Future<Output = anyhow::Result<()>>,
+) -> anyhow::Result<()> {
+    let watch = async {
+        loop {
+            tokio::time::sleep(WATCH).await;
+            let Some(Record { state, .. }) = store::record(config)?.filter(|record| record.state.id == *id) else {
+                bail!(removal::removed());
+            };
+            let is_watched = !in_place && WORKING.contains(&state.phase);
+            if let Some(refusal) = state.failure.or_else(|| is_watched.then(|| space::shortage(config)).flatten()) {
+                bail!(refusal);
+            }
+        }
+    };
+    tokio::select! {
+        outcome = work => outcome,
+        outcome = watch => outcome,
+    }
+}
+
+/// Brings the copy to [`Phase::Ready`], from other backups if the first one does not do.
+pub(super) async fn build(config: &Config, mut record: Record) -> anyhow::Result<()> {
+    let id = record.state.id.clone();
+    loop {
+        let Err(error) = attempt(config, record).await else { return Ok(()) };
+        let failure = refusal(error);
+        record = store::update(config, &id, &WORKING, |_| ())?;
+        let has_fallback = !record.state.plan.fallbacks.is_empty();
+        match failure.cause {
+            Cause::DamagedBackup | Cause::BeforeWindow | Cause::NotFound if has_fallback => {}
+            Cause::DamagedBackup => bail!(failure.with_nearest(after_next_full_backup(config, &record).await)),
+            _ => bail!(failure),
+        }
+        tracing::warn!("{failure}; trying an older backup");
+        if !record.state.plan.request.in_place {
+            removal::delete_files(config).await?;
+        }
+        record = store::update(config, &id, &WORKING, |Record { state, .. }| {
+            state.plan.route = state.plan.fallbacks.remove(0);
+            state.phase = Phase::Restoring;
+            if failure.cause == Cause::DamagedBackup {
+                state.warnings.push(format!("{failure}; another backup is used"));
+            }
+        })?;
+    }
+}
+
+async fn attempt(config: &Config, record: Record) -> anyhow::Result<()> {
+    let (id, route) = (&record.state.id, &record.state.plan.route);
+    let mut is_at_end = record.is_at_end;
+    if record.state.phase == Phase::Restoring || !layout::control_file(config).exists() {
+        tracing::info!(backup = route.backup.label, target = %record.state.plan.request.target, "restoring");
+        store::update(config, id, &WORKING, |it| it.state.phase = Phase::Restoring)?;
+        store::report(config, &Progress { restored_bytes: 0, ..backup::restored(route) });
+        server::kill(config).await?;
+        files::remove(&layout::root(config).join(server::CLOSED))?;
+        backup::restore(config, &record.state).await?;
+        is_at_end = false;
+    }
+    store::report(config, &backup::restored(route));
+    let replaying =
+        store::update(config, id, &WORKING, |it| (it.state.phase, it.is_at_end) = (Phase::Replaying, is_at_end))?;
+    let reached = replay::replay(config, &replaying).await?;
+    tracing::info!(lsn = %reached.lsn, timeline = %reached.timeline, "the copy is paused at its target");
+    store::update(config, id, &WORKING, |Record { state, is_at_end, .. }| {
+        *is_at_end = reached.is_at_end;
+        state.phase = Phase::Ready;
+        state.progress = Progress { replayed_bytes: route.wal_bytes, ..backup::restored(route) };
+        (state.replay_lsn, state.timeline) = (Some(reached.lsn), Some(reached.timeline));
+        // After a restart, replay may begin behind the last commit.
+        state.last_commit = reached.last_commit.or(state.last_commit);
+        state.first_discarded = reached.first_discarded;
+    })?;
+    if record.state.purpose == Purpose::Restore {
+        // While the operator decides, so that the promotion has little left to write.
+        let disks = FileSystems::of(&layout::data(config))?;
+        tokio::task::spawn_blocking(move || disks.sync());
+    }
+    Ok(())
+}
+
+/// The first time that can be restored without the damaged backup's files.
+async fn after_next_full_backup(config: &Config, record: &Record) -> Option<Target> {
+    let Target::Time(target) = record.state.plan.request.target else { return None };
+    let catalog = listing::catalog(config).await.ok()?;
+    let backups = catalog.repositories.iter().flat_map(|repository| &repository.backups);
+    let full = backups.filter(|it| it.kind == BackupKind::Full);
+    let ended = full.map(|backup| backup.ended).filter(|ended| *ended > target).min()?;
+    ended.checked_add(SignedDuration::from_secs(1)).ok().map(Target::Time)
+}

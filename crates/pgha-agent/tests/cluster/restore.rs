@@ -1,0 +1,227 @@
+//! Restored copies and restore tests, with real pgBackRest.
+
+use std::fs;
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+
+use jiff::{SignedDuration, Timestamp};
+use pgha_core::restore::{Cause, CopyState, Phase, Plan, Refusal, Request, Target, TestResult};
+use tokio_postgres::{Client, NoTls};
+
+use super::SOON;
+use crate::place::give_to_postgres;
+use crate::repository::{self, ask, await_copy, now, ready_copy, start_worker};
+use crate::world::MemberProcess;
+
+async fn value(client: &Client, query: &str) -> String {
+    client.query_one(&format!("SELECT ({query})::text"), &[]).await.unwrap().get(0)
+}
+
+async fn on_copy(copy: &CopyState, query: &str) -> String {
+    let mut config = tokio_postgres::Config::new();
+    config.host_path(&copy.connection.socket_dir).port(copy.connection.port).user(&copy.connection.user);
+    let (client, connection) = config.connect(NoTls).await.unwrap();
+    tokio::spawn(connection);
+    value(&client, query).await
+}
+
+fn plan(member: &MemberProcess, target: Target) -> Result<Plan, Refusal> {
+    ask(member, "plan", &Request::to(target).arguments())
+}
+
+fn remove(member: &MemberProcess) {
+    assert_eq!(ask(member, "remove", &[]), Ok(true));
+    assert!(!member.dir.join("data.restore").exists());
+}
+
+fn test(member: &MemberProcess, arguments: &[String]) -> Option<TestResult> {
+    let result = ask(member, "test", arguments).unwrap();
+    assert!(!member.dir.join("data.restore").exists(), "the test has left its copy");
+    result
+}
+
+fn configure(member: &MemberProcess, keys: &str) {
+    member.edit(|text| format!("{}[restore]\n{keys}\n", text.split("[restore]").next().unwrap()));
+}
+
+fn damage(backup: &Path) {
+    let file = fs::File::options().write(true).open(backup.join("bundle/1")).unwrap();
+    file.write_all_at(&[0x55; 64], 1000).unwrap();
+}
+
+const ROWS: &str = "SELECT string_agg(n::text, ',' ORDER BY n) FROM t";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_has_the_rows_of_its_target() {
+    if !repository::is_possible() {
+        return;
+    }
+    let (mut world, repository, primary, _) = repository::cluster(&["one"]).await;
+    let member = world.member(&primary);
+    let (client, space) = (member.connect().await.unwrap(), member.dir.join("space"));
+    fs::create_dir(&space).unwrap();
+    give_to_postgres(&space);
+    client.batch_execute(&format!("CREATE TABLESPACE space LOCATION '{}'", space.display())).await.unwrap();
+    client.batch_execute("CREATE TABLE t (n int) TABLESPACE space").await.unwrap();
+    repository.backup(member);
+    client.batch_execute("INSERT INTO t VALUES (1)").await.unwrap();
+    let before = now(&client).await;
+    let xid: String = client.query_one("INSERT INTO t VALUES (2) RETURNING xmin::text", &[]).await.unwrap().get(0);
+    value(&client, "pg_create_restore_point('it''s here')").await;
+    client.batch_execute("INSERT INTO t VALUES (3)").await.unwrap();
+
+    // The worker is killed twice: while it restores the files, and when it is done.
+    let request = Request::to(Target::Time(before));
+    let first: CopyState = ask(member, "prepare", &request.arguments()).unwrap();
+    let mut worker = start_worker(member);
+    await_copy(member, |state| state.progress.restored_bytes > 0).await;
+    worker.kill().and_then(|()| worker.wait()).unwrap();
+    let mut worker = start_worker(member);
+    let copy = await_copy(member, |state| state.phase == Phase::Ready).await;
+    assert_eq!((on_copy(&copy, ROWS).await.as_str(), &copy.id), ("1", &first.id));
+    assert_eq!(copy.first_discarded.unwrap().xid, xid.parse().ok());
+    assert!(copy.last_commit.unwrap().time <= before);
+    assert_eq!(on_copy(&copy, "current_setting('archive_mode') || current_setting('listen_addresses')").await, "off");
+    worker.kill().and_then(|()| worker.wait()).unwrap();
+    assert!(!ask::<CopyState>(member, "prepare", &request.arguments()).unwrap().is_running);
+    let other = ask::<CopyState>(member, "prepare", &Request::to(Target::Latest).arguments());
+    assert_eq!(other.unwrap_err().cause, Cause::Busy);
+    remove(member);
+    assert!(!space.join("pgha.restore").exists());
+
+    // Nothing has been committed since this time.
+    let idle = Target::Time(now(&client).await);
+    for (target, rows) in [(idle, "1,2,3"), (Target::Name("it's here".into()), "1,2")] {
+        let copy = ready_copy(member, &Request::to(target)).await;
+        assert_eq!(on_copy(&copy, ROWS).await, rows);
+        assert_eq!(copy.first_discarded.is_some(), rows == "1,2", "{copy:#?}");
+        remove(member);
+    }
+    assert_eq!(value(&client, ROWS).await, "1,2,3");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn bad_requests_are_refused_with_their_cause() {
+    if !repository::is_possible() {
+        return;
+    }
+    let (mut world, repository, primary, _) = repository::cluster(&["one"]).await;
+    let member = world.member(&primary);
+    let client = member.connect().await.unwrap();
+    assert_eq!(plan(member, Target::Latest).unwrap_err().cause, Cause::NoBackup);
+    let backup = repository.backup(member);
+    let hour = SignedDuration::from_hours(1);
+    assert_eq!(plan(member, Target::Time(Timestamp::now() + hour)).unwrap_err().cause, Cause::Future);
+    let early = plan(member, Target::Time(Timestamp::now() - hour)).unwrap_err();
+    assert!(early.cause == Cause::BeforeWindow && early.nearest.is_some(), "{early}");
+
+    configure(member, "min_free_bytes = 1000000000000000");
+    assert_eq!(plan(member, Target::Latest).unwrap_err().cause, Cause::NoRoom);
+    configure(member, "");
+    ask::<CopyState>(member, "prepare", &Request::to(Target::Latest).arguments()).unwrap();
+    configure(member, "min_free_bytes = 1000000000000000");
+    assert!(start_worker(member).wait().unwrap().success());
+    assert_eq!(await_copy(member, |_| true).await.failure.unwrap().cause, Cause::NoRoom);
+    assert!(!member.dir.join("data.restore").exists());
+    configure(member, "");
+
+    let config = member.dir.join("pgbackrest.conf");
+    let right = fs::read_to_string(&config).unwrap();
+    fs::write(&config, right.replace("pass=right", "pass=wrong")).unwrap();
+    assert_eq!(plan(member, Target::Latest).unwrap_err().cause, Cause::WrongPassphrase);
+    fs::write(&config, right).unwrap();
+
+    let unknown = repository::copy(member, &Request::to(Target::Name("never".into()))).await;
+    assert_eq!(unknown.unwrap_err().cause, Cause::NotFound);
+
+    client.batch_execute("CREATE TABLE t AS SELECT 1 AS n").await.unwrap();
+    value(&client, "pg_switch_wal()").await;
+    client.batch_execute("INSERT INTO t VALUES (2)").await.unwrap();
+    let lost = value(&client, "pg_walfile_name(pg_switch_wal())").await;
+    client.batch_execute("INSERT INTO t VALUES (3)").await.unwrap();
+    repository.segment(&value(&client, "pg_walfile_name(pg_switch_wal())").await).await;
+    fs::remove_file(repository.segment(&lost).await).unwrap();
+    let gap = plan(member, Target::Latest).unwrap_err();
+    assert!(gap.cause == Cause::Gap && gap.message.contains(&lost), "{gap}");
+    let nearest = Request::to(gap.nearest.unwrap());
+    assert_eq!(on_copy(&ready_copy(member, &nearest).await, ROWS).await, "1");
+    remove(member);
+
+    damage(&backup);
+    assert_eq!(repository::copy(member, &nearest).await.unwrap_err().cause, Cause::DamagedBackup);
+    assert!(!member.dir.join("data.restore").exists());
+    assert_eq!(value(&client, ROWS).await, "1,2,3");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_test_passes_only_if_the_backup_restores() {
+    if !repository::is_possible() {
+        return;
+    }
+    let (mut world, repository, primary, standbys) = repository::cluster(&["one", "two"]).await;
+    let client = world.member(&primary).connect().await.unwrap();
+    repository.backup(world.member(&primary));
+    client.batch_execute("CREATE TABLE t AS SELECT 1 AS n").await.unwrap();
+    let scheduled = ["--scheduled".to_owned()];
+    assert_eq!(test(world.member(&primary), &scheduled), None, "it is the standby's turn");
+    let standby = world.member(&standbys[0]);
+    configure(standby, "test_query = 'SELECT count(*) = 1 FROM t'");
+    let passed = test(standby, &scheduled).unwrap();
+    assert_eq!(passed.failure, None);
+    assert_eq!(ask(standby, "last-test", &[]), Ok(Some(passed)));
+    assert!(!standby.dir.join("data/pg_wal/00000002.history").exists());
+
+    client.batch_execute("INSERT INTO t VALUES (2)").await.unwrap();
+    let lost = value(&client, "pg_walfile_name(pg_switch_wal())").await;
+    let failure = |member: &MemberProcess| test(member, &[]).unwrap().failure.unwrap();
+    assert_eq!(failure(standby), "the test query returned false or null");
+    fs::remove_file(repository.segment(&lost).await).unwrap();
+    assert!(failure(standby).contains(&lost));
+
+    damage(&repository.backup(world.member(&primary)));
+    assert!(failure(world.member(&standbys[0])).contains("is damaged"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_in_place_keeps_the_wal_that_the_archive_lacks() {
+    if !repository::is_possible() {
+        return;
+    }
+    let (mut world, repository, primary, _) = repository::cluster(&["one"]).await;
+    let member = world.member(&primary);
+    let client = member.connect().await.unwrap();
+    repository.backup(member);
+    client.batch_execute("CREATE TABLE t AS SELECT 1 AS n").await.unwrap();
+    repository.segment(&value(&client, "pg_walfile_name(pg_switch_wal())").await).await;
+    client.batch_execute("INSERT INTO t VALUES (2)").await.unwrap();
+    let current = value(&client, "pg_walfile_name(pg_current_wal_lsn())").await;
+    let request = Request { in_place: true, ..Request::to(Target::Latest) };
+    assert_eq!(ask::<CopyState>(member, "prepare", &request.arguments()).unwrap_err().cause, Cause::Busy);
+    let postmaster = member.postmaster();
+    member.power_off();
+    while MemberProcess::is_running(postmaster) {
+        tokio::task::yield_now().await;
+    }
+    let copy = ready_copy(member, &request).await;
+    assert_eq!(on_copy(&copy, ROWS).await, "1");
+    assert!(!member.dir.join("data").exists() && member.dir.join("data.unarchived").join(current).exists());
+    assert!(copy.warnings.iter().any(|warning| warning.contains("data.unarchived")), "{copy:#?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_cluster_is_restored_from_the_repository() {
+    if !repository::is_possible() {
+        return;
+    }
+    let (mut world, repository, primary, _) = repository::cluster(&["one"]).await;
+    let client = world.member(&primary).connect().await.unwrap();
+    repository.backup(world.member(&primary));
+    client.batch_execute("CREATE TABLE t AS SELECT 1 AS n").await.unwrap();
+    repository.segment(&value(&client, "pg_walfile_name(pg_switch_wal())").await).await;
+    world.member(&primary).stop();
+    repository.add_member(&mut world, "new");
+    world.member("new").edit(|text| text.replace("cluster = \"test\"", "cluster = \"other\""));
+    world.member("new").start();
+    world.await_primary(&[], 3 * SOON).await;
+    assert_eq!(value(&world.member("new").connect().await.unwrap(), ROWS).await, "1");
+}

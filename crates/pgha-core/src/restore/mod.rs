@@ -1,0 +1,30 @@
+//! Point-in-time recovery: what can be restored, how, and how far a restore has come.
+//!
+//! The agent reads a [`Listing`] of the repositories. It yields the [`Catalog`] that operators see, and for a
+//! [`Request`] either a [`Plan`] or a [`Refusal`].
+
+mod branch;
+mod catalog;
+mod choice;
+mod copy_state;
+mod coverage;
+mod history_file;
+mod listing;
+mod plan;
+mod refusal;
+mod target;
+mod test_result;
+#[cfg(test)]
+mod tests;
+mod time;
+
+pub use branch::Branch;
+pub use catalog::{Backup, BackupKind, Catalog, Gap, Repository, Span, Window};
+pub use copy_state::{Commit, Connection, CopyId, CopyState, Phase, Progress, Purpose};
+pub use history_file::{HistoryFile, RestoreMark};
+pub use listing::{Listing, RepositoryListing};
+pub use plan::{Plan, Route};
+pub use refusal::{Answer, Cause, Refusal};
+pub use target::{Request, Target, TargetError};
+pub use test_result::TestResult;
+pub use time::{TimeError, format_time, parse_time};
