@@ -19,7 +19,7 @@ impl Agent {
             found.chain(self.gaps.findings()).chain(self.context.conf.corrected()).chain(self.configuration.finding());
         let found = found.chain(self.lost_slots()).chain(self.slots.poll(input, self.decoder.config()));
         let has_lease = self.member.service().is_primary(clock::now(), &self.member.settings().timing);
-        let local = (&*input.observation, input.heartbeat.as_ref());
+        let local = (&*input.observation, input.heartbeat.as_ref(), &*input.documents);
         let found = found.chain(self.monitors.findings(&self.context, local, self.decoder.config(), has_lease));
         let leads = matches!(input.heartbeat.as_ref().map(|it| &it.role), Some(ServerRole::Primary(_)));
         let held = if leads { self.held_back(&input.documents) } else { Vec::new() };

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use pgha_core::diagnostics::finding::Finding;
 use pgha_core::observation::{Dcs, Observation};
 use pgha_core::wire::{ClusterConfig, Initialize};
+use pgha_member::decode::Documents;
 
 use super::archive_conflicts::ArchiveConflicts;
 use super::archive_timeout::ArchiveWait;
@@ -15,6 +16,7 @@ use super::disk::DiskProbe;
 use super::logins::Logins;
 use super::readiness::Readiness;
 use super::replication::LogWatcher;
+use super::restore_tests::RestoreTests;
 use super::slot_consumers::ConsumerWatch;
 use super::stray_timelines::TimelineWatch;
 use super::writable_paths::WritablePaths;
@@ -32,6 +34,7 @@ pub(crate) struct Monitors {
     backups: BackupWatch,
     databases: Databases,
     readiness: Readiness,
+    restore_tests: RestoreTests,
     slot_consumers: ConsumerWatch,
     writable_paths: WritablePaths,
 }
@@ -49,6 +52,7 @@ impl Monitors {
             backups: BackupWatch::default(),
             databases: Databases::default(),
             readiness: Readiness::start(context)?,
+            restore_tests: RestoreTests::default(),
             slot_consumers: ConsumerWatch::default(),
             writable_paths: WritablePaths::default(),
         })
@@ -58,7 +62,7 @@ impl Monitors {
     pub(crate) fn findings(
         &mut self,
         context: &Arc<Context>,
-        (observation, heartbeat): (&Observation, Option<&Heartbeat>),
+        (observation, heartbeat, documents): (&Observation, Option<&Heartbeat>, &Documents),
         config: Option<&ClusterConfig>,
         has_lease: bool,
     ) -> Vec<Finding> {
@@ -69,6 +73,7 @@ impl Monitors {
         found.extend(self.archive_conflicts.poll(context, observation, heartbeat));
         found.extend(self.backups.poll(context, observation));
         found.extend(self.databases.poll(context, observation));
+        found.extend(self.restore_tests.poll(context, observation, documents));
         found.extend(self.slot_consumers.poll(context, observation, heartbeat, config));
         found.extend(self.writable_paths.poll(context, observation.now));
         found

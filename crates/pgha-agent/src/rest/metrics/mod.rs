@@ -2,6 +2,7 @@
 
 mod diagnostics;
 mod member;
+mod restore_test;
 mod slots;
 mod zookeeper;
 
@@ -15,6 +16,7 @@ pub(super) fn render(context: &Context, published: &StatusSnapshot) -> String {
         member::render(context, published),
         zookeeper::render(config, published),
         slots::render(config, published),
+        restore_test::render(config, context.restore_test.get().as_ref()),
         diagnostics::render(config, published),
     ]
     .concat()

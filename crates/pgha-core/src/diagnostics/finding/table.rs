@@ -124,6 +124,10 @@ findings! {
     /// Archive.
     BackupLate { last: String } = "backup_late", "backups are not completing; last successful backup: {last}", "on the archive host, see `journalctl --unit=pgha-backup` and retry with `systemctl start pgha-backup`; until a backup completes, no WAL expires from the archive";
     /// Archive.
+    RestoreTestFailed { member: NodeName, at: String, why: String } = "restore_test_failed", "the restore test of {at} on {member} failed: {why}", "see `journalctl --unit='pgha-restore-test*'` on that member; if the backup is damaged, take a new one with `pghactl backup --full`; then repeat the test with `pgha-install restore INVENTORY --test`";
+    /// Archive.
+    RestoreTestOverdue { last: String } = "restore_test_overdue", "a restore test is overdue; last test: {last}", "check `systemctl list-timers pgha-restore-test.timer` and `journalctl --unit='pgha-restore-test*'` on the members, and run a test with `pgha-install restore INVENTORY --test`";
+    /// Archive.
     BackupDamaged { label: String } = "backup_damaged", "backup {label} has page checksum errors, caused by the primary's disk or memory", "`pgbackrest info --set` on the archive host lists the files; a standby (check it with `pg_amcheck`) or the previous backup, which expires after two newer full ones, may have intact copies";
     /// Recovery readiness.
     FileBlocksRecovery { path: String, problem: String } = "file_blocks_recovery", "a rewind, clone, backup or restart would fail: {path} {problem}", "fix the file's owner or mode (`chown postgres:`, `chmod`), or move it out of the data directory; an affected rewind or clone waits until then";
@@ -185,7 +189,7 @@ findings! {
 }
 
 /// The codes of findings that mean that a rewind, a clone, a restore or a restart would fail.
-pub const ENDANGER_RECOVERY: [&str; 13] = [
+pub const ENDANGER_RECOVERY: [&str; 15] = [
     "archive_conflict",
     "archive_gap",
     "archiving_fails",
@@ -196,6 +200,8 @@ pub const ENDANGER_RECOVERY: [&str; 13] = [
     "file_blocks_recovery",
     "no_space_for_clone",
     "repository_unusable",
+    "restore_test_failed",
+    "restore_test_overdue",
     "role_broken",
     "start_refused",
     "stray_timeline",

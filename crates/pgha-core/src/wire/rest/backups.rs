@@ -1,0 +1,27 @@
+//! `GET /pgha/backups` and `GET /pgha/restore-test`: what can be restored, and the proof that it can.
+
+use serde::{Deserialize, Serialize};
+
+use crate::restore::{Catalog, TestResult};
+use crate::wire::codec::document;
+
+/// The backups and recovery windows, with the last restore test.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Backups {
+    /// The contents of the repositories.
+    #[serde(flatten)]
+    pub catalog: Catalog,
+    /// The newest restore test that the member knows of.
+    pub restore_test: Option<TestResult>,
+}
+
+document!(Backups, "the body of /pgha/backups", "a JSON object with `repositories` and `windows`");
+
+/// The newest restore test that a member has run, or has learned of as the primary.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct LastRestoreTest {
+    /// `None` before the first test.
+    pub restore_test: Option<TestResult>,
+}
+
+document!(LastRestoreTest, "the body of /pgha/restore-test", "a JSON object with `restore_test`");
