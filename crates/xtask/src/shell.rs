@@ -21,7 +21,7 @@ const TARGETS: [&str; 2] = ["CARGO_TARGET_DIR", "CARGO_BUILD_TARGET_DIR"];
 /// Before a command that needs root's rights. Of the caller's environment, root sees what is named here.
 const SUDO: [&str; 3] = [
     "sudo",
-    "--preserve-env=PGHA_BIN_DIR,PGHA_DEBIAN,PGHA_PACKAGE,PGHA_POSTGRES_BIN,PGHA_RELEASE,PGHA_SEAWEEDFS,\
+    "--preserve-env=PGHA_BIN_DIR,PGHA_DEBIAN,PGHA_PACKAGE,PGHA_PGBENCH_SCALE,PGHA_POSTGRES_BIN,PGHA_RELEASE,PGHA_SEAWEEDFS,\
      PGHA_SECTION,PGHA_SIM,PGHA_TEST_ALL,RUST_BACKTRACE,TERM,NO_COLOR",
     "--",
 ];

@@ -64,7 +64,7 @@ pub(crate) struct World {
 /// One member.
 pub(crate) struct MemberProcess {
     pub(crate) name: String,
-    program: PathBuf,
+    pub(crate) program: PathBuf,
     pub(crate) dir: PathBuf,
     pub(crate) rest_port: u16,
     pub(crate) postgres_port: u16,

@@ -11,7 +11,8 @@ use super::exit::ExitStatus;
 use super::local::LocalVerb;
 use super::{interrupt, prompt};
 use crate::commands::{
-    CommandError, Context, Options, check, destroy, install, reboot, remove, replace, restart, rotate, status, upgrade,
+    CommandError, Context, Options, check, destroy, install, reboot, remove, replace, restart, restore, rotate, status,
+    upgrade,
 };
 use crate::commands::{init, schema};
 use crate::engine::outcome::Outcome;
@@ -76,6 +77,12 @@ async fn dispatch(context: &Context, cli: &Cli) -> Result<Outcome, CommandError>
             rotate::passwords(context, *passwords, role).await
         }
         Some(Verb::Rotate { announce, .. }) => rotate::ca(context, *announce).await,
+        Some(Verb::Restore(arguments)) => match (arguments.request(), &arguments.copy, arguments.host.as_deref()) {
+            (Some(request), Some(host), _) => restore::side_copy(context, &request, host).await,
+            (Some(request), None, host) => restore::cluster(context, &request, host).await,
+            (None, _, host) if arguments.test => restore::test(context, host).await,
+            (None, _, host) => restore::remove_copies(context, host).await,
+        },
     }
 }
 

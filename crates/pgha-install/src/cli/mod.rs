@@ -8,5 +8,6 @@ mod local;
 mod prompt;
 #[cfg(test)]
 mod released;
+mod restore_args;
 
 pub use dispatch::main;

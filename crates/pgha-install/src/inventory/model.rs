@@ -8,6 +8,7 @@ use pgha_core::lease::timing::{Profile, Timing};
 use pgha_core::postgres::version::PgVersion;
 use pgha_core::types::name::{ClusterName, NodeName};
 
+use super::backups::Backups;
 use super::legacy_access::LegacyAccess;
 use super::repository::Repository;
 use super::role::Role;
@@ -93,14 +94,12 @@ pub struct Cluster {
 /// Where WAL is archived.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Archive {
-    /// A pgBackRest repository on this host.
+    /// pgBackRest repositories, into which this host takes backups.
     Pgbackrest {
         /// Name of the host with role `archive`.
         host: String,
-        /// Number of full backups to retain.
-        keep_full: u32,
-        /// Whether WAL and backups are encrypted.
-        encrypt: bool,
+        /// The repositories and schedules.
+        backups: Box<Backups>,
     },
     /// A directory that every database host mounts.
     Directory {
@@ -218,6 +217,14 @@ impl Cluster {
     /// The hosts with a role, in the order of the inventory.
     pub fn with(&self, role: Role) -> impl Iterator<Item = &Host> {
         self.hosts.iter().filter(move |host| host.has(role))
+    }
+
+    /// The repositories and schedules; `None` with a directory archive.
+    pub fn backups(&self) -> Option<&Backups> {
+        match &self.archive {
+            Archive::Pgbackrest { backups, .. } => Some(backups),
+            Archive::Directory { .. } => None,
+        }
     }
 
     /// The timeouts of the timing profile.

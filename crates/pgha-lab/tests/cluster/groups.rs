@@ -5,11 +5,12 @@ use pgha_lab::faults::{self, Fault};
 use crate::applications::{
     access, balancer, cdc, client, cron, dump, dumpall, jdbc, listen, prepared, replay, settings, stalls, subscription,
 };
+use crate::repositories::{archiving, backups, s3};
 use crate::sections::{Group, Section};
 use crate::site::Site;
 use crate::{
-    archive, bad_input, ensemble, install, intruder, life, package, passwords, recovery, repository, rollout, rough,
-    tls, upgrade,
+    archive, bad_input, ensemble, install, intruder, life, package, passwords, recovery, repository, restore, rollout,
+    rough, tls, upgrade,
 };
 
 const INSTALL: &str = "install";
@@ -85,10 +86,31 @@ pub(crate) fn security() -> Group {
 pub(crate) fn recovery() -> Group {
     Group::new(installed([
         Section::new("zookeeper-data-loss", recovery::zookeeper_data_loss),
+        Section::new("single-table", restore::side_copy::single_table),
+        Section::new("restore-bad-requests", restore::bad_requests::change_nothing),
+        Section::new("restore-test", restore::restore_test::passes_and_fails),
+        Section::new("restore-twice", restore::point_in_time::dropped_table_and_second_restore),
+        Section::new("restore-member-away", restore::point_in_time::member_away),
+        Section::new("restore-in-place", restore::point_in_time::in_place),
+        Section::new("restore-killed", restore::interrupted::killed_installer),
         Section::new("pitr", recovery::pitr),
-        Section::new("single-table", recovery::single_table).after("pitr"),
         Section::new("all-databases-lost", recovery::all_databases_lost).after("pitr"),
         Section::new("archive-timeline", archive::has_last_timeline).after("pitr"),
+        // Last, because every later backup and clone would copy its 2 GB.
+        Section::new("restore-2gb", restore::large::dropped_table_and_times),
+    ]))
+}
+
+pub(crate) fn repositories() -> Group {
+    Group::new(installed([
+        Section::new("backup-on-request", backups::on_request),
+        Section::new("backup-fallback", backups::fallback_to_primary),
+        Section::new("archive-backlog", archiving::backlog),
+        Section::new("full-repository", archiving::full_repository),
+        Section::new("add-s3", s3::add),
+        Section::new("s3-outage", s3::outage).after("add-s3"),
+        Section::new("every-host-lost", s3::every_host_lost).after("add-s3"),
+        Section::new("s3-alone", s3::alone).after("add-s3"),
     ]))
 }
 
@@ -154,15 +176,16 @@ pub(crate) fn versions() -> Group {
         Section::new("refused-repository", repository::refused).after("serve-repository"),
         Section::new("add-repository", repository::add).after("serve-repository"),
     ];
-    let packages = [
+    let checks = [
         Section::new("installed-from-repository", repository::installed_from_it).after("add-repository"),
         Section::new("remove-repository", repository::remove).after("add-repository"),
         Section::new("second-run", install::second_run),
         Section::new("changed-version", repository::changed_version),
         Section::new("confined-services", install::confined),
+        Section::new("restore-twice", restore::point_in_time::dropped_table_and_second_restore),
     ];
     let faults = named_faults(&STORY).chain(named_faults(&MAIN_FAULTS));
-    sections.extend(installed(packages.into_iter().chain(faults).chain([Section::new("pitr", recovery::pitr)])));
+    sections.extend(installed(checks.into_iter().chain(faults)));
     Group::new(sections)
 }
 
@@ -199,7 +222,8 @@ fn fault(fault: &'static Fault) -> Section {
 
 #[test]
 fn each_section_can_be_selected() {
-    let groups = [story, faults, install, lifecycle, security, recovery, applications, upgrade, versions, package];
+    let groups =
+        [story, faults, install, lifecycle, security, recovery, repositories, applications, upgrade, versions, package];
     for group in groups.map(|group| group()) {
         for name in group.names() {
             let selected: Vec<_> = group.select(Some(name)).unwrap().iter().map(|section| section.name).collect();

@@ -15,7 +15,9 @@ mod life;
 mod package;
 mod passwords;
 mod recovery;
+mod repositories;
 mod repository;
+mod restore;
 mod rollout;
 mod rough;
 mod sections;
@@ -59,6 +61,12 @@ fn group_security() -> Result<()> {
 #[ignore = "needs root: cargo xtask test --long recovery"]
 fn group_recovery() -> Result<()> {
     groups::recovery().run()
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test --long repositories"]
+fn group_repositories() -> Result<()> {
+    groups::repositories().run()
 }
 
 #[test]

@@ -1,13 +1,17 @@
 //! The long groups, which run on release binaries and on clusters of their own.
 
-use std::{path::Path, process::ExitCode, thread};
+use std::{
+    path::Path,
+    process::{Command, ExitCode},
+    thread,
+};
 
 use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
 use pgha_lab::release::{self, Debian};
 
 use super::{
-    cargo_install,
+    cargo_install, conda,
     releases::{RELEASES, Release},
     stages::{Stages, beside},
     suites::{self, Suite, Suites},
@@ -32,8 +36,10 @@ pub(super) enum Group {
     Lifecycle,
     /// TLS, unauthorized clients, secrets, rotation of the CA and of passwords
     Security,
-    /// PITR, and the loss of ZooKeeper's data or of all database hosts
+    /// PITR with 2 GB, restore tests, and the loss of ZooKeeper's data or of all database hosts
     Recovery,
+    /// Backups, asynchronous archiving, S3, and the loss of every host
+    Repositories,
     /// Dumps, CDC, subscriptions, JDBC and other clients through HAProxy and across a switchover
     Applications,
     /// From each release to this version, under load
@@ -115,11 +121,11 @@ impl Run<'_> {
         self.section.is_none_or(|only| only == section)
     }
 
-    /// Runs a group of the cluster suite, or its selected section.
-    fn on_hosts(&self, group: &str, debian: Debian) -> Result<()> {
+    /// The command for a group of the cluster suite, or for its selected section.
+    fn on_hosts(&self, group: &str, debian: Debian) -> Result<Command> {
         let mut test = self.suites.cluster()?.group(group, debian, self.binaries);
         test.envs(self.section.map(|section| ("PGHA_SECTION", section)));
-        shell::test(test)
+        Ok(test)
     }
 }
 
@@ -140,9 +146,13 @@ impl Group {
             Self::Package => Ok([DEB, CARGO_INSTALL].map(str::to_owned).into()),
             Self::Simulation => Ok(Vec::new()),
             Self::Lab => Ok(lab_tests(suites)?.into_iter().flat_map(|(_, tests)| tests).collect()),
-            Self::Faults | Self::Install | Self::Lifecycle | Self::Security | Self::Recovery | Self::Applications => {
-                suites.cluster()?.sections(&self.name())
-            }
+            Self::Faults
+            | Self::Install
+            | Self::Lifecycle
+            | Self::Security
+            | Self::Recovery
+            | Self::Repositories
+            | Self::Applications => suites.cluster()?.sections(&self.name()),
         }
     }
 
@@ -160,12 +170,17 @@ impl Group {
                     upgrade(run, release);
                 }
             }
+            Self::Repositories => stage(&|| {
+                let mut test = run.on_hosts(&name, release::current())?;
+                test.env("PGHA_SEAWEEDFS", conda::ensure("seaweedfs", "weed")?.join("weed"));
+                shell::test(test)
+            }),
             Self::Versions => versions(run),
             Self::Package => packages(run),
             Self::Simulation => stage(&|| simulate(run.suites)),
             Self::Lab => stage(&|| lab(run)),
             Self::Faults | Self::Install | Self::Lifecycle | Self::Security | Self::Recovery | Self::Applications => {
-                stage(&|| run.on_hosts(&name, release::current()));
+                stage(&|| shell::test(run.on_hosts(&name, release::current())?));
             }
         }
     }
@@ -174,7 +189,7 @@ impl Group {
 fn versions(run: &Run<'_>) {
     let servers: Vec<_> = POSTGRES.iter().filter(|postgres| run.includes(&postgres.name())).collect();
     if run.section.is_none() || servers.is_empty() {
-        run.stages.run("Debian 13", || run.on_hosts("versions", Debian::Trixie));
+        run.stages.run("Debian 13", || shell::test(run.on_hosts("versions", Debian::Trixie)?));
     }
     for postgres in servers {
         run.stages.run(&postgres.name(), || postgres.test(run.suites.agent()?, run.binaries));

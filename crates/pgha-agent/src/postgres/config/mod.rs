@@ -18,7 +18,7 @@ pub(crate) mod bounds;
 mod failover_slots;
 pub(crate) mod files;
 mod hba;
-pub(super) mod line;
+pub(crate) mod line;
 pub(crate) mod member_timeouts;
 mod render;
 pub(crate) mod restore_gate;
