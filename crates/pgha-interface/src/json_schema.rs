@@ -88,8 +88,8 @@ fn value(types: &Schema, file: &Path, of: &Type) -> Value {
     let inner = value(types, file, inner);
     match name.as_str() {
         // TOML has no null: an option is a key that may be absent.
-        "Option" | "Spanned" => inner,
-        "Vec" => json!({ "type": "array", "items": inner }),
+        "Option" | "Spanned" | "Box" => inner,
+        "Vec" | "BTreeSet" => json!({ "type": "array", "items": inner }),
         "BTreeMap" => json!({ "type": "object", "additionalProperties": inner }),
         _ => panic!("{}: unsupported generic type `{name}`", file.display()),
     }
