@@ -1,22 +1,47 @@
 //! `GET /pgha/backups`, which reads the repositories, and `GET /pgha/restore-test`.
 
+use std::time::Duration;
+
 use axum::extract::State;
 use axum::response::Response;
+use pgha_core::restore::TestResult;
 use pgha_core::wire::rest::{Backups, LastRestoreTest};
 use tokio::sync::Mutex;
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
 
 use super::api::{Answer, Api, Refusal, json};
 use crate::archive::listing;
+use crate::restore::store;
 
 /// The request needs no password, so concurrent ones must not start pgBackRest many times over.
 static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
 
+/// Held while the result of this member's test is read, so that a disk that hangs occupies one thread at most.
+static READING: Mutex<()> = Mutex::const_new(());
+const READ_TIMEOUT: Duration = Duration::from_secs(1);
+
 pub(super) async fn backups(State(api): State<Api>) -> Answer {
     let _turn = ONE_AT_A_TIME.lock().await;
     let catalog = listing::catalog(&api.context.config).await.map_err(Refusal::unavailable)?;
-    Ok(json(&Backups { catalog, restore_test: api.context.restore_test.get() }))
+    Ok(json(&Backups { catalog, restore_test: newest_test(&api).await }))
 }
 
 pub(super) async fn restore_test(State(api): State<Api>) -> Response {
-    json(&LastRestoreTest { restore_test: api.context.restore_test.get() })
+    json(&LastRestoreTest { restore_test: newest_test(&api).await })
+}
+
+/// Includes a test that has finished since the monitor's last check.
+async fn newest_test(api: &Api) -> Option<TestResult> {
+    let context = api.context.clone();
+    let read = async {
+        let reading = READING.lock().await;
+        spawn_blocking(move || {
+            context.restore_test.learn(store::last_test(&context.config));
+            drop(reading);
+        })
+        .await
+    };
+    let _best_effort = timeout(READ_TIMEOUT, read).await;
+    api.context.restore_test.get()
 }
