@@ -21,6 +21,7 @@ use crate::postgres::datadir::{own_files, slots};
 use crate::postgres::process::supervisor;
 use crate::quarantine::divergence::DivergencePoint;
 use crate::quarantine::save::save_wal;
+use crate::restore::removal;
 use crate::system::cancellation::step;
 use crate::system::syncfs::FileSystems;
 
@@ -97,6 +98,9 @@ pub(crate) async fn clone(
     step(|| context.data_dir_history.record(DataDirHistory::rebased))
         .await
         .map_err(JobError::failed("recording the clone"))?;
+    if let Err(error) = step(|| removal::cancel_installation(&context.config)).await {
+        tracing::warn!(%error, "cannot cancel the installation of a restored copy");
+    }
     step(|| files::replace(&new.join("standby.signal"), b"")).await.map_err(JobError::file(&new))?;
     step(|| tablespaces::swap(&new, &old, version)).await.map_err(|error| unfit(&error))?;
     step(|| std::fs::rename(&new, data_dir)).await.map_err(JobError::file(data_dir))?;

@@ -104,8 +104,10 @@ pub(crate) async fn start(
                 let disowned = step(|| timeline_reservation::disown_strays(data_dir, control.timeline, &lineage)).await;
                 disowned.map_err(writing())?;
             }
-            step(|| abandoned_wal::hide(state_dir, &restored, size)).await.map_err(JobError::file(state_dir))?;
+            let hidden = step(|| abandoned_wal::hide(state_dir, &restored, size)).await;
+            // Only a standby that has yet to pass a restore depends on that file.
             if restored.keys().any(|timeline| *timeline > control.timeline) {
+                hidden.map_err(JobError::file(state_dir))?;
                 step(|| abandoned_wal::discard(data_dir, &restored, size)).await.map_err(writing())?;
             }
             step(|| timeline_reservation::forget_dangling(data_dir, control.timeline)).await.map_err(writing())?;

@@ -11,6 +11,7 @@ use pgha_core::observation::JobKind;
 use pgha_core::types::name::NodeName;
 use pgha_core::wire::rest::SwitchoverBody;
 use pgha_core::wire::{FailoverRequest, IsoTime, MemberRole, MemberState, Znode};
+use pgha_member::decode::Documents;
 use pgha_member::member::Stopping;
 
 use super::api::{Answer, Api, Now, Refusal};
@@ -103,11 +104,7 @@ fn possible(published: &StatusSnapshot, asked: &SwitchoverBody, planned: bool) -
                 Err(format!("{what} is not possible: {candidate} is tagged nofailover"))
             }
             // A member stays stopped while it has data that a restore has abandoned, until it is named here.
-            Some(_)
-                if documents.leader.is_none() && documents.restore.as_ref().is_some_and(|it| it.restored.is_some()) =>
-            {
-                Ok(())
-            }
+            Some(_) if is_stranded_by_restore(documents) => Ok(()),
             Some(member) if member.state != MemberState::Running => {
                 Err(format!("{what} is not possible: {candidate} is {}", member.state))
             }
@@ -167,4 +164,12 @@ impl Change<'_> {
         };
         Some((StatusCode::PRECONDITION_FAILED, format!("not done: {why}")))
     }
+}
+
+/// After a restore, there is neither a leader nor a running member that may become one.
+fn is_stranded_by_restore(documents: &Documents) -> bool {
+    let mut members = documents.members.values();
+    documents.leader.is_none()
+        && documents.restore.as_ref().is_some_and(|restore| restore.restored.is_some())
+        && !members.any(|member| member.state == MemberState::Running && !member.tags.nofailover())
 }

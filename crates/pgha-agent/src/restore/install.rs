@@ -45,7 +45,12 @@ fn mark_history(copy: &Path, timeline: Timeline, replaced: Timeline) -> anyhow::
     let history = HistoryFile { mark, ..read_history(copy, timeline)? };
     files::replace(&history_path(copy, timeline), history.to_string().as_bytes())?;
     timeline_reservation::archive(copy, replaced, timeline)?;
-    Ok(files::replace(&copy.join(format!("pg_wal/archive_status/{:08X}.history.ready", timeline.0)), b"")?)
+    // A canceled attempt has promoted the copy before, and `latest` would stop at the missing file of that timeline.
+    let earlier = history.history.0.iter().map(|switch| switch.parent).filter(|parent| *parent > replaced);
+    for Timeline(id) in earlier.chain([timeline]) {
+        files::replace(&copy.join(format!("pg_wal/archive_status/{id:08X}.history.ready")), b"")?;
+    }
+    Ok(())
 }
 
 fn replace(config: &Config, in_place: bool) -> anyhow::Result<()> {

@@ -53,6 +53,13 @@ fn cancel(config: &Config) -> anyhow::Result<()> {
     }
 }
 
+/// Marks a copy as failed whose installation a clone has superseded, so that it can be removed.
+pub(crate) fn cancel_installation(config: &Config) -> anyhow::Result<()> {
+    let Some(state) = store::read(config)?.filter(|state| state.phase == Phase::Installing) else { return Ok(()) };
+    let fail = |it: &mut Record| (it.state.phase, it.state.failure) = (Phase::Failed, Some(removed()));
+    store::update(config, &state.id, &[Phase::Installing], fail).map(drop)
+}
+
 /// Removes what a restore test has left that was killed.
 pub(super) async fn remove_abandoned_test(config: &Config) -> anyhow::Result<bool> {
     let is_abandoned = store::read(config)?.is_some_and(|state| state.purpose == Purpose::Test && !state.is_running);

@@ -68,7 +68,8 @@ async fn client(config: &Config, program: &str, arguments: &[&str], database: Op
     command.env("PGUSER", connection.user).envs(database.map(|name| ("PGDATABASE", name)));
     // A database may have defaults and event triggers that are meant for applications.
     let options = "-c statement_timeout=0 -c default_transaction_read_only=off -c session_replication_role=replica";
-    command.env("PGOPTIONS", options).current_dir("/");
+    let timeout = if config.postgres.version.has_transaction_timeout() { " -c transaction_timeout=0" } else { "" };
+    command.env("PGOPTIONS", [options, timeout].concat()).current_dir("/");
     let ended = command.kill_on_drop(true).output().await;
     let Output { status, stdout, stderr } = ended.with_context(|| format!("cannot run {program}"))?;
     let (stdout, stderr) = (String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr));
