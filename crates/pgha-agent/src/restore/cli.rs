@@ -11,7 +11,7 @@ use pgha_core::types::lsn::Timeline;
 use pgha_host::{data_dir, program};
 use serde::Serialize;
 
-use super::{cluster, planning, removal, store, verification, worker};
+use super::{cluster, locks, planning, removal, store, verification, worker};
 use crate::system::runtime;
 
 #[derive(Debug, Subcommand)]
@@ -24,6 +24,8 @@ pub(crate) enum Command {
     Run,
     /// Show the state of the copy.
     Status,
+    /// End the recovery of a ready copy if a transaction in progress at its target has locked a table.
+    ReleaseLocks,
     /// Stop and remove the copy.
     Remove {
         /// Remove it only if a restore test that was killed has left it.
@@ -96,6 +98,7 @@ pub(crate) fn execute(command: Command, mut config: Config) -> anyhow::Result<()
             Command::Prepare(request) => print(planning::prepare(config, &request.into()).await).map(drop),
             Command::Run => worker::run(config).await,
             Command::Status => print(store::read(config).map_err(Into::into)).map(drop),
+            Command::ReleaseLocks => print(locks::release(config).await).map(drop),
             Command::Remove { abandoned_test: false } => print(removal::remove(config).await).map(drop),
             Command::Remove { abandoned_test: true } => print(removal::remove_abandoned_test(config).await).map(drop),
             Command::Test { scheduled } => match print(test(config, scheduled).await)?.and_then(|it| it.failure) {

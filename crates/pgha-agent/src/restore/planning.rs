@@ -45,8 +45,12 @@ pub(super) async fn plan(config: &Config, request: &Request) -> anyhow::Result<P
     })
 }
 
-/// Records an operator's request for the worker. The same request again returns the existing copy.
+/// Records an operator's request for the worker. The same request again returns the existing copy, unless that has
+/// left recovery.
 pub(super) async fn prepare(config: &Config, request: &Request) -> anyhow::Result<CopyState> {
+    if store::record(config)?.is_some_and(|record| record.has_left_recovery && record.state.plan.request == *request) {
+        removal::remove(config).await?;
+    }
     let existing = store::read(config)?.filter(is_in_use);
     if let Some(state) = existing {
         return if state.plan.request == *request { Ok(state) } else { Err(busy(config, &state).into()) };
@@ -119,5 +123,5 @@ pub(super) fn new_record(config: &Config, plan: Plan, purpose: Purpose, point: O
         failure: None,
         is_running: false,
     };
-    Record { state, point, is_at_end: false }
+    Record { state, point, is_at_end: false, has_left_recovery: false }
 }

@@ -28,6 +28,8 @@ pub(super) fn read_history(data_dir: &Path, timeline: Timeline) -> anyhow::Resul
 pub(crate) async fn promote(config: &Config, id: &CopyId, timeline: Timeline) -> anyhow::Result<TimelineHistory> {
     let data = layout::data(config);
     let phases = [Phase::Ready, Phase::Promoting, Phase::Promoted];
+    let is_only_readable = store::record(config)?.is_some_and(|record| record.has_left_recovery);
+    ensure!(!is_only_readable, "the copy has left recovery to release locks; restore it again");
     let record = store::update(config, id, &phases, |it| it.state.phase = Phase::Promoting)?;
     let followed = record.state.plan.route.timeline;
     ensure!(followed < timeline, "the copy cannot be promoted on timeline {timeline}: it follows timeline {followed}");

@@ -42,13 +42,17 @@ pub(super) const FETCHED: &str = "fetched";
 pub(super) const CLOSED: &str = "closed";
 
 /// Settings that keep the copy small and away from everything else.
-const ISOLATION: [(&str, &str); 14] = [
+const ISOLATION: [(&str, &str); 16] = [
     ("archive_mode", "off"),
     ("autovacuum", "off"),
+    // For a copy that has left recovery.
+    ("default_transaction_read_only", "on"),
     ("hot_standby", "on"),
     ("huge_pages", "off"),
     ("lc_messages", "C"),
     ("listen_addresses", ""),
+    // Paused recovery never releases its locks.
+    ("lock_timeout", "10s"),
     ("max_logical_replication_workers", "0"),
     ("recovery_target_action", "pause"),
     ("restore_command", "sh ../fetch.sh %f \"%p\""),

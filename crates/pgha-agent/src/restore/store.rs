@@ -34,6 +34,9 @@ pub(super) struct Record {
     pub(super) point: Option<RestorePoint>,
     /// The copy has reached the end of the WAL, and no record after the target stopped it.
     pub(super) is_at_end: bool,
+    /// Its recovery was ended to release locks, so it is only for reading.
+    #[serde(default)]
+    pub(super) has_left_recovery: bool,
 }
 
 fn path(config: &Config, name: &str) -> PathBuf {

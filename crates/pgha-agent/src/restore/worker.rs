@@ -111,9 +111,9 @@ pub(super) async fn build(config: &Config, mut record: Record) -> anyhow::Result
 async fn attempt(config: &Config, record: Record) -> anyhow::Result<()> {
     let (id, route) = (&record.state.id, &record.state.plan.route);
     let mut is_at_end = record.is_at_end;
-    if record.state.phase == Phase::Restoring || !layout::control_file(config).exists() {
+    if record.state.phase == Phase::Restoring || record.has_left_recovery || !layout::control_file(config).exists() {
         tracing::info!(backup = route.backup.label, target = %record.state.plan.request.target, "restoring");
-        store::update(config, id, &WORKING, |it| it.state.phase = Phase::Restoring)?;
+        store::update(config, id, &WORKING, |it| (it.state.phase, it.has_left_recovery) = (Phase::Restoring, false))?;
         store::report(config, &Progress { restored_bytes: 0, ..backup::restored(route) });
         server::kill(config).await?;
         files::remove(&layout::root(config).join(server::CLOSED))?;

@@ -98,6 +98,17 @@ async fn a_copy_has_the_rows_of_its_target() {
         remove(member);
     }
     assert_eq!(value(&client, ROWS).await, "1,2,3");
+
+    // Recovery pauses between the lock of DROP TABLE and its commit.
+    let request = Request::to(Target::Time(now(&client).await));
+    client.batch_execute("DROP TABLE t").await.unwrap();
+    let copy = ready_copy(member, &request).await;
+    assert!(ask::<bool>(member, "release-locks", &[]).unwrap());
+    assert_eq!(on_copy(&copy, ROWS).await, "1,2,3");
+    assert_eq!(on_copy(&copy, "current_setting('transaction_read_only')").await, "on");
+    let again = ready_copy(member, &request).await;
+    assert_eq!(on_copy(&again, "pg_is_in_recovery()").await, "true", "it can become the primary");
+    remove(member);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -151,6 +162,17 @@ async fn bad_requests_are_refused_with_their_cause() {
     assert_eq!(repository::copy(member, &nearest).await.unwrap_err().cause, Cause::DamagedBackup);
     assert!(!member.dir.join("data.restore").exists());
     assert_eq!(value(&client, ROWS).await, "1,2,3");
+
+    // Recovery pauses between the lock of DROP TABLE and its commit.
+    let request = Request::to(Target::Time(now(&client).await));
+    client.batch_execute("DROP TABLE t").await.unwrap();
+    let copy = ready_copy(member, &request).await;
+    assert!(ask::<bool>(member, "release-locks", &[]).unwrap());
+    assert_eq!(on_copy(&copy, ROWS).await, "1,2,3");
+    assert_eq!(on_copy(&copy, "current_setting('transaction_read_only')").await, "on");
+    let again = ready_copy(member, &request).await;
+    assert_eq!(on_copy(&again, "pg_is_in_recovery()").await, "true", "it can become the primary");
+    remove(member);
 }
 
 #[tokio::test(flavor = "multi_thread")]

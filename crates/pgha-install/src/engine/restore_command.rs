@@ -99,6 +99,11 @@ impl Remote<'_> {
         self.run_restore(step, &format!("cd /\n{script}")).await
     }
 
+    /// Makes all tables of a ready side copy readable, and returns whether that ended its recovery.
+    pub(crate) async fn release_copy_locks(&self, step: &str) -> Result<bool, Failure> {
+        self.run_restore(step, &command(&["release-locks"])).await?.map_err(|refusal| self.refusal(step, &refusal))
+    }
+
     /// A member whose data the copy has replaced then clones the primary.
     pub(crate) async fn remove_copy(&self, step: &str, copy: &CopyState) -> Result<(), Failure> {
         let removed = self.run_restore::<bool>(step, &command(&["remove"])).await?;

@@ -86,9 +86,10 @@ pub(crate) fn security() -> Group {
 pub(crate) fn recovery() -> Group {
     Group::new(installed([
         Section::new("zookeeper-data-loss", recovery::zookeeper_data_loss),
-        Section::new("single-table", restore::side_copy::single_table),
-        Section::new("restore-bad-requests", restore::bad_requests::change_nothing),
-        Section::new("restore-test", restore::restore_test::passes_and_fails),
+        Section::new("single-table", restore::side_copy::single_table).undone_by(restore::side_copy::remove),
+        Section::new("restore-bad-requests", restore::bad_requests::change_nothing)
+            .undone_by(restore::side_copy::remove),
+        Section::new("restore-test", restore::restore_test::passes_and_fails).undone_by(restore::side_copy::remove),
         Section::new("restore-twice", restore::point_in_time::dropped_table_and_second_restore),
         Section::new("restore-member-away", restore::point_in_time::member_away),
         Section::new("restore-in-place", restore::point_in_time::in_place),

@@ -190,7 +190,7 @@ impl<'a> Restore<'a> {
             }
             self.candidates = vec![member];
         }
-        let copy = Box::pin(restore::prepare(hosts, &self.candidates, self.request)).await;
+        let copy = Box::pin(restore::prepare(hosts, &self.candidates, self.request, true)).await;
         self.copy = Some(copy.map_err(|failure| hosts.fail(failure))?);
         Ok(())
     }

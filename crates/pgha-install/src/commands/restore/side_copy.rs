@@ -21,11 +21,16 @@ pub(crate) async fn run(context: &Context, request: &Request, host: &str) -> Res
             hosts.reporter.report(&restore::describe_plan(member.remote, &plan));
             return Ok(Outcome::Planned(1));
         }
-        let (member, copy) = Box::pin(restore::prepare(hosts, &candidates, request)).await.map_err(fail)?;
+        let (member, copy) = Box::pin(restore::prepare(hosts, &candidates, request, false)).await.map_err(fail)?;
         if copy.phase != Phase::Ready {
             let cause = "a restore of the cluster has promoted it, and it is no longer readable";
             let hint = Some("remove it with `restore INVENTORY --remove-copy`, and run again".to_owned());
             return Err(fail(Failure { hint, ..member.remote.failure("open the copy", cause) }));
+        }
+        if member.remote.release_copy_locks("open the copy").await.map_err(fail)? {
+            hosts.remark(
+                "a transaction in progress at the target had locked a table, so the copy has left recovery".to_owned(),
+            );
         }
         hosts.reporter.report(&restore::describe_copy(member.remote, &copy));
         hosts.report_finished(1, next_steps(context, &hosts.blueprint.cluster, host, &copy));

@@ -40,14 +40,25 @@ pub(crate) async fn prepare<'m, 'a>(
     hosts: &Hosts<'_>,
     candidates: &[&'m Member<'a>],
     request: &Request,
+    to_promote: bool,
 ) -> Result<(&'m Member<'a>, CopyState), Failure> {
     let attempt = async |member: &Member<'_>| {
         let Some(copy) = existing(member, request) else { return member.remote.request_copy(PLAN_STEP, request).await };
-        hosts.remark(format!("using the copy on {} that was requested at {:.0}", member.remote.name(), copy.started));
-        if copy.is_running || is_at_target(copy) {
-            return Ok(Ok(copy.clone()));
+        // Only the member knows whether a side copy has left recovery, and must be restored again.
+        let may_be_unfit = to_promote && copy.phase == Phase::Ready && !request.in_place;
+        let current = if !may_be_unfit && (copy.is_running || is_at_target(copy)) {
+            Ok(copy.clone())
+        } else {
+            member.remote.request_copy(PLAN_STEP, request).await?
+        };
+        if current.as_ref().is_ok_and(|current| current.id == copy.id) {
+            hosts.remark(format!(
+                "using the copy on {} that was requested at {:.0}",
+                member.remote.name(),
+                copy.started
+            ));
         }
-        member.remote.request_copy(PLAN_STEP, request).await
+        Ok(current)
     };
     let (member, copy) = first_with_room(candidates, attempt).await?;
     let remote = member.remote;

@@ -25,9 +25,9 @@ pub(crate) fn single_table(site: &Site<'_>) -> Result<String> {
     let options = ["--time", &then, "--copy", host.name()];
     let output = expect(site, &options, 0, &["Last replayed commit", "--remove-copy"])?;
     let psql = output.lines().find_map(|line| line.split_once("To read it, run there")).context("no psql command")?.1;
-    let settings = "SELECT pg_is_in_recovery(), current_setting('archive_mode'), current_setting('listen_addresses')";
+    let settings = "SELECT current_setting('transaction_read_only'), current_setting('archive_mode'), current_setting('listen_addresses')";
     let settings = host.run(&format!("{psql} -XAt --command={}", quote(settings)))?;
-    ensure!(settings.trim() == "t|off|", "the copy is not isolated: {settings}");
+    ensure!(settings.trim() == "on|off|", "the copy is not isolated: {settings}");
     let copy_back: Vec<&str> = output.lines().skip_while(|line| !line.contains("pg_dump")).take(2).collect();
     let copy_back = copy_back.join("\n").replace("TABLE", "orders");
     // The password must not appear in a command line.
@@ -51,4 +51,9 @@ pub(crate) fn single_table(site: &Site<'_>) -> Result<String> {
     ensure!(!status.contains(&listed), "{status}");
     ensure!(cluster.await_complete(LIMIT)?.primary == before.primary, "the primary has changed");
     Ok(format!("as it was at {then}, by way of {}", host.name()))
+}
+
+/// A copy that a failed section has left would make the next ones fail.
+pub(crate) fn remove(site: &Site<'_>) -> Result<()> {
+    expect(site, &["--remove-copy"], 0, &[]).map(drop)
 }
