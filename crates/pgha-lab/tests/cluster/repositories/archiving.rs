@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use pgha_lab::cluster::{BALANCER, Cluster};
+use pgha_lab::release::{self, Debian};
 
 use super::support::{LIMIT, await_finding, ensure_archived, ensure_no_gap, write_segment};
 use crate::recovery::archived;
@@ -65,7 +66,9 @@ pub(crate) fn full_repository(site: &Site<'_>) -> Result<String> {
         let segment = write_segment(cluster, 1000)?;
         await_finding(cluster, "archiving_fails", true)?;
         let report = cluster.host("db1")?.run("pghactl why --format json")?;
-        ensure!(report.contains("No space left on device"), "the cause is missing: {report}");
+        // With this error, the asynchronous workers of pgBackRest 2.45 crash instead of reporting it.
+        let has_crashed = release::current() == Debian::Bookworm && report.contains("process terminated unexpectedly");
+        ensure!(has_crashed || report.contains("No space left on device"), "the cause is missing: {report}");
         cluster.host("db1")?.run("pghactl switchover --yes")?;
         anyhow::Ok(segment)
     };
