@@ -283,7 +283,12 @@ fn read(znodes: &Snapshot, recorded: &Cluster, settings: &Settings) -> (Cluster,
     if let Initialize::Done(system_id) = recorded.initialize {
         decoder.learn_system_id(system_id);
     }
-    decoder.decode(znodes, &settings.me)
+    let (mut cluster, documents) = decoder.decode(znodes, &settings.me);
+    // During an upgrade, an agent that predates restores ignored this key in the znodes of newer members.
+    if !recorded.members.values().any(|member| member.knows_restore) {
+        cluster.members.values_mut().for_each(|member| member.knows_restore = false);
+    }
+    (cluster, documents)
 }
 
 /// How long a member rests depends on the turns before, too.

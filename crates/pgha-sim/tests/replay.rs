@@ -207,6 +207,18 @@ fn format_4_is_read_without_loss_and_re_evaluated() {
 }
 
 #[test]
+fn a_released_agent_is_not_expected_to_have_read_the_keys_of_newer_members() {
+    let released = fixture_text("format4/db1.jsonl");
+    let mixed = released.replace(r#"{\"conn_url\""#, r#"{\"pgha_knows_restore\":true,\"conn_url\""#);
+    assert_ne!(mixed, released);
+    let dir = tempfile::tempdir().expect("a directory");
+    let path = dir.path().join("db1.jsonl");
+    std::fs::write(&path, mixed).expect("a file");
+    let (summary, story) = told(&[path]);
+    assert_eq!(summary.misread, 0, "{story}");
+}
+
+#[test]
 fn formats_can_be_mixed_in_a_directory_and_in_a_file() {
     let dir = tempfile::tempdir().expect("a directory");
     let (old, new) = (fixture_text("format1/db1.jsonl"), journal(SEED));
