@@ -33,6 +33,7 @@ async fn only_members_get_the_short_replication_timeouts() {
     assert_eq!(world.await_sync(SOON).await, standby);
 
     // Subscriptions run on the primary, and have its `wal_receiver_timeout`.
+    world.await_heir(&primary, &standby, SOON).await;
     let body =
         SwitchoverBody { leader: Some(primary.as_str().try_into().unwrap()), candidate: None, scheduled_at: None };
     world.member(&primary).authorized().switchover(&body).await.unwrap();
