@@ -29,8 +29,14 @@ const DEFINITIONS: [&str; 3] = ["roles/", "inventory/role.rs", "inventory/valida
 /// Files whose subject is one role, with the reason. All others must read descriptors.
 const SUBJECTS: &[(&str, &str)] = &[
     ("commands/init/layout.rs", "decides which host of a new inventory gets which role"),
+    ("commands/monitoring/scrape.rs", "has a scrape job for each role that exports metrics"),
+    ("engine/drill/", "injects faults into the members, and writes through HAProxy"),
     ("engine/gates/", "each gate implements the health check of one role"),
     ("engine/verify/balancer.rs", "logs in through HAProxy"),
+    ("engine/verify/virtual_ip.rs", "verifies the address that keepalived holds"),
+    ("engine/apply/virtual_ip.rs", "restarts keepalived to move the address"),
+    ("engine/verify/pooler.rs", "logs in through PgBouncer"),
+    ("engine/pooler_lookup.rs", "creates the roles and the function for PgBouncer's password lookups"),
     ("engine/control.rs", "runs pghactl: pause, switchover, cluster settings"),
     ("engine/restore_command.rs", "runs `pgha-agent restore`, and stops the agent for a restore in place"),
     ("engine/passwords.rs", "changes PostgreSQL's passwords and reloads the agents"),
@@ -70,7 +76,7 @@ fn role_references(code: &str) -> Vec<String> {
     let cluster =
         inventory::parse("t", "hosts = [{ name = 'a', roles = ['postgres', 'zookeeper', 'archive'] }]").unwrap();
     let variants = Role::ALL.map(|role| format!("Role::{role:?}"));
-    let modules = ["postgres", "zookeeper", "haproxy", "pgbackrest"];
+    let modules = ["postgres", "zookeeper", "haproxy", "keepalived", "pgbackrest", "pgbouncer"];
     let units: Vec<&str> =
         registry::services().map(|it| it.unit).chain(registry::ALL.iter().map(|it| it.main_unit())).collect();
     let is_reference = |word: &&str| variants.iter().any(|variant| word.ends_with(variant)) || units.contains(word);

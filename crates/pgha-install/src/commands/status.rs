@@ -63,6 +63,7 @@ impl HostStatus {
     fn of(cluster: &Cluster, host: &Host, facts: Option<&Facts>, plan: Option<&HostPlan>) -> Self {
         let mut status = Self { host: host.name.to_string(), answers: facts.is_some(), ..Self::default() };
         let mut roles = registry::ALL.to_vec();
+        roles.retain(|role| cluster.hosts.iter().any(|host| role.runs_on(cluster, host)));
         roles.sort_by_key(|role| role.own_role());
         for role in roles {
             // Every host has every column, which is empty without the role.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 
-use crate::engine::apply::{HEALTH_AFTER, HEALTH_BEFORE, Run, SETTLE};
+use crate::engine::apply::{HEALTH_AFTER, HEALTH_BEFORE, Run, SETTLE, WithoutBackup};
 use crate::engine::gates::MemberRole;
 use crate::engine::maintenance::{Kind, Maintenance, PACKAGES, REBOOT, SCRIPT, UpdateStatus, managed_unit};
 use crate::engine::outcome::Outcome;
@@ -14,6 +14,7 @@ use crate::engine::plan::{HostPlan, Item, Plan};
 use crate::engine::rollout::Rollout;
 use crate::engine::workflow::{self, Schedule, Step, Store, Workflow};
 use crate::host::facts::Facts;
+use crate::host::force;
 use crate::host::operation::Operation;
 use crate::host::remote::Remote;
 use crate::inventory::model::Cluster;
@@ -123,7 +124,9 @@ impl Workflow for RollingRestart<'_, '_> {
     }
 
     async fn action(&mut self, host: &String) -> Result<(), Failure> {
-        let lock = self.run.restart_items(&self.target(host)?, &self.items(host)).await?;
+        let (target, items) = (self.target(host)?, self.items(host));
+        self.run.move_virtual_ip(target.remote, &items, WithoutBackup::Refuse).await?;
+        let lock = self.run.restart_items(&target, &items).await?;
         self.locks.extend(lock);
         Ok(())
     }
@@ -176,6 +179,7 @@ impl<'a> Run<'a> {
     async fn upgrade_host(&self, target: &Target<'a, '_>, plan: &HostPlan) -> Result<(), Failure> {
         let items: Vec<&Item> = plan.items.iter().collect();
         self.gate_before(target, &items).await?;
+        self.move_virtual_ip(target.remote, &items, WithoutBackup::Refuse).await?;
         let (packages, restarts): (Vec<&Item>, Vec<&Item>) = items.into_iter().partition(|item| item.id == PACKAGES);
         // Before the packages, so that a refused switchover is not taken for a broken version and rolled back.
         for item in &restarts {
@@ -189,6 +193,8 @@ impl<'a> Run<'a> {
             }
         }
         match self.restart_and_wait(target, &restarts).await {
+            // The new version is not at fault. The next run finds that PostgreSQL still runs the previous one.
+            Err(failure) if force::is_refusal(&failure.cause) => Err(failure),
             Err(failure) if !upgraded.is_empty() && !self.interrupt.is_requested() => {
                 Err(self.roll_back(target, &upgraded, &restarts, failure).await)
             }
@@ -229,10 +235,19 @@ impl<'a> Run<'a> {
                 self.check_interrupt(remote, &item.change.summary)?;
                 lock = Some(self.reboot(remote).await?);
             } else {
-                self.step(remote, &item.change).await?;
+                self.step(remote, &self.with_force(item)).await?;
             }
         }
         Ok(lock)
+    }
+
+    /// The item's change, with `--force` passed on if it restarts PostgreSQL.
+    fn with_force(&self, item: &Item) -> Change {
+        let mut change = item.change.clone();
+        if let (Some(_), Operation::RunScript { script, .. }) = (managed_unit(item), &mut change.operation) {
+            *script = force::script(script, self.force);
+        }
+        change
     }
 
     /// Waits until the host's services are back and the cluster is healthy.

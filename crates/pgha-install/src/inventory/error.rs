@@ -94,6 +94,9 @@ fn advice(title: &str, before: &str, text: &str) -> Option<String> {
     // "unknown key `host`, expected one of `cluster`, `hosts`"
     let mut words = title.strip_prefix("unknown ")?.split('`').skip(1).step_by(2);
     let given = words.next()?;
+    if matches!(given, "virtual_ip" | "vip") {
+        return Some("set `virtual_ip` in the section [haproxy]: the address follows a balancer".to_owned());
+    }
     nearest(given, words)
         .map(|known| format!("did you mean `{known}`? docs/reference/inventory.md lists every section and key"))
 }

@@ -16,6 +16,7 @@ mod legacy_access;
 pub mod model;
 pub(crate) mod network;
 mod paths;
+mod pooler;
 mod problem;
 mod repository;
 mod role;
@@ -23,12 +24,14 @@ pub mod schedule;
 mod schema;
 mod time_limit;
 mod validate;
+mod virtual_ip;
 
 pub use backup_schema::{RestoreTestSection, S3Section, UriStyle};
 pub use error::InventoryError;
 pub use file::{load, load_text, parse, read, write};
 pub use legacy_access::LegacyAccess;
 pub(crate) use paths::unsuitable;
+pub use pooler::{Pooler, PoolerSection};
 pub use repository::{Repository, RepositoryKey};
 pub use role::Role;
 pub use schema::{
@@ -36,3 +39,4 @@ pub use schema::{
     ReadBalance, RepositorySection, RestSection, SshSection, Synchronous, Tls, ZookeeperSection, ZookeeperTls,
 };
 pub use time_limit::TimeLimit;
+pub use virtual_ip::VirtualIp;

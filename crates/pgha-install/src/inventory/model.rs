@@ -10,9 +10,11 @@ use pgha_core::types::name::{ClusterName, NodeName};
 
 use super::backups::Backups;
 use super::legacy_access::LegacyAccess;
+use super::pooler::Pooler;
 use super::repository::Repository;
 use super::role::Role;
 use super::schema::{ReadBalance, Synchronous, Tls};
+use super::virtual_ip::VirtualIp;
 use crate::ssh::{Login, Target};
 
 /// Port of the agent's REST API.
@@ -25,6 +27,10 @@ pub const ZOOKEEPER_PORT: u16 = 2181;
 pub const ZOOKEEPER_PEER_PORTS: (u16, u16) = (2888, 3888);
 /// Port of pgBackRest's TLS server.
 pub const PGBACKREST_PORT: u16 = 8432;
+/// The loopback ports on which HAProxy takes PgBouncer's server connections, for writes and for reads.
+pub const POOLER_RELAY_PORTS: (u16, u16) = (16_432, 16_433);
+/// The PostgreSQL role whose members may look up passwords for PgBouncer.
+pub const POOLER_ROLE: &str = "pgha_pooler";
 /// The default watchdog device, an alias of `/dev/watchdog0`.
 pub const WATCHDOG: &str = "/dev/watchdog";
 
@@ -51,6 +57,10 @@ pub struct Cluster {
     pub archive: Archive,
     /// HAProxy's ports and settings.
     pub haproxy: Haproxy,
+    /// The address that follows a healthy balancer.
+    pub virtual_ip: Option<VirtualIp>,
+    /// PgBouncer on the balancers, if the inventory has `[pooler]`.
+    pub pooler: Option<Pooler>,
     /// Access to the agents' REST API.
     pub rest: Rest,
     /// `postgresql.conf` settings that the user chose.

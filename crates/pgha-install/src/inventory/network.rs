@@ -28,6 +28,12 @@ impl Network {
     }
 }
 
+impl From<Ipv4Net> for Network {
+    fn from(address: Ipv4Net) -> Self {
+        Self(address.trunc())
+    }
+}
+
 impl fmt::Display for Network {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.0)

@@ -9,6 +9,7 @@ use serde::Deserialize;
 use toml::Spanned;
 
 use super::backup_schema::{RestoreTestSection, S3Section};
+use super::pooler::PoolerSection;
 use super::role::Role;
 use super::schedule::{TimeOfDay, Weekday};
 use super::time_limit::TimeLimit;
@@ -28,6 +29,8 @@ pub struct Inventory {
     /// Section `[haproxy]`: the ports and limits of the load balancer.
     #[serde(default)]
     pub haproxy: HaproxySection,
+    /// Section `[pooler]`: PgBouncer on the balancers. An empty table turns it on.
+    pub pooler: Option<PoolerSection>,
     /// Section `[rest]`: access to the agents' REST API.
     #[serde(default)]
     pub rest: RestSection,
@@ -163,6 +166,12 @@ pub struct HaproxySection {
     /// How readers are distributed over the standbys.
     #[serde(default)]
     pub read_balance: ReadBalance,
+    /// An unused IPv4 address in the balancers' subnet, which keepalived keeps on a healthy balancer.
+    pub virtual_ip: Option<Spanned<String>>,
+    /// The network interface for `virtual_ip`. Defaults to the one whose subnet contains the address.
+    pub virtual_ip_interface: Option<Spanned<String>>,
+    /// The VRRP router ID, from 1 to 255. Defaults to the last byte of `virtual_ip`.
+    pub virtual_ip_router_id: Option<Spanned<u32>>,
 }
 
 /// HAProxy's `balance` algorithm on the read port.

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::host::facts::Facts;
+use ipnet::Ipv4Net;
+
+use crate::host::facts::{Device, Facts};
 use crate::inventory::Role;
 use crate::inventory::model::{Cluster, Host};
 use crate::inventory::network::Network;
@@ -14,8 +16,8 @@ pub(super) struct Addresses<'a> {
 }
 
 impl<'a> Addresses<'a> {
-    fn interfaces(self, host: &Host) -> &'a [String] {
-        self.all.get(host.name.as_str()).map_or(&[], |facts| facts.interfaces.as_slice())
+    fn interfaces(self, host: &Host) -> &'a [Device] {
+        self.all.get(host.name.as_str()).map_or(&[], |facts| facts.devices.as_slice())
     }
 
     /// The addresses from which a host connects to the others.
@@ -23,13 +25,13 @@ impl<'a> Addresses<'a> {
         if let Some(address) = Network::parse(&host.cluster_address) {
             return vec![address];
         }
-        let addresses = self.interfaces(host).iter().filter_map(|it| Network::parse(it.split('/').next()?));
+        let addresses = self.interfaces(host).iter().map(|it| Network::from(Ipv4Net::from(it.address.addr())));
         addresses.filter(|address| !Network::LOOPBACK.contains(*address)).collect()
     }
 
     /// The subnets to which a host is directly connected.
     pub(super) fn subnets(self, host: &Host) -> impl Iterator<Item = Network> + use<'a> {
-        self.interfaces(host).iter().filter_map(|it| Network::parse(it))
+        self.interfaces(host).iter().map(|it| Network::from(it.address))
     }
 
     /// The networks of a list such as `clients`, as PostgreSQL on the members reads it.

@@ -1,7 +1,7 @@
 //! The list of all roles, and lookups in it.
 
 use super::descriptor::{Descriptor, HealthCheck, Port, Service};
-use super::{haproxy, pgbackrest, postgres, zookeeper};
+use super::{haproxy, keepalived, pgbackrest, pgbouncer, postgres, zookeeper};
 use crate::credentials::pki::Subject;
 use crate::host::facts::Facts;
 use crate::inventory::Role;
@@ -14,6 +14,8 @@ pub static ALL: &[&dyn Descriptor] = &[
     &zookeeper::Zookeeper,
     &pgbackrest::Pgbackrest,
     &haproxy::Haproxy,
+    &pgbouncer::Pgbouncer,
+    &keepalived::Keepalived,
 ];
 
 /// Every role, in the order in which a host installs and starts them.

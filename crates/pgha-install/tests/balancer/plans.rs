@@ -8,7 +8,7 @@ use pgha_install::credentials::pki::Pki;
 use pgha_install::credentials::secrets::Secrets;
 use pgha_install::engine::plan::HostPlan;
 use pgha_install::host::content::Content;
-use pgha_install::host::facts::{Facts, FileFact};
+use pgha_install::host::facts::{Device, Facts, FileFact};
 use pgha_install::host::operation::Operation;
 use pgha_install::inventory;
 use pgha_install::inventory::model::Leaving;
@@ -35,8 +35,9 @@ impl Planned {
     /// `directory` may hold a secrets file, `cluster.secrets.toml`.
     pub(crate) fn new(text: &str, directory: &Path) -> Self {
         let (cluster, path) = (inventory::parse("cluster.toml", text).unwrap(), directory.join("cluster.toml"));
+        let device = |name: &str, address: &str| Device { name: name.to_owned(), address: address.parse().unwrap() };
         let facts = |number| Facts {
-            interfaces: vec!["127.0.0.1/8".to_owned(), format!("10.77.0.{number}/24")],
+            devices: vec![device("lo", "127.0.0.1/8"), device("eth0", &format!("10.77.0.{number}/24"))],
             ..Facts::default()
         };
         let facts =

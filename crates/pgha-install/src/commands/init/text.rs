@@ -26,6 +26,8 @@ const HAPROXY_PORTS: &str = "
 [haproxy]
 port = 5000
 read_port = 5001
+# An unused address in the hosts' subnet that follows a healthy HAProxy. It does not work in most cloud networks.
+# virtual_ip = \"192.0.2.100\"
 ";
 
 /// `schema` is the path of the JSON Schema, for editors.
@@ -62,6 +64,9 @@ postgres = {postgres}
 {user}
 {key}
 {haproxy}
+# PgBouncer beside each HAProxy, on ports 6432 (writes) and 6433 (reads). Its clients wait during a switchover.
+# [pooler]
+
 [postgres]
 # Networks that may connect, directly or through HAProxy. Without this key, HAProxy accepts every network.
 {clients}

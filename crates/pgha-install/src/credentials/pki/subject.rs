@@ -96,12 +96,29 @@ impl Subject {
         Self { kind, file: kind.file(host), addresses_as_names, common_name, organization, names }.also_for([host])
     }
 
+    /// A certificate for a client outside of the cluster, stored under `name`. It is valid for no host.
+    pub fn client(kind: CertificateKind, name: &str) -> Self {
+        let common_name = match kind.common_name {
+            CommonName::Shared(shared) => shared.to_owned(),
+            CommonName::Host | CommonName::ServiceOnHost(_) => name.to_owned(),
+        };
+        let file = format!("{}{name}", kind.directory);
+        Self { kind, file, addresses_as_names: false, common_name, organization: None, names: BTreeSet::new() }
+    }
+
     /// Makes it valid for the names and addresses of these hosts, too.
     #[must_use]
     pub fn also_for<'a>(mut self, hosts: impl IntoIterator<Item = &'a Host>) -> Self {
         for host in hosts {
             self.names.extend([host.name.to_string(), host.address.clone(), host.cluster_address.clone()]);
         }
+        self
+    }
+
+    /// Makes it valid for the cluster's virtual IP, if there is one.
+    #[must_use]
+    pub fn also_for_virtual_ip(mut self, cluster: &Cluster) -> Self {
+        self.names.extend(cluster.virtual_ip.iter().map(|virtual_ip| virtual_ip.address.to_string()));
         self
     }
 

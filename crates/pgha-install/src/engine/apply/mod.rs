@@ -5,6 +5,8 @@ mod health;
 mod rolling_change;
 mod sequence;
 mod steps;
+mod virtual_ip;
 
 pub(crate) use context::Run;
 pub(crate) use health::{HEALTH_AFTER, HEALTH_BEFORE, SETTLE};
+pub(crate) use virtual_ip::WithoutBackup;

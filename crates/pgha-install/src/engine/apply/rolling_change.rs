@@ -3,6 +3,7 @@
 use super::context::{Run, Work};
 use super::health::{HEALTH_AFTER, HEALTH_BEFORE, SETTLE};
 use super::steps::{mark_restarts, write_manifest};
+use super::virtual_ip::WithoutBackup;
 use crate::output::event::Failure;
 use crate::roles::legacy::is_format_1;
 use crate::roles::{HealthCheck, Phase};
@@ -29,6 +30,7 @@ impl<'a> Run<'a> {
             remote.await_healthy(agents, HEALTH_BEFORE, SETTLE).await?;
         }
         let findings = if was_running { remote.findings().await? } else { Vec::new() };
+        self.move_virtual_ip(remote, &plan.items.iter().collect::<Vec<_>>(), WithoutBackup::Warn).await?;
         mark_restarts((remote, plan), &HOST_PHASES).await?;
         for phase in HOST_PHASES {
             self.host(phase, remote, plan).await?;

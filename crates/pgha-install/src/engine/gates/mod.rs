@@ -16,6 +16,7 @@ mod primary;
 mod recorded;
 mod restore;
 mod settings;
+mod virtual_ip;
 mod zookeeper;
 
 pub(crate) use copy_progress::CopyProgress;
@@ -24,3 +25,4 @@ pub(crate) use poll::{Schedule, Verdict, poll};
 pub(crate) use primary::await_primary;
 pub(crate) use restore::await_restored_primary;
 pub(crate) use settings::Warnings;
+pub(crate) use virtual_ip::{TAKEOVER, await_backup, await_holder, await_reachable};

@@ -124,7 +124,11 @@ fn leftovers(installed: &Manifest, wanted: &Manifest) -> Vec<(String, Change)> {
         let path = id.strip_prefix("file ")?.to_owned();
         Some((id.clone(), Change::new(ChangeKind::Remove, Operation::RemoveFile { path, sum: sum.clone() })))
     });
-    units.chain(files).collect()
+    let stops_first = |id: &str| {
+        registry::services().any(|it| it.stop == StopOrder::First && id.strip_prefix("unit ") == Some(it.unit))
+    };
+    let (first, others): (Vec<_>, Vec<_>) = units.partition(|(id, _)| stops_first(id));
+    first.into_iter().chain(others).chain(files).collect()
 }
 
 fn write_manifest(manifest: &Manifest) -> Change {

@@ -6,6 +6,7 @@ use super::hosts::Hosts;
 use crate::credentials::secrets::owner_key;
 use crate::engine::outcome::Outcome;
 use crate::host::facts::Facts;
+use crate::roles::connection_strings::ConnectionStrings;
 use crate::roles::{Blueprint, registry};
 
 /// Reports the end of a run that has made `changes` in all its passes.
@@ -30,7 +31,8 @@ fn next_steps(blueprint: &Blueprint, facts: &BTreeMap<String, Facts>) -> Vec<Str
     let mut lines = Vec::new();
     if let Some(database) = cluster.databases.first() {
         let mut uris = roles.iter().map(|role| role.connection_uris(cluster, &database.owner, &database.name));
-        lines.extend(uris.find(|uris| !uris.is_empty()).unwrap_or_default());
+        let through_balancers = ConnectionStrings::of(blueprint, facts).map(|strings| strings.direct());
+        lines.extend(through_balancers.or_else(|| uris.find(|uris| !uris.is_empty())).unwrap_or_default());
         lines.push(("Password", format!("{} in {}", owner_key(&database.owner), blueprint.secrets.path().display())));
     }
     lines.extend(roles.iter().flat_map(|role| role.next_steps(blueprint, facts)));

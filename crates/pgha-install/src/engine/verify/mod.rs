@@ -2,6 +2,8 @@
 
 mod archive;
 mod balancer;
+mod pooler;
+mod virtual_ip;
 
 use futures_util::future::join_all;
 
@@ -19,16 +21,19 @@ impl Run<'_> {
         self.verified(format!("{} is the primary, with {standbys} standby{plural}", primary.name()));
         let balancers = self.with(HealthCheck::Routing);
         let has_changes = self.plan.changes() > 0;
-        let (mut results, members, archive) = tokio::join!(
+        let (mut results, members, archive, virtual_ip) = tokio::join!(
             join_all(balancers.map(|balancer| self.verify_balancer(balancer, primary, standbys > 0))),
             join_all(self.with(HealthCheck::Member).map(|member| member.warnings(has_changes))),
-            Box::pin(self.verify_archive(primary))
+            Box::pin(self.verify_archive(primary)),
+            Box::pin(self.verify_virtual_ip())
         );
+        results.extend(join_all(self.with(HealthCheck::Routing).map(|host| self.verify_pooler(host, primary))).await);
         let archiving_works = matches!(archive, Ok(true));
         for (member, warnings) in self.with(HealthCheck::Member).zip(members) {
             results.push(warnings.map(|warnings| self.report_warnings(member, &warnings, archiving_works)));
         }
         results.push(archive.map(drop));
+        results.extend(self.blueprint.cluster.virtual_ip.is_some().then_some(virtual_ip));
         self.judge(&results)
     }
 

@@ -3,11 +3,13 @@
 mod agent_report;
 mod gather;
 mod model;
+mod network;
 mod parse;
 mod probes;
 mod sources;
 
 pub use gather::{FactsError, gather};
 pub use model::{ClockAhead, DataDir, DiskFact, Facts, FileFact, ListenerFact, PgbackrestVersions, UnitFact};
+pub use network::{Device, VirtualIpFacts};
 pub use probes::Probes;
 pub use sources::{RepositoryError, SourceQuery, Sources};

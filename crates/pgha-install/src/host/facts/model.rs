@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use pgha_core::wire::ClusterConfig;
 use pgha_core::wire::rest::FindingView;
 
+use super::network::{Device, VirtualIpFacts};
 use super::sources::Sources;
 use crate::host::ensemble::Ensemble;
 
@@ -75,8 +76,10 @@ pub struct Facts {
     pub candidates: BTreeMap<String, String>,
     /// What the package sources offer now, if they had to be queried.
     pub sources: Option<Sources>,
-    /// IPv4 addresses of the interfaces, each with its prefix length.
-    pub interfaces: Vec<String>,
+    /// IPv4 addresses of the interfaces, without the virtual IP.
+    pub devices: Vec<Device>,
+    /// The virtual IP.
+    pub virtual_ip: VirtualIpFacts,
     /// TCP listeners.
     pub listeners: Vec<ListenerFact>,
     /// Status codes of the agent's REST API.
@@ -109,6 +112,8 @@ pub struct Facts {
     pub roles: BTreeSet<String>,
     /// Databases, on the primary.
     pub databases: BTreeSet<String>,
+    /// On the primary, for each database that accepts connections: whether the pooler can look up passwords in it.
+    pub pooler_lookup: BTreeMap<String, bool>,
 }
 
 impl Facts {

@@ -5,8 +5,10 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use ipnet::Ipv4Net;
 
 use super::model::{ClockAhead, DataDir, DiskFact, Facts, FileFact, ListenerFact, PgbackrestVersions, UnitFact};
+use super::network::Device;
 use crate::host::ensemble::Ensemble;
 
 impl Facts {
@@ -57,7 +59,9 @@ impl Facts {
                     let version = |text: &str| text.strip_prefix("pgBackRest ").map(str::to_owned);
                     facts.pgbackrest = PgbackrestVersions { installed: version(installed), running: version(running) };
                 }
-                ["interface", address] => facts.interfaces.push((*address).to_owned()),
+                ["virtual_ip", address] => facts.virtual_ip.configured = address.parse().ok(),
+                ["neighbor", mac] => facts.virtual_ip.neighbor = Some((*mac).to_owned()),
+                ["interface", name, address] => facts.add_address(name, address),
                 ["unknown_parameter", name] => _ = facts.unknown_parameters.insert((*name).to_owned()),
                 ["locale", name] => _ = facts.locales.insert(name.to_ascii_lowercase().replace('-', "")),
                 ["watchdog", device, group] => {
@@ -125,6 +129,7 @@ impl Facts {
                 }
                 ["role", name] => _ = facts.roles.insert((*name).to_owned()),
                 ["database", name] => _ = facts.databases.insert((*name).to_owned()),
+                ["pooler_lookup", name, works] => _ = facts.pooler_lookup.insert((*name).to_owned(), *works == "t"),
                 ["ssl", state] => facts.postgres_ssl = *state == "on",
                 ["done"] => complete = true,
                 _ => {}
@@ -133,6 +138,16 @@ impl Facts {
         facts.finish_unit(&mut unit_name, &mut unit);
         facts.ensemble = Ensemble::read(&ensemble);
         complete.then_some(facts)
+    }
+
+    /// A point-to-point address has no prefix length.
+    fn add_address(&mut self, interface: &str, address: &str) {
+        let Ok(address) = address.parse::<Ipv4Net>().or_else(|_| format!("{address}/32").parse()) else { return };
+        if self.virtual_ip.configured == Some(address.addr()) {
+            self.virtual_ip.is_held = true;
+        } else {
+            self.devices.push(Device { name: interface.to_owned(), address });
+        }
     }
 
     fn file(&mut self, path: &str) -> &mut FileFact {
@@ -195,6 +210,16 @@ mod tests {
         assert_eq!(facts.candidates["postgresql-15"], "15.18");
         assert_eq!(facts.listeners[0].port, 22);
         assert!(facts.roles.contains("app"));
+    }
+
+    #[test]
+    fn the_virtual_ip_is_not_an_address_of_its_holder() {
+        let text = "virtual_ip\t10.0.0.100\ninterface\teth0\t10.0.0.1/24\ninterface\teth0\t10.0.0.100/32\n\
+                    interface\ttun0\t10.8.0.1\ndone\n";
+        let facts = Facts::parse(text, UNIX_EPOCH..=UNIX_EPOCH).unwrap();
+        let addresses: Vec<String> = facts.devices.iter().map(|device| device.address.to_string()).collect();
+        assert_eq!(addresses, ["10.0.0.1/24", "10.8.0.1/32"]);
+        assert!(facts.virtual_ip.is_held);
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
+use std::net::Ipv4Addr;
 
 use crate::ssh::quote;
 
@@ -36,6 +37,10 @@ pub struct Probes {
     pub bin_dir: Option<String>,
     /// Data directory, on hosts with a member.
     pub data_dir: Option<String>,
+    /// A query for each database of the primary, which returns whether the pooler can look up passwords in it.
+    pub pooler_lookup: Option<String>,
+    /// The inventory's virtual IP, on balancers.
+    pub virtual_ip: Option<Ipv4Addr>,
 }
 
 impl Probes {
@@ -65,6 +70,9 @@ impl Probes {
         let _infallible = writeln!(script, "port={}", self.port.map(|port| port.to_string()).unwrap_or_default());
         let _infallible = writeln!(script, "bin={}", quote(self.bin_dir.as_deref().unwrap_or_default()));
         let _infallible = writeln!(script, "data={}", quote(self.data_dir.as_deref().unwrap_or_default()));
+        let virtual_ip = self.virtual_ip.map(|address| address.to_string()).unwrap_or_default();
+        let _infallible = writeln!(script, "virtual_ip={virtual_ip}");
+        let _infallible = writeln!(script, "lookup={}", quote(self.pooler_lookup.as_deref().unwrap_or_default()));
         script + SCRIPT
     }
 }

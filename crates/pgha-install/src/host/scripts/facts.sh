@@ -1,6 +1,6 @@
 # Prints what is true of this host, one fact per line, fields parted by tabs. Changes nothing. The installer puts
-# `files`, `shown`, `units`, `packages`, `users`, `parameters`, `port`, `bin`, `data`, `conffiles`, `disks`, `certificates` and
-# `peer_certificates` in front.
+# `files`, `shown`, `units`, `packages`, `users`, `parameters`, `port`, `bin`, `data`, `lookup`, `conffiles`, `disks`, `certificates` and
+# `peer_certificates` in front, and `virtual_ip`.
 export LC_ALL=C TZ=UTC PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 tab=$(printf '\t')
 say() { first=$1; shift; printf '%s' "$first"; for field; do printf '\t%s' "$field"; done; printf '\n'; }
@@ -27,7 +27,17 @@ if [ -n "$data" ]; then
     fi
     say data "$real" "$owner"
 fi
-ip -o -4 address show 2>/dev/null | while read -r _ _ _ address _; do say interface "$address"; done
+configured=
+[ -r /etc/pgha/virtual-ip.env ] && configured=$(sed -n 's/^ADDRESS=//p' /etc/pgha/virtual-ip.env)
+say virtual_ip "$configured"
+ip -o -4 address show 2>/dev/null | while read -r _ name _ address _; do say interface "$name" "$address"; done
+# A datagram to the discard port makes the kernel send an ARP request, which a machine answers despite its firewall.
+if [ -n "$virtual_ip" ] && [ "$virtual_ip" != "$configured" ]; then
+    ip neighbor flush to "$virtual_ip"
+    bash --norc -c 'echo >"/dev/udp/$0/9"' "$virtual_ip" </dev/null
+    sleep 0.2
+    ip neighbor show to "$virtual_ip" | sed -n "s/.* lladdr \([^ ]*\).*/neighbor$tab\1/p"
+fi 2>/dev/null
 say glibc "$(getconf GNU_LIBC_VERSION 2>/dev/null)"
 if command -v pgbackrest >/dev/null; then
     server=$(systemctl show -P MainPID pgha-pgbackrest.service 2>/dev/null)
@@ -137,4 +147,11 @@ fi
         union all select 'database', datname from pg_database where datname !~ '[[:cntrl:]]'
         union all select 'ssl', current_setting('ssl')::name" \
     -F "$tab" 2>/dev/null
+query() {
+    runuser -u postgres -- env PGDATABASE="$1" PGOPTIONS='-c search_path=pg_catalog,pg_temp -c role=none' \
+        "$bin/psql" -XAtq -h /var/run/postgresql -p "$port" -c "$2" 2>/dev/null </dev/null
+}
+[ -n "$port" ] && [ -n "$lookup" ] &&
+    query postgres "select datname from pg_database where datallowconn and datconnlimit <> -2 and datname !~ '[[:cntrl:]]'" |
+    while IFS= read -r name; do say pooler_lookup "$name" "$(query "$name" "$lookup")"; done
 say done

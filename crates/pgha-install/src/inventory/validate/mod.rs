@@ -8,6 +8,7 @@ mod haproxy;
 mod hosts;
 mod legacy;
 mod parameters;
+mod pooler;
 mod ports;
 mod postgres;
 mod repository;
@@ -15,6 +16,7 @@ mod rest;
 mod ssh;
 mod topology;
 mod values;
+mod virtual_ip;
 
 use super::model::Cluster;
 use super::problem::{Problem, Problems};
@@ -31,11 +33,13 @@ pub(super) fn validate(inventory: &Inventory, ssh_config: Lookup<'_>) -> Result<
     let known_hosts = ssh::known_hosts(inventory, ssh_config);
     let port = cluster::port(&inventory.cluster, &mut problems);
     let haproxy = haproxy::haproxy(&inventory.haproxy, inventory.postgres.clients.is_some(), &mut problems);
+    let pooler = pooler::pooler(inventory, &mut problems);
     topology::ensemble(inventory, &mut problems);
     topology::members(inventory, &mut problems);
     let mut remarks = topology::remarks(&hosts);
+    let virtual_ip = virtual_ip::virtual_ip(&inventory.haproxy, &hosts, &mut remarks, &mut problems);
     let archive = archive::archive(inventory, &mut problems);
-    ports::conflicts(inventory, port, &haproxy, archive.as_ref(), &mut problems);
+    ports::conflicts(inventory, port, &haproxy, pooler.as_ref(), archive.as_ref(), &mut problems);
     let watchdog_device = cluster::watchdog_device(&inventory.cluster, &mut problems);
     let parameters = parameters::parameters(&inventory.postgres, version, &mut remarks, &mut problems);
     let hba = postgres::hba(&inventory.postgres, version, &mut problems);
@@ -62,6 +66,8 @@ pub(super) fn validate(inventory: &Inventory, ssh_config: Lookup<'_>) -> Result<
             watchdog_device,
             archive,
             haproxy,
+            virtual_ip,
+            pooler,
             parameters,
             hba,
             tablespaces,

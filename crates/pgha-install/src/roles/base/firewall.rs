@@ -22,7 +22,10 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) {
     }
     steps.packages(&["nftables"]);
     let ports = registry::ports(context.cluster, context.host);
-    steps.file(File::public(RULES, rules(context.cluster, &ports)).checked_by("nft --check --file \"$new\""));
+    let roles = registry::on(context.cluster, context.host);
+    let other_rules: Vec<String> = roles.iter().flat_map(|role| role.firewall_rules(context.cluster)).collect();
+    let rules = rules(context.cluster, &ports, &other_rules);
+    steps.file(File::public(RULES, rules).checked_by("nft --check --file \"$new\""));
     steps.file(File::public(
         format!("/etc/systemd/system/{UNIT}"),
         include_str!("../../../../../units/systemd/system/pgha-firewall.service"),
@@ -37,7 +40,7 @@ fn sources<'a>(cluster: &'a Cluster, port: &'a Port) -> BTreeSet<&'a String> {
 }
 
 /// A script that replaces the whole table atomically.
-fn rules(cluster: &Cluster, ports: &[Port]) -> String {
+fn rules(cluster: &Cluster, ports: &[Port], other_rules: &[String]) -> String {
     let mut text = "# Managed by pgha-install: changes made here are undone by its next run.\n\
                     table inet pgha\ndelete table inet pgha\ntable inet pgha {\n    chain input {\n        \
                     type filter hook input priority filter; policy accept;\n        \
@@ -59,6 +62,9 @@ fn rules(cluster: &Cluster, ports: &[Port]) -> String {
             }
         }
         text.push_str(&format!("        tcp dport {port} drop\n"));
+    }
+    for rule in other_rules {
+        text.push_str(&format!("        {rule}\n"));
     }
     text + "    }\n}\n"
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::findings::Findings;
 use super::port::Port;
 use super::rollout::{HealthCheck, Importance};
-use super::service::{Interruption, Service};
+use super::service::{Interruption, Refresh, Service};
 use super::status::StatusColumn;
 use crate::credentials::pki::{Authority, Subject};
 use crate::host::facts::{Facts, Probes};
@@ -64,6 +64,11 @@ pub trait Descriptor: Sync {
         Vec::new()
     }
 
+    /// nftables rules for its traffic other than TCP.
+    fn firewall_rules(&self, _cluster: &Cluster) -> Vec<String> {
+        Vec::new()
+    }
+
     /// The certificates to issue for it, on all hosts.
     fn certificates(&self, _cluster: &Cluster) -> Vec<Subject> {
         Vec::new()
@@ -116,6 +121,11 @@ pub trait Descriptor: Sync {
     /// The start time of the newest backup that it stores on this host, for `status`.
     fn last_backup(&self, _cluster: &Cluster, _facts: &Facts) -> Option<String> {
         None
+    }
+
+    /// How maintenance treats its services if the operator has not selected roles.
+    fn refresh(&self, _cluster: &Cluster) -> Refresh {
+        Refresh::Restart
     }
 
     /// How an interruption affects users, if the operator should confirm it first.

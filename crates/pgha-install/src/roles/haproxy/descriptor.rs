@@ -8,9 +8,10 @@ use super::resources;
 use crate::credentials::pki::Subject;
 use crate::host::facts::{Facts, Probes};
 use crate::inventory::Role;
-use crate::inventory::model::{Cluster, Host};
+use crate::inventory::model::{Cluster, Host, POOLER_RELAY_PORTS};
 use crate::roles::blueprint::{Blueprint, HostContext};
-use crate::roles::descriptor::{Descriptor, HealthCheck, Interruption, Port, Service};
+use crate::roles::connection_strings::endpoints;
+use crate::roles::descriptor::{Descriptor, HealthCheck, Interruption, Port, Refresh, Service};
 use crate::roles::steps::{Phase, StepBuilder};
 use crate::roles::template::RenderError;
 
@@ -53,11 +54,17 @@ impl Descriptor for Haproxy {
                 .allow_networks(&cluster.superuser)
         };
         let stats = Port::new(haproxy.stats_port, UNIT).allow_networks(&haproxy.stats_networks);
-        vec![for_clients(haproxy.port), for_clients(haproxy.read_port), stats]
+        let mut ports = vec![for_clients(haproxy.port), for_clients(haproxy.read_port), stats];
+        if let Some(pooler) = &cluster.pooler {
+            ports.push(Port::new(pooler.drain_port, UNIT).required_by(&[Role::Postgres]));
+            ports.extend([POOLER_RELAY_PORTS.0, POOLER_RELAY_PORTS.1].map(|number| Port::new(number, UNIT)));
+        }
+        ports
     }
 
     fn certificates(&self, cluster: &Cluster) -> Vec<Subject> {
-        cluster.with(Role::Haproxy).map(|host| Subject::new(CERTIFICATE, cluster, host)).collect()
+        let subject = |host| Subject::new(CERTIFICATE, cluster, host).also_for_virtual_ip(cluster);
+        cluster.with(Role::Haproxy).map(subject).collect()
     }
 
     fn probe(&self, _blueprint: &Blueprint, _host: &Host, probes: &mut Probes) {
@@ -66,6 +73,11 @@ impl Descriptor for Haproxy {
 
     fn health_check(&self) -> Option<HealthCheck> {
         Some(HealthCheck::Routing)
+    }
+
+    /// A reload starts the installed binary, too, and spares the transactions of pooled clients.
+    fn refresh(&self, cluster: &Cluster) -> Refresh {
+        if cluster.pooler.is_some() { Refresh::Reload } else { Refresh::Restart }
     }
 
     fn impact(&self, of: Interruption<'_>, _cluster: &Cluster, _facts: &Facts) -> Option<String> {
@@ -84,15 +96,8 @@ impl Descriptor for Haproxy {
     }
 
     fn connection_uris(&self, cluster: &Cluster, user: &str, database: &str) -> Vec<(&'static str, String)> {
-        // A client that knows every balancer survives the loss of one.
-        let uri = |(label, port)| {
-            let balancers: Vec<String> = cluster.with(Role::Haproxy).map(|host| host.endpoint(port)).collect();
-            (!balancers.is_empty()).then(|| (label, format!("postgresql://{user}@{}/{database}", balancers.join(","))))
-        };
-        [("Connect", cluster.haproxy.port), ("Read only", cluster.haproxy.read_port)]
-            .into_iter()
-            .filter_map(uri)
-            .collect()
+        let uri = format!("postgresql://{user}@{}/{database}", endpoints(cluster, cluster.haproxy.port));
+        cluster.with(Role::Haproxy).next().map(|_| ("Connect", uri)).into_iter().collect()
     }
 
     fn next_steps(&self, blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> Vec<(&'static str, String)> {

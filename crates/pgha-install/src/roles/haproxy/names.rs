@@ -2,8 +2,8 @@
 
 use crate::credentials::pki::{AddressNames, Authority, CertificateKind, CommonName};
 
-pub(super) const PACKAGE: &str = "haproxy";
-pub(super) const UNIT: &str = "haproxy.service";
+pub(crate) const PACKAGE: &str = "haproxy";
+pub(crate) const UNIT: &str = "haproxy.service";
 /// Closes sessions to a former primary or a lost host, and delivers cancel requests.
 pub(super) const SCRIPT: &str = "/etc/haproxy/pgha.lua";
 /// The CA of the agents' certificates.

@@ -84,7 +84,8 @@ impl Descriptor for Postgres {
     fn certificates(&self, cluster: &Cluster) -> Vec<Subject> {
         let on_members = |kind| cluster.with(Role::Postgres).map(move |host| Subject::new(kind, cluster, host));
         // Clients also reach PostgreSQL under the name of a balancer.
-        let postgres = on_members(POSTGRES_CERTIFICATE).map(|subject| subject.also_for(cluster.with(Role::Haproxy)));
+        let postgres = on_members(POSTGRES_CERTIFICATE)
+            .map(|subject| subject.also_for(cluster.with(Role::Haproxy)).also_for_virtual_ip(cluster));
         postgres.chain(on_members(AGENT_CERTIFICATE)).chain(on_members(ZOOKEEPER_CLIENT_CERTIFICATE)).collect()
     }
 

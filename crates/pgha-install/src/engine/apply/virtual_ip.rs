@@ -1,0 +1,104 @@
+//! Moves the virtual IP to another balancer before a change interrupts its holder.
+
+use std::time::Duration;
+
+use super::context::Run;
+use crate::engine::gates::{await_backup, await_holder};
+use crate::engine::plan::Item;
+use crate::host::operation::Operation;
+use crate::host::remote::Remote;
+use crate::output::event::Failure;
+use crate::resource::ChangeKind;
+use crate::roles::HealthCheck;
+use crate::roles::keepalived::names::{RESTARTING_PACKAGE, SERVING_UNITS, UNIT};
+
+const STEP: &str = "move the virtual IP";
+
+/// What happens if no other balancer can take the address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum WithoutBackup {
+    /// Maintenance can wait.
+    Refuse,
+    /// A change of the inventory may be what repairs the balancers.
+    Warn,
+}
+
+impl<'a> Run<'a> {
+    /// Hands the address over if `remote` holds it and `items` would interrupt its clients.
+    pub(crate) async fn move_virtual_ip(
+        &self,
+        remote: &Remote<'_>,
+        items: &[&Item],
+        without_backup: WithoutBackup,
+    ) -> Result<(), Failure> {
+        let cluster = &self.blueprint.cluster;
+        let Some(address) = cluster.virtual_ip.as_ref().map(|virtual_ip| virtual_ip.address) else { return Ok(()) };
+        let is_due = HealthCheck::Routing.hosts(cluster).count() > 1
+            && HealthCheck::Routing.applies_to(remote.host)
+            && items.iter().any(|item| interrupts_clients(item));
+        if !is_due || !remote.holds(address).await? {
+            return Ok(());
+        }
+        self.check_interrupt(remote, STEP)?;
+        let others: Vec<&'a Remote<'a>> =
+            self.with(HealthCheck::Routing).filter(|other| other.name() != remote.name()).collect();
+        if let Err(why) = await_backup(&others).await? {
+            let cause = format!("no other balancer can take over the virtual IP {address} ({why})");
+            if without_backup == WithoutBackup::Warn {
+                self.remark(format!("{}: {cause}, so it is unavailable during the restart", remote.name()));
+                return Ok(());
+            }
+            let hint = Some("repair another balancer first: `pgha-install INVENTORY` starts its services".to_owned());
+            return Err(Failure { hint, ..remote.failure(STEP, cause) });
+        }
+        // keepalived resigns when it stops, and returns as a backup. So an interrupted run leaves nothing stopped.
+        let handover = async {
+            remote.run_checked(STEP, &format!("systemctl restart {UNIT}")).await?;
+            await_holder(&others, address, Duration::ZERO).await
+        };
+        let holder = self.timed_step(remote, STEP, handover).await?;
+        self.verified(format!("{} holds the virtual IP {address}", holder.name()));
+        Ok(())
+    }
+}
+
+/// A restart of PostgreSQL or ZooKeeper on the same host does not: a move would break connections for nothing.
+fn interrupts_clients(item: &Item) -> bool {
+    match &item.change.operation {
+        Operation::Reboot => true,
+        Operation::UpgradePackages { names } => names.iter().any(|name| name == RESTARTING_PACKAGE),
+        // Maintenance also plans reloads as restarts, but without a danger to confirm.
+        operation => {
+            item.change.kind == ChangeKind::Restart
+                && item.change.danger.is_some()
+                && operation.journal().is_some_and(|unit| SERVING_UNITS.contains(&unit))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+    use crate::host::operation::Verb;
+    use crate::resource::{Change, Danger};
+    use crate::roles::Phase;
+
+    #[test]
+    fn the_address_moves_only_for_changes_that_interrupt_the_balancer() {
+        let moves = |operation, disturbs: bool| {
+            let danger = disturbs.then(|| Danger::Disturbance(String::new()));
+            let change = Change::new(ChangeKind::Restart, operation).with_danger(danger);
+            interrupts_clients(&Item { phase: Phase::Services, id: String::new(), change })
+        };
+        let run = |unit: &str, verb| Operation::RunUnit { unit: unit.to_owned(), verb, inputs: BTreeMap::new() };
+        let upgrade = |name: &str| Operation::UpgradePackages { names: vec![name.to_owned()] };
+        assert!(moves(Operation::Reboot, true));
+        assert!(moves(upgrade("haproxy"), true));
+        assert!(moves(run("pgha-pgbouncer@read.service", Verb::Restart), true));
+        assert!(!moves(upgrade("postgresql-15"), true));
+        assert!(!moves(run("pgha-agent.service", Verb::Restart), true));
+        assert!(!moves(run("haproxy.service", Verb::Reload), false));
+    }
+}

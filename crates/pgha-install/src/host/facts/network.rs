@@ -1,0 +1,25 @@
+//! Facts about a host's network interfaces, and about the virtual IP.
+
+use std::net::Ipv4Addr;
+
+use ipnet::Ipv4Net;
+
+/// One IPv4 address of a network interface.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Device {
+    /// The interface's name.
+    pub name: String,
+    /// The address with its prefix length.
+    pub address: Ipv4Net,
+}
+
+/// What a host knows about the virtual IP.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct VirtualIpFacts {
+    /// The address that the host is set up for, which may differ from the inventory's.
+    pub configured: Option<Ipv4Addr>,
+    /// Whether the host holds that address now. The other facts omit it, so that a plan does not depend on the holder.
+    pub is_held: bool,
+    /// The MAC address that answers for the probed address, if the host is not set up for it yet.
+    pub neighbor: Option<String>,
+}

@@ -1,0 +1,129 @@
+//! The libpq and JDBC connection strings that the installer prints for the balancers' ports.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+
+use pgha_core::lease::timing::Profile;
+
+use super::blueprint::Blueprint;
+use super::postgres::tls::postgres_tls;
+use crate::credentials::pki::Authority;
+use crate::host::facts::Facts;
+use crate::inventory::model::{Cluster, Database, endpoint};
+use crate::inventory::{Role, Tls};
+
+/// A lost balancer closes no connections, and they do not move with a virtual IP. These end them after 10 s of silence.
+const KEEPALIVES: &str = "keepalives_idle=5&keepalives_interval=1&keepalives_count=5&tcp_user_timeout=10000";
+/// Unlike libpq's timeout, it covers only the TCP handshake. The driver leaves the timing of keepalives to the kernel.
+const JDBC_TIMEOUTS: &str = "connectTimeout=2&tcpKeepAlive=true";
+
+/// Connection strings for the first database of the inventory.
+pub(crate) struct ConnectionStrings<'a> {
+    cluster: &'a Cluster,
+    database: &'a Database,
+    /// The CA that clients can verify the server with, unless pgha does not manage PostgreSQL's TLS.
+    ca_file: Option<String>,
+}
+
+impl<'a> ConnectionStrings<'a> {
+    /// `None` if there is no database or no balancer.
+    pub(crate) fn of(blueprint: &'a Blueprint, all: &BTreeMap<String, Facts>) -> Option<Self> {
+        let cluster = &blueprint.cluster;
+        cluster.with(Role::Haproxy).next()?;
+        let has_tls = postgres_tls(cluster, all) != Tls::Off;
+        let ca_file = has_tls.then(|| percent_encoded(&blueprint.pki.file(Authority::Cluster).to_string_lossy()));
+        Some(Self { cluster, database: cluster.databases.first()?, ca_file })
+    }
+
+    /// The labelled strings for HAProxy's own ports.
+    pub(crate) fn direct(&self) -> Vec<(&'static str, String)> {
+        let ports = &self.cluster.haproxy;
+        let mut lines = vec![("Connect", self.libpq(ports.port)), ("Read only", self.libpq(ports.read_port))];
+        lines.extend(self.has_failover().then(|| ("JDBC", self.jdbc(ports.port, &[]))));
+        lines
+    }
+
+    /// Whether clients can survive the loss of a balancer, for which they need timeouts.
+    fn has_failover(&self) -> bool {
+        self.cluster.virtual_ip.is_some() || self.cluster.with(Role::Haproxy).count() > 1
+    }
+
+    /// A URI for `psql` and all drivers that are based on libpq.
+    pub(crate) fn libpq(&self, port: u16) -> String {
+        let Database { name, owner } = self.database;
+        let uri = format!("postgresql://{owner}@{}/{name}", endpoints(self.cluster, port));
+        if !self.has_failover() {
+            return uri;
+        }
+        // It covers the whole login, so it must outlast HAProxy's wait for a new primary.
+        let connect_timeout = if self.cluster.profile == Profile::Wide { 35 } else { 15 };
+        format!("{uri}?connect_timeout={connect_timeout}&{KEEPALIVES}{}", self.tls())
+    }
+
+    /// A URL for the JDBC driver, with further `options` such as `prepareThreshold=0`.
+    pub(crate) fn jdbc(&self, port: u16, options: &[&str]) -> String {
+        let Database { name, owner } = self.database;
+        let hosts = endpoints(self.cluster, port);
+        let url = format!("jdbc:postgresql://{hosts}/{name}?user={owner}&{JDBC_TIMEOUTS}{}", self.tls());
+        options.iter().fold(url, |url, option| format!("{url}&{option}"))
+    }
+
+    fn tls(&self) -> String {
+        self.ca_file.as_ref().map(|file| format!("&sslmode=verify-full&sslrootcert={file}")).unwrap_or_default()
+    }
+}
+
+/// Where clients reach a port of the balancers: at the virtual IP, or else at each balancer in turn.
+pub(crate) fn endpoints(cluster: &Cluster, port: u16) -> String {
+    match &cluster.virtual_ip {
+        Some(virtual_ip) => endpoint(&virtual_ip.address.to_string(), port),
+        None => cluster.with(Role::Haproxy).map(|host| host.endpoint(port)).collect::<Vec<_>>().join(","),
+    }
+}
+
+fn percent_encoded(path: &str) -> String {
+    path.bytes().fold(String::new(), |mut text, byte| {
+        if byte.is_ascii_alphanumeric() || b"/._-".contains(&byte) {
+            text.push(char::from(byte));
+        } else {
+            let _infallible = write!(text, "%{byte:02X}");
+        }
+        text
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn strings(balancers: u8, keys: &str, ca_file: Option<&str>) -> [String; 2] {
+        let member = "{ name = 'db', address = '10.0.0.9', roles = ['postgres', 'zookeeper', 'archive'] }".to_owned();
+        let balancer = |n| format!("{{ name = 'lb{n}', address = '10.0.0.{n}', roles = ['haproxy'] }}");
+        let hosts: Vec<String> = (1..=balancers).map(balancer).chain([member]).collect();
+        let cluster = crate::inventory::parse("t", &format!("hosts = [{}]\n{keys}", hosts.join(", "))).unwrap();
+        let database = Database { name: "shop".to_owned(), owner: "app".to_owned() };
+        let strings =
+            ConnectionStrings { cluster: &cluster, database: &database, ca_file: ca_file.map(percent_encoded) };
+        [strings.libpq(6432), strings.jdbc(6432, &["prepareThreshold=0"])]
+    }
+
+    #[test]
+    fn several_balancers_are_listed_with_timeouts_and_the_ca() {
+        let tls = "sslmode=verify-full&sslrootcert=a%20%26%20b.pki/ca.crt";
+        let [libpq, jdbc] = strings(2, "", Some("a & b.pki/ca.crt"));
+        let hosts = "10.0.0.1:6432,10.0.0.2:6432";
+        assert_eq!(libpq, format!("postgresql://app@{hosts}/shop?connect_timeout=15&{KEEPALIVES}&{tls}"));
+        assert_eq!(jdbc, format!("jdbc:postgresql://{hosts}/shop?user=app&{JDBC_TIMEOUTS}&{tls}&prepareThreshold=0"));
+    }
+
+    #[test]
+    fn a_virtual_ip_replaces_the_list() {
+        let [libpq, _] = strings(2, "[haproxy]\nvirtual_ip = '10.0.0.100'", None);
+        assert_eq!(libpq, format!("postgresql://app@10.0.0.100:6432/shop?connect_timeout=15&{KEEPALIVES}"));
+    }
+
+    #[test]
+    fn a_single_balancer_needs_no_parameters() {
+        assert_eq!(strings(1, "", Some("ca.crt"))[0], "postgresql://app@10.0.0.1:6432/shop");
+    }
+}

@@ -1,0 +1,83 @@
+//! Renders `keepalived.conf`, and the arguments of its health check.
+
+use std::net::Ipv4Addr;
+
+use serde::Serialize;
+
+use super::names::{CHECK, CONFIG};
+use super::network::{client_device, vrrp_device};
+use crate::host::facts::Device;
+use crate::inventory::model::{Cluster, Host};
+use crate::inventory::{Role, VirtualIp};
+use crate::roles::blueprint::HostContext;
+use crate::roles::pgbouncer::names::{READ_UNIT, WRITE_UNIT};
+use crate::roles::template::{RenderError, Template};
+
+static KEEPALIVED_CONF: Template =
+    Template::new("keepalived.conf", include_str!("../../../templates/keepalived.conf.tera"));
+
+#[derive(Serialize)]
+struct Values<'a> {
+    check: String,
+    priority: usize,
+    router_id: u8,
+    source_interface: &'a str,
+    source: Ipv4Addr,
+    peers: Vec<Peer<'a>>,
+    address: Ipv4Addr,
+    interface: &'a str,
+}
+
+#[derive(Serialize)]
+struct Peer<'a> {
+    name: &'a str,
+    address: Ipv4Addr,
+}
+
+/// Interfaces are unknown until the facts are gathered; the preflight checks then refuse a host without them.
+pub(super) fn render(context: &HostContext<'_>, virtual_ip: &VirtualIp) -> Result<String, RenderError> {
+    let HostContext { cluster, host, facts, .. } = *context;
+    let others = cluster.with(Role::Haproxy).filter(|other| other.name != host.name);
+    let mut peers: Vec<Peer<'_>> = others.filter_map(|other| peer(context, virtual_ip, other)).collect();
+    if peers.is_empty() {
+        // Without a peer, keepalived would advertise by multicast to every VRRP router in the subnet.
+        peers.push(Peer { name: "no other balancer", address: Ipv4Addr::LOCALHOST });
+    }
+    // A backup waits longer the lower its priority is, so distinct priorities keep two from taking over together.
+    let position = cluster.with(Role::Haproxy).take_while(|other| other.name != host.name).count();
+    let source = vrrp_device(virtual_ip, host, facts);
+    KEEPALIVED_CONF.render(&Values {
+        check: format!("{CHECK} {}", check_arguments(cluster)),
+        priority: 240_usize.saturating_sub(20 * position).max(1),
+        router_id: virtual_ip.router_id,
+        source_interface: name(source),
+        source: source.map_or(Ipv4Addr::UNSPECIFIED, |device| device.address.addr()),
+        peers,
+        address: virtual_ip.address,
+        interface: name(client_device(virtual_ip, facts)),
+    })
+}
+
+pub(super) fn check_arguments(cluster: &Cluster) -> String {
+    let stats_port = cluster.haproxy.stats_port;
+    match &cluster.pooler {
+        Some(pooler) => format!("{stats_port} {WRITE_UNIT}:{} {READ_UNIT}:{}", pooler.port, pooler.read_port),
+        None => stats_port.to_string(),
+    }
+}
+
+fn name(device: Option<&Device>) -> &str {
+    device.map_or("", |device| &device.name)
+}
+
+/// An unreachable balancer with a host name keeps the address that the installed configuration has for it.
+fn peer<'a>(context: &HostContext<'_>, virtual_ip: &VirtualIp, other: &'a Host) -> Option<Peer<'a>> {
+    let name = other.name.as_str();
+    let gathered = || Some(vrrp_device(virtual_ip, other, context.all.get(name)?)?.address.addr());
+    let installed = || {
+        let (config, comment) = (context.facts.files.get(CONFIG)?.text.as_deref()?, format!(" # {name}"));
+        config.lines().find_map(|line| line.strip_suffix(&comment)?.trim().parse().ok())
+    };
+    let address = other.cluster_address.parse().ok().or_else(gathered).or_else(installed)?;
+    Some(Peer { name, address })
+}

@@ -1,0 +1,17 @@
+//! The package, unit and files of the virtual IP, and the services that it depends on.
+
+use crate::roles::{haproxy, pgbouncer};
+
+pub(super) const PACKAGE: &str = "keepalived";
+pub(crate) const UNIT: &str = "pgha-keepalived.service";
+pub(super) const CONFIG: &str = "/etc/pgha/keepalived.conf";
+/// Sets `ADDRESS` and `CHECK_ARGUMENTS`, for the unit, the facts script and the installer's gates.
+pub(crate) const ENVIRONMENT: &str = "/etc/pgha/virtual-ip.env";
+/// The health check of a balancer.
+pub(crate) const CHECK: &str = "/usr/local/lib/pgha/check-balancer";
+
+/// The units whose restart interrupts the clients of the virtual IP.
+pub(crate) const SERVING_UNITS: [&str; 4] =
+    [UNIT, haproxy::names::UNIT, pgbouncer::names::WRITE_UNIT, pgbouncer::names::READ_UNIT];
+/// The package whose upgrade restarts one of them by itself.
+pub(crate) const RESTARTING_PACKAGE: &str = haproxy::names::PACKAGE;

@@ -1,0 +1,41 @@
+//! The files and the unit of the virtual IP.
+
+use super::config;
+use super::names::{CHECK, CONFIG, ENVIRONMENT, UNIT};
+use crate::inventory::VirtualIp;
+use crate::resource::{File, MARK, Unit};
+use crate::roles::blueprint::HostContext;
+use crate::roles::steps::{Phase, StepBuilder};
+use crate::roles::template::RenderError;
+
+/// The configuration test of keepalived 2.2.7 kills itself if scripts run as another user, so it gets a copy without one.
+const CONFIG_TEST: &str = "(copy=$(mktemp); trap 'rm -f \"$copy\"' EXIT; \
+     sed 's/script_user .*/script_user root/' \"$new\" >\"$copy\"; keepalived --config-test --use-file=\"$copy\")";
+
+pub(super) fn add(
+    context: &HostContext<'_>,
+    virtual_ip: &VirtualIp,
+    steps: &mut StepBuilder,
+) -> Result<(), RenderError> {
+    steps.directory("/usr/local/lib/pgha", 0o755, "root", "root");
+    steps.file(
+        File::public(CHECK, include_str!("../../../../../units/lib/check-balancer")).owned(0o755, "root", "root"),
+    );
+    steps.file(File::public(CONFIG, config::render(context, virtual_ip)?).checked_by(CONFIG_TEST));
+    let (address, arguments) = (virtual_ip.address, config::check_arguments(context.cluster));
+    let variables = format!("ADDRESS={address}\nCHECK_ARGUMENTS=\"{arguments}\"\n");
+    steps.file(File::public(
+        ENVIRONMENT,
+        format!("# {MARK}: changes made here are undone by its next run.\n{variables}"),
+    ));
+    steps.file(File::public(
+        format!("/etc/systemd/system/{UNIT}"),
+        include_str!("../../../../../units/systemd/system/pgha-keepalived.service"),
+    ));
+    // A balancer that the holder does not send advertisements to would claim the address. So keepalived starts only in
+    // the last phase, when all hosts have reloaded their peer lists, firewalls and certificates.
+    let phase = if context.facts.runs(UNIT) { Phase::Services } else { Phase::Cluster };
+    let impact = format!("a restart of {UNIT} moves the virtual IP, which breaks the connections to it");
+    steps.add(phase, Unit::new(UNIT).reload_on([CONFIG]).restart_impact(impact));
+    Ok(())
+}
