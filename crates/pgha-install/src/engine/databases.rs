@@ -22,6 +22,7 @@ impl Run<'_> {
         let applied =
             primary.apply_database_plan(&blueprint.cluster, &self.plan.database, &blueprint.secrets, true).await;
         applied.map_err(|failure| self.fail(failure))?;
+        self.update_pooler_lookup(primary).await.map_err(|failure| self.fail(failure))?;
         if self.plan.database.passwords.is_empty() {
             return Ok(());
         }
@@ -112,6 +113,7 @@ mod tests {
             passwords: vec!["replicator".to_owned()],
             other_passwords: false,
             databases: vec![Database { name: "shop".to_owned(), owner: "app".to_owned() }],
+            pooler: Vec::new(),
         };
         let sql = sql(&plan, true, |_| "SCRAM'x".to_owned());
         assert_eq!(

@@ -10,7 +10,7 @@ use crate::host::operation::Operation;
 use crate::inventory::Role;
 use crate::inventory::model::{Cluster, Host};
 use crate::resource::{Change, ChangeKind, Danger};
-use crate::roles::descriptor::{Interruption, Service};
+use crate::roles::descriptor::{Interruption, Refresh, Service};
 use crate::roles::{Descriptor, Phase, registry};
 
 /// The ID of the reboot.
@@ -163,9 +163,19 @@ impl Maintenance {
             facts.runs(service.unit) && (!upgrades || is_upgraded || updates.is_stale(service.unit))
         };
         let selected = roles.iter().filter(|role| self.selects_role(**role, host));
-        let mut due: Vec<&Service> = selected.flat_map(|role| role.services()).filter(is_due).collect();
-        due.sort_by_key(|service| service.phase);
-        for &Service { unit, phase, managed, .. } in due {
+        let mut due: Vec<(&Service, Refresh)> = Vec::new();
+        for role in selected {
+            let refresh = if self.roles.is_empty() { role.refresh(cluster) } else { Refresh::Restart };
+            due.extend(role.services().iter().filter(is_due).map(|service| (service, refresh)));
+        }
+        due.retain(|(_, refresh)| *refresh != Refresh::OnRequest);
+        due.sort_by_key(|(service, _)| service.phase);
+        for (&Service { unit, phase, managed, .. }, refresh) in due {
+            if refresh == Refresh::Reload {
+                let reload = restart_change(&format!("reload {unit}"), format!("systemctl reload {unit}"), unit);
+                add(phase, &format!("unit {unit}"), reload);
+                continue;
+            }
             let (id, restart) = match managed {
                 Some(managed) => {
                     (managed.id.to_owned(), restart_change(managed.summary, (managed.command)(host), unit))
@@ -234,6 +244,25 @@ mod tests {
         assert_eq!(step(Kind::Restart, "stale haproxy.service"), (Evidence::Incomplete, None));
         assert_eq!(step(reboot, "boot_id 7"), (Evidence::Unknown, boot_id.clone()));
         assert_eq!(step(reboot, "reboot\nboot_id 7"), (Evidence::Incomplete, boot_id));
+    }
+
+    #[test]
+    fn pooled_clients_stay_connected_unless_their_role_is_selected() {
+        let hosts = "{ name = 'a', roles = ['haproxy'] }, { name = 'b', roles = ['postgres', 'zookeeper', 'archive'] }";
+        let cluster = crate::inventory::parse("t", &format!("hosts = [{hosts}]\n[pooler]")).unwrap();
+        let planned = |kind, roles: &[Role]| {
+            let maintenance = Maintenance { kind, hosts: vec!["a".to_owned()], roles: roles.iter().copied().collect() };
+            summaries(
+                &maintenance,
+                &cluster,
+                UpdateStatus::parse("stale haproxy.service\nstale pgha-pgbouncer@read.service"),
+            )
+        };
+        assert_eq!(planned(Kind::Restart, &[]), ["a reload haproxy.service"]);
+        assert_eq!(planned(Kind::Upgrade, &[]), ["a reload haproxy.service"]);
+        assert!(
+            planned(Kind::Restart, &[Role::Haproxy]).contains(&"a restart pgha-pgbouncer@write.service".to_owned())
+        );
     }
 
     #[test]

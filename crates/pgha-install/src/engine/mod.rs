@@ -3,6 +3,7 @@
 pub(crate) mod apply;
 pub(crate) mod control;
 pub(crate) mod databases;
+pub(crate) mod drill;
 pub(crate) mod gates;
 pub(crate) mod interrupt;
 pub(crate) mod leave;
@@ -11,6 +12,7 @@ pub(crate) mod measurements;
 pub(crate) mod outcome;
 pub(crate) mod passwords;
 pub mod plan;
+mod pooler_lookup;
 pub(crate) mod reconfigure;
 pub(crate) mod removal;
 pub(crate) mod restore;

@@ -55,6 +55,8 @@ impl Run<'_> {
         let passwords = DatabasePlan { passwords: self.plan.database.passwords.clone(), ..DatabasePlan::default() };
         let blueprint = self.blueprint;
         let set = primary.apply_database_plan(&blueprint.cluster, &passwords, &blueprint.secrets, false).await;
-        set.map_err(|failure| self.fail(failure))
+        set.map_err(|failure| self.fail(failure))?;
+        // The poolers switch to this role when they are reloaded.
+        primary.create_pooler_role(blueprint).await.map_err(|failure| self.fail(failure))
     }
 }

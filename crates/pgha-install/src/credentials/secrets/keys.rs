@@ -19,6 +19,10 @@ pub(super) const REPOSITORY: &str = "repository_passphrase";
 pub(crate) const S3_ACCESS_KEY: &str = "s3_access_key";
 /// The secret that belongs to it.
 pub(crate) const S3_SECRET_KEY: &str = "s3_secret_key";
+/// The password with which PgBouncer logs in to PostgreSQL. Unlike `NAME_password`, it cannot be the key of a database owner.
+pub(crate) const POOLER_AUTH: &str = "pooler_auth_secret";
+/// The password with which agents log in to PgBouncer's console.
+pub(crate) const POOLER_CONSOLE: &str = "pooler_console_secret";
 /// pgha's own database roles, and the keys of their passwords.
 pub(crate) const ROLES: [(&str, &str); 3] =
     [(SUPERUSER, "superuser_password"), (REPLICATION_USER, "replication_password"), (REWIND_USER, "rewind_password")];
@@ -32,6 +36,7 @@ pub(super) fn keys(cluster: &Cluster) -> Vec<String> {
     let mut keys: Vec<String> = SERVICES.iter().map(|name| format!("{name}_password")).collect();
     keys.extend(cluster.owners().into_iter().map(owner_key));
     keys.extend(cluster.backups().is_some_and(Backups::is_encrypted).then(|| REPOSITORY.to_owned()));
+    keys.extend(cluster.pooler.iter().flat_map(|_| [POOLER_AUTH, POOLER_CONSOLE]).map(str::to_owned));
     keys
 }
 

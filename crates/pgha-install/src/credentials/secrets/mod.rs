@@ -9,6 +9,6 @@ mod store;
 mod tests;
 
 pub use error::SecretsError;
-pub(crate) use keys::{ROLES, S3_ACCESS_KEY, S3_SECRET_KEY, owner_key};
+pub(crate) use keys::{POOLER_AUTH, POOLER_CONSOLE, ROLES, S3_ACCESS_KEY, S3_SECRET_KEY, owner_key};
 pub use renewal::Renewal;
 pub use store::Secrets;

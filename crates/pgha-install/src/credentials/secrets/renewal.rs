@@ -5,14 +5,14 @@ use std::io;
 
 use super::error::SecretsError;
 use super::file;
-use super::keys::{ENSEMBLE, ROLES, SERVICES, TO_SET, owner_key};
+use super::keys::{ENSEMBLE, POOLER_AUTH, POOLER_CONSOLE, ROLES, SERVICES, TO_SET, owner_key};
 use super::store::{Secrets, generate};
 use crate::inventory::model::Cluster;
 
 /// The passwords to replace.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Renewal {
-    /// Those of members, HAProxy and operators. Nothing is restarted.
+    /// Those of members, HAProxy, PgBouncer and operators. Nothing is restarted.
     Members,
     /// That of ZooKeeper's superuser. The servers are restarted one at a time.
     Ensemble,
@@ -26,7 +26,9 @@ impl Secrets {
     pub fn renewed(&self, change: &Renewal) -> Self {
         let keys: Vec<String> = match change {
             Renewal::Members => {
-                SERVICES.iter().map(|name| format!("{name}_password")).filter(|key| key != ENSEMBLE).collect()
+                let services = SERVICES.iter().map(|name| format!("{name}_password")).filter(|key| key != ENSEMBLE);
+                let pooler = [POOLER_AUTH, POOLER_CONSOLE].map(str::to_owned);
+                services.chain(pooler.into_iter().filter(|key| self.values.contains_key(key))).collect()
             }
             Renewal::Ensemble => vec![ENSEMBLE.to_owned()],
             Renewal::Owners(owners) => owners.iter().map(|owner| owner_key(owner)).collect(),

@@ -33,6 +33,18 @@ impl Remote<'_> {
         secrets: &Secrets,
         expects_standby: bool,
     ) -> Result<bool, Failure> {
+        self.check_login(balancer, port, cluster, secrets, Some(expects_standby)).await
+    }
+
+    /// Like [`Self::check_routing`], but any member may answer if `expects_standby` is `None`.
+    pub(crate) async fn check_login(
+        &self,
+        balancer: &Host,
+        port: u16,
+        cluster: &Cluster,
+        secrets: &Secrets,
+        expects_standby: Option<bool>,
+    ) -> Result<bool, Failure> {
         let step = format!("connect through {} port {port}", balancer.name);
         let Some(database) = cluster.databases.first() else {
             return Ok(false);
@@ -49,7 +61,10 @@ impl Remote<'_> {
             quote(&target)
         );
         let mut shell = Shell::open(self, &step).await?;
-        let check = async || Ok(judge(&shell.run(&command, Duration::from_secs(90)).await?, expects_standby));
+        let check = async || {
+            let output = shell.run(&command, Duration::from_secs(90)).await?;
+            Ok(judge(&output, expects_standby.unwrap_or_else(|| output.stdout.trim() == "t")))
+        };
         match poll(ROUTING, check).await?.map_err(|unmet| unmet.why) {
             Ok(()) => Ok(true),
             Err(Miss::LoginDisabled) => Ok(false),
@@ -81,6 +96,8 @@ fn judge(output: &Output, expects_standby: bool) -> Verdict<(), Miss> {
         ("t", _) => "a standby answered instead of the primary",
         ("f", _) => "the primary answered instead of a standby: do all standbys lag by more than haproxy.max_read_lag?",
         (error, _) if error.contains("is not permitted to log in") => return Verdict::Pending(Miss::LoginDisabled),
+        // PgBouncer reports this for every role that its `auth_query` leaves out.
+        (error, _) if error.contains("no such user") => return Verdict::Pending(Miss::LoginDisabled),
         (error, _) => error,
     };
     Verdict::Pending(Miss::Error(cause.to_owned()))

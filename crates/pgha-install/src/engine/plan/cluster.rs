@@ -60,7 +60,7 @@ impl Plan {
         if let Some(unreachable) = unreachable.filter(|_| alive && differs) {
             return Err(PlanError::TimingNeedsAll { host: unreachable.name.to_string() });
         }
-        let database = DatabasePlan::make(blueprint, all.values(), &hosts);
+        let database = DatabasePlan::make(blueprint, all, &hosts);
         let own = |role: &String| ROLES.iter().any(|(own, _)| role == own);
         if let Some(unreachable) = unreachable.filter(|_| alive && database.passwords.iter().any(own)) {
             return Err(PlanError::PasswordsNeedAll { host: unreachable.name.to_string() });
@@ -105,6 +105,7 @@ impl Plan {
             + self.database.owners.len()
             + self.database.passwords.len()
             + self.database.databases.len()
+            + self.database.pooler.len()
     }
 
     /// The number of changes on one host.

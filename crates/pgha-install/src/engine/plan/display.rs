@@ -63,6 +63,9 @@ impl fmt::Display for Plan {
             for database in &self.database.databases {
                 writeln!(f, "  + create database {} owned by {}", database.name, database.owner)?;
             }
+            for change in &self.database.pooler {
+                writeln!(f, "  {change}")?;
+            }
         }
         let hosts = self.all().filter(|host| !host.items.is_empty()).count();
         let mut total = String::new();

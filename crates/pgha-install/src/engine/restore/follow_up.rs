@@ -18,9 +18,10 @@ impl Remote<'_> {
         let pending = secrets.changed_roles(cluster);
         let roles = ROLES.iter().map(|(role, _)| (*role).to_owned()).chain(owners.iter().cloned());
         let passwords = roles.filter(|role| !pending.contains(role)).collect();
-        let plan = DatabasePlan { owners, passwords, other_passwords: false, databases: cluster.databases.clone() };
+        let plan = DatabasePlan { owners, passwords, databases: cluster.databases.clone(), ..DatabasePlan::default() };
         // No standby streams yet.
-        self.apply_database_plan(cluster, &plan, secrets, false).await
+        self.apply_database_plan(cluster, &plan, secrets, false).await?;
+        self.restore_pooler_lookup(blueprint).await
     }
 }
 

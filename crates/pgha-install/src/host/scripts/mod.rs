@@ -4,6 +4,8 @@ use crate::ssh::quote;
 
 pub(crate) const CHECK_PARAMETERS: ScriptFile = ScriptFile(include_str!("check-parameters.sh"));
 pub(crate) const DELETE_DATA: ScriptFile = ScriptFile(include_str!("delete-data.sh"));
+pub(crate) const EACH_DATABASE: ScriptFile = ScriptFile(include_str!("each-database.sh"));
+pub(crate) const ISOLATE: ScriptFile = ScriptFile(include_str!("isolate.sh"));
 pub(crate) const LOCK: ScriptFile = ScriptFile(include_str!("lock.sh"));
 pub(crate) const PACKAGE_LOCK_HOLDER: ScriptFile = ScriptFile(include_str!("package-lock-holder.sh"));
 pub(crate) const PACKAGE_SOURCES: ScriptFile = ScriptFile(include_str!("package-sources.sh"));
@@ -13,6 +15,7 @@ pub(crate) const PROCESS_ACTIVITY: ScriptFile = ScriptFile(include_str!("process
 pub(crate) const RELAY: ScriptFile = ScriptFile(include_str!("relay.sh"));
 pub(crate) const REMOVE_STATE: ScriptFile = ScriptFile(include_str!("remove-state.sh"));
 pub(crate) const RUN_UNIT: ScriptFile = ScriptFile(include_str!("run-unit.sh"));
+pub(crate) const SYNC_COUNT: ScriptFile = ScriptFile(include_str!("sync-count.sh"));
 pub(crate) const WRITE_FILE: ScriptFile = ScriptFile(include_str!("write-file.sh"));
 
 /// A script of this directory. It is sent with each command, and never stored on a host.

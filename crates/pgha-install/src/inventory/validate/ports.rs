@@ -4,7 +4,10 @@ use std::ops::Range;
 
 use toml::Spanned;
 
-use crate::inventory::model::{Archive, Haproxy, PGBACKREST_PORT, REST_PORT, ZOOKEEPER_PEER_PORTS, ZOOKEEPER_TLS_PORT};
+use crate::inventory::model::{
+    Archive, Haproxy, PGBACKREST_PORT, POOLER_RELAY_PORTS, REST_PORT, ZOOKEEPER_PEER_PORTS, ZOOKEEPER_TLS_PORT,
+};
+use crate::inventory::pooler::Pooler;
 use crate::inventory::problem::Problems;
 use crate::inventory::role::Role;
 use crate::inventory::schema::Inventory;
@@ -20,6 +23,7 @@ pub(super) fn conflicts(
     inventory: &Inventory,
     port: u16,
     haproxy: &Haproxy,
+    pooler: Option<&Pooler>,
     archive: Option<&Archive>,
     problems: &mut Problems,
 ) {
@@ -67,6 +71,17 @@ pub(super) fn conflicts(
             ] {
                 add(port, what, given.as_ref().map_or_else(|| span.clone(), Spanned::span));
             }
+            if let Some((pooler, section)) = pooler.zip(inventory.pooler.as_ref()) {
+                for (port, what, given) in [
+                    (pooler.port, "PgBouncer (pooler.port)", &section.port),
+                    (pooler.read_port, "PgBouncer (pooler.read_port)", &section.read_port),
+                    (pooler.drain_port, "PgBouncer's drain service (pooler.drain_port)", &section.drain_port),
+                    (POOLER_RELAY_PORTS.0, "HAProxy's loopback port for pooled writes", &None),
+                    (POOLER_RELAY_PORTS.1, "HAProxy's loopback port for pooled reads", &None),
+                ] {
+                    add(port, what, given.as_ref().map_or_else(|| span.clone(), Spanned::span));
+                }
+            }
         }
         for (index, listener) in listeners.iter().enumerate() {
             let Some(first) = listeners[..index].iter().find(|other| other.port == listener.port) else {
@@ -77,7 +92,9 @@ pub(super) fn conflicts(
                 listener.what.clone(),
                 (first.span.clone(), first.what.clone()),
                 format!("two services use port {} on host `{}`", listener.port, host.name.get_ref()),
-                if host.has(Role::Haproxy) && host.has(Role::Postgres) {
+                if listener.what.starts_with("PgBouncer") {
+                    "in [pooler], choose a port that is free on the balancers"
+                } else if host.has(Role::Haproxy) && host.has(Role::Postgres) {
                     "change the HAProxy ports: [haproxy] port = 5000, read_port = 5001"
                 } else {
                     "change one of the ports, or move a role to another host"

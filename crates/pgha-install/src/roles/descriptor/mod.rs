@@ -11,5 +11,5 @@ pub use findings::{Findings, Refusal};
 pub use port::Port;
 pub use role::{Credential, Descriptor};
 pub use rollout::{HealthCheck, Importance};
-pub use service::{Interruption, ManagedRestart, Service, StopOrder};
+pub use service::{Interruption, ManagedRestart, Refresh, Service, StopOrder};
 pub use status::{State, StatusColumn};

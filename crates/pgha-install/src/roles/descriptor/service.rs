@@ -38,6 +38,17 @@ pub struct ManagedRestart {
     pub command: fn(&Host) -> String,
 }
 
+/// What `restart` and `upgrade` do with a role's services, unless `--role` names the role.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Refresh {
+    /// They are restarted.
+    Restart,
+    /// They are reloaded, which replaces their processes and keeps their connections.
+    Reload,
+    /// They keep running, because a restart would disconnect clients.
+    OnRequest,
+}
+
 /// When a unit stops on a host that no longer needs it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StopOrder {

@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use super::clients;
 use super::names::{CA_FILE, CERTIFICATE_FILE, SCRIPT};
+use super::pooled::Pooled;
 use crate::host::facts::Facts;
 use crate::inventory::model::{Cluster, REST_PORT};
 use crate::inventory::network::Network;
@@ -58,6 +59,7 @@ struct Values<'a> {
     stats_tls: bool,
     relay_port: u16,
     servers: Vec<Server>,
+    pooled: Option<Pooled>,
 }
 
 #[derive(Serialize)]
@@ -129,6 +131,7 @@ pub(super) fn render(context: &HostContext<'_>, encrypted: bool) -> Result<Strin
         encrypted,
         stats_tls: has_stats_tls(context.cluster, context.all),
         relay_port: RELAY_PORT,
+        pooled: context.cluster.pooler.as_ref().map(Pooled::of),
         servers: context
             .cluster
             .with(Role::Postgres)

@@ -6,6 +6,7 @@ mod defaults;
 mod descriptor;
 pub(super) mod installed;
 pub(crate) mod names;
+mod pooled;
 mod resources;
 
 pub(crate) use config::has_stats_tls;

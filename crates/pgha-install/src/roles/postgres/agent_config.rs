@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use pgha_core::config::{Clear, Restore, VerifyClient, WatchdogMode};
+use pgha_core::config::{Clear, PoolerHost, Restore, VerifyClient, WatchdogMode};
 use pgha_core::lease::timing::Profile;
 use pgha_core::postgres::version::PgVersion;
 use pgha_core::wire::MemberTags;
@@ -55,6 +55,8 @@ struct Values<'a> {
     stanza: Option<&'a str>,
     archive_path: Option<String>,
     restore: Option<Restore>,
+    /// Omitted without a pooler, because earlier agents reject the section.
+    pooler: Option<Pooler>,
     watchdog: WatchdogMode,
     watchdog_device: &'a str,
     tags: Vec<Setting>,
@@ -69,6 +71,12 @@ struct Bootstrap {
     synchronous_strict: bool,
     failsafe: bool,
     parameters: Vec<Setting>,
+}
+
+#[derive(Serialize)]
+struct Pooler {
+    drain_timeout_ms: Option<u64>,
+    balancers: Vec<PoolerHost>,
 }
 
 #[derive(Serialize)]
@@ -124,6 +132,7 @@ fn values<'a>(context: &'a HostContext<'_>) -> Values<'a> {
         stanza,
         archive_path,
         restore: restore(cluster),
+        pooler: pooler(cluster),
         watchdog: cluster.watchdog,
         watchdog_device: &cluster.watchdog_device,
         // JSON is also TOML here, except that it leaves DEL unescaped.
@@ -134,6 +143,18 @@ fn values<'a>(context: &'a HostContext<'_>) -> Values<'a> {
             .collect(),
         bootstrap: bootstrap(context),
     }
+}
+
+fn pooler(cluster: &Cluster) -> Option<Pooler> {
+    let pooler = cluster.pooler.as_ref()?;
+    let balancers = cluster.with(Role::Haproxy).map(|host| PoolerHost {
+        name: host.name.clone(),
+        write: host.endpoint(pooler.port),
+        read: host.endpoint(pooler.read_port),
+        drain: host.endpoint(pooler.drain_port),
+    });
+    let drain_timeout_ms = pooler.drain_timeout.and_then(|timeout| timeout.as_millis().try_into().ok());
+    Some(Pooler { drain_timeout_ms, balancers: balancers.collect() })
 }
 
 /// A restore test is overdue one day after the schedule's longest interval.

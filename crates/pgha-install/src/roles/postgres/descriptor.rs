@@ -189,6 +189,7 @@ impl Descriptor for Postgres {
         let Some(member) = blueprint.cluster.with(Role::Postgres).next() else { return Vec::new() };
         let login = format!("ssh {}@{}", member.ssh.user, member.address);
         vec![
+            ("Status page", format!("https://{}/ui", member.endpoint(REST_PORT))),
             ("Members", format!("{login} sudo pghactl list")),
             ("Agent", format!("{login} systemctl status pgha-agent")),
         ]

@@ -10,10 +10,13 @@ use super::names::{
 };
 use super::tls::{TlsFiles, agent_files, postgres_files};
 use crate::credentials::pki::{Authority, Pair};
+use crate::credentials::secrets::POOLER_CONSOLE;
+use crate::host::content::Content;
+use crate::host::facts::Facts;
 use crate::inventory::Role;
 use crate::inventory::model::REST_PORT;
 use crate::resource::File;
-use crate::roles::blueprint::HostContext;
+use crate::roles::blueprint::{Blueprint, HostContext};
 use crate::roles::steps::StepBuilder;
 use crate::roles::template::{RenderError, Template};
 
@@ -27,6 +30,7 @@ struct SecretValues<'a> {
     rewind_password: &'a str,
     rest_username: &'a str,
     rest_password: &'a str,
+    pooler_password: Option<&'a str>,
 }
 
 pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(), RenderError> {
@@ -41,15 +45,27 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     configuration(context, steps)
 }
 
-fn configuration(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(), RenderError> {
-    let passwords = &context.blueprint.secrets;
-    let secrets = SECRETS_TOML.render(&SecretValues {
+/// Whether a member's secrets file has the current passwords, apart from gaining or losing that of the pooler.
+pub(crate) fn has_current_passwords(blueprint: &Blueprint, facts: &Facts) -> bool {
+    let Some(installed) = facts.files.get(SECRETS) else { return false };
+    let mut texts = [false, true].into_iter().filter_map(|with_pooler| secrets(blueprint, with_pooler).ok());
+    texts.any(|text| Content::new(text.into_bytes()).sum() == installed.sum)
+}
+
+fn secrets(blueprint: &Blueprint, with_pooler: bool) -> Result<String, RenderError> {
+    let passwords = &blueprint.secrets;
+    SECRETS_TOML.render(&SecretValues {
         superuser_password: passwords.get("superuser_password"),
         replication_password: passwords.get("replication_password"),
         rewind_password: passwords.get("rewind_password"),
         rest_username: passwords.get("rest_username"),
         rest_password: passwords.get("rest_password"),
-    })?;
+        pooler_password: with_pooler.then(|| passwords.get(POOLER_CONSOLE)),
+    })
+}
+
+fn configuration(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(), RenderError> {
+    let secrets = secrets(context.blueprint, context.cluster.pooler.is_some())?;
     let config = agent_config::render(context)?;
     let wrong = |name, why: pgha_core::config::ConfigError| RenderError { name, why: why.to_string() };
     Secrets::parse(&secrets).map_err(|error| wrong("secrets.toml", error))?;

@@ -18,3 +18,4 @@ pub(super) mod tls;
 mod watchdog;
 
 pub(super) use descriptor::Postgres;
+pub(crate) use files::has_current_passwords;

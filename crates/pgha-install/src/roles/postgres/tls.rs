@@ -37,7 +37,7 @@ impl TlsFiles {
 }
 
 /// `postgres.tls` of the inventory, or what an upgraded cluster has kept instead.
-pub(super) fn postgres_tls(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Tls {
+pub(in crate::roles) fn postgres_tls(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Tls {
     let kept = legacy::kept(cluster, all);
     match () {
         () if kept.contains(&LegacyAccess::PostgresOwnCertificates) => Tls::Off,
@@ -72,6 +72,11 @@ fn all_certified(context: &HostContext<'_>) -> bool {
         Some(facts) => installed_config(facts).is_none_or(|config| config.postgres.tls.is_some()),
         None => own.is_none(),
     })
+}
+
+/// Whether no installed member lacks a certificate, so that a client may verify whichever one it reaches.
+pub(in crate::roles) fn all_have_certificates(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> bool {
+    installed_configs(cluster, all).all(|config| config.postgres.tls.is_some())
 }
 
 /// Whether a member requires certificates from the others.

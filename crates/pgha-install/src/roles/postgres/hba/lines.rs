@@ -1,13 +1,13 @@
 //! The lines of `pg_hba.conf` that follow the agent's own, which admit the members' roles and cannot be overridden.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use pgha_core::config::Config;
 
 use super::rule::Rule;
 use crate::host::facts::Facts;
 use crate::inventory::LegacyAccess;
-use crate::inventory::model::{Cluster, Database};
+use crate::inventory::model::{Cluster, Database, POOLER_ROLE};
 use crate::inventory::network::Network;
 use crate::inventory::{Role, Tls};
 use crate::roles::blueprint::HostContext;
@@ -23,6 +23,8 @@ pub(crate) struct Lines {
     /// The operator's rules that reject only the superuser.
     pub(crate) superuser_rejections: Vec<String>,
     pub(crate) superuser: Vec<String>,
+    /// The poolers' password lookups, which no rule of the operator may block.
+    pooler: Vec<String>,
     pub(crate) operator: Vec<String>,
     /// Every role with a password, from `clients` and from the balancers.
     clients: Vec<String>,
@@ -53,11 +55,25 @@ impl Lines {
         Self {
             superuser_rejections,
             superuser: superuser.chain(is_closed.then(|| NO_SUPERUSER.to_owned())).collect(),
+            pooler: pooler(cluster, kind),
             operator,
             clients: clients.map(|network| allow("all", &network)).collect(),
             last,
         }
     }
+}
+
+/// Admits the poolers' role from the balancers only. One that has a host name is within `clients`, as for all its connections.
+fn pooler(cluster: &Cluster, kind: &str) -> Vec<String> {
+    if cluster.pooler.is_none() {
+        return Vec::new();
+    }
+    let networks = cluster.with(Role::Haproxy).flat_map(|host| {
+        Network::parse(&host.cluster_address).map_or_else(|| cluster.clients.clone(), |it| vec![it.to_string()])
+    });
+    let networks: BTreeSet<String> = networks.collect();
+    let allowed = networks.iter().map(|network| format!("{kind} all +{POOLER_ROLE} {network} scram-sha-256"));
+    allowed.chain([format!("host all +{POOLER_ROLE} all reject")]).collect()
 }
 
 fn may_cover_balancer(cluster: &Cluster, rule: &Rule) -> bool {
@@ -72,8 +88,9 @@ fn may_cover_balancer(cluster: &Cluster, rule: &Rule) -> bool {
 
 /// `hba` of `agent.toml`.
 pub(crate) fn lines(context: &HostContext<'_>) -> Vec<String> {
-    let Lines { superuser_rejections, superuser, operator, clients, last } = Lines::of(context.cluster, context.all);
-    [superuser_rejections, superuser, operator, clients, last].concat()
+    let Lines { superuser_rejections, superuser, pooler, operator, clients, last } =
+        Lines::of(context.cluster, context.all);
+    [superuser_rejections, superuser, pooler, operator, clients, last].concat()
 }
 
 /// The operator's rules, in the order of the inventory.

@@ -4,4 +4,5 @@ mod lines;
 mod rule;
 mod warnings;
 
-pub(crate) use lines::{admitted, blocked, changes, lines, obstacle};
+pub(crate) use lines::{Lines, admitted, blocked, changes, lines, obstacle};
+pub(crate) use rule::Rule;

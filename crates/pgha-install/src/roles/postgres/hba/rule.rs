@@ -11,9 +11,9 @@ use crate::inventory::network::Network;
 #[derive(Debug, Clone)]
 pub(crate) struct Rule {
     pub(crate) line: String,
-    kind: String,
-    databases: Vec<Token>,
-    users: Vec<Token>,
+    pub(crate) kind: String,
+    pub(crate) databases: Vec<Token>,
+    pub(crate) users: Vec<Token>,
     /// `0.0.0.0/0` for `all`, CIDR notation for an address with a mask, and empty in a `local` rule.
     pub(crate) address: String,
     pub(crate) method: String,

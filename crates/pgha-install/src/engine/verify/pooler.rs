@@ -1,0 +1,35 @@
+//! Verifies the pooler of a balancer: a client logs in on both pooled ports and reaches the right server.
+
+use crate::engine::apply::Run;
+use crate::host::remote::Remote;
+use crate::output::event::Failure;
+use crate::roles::{pgbouncer, postgres};
+
+impl Run<'_> {
+    pub(super) async fn verify_pooler(&self, balancer: &Remote<'_>, primary: &Remote<'_>) -> Result<(), Failure> {
+        let (cluster, secrets) = (&self.blueprint.cluster, &self.blueprint.secrets);
+        let Some((pooler, database)) = cluster.pooler.as_ref().zip(cluster.databases.first()) else { return Ok(()) };
+        let obstacle = postgres::hba::obstacle(cluster, self.facts, database);
+        if let Some(rule) = obstacle.or_else(|| pgbouncer::hba::obstacle(cluster, self.facts, database)) {
+            self.remark(format!("{}: no test login through PgBouncer, which `{rule}` may refuse", balancer.name()));
+            return Ok(());
+        }
+        // A pooled reader stays on the primary for a while if it connected while there was no standby.
+        let (writes, reads) = tokio::try_join!(
+            primary.check_routing(balancer.host, pooler.port, cluster, secrets, false),
+            primary.check_login(balancer.host, pooler.read_port, cluster, secrets, None)
+        )?;
+        if !(writes && reads) {
+            let why = "is a superuser, has NOLOGIN, or has no valid password";
+            self.remark(format!("{}: PgBouncer refuses {}, which {why}", balancer.name(), database.owner));
+            return Ok(());
+        }
+        self.verified(format!(
+            "{} pools writes (port {}) and reads (port {})",
+            balancer.name(),
+            pooler.port,
+            pooler.read_port
+        ));
+        Ok(())
+    }
+}

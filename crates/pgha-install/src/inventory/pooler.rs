@@ -1,0 +1,51 @@
+//! The optional connection pooler: section `[pooler]` as the operator writes it, and its validated form.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::Deserialize;
+use toml::Spanned;
+
+/// Section `[pooler]`. Its presence installs PgBouncer on every host with the role `haproxy`.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PoolerSection {
+    /// Pooled port that always reaches the primary.
+    pub port: Option<Spanned<u16>>,
+    /// Pooled port that reaches the standbys.
+    pub read_port: Option<Spanned<u16>>,
+    /// HAProxy's port on which agents drain the pooler before they stop PostgreSQL.
+    pub drain_port: Option<Spanned<u16>>,
+    /// How long a switchover or restart waits for a pooled transaction, in milliseconds.
+    pub drain_timeout_ms: Option<Spanned<u64>>,
+    /// Number of client connections that each pooled port of a balancer accepts.
+    pub max_client_conn: Option<Spanned<u32>>,
+    /// Server connections per database on each balancer's `port`. Defaults to a share of `max_connections`.
+    pub pool_size: Option<Spanned<u32>>,
+    /// Server connections per database on each balancer's `read_port`. Defaults to a share of `max_connections`.
+    pub read_pool_size: Option<Spanned<u32>>,
+    /// Further settings of `pgbouncer.ini`.
+    #[serde(default)]
+    pub parameters: BTreeMap<Spanned<String>, Spanned<toml::Value>>,
+}
+
+/// PgBouncer's ports and settings.
+#[derive(Debug, Clone)]
+pub struct Pooler {
+    /// The pooled read-write port.
+    pub port: u16,
+    /// The pooled read-only port.
+    pub read_port: u16,
+    /// HAProxy's port for the agents that drain the pooler.
+    pub drain_port: u16,
+    /// How long a drain waits for a transaction, if the operator chose a time.
+    pub drain_timeout: Option<Duration>,
+    /// The limit of client connections on each port of a balancer.
+    pub max_client_conn: u32,
+    /// Server connections per database behind `port`, if the operator chose a number.
+    pub pool_size: Option<u32>,
+    /// Server connections per database behind `read_port`, if the operator chose a number.
+    pub read_pool_size: Option<u32>,
+    /// Settings of `pgbouncer.ini` that the operator chose.
+    pub parameters: BTreeMap<String, String>,
+}

@@ -1,0 +1,132 @@
+//! Section `[pooler]`.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use pgha_core::config;
+use toml::{Spanned, Value};
+
+use super::values;
+use crate::inventory::model::POOLER_ROLE;
+use crate::inventory::pooler::{Pooler, PoolerSection};
+use crate::inventory::problem::Problems;
+use crate::inventory::role::Role;
+use crate::inventory::schema::Inventory;
+
+const MAX_CLIENT_CONN: u32 = 10_000;
+/// With the server connections, this stays below `LimitNOFILE` of `pgha-pgbouncer@.service`.
+const LARGEST_MAX_CLIENT_CONN: u32 = 200_000;
+const LARGEST_POOL_SIZE: u32 = 10_000;
+
+/// The values that a setting takes.
+#[derive(Clone, Copy)]
+enum Kind {
+    /// A count, or a time in seconds.
+    Number,
+    Boolean,
+    /// Parameter names, separated by commas.
+    Names,
+}
+
+/// The settings that operators may choose. A reload applies them, and neither authentication nor draining depends on them.
+const PARAMETERS: &[(&str, Kind)] = &[
+    ("application_name_add_host", Kind::Boolean),
+    ("client_idle_timeout", Kind::Number),
+    ("idle_transaction_timeout", Kind::Number),
+    ("ignore_startup_parameters", Kind::Names),
+    ("log_connections", Kind::Boolean),
+    ("log_disconnections", Kind::Boolean),
+    ("log_stats", Kind::Boolean),
+    ("max_db_connections", Kind::Number),
+    ("max_prepared_statements", Kind::Number),
+    ("max_user_connections", Kind::Number),
+    ("query_timeout", Kind::Number),
+    ("query_wait_timeout", Kind::Number),
+    ("server_idle_timeout", Kind::Number),
+    ("server_round_robin", Kind::Boolean),
+    ("stats_period", Kind::Number),
+];
+
+pub(super) fn pooler(inventory: &Inventory, problems: &mut Problems) -> Option<Pooler> {
+    let section = inventory.pooler.as_ref()?;
+    if !inventory.hosts.iter().any(|host| host.has(Role::Haproxy)) {
+        problems.global(
+            "[pooler] needs a host with the role `haproxy`",
+            "PgBouncer runs on the balancers: add the role to a host, or remove [pooler]",
+        );
+    }
+    let owners = inventory.databases.iter().flatten().map(|database| database.owner.as_ref().unwrap_or(&database.name));
+    let is_reserved = |name: &str| name.starts_with(POOLER_ROLE) || name == config::Pooler::CONSOLE_USER;
+    for owner in owners.filter(|owner| is_reserved(owner.get_ref())) {
+        let title = format!("the role name `{}` is reserved for the pooler", owner.get_ref());
+        problems.at(owner.span(), title, "this name", "choose another owner, or remove [pooler]");
+    }
+    let max_client_conn = count(section.max_client_conn.as_ref(), "max_client_conn", LARGEST_MAX_CLIENT_CONN, problems);
+    Some(Pooler {
+        port: values::port(section.port.as_ref(), 6432, "pooler.port", problems),
+        read_port: values::port(section.read_port.as_ref(), 6433, "pooler.read_port", problems),
+        drain_port: values::port(section.drain_port.as_ref(), 6434, "pooler.drain_port", problems),
+        drain_timeout: drain_timeout(section, problems),
+        max_client_conn: max_client_conn.unwrap_or(MAX_CLIENT_CONN),
+        pool_size: count(section.pool_size.as_ref(), "pool_size", LARGEST_POOL_SIZE, problems),
+        read_pool_size: count(section.read_pool_size.as_ref(), "read_pool_size", LARGEST_POOL_SIZE, problems),
+        parameters: parameters(section, problems),
+    })
+}
+
+fn drain_timeout(section: &PoolerSection, problems: &mut Problems) -> Option<Duration> {
+    let (given, range) = (section.drain_timeout_ms.as_ref()?, config::Pooler::DRAIN_TIMEOUT_MS);
+    if !range.contains(given.get_ref()) {
+        let help = format!("expected {} to {} milliseconds", range.start(), range.end());
+        problems.at(given.span(), "pooler.drain_timeout_ms is out of range", "this time", help);
+    }
+    Some(Duration::from_millis(*given.get_ref()))
+}
+
+fn count(given: Option<&Spanned<u32>>, key: &str, largest: u32, problems: &mut Problems) -> Option<u32> {
+    let given = given?;
+    if !(1..=largest).contains(given.get_ref()) {
+        let help = format!("expected 1 to {largest}");
+        problems.at(given.span(), format!("pooler.{key} is out of range"), "this number", help);
+    }
+    Some(*given.get_ref())
+}
+
+fn parameters(section: &PoolerSection, problems: &mut Problems) -> BTreeMap<String, String> {
+    let mut parameters = BTreeMap::new();
+    for (name, value) in &section.parameters {
+        let key = format!("pooler.parameters.{}", name.get_ref());
+        let Some((_, kind)) = PARAMETERS.iter().find(|(known, _)| known == name.get_ref()) else {
+            let known: Vec<&str> = PARAMETERS.iter().map(|(known, _)| *known).collect();
+            let help = format!("expected one of {}", known.join(", "));
+            problems.at(name.span(), format!("{key} cannot be set"), "this setting", help);
+            continue;
+        };
+        match kind.text(value.get_ref()) {
+            Ok(text) => parameters.extend([(name.get_ref().clone(), text)]),
+            Err(help) => problems.at(value.span(), format!("invalid value of {key}"), "this value", help),
+        }
+    }
+    parameters
+}
+
+impl Kind {
+    /// The value as `pgbouncer.ini` has it, or what was expected.
+    fn text(self, value: &Value) -> Result<String, &'static str> {
+        let is_name = |name: &str| {
+            !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.".contains(&byte))
+        };
+        match (self, value) {
+            (Self::Number, Value::Integer(number)) if (0..=i64::from(i32::MAX)).contains(number) => {
+                Ok(number.to_string())
+            }
+            (Self::Number, _) => Err("expected a whole number that is not negative; times are in seconds"),
+            (Self::Boolean, Value::Boolean(on)) => Ok(u8::from(*on).to_string()),
+            (Self::Boolean, _) => Err("expected true or false"),
+            (Self::Names, Value::String(names)) if names.split(',').all(|name| is_name(name.trim_matches(' '))) => {
+                Ok(names.clone())
+            }
+            (Self::Names, _) => Err("expected parameter names separated by commas, as in \"options, search_path\""),
+        }
+    }
+}

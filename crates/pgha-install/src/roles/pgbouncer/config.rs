@@ -1,0 +1,115 @@
+//! Renders the `.ini` file of a PgBouncer process, and its list of users.
+
+use std::collections::BTreeMap;
+
+use pgha_core::config;
+use serde::Serialize;
+
+use super::lookup::{FUNCTION, login_role};
+use super::names::{AUTH_DATABASE, CA_FILE, CERTIFICATE_FILE, HBA_FILE, Instance, USERS_FILE};
+use super::sizes::{AUTH_CONNECTIONS, Sizes, max_connections};
+use super::version::is_modern;
+use crate::credentials::secrets::{POOLER_AUTH, POOLER_CONSOLE, Secrets};
+use crate::inventory::model::POOLER_RELAY_PORTS;
+use crate::inventory::{Pooler, Tls};
+use crate::resource::MARK;
+use crate::roles::blueprint::HostContext;
+use crate::roles::postgres::tls::{all_have_certificates, postgres_tls};
+use crate::roles::template::{RenderError, Template};
+
+static PGBOUNCER_INI: Template = Template::new("pgbouncer.ini", include_str!("../../../templates/pgbouncer.ini.tera"));
+
+/// JDBC sends it in every login.
+const IGNORED_PARAMETER: &str = "extra_float_digits";
+
+#[derive(Serialize)]
+struct Values<'a> {
+    instance: &'a str,
+    port: u16,
+    /// HAProxy's port for this process.
+    relay_port: u16,
+    modern: bool,
+    auth_user: String,
+    auth_database: &'a str,
+    auth_connections: u32,
+    auth_function: &'a str,
+    console_user: &'a str,
+    hba_file: &'a str,
+    users_file: &'a str,
+    certificate: &'a str,
+    authority: &'a str,
+    client_tls: &'a str,
+    verifies_server: bool,
+    max_client_conn: u32,
+    pool_size: u32,
+    /// In seconds, like the next.
+    server_lifetime: u64,
+    server_connect_timeout: u64,
+    settings: Vec<String>,
+}
+
+pub(super) fn render(context: &HostContext<'_>, pooler: &Pooler, instance: Instance) -> Result<String, RenderError> {
+    let (cluster, all) = (context.cluster, context.all);
+    let sizes = Sizes::of(cluster, pooler, instance, max_connections(cluster, all));
+    let (tls, modern) = (postgres_tls(cluster, all), is_modern(context.facts));
+    let (relay_port, lifetime) = match instance {
+        Instance::Write => (POOLER_RELAY_PORTS.0, config::Pooler::WRITE_LIFETIME),
+        Instance::Read => (POOLER_RELAY_PORTS.1, config::Pooler::READ_LIFETIME),
+    };
+    PGBOUNCER_INI.render(&Values {
+        instance: instance.name(),
+        port: instance.port(pooler),
+        relay_port,
+        modern,
+        auth_user: login_role(&context.blueprint.secrets),
+        auth_database: AUTH_DATABASE,
+        auth_connections: AUTH_CONNECTIONS,
+        auth_function: FUNCTION,
+        console_user: config::Pooler::CONSOLE_USER,
+        hba_file: HBA_FILE,
+        users_file: USERS_FILE,
+        certificate: CERTIFICATE_FILE,
+        authority: CA_FILE,
+        client_tls: if tls == Tls::Require { "require" } else { "allow" },
+        verifies_server: tls != Tls::Off && all_have_certificates(cluster, all),
+        max_client_conn: pooler.max_client_conn,
+        pool_size: sizes.per_database,
+        server_lifetime: lifetime.as_secs(),
+        server_connect_timeout: config::Pooler::HOLD.as_secs() + 10,
+        settings: settings(pooler, sizes, modern),
+    })
+}
+
+/// The lines for the settings that `pooler.parameters` can change.
+fn settings(pooler: &Pooler, sizes: Sizes, modern: bool) -> Vec<String> {
+    // Without `auth_dbname`, lookups count against the client's database, and a busy pool must leave room for them.
+    let per_database = sizes.per_database + if modern { 0 } else { AUTH_CONNECTIONS };
+    let defaults = [
+        ("log_connections", 0),
+        ("log_disconnections", 0),
+        ("max_db_connections", per_database),
+        ("max_prepared_statements", 200),
+        ("max_user_connections", sizes.per_user),
+        ("query_wait_timeout", 120),
+        // Returns the connections of a database that is no longer busy.
+        ("server_idle_timeout", 60),
+    ];
+    let mut settings: BTreeMap<&str, String> = defaults.map(|(name, value)| (name, value.to_string())).into();
+    settings.extend(pooler.parameters.iter().map(|(name, value)| (name.as_str(), value.clone())));
+    settings
+        .entry("ignore_startup_parameters")
+        .and_modify(|names| *names = format!("{IGNORED_PARAMETER}, {names}"))
+        .or_insert_with(|| IGNORED_PARAMETER.to_owned());
+    settings.retain(|name, _| modern || *name != "max_prepared_statements");
+    settings.iter().map(|(name, value)| format!("{name} = {value}")).collect()
+}
+
+/// The users that `auth_query` does not find. PgBouncer needs the password itself to log in to PostgreSQL.
+pub(super) fn users(secrets: &Secrets) -> String {
+    let line = |user: &str, key: &str| format!("\"{user}\" \"{}\"\n", secrets.get(key).replace('"', "\"\""));
+    format!(
+        "; {MARK}: changes made here are undone by its next run.\n{}{}",
+        line(&login_role(secrets), POOLER_AUTH),
+        line(config::Pooler::CONSOLE_USER, POOLER_CONSOLE)
+    )
+}

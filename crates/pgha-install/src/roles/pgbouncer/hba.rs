@@ -1,0 +1,169 @@
+//! PgBouncer's HBA file. PostgreSQL sees only the balancer's address, so the pooler applies `clients` and `hba` itself.
+//!
+//! PgBouncer understands only a part of `pg_hba.conf` and skips the lines that it cannot parse. Each rule is therefore
+//! translated, and never into one that admits more.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use pgha_core::config::Pooler;
+use pgha_core::postgres::hba::Token;
+
+use super::names::AUTH_DATABASE;
+use crate::host::facts::Facts;
+use crate::inventory::Role;
+use crate::inventory::model::{Cluster, Database, Host};
+use crate::inventory::network::Network;
+use crate::resource::MARK;
+use crate::roles::addresses::Addresses;
+use crate::roles::postgres::hba::{Lines, Rule};
+
+const CONSOLE_USER: &str = Pooler::CONSOLE_USER;
+const SCRAM: &str = "scram-sha-256";
+const REJECT: &str = "reject";
+
+/// What the pooler makes of an operator's rule.
+#[derive(Debug, PartialEq, Eq)]
+enum Translation {
+    /// These lines match the same clients; there are none if the rule concerns no pooled client.
+    Lines(Vec<String>),
+    /// PgBouncer cannot evaluate this part of the rule.
+    Unsupported(String),
+}
+
+/// The rules of `postgres.hba` that do not hold on the pooled ports as they are written.
+#[derive(Debug, Default)]
+pub(super) struct Limits {
+    /// The pooler is at least as strict as the rule.
+    pub(super) stricter: Vec<String>,
+    /// The pooler would admit clients that the rule keeps out.
+    pub(super) weaker: Vec<String>,
+}
+
+/// The file of the balancer `host`. `login_role` is the pooler's own role in PostgreSQL.
+pub(super) fn text(addresses: Addresses<'_>, host: &Host, login_role: &str) -> String {
+    let cluster = addresses.cluster;
+    let rules = Lines::of(cluster, addresses.all);
+    let members: BTreeSet<Network> = cluster.with(Role::Postgres).flat_map(|host| addresses.of(host)).collect();
+    let translated = |lines: &[String]| -> Vec<String> {
+        let lines = parsed(lines).filter_map(|rule| match translate(addresses, &rule) {
+            Translation::Lines(lines) => Some(lines),
+            Translation::Unsupported(_) => None,
+        });
+        lines.flatten().collect()
+    };
+    // Like HAProxy, the pooler accepts every network unless the inventory names some.
+    let mut clients = BTreeSet::from([Network::ALL]);
+    if cluster.haproxy.restricts_clients || parsed(&rules.last).any(|rule| rule.rejects()) {
+        clients = addresses.networks(&cluster.clients);
+        if cluster.clients.iter().any(|network| network == "samenet") {
+            clients.extend(addresses.subnets(host));
+        }
+        // The installer verifies the pooler from the primary.
+        clients.extend(members.iter().copied().chain(addresses.of(host)).chain([Network::LOOPBACK]));
+    }
+    let mut lines = vec![
+        format!("# {MARK}: changes made here are undone by its next run."),
+        "# The agents drain the pooler through its console.".to_owned(),
+    ];
+    lines.extend(members.iter().map(|member| format!("hostssl pgbouncer {CONSOLE_USER} {member} {SCRAM}")));
+    lines.push(format!("host pgbouncer,{AUTH_DATABASE} all {} {REJECT}", Network::ALL));
+    lines.push(format!("host all {CONSOLE_USER},{login_role} {} {REJECT}", Network::ALL));
+    lines.push("# postgres.hba and postgres.clients. Whether TLS is required is set in the .ini files.".to_owned());
+    lines.extend(translated(&rules.operator));
+    lines.extend(clients.iter().map(|network| format!("host all all {network} {SCRAM}")));
+    lines.extend(translated(&rules.last));
+    lines.join("\n") + "\n"
+}
+
+/// One sentence for each rule that the pooler cannot apply as it is.
+pub(super) fn limits(addresses: Addresses<'_>) -> Limits {
+    let rules = Lines::of(addresses.cluster, addresses.all);
+    let (mut limits, mut admits_by_address) = (Limits::default(), false);
+    for rule in parsed(&rules.operator).chain(parsed(&rules.last)) {
+        let (line, admits) = (&rule.line, method(&rule) != REJECT);
+        let is_for_every_address = rule.kind == "host" && rule.network() == Some(Network::ALL);
+        match translate(addresses, &rule) {
+            Translation::Lines(lines) if lines.is_empty() => {}
+            Translation::Lines(_) if rule.method == "trust" => {
+                limits.stricter.push(format!("`{line}` still requires a password on the pooled ports"));
+            }
+            Translation::Lines(_) if !admits && !rule.rejects() => limits.stricter.push(format!(
+                "`{line}` rejects the clients that it matches on the pooled ports, which support only passwords"
+            )),
+            Translation::Lines(_) => {}
+            Translation::Unsupported(part) if admits => limits
+                .stricter
+                .push(format!("`{line}` admits no client on the pooled ports: PgBouncer cannot evaluate `{part}`")),
+            // PostgreSQL applies such a rule to the pooler's connections, unless an earlier one admits the balancer.
+            Translation::Unsupported(_) if is_for_every_address && !admits_by_address => {}
+            Translation::Unsupported(part) => limits
+                .weaker
+                .push(format!("`{line}` would not hold on the pooled ports: PgBouncer cannot evaluate `{part}`")),
+        }
+        admits_by_address |= admits && !rule.is_local() && !is_for_every_address;
+    }
+    limits
+}
+
+/// The first of the operator's rules that may keep the owner of `database` from logging in to the pooler from a member.
+pub(crate) fn obstacle(cluster: &Cluster, all: &BTreeMap<String, Facts>, database: &Database) -> Option<String> {
+    let addresses = Addresses { cluster, all };
+    let obstructs = |rule: &Rule| {
+        let networks = addresses.networks(&[&rule.address]);
+        method(rule) == REJECT
+            && rule.may_match_login(&database.name, &database.owner, true)
+            && cluster.with(Role::Postgres).any(|member| addresses.covers(&networks, member))
+    };
+    parsed(&Lines::of(cluster, all).operator).find(obstructs).map(|rule| rule.line)
+}
+
+fn parsed(lines: &[String]) -> impl Iterator<Item = Rule> {
+    lines.iter().filter_map(|line| Rule::parse(line))
+}
+
+fn translate(addresses: Addresses<'_>, rule: &Rule) -> Translation {
+    let databases: Vec<&Token> = rule.databases.iter().filter(|token| !token.is_keyword("replication")).collect();
+    // PgBouncer has no GSSAPI encryption, and listens only on IPv4.
+    if rule.is_local() || rule.kind == "hostgssenc" || rule.address.contains(':') || databases.is_empty() {
+        return Translation::Lines(Vec::new());
+    }
+    let kind = if rule.kind == "hostnogssenc" { "host" } else { &rule.kind };
+    let networks = addresses.networks(&[&rule.address]);
+    if rule.network().is_none() && !["samenet", "samehost"].contains(&rule.address.as_str()) {
+        return Translation::Unsupported(rule.address.clone());
+    }
+    match (names(databases, &["all", "sameuser"]), names(&rule.users, &["all"])) {
+        (Ok(databases), Ok(users)) => {
+            let line = |network| format!("{kind} {databases} {users} {network} {}", method(rule));
+            Translation::Lines(networks.iter().map(line).collect())
+        }
+        (Err(part), _) | (_, Err(part)) => Translation::Unsupported(part),
+    }
+}
+
+/// A list of databases or users, or its first entry that is a group, a file or a regular expression.
+fn names<'a>(tokens: impl IntoIterator<Item = &'a Token>, keywords: &[&str]) -> Result<String, String> {
+    let name = |token: &Token| {
+        let is_unquoted = token.is_keyword(&token.text);
+        let is_group = token.text.starts_with(['+', '@']) || ["samerole", "samegroup"].contains(&token.text.as_str());
+        if keywords.iter().any(|keyword| token.is_keyword(keyword)) {
+            Ok(token.text.clone())
+        } else if (is_unquoted && is_group) || token.text.starts_with('/') || token.text.contains('"') {
+            Err(token.text.clone())
+        } else {
+            Ok(format!("\"{}\"", token.text))
+        }
+    };
+    Ok(tokens.into_iter().map(name).collect::<Result<Vec<_>, _>>()?.join(","))
+}
+
+/// PgBouncer logs in to PostgreSQL with the keys of the client's SCRAM exchange, so every client needs a password.
+fn method(rule: &Rule) -> &'static str {
+    match rule.method.as_str() {
+        _ if rule.line.contains("clientcert=") => REJECT,
+        SCRAM | "trust" => SCRAM,
+        // With `md5`, PgBouncer uses SCRAM for every role that has a SCRAM verifier.
+        "md5" | "password" => "md5",
+        _ => REJECT,
+    }
+}

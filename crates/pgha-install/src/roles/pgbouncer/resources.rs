@@ -1,0 +1,49 @@
+//! The files and units of a pooler.
+
+use super::lookup::login_role;
+use super::names::{CA_FILE, CERTIFICATE, CERTIFICATE_FILE, DIRECTORY, HBA_FILE, Instance, USER, USERS_FILE};
+use super::version::is_modern;
+use super::{config, hba};
+use crate::credentials::pki::{Authority, Pair};
+use crate::inventory::Pooler;
+use crate::resource::{File, Mask, SystemUser, Unit};
+use crate::roles::addresses::Addresses;
+use crate::roles::blueprint::HostContext;
+use crate::roles::steps::{Phase, StepBuilder};
+use crate::roles::template::RenderError;
+
+const UNIT_FILE: &str = "/etc/systemd/system/pgha-pgbouncer@.service";
+const RELOAD_SCRIPT: &str = "/usr/local/lib/pgha/pgbouncer-reload";
+
+pub(super) fn add(context: &HostContext<'_>, pooler: &Pooler, steps: &mut StepBuilder) -> Result<(), RenderError> {
+    let (secrets, pki) = (&context.blueprint.secrets, &context.blueprint.pki);
+    // The package would start its own service on port 6432.
+    steps.first(Mask("pgbouncer.socket"));
+    steps.first(Mask("pgbouncer.service"));
+    steps.user(SystemUser { name: USER, home: "/nonexistent" });
+    steps.directory(DIRECTORY, 0o750, "root", USER);
+    let own = |path: &str, text: String| File::public(path, text).owned(0o640, "root", USER);
+    let certificate = pki.of(CERTIFICATE, context.host).map(Pair::joined).unwrap_or_default();
+    steps.file(own(CERTIFICATE_FILE, certificate).without_diff());
+    steps.file(File::public(CA_FILE, pki.authority(Authority::Cluster)).without_diff());
+    steps.file(own(USERS_FILE, config::users(secrets)).without_diff());
+    let addresses = Addresses { cluster: context.cluster, all: context.all };
+    steps.file(own(HBA_FILE, hba::text(addresses, context.host, &login_role(secrets))));
+    steps.directory("/usr/local/lib/pgha", 0o755, "root", "root");
+    let reload = File::public(RELOAD_SCRIPT, include_str!("../../../../../units/lib/pgbouncer-reload"));
+    steps.file(reload.owned(0o755, "root", "root"));
+    steps.file(File::public(UNIT_FILE, include_str!("../../../../../units/systemd/system/pgha-pgbouncer@.service")));
+    for instance in Instance::ALL {
+        let path = instance.config_file();
+        steps.file(own(&path, config::render(context, pooler, instance)?));
+        // A reload cannot change the port, and a process that predates its package's upgrade refuses newer settings.
+        let fixed = format!("{}-{}", instance.port(pooler), if is_modern(context.facts) { "1.21" } else { "1.18" });
+        let unit = Unit::new(instance.unit())
+            .restart_on([UNIT_FILE])
+            .restart_on_part(format!("{path} (port and version)"), fixed)
+            .reload_on([path.as_str(), HBA_FILE, USERS_FILE, CERTIFICATE_FILE, CA_FILE])
+            .restart_impact(format!("a restart of {} closes the connections of its clients", instance.unit()));
+        steps.add(Phase::Services, unit);
+    }
+    Ok(())
+}

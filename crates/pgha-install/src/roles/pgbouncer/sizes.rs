@@ -1,0 +1,64 @@
+//! Divides `max_connections` among the balancers, their two pooled ports and the databases.
+
+use std::collections::BTreeMap;
+
+use super::names::Instance;
+use crate::host::facts::Facts;
+use crate::inventory::model::Cluster;
+use crate::inventory::{Pooler, Role};
+
+/// PostgreSQL's default.
+const MAX_CONNECTIONS: u32 = 100;
+/// The least that is left for direct connections, superusers and pgha itself.
+const RESERVED: u32 = 10;
+/// The connections of one PgBouncer process for its `auth_query`.
+pub(super) const AUTH_CONNECTIONS: u32 = 2;
+
+/// The limits of server connections of one PgBouncer process.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Sizes {
+    /// For one database, however many users share it.
+    pub(super) per_database: u32,
+    /// For one user, however many databases it uses.
+    pub(super) per_user: u32,
+}
+
+impl Sizes {
+    /// Both ports count against one server, because the primary serves readers if there is no standby.
+    pub(super) fn of(cluster: &Cluster, pooler: &Pooler, instance: Instance, max_connections: u32) -> Self {
+        let pooled = max_connections.saturating_sub(RESERVED.max(max_connections / 5));
+        let per_balancer = (pooled / balancers(cluster)).saturating_sub(2 * AUTH_CONNECTIONS);
+        let (share, chosen) = match instance {
+            Instance::Write => (per_balancer - per_balancer / 3, pooler.pool_size),
+            Instance::Read => (per_balancer / 3, pooler.read_pool_size),
+        };
+        let databases = count(cluster.databases.len());
+        let per_database = chosen.unwrap_or(share / databases).max(1);
+        Self { per_database, per_user: share.max(per_database.saturating_mul(databases)) }
+    }
+}
+
+/// The server connections that all poolers open if clients keep this many databases busy.
+pub(super) fn demand(cluster: &Cluster, pooler: &Pooler, max_connections: u32, databases: usize) -> u32 {
+    let of = |instance| {
+        let size = Sizes::of(cluster, pooler, instance, max_connections).per_database;
+        size.saturating_mul(count(databases)).saturating_add(AUTH_CONNECTIONS)
+    };
+    of(Instance::Write).saturating_add(of(Instance::Read)).saturating_mul(balancers(cluster))
+}
+
+/// The inventory's value, which takes precedence, or that of the cluster settings.
+pub(super) fn max_connections(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> u32 {
+    let name = "max_connections";
+    let stored = || all.values().find_map(|facts| facts.settings.as_ref()?.settings().parameters.get(name));
+    cluster.parameters.get(name).or_else(stored).and_then(|text| text.trim().parse().ok()).unwrap_or(MAX_CONNECTIONS)
+}
+
+fn balancers(cluster: &Cluster) -> u32 {
+    count(cluster.with(Role::Haproxy).count())
+}
+
+/// A count to divide by.
+fn count(items: usize) -> u32 {
+    u32::try_from(items).unwrap_or(u32::MAX).max(1)
+}

@@ -1,0 +1,239 @@
+//! Tests of the pooler's inventory section, configuration, access rules and plan.
+
+use std::collections::BTreeMap;
+
+use pgha_core::config::Config;
+
+use super::lookup::{self, LookupChange, login_role};
+use super::names::{HBA_FILE, Instance, PACKAGE, WRITE_UNIT};
+use super::sizes::{self, Sizes};
+use super::{hba, preflight};
+use crate::credentials::pki::Pki;
+use crate::credentials::secrets::{Renewal, Secrets};
+use crate::host::content::Content;
+use crate::host::facts::{Facts, FileFact};
+use crate::host::operation::Operation;
+use crate::inventory;
+use crate::inventory::model::{Cluster, Leaving};
+use crate::resource::Preceding;
+use crate::roles::addresses::Addresses;
+use crate::roles::binaries::Programs;
+use crate::roles::blueprint::Blueprint;
+use crate::roles::descriptor::Findings;
+use crate::roles::postgres::has_current_passwords;
+use crate::roles::postgres::names::{CONFIG, SECRETS};
+use crate::roles::registry;
+
+const HOSTS: &str = "hosts = [
+    { name = 'db', address = '10.0.0.1', roles = ['postgres', 'zookeeper', 'archive'] },
+    { name = 'lb1', address = '10.0.0.8', roles = ['haproxy'] },
+    { name = 'lb2', address = '10.0.0.9', roles = ['haproxy'] },
+]";
+const DEBIAN_12: &str = "1.18.0-1+deb12u1";
+const DEBIAN_13: &str = "1.24.1-1";
+
+fn cluster(keys: &str) -> Cluster {
+    inventory::parse("t", &format!("{HOSTS}\n{keys}")).unwrap()
+}
+
+fn blueprint(keys: &str) -> Blueprint {
+    let (cluster, directory) = (cluster(keys), tempfile::tempdir().unwrap());
+    let (path, program) = (directory.path().join("t.toml"), || Content::new(Vec::new()));
+    Blueprint {
+        secrets: Secrets::load(&path, &cluster).unwrap(),
+        pki: Pki::load(&path, &cluster, &registry::certificates(&cluster)).unwrap(),
+        programs: Programs { agent: program(), guard: program(), pghactl: program(), machine: None },
+        leaving: Leaving::default(),
+        cluster,
+    }
+}
+
+/// New hosts, to which apt offers this version of PgBouncer.
+fn facts(version: &str) -> BTreeMap<String, Facts> {
+    let facts = Facts { candidates: [(PACKAGE.to_owned(), version.to_owned())].into(), ..Facts::default() };
+    ["db", "lb1", "lb2"].map(|name| (name.to_owned(), facts.clone())).into()
+}
+
+/// The files of a host, by path.
+fn files(blueprint: &Blueprint, host: usize, version: &str) -> BTreeMap<String, String> {
+    let steps = blueprint.steps(&blueprint.cluster.hosts[host], &facts(version)).unwrap();
+    let changes = steps.iter().filter_map(|step| step.resource.diff(&Facts::default(), &Preceding::default()));
+    let file = |operation| match operation {
+        Operation::WriteFile(file) => Some((file.path, String::from_utf8_lossy(file.content.bytes()).into_owned())),
+        _ => None,
+    };
+    changes.filter_map(|change| file(change.operation)).collect()
+}
+
+fn findings(keys: &str, all: &BTreeMap<String, Facts>) -> Findings {
+    let (cluster, mut findings) = (cluster(keys), Findings::default());
+    preflight::check(&cluster, cluster.pooler.as_ref().unwrap(), all, &mut findings);
+    findings
+}
+
+/// The lines of the HBA file that follow pgha's own.
+fn access_lines(postgres: &str) -> Vec<String> {
+    let cluster = cluster(&format!("[pooler]\n[postgres]\n{postgres}"));
+    let text = hba::text(Addresses { cluster: &cluster, all: &BTreeMap::new() }, &cluster.hosts[1], "role");
+    text.lines().skip_while(|line| !line.starts_with("# postgres.hba")).skip(1).map(str::to_owned).collect()
+}
+
+#[test]
+fn without_the_section_no_file_mentions_a_pooler() {
+    let blueprint = blueprint("");
+    for (path, text) in (0..2).flat_map(|host| files(&blueprint, host, DEBIAN_13)) {
+        let is_configuration = [CONFIG, SECRETS, "/etc/haproxy/haproxy.cfg"].contains(&path.as_str());
+        assert!(!path.contains("pgbouncer") && !(is_configuration && text.contains("poole")), "{path}");
+    }
+}
+
+#[test]
+fn an_empty_section_configures_balancers_and_agents() {
+    let blueprint = blueprint("[pooler]");
+    let (member, balancer) = (files(&blueprint, 0, DEBIAN_13), files(&blueprint, 1, DEBIAN_13));
+    for (instance, port, relay) in [(Instance::Write, 6432, 16_432), (Instance::Read, 6433, 16_433)] {
+        let ini = &balancer[&instance.config_file()];
+        assert!(
+            ini.contains(&format!("\nlisten_port = {port}\n")) && ini.contains(&format!(" port={relay} ")),
+            "{ini}"
+        );
+        assert!(ini.contains("client_tls_sslmode = require\n") && ini.contains("server_tls_sslmode = verify-ca\n"));
+        assert!(balancer["/etc/haproxy/haproxy.cfg"].contains(&format!("bind 127.0.0.1:{relay}\n")));
+    }
+    assert!(balancer[HBA_FILE].contains("\nhostssl pgbouncer pgha_console 10.0.0.1/32 scram-sha-256\n"));
+    let config = Config::parse(&member[CONFIG]).unwrap();
+    let drains: Vec<String> = config.pooler.unwrap().balancers.into_iter().map(|host| host.drain).collect();
+    assert_eq!(drains, ["10.0.0.8:6434", "10.0.0.9:6434"]);
+    assert!(config.postgres.hba.iter().any(|line| line == "hostssl all +pgha_pooler 10.0.0.9/32 scram-sha-256"));
+    let ports = registry::ports(&blueprint.cluster, &blueprint.cluster.hosts[1]);
+    assert!(ports.iter().any(|port| (port.number, port.unit) == (6432, WRITE_UNIT)));
+}
+
+#[test]
+fn an_old_version_gets_no_newer_settings_and_the_plan_names_its_limit() {
+    let keys = "[pooler.parameters]\nmax_prepared_statements = 50\nignore_startup_parameters = 'options'";
+    let ini = |version| files(&blueprint(keys), 1, version).remove(&Instance::Write.config_file()).unwrap();
+    let (old, new) = (ini(DEBIAN_12), ini(DEBIAN_13));
+    assert!(!old.contains("max_prepared_statements") && !old.contains("auth_dbname"), "{old}");
+    assert!(new.contains("\nmax_prepared_statements = 50\n") && new.contains("\nauth_dbname = "), "{new}");
+    assert!(old.contains("\nignore_startup_parameters = extra_float_digits, options\n"));
+    let remarks = findings(keys, &facts(DEBIAN_12)).remarks;
+    assert!(remarks[0].starts_with("lb1, lb2: PgBouncer 1.18 does not support prepared statements"), "{remarks:?}");
+    assert_eq!(findings(keys, &facts(DEBIAN_13)).remarks, [""; 0]);
+}
+
+#[test]
+fn invalid_sections_are_refused() {
+    for (keys, error) in [
+        ("[pooler]\nport = 5432", "two services use port 5432"),
+        ("[pooler]\nread_port = 6434", "two services use port 6434"),
+        ("[pooler]\npool_size = 0", "pooler.pool_size is out of range"),
+        ("[pooler]\ndrain_timeout_ms = 60000", "pooler.drain_timeout_ms is out of range"),
+        ("[pooler.parameters]\npool_mode = 'session'", "pooler.parameters.pool_mode cannot be set"),
+        ("[pooler.parameters]\nquery_timeout = -1", "invalid value"),
+        ("[pooler.parameters]\nignore_startup_parameters = \"a\\nauth_type = any\"", "invalid value"),
+        ("[pooler]\n[[databases]]\nname = 'pgha_pooler'", "reserved for the pooler"),
+    ] {
+        let text = inventory::parse("t", &format!("{HOSTS}\n{keys}")).unwrap_err().to_string();
+        assert!(text.contains(error), "{keys}: {text}");
+    }
+    let alone = "hosts = [{ name = 'db', roles = ['postgres', 'zookeeper', 'archive'] }]\n[pooler]";
+    assert!(inventory::parse("t", alone).unwrap_err().to_string().contains("needs a host with the role `haproxy`"));
+}
+
+#[test]
+fn the_pools_of_all_balancers_fit_into_max_connections() {
+    let one = cluster("[pooler]");
+    let size = |instance| Sizes::of(&one, one.pooler.as_ref().unwrap(), instance, 100).per_database;
+    assert_eq!(Instance::ALL.map(size), [24, 12]);
+    let three = cluster("databases = [{ name = 'a' }, { name = 'b' }, { name = 'c' }]\n[pooler]");
+    for max_connections in 50..2000 {
+        let demand = sizes::demand(&three, three.pooler.as_ref().unwrap(), max_connections, 3);
+        assert!(demand + 10 <= max_connections, "{demand} of {max_connections}");
+    }
+    let remarks = findings("[pooler]\npool_size = 60", &facts(DEBIAN_13)).remarks;
+    assert!(remarks[0].contains("can open 152 connections to one server, but max_connections is 100"), "{remarks:?}");
+    let raised = "[pooler]\npool_size = 60\n[postgres.parameters]\nmax_connections = 300";
+    assert_eq!(findings(raised, &facts(DEBIAN_13)).remarks, [""; 0]);
+}
+
+#[test]
+fn clients_and_rules_are_translated_in_their_order() {
+    assert_eq!(access_lines(""), ["host all all 0.0.0.0/0 scram-sha-256"]);
+    let keys = "clients = ['10.1.0.0/16']\nhba = [
+        'host shop,replication \"all\",bob 10.1.2.3 255.255.255.0 reject',
+        'hostssl sameuser all 10.2.0.0/16 scram-sha-256 clientcert=verify-full',
+        'host all report 10.3.0.0/16 trust',
+        'host all +staff 10.4.0.0/16 scram-sha-256',
+        'local all all peer',
+    ]";
+    assert_eq!(
+        access_lines(keys),
+        [
+            "host \"shop\" \"all\",\"bob\" 10.1.2.0/24 reject",
+            "hostssl sameuser all 10.2.0.0/16 reject",
+            "host all \"report\" 10.3.0.0/16 scram-sha-256",
+            "host all all 10.0.0.1/32 scram-sha-256",
+            "host all all 10.0.0.8/32 scram-sha-256",
+            "host all all 10.1.0.0/16 scram-sha-256",
+            "host all all 127.0.0.0/8 scram-sha-256",
+        ]
+    );
+    let findings = findings(&format!("[pooler]\n[postgres]\n{keys}"), &facts(DEBIAN_13));
+    assert_eq!((findings.remarks.len(), findings.refusals.len()), (3, 0), "{findings:?}");
+}
+
+#[test]
+fn a_restriction_that_would_not_hold_is_refused() {
+    let refusals =
+        |rules: &str| findings(&format!("[pooler]\n[postgres]\nhba = [{rules}]"), &facts(DEBIAN_13)).refusals;
+    for rules in [
+        "'host all +staff 10.4.0.0/16 reject'",
+        "'host all all .example.com reject'",
+        "'host samerole all 10.4.0.0/16 pam'",
+        "'host all +staff 10.0.0.0/24 scram-sha-256', 'host all +staff all reject'",
+    ] {
+        assert_eq!(refusals(rules).len(), 1, "{rules}");
+    }
+    assert_eq!(refusals("'host all +staff all reject'"), [], "PostgreSQL applies it to the pooler's connections");
+}
+
+#[test]
+fn a_new_password_is_a_new_role_and_removal_drops_all() {
+    let mut blueprint = blueprint("[pooler]");
+    let (first, mut all) = (login_role(&blueprint.secrets), facts(DEBIAN_12));
+    let function = |name: &str| LookupChange::CreateFunction(vec![name.to_owned()]);
+    assert_eq!(lookup::changes(&blueprint, &all), [LookupChange::CreateRole(first.clone()), function("postgres")]);
+    let primary = Facts {
+        agent: [("primary".to_owned(), 200)].into(),
+        roles: [first.clone(), "pgha_pooler_of_an_operator".to_owned()].into(),
+        pooler_lookup: [("postgres".to_owned(), true), ("restored".to_owned(), false)].into(),
+        ..Facts::default()
+    };
+    all.insert("db".to_owned(), primary.clone());
+    assert_eq!(lookup::changes(&blueprint, &all), [function("restored")]);
+    all = facts(DEBIAN_13);
+    all.insert("db".to_owned(), primary);
+    assert_eq!(lookup::changes(&blueprint, &all), []);
+    blueprint.secrets = blueprint.secrets.renewed(&Renewal::Members);
+    let second = LookupChange::CreateRole(login_role(&blueprint.secrets));
+    assert_eq!(lookup::changes(&blueprint, &all), [second, LookupChange::DropRole(first)]);
+    blueprint.cluster.pooler = None;
+    assert_eq!(lookup::changes(&blueprint, &all), [LookupChange::DropAll]);
+}
+
+#[test]
+fn adding_or_removing_the_pooler_changes_no_password_of_the_members() {
+    let mut blueprint = blueprint("[pooler]");
+    let installed = |blueprint: &Blueprint| {
+        let sum = Content::new(files(blueprint, 0, DEBIAN_13)[SECRETS].clone().into_bytes()).sum().to_owned();
+        Facts { files: [(SECRETS.to_owned(), FileFact { sum, ..FileFact::default() })].into(), ..Facts::default() }
+    };
+    let with = installed(&blueprint);
+    blueprint.cluster.pooler = None;
+    let without = installed(&blueprint);
+    assert_ne!(with.files, without.files);
+    assert!(has_current_passwords(&blueprint, &with) && has_current_passwords(&blueprint, &without));
+    blueprint.secrets = blueprint.secrets.renewed(&Renewal::Members);
+    assert!(!has_current_passwords(&blueprint, &without));
+}

@@ -1,0 +1,45 @@
+//! What the PgBouncer of a balancer supports.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use super::names::PACKAGE;
+use crate::host::facts::Facts;
+use crate::inventory::Role;
+use crate::inventory::model::Cluster;
+
+/// A release of PgBouncer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Version {
+    major: u32,
+    minor: u32,
+}
+
+impl Version {
+    /// The first release with prepared statements in transaction pooling. It also has `auth_dbname`.
+    pub(super) const MODERN: Self = Self { major: 1, minor: 21 };
+
+    /// The version that is installed, or that apt will install.
+    pub(super) fn of(facts: &Facts) -> Option<Self> {
+        let text = facts.packages.get(PACKAGE).or_else(|| facts.candidates.get(PACKAGE))?;
+        let upstream = text.split_once(':').map_or(text.as_str(), |(_epoch, rest)| rest);
+        let mut numbers = upstream.split(|c: char| !c.is_ascii_digit()).map(|number| number.parse().ok());
+        Some(Self { major: numbers.next()??, minor: numbers.next()?? })
+    }
+}
+
+/// Whether the host has [`Version::MODERN`] or later. An unknown version gets the settings that all versions accept.
+pub(super) fn is_modern(facts: &Facts) -> bool {
+    Version::of(facts).is_some_and(|version| version >= Version::MODERN)
+}
+
+/// Whether every balancer is known to have [`Version::MODERN`] or later.
+pub(super) fn all_modern(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> bool {
+    cluster.with(Role::Haproxy).all(|host| all.get(host.name.as_str()).is_some_and(is_modern))
+}
+
+impl fmt::Display for Version {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", self.major, self.minor)
+    }
+}
