@@ -10,6 +10,12 @@ local HOST_TIMEOUT = 5 -- s
 local HEALTH_TIMEOUT = 30 -- s
 local AGENT_PORT = 8008
 local BACKENDS = { "primary", "replicas", "isolated" }
+-- The backends for PgBouncer's connections, which have no checks, by the backend whose checks apply to them.
+local POOLED = { primary = "pooled_primary", replicas = "pooled_replicas" }
+-- The source of a pooled login whose first connection attempt has failed, and the address of `frontend pooled_wait`.
+local SECOND_LOOPBACK = "127.0.0.2"
+-- How long a stopping primary still gets pooled logins after its agent has asked for that.
+local ADMISSION = 5 -- s
 -- Check results with which an agent denies being the primary: 503 and 404.
 local REFUSALS = { L7STS = true, L7OKC = true }
 
@@ -23,17 +29,17 @@ local function now()
     return time.sec + time.usec / 1e6
 end
 
--- Runs `step` forever. An error must not end the task: only a reload would start it again.
+-- Runs `step` forever; it may return a different pause. An error must not end the task: only a reload would start it again.
 local function every(pause, step)
     core.register_task(function()
         local reported
         while true do
-            local ok, why = pcall(step)
-            if not ok and why ~= reported then
-                reported = why
-                core.Alert("pgha.lua: " .. tostring(why))
+            local ok, result = pcall(step)
+            if not ok and result ~= reported then
+                reported = result
+                core.Alert("pgha.lua: " .. tostring(result))
             end
-            core.msleep(pause)
+            core.msleep(ok and result or pause)
         end
     end)
 end
@@ -71,6 +77,18 @@ local function accepts(host, port)
     return socket ~= nil
 end
 
+local function pooled_sessions(backend, name)
+    local server = servers_of(backend)[name]
+    return server and server:get_stats().scur or 0
+end
+
+local function close_pooled(backend, name)
+    local server = servers_of(backend)[name]
+    if server then
+        server:shut_sess()
+    end
+end
+
 -- Server states ---------------------------------------------------------------------------------------------------------
 
 -- The state in which each server was last seen, by backend.
@@ -102,6 +120,8 @@ end
 local primary
 -- When each other server was superseded, unless its agent has confirmed that since.
 local superseded = {}
+-- When a pooled login last had to wait.
+local held_at = 0
 
 -- A new primary ends the sessions of the former one, whose host may be lost and unable to close them.
 local function promote(name, servers)
@@ -114,6 +134,7 @@ local function promote(name, servers)
                 seen.primary[other] = "DOWN"
             end
             server:shut_sess()
+            close_pooled(POOLED.primary, other)
         end
     end
 end
@@ -132,6 +153,7 @@ local function follow_primary()
             core.register_task(function()
                 if not accepts(address(server)) and inspect(server) == "DOWN" then
                     server:shut_sess()
+                    close_pooled(POOLED.primary, name)
                 end
             end)
         elseif state == "UP" and before ~= "UP" then
@@ -146,7 +168,10 @@ local function follow_primary()
     end
 end
 
-every(INTERVAL, follow_primary)
+every(INTERVAL, function()
+    follow_primary()
+    return now() - held_at < 0.1 and INTERVAL // 10
+end)
 every(4 * INTERVAL, function()
     for _, backend in ipairs({ "replicas", "isolated" }) do
         for name, server in pairs(servers_of(backend)) do
@@ -163,6 +188,151 @@ core.register_action("await_primary", { "tcp-req" }, function(txn, patience)
     end
 end, 1)
 
+-- Pooled logins ---------------------------------------------------------------------------------------------------------
+
+-- Until when each member gets pooled logins although its check says that it is stopping.
+local admitted_until = {}
+-- When a pooled login was last routed to each member.
+local routed_at = {}
+
+local function primary_takes_logins()
+    local state = seen.primary[primary]
+    return state == "UP" or (state == "NOLB" and now() < (admitted_until[primary] or 0))
+end
+
+-- The standbys that are up in `backend` and not about to stop.
+local function standbys_in(backend)
+    local names = {}
+    for name, state in pairs(seen[backend]) do
+        if state == "UP" and seen.replicas[name] ~= "NOLB" then
+            table.insert(names, name)
+        end
+    end
+    return names
+end
+
+-- The backend and the members for a login of `pool`, by the same rules as on the direct ports.
+local function targets(pool)
+    local has_primary = primary_takes_logins()
+    if pool == "read" then
+        local standbys = standbys_in("replicas")
+        if #standbys == 0 and not has_primary then
+            standbys = standbys_in("isolated")
+        end
+        if #standbys > 0 then
+            return POOLED.replicas, standbys
+        end
+    end
+    return POOLED.primary, { has_primary and primary or nil }
+end
+
+local probe_queue, probing, accepted_at = {}, {}, {}
+
+local function probe()
+    local name = table.remove(probe_queue, 1)
+    if accepts(address(core.backends.primary.servers[name])) then
+        accepted_at[name] = now()
+    else
+        core.msleep(INTERVAL)
+    end
+    probing[name] = nil
+end
+
+-- Whether the member's PostgreSQL has accepted a connection since `time`. If not, a task finds out, so that the caller can
+-- turn to another member meanwhile.
+local function has_accepted_since(name, time)
+    local has_accepted = (accepted_at[name] or 0) >= time
+    if not has_accepted and not probing[name] then
+        probing[name] = true
+        table.insert(probe_queue, name)
+        core.register_task(probe)
+    end
+    return has_accepted
+end
+
+-- The target with the fewest pooled sessions. With `failed_at`, only those count that have accepted a connection since.
+local function choose(pool, failed_at)
+    local backend, names = targets(pool)
+    local best, fewest
+    for _, name in ipairs(names) do
+        if not failed_at or has_accepted_since(name, failed_at) then
+            local sessions = pooled_sessions(backend, name)
+            if not best or sessions < fewest then
+                best, fewest = name, sessions
+            end
+        end
+    end
+    return backend, best
+end
+
+-- Reads a pool's name and `failed_at`, and closes the connection when there is a target, or after a second.
+core.register_service("await_target", "tcp", function(applet)
+    local pool, failed_at = applet:getline():match("^(%l+) (%S+)\n$")
+    local deadline = now() + 1
+    while now() < deadline and applet.f:stopping() == 0 and not select(2, choose(pool, tonumber(failed_at))) do
+        held_at = now()
+        core.msleep(INTERVAL // 10)
+    end
+end)
+
+-- An action must not poll: on a busy host, HAProxy 2.6 can miss the end of its sleep. It always notices a closed socket.
+local function await_target(port, pool, failed_at)
+    local socket = core.tcp()
+    socket:settimeout(5)
+    if socket:connect(SECOND_LOOPBACK, port) then
+        socket:send(("%s %s\n"):format(pool, failed_at))
+        socket:receive(1)
+    else
+        core.msleep(INTERVAL)
+    end
+    socket:close()
+end
+
+-- Sets the backend and the member for a login of PgBouncer. Holds it for at most `patience` seconds while there is none.
+core.register_action("route_pooled", { "tcp-req" }, function(txn, pool, patience)
+    local begun = now()
+    local failed_at = txn.f:src() == SECOND_LOOPBACK and begun
+    while now() < begun + tonumber(patience) do
+        -- The old process runs no checks after a reload. Without a member, the backend passes the login to the new one.
+        if txn.f:stopping() == 1 then
+            txn:set_var("txn.backend", POOLED.primary)
+            return
+        end
+        local backend, name = choose(pool, failed_at)
+        if name then
+            routed_at[name] = now()
+            txn:set_var("txn.backend", backend)
+            txn:set_var("txn.member", name)
+            return
+        end
+        await_target(txn.f:dst_port(), pool, failed_at)
+    end
+end, 2)
+
+-- Whether the member has pooled sessions, or may get one. A login that was just routed is not counted as a session yet.
+local function is_pooled_to(name)
+    return (name == primary and primary_takes_logins())
+        or seen.replicas[name] == "UP"
+        or now() - (routed_at[name] or 0) < 0.02
+        or pooled_sessions(POOLED.primary, name) + pooled_sessions(POOLED.replicas, name) > 0
+end
+
+-- Serves an agent that is about to stop PostgreSQL. `admit NAME` exempts pooled logins from its failing check for a few
+-- seconds, and `hold NAME` ends that. So only the check ever holds logins, and an agent that dies leaves nothing behind.
+-- The answer is `busy` or `drained`.
+core.register_service("drain", "tcp", function(applet)
+    while true do
+        local verb, name = applet:getline():match("^(%l+) (%S+)\n$")
+        if (verb ~= "admit" and verb ~= "hold") or applet.f:stopping() == 1 then
+            return
+        end
+        if core.backends.primary.servers[name] then
+            admitted_until[name] = verb == "admit" and now() + ADMISSION or nil
+        end
+        applet:send(is_pooled_to(name) and "busy\n" or "drained\n")
+    end
+end)
+
 -- Lost hosts ------------------------------------------------------------------------------------------------------------
 
 -- The agent's port comes first because PostgreSQL logs every connection.
@@ -173,11 +343,12 @@ end
 
 -- Sessions continue on a server that is down or in maintenance, and in the old process after a reload, which runs no checks.
 -- Keepalives cover them only while they are idle, and `tcp-ut` would also end a session whose backend is too busy to read.
-local function watch_host(server)
+local function watch_host(server, name, pooled)
     local failing_since
     every(1000, function()
         local state, _, sessions = inspect(server)
         local started = now()
+        sessions = sessions + pooled_sessions(pooled, name)
         if sessions == 0 or (state == "UP" and core.get_info().Stopping == 0) or is_reachable(server) then
             failing_since = nil
             return
@@ -186,14 +357,15 @@ local function watch_host(server)
         if now() - failing_since >= HOST_TIMEOUT then
             core.Warning(("%s is unreachable: closing %d sessions"):format(server:get_addr(), sessions))
             server:shut_sess()
+            close_pooled(pooled, name)
         end
     end)
 end
 
 core.register_init(function()
     for _, backend in ipairs(BACKENDS) do
-        for _, server in pairs(servers_of(backend)) do
-            watch_host(server)
+        for name, server in pairs(servers_of(backend)) do
+            watch_host(server, name, POOLED[backend])
         end
     end
 end)
@@ -208,6 +380,7 @@ every(1000, function()
                 local readers = servers_of(backend)[name]
                 if inspect(readers) == "DOWN" then
                     readers:shut_sess()
+                    close_pooled(POOLED[backend], name)
                 end
             end
         end
@@ -236,7 +409,7 @@ local function is_in_use(name)
         local server = servers_of(backend)[name]
         if server then
             local state, _, sessions = inspect(server)
-            if state == "UP" or sessions > 0 then
+            if state == "UP" or sessions + pooled_sessions(POOLED[backend], name) > 0 then
                 return true
             end
         end

@@ -10,6 +10,7 @@ mod jobs;
 mod journal;
 mod monitors;
 mod peer_client;
+mod pooler;
 mod postgres;
 mod quarantine;
 #[cfg(test)]

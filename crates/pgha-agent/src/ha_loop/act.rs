@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use pgha_core::decide::action::{Action, StartAs};
+use pgha_core::decide::action::{Action, Drain, StartAs};
 use pgha_core::diagnostics::reason::Reason;
 use pgha_core::observation::{Dcs, JobKind, Lineage, Postgres, Role};
 use pgha_core::types::name::{NodeName, SlotName};
@@ -54,8 +54,8 @@ impl Agent {
                 self.begin(JobKind::Prepare, false, |_| jobs::prepare(context))?;
             }
             Action::Start(how) => self.start(how, input)?,
-            Action::Stop { checkpoint } => {
-                let (context, how) = (self.context.clone(), self.how_to_stop(checkpoint, input));
+            Action::Stop { checkpoint, drain } => {
+                let (context, how) = (self.context.clone(), self.how_to_stop(checkpoint, drain, input));
                 self.begin(JobKind::Stop, false, |_| jobs::stop(context, how))?;
             }
             Action::Promote { epoch, not_after, timeline } => {
@@ -195,7 +195,7 @@ impl Agent {
         Ok(())
     }
 
-    fn how_to_stop(&self, prepared: bool, input: &LoopInput) -> Stop {
+    fn how_to_stop(&self, prepared: bool, drain: Drain, input: &LoopInput) -> Stop {
         // A leader that takes too long is killed (`primary_stop_timeout`).
         let limit = self.decoder.config().and_then(|config| config.settings().primary_stop_timeout);
         let timeout = limit.map_or(PREPARATION_TIMEOUT, |limit| PREPARATION_TIMEOUT.min(limit.duration() / 2));
@@ -208,7 +208,7 @@ impl Agent {
             Some((Reason::HandingOver { .. }, _)) => LastWal::LeftToSuccessor,
             _ => LastWal::LeftToOthers,
         };
-        Stop { prepared, last_wal, timeout }
+        Stop { prepared, drain, last_wal, timeout }
     }
 
     fn start(&mut self, how: StartAs, input: &LoopInput) -> anyhow::Result<()> {

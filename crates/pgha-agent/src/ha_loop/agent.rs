@@ -100,7 +100,7 @@ impl Agent {
         }
         let Inherited { lease, electorate, addresses, .. } = inherited;
         let (publisher, published) = watch::channel(Arc::new(StatusSnapshot::new(config, lease)));
-        let settings = member_settings::settings(config, &context.reloadable.current().settings.tags);
+        let settings = member_settings::settings(config, &context.reloadable.current().settings);
         // The saved settings apply if the `config` znode cannot be parsed.
         let decoder = Decoder::remembering(state_writer::kept_config(&config.state_dir));
         let memory = Memory {

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use pgha_core::config::{Supervisor, Tags};
+use pgha_core::config::Supervisor;
 use pgha_core::decide::Memory;
 use pgha_core::decide::action::Action;
 use pgha_core::diagnostics::overrides::OverrideHistory;
@@ -101,8 +101,8 @@ impl Agent {
             self.state_writer.know(known.clone());
         }
         let cluster = || settings::cluster_parameters(&self.context, self.decoder.config());
-        if let Some(tags) = self.configuration.poll(&self.context, &self.wake, cluster) {
-            self.reconfigure(&tags);
+        if self.configuration.poll(&self.context, &self.wake, cluster) {
+            self.reconfigure();
         }
         let surroundings = (&self.context, &self.wake);
         self.reload |= self.settings_tracker.poll(surroundings, input, &self.known, self.decoder.config());
@@ -135,6 +135,7 @@ impl Agent {
         if self.may_order() {
             self.skip_silent_archive(input).await;
         }
+        self.monitors.zookeeper_leader.poll(&self.context, &self.member, &self.zookeeper);
         if !std::mem::take(&mut self.troubled) {
             self.failed.clear();
         }
@@ -229,8 +230,8 @@ impl Agent {
     }
 
     /// Applies a reloaded configuration.
-    fn reconfigure(&mut self, tags: &Tags) {
-        let settings = member_settings::settings(&self.context.config, tags);
+    fn reconfigure(&mut self) {
+        let settings = member_settings::settings(&self.context.config, &self.context.reloadable.current().settings);
         let first_settings = member_settings::first_settings(&self.context);
         if (&settings, &first_settings) != (self.member.settings(), self.member.first_settings()) {
             self.member.reconfigure(settings, first_settings);

@@ -11,12 +11,13 @@ use crate::quarantine::analysis::start_analysis;
 
 impl Agent {
     pub(super) fn job_ended(&mut self, ended: EndedJob) {
+        let failed = |why: &str, canceled| {
+            Some(Arc::new(FailedJob { job: ended.kind, why: why.to_owned(), at: clock::now(), canceled }))
+        };
         match &ended.outcome {
-            Outcome::Done => self.failed_job = self.failed_job.take().filter(|failed| failed.job != ended.kind),
-            Outcome::Failed(failure) => {
-                let failed = FailedJob { job: ended.kind, why: failure.why.clone(), at: clock::now() };
-                self.failed_job = Some(Arc::new(failed));
-            }
+            Outcome::Done => self.failed_job = self.failed_job.take().filter(|last| last.job != ended.kind),
+            Outcome::Failed(failure) => self.failed_job = failed(&failure.why, false),
+            Outcome::Canceled(why) => self.failed_job = failed(why, true),
         }
         if ended.outcome == Outcome::Done && ended.kind == JobKind::Stop {
             self.probe.connection().close();

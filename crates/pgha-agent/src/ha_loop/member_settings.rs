@@ -1,11 +1,12 @@
 //! Derives the settings of the member's state machine, and the first `config` znode, from `agent.toml`.
 
-use pgha_core::config::{Config, Tags, WatchdogMode};
+use pgha_core::config::{Config, Reloadable, WatchdogMode};
 use pgha_core::decide::Settings;
 use pgha_core::types::time::Millis;
 use pgha_core::wire::{ClusterConfig, MemberTags};
 
 use crate::context::Context;
+use crate::pooler::PoolerDrain;
 
 /// Longer than replay usually stalls for a query or for its own apply delay.
 const STALL_TIMEOUT: Millis = Millis::from_secs(300);
@@ -15,7 +16,8 @@ const STALL_TIMEOUT: Millis = Millis::from_secs(300);
 const TORN: u64 = 1 << 20;
 
 /// The settings of the decision rules.
-pub(super) fn settings(config: &Config, tags: &Tags) -> Settings {
+pub(super) fn settings(config: &Config, current: &Reloadable) -> Settings {
+    let tags = &current.tags;
     let announced = MemberTags::from(tags);
     Settings {
         me: config.name.clone(),
@@ -27,6 +29,7 @@ pub(super) fn settings(config: &Config, tags: &Tags) -> Settings {
         stall_timeout: STALL_TIMEOUT,
         torn_tail_bytes: TORN,
         handover_lag_bytes: Settings::default_handover_lag_bytes(),
+        drain_timeout: current.pooler.as_ref().map(PoolerDrain::longest),
         watchdog_required: config.watchdog.mode == WatchdogMode::Required,
     }
 }

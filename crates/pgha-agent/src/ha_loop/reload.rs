@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use futures_util::FutureExt as _;
-use pgha_core::config::{Changes, Config, Secrets, Tags};
+use pgha_core::config::{Changes, Config, Secrets};
 use pgha_core::diagnostics::finding::Finding;
 use pgha_core::postgres::hba;
 use pgha_host::program;
@@ -57,23 +57,21 @@ impl Configuration {
     }
 
     /// Applies a finished read, and starts one for new requests; `cluster` returns the cluster's parameters. Returns
-    /// the member's tags if a configuration was applied.
+    /// whether a configuration was applied.
     pub(super) fn poll(
         &mut self,
         context: &Arc<Context>,
         wake: &Arc<Notify>,
         cluster: impl FnOnce() -> BTreeMap<String, String>,
-    ) -> Option<Tags> {
-        let mut tags = None;
+    ) -> bool {
+        let mut is_applied = false;
         if let Some((asked, reading)) = self.reading.take_if(|(_, reading)| reading.is_finished()) {
             let read = match reading.now_or_never() {
                 Some(Ok(read)) => read.map_err(|error| format!("{error:#}")),
                 _ => Err("reading the configuration failed".to_owned()),
             };
-            let outcome = read.map(|files| {
-                tags = Some(files.config.tags.clone());
-                self.take_up(context, files)
-            });
+            let outcome = read.map(|files| self.take_up(context, files));
+            is_applied = outcome.is_ok();
             if let Err(why) = &outcome {
                 tracing::error!(%why, "the configuration is invalid; keeping the previous one");
                 self.finding = Some(Finding::ConfigurationRefused { why: why.clone() });
@@ -91,7 +89,7 @@ impl Configuration {
             });
             self.reading = Some((std::mem::take(&mut self.asked), reading));
         }
-        tags
+        is_applied
     }
 
     /// Applies the files, and describes the outcome.

@@ -85,6 +85,8 @@ pub(crate) struct FailedJob {
     pub(crate) job: JobKind,
     pub(crate) why: String,
     pub(crate) at: Instant,
+    /// It was a stop that a drain called off.
+    pub(crate) canceled: bool,
 }
 
 /// The WAL position that this member reports to the others.

@@ -5,8 +5,13 @@ use std::path::Path;
 use pgha_core::diagnostics::failure::{Class, Failure};
 
 #[derive(Debug, thiserror::Error)]
-#[error("{}", .0.why)]
-pub(crate) struct JobError(pub(super) Failure);
+pub(crate) enum JobError {
+    #[error("{}", .0.why)]
+    Failed(Failure),
+    /// A drain has called the stop off; PostgreSQL is untouched.
+    #[error("{0}")]
+    CalledOff(String),
+}
 
 impl JobError {
     /// The HA loop has canceled the job.
@@ -16,17 +21,17 @@ impl JobError {
 
     /// A failure of no particular class.
     pub(crate) fn other(why: impl Into<String>) -> Self {
-        Self(Failure::new(Class::Other, why))
+        Self::Failed(Failure::new(Class::Other, why))
     }
 
     /// A failure caused by this host.
     pub(crate) fn environment(why: impl Into<String>) -> Self {
-        Self(Failure::new(Class::Environment, why))
+        Self::Failed(Failure::new(Class::Environment, why))
     }
 
     /// The data cannot be used any further.
     pub(crate) fn data(why: impl Into<String>) -> Self {
-        Self(Failure::new(Class::Data, why))
+        Self::Failed(Failure::new(Class::Data, why))
     }
 
     /// For `map_err`: what was being done, and the cause.
@@ -43,6 +48,6 @@ impl JobError {
 
 impl From<Failure> for JobError {
     fn from(failure: Failure) -> Self {
-        Self(failure)
+        Self::Failed(failure)
     }
 }

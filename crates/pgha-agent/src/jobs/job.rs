@@ -97,12 +97,14 @@ impl Job {
     pub(crate) async fn outcome(self) -> EndedJob {
         let outcome = match self.thread.await {
             Ok(Ok(())) => Outcome::Done,
-            Ok(Err(JobError(failure))) => Outcome::Failed(failure),
+            Ok(Err(JobError::Failed(failure))) => Outcome::Failed(failure),
+            Ok(Err(JobError::CalledOff(why))) => Outcome::Canceled(why),
             Err(error) => Outcome::Failed(Failure::new(Class::Other, error.to_string())),
         };
         let millis = clock::now().since(self.since).0;
         match &outcome {
             Outcome::Done => tracing::info!(job = %self.kind, millis, "job done"),
+            Outcome::Canceled(why) => tracing::warn!(job = %self.kind, millis, %why, "job called off"),
             Outcome::Failed(Failure { class, why }) => {
                 tracing::error!(job = %self.kind, millis, ?class, %why, "job failed");
             }

@@ -5,12 +5,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use pgha_core::decide::action::Drain;
 use pgha_core::observation::ControlState;
 use pgha_host::postmaster::{Archiver, Postmaster};
 
 use super::error::JobError;
 use super::progress::unless_stalled;
 use crate::context::Context;
+use crate::pooler::{CalledOff, PoolerDrain};
 use crate::postgres::client::connection::Connection;
 use crate::postgres::client::error::QueryError;
 use crate::postgres::client::foreign_senders::Members;
@@ -41,14 +43,20 @@ const STALL: Duration = Duration::from_secs(3);
 /// New clients wait in the balancer while the last segment is filled.
 const FILLING: Duration = Duration::from_secs(1);
 
+/// In a drain, the time for the balancers to notice the stop and for filling the last segment. `pgha.lua` admits pooled logins
+/// for longer than this.
+const DRAIN_NOTICE: Duration = Duration::from_millis(3500);
+
 /// How PostgreSQL is stopped.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Stop {
     /// Most of the shutdown checkpoint's work is done while clients are still served, and balancers keep new ones waiting before the
     /// others lose their sessions.
     pub(crate) prepared: bool,
+    /// Whether the poolers are drained first, and whether a long transaction calls the stop off.
+    pub(crate) drain: Drain,
     pub(crate) last_wal: LastWal,
-    /// The longest wait for load balancers and the archiver before the shutdown begins.
+    /// The longest wait for load balancers and the archiver before the shutdown begins. A drain has its own limits.
     pub(crate) timeout: Duration,
 }
 
@@ -75,8 +83,12 @@ impl LastWal {
 
 impl Stop {
     /// For a standby, whose readers can move to another one.
-    pub(super) const OF_STANDBY: Self =
-        Self { prepared: true, last_wal: LastWal::LeftToOthers, timeout: Duration::from_secs(3) };
+    pub(super) const OF_STANDBY: Self = Self {
+        prepared: true,
+        drain: Drain::BestEffort,
+        last_wal: LastWal::LeftToOthers,
+        timeout: Duration::from_secs(3),
+    };
 }
 
 pub(crate) async fn stop(context: Arc<Context>, how: Stop) -> Result<(), JobError> {
@@ -85,8 +97,9 @@ pub(crate) async fn stop(context: Arc<Context>, how: Stop) -> Result<(), JobErro
         return Ok(());
     };
     let mut connection = Connection::new(&context.config, Duration::from_secs(2));
-    if how.prepared {
-        prepare(&context, &mut connection, how, postmaster).await;
+    if let Err(CalledOff(why)) = prepare(&context, &mut connection, how, postmaster).await {
+        context.stopping.store(false, Ordering::Relaxed);
+        return Err(JobError::CalledOff(why));
     }
     let members = Members::find(postmaster, &mut connection, &context.config.postgres.replication_user).await;
     drop(connection);
@@ -159,21 +172,42 @@ async fn waits_only_for(archiver: &Archiver, context: &Context) -> bool {
     is_written
 }
 
-/// Does what can be done of a stop while clients are served.
-async fn prepare(context: &Context, connection: &mut Connection, how: Stop, postmaster: Postmaster) {
-    let begun = Instant::now();
-    let left = || how.timeout.saturating_sub(begun.elapsed());
-    let has_archive = context.config.archive.is_some();
-    checkpoint(connection, postmaster).await;
-    if has_archive && how.last_wal != LastWal::Archived {
-        archive_backlog(&context.config.postgres.data_dir, left()).await;
+/// Does what can be done of a stop while clients are served, and then drains the poolers.
+async fn prepare(
+    context: &Context,
+    connection: &mut Connection,
+    how: Stop,
+    postmaster: Postmaster,
+) -> Result<(), CalledOff> {
+    let mut deadline = Instant::now() + how.timeout;
+    let left = |deadline: Instant| deadline.saturating_duration_since(Instant::now());
+    let prepares_archive = how.prepared && context.config.archive.is_some();
+    let flush = async {
+        if how.prepared {
+            checkpoint(connection, postmaster).await;
+        }
+        if prepares_archive && how.last_wal != LastWal::Archived {
+            archive_backlog(&context.config.postgres.data_dir, left(deadline)).await;
+        }
+    };
+    let (mut drain, ()) = tokio::join!(PoolerDrain::open(context, how.drain), flush);
+    if let Some(drain) = &mut drain {
+        drain.await_long_transactions().await?;
+        // Pooled clients would be held for as long as any balancer does not know of the stop.
+        deadline = Instant::now() + DRAIN_NOTICE;
+    } else if !how.prepared {
+        return Ok(());
     }
     context.stopping.store(true, Ordering::Relaxed);
-    context.balancers.turn_away(left()).await;
-    if let Some(size) = context.segment_size().filter(|_| has_archive)
-        && let Err(error) = last_segment::fill(connection, size, FILLING.min(left())).await
+    context.balancers.turn_away(left(deadline)).await;
+    if let Some(size) = context.segment_size().filter(|_| prepares_archive)
+        && let Err(error) = last_segment::fill(connection, size, FILLING.min(left(deadline))).await
     {
         tracing::debug!(%error, "cannot fill the last WAL segment; the shutdown will take longer");
+    }
+    match drain {
+        Some(drain) => drain.finish().await,
+        None => Ok(()),
     }
 }
 

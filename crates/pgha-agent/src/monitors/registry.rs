@@ -13,13 +13,16 @@ use super::archive_timeout::ArchiveWait;
 use super::backups::BackupWatch;
 use super::databases::Databases;
 use super::disk::DiskProbe;
+use super::failovers::FailoverWatch;
 use super::logins::Logins;
+use super::poolers::PoolerWatch;
 use super::readiness::Readiness;
 use super::replication::LogWatcher;
 use super::restore_tests::RestoreTests;
 use super::slot_consumers::ConsumerWatch;
 use super::stray_timelines::TimelineWatch;
 use super::writable_paths::WritablePaths;
+use super::zookeeper_leader::ZooKeeperLeader;
 use crate::context::Context;
 use crate::postgres::client::heartbeat::Heartbeat;
 
@@ -30,9 +33,12 @@ pub(crate) struct Monitors {
     pub(crate) logins: Logins,
     pub(crate) replication: LogWatcher,
     pub(crate) stray_timelines: TimelineWatch,
+    pub(crate) zookeeper_leader: ZooKeeperLeader,
     archive_conflicts: ArchiveConflicts,
     backups: BackupWatch,
     databases: Databases,
+    failovers: FailoverWatch,
+    poolers: PoolerWatch,
     readiness: Readiness,
     restore_tests: RestoreTests,
     slot_consumers: ConsumerWatch,
@@ -44,13 +50,20 @@ impl Monitors {
     pub(crate) fn start(context: &Arc<Context>) -> io::Result<Self> {
         Ok(Self {
             archive_wait: ArchiveWait::new(),
-            disk: DiskProbe::begin(&context.config.postgres.data_dir, context.config.timing().ttl)?,
+            disk: DiskProbe::begin(
+                &context.config.postgres.data_dir,
+                context.config.timing().ttl,
+                context.measurements.clone(),
+            )?,
             logins: Logins::default(),
             replication: LogWatcher::default(),
             stray_timelines: TimelineWatch::default(),
+            zookeeper_leader: ZooKeeperLeader::resume(context),
             archive_conflicts: ArchiveConflicts::default(),
             backups: BackupWatch::default(),
             databases: Databases::default(),
+            failovers: FailoverWatch::default(),
+            poolers: PoolerWatch::default(),
             readiness: Readiness::start(context)?,
             restore_tests: RestoreTests::default(),
             slot_consumers: ConsumerWatch::default(),
@@ -66,6 +79,9 @@ impl Monitors {
         config: Option<&ClusterConfig>,
         has_lease: bool,
     ) -> Vec<Finding> {
+        if self.failovers.observe(&context.config.name, documents.leader.as_ref(), !documents.failover.is_empty()) {
+            context.measurements.count_failover();
+        }
         // Roles are repaired only under a valid lease, and not before the first leader has created them.
         let is_new = matches!(&observation.dcs, Dcs::Seen(it) if !matches!(it.initialize, Initialize::Done(_)));
         let is_full = observation.places.is_some_and(|places| places.is_full());
@@ -73,8 +89,10 @@ impl Monitors {
         found.extend(self.archive_conflicts.poll(context, observation, heartbeat));
         found.extend(self.backups.poll(context, observation));
         found.extend(self.databases.poll(context, observation));
+        found.extend(self.poolers.poll(context, observation, has_lease));
         found.extend(self.restore_tests.poll(context, observation, documents));
         found.extend(self.slot_consumers.poll(context, observation, heartbeat, config));
+        found.extend(self.zookeeper_leader.finding(observation));
         found.extend(self.writable_paths.poll(context, observation.now));
         found
     }

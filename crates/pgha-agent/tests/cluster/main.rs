@@ -5,6 +5,7 @@
 mod access;
 mod alone;
 mod archive;
+mod balancer;
 mod candidates;
 mod causes;
 mod cleanup;
@@ -17,6 +18,7 @@ mod hosts;
 mod journals;
 mod operations;
 mod place;
+mod pooler;
 mod readers;
 mod readiness;
 mod reaper;
@@ -308,6 +310,7 @@ async fn a_switchover_loses_nothing_and_needs_no_rewind() {
         leader: Some(primary.as_str().try_into().unwrap()),
         candidate: Some(standby.as_str().try_into().unwrap()),
         scheduled_at: None,
+        force: false,
     };
     let agent = world.member(&primary).authorized();
     let turned_away = async {

@@ -39,7 +39,7 @@ pub(crate) fn is_possible() -> bool {
 
 /// A port for a server that starts later, and again after a crash. Not one that the kernel picks: those are also given
 /// to outgoing connections, which may hold it when the server comes.
-fn free_port() -> u16 {
+pub(crate) fn free_port() -> u16 {
     static NEXT: AtomicU16 = AtomicU16::new(0);
     // Test programs that run at the same time begin at different places.
     let begin = u16::try_from(std::process::id() % 20_000).unwrap();

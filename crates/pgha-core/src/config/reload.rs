@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value};
 
 use super::bootstrap::Bootstrap;
+use super::pooler::Pooler;
 use super::postgres::Postgres;
 use super::quarantine::Quarantine;
 use super::restore::Restore;
@@ -28,6 +29,8 @@ pub struct Reloadable {
     pub quarantine: Quarantine,
     /// See [`Config::restore`].
     pub restore: Restore,
+    /// See [`Config::pooler`].
+    pub pooler: Option<Pooler>,
     /// See [`Config::bootstrap`].
     pub bootstrap: Bootstrap,
 }
@@ -52,6 +55,7 @@ impl Config {
             replication_networks: self.postgres.replication_networks.clone(),
             quarantine: self.quarantine,
             restore: self.restore.clone(),
+            pooler: self.pooler.clone(),
             bootstrap: self.bootstrap.clone(),
         }
     }
@@ -59,10 +63,19 @@ impl Config {
     /// This configuration with its reloadable values replaced.
     #[must_use]
     pub fn with(self, reloadable: Reloadable) -> Self {
-        let Reloadable { tags, defaults, parameters, hba, replication_networks, quarantine, restore, bootstrap } =
-            reloadable;
+        let Reloadable {
+            tags,
+            defaults,
+            parameters,
+            hba,
+            replication_networks,
+            quarantine,
+            restore,
+            pooler,
+            bootstrap,
+        } = reloadable;
         let postgres = Postgres { defaults, parameters, hba, replication_networks, ..self.postgres };
-        Self { postgres, restore, tags, quarantine, bootstrap, ..self }
+        Self { postgres, restore, pooler, tags, quarantine, bootstrap, ..self }
     }
 
     /// The keys that differ in `newer`.

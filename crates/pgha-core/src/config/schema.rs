@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::archive::Archive;
 use super::bootstrap::Bootstrap;
 use super::journal::Journal;
+use super::pooler::Pooler;
 use super::postgres::Postgres;
 use super::quarantine::Quarantine;
 use super::rest::Rest;
@@ -57,6 +58,9 @@ pub struct Config {
     /// Restored copies and the restore test.
     #[serde(default, skip_serializing_if = "Restore::is_default")]
     pub restore: Restore,
+    /// The connection poolers to drain before a planned stop.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pooler: Option<Pooler>,
     /// The kernel watchdog.
     #[serde(default)]
     pub watchdog: Watchdog,

@@ -18,6 +18,9 @@ pub struct Secrets {
     pub rest_username: String,
     /// Password for REST calls that change something.
     pub rest_password: String,
+    /// Password of the poolers' admin console; only with `[pooler]`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pooler_password: Option<String>,
 }
 
 impl Secrets {

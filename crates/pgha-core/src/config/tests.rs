@@ -126,3 +126,17 @@ fn addresses_are_split() {
         assert_eq!(split_host_port(bad), None, "{bad}");
     }
 }
+
+#[test]
+fn the_pooler_section_is_validated_and_reloadable() {
+    let with = |timeout: &str, read: &str| {
+        let host = format!("name = 'lb1', write = 'lb1:6432', read = '{read}', drain = 'lb1:6434'");
+        Config::parse(&format!("{SMALLEST}\n[pooler]\n{timeout}\nbalancers = [{{ {host} }}]"))
+    };
+    let config = with("", "lb1:6433").unwrap();
+    assert_eq!(config.pooler.as_ref().unwrap().drain_timeout().as_secs(), 3);
+    let changes = Config::parse(SMALLEST).unwrap().changes(&config);
+    assert_eq!(changes, Changes { taken: vec!["pooler".to_owned()], left: vec![] });
+    assert!(with("drain_timeout_ms = 0", "lb1:6433").unwrap_err().to_string().contains("from 100 to 8000"));
+    assert!(with("", "lb1").unwrap_err().to_string().contains("expected host:port"));
+}

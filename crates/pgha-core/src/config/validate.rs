@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::address::split_host_port;
 use super::archive::Archive;
 use super::error::ConfigError;
+use super::pooler::Pooler;
 use super::schema::Config;
 use crate::postgres::hba;
 use crate::postgres::parameters::{Catalog, owned};
@@ -154,6 +155,6 @@ impl Config {
         {
             return wrong("archive.path", &path.display().to_string(), "must be an absolute path");
         }
-        Ok(())
+        self.pooler.as_ref().map_or(Ok(()), Pooler::check)
     }
 }

@@ -175,6 +175,8 @@ findings! {
     AlterSystem { setting: String, value: String } = "alter_system", "{setting} = '{value}' is set by ALTER SYSTEM on this member only, and overrides the cluster's value", "run ALTER SYSTEM RESET, and set it for all members with `pghactl config set`";
     /// Configuration.
     CertificateEnds { file: String, on: String } = "certificate_ends", "the certificate {file} is valid until {on}: after it expires, this member cannot connect to ZooKeeper or the other members", "run `pgha-install` to renew it; if you use your own CA, renew the CA certificate or sign the CSRs that the installer writes";
+    /// Clients.
+    PoolerUnreachable { balancer: NodeName, address: String, why: String } = "pooler_unreachable", "the pooler on {balancer} does not answer at {address}: {why}; its clients may get errors in a switchover or restart", "check pgha-pgbouncer@write, pgha-pgbouncer@read and HAProxy on that host, and that members can reach these ports; `pgha-install` repairs their configuration";
     /// Configuration.
     ConfigurationWaits { keys: String } = "configuration_waits", "changes of {keys} in agent.toml need a restart of the agent", "run `systemctl restart pgha-agent`; PostgreSQL keeps running";
     /// Configuration.
@@ -185,6 +187,7 @@ findings! {
     /// ZooKeeper, as this host sees it.
     ZooKeeperReduced { serving: usize, servers: usize, missing: String, spare: usize } = "zookeeper_reduced", "{serving} of {servers} ZooKeeper servers are available to this host (unavailable: {missing}); it tolerates {spare} more failures", "check that pgha-zookeeper runs there, and that this host can reach it";
     ZooKeeperAtLimit { serving: usize, servers: usize, missing: String } = "zookeeper_at_limit", "only {serving} of {servers} ZooKeeper servers are available to this host (unavailable: {missing}): one more failure stops the cluster", "check that pgha-zookeeper runs there, and that this host can reach it";
+    ZooKeeperLeaderOnPrimary { attempts: u32 } = "zookeeper_leader_on_primary", "ZooKeeper's leader is still on the primary's host after {attempts} attempts to move it: a failover would wait for a ZooKeeper election", "see `journalctl -u pgha-agent -u pgha-zookeeper-step-down -u pgha-zookeeper`, and run `pgha-install` to repair the unit and its polkit rule; `pghactl config set separate_zookeeper_leader=false` stops the attempts";
     ZooKeeperSlow { limit: Millis, margin: Millis } = "zookeeper_slow", "ZooKeeper took more than {limit} to respond in the last minute; the lease tolerates {margin} per renewal", "check the disk and CPU load of the ZooKeeper hosts, or set timing = \"wide\" in the inventory";
 }
 

@@ -1,0 +1,134 @@
+//! Checks that the poolers could be drained, and resets a `server_lifetime` that an interrupted drain has left at 0.
+//!
+//! The primary checks periodically. Any member checks once when its agent starts, and after it has tried to stop PostgreSQL.
+
+use std::sync::Arc;
+
+use futures_util::FutureExt as _;
+use futures_util::future::join_all;
+use pgha_core::diagnostics::finding::Finding;
+use pgha_core::observation::{JobKind, Observation};
+use pgha_core::types::name::NodeName;
+use pgha_core::types::time::{Instant, Millis};
+use tokio::task::JoinHandle;
+
+use crate::config::reloadable::LoadedConfig;
+use crate::context::Context;
+use crate::pooler::{Console, DrainService, Logins};
+use crate::postgres::client::error::QueryError;
+
+/// Between two checks. No drain keeps the lifetime at 0 for this long.
+const PAUSE: Millis = Millis::from_secs(10);
+
+/// The check after a stop waits for this long, so that its logins do not compete with a handover.
+const AFTER_STOP: Millis = Millis::from_secs(1);
+
+#[derive(Default)]
+pub(crate) struct PoolerWatch {
+    checking: Option<JoinHandle<Poolers>>,
+    /// The primary keeps its connections, because a login costs far more than a check.
+    poolers: Option<Poolers>,
+    due: Instant,
+    /// A check has begun since this member's last drain, or since the agent started.
+    has_cleaned_up: bool,
+    found: Vec<Finding>,
+}
+
+struct Poolers {
+    loaded: Arc<LoadedConfig>,
+    endpoints: Vec<Endpoint>,
+}
+
+struct Endpoint {
+    balancer: NodeName,
+    client: Client,
+    /// The error of the last check, and whether the one before it failed too.
+    failure: Option<(String, bool)>,
+}
+
+enum Client {
+    /// `was_expiring`: its lifetime was 0 at the last check.
+    Console {
+        console: Box<Console>,
+        was_expiring: bool,
+    },
+    Service(DrainService),
+}
+
+impl PoolerWatch {
+    /// Starts a check if one is due, and returns the primary's last findings.
+    pub(crate) fn poll(&mut self, context: &Arc<Context>, observation: &Observation, is_primary: bool) -> Vec<Finding> {
+        let now = observation.now;
+        if let Some(checked) = self.checking.take_if(|checking| checking.is_finished()) {
+            self.poolers = checked.now_or_never().and_then(Result::ok);
+            self.found = self.poolers.iter().flat_map(|it| &it.endpoints).filter_map(Endpoint::finding).collect();
+        }
+        let loaded = context.reloadable.current();
+        if !is_primary || self.poolers.as_ref().is_some_and(|poolers| !Arc::ptr_eq(&poolers.loaded, &loaded)) {
+            (self.poolers, self.found) = (None, Vec::new());
+        }
+        if observation.job.is_some_and(|job| matches!(job.kind, JobKind::Stop | JobKind::CopySlots)) {
+            (self.has_cleaned_up, self.due) = (false, now + AFTER_STOP);
+        } else if !is_primary && self.has_cleaned_up {
+            self.due = now + AFTER_STOP;
+        } else if loaded.settings.pooler.is_some() && self.checking.is_none() && now >= self.due {
+            // Otherwise a lifetime of 0 may belong to another member's drain, until the next check finds it again.
+            let resets_at_once = !self.has_cleaned_up || self.poolers.is_none();
+            let mut poolers = self.poolers.take().unwrap_or_else(|| Poolers::new(context, loaded));
+            (self.has_cleaned_up, self.due) = (true, now + PAUSE);
+            self.checking = Some(tokio::spawn(async move {
+                join_all(poolers.endpoints.iter_mut().map(|endpoint| endpoint.check(resets_at_once))).await;
+                poolers
+            }));
+        }
+        self.found.clone()
+    }
+}
+
+impl Poolers {
+    fn new(context: &Context, loaded: Arc<LoadedConfig>) -> Self {
+        let mut endpoints = Vec::new();
+        for host in loaded.settings.pooler.iter().flat_map(|pooler| &pooler.balancers) {
+            let consoles = Console::all_of(host, &loaded)
+                .map(|console| Client::Console { console: Box::new(console), was_expiring: false });
+            let service = Client::Service(DrainService::of(host, &context.config, &loaded));
+            let endpoint = |client| Endpoint { balancer: host.name.clone(), client, failure: None };
+            endpoints.extend(consoles.into_iter().chain([service]).map(endpoint));
+        }
+        Self { loaded, endpoints }
+    }
+}
+
+impl Endpoint {
+    async fn check(&mut self, resets_at_once: bool) {
+        let error = match &mut self.client {
+            Client::Console { console, was_expiring } => {
+                let checked = check_lifetime(console, resets_at_once || *was_expiring).await;
+                *was_expiring = matches!(checked, Ok(true));
+                checked.err().map(|error| error.to_string())
+            }
+            Client::Service(service) => service.request(Logins::Hold).await.err().map(|error| error.to_string()),
+        };
+        self.failure = error.map(|why| (why, self.failure.is_some()));
+    }
+
+    /// A single failure, as during a restart of the pooler, is not reported.
+    fn finding(&self) -> Option<Finding> {
+        let (why, true) = self.failure.clone()? else { return None };
+        let address = match &self.client {
+            Client::Console { console, .. } => console.address.clone(),
+            Client::Service(service) => service.address.clone(),
+        };
+        Some(Finding::PoolerUnreachable { balancer: self.balancer.clone(), address, why })
+    }
+}
+
+/// Returns whether the lifetime remains 0.
+async fn check_lifetime(console: &mut Console, resets: bool) -> Result<bool, QueryError> {
+    let is_expiring = console.expires_connections().await?;
+    if is_expiring && resets {
+        console.reset_lifetime().await?;
+        tracing::info!(address = console.address, "reset a pooler's server_lifetime");
+    }
+    Ok(is_expiring && !resets)
+}

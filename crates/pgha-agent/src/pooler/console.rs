@@ -1,0 +1,111 @@
+//! A client for the admin console of one `pgbouncer` process.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use pgha_core::config::{Pooler, PoolerHost, split_host_port};
+use rustls::ClientConfig;
+use tokio::time::timeout;
+use tokio_postgres::config::SslMode;
+use tokio_postgres::{Client, NoTls};
+use tokio_postgres_rustls::MakeRustlsConnect;
+
+use crate::config::reloadable::LoadedConfig;
+use crate::postgres::client::error::QueryError;
+use crate::postgres::client::row::{Row, rows};
+
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(2);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Connects on first use, and again after an error.
+pub(crate) struct Console {
+    pub(crate) address: String,
+    params: tokio_postgres::Config,
+    tls: Option<Arc<ClientConfig>>,
+    /// `server_lifetime` outside a drain.
+    lifetime: Duration,
+    client: Option<Client>,
+}
+
+/// A connection from the pooler to any member, once its login is complete.
+#[derive(Debug)]
+pub(super) struct ServerConnection {
+    pub(super) pid: i32,
+    pub(super) user: String,
+    /// No client is using it.
+    pub(super) is_idle: bool,
+}
+
+impl Console {
+    /// The consoles of a host's poolers for writes and for reads.
+    pub(crate) fn all_of(host: &PoolerHost, loaded: &LoadedConfig) -> [Self; 2] {
+        [(&host.write, Pooler::WRITE_LIFETIME), (&host.read, Pooler::READ_LIFETIME)].map(|(address, lifetime)| {
+            let mut params = tokio_postgres::Config::new();
+            params.user(Pooler::CONSOLE_USER).dbname("pgbouncer").application_name("pgha");
+            if let Some((host, port)) = split_host_port(address) {
+                params.host(host).port(port);
+            }
+            if let Some(password) = &loaded.secrets.pooler_password {
+                params.password(password);
+            }
+            let tls = loaded.encryption().map(|encryption| encryption.config);
+            params.ssl_mode(if tls.is_some() { SslMode::Require } else { SslMode::Disable });
+            Self { address: address.clone(), params, tls, lifetime, client: None }
+        })
+    }
+
+    pub(super) async fn server_connections(&mut self) -> Result<Vec<ServerConnection>, QueryError> {
+        let mut connections = Vec::new();
+        for row in self.run("SHOW SERVERS").await? {
+            let is_idle = match row.try_get::<String>("state")?.as_str() {
+                "active" | "being_canceled" => false,
+                "idle" | "used" | "tested" => true,
+                _ => continue,
+            };
+            connections.push(ServerConnection { pid: row.try_get("remote_pid")?, user: row.try_get("user")?, is_idle });
+        }
+        Ok(connections)
+    }
+
+    /// Makes the pooler close each server connection after its transaction, and idle ones within a third of a second.
+    pub(super) async fn expire_connections(&mut self) -> Result<(), QueryError> {
+        self.run("SET server_lifetime = 0").await.map(drop)
+    }
+
+    /// Undoes [`Self::expire_connections`]. `RELOAD` would do that too, but it can abort logins.
+    pub(crate) async fn reset_lifetime(&mut self) -> Result<(), QueryError> {
+        self.run(&format!("SET server_lifetime = {}", self.lifetime.as_secs())).await.map(drop)
+    }
+
+    /// Whether [`Self::expire_connections`] is in effect.
+    pub(crate) async fn expires_connections(&mut self) -> Result<bool, QueryError> {
+        for row in self.run("SHOW CONFIG").await? {
+            if row.try_get::<String>("key")? == "server_lifetime" {
+                return Ok(row.try_get::<String>("value")? == "0");
+            }
+        }
+        Err(QueryError::Unexpected("server_lifetime"))
+    }
+
+    async fn run(&mut self, command: &str) -> Result<Vec<Row>, QueryError> {
+        let client = match self.client.take().filter(|client| !client.is_closed()) {
+            Some(client) => client,
+            None => timeout(LOGIN_TIMEOUT, self.log_in()).await.map_err(|_| QueryError::Timeout(LOGIN_TIMEOUT))??,
+        };
+        let answer = timeout(COMMAND_TIMEOUT, client.simple_query(command)).await;
+        let answer = answer.map_err(|_| QueryError::Timeout(COMMAND_TIMEOUT))??;
+        self.client = Some(client);
+        Ok(rows(answer))
+    }
+
+    async fn log_in(&self) -> Result<Client, tokio_postgres::Error> {
+        let Some(tls) = &self.tls else {
+            let (client, connection) = self.params.connect(NoTls).await?;
+            tokio::spawn(connection);
+            return Ok(client);
+        };
+        let (client, connection) = self.params.connect(MakeRustlsConnect::new(ClientConfig::clone(tls))).await?;
+        tokio::spawn(connection);
+        Ok(client)
+    }
+}

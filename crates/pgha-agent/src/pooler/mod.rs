@@ -1,0 +1,13 @@
+//! Drains the poolers on the balancers before a planned stop of PostgreSQL, so that their clients wait instead of failing.
+//!
+//! Nothing is paused. HAProxy holds a pooler's logins while this member's health check fails, and `server_lifetime = 0` makes
+//! the pooler close each server connection after its transaction. See docs/internals/design-decisions.md.
+
+mod console;
+mod drain;
+mod drain_service;
+mod sessions;
+
+pub(crate) use console::Console;
+pub(crate) use drain::{CalledOff, PoolerDrain};
+pub(crate) use drain_service::{DrainService, Logins};

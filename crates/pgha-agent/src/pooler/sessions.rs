@@ -1,0 +1,97 @@
+//! The client sessions of the local PostgreSQL, and the message that names those with long transactions.
+
+use std::fmt;
+use std::time::Duration;
+
+use pgha_core::types::time::Millis;
+use serde::Deserialize;
+
+use crate::postgres::client::connection::Connection;
+use crate::postgres::client::error::QueryError;
+
+/// How many transactions a message names.
+const NAMED: usize = 3;
+
+/// The start of a session's transaction. `xact_start` is null in one that has failed but is still open.
+const BEGIN: &str = "CASE WHEN state <> 'idle' THEN coalesce(xact_start, state_change) END";
+
+/// A row of `pg_stat_activity`, without the query: it may contain secrets, and messages are published.
+#[derive(Debug, Clone, Deserialize)]
+pub(super) struct Session {
+    pub(super) pid: i32,
+    pub(super) user: String,
+    database: String,
+    application: String,
+    /// The age of its transaction, if it has one.
+    age: Option<Millis>,
+}
+
+impl Session {
+    pub(super) fn has_transaction_older_than(&self, limit: Duration) -> bool {
+        self.age.is_some_and(|age| age.duration() >= limit)
+    }
+}
+
+impl fmt::Display for Session {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "pid {}, user {}, database {}", self.pid, self.user.escape_debug(), self.database.escape_debug())?;
+        if !self.application.is_empty() {
+            write!(f, ", application {}", self.application.escape_debug())?;
+        }
+        write!(f, ", for {:.1}s", self.age.unwrap_or_default().duration().as_secs_f64())
+    }
+}
+
+/// The sessions over TCP, the oldest transaction first.
+pub(super) async fn list(connection: &mut Connection) -> Result<Vec<Session>, QueryError> {
+    let sql = format!(
+        "SELECT coalesce(json_agg(s ORDER BY began), '[]')::text FROM ( \
+           SELECT pid, usename AS \"user\", datname AS database, application_name AS application, \
+                  began, abs(extract(epoch FROM clock_timestamp() - began) * 1000)::bigint || 'ms' AS age \
+             FROM pg_stat_activity, LATERAL (SELECT {BEGIN}) AS t (began) \
+            WHERE client_addr IS NOT NULL AND usename IS NOT NULL AND datname IS NOT NULL) AS s"
+    );
+    let json = connection.text(&sql).await?.unwrap_or_default();
+    serde_json::from_str(&json).map_err(|_| QueryError::Unexpected("pg_stat_activity"))
+}
+
+/// Terminates a session, unless it has ended its long transaction and may be serving another client by now.
+pub(super) async fn terminate(connection: &mut Connection, pid: i32, limit: Duration) -> Result<(), QueryError> {
+    let sql = format!(
+        "SELECT pg_terminate_backend(pid) FROM pg_stat_activity \
+          WHERE pid = {pid} AND {BEGIN} <= clock_timestamp() - interval '{} ms'",
+        limit.as_millis()
+    );
+    connection.text(&sql).await.map(drop)
+}
+
+/// Says, in one line, that these transactions have outlasted a wait.
+pub(super) fn still_running(sessions: &[Session], waited: Duration) -> String {
+    let mut named: Vec<String> = sessions.iter().take(NAMED).map(Session::to_string).collect();
+    if sessions.len() > NAMED {
+        named.push(format!("and {} more", sessions.len() - NAMED));
+    }
+    let subject = match sessions.len() {
+        1 => "a transaction through the pooler is".to_owned(),
+        count => format!("{count} transactions through the pooler are"),
+    };
+    format!("{subject} still running after {waited:?}: {}", named.join("; "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_message_is_one_line_of_limited_length() {
+        let json = r#"{"pid": 7, "user": "a\nb", "database": "shop", "application": "psql", "age": "42100ms"}"#;
+        let session: Session = serde_json::from_str(json).unwrap();
+        let message = |count| still_running(&vec![session.clone(); count], Duration::from_secs(3));
+        assert_eq!(
+            message(1),
+            "a transaction through the pooler is still running after 3s: \
+             pid 7, user a\\nb, database shop, application psql, for 42.1s"
+        );
+        assert!(message(50).starts_with("50 transactions") && message(50).ends_with("42.1s; and 47 more"));
+    }
+}

@@ -1,0 +1,173 @@
+//! A balancer on loopback: HAProxy with the installer's template and `pgha.lua`, and the poolers for writes and reads.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Stdio};
+use std::time::{Duration, Instant};
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use pgha_core::config::Pooler;
+use serde_json::json;
+use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
+
+use crate::SOON;
+use crate::place::{as_postgres, give_to_postgres, write_for_postgres};
+use crate::world::{self, World, free_port};
+
+const HAPROXY: &str = "/usr/sbin/haproxy";
+const PGBOUNCER: &str = "/usr/sbin/pgbouncer";
+const TEMPLATE: &str = include_str!("../../../pgha-install/templates/haproxy.cfg.tera");
+const SCRIPT: &str = include_str!("../../../../units/haproxy/pgha.lua");
+/// Of the console, and of the roles `app` and `lookup`.
+pub(crate) const PASSWORD: &str = "pooled";
+
+/// Whether the real parts are here, like [`world::is_possible`].
+pub(crate) fn is_possible() -> bool {
+    if ![HAPROXY, PGBOUNCER].iter().all(|program| Path::new(program).exists()) {
+        assert!(std::env::var_os("PGHA_TEST_ALL").is_none(), "this test needs the packages haproxy and pgbouncer");
+        eprintln!("SKIPPED: this test needs the packages haproxy and pgbouncer");
+        return false;
+    }
+    world::is_possible()
+}
+
+pub(crate) struct Balancer {
+    dir: PathBuf,
+    pub(crate) write_port: u16,
+    pub(crate) read_port: u16,
+    /// HAProxy and the two poolers, in this order.
+    processes: Vec<Child>,
+}
+
+impl Balancer {
+    /// Starts it, and configures the members, which must not be running yet. Agents connect to it over TLS.
+    pub(crate) fn start(world: &World, drain_timeout: Duration) -> Self {
+        let dir = world.archive().with_file_name("balancer");
+        fs::create_dir(&dir).unwrap();
+        give_to_postgres(&dir);
+        write_certificates(&dir);
+        let [write_port, read_port, drain_port, write_relay, read_relay] = [(); 5].map(|()| free_port());
+        let d = dir.display();
+        let sections = format!(
+            "[tls]\nauthority = '{d}/ca.pem'\ncertificate = '{d}/host.pem'\nkey = '{d}/host.pem'\n\
+             [pooler]\ndrain_timeout_ms = {}\n[[pooler.balancers]]\nname = 'lb'\n\
+             write = '127.0.0.1:{write_port}'\nread = '127.0.0.1:{read_port}'\ndrain = '127.0.0.1:{drain_port}'\n",
+            drain_timeout.as_millis()
+        );
+        for member in &world.members {
+            member.edit(|text| format!("{text}\n{sections}"));
+            let secrets = member.dir.join("secrets.toml");
+            let text = fs::read_to_string(&secrets).unwrap();
+            fs::write(secrets, format!("{text}pooler_password = '{PASSWORD}'\n")).unwrap();
+        }
+        let mut balancer = Self { dir, write_port, read_port, processes: Vec::new() };
+        balancer.start_haproxy(world, drain_port, [write_relay, read_relay]);
+        balancer.start_pooler("write", write_port, write_relay);
+        balancer.start_pooler("read", read_port, read_relay);
+        balancer
+    }
+
+    fn start_haproxy(&mut self, world: &World, drain_port: u16, [write, read]: [u16; 2]) {
+        let file = |name: &str| self.dir.join(name);
+        write_for_postgres(&file("pgha.lua"), SCRIPT);
+        write_for_postgres(&file("clients"), "127.0.0.0/8 allow\n");
+        // The members share an address, so each has a check port of its own.
+        let servers = world.members.iter().map(
+            |it| json!({"name": it.name, "address": format!("127.0.0.1:{} port {}", it.postgres_port, it.rest_port)}),
+        );
+        let values = json!({
+            "script": file("pgha.lua"), "clients": file("clients"), "servers": servers.collect::<Vec<_>>(),
+            "retries": 12, "timeout_connect": "250ms", "timeout_check": "1s", "idle_timeout": null, "primary_wait": 10,
+            "rest_port": 1, "inter": "250ms", "fastinter": "100ms", "downinter": "50ms", "primary_fall": 8, "fall": 2,
+            "read_balance": "leastconn", "max_read_lag": null, "encrypted": false, "port": free_port(),
+            "read_port": free_port(), "log_format": "%f %b/%s %ts", "cancel_request": "0000001004d2162e",
+            "pooled": {"wait": Pooler::HOLD.as_secs(), "drain_port": drain_port, "pools": [
+                {"name": "write", "port": write, "client_port": self.write_port},
+                {"name": "read", "port": read, "client_port": self.read_port},
+            ]},
+        });
+        let mut tera = tera::Tera::new();
+        tera.add_raw_templates([("haproxy", TEMPLATE.split_once("userlist statistics").unwrap().0)]).unwrap();
+        let text = tera.render("haproxy", &tera::Context::from_serialize(&values).unwrap()).unwrap();
+        let needs_root =
+            |line: &&str| ["user ", "group ", "chroot ", "stats socket "].iter().any(|it| line.trim().starts_with(it));
+        let text = text.lines().filter(|line| !needs_root(line)).collect::<Vec<_>>().join("\n") + "\n";
+        let drain = format!("bind :{drain_port}");
+        let text = text.replace(&drain, &format!("{drain} ssl crt host.pem ca-file ca.pem verify required"));
+        write_for_postgres(&file("haproxy.cfg"), &text.replace("bind :", "bind 127.0.0.1:"));
+        self.spawn(HAPROXY, &["-db", "-f", "haproxy.cfg"]);
+    }
+
+    fn start_pooler(&mut self, name: &str, port: u16, relay: u16) {
+        let users = [Pooler::CONSOLE_USER, "lookup"].map(|user| format!("\"{user}\" \"{PASSWORD}\"\n"));
+        write_for_postgres(&self.dir.join(format!("{name}.users")), &users.concat());
+        let settings = format!(
+            "[databases]\n* = host=127.0.0.1 port={relay} auth_user=lookup\n\
+             [pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\npool_mode = transaction\n\
+             auth_type = scram-sha-256\nauth_file = {name}.users\nadmin_users = {}\n\
+             client_tls_sslmode = allow\nclient_tls_cert_file = host.pem\nclient_tls_key_file = host.pem\n\
+             server_login_retry = 0\nserver_connect_timeout = 70\nlog_connections = 0\nlog_disconnections = 0\n",
+            Pooler::CONSOLE_USER
+        );
+        write_for_postgres(&self.dir.join(format!("{name}.ini")), &settings);
+        self.spawn(PGBOUNCER, &[&format!("{name}.ini")]);
+    }
+
+    fn spawn(&mut self, program: &str, args: &[&str]) {
+        let log = fs::OpenOptions::new().create(true).append(true).open(self.dir.join("log")).unwrap();
+        let mut command = as_postgres(Path::new(program));
+        command.args(args).current_dir(&self.dir).stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log);
+        self.processes.push(command.spawn().unwrap());
+    }
+
+    /// The pooler for reads accepts connections, but answers nothing.
+    pub(crate) fn freeze_read_pooler(&self) {
+        kill(Pid::from_raw(self.processes[2].id().cast_signed()), Signal::SIGSTOP).unwrap();
+    }
+
+    /// Waits until the pooler for writes does, or does not, have `server_lifetime = 0`.
+    pub(crate) async fn await_draining(&self, expected: bool) {
+        let console = connect(self.write_port, Pooler::CONSOLE_USER, "pgbouncer").await.unwrap();
+        let is_zero = |message: &SimpleQueryMessage| matches!(message, SimpleQueryMessage::Row(row) if [row.get(0), row.get(1)] == ["server_lifetime", "0"].map(Some));
+        let begun = Instant::now();
+        while console.simple_query("SHOW CONFIG").await.unwrap().iter().any(is_zero) != expected {
+            assert!(begun.elapsed() < SOON, "draining is not {expected}\n{}", self.log());
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    }
+
+    pub(crate) fn log(&self) -> String {
+        fs::read_to_string(self.dir.join("log")).unwrap_or_default()
+    }
+}
+
+impl Drop for Balancer {
+    fn drop(&mut self) {
+        for process in &mut self.processes {
+            let _ = process.kill();
+            let _ = process.wait();
+        }
+    }
+}
+
+/// A client of a pooler.
+pub(crate) async fn connect(port: u16, user: &str, database: &str) -> Result<Client, tokio_postgres::Error> {
+    let mut config = tokio_postgres::Config::new();
+    config.host("127.0.0.1").port(port).user(user).password(PASSWORD).dbname(database).application_name("shop");
+    let (client, connection) = config.connect(NoTls).await?;
+    tokio::spawn(connection);
+    Ok(client)
+}
+
+/// `ca.pem`, and `host.pem` with a certificate for 127.0.0.1 and its key.
+fn write_certificates(dir: &Path) {
+    let mut authority = rcgen::CertificateParams::default();
+    authority.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    authority.distinguished_name.push(rcgen::DnType::CommonName, "authority");
+    let authority = rcgen::CertifiedIssuer::self_signed(authority, rcgen::KeyPair::generate().unwrap()).unwrap();
+    let key = rcgen::KeyPair::generate().unwrap();
+    let host = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).unwrap().signed_by(&key, &authority).unwrap();
+    write_for_postgres(&dir.join("ca.pem"), &authority.pem());
+    write_for_postgres(&dir.join("host.pem"), &(host.pem() + &key.serialize_pem()));
+}

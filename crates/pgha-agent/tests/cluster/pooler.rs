@@ -1,0 +1,218 @@
+//! Clients of the pooler wait through planned stops and failovers, and get no errors.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use pgha_core::wire::rest::{RestartBody, SwitchoverBody};
+use tokio::task::JoinSet;
+use tokio_postgres::Client;
+
+use super::field::await_finding;
+use super::topology::await_answer;
+use super::{SOON, count, make_worms};
+use crate::balancer::{self, Balancer, PASSWORD, connect};
+use crate::world::{MemberProcess, World};
+
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
+const WRITE: &[&str] = &["BEGIN", "INSERT INTO worms DEFAULT VALUES", "COMMIT"];
+const READ: &[&str] = &["BEGIN", "SELECT count(*) FROM worms", "COMMIT"];
+
+/// A cluster with a balancer, its primary and its standby.
+async fn pooled_cluster() -> (World, Balancer, String, String) {
+    let mut world = World::new();
+    world.add("one");
+    world.add("two");
+    let balancer = Balancer::start(&world, DRAIN_TIMEOUT);
+    world.members.iter_mut().for_each(MemberProcess::start);
+    let primary = world.await_primary(&[], SOON).await;
+    let standby = if primary == "one" { "two" } else { "one" }.to_owned();
+    make_worms(&mut world, &primary, 0).await;
+    let roles = format!(
+        "CREATE ROLE lookup LOGIN SUPERUSER PASSWORD '{PASSWORD}'; \
+         CREATE ROLE app LOGIN PASSWORD '{PASSWORD}'; GRANT ALL ON worms TO app"
+    );
+    world.member(&primary).connect().await.unwrap().batch_execute(&roles).await.unwrap();
+    world.await_heir(&primary, &standby, SOON).await;
+    await_answer(&mut world, &standby, "SELECT count(*)::text FROM pg_roles WHERE rolname = 'app'", "1").await;
+    (world, balancer, primary, standby)
+}
+
+async fn application(port: u16) -> Client {
+    connect(port, "app", "postgres").await.unwrap()
+}
+
+/// Clients that never retry. Half of them log in for each transaction.
+struct Load {
+    stop: Arc<AtomicBool>,
+    clients: JoinSet<Result<i64, tokio_postgres::Error>>,
+}
+
+impl Load {
+    fn begin(pools: &[(u16, &'static [&'static str])]) -> Self {
+        let (stop, mut clients) = (Arc::new(AtomicBool::new(false)), JoinSet::new());
+        for ((port, statements), reconnects) in pools.iter().flat_map(|pool| [(*pool, false), (*pool, true)]) {
+            let stop = stop.clone();
+            clients.spawn(async move {
+                let (mut client, mut written) = (connect(port, "app", "postgres").await?, 0);
+                while !stop.load(Ordering::Relaxed) {
+                    for statement in statements {
+                        client.batch_execute(statement).await?;
+                        tokio::time::sleep(Duration::from_millis(5)).await;
+                    }
+                    written += i64::from(statements == WRITE);
+                    if reconnects {
+                        client = connect(port, "app", "postgres").await?;
+                    }
+                }
+                Ok(written)
+            });
+        }
+        Self { stop, clients }
+    }
+
+    /// Asserts that no client got an error, and that the primary has exactly the acknowledged rows.
+    async fn verify(self, world: &mut World, balancer: &Balancer, primary: &str) {
+        self.stop.store(true, Ordering::Relaxed);
+        let results = tokio::time::timeout(SOON, self.clients.join_all()).await.expect("a client is still held");
+        let written = results.into_iter().sum::<Result<i64, _>>();
+        let written = written.unwrap_or_else(|error| panic!("{error:?}\n{}\n{}", balancer.log(), world.logs()));
+        assert!(written > 0);
+        assert_eq!(count(world, primary).await, written);
+    }
+}
+
+async fn switchover(world: &mut World, primary: &str, force: bool) -> Result<(), String> {
+    let body = SwitchoverBody { leader: Some(primary.try_into().unwrap()), candidate: None, scheduled_at: None, force };
+    world.member(primary).client().switchover(&body).await.map(drop).map_err(|error| error.to_string())
+}
+
+async fn restart(world: &mut World, member: &str) -> Result<(), String> {
+    world.member(member).client().restart(&RestartBody::default()).await.map(drop).map_err(|error| error.to_string())
+}
+
+/// Returns a client in an open transaction, and the pid of its backend.
+async fn open_transaction(port: u16) -> (Client, String) {
+    let client = application(port).await;
+    let answer = client.simple_query("BEGIN; SELECT pg_backend_pid()").await.unwrap();
+    let pid = answer.iter().find_map(|message| match message {
+        tokio_postgres::SimpleQueryMessage::Row(row) => row.get(0).map(str::to_owned),
+        _ => None,
+    });
+    (client, pid.unwrap())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_switchover_causes_no_error() {
+    if !balancer::is_possible() {
+        return;
+    }
+    let (mut world, balancer, primary, standby) = pooled_cluster().await;
+    let load = Load::begin(&[(balancer.write_port, WRITE), (balancer.read_port, READ)]);
+    await_answer(&mut world, &primary, "SELECT (count(*) > 5)::text FROM worms", "true").await;
+    switchover(&mut world, &primary, false).await.unwrap();
+    load.verify(&mut world, &balancer, &standby).await;
+    let log = world.member(&primary).log();
+    assert!(log.contains("drain: complete") && !log.contains("drain: skipping"), "{log}");
+    balancer.await_draining(false).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restarts_and_a_shutdown_cause_no_error() {
+    if !balancer::is_possible() {
+        return;
+    }
+    let (mut world, balancer, primary, standby) = pooled_cluster().await;
+    let load = Load::begin(&[(balancer.write_port, WRITE), (balancer.read_port, READ)]);
+    for member in [&standby, &primary] {
+        restart(&mut world, member).await.unwrap();
+        world.await_heir(&primary, &standby, SOON).await;
+    }
+    switchover(&mut world, &primary, false).await.unwrap();
+    world.await_heir(&standby, &primary, SOON).await;
+    // The promoted standby still has connections of the pooler for reads.
+    world.member(&standby).stop();
+    world.await_primary(&[&standby], SOON).await;
+    load.verify(&mut world, &balancer, &primary).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_long_transaction_calls_a_stop_off_unless_it_is_forced() {
+    if !balancer::is_possible() {
+        return;
+    }
+    let (mut world, balancer, primary, standby) = pooled_cluster().await;
+    let (reader, pid) = open_transaction(balancer.read_port).await;
+    let why = restart(&mut world, &standby).await.unwrap_err();
+    assert!(why.contains(&format!("pid {pid}, user app, database postgres, application shop")), "{why}");
+    reader.batch_execute("COMMIT").await.unwrap();
+    world.await_heir(&primary, &standby, SOON).await;
+
+    let load = Load::begin(&[(balancer.write_port, WRITE)]);
+    let (long, pid) = open_transaction(balancer.write_port).await;
+    for _ in 0..2 {
+        // At first it is young, so logins are already held when the drain gives up.
+        let why = switchover(&mut world, &primary, false).await.unwrap_err();
+        assert!(why.contains(&format!("pid {pid}, user app")) && !why.contains("SELECT"), "{why}");
+        balancer.await_draining(false).await;
+        long.batch_execute("SELECT 1").await.unwrap();
+    }
+    switchover(&mut world, &primary, true).await.unwrap();
+    assert!(long.batch_execute("COMMIT").await.is_err());
+    load.verify(&mut world, &balancer, &standby).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_agent_that_dies_in_a_drain_leaves_nothing_behind() {
+    if !balancer::is_possible() {
+        return;
+    }
+    let (mut world, balancer, primary, standby) = pooled_cluster().await;
+    let load = Load::begin(&[(balancer.write_port, WRITE)]);
+    // A transaction without a visible age keeps the drain in its last step.
+    let open = connect(balancer.write_port, "lookup", "postgres").await.unwrap();
+    open.batch_execute("BEGIN; SET LOCAL track_activities = off").await.unwrap();
+    let client = world.member(&primary).client();
+    let request = tokio::spawn(async move { client.restart(&RestartBody::default()).await.is_ok() });
+    balancer.await_draining(true).await;
+    world.member(&primary).kill_agent();
+    world.member(&primary).start();
+    assert!(!request.await.unwrap());
+    balancer.await_draining(false).await;
+    world.await_heir(&primary, &standby, SOON).await;
+    open.batch_execute("COMMIT").await.unwrap();
+    load.verify(&mut world, &balancer, &primary).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pooler_that_hangs_is_reported_and_skipped() {
+    if !balancer::is_possible() {
+        return;
+    }
+    let (mut world, balancer, primary, standby) = pooled_cluster().await;
+    balancer.freeze_read_pooler();
+    await_finding(&mut world, &primary, "pooler_unreachable").await;
+    let load = Load::begin(&[(balancer.write_port, WRITE)]);
+    switchover(&mut world, &primary, false).await.unwrap();
+    load.verify(&mut world, &balancer, &standby).await;
+    let log = world.member(&primary).log();
+    let skipped = log.lines().find(|line| line.contains("drain: skipping"));
+    assert!(skipped.is_some_and(|line| line.contains(&format!(":{}", balancer.read_port))), "{log}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failover_holds_waiting_clients_and_keeps_idle_ones() {
+    if !balancer::is_possible() {
+        return;
+    }
+    let (mut world, balancer, primary, standby) = pooled_cluster().await;
+    let idle = application(balancer.write_port).await;
+    let (in_flight, _) = open_transaction(balancer.write_port).await;
+    world.member(&primary).power_off();
+    assert!(in_flight.batch_execute("COMMIT").await.is_err());
+    let load = Load::begin(&[(balancer.write_port, WRITE)]);
+    world.await_primary(&[&primary], SOON).await;
+    idle.batch_execute("SELECT 1").await.unwrap();
+    await_answer(&mut world, &standby, "SELECT (count(*) > 5)::text FROM worms", "true").await;
+    load.verify(&mut world, &balancer, &standby).await;
+}
