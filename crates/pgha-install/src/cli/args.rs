@@ -4,7 +4,9 @@ use std::path::{Path, PathBuf};
 
 use clap::{Parser, Subcommand};
 
+use super::drill_args::DrillArgs;
 use super::local::LocalVerb;
+use super::monitoring_args::{self, MonitoringArgs};
 use super::restore_args::RestoreArgs;
 use crate::inventory::Role;
 
@@ -20,6 +22,7 @@ FILES
   STEM.secrets.toml   generated passwords; keep it with the inventory
   STEM.log            events of every run, one JSON object per line
   STEM.figures.json   the latest measurements of `check`
+  STEM.drill.html     the report of the latest `drill`; also as .json
   STEM.pki/           the cluster CAs and the hosts' certificates
   STEM.toml.old       the inventory before `remove` or `replace` changed it
   ~/.ssh/known_hosts  SSH host keys, unless ssh.known_hosts in the
@@ -43,6 +46,7 @@ EXAMPLES
   pgha-install inventory.toml --plan --check     the same for scripts
   pgha-install replace inventory.toml db1 db4    replace a failed host
   pgha-install restore inventory.toml --time T   point-in-time recovery
+  pgha-install drill inventory.toml              prove failover
   pgha-install rotate inventory.toml             rotate the CA and certificates
   pgha-install rotate inventory.toml --passwords rotate the internal passwords
   pgha-install inventory.toml --accept-host-key  connect to new hosts
@@ -80,6 +84,10 @@ pub(crate) struct Cli {
     /// Do not prompt before changes that disrupt a running cluster
     #[arg(long, short = 'y', global = true)]
     pub(crate) yes: bool,
+
+    /// Interrupt transactions through the pooler that would prevent a switchover or restart
+    #[arg(long, global = true)]
+    pub(crate) force: bool,
 
     /// Accept unknown host keys and record them; a changed key is still rejected
     #[arg(long, global = true)]
@@ -223,6 +231,11 @@ pub(crate) enum Verb {
     },
     /// Restore the cluster or a side copy to a point in time, or test that the backups restore
     Restore(Box<RestoreArgs>),
+    /// Prove failover on this cluster: inject faults under a writing client, and report gaps and lost rows
+    Drill(DrillArgs),
+    /// Write the scrape configuration, alert rules and dashboard for Prometheus and Grafana
+    #[command(after_help = monitoring_args::HELP)]
+    Monitoring(MonitoringArgs),
     #[command(flatten)]
     Local(LocalVerb),
 }
@@ -247,6 +260,8 @@ impl Cli {
             )
             | (None, Some(inventory)) => inventory,
             (Some(Verb::Restore(arguments)), _) => &arguments.inventory,
+            (Some(Verb::Drill(arguments)), _) => &arguments.inventory,
+            (Some(Verb::Monitoring(arguments)), _) => &arguments.inventory,
             // clap rejects any other command line without an inventory.
             (Some(Verb::Local(_)), _) | (None, None) => Path::new(""),
         }
@@ -267,6 +282,8 @@ impl Cli {
             Some(Verb::Destroy { .. }) => "destroy",
             Some(Verb::Rotate { .. }) => "rotate",
             Some(Verb::Restore(_)) => "restore",
+            Some(Verb::Drill(_)) => "drill",
+            Some(Verb::Monitoring(_)) => "monitoring",
         }
     }
 }

@@ -14,7 +14,7 @@ use crate::commands::{
     CommandError, Context, Options, check, destroy, install, reboot, remove, replace, restart, restore, rotate, status,
     upgrade,
 };
-use crate::commands::{init, schema};
+use crate::commands::{drill, init, monitoring, schema};
 use crate::engine::outcome::Outcome;
 use crate::inventory::edit::Successor;
 
@@ -50,6 +50,7 @@ fn options(cli: &Cli) -> Options {
         verb: cli.verb_name(),
         read_only: cli.plan || matches!(cli.verb, Some(Verb::Check { .. } | Verb::Status { .. })),
         assume_yes: cli.yes,
+        force: cli.force,
         json: cli.json,
         accept_host_key: cli.accept_host_key,
         sudo_password_file: cli.sudo_password_file.clone(),
@@ -63,6 +64,7 @@ async fn dispatch(context: &Context, cli: &Cli) -> Result<Outcome, CommandError>
         Some(Verb::Local(verb)) => local(verb, cli),
         Some(Verb::Check { .. }) => check::run(context).await,
         Some(Verb::Status { .. }) => status::run(context).await,
+        Some(Verb::Monitoring(arguments)) => monitoring::run(context, &arguments.request()),
         Some(Verb::Restart { hosts, role, .. }) => restart::run(context, hosts, role).await,
         Some(Verb::Reboot { hosts, needed, .. }) => reboot::run(context, hosts, *needed).await,
         Some(Verb::Upgrade { hosts, .. }) => upgrade::run(context, hosts).await,
@@ -77,6 +79,7 @@ async fn dispatch(context: &Context, cli: &Cli) -> Result<Outcome, CommandError>
             rotate::passwords(context, *passwords, role).await
         }
         Some(Verb::Rotate { announce, .. }) => rotate::ca(context, *announce).await,
+        Some(Verb::Drill(arguments)) => drill::run(context, arguments.request(), arguments.report.as_deref()).await,
         Some(Verb::Restore(arguments)) => match (arguments.request(), &arguments.copy, arguments.host.as_deref()) {
             (Some(request), Some(host), _) => restore::side_copy(context, &request, host).await,
             (Some(request), None, host) => restore::cluster(context, &request, host).await,

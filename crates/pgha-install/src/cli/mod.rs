@@ -2,9 +2,11 @@
 
 mod args;
 mod dispatch;
+mod drill_args;
 mod exit;
 mod interrupt;
 mod local;
+mod monitoring_args;
 mod prompt;
 #[cfg(test)]
 mod released;

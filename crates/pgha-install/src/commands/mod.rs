@@ -2,8 +2,10 @@
 
 pub(crate) mod check;
 pub(crate) mod destroy;
+pub(crate) mod drill;
 pub(crate) mod init;
 pub(crate) mod install;
+pub(crate) mod monitoring;
 pub(crate) mod reboot;
 pub(crate) mod remove;
 pub(crate) mod replace;

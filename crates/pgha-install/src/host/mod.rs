@@ -4,6 +4,7 @@ pub(crate) mod agent;
 pub mod content;
 pub mod ensemble;
 pub mod facts;
+pub(crate) mod force;
 pub(crate) mod hint;
 mod lock;
 pub mod manifest;
@@ -17,5 +18,5 @@ pub mod script;
 pub(crate) mod scripts;
 pub(crate) mod shell;
 #[cfg(test)]
-mod test_server;
+pub(crate) mod test_server;
 pub(crate) mod zookeeper;

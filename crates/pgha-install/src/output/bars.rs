@@ -7,7 +7,7 @@ use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 
 use super::event::Event;
 use super::sink::Sink;
-use super::{measurements, restore, status, summary, workflow};
+use super::{drill, measurements, restore, status, summary, workflow};
 
 /// The interval between redraws.
 const TICK: Duration = Duration::from_millis(100);
@@ -96,6 +96,13 @@ impl Sink for Bars {
                     bar.finish_and_clear();
                 }
                 self.print(&restore::render_test(test));
+            }
+            Event::FaultMeasured(result) => self.print(&drill::render_fault(result)),
+            Event::DrillFinished { report, files } => {
+                for bar in self.hosts.values() {
+                    bar.finish_and_clear();
+                }
+                self.print(&drill::render(report, files));
             }
             Event::WorkflowPlanned { workflow, steps } => self.print(&workflow::render(workflow, steps)),
             Event::WorkflowStepStarted { step } => self.print(&format!("step: {step}")),

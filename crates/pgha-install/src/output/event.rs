@@ -5,6 +5,7 @@ use std::path::Path;
 use pgha_core::restore::TestResult;
 use serde::Serialize;
 
+use super::drill::{DrillReport, FaultResult};
 use super::measurements::{Measurements, SavedMeasurements};
 use super::restore::{RestoreLoss, RestorePlan, RestoreProgress, RestoredCopy, SideCopy};
 use super::status::{HostStatus, RunRecord};
@@ -72,6 +73,15 @@ pub enum Event {
     RestoreDiscards(RestoreLoss),
     /// A restore test has passed or failed.
     RestoreTested(TestResult),
+    /// `drill` has measured a fault.
+    FaultMeasured(FaultResult),
+    /// A drill has ended and cleaned up.
+    DrillFinished {
+        /// Its results.
+        report: DrillReport,
+        /// The files to which they were saved.
+        files: Vec<String>,
+    },
     /// The steps of a workflow are known.
     WorkflowPlanned {
         /// The verb and its arguments.

@@ -1,6 +1,7 @@
 //! What the installer prints: a stream of events, shown as progress bars, plain lines or JSON.
 
 mod bars;
+pub mod drill;
 pub mod event;
 mod json;
 pub mod measurements;
