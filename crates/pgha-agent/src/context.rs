@@ -18,6 +18,7 @@ use crate::config::secrets::read_secrets;
 use crate::config::tls::Certificates;
 use crate::fencing::failsafe_promise::Promises;
 use crate::monitors::balancers::Balancers;
+use crate::monitors::measurements::Measurements;
 use crate::monitors::newest_restore_test::NewestRestoreTest;
 use crate::monitors::staleness::StalenessTracker;
 use crate::postgres::config::files::ConfigFiles;
@@ -46,6 +47,7 @@ pub(crate) struct Context {
     /// PostgreSQL is stopping or about to stop, so health checks must turn new clients away at once.
     pub(crate) stopping: Arc<AtomicBool>,
     pub(crate) balancers: Balancers,
+    pub(crate) measurements: Arc<Measurements>,
     pub(crate) restore_test: NewestRestoreTest,
     pub(crate) staleness: Mutex<StalenessTracker>,
     /// Held while the directories of [`Self::leftovers`] are created or removed.
@@ -90,6 +92,7 @@ impl Context {
             promises,
             stopping: Arc::default(),
             balancers: Balancers::default(),
+            measurements: Arc::default(),
             restore_test: NewestRestoreTest::default(),
             staleness: Mutex::default(),
             copying: tokio::sync::Mutex::default(),

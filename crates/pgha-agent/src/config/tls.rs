@@ -78,6 +78,11 @@ impl Identity {
         })
     }
 
+    /// When the first of this member's certificates and CAs expires.
+    pub(crate) fn expiry(&self) -> Timestamp {
+        self.ends.1
+    }
+
     /// A finding if a certificate expires soon.
     pub(crate) fn finding(&self, now: Timestamp) -> Option<Finding> {
         let (file, end) = &self.ends;

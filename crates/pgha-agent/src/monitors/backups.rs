@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use futures_util::FutureExt as _;
+use futures_util::FutureExt;
 use jiff::{SignedDuration, Timestamp};
 use pgha_core::config::Archive;
 use pgha_core::diagnostics::finding::Finding;
@@ -21,14 +21,18 @@ pub(crate) struct BackupWatch {
     looking: Option<JoinHandle<Look>>,
     /// When the next check is due; `None` if this member was not the primary.
     again: Option<Instant>,
+    /// Checks before this time only update the metric.
+    reports_from: Option<Instant>,
     found: Vec<Finding>,
 }
 
 /// The contents of each repository, and the number of files that wait for archiving.
 type Look = (anyhow::Result<Vec<Contents>>, usize);
 
-/// Between two checks, and before the first: a new primary is busy, and a new cluster is about to start its first
-/// backup.
+/// Before the first check, because a new primary is busy.
+const FIRST_CHECK: Millis = Millis::from_secs(30);
+
+/// Between two checks, and before the first finding: a new cluster is about to start its first backup.
 const PAUSE: Millis = Millis::from_secs(600);
 
 /// The same while there is a finding: `pgha-install status` fails until it has cleared.
@@ -50,26 +54,26 @@ impl BackupWatch {
             *self = Self::default();
             return Vec::new();
         };
-        if let Some(looked) = self.looking.take_if(|looking| looking.is_finished()) {
-            // A panic has been logged.
-            if let Some(Ok((contents, waiting))) = looked.now_or_never() {
-                match contents {
-                    Ok(repositories) => {
-                        let found = repositories.iter().flat_map(|contents| judge(contents, Timestamp::now()));
-                        self.found = found.collect::<BTreeSet<_>>().into_iter().collect();
-                    }
-                    // Archiving fails too, which is reported with the error of `archive_command`.
-                    Err(error) => tracing::debug!(%error, "cannot list the backups"),
-                }
-                self.found.retain(|finding| *finding != Finding::ArchiveBehind);
-                self.found.extend((waiting >= BEHIND).then_some(Finding::ArchiveBehind));
+        let now = observation.now;
+        let reports_from = *self.reports_from.get_or_insert(now + PAUSE);
+        let looked = self.looking.take_if(|looking| looking.is_finished());
+        // A panic has been logged.
+        if let Some(Ok((contents, waiting))) = looked.and_then(FutureExt::now_or_never) {
+            if let Ok(repositories) = &contents {
+                let backups = repositories.iter().flat_map(|contents| &contents.backups);
+                context.measurements.set_newest_backup(backups.map(|backup| backup.ended).max());
+            }
+            if now >= reports_from {
+                self.update_findings(contents, waiting);
                 if !self.found.is_empty() {
-                    self.again = Some(observation.now + RECHECK_INTERVAL);
+                    self.again = Some(now + RECHECK_INTERVAL);
                 }
+            } else {
+                let has_backup = context.measurements.newest_backup().is_some();
+                self.again = Some(if has_backup { reports_from } else { reports_from.min(now + RECHECK_INTERVAL) });
             }
         }
-        let now = observation.now;
-        let again = self.again.get_or_insert(now + PAUSE);
+        let again = self.again.get_or_insert(now + FIRST_CHECK);
         if self.looking.is_none() && now >= *again {
             *again = now + PAUSE;
             let (stanza, config, data_dir) = (stanza.clone(), config.clone(), context.config.postgres.data_dir.clone());
@@ -81,6 +85,19 @@ impl BackupWatch {
             }));
         }
         self.found.clone()
+    }
+
+    fn update_findings(&mut self, contents: anyhow::Result<Vec<Contents>>, waiting: usize) {
+        match contents {
+            Ok(repositories) => {
+                let found = repositories.iter().flat_map(|contents| judge(contents, Timestamp::now()));
+                self.found = found.collect::<BTreeSet<_>>().into_iter().collect();
+            }
+            // Archiving fails too, which is reported with the error of `archive_command`.
+            Err(error) => tracing::debug!(%error, "cannot list the backups"),
+        }
+        self.found.retain(|finding| *finding != Finding::ArchiveBehind);
+        self.found.extend((waiting >= BEHIND).then_some(Finding::ArchiveBehind));
     }
 }
 

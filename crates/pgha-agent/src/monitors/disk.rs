@@ -1,5 +1,5 @@
-//! Checks that the disk of the data directory accepts writes. It runs on a thread of its own, which may hang with the
-//! disk.
+//! Checks that the disk of the data directory accepts writes, and measures its free space. It runs on a thread of its
+//! own, which may hang with the disk.
 
 use std::fs::OpenOptions;
 use std::io::{self, Write as _};
@@ -13,6 +13,8 @@ use pgha_core::observation::Disk;
 use pgha_core::types::time::{Instant, Millis};
 use pgha_host::clock;
 use pgha_host::threads;
+
+use super::measurements::{DiskSpace, Measurements, Space};
 
 /// Between two tries while all is well: each is a write that the disk has to take.
 const NORMAL_INTERVAL: Duration = Duration::from_secs(5);
@@ -37,7 +39,7 @@ struct State {
 
 impl DiskProbe {
     /// Starts the probe. A write that takes longer than `timeout` means that the disk is hung.
-    pub(crate) fn begin(data_dir: &Path, timeout: Millis) -> io::Result<Self> {
+    pub(crate) fn begin(data_dir: &Path, timeout: Millis, measurements: Arc<Measurements>) -> io::Result<Self> {
         let state = Arc::new(Mutex::new(State::default()));
         let probe = Self { state: state.clone(), timeout };
         let data_dir = data_dir.to_path_buf();
@@ -51,6 +53,7 @@ impl DiskProbe {
             loop {
                 set(Some(clock::now()), None);
                 let found = look(&data_dir);
+                measurements.set_disk_space(disk_space(&data_dir));
                 // One failure is none: a query that fills the disk with temporary files fails, and they are gone.
                 set(None, Some(if found == last { found } else { Disk::Sound }));
                 last = found;
@@ -95,10 +98,19 @@ fn places(data_dir: &Path) -> impl Iterator<Item = PathBuf> {
 
 /// Whether the file system reports enough free space for a test write. Quotas do not show here.
 fn has_room(data_dir: &Path) -> bool {
-    places(data_dir).all(|dir| {
-        statvfs(&dir)
-            .map_or(true, |disk| disk.blocks_available().saturating_mul(disk.fragment_size()) >= CONTENT.len() as u64)
-    })
+    places(data_dir).all(|dir| space(&dir).is_none_or(|space| space.available >= CONTENT.len() as u64))
+}
+
+fn disk_space(data_dir: &Path) -> DiskSpace {
+    let mut spaces = places(data_dir).map(|dir| space(&dir));
+    DiskSpace { data: spaces.next().flatten(), wal: spaces.next().flatten() }
+}
+
+fn space(dir: &Path) -> Option<Space> {
+    let disk = statvfs(dir).ok()?;
+    let bytes = |blocks: u64| blocks.saturating_mul(disk.fragment_size());
+    let (used, available) = (bytes(disk.blocks().saturating_sub(disk.blocks_free())), bytes(disk.blocks_available()));
+    Some(Space { size: used.saturating_add(available), available })
 }
 
 /// Where to write: next to the directory, if that is on the same disk. `pg_rewind` fails if a file that it is about to
@@ -146,6 +158,19 @@ mod tests {
         assert_eq!(look(&data), Disk::Sound);
         assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1);
         assert_eq!(look(&dir.path().join("gone")), Disk::Sound);
+    }
+
+    #[test]
+    fn pg_wal_is_measured_only_outside_the_data_directory() {
+        let dir = tempfile::tempdir().unwrap();
+        let data = dir.path().join("data");
+        assert_eq!(disk_space(&data).data, None);
+        std::fs::create_dir_all(data.join("pg_wal")).unwrap();
+        assert!(disk_space(&data).data.is_some_and(|space| space.size > 0 && space.available <= space.size));
+        assert_eq!(disk_space(&data).wal, None);
+        std::fs::rename(data.join("pg_wal"), dir.path().join("wal")).unwrap();
+        std::os::unix::fs::symlink("../wal", data.join("pg_wal")).unwrap();
+        assert!(disk_space(&data).wal.is_some());
     }
 
     #[test]

@@ -27,6 +27,7 @@ use super::peer_identity::{Origin, PeerIdentity};
 use super::routes::router;
 use crate::context::Context;
 use crate::ha_loop::StatusSnapshot;
+use crate::monitors::measurements::{DiskSpace, Space};
 use crate::monitors::staleness::Staleness;
 
 const CLIENT: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -45,6 +46,7 @@ fn standby(dir: &Path) -> Api {
     let context = Context::open(Config::parse(&config).unwrap(), Path::new("agent.toml")).unwrap();
     let test = r#"{"member":"db1","started":"2027-01-31T12:00:00Z","duration_seconds":1}"#;
     context.restore_test.learn([serde_json::from_str(test).unwrap()]);
+    context.measurements.set_disk_space(DiskSpace { data: Some(Space { size: 2, available: 1 }), wal: None });
     let finding = Finding::LogicalSlotsUndeclared { slots: "app".to_owned() };
     let mut published = StatusSnapshot {
         running: true,
@@ -56,6 +58,7 @@ fn standby(dir: &Path) -> Api {
         ..StatusSnapshot::new(&context.config, None)
     };
     published.zookeeper.servers = Arc::new([ServerStatus {
+        is_local: false,
         address: "z:1".to_owned(),
         state: ServerState::Serves(None),
         took: Some(Duration::ZERO),

@@ -1,22 +1,20 @@
 //! The metrics of this member and its PostgreSQL. A gauge without labels of its own is one row in the table of
 //! [`render`].
 
-use std::fmt::Write as _;
-
 use pgha_core::types::lsn::Lsn;
 use pgha_core::wire::rest::Xlog;
 use pgha_core::wire::{MemberRole, SynchronousMode};
 use pgha_host::clock;
 
+use super::exposition::Exposition;
 use crate::context::Context;
 use crate::ha_loop::StatusSnapshot;
 use crate::rest::health::loop_age;
 
-pub(super) fn render(context: &Context, published: &StatusSnapshot) -> String {
+pub(super) fn render(out: &mut Exposition, context: &Context, published: &StatusSnapshot) {
     let config = &context.config;
     let now = clock::now();
     let status = &published.status;
-    let labels = format!("{{scope=\"{}\",name=\"{}\"}}", config.cluster, config.name);
     let flag = u64::from;
     let is = |role: MemberRole| flag(published.running && status.role == role);
     let (location, received, replayed, replayed_at, paused) = match &status.xlog {
@@ -35,7 +33,6 @@ pub(super) fn render(context: &Context, published: &StatusSnapshot) -> String {
     let quorum = settings.is_some_and(|settings| settings.synchronous_mode == SynchronousMode::Quorum);
     let lease = published.service.lease.filter(|_| published.service.leads);
     let lease_left = lease.map_or(0, |lease| lease.fence_at(&published.timing).since(now).0);
-    let mut text = String::new();
     for (name, help, value) in [
         ("patroni_postgres_running", "1 if PostgreSQL responds to the agent.", flag(published.running)),
         (
@@ -116,20 +113,20 @@ pub(super) fn render(context: &Context, published: &StatusSnapshot) -> String {
         ),
         ("pgha_loop_age_milliseconds", "Time since the last iteration of the HA loop.", loop_age(published, now).0),
     ] {
-        let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} gauge\n{name}{labels} {value}");
+        out.gauge(name, help, Some(value));
     }
-    for (metric, help) in [
-        ("pgha_places", "Maximum number of connections, walsenders or replication slots."),
-        ("pgha_places_taken", "Connections, walsenders or replication slots in use."),
-    ] {
-        let _ = writeln!(text, "# HELP {metric} {help}\n# TYPE {metric} gauge");
-        for (of, places, taken) in published.places {
-            let value = if metric == "pgha_places" { places } else { taken };
-            let (scope, name) = (&config.cluster, &config.name);
-            let _ = writeln!(text, "{metric}{{scope=\"{scope}\",name=\"{name}\",of=\"{of}\"}} {value}");
-        }
-    }
-    text
+    out.gauges(
+        "pgha_places",
+        "Maximum number of connections, walsenders or replication slots.",
+        "of",
+        published.places.map(|(of, places, _)| (of, places)),
+    );
+    out.gauges(
+        "pgha_places_taken",
+        "Connections, walsenders or replication slots in use.",
+        "of",
+        published.places.map(|(of, _, taken)| (of, taken)),
+    );
 }
 
 /// Converts a PostgreSQL timestamp to Unix time; 0 if there is none.

@@ -1,23 +1,27 @@
 //! Prometheus metrics (`GET /metrics`): Patroni's names, so that existing dashboards work, and pgha's own.
 
+mod backups;
 mod diagnostics;
+mod exposition;
+mod host;
 mod member;
-mod restore_test;
+mod replication;
 mod slots;
 mod zookeeper;
 
+use self::exposition::Exposition;
 use crate::context::Context;
 use crate::ha_loop::StatusSnapshot;
 
 /// All metrics in the Prometheus text format.
 pub(super) fn render(context: &Context, published: &StatusSnapshot) -> String {
-    let config = &context.config;
-    [
-        member::render(context, published),
-        zookeeper::render(config, published),
-        slots::render(config, published),
-        restore_test::render(config, context.restore_test.get().as_ref()),
-        diagnostics::render(config, published),
-    ]
-    .concat()
+    let mut out = Exposition::new(&context.config);
+    member::render(&mut out, context, published);
+    replication::render(&mut out, context, published);
+    host::render(&mut out, context, published);
+    zookeeper::render(&mut out, published);
+    slots::render(&mut out, published);
+    backups::render(&mut out, context);
+    diagnostics::render(&mut out, published);
+    out.into_text()
 }

@@ -1,15 +1,14 @@
 //! The metrics of replication slots.
 
 use std::collections::BTreeSet;
-use std::fmt::Write as _;
 
-use pgha_core::config::Config;
 use pgha_core::diagnostics::finding::Finding;
 use pgha_core::types::name::SlotName;
 
+use super::exposition::Exposition;
 use crate::ha_loop::StatusSnapshot;
 
-pub(super) fn render(config: &Config, published: &StatusSnapshot) -> String {
+pub(super) fn render(out: &mut Exposition, published: &StatusSnapshot) {
     let (mut lost, mut ahead) = (BTreeSet::new(), BTreeSet::new());
     for finding in published.findings.keys() {
         match finding {
@@ -19,13 +18,8 @@ pub(super) fn render(config: &Config, published: &StatusSnapshot) -> String {
         }
     }
     let slots: BTreeSet<&SlotName> = published.slots.keys().chain(lost.union(&ahead).copied()).collect();
-    let mut text = String::new();
     let mut metric = |metric: &str, help: &str, value: &dyn Fn(&SlotName) -> Option<i64>| {
-        let _ = writeln!(text, "# HELP {metric} {help}\n# TYPE {metric} gauge");
-        let (scope, name) = (&config.cluster, &config.name);
-        for (slot, value) in slots.iter().filter_map(|slot| Some((slot, value(slot)?))) {
-            let _ = writeln!(text, "{metric}{{scope=\"{scope}\",name=\"{name}\",slot=\"{slot}\"}} {value}");
-        }
+        out.gauges(metric, help, "slot", slots.iter().filter_map(|slot| Some((slot, value(slot)?))));
     };
     metric("pgha_slot_safe_wal_bytes", "WAL that can be written before the slot is invalidated.", &|slot| {
         *published.slots.get(slot)?
@@ -36,5 +30,4 @@ pub(super) fn render(config: &Config, published: &StatusSnapshot) -> String {
     metric("pgha_slot_ahead", "The slot's consumer confirmed WAL that a failover discarded.", &|slot| {
         Some(ahead.contains(slot).into())
     });
-    text
 }

@@ -1,24 +1,16 @@
 //! The metrics of each ZooKeeper server.
 
-use std::fmt::Write as _;
-
-use pgha_core::config::Config;
 use pgha_core::wire::rest::{ServerHealth, ServerView};
 
+use super::exposition::Exposition;
 use crate::ha_loop::StatusSnapshot;
 
 /// One sample per server and metric.
-pub(super) fn render(config: &Config, published: &StatusSnapshot) -> String {
+pub(super) fn render(out: &mut Exposition, published: &StatusSnapshot) {
     let view = published.zookeeper.view(&published.timing);
-    let mut text = String::new();
     let mut metric = |name: &str, help: &str, value: &dyn Fn(&ServerView) -> Option<u64>| {
-        let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} gauge");
-        for server in &view.servers {
-            if let Some(value) = value(server) {
-                let (scope, member, address) = (&config.cluster, &config.name, &server.address);
-                let _ = writeln!(text, "{name}{{scope=\"{scope}\",name=\"{member}\",server=\"{address}\"}} {value}");
-            }
-        }
+        let samples = view.servers.iter().filter_map(|server| Some((&server.address, value(server)?)));
+        out.gauges(name, help, "server", samples);
     };
     metric("pgha_zookeeper_serving", "1 if this ZooKeeper server is reachable and serving.", &|server| {
         Some(u64::from(server.state == ServerHealth::Serving))
@@ -34,5 +26,4 @@ pub(super) fn render(config: &Config, published: &StatusSnapshot) -> String {
         "Response time of this ZooKeeper server to a status request.",
         &|server| server.latency_ms,
     );
-    text
 }
