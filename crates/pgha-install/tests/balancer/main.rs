@@ -99,6 +99,20 @@ fn access_rules_logs_and_names() {
             "https://127.0.0.1:7000/",
         ]);
         assert!(curl.arg("-u").arg(format!("admin:{STATS_PASSWORD}")).status().unwrap().success());
+        let metrics = |password: &str| {
+            let mut curl = Command::new("curl");
+            curl.args([
+                "-s",
+                "--noproxy",
+                "*",
+                "--cacert",
+                "/etc/haproxy/pgha-ca.crt",
+                "https://127.0.0.1:7000/metrics",
+            ]);
+            String::from_utf8(curl.arg("-u").arg(format!("admin:{password}")).output().unwrap().stdout).unwrap()
+        };
+        assert!(metrics(STATS_PASSWORD).contains("haproxy_backend_active_servers{proxy=\"primary\"}"));
+        assert!(metrics("wrong").contains("401 Unauthorized"));
 
         // The name of db3 appears, and is then missing again during a reload.
         Site::resolve_name();

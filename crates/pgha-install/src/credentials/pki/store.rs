@@ -9,7 +9,7 @@ use super::collision;
 use super::error::PkiError;
 use super::pair::{Pair, make_private};
 use super::rotation::Rotation;
-use super::subject::CertificateKind;
+use super::subject::{CertificateKind, Subject};
 use crate::inventory::model::{Cluster, Host};
 
 /// The hosts' certificates, and the CAs that signed them.
@@ -91,6 +91,11 @@ impl Pki {
     /// The trusted CA certificate; two during a rotation.
     pub fn authority(&self, authority: Authority) -> &str {
         self.trusted.get(&authority).map_or("", String::as_str)
+    }
+
+    /// Certificate and key of one of the loaded subjects.
+    pub fn of_subject(&self, subject: &Subject) -> Option<&Pair> {
+        self.pairs.get(&subject.file)
     }
 
     /// Certificate and key of a host.

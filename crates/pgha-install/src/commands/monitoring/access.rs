@@ -1,0 +1,49 @@
+//! What Prometheus needs to get through to a cluster: an admitted address, and perhaps a client certificate.
+
+use std::net::Ipv4Addr;
+
+use pgha_core::config::VerifyClient;
+
+use crate::commands::support::error::CommandError;
+use crate::credentials::pki::{AddressNames, Authority, CertificateKind, CommonName, Subject};
+use crate::inventory::model::Cluster;
+use crate::inventory::network::Network;
+
+/// Not an agent's certificate, which would also authorize changes. No host can have its name.
+const CERTIFICATE: CertificateKind = CertificateKind {
+    directory: "monitoring/",
+    authority: Authority::Cluster,
+    common_name: CommonName::Shared("Prometheus for pgha"),
+    for_localhost: false,
+    address_names: AddressNames::Never,
+};
+
+/// The certificate that Prometheus presents, if the agents require one.
+pub(super) fn client_certificate(cluster: &Cluster) -> Option<Subject> {
+    (cluster.rest.verify_client == VerifyClient::Required).then(|| Subject::client(CERTIFICATE, "prometheus"))
+}
+
+/// Fails if the cluster would turn away the address `from`. Without one, returns a note about the admitted networks.
+pub(super) fn check(
+    cluster: &Cluster,
+    has_balancer: bool,
+    from: Option<Ipv4Addr>,
+) -> Result<Option<String>, CommandError> {
+    let guard = match (has_balancer, cluster.firewall) {
+        (true, true) => "HAProxy and the firewall admit",
+        (true, false) => "HAProxy admits",
+        (false, true) => "the firewall admits",
+        (false, false) => return Ok(None),
+    };
+    let networks = &cluster.haproxy.stats_networks;
+    let rule = format!("{guard} scrapes from stats_networks in [haproxy] ({})", networks.join(", "));
+    let Some(from) = from else { return Ok(Some(format!("{rule}; --from ADDRESS checks Prometheus's address"))) };
+    let address = Network::parse(&from.to_string());
+    let mut admitted = networks.iter().filter_map(|network| Network::parse(network));
+    if admitted.any(|network| address.is_some_and(|address| network.contains(address))) {
+        return Ok(None);
+    }
+    Err(CommandError::Failed(format!(
+        "Prometheus at {from} would be refused: {rule}. Add \"{from}/32\" to that list and run pgha-install"
+    )))
+}
