@@ -44,7 +44,7 @@ pub(crate) fn verified_tls(site: &Site<'_>) -> Result<String> {
     Ok("verify-full on HAProxy's port, both pooled ports and the statistics page".to_owned())
 }
 
-/// A stopped HAProxy or PgBouncer moves the address. A reload does not, and neither does the service's return.
+/// A stopped HAProxy or pooler moves the address. A reload does not, and neither does the service's return.
 pub(crate) fn stopped_services(site: &Site<'_>) -> Result<String> {
     let (holder, _) = balancers(site)?;
     holder.run("systemctl reload haproxy.service")?;
