@@ -34,6 +34,7 @@ pub struct Options {
 #[derive(Debug)]
 pub struct Client {
     ensemble: Arc<Ensemble>,
+    patience: Duration,
     links: Links,
     tasks: [JoinHandle<()>; 2],
 }
@@ -63,7 +64,7 @@ impl Client {
         };
         let tasks =
             [tokio::spawn(keeper.keep()), tokio::spawn(ensemble.clone().survey(options.survey, options.patience))];
-        Self { ensemble, links: Links(links), tasks }
+        Self { ensemble, patience: options.patience, links: Links(links), tasks }
     }
 
     /// The links to come.
@@ -78,6 +79,26 @@ impl Client {
 
     /// What is known of each server.
     pub fn servers(&self) -> Arc<[ServerStatus]> {
+        self.ensemble.statuses()
+    }
+
+    /// For a caller that cannot wait for the next periodic survey.
+    pub fn survey(&self) -> Survey {
+        Survey { ensemble: self.ensemble.clone(), patience: self.patience }
+    }
+}
+
+/// A query of all servers that can run in another task.
+#[derive(Debug)]
+pub struct Survey {
+    ensemble: Arc<Ensemble>,
+    patience: Duration,
+}
+
+impl Survey {
+    /// Queries every server now.
+    pub async fn run(self) -> Arc<[ServerStatus]> {
+        self.ensemble.ask_all(self.patience).await;
         self.ensemble.statuses()
     }
 }

@@ -77,6 +77,8 @@ pub struct ServerStatus {
     pub misses: u32,
     /// The session is on it.
     pub connected: bool,
+    /// It was reached on the client's own host.
+    pub is_local: bool,
 }
 
 /// Where a server is.
@@ -113,6 +115,7 @@ impl Ensemble {
             took: None,
             misses: 0,
             connected: false,
+            is_local: false,
         };
         Self {
             addresses: servers.iter().map(address).collect(),
@@ -179,6 +182,7 @@ impl Ensemble {
             let status = &mut statuses[server];
             let misses = if state.serves() { 0 } else { status.misses.saturating_add(1) };
             (status.state, status.took, status.misses) = (state, took, misses);
+            status.is_local = self.is_near(server);
         });
     }
 
@@ -204,20 +208,25 @@ impl Ensemble {
         times.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             times.tick().await;
-            let mut asked = JoinSet::new();
-            for server in 0..self.len() {
-                let ensemble = self.clone();
-                asked.spawn(async move {
-                    let begun = Instant::now();
-                    let connected = tokio::time::timeout(patience, ensemble.connect(server)).await;
-                    match connected.unwrap_or_else(|_| Err(late(patience))) {
-                        Ok(stream) => ensemble.ask(server, stream, begun, patience).await,
-                        Err(error) => ensemble.asked(server, ServerState::Unreachable(error.to_string()), None),
-                    }
-                });
-            }
-            asked.join_all().await;
+            self.ask_all(patience).await;
         }
+    }
+
+    /// Queries every server once.
+    pub(crate) async fn ask_all(self: &Arc<Self>, patience: Duration) {
+        let mut asked = JoinSet::new();
+        for server in 0..self.len() {
+            let ensemble = self.clone();
+            asked.spawn(async move {
+                let begun = Instant::now();
+                let connected = tokio::time::timeout(patience, ensemble.connect(server)).await;
+                match connected.unwrap_or_else(|_| Err(late(patience))) {
+                    Ok(stream) => ensemble.ask(server, stream, begun, patience).await,
+                    Err(error) => ensemble.asked(server, ServerState::Unreachable(error.to_string()), None),
+                }
+            });
+        }
+        asked.join_all().await;
     }
 
     /// Asks a server how it is, over a connection that it closes then.

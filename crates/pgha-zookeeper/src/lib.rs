@@ -17,7 +17,7 @@ mod reconfiguration;
 mod seek;
 mod stream;
 
-pub use client::{Client, Links, Options};
+pub use client::{Client, Links, Options, Survey};
 pub use ensemble::{Mode, ServerState, ServerStatus};
 pub use jute::Malformed;
 pub use link::{Error, Link, Watch};

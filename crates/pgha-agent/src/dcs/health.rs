@@ -3,11 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use pgha_core::decide::zookeeper_leader::{Placement, Server, ServerRole};
 use pgha_core::lease::timing::Timing;
 use pgha_core::observation::Ensemble;
 use pgha_core::types::time::{Instant, Millis};
 use pgha_core::wire::rest::{EnsembleView, ServerHealth, ServerView};
-use pgha_zookeeper::{ServerState, ServerStatus};
+use pgha_zookeeper::{Mode, ServerState, ServerStatus};
 
 /// The state of the ZooKeeper servers.
 #[derive(Debug, Clone, Default)]
@@ -34,6 +35,19 @@ impl Health {
             margin_ms: timing.renewal_margin().0,
         }
     }
+}
+
+/// Where ZooKeeper's leader is, according to these servers.
+pub(crate) fn placement(servers: &[ServerStatus]) -> Placement {
+    let server = |status: &ServerStatus| {
+        let role = match status.state {
+            ServerState::Serves(Some(Mode::Leader)) => ServerRole::Leader,
+            ServerState::Serves(Some(Mode::Follower)) => ServerRole::Follower,
+            _ => ServerRole::Other,
+        };
+        Server { role, is_local: status.is_local }
+    };
+    Placement::of(&servers.iter().map(server).collect::<Vec<_>>())
 }
 
 fn view(status: &ServerStatus) -> ServerView {
@@ -108,6 +122,7 @@ mod tests {
             took: None,
             misses,
             connected,
+            is_local: false,
         };
         let serves = |status| {
             let health = Health { servers: [status].into(), slowest: Millis(0) };

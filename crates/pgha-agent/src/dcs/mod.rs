@@ -10,6 +10,6 @@ mod zookeeper;
 
 pub(crate) use error::DcsError;
 pub(crate) use forget::forget;
-pub(crate) use health::Health;
+pub(crate) use health::{Health, placement};
 pub(crate) use one_off::leader;
 pub(crate) use zookeeper::ZooKeeper;

@@ -19,7 +19,7 @@ use pgha_host::clock;
 use pgha_member::acknowledgement::Acknowledgement;
 use pgha_member::snapshot::Snapshot;
 use pgha_member::transaction::{Step, Transaction};
-use pgha_zookeeper::{Access, Client, Error, Lifetime, Link, Links, Options, Refusal, Stat};
+use pgha_zookeeper::{Access, Client, Error, Lifetime, Link, Links, Options, Refusal, Stat, Survey};
 use rustls::ClientConfig;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::JoinHandle;
@@ -147,6 +147,11 @@ impl ZooKeeper {
     pub(crate) fn health(&self) -> Health {
         let slowest = Millis(u64::try_from(lock(&self.latency).slowest().as_millis()).unwrap_or(u64::MAX));
         Health { servers: self.client.servers(), slowest }
+    }
+
+    /// A query of the servers' current state.
+    pub(crate) fn survey(&self) -> Survey {
+        self.client.survey()
     }
 
     /// Reads all znodes, from another server if the current one does not respond.

@@ -11,6 +11,7 @@ use crate::ssh::{HostLock, Output, SshError, quote};
 
 const RUN_LOCK: &str = "/run/lock/pgha-install.lock";
 /// Contains the name of the current step. The step's processes inherit this lock, so it outlives an interrupted run.
+/// `units/lib/zookeeper-step-down` takes it, too.
 const STEP_LOCK: &str = "/run/lock/pgha-install.step";
 
 /// How long to retry after `lock.sh` has exited with this status.

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use pgha_core::decide::zookeeper_leader::Attempts;
 use pgha_core::decide::{FailsafeMembers, KnownCluster};
 use pgha_core::lease::Lease;
 use pgha_core::observation::{Disk, Promise};
@@ -53,6 +54,8 @@ pub struct Host {
     pub known: Option<KnownCluster>,
     /// The word of its member not to lead: under `/run` as well.
     pub promise: Option<Promise>,
+    /// The agent's file of its attempts to move ZooKeeper's leader; a reboot removes it.
+    pub step_downs: Option<Attempts>,
     /// When its agent first ran in this boot.
     pub up_since: Instant,
     /// Until then all that might lead have given this member their word not to.
@@ -106,6 +109,7 @@ impl Host {
             lease_file: None,
             known: None,
             promise: None,
+            step_downs: None,
             up_since: Instant::default(),
             promised_until: Instant::default(),
             disk: Disk::Sound,

@@ -111,6 +111,7 @@ impl<'a> Reader<'a> {
                 "a number of milliseconds, as in 1500 or \"2s\"",
                 milliseconds,
             ),
+            separate_zookeeper_leader: self.flag("separate_zookeeper_leader", default.separate_zookeeper_leader),
             member_slots_ttl: self.get("member_slots_ttl", SECONDS, seconds).unwrap_or(default.member_slots_ttl),
             ..default
         };

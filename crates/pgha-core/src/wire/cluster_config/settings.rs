@@ -71,6 +71,8 @@ pub struct ClusterSettings {
     pub early_failover: bool,
     /// How long after a renewal of a leader's lease another one is missing. `None`: as its renewals have shown.
     pub leader_patience: Option<Millis>,
+    /// The primary moves `ZooKeeper`'s leader to another host.
+    pub separate_zookeeper_leader: bool,
     /// How long the slot of an absent member is kept.
     pub member_slots_ttl: Millis,
     /// What a copy of a member may take of its source at most (kB/s).
@@ -101,6 +103,7 @@ impl ClusterSettings {
         failsafe_mode: false,
         early_failover: true,
         leader_patience: None,
+        separate_zookeeper_leader: true,
         member_slots_ttl: Millis::from_secs(1800),
         copy_rate: None,
         slots: BTreeMap::new(),

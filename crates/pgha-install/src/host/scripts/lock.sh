@@ -10,7 +10,10 @@ if ! flock -n 9; then
     exit 75
 fi
 if ! flock -n "$step" true; then
-    echo "a step of an interrupted run is still running: $(cat "$step")" >&2
+    case $(cat "$step") in
+    "moving ZooKeeper's leader") echo "the agent is moving ZooKeeper's leader to another host" >&2 ;;
+    *) echo "a step of an interrupted run is still running: $(cat "$step")" >&2 ;;
+    esac
     exit 76
 fi
 echo "$$ $(date +%s) $owner" >"$lock"

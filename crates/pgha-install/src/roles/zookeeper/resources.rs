@@ -27,6 +27,9 @@ const PREPARE: &str = "/usr/local/lib/pgha/zookeeper-config";
 const REPAIR: &str = "/usr/local/lib/pgha/zookeeper-repair";
 /// Starts Java.
 const JAVA: &str = "/usr/local/lib/pgha/zookeeper-java";
+/// Restarts the server if it is the leader. The primary's agent starts [`STEP_DOWN_UNIT`], which runs it.
+const STEP_DOWN: &str = "/usr/local/lib/pgha/zookeeper-step-down";
+const STEP_DOWN_UNIT: &str = "/etc/systemd/system/pgha-zookeeper-step-down.service";
 
 #[derive(Serialize)]
 struct Values {
@@ -88,6 +91,12 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     steps.file(File::public(
         format!("/etc/systemd/system/{UNIT}"),
         include_str!("../../../../../units/systemd/system/pgha-zookeeper.service"),
+    ));
+    let step_down = File::public(STEP_DOWN, include_str!("../../../../../units/lib/zookeeper-step-down"));
+    steps.file(step_down.owned(0o755, "root", "root"));
+    steps.file(File::public(
+        STEP_DOWN_UNIT,
+        include_str!("../../../../../units/systemd/system/pgha-zookeeper-step-down.service"),
     ));
     // ZooKeeper 3.8.0 reads its certificates once.
     let unit = Unit::new(UNIT).restart_on([CONFIG, SERVERS, ID, PREPARE, JAVA]).restart_on([CERTIFICATE_FILE, CA_FILE]);
