@@ -22,13 +22,19 @@ use crate::{packages, report, shell, stage};
 #[derive(Args)]
 pub(crate) struct Options {
     /// Measure only these comma-separated faults: switchover, postmaster-killed, postgres-frozen, agent-killed,
-    /// agent-frozen, agent-kept-frozen, power-loss, zookeeper-leader-lost-with-primary, host-frozen, network-cut, blackout,
-    /// power-on
+    /// agent-frozen, agent-kept-frozen, power-loss, power-loss-series, zookeeper-leader-lost-with-primary, host-frozen,
+    /// network-cut, blackout, power-on
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// Number of trials per fault for pgha, of which the median is reported; Patroni gets one
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
     times: u32,
+    /// Measure Patroni only with its tightest settings, not with its defaults
+    #[arg(long)]
+    tightest_only: bool,
+    /// Skip the minute per cluster that measures idle resource use
+    #[arg(long)]
+    skip_idle: bool,
     /// Compare with the pgha binaries in this directory instead of with Patroni
     #[arg(long, value_name = "DIRECTORY")]
     baseline: Option<PathBuf>,
@@ -64,6 +70,8 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
         let mut words = vec!["bench".to_owned(), format!("--programs={}", programs.display())];
         words.push(format!("--into={}", directory.display()));
         words.push(format!("--times={}", options.times));
+        words.extend(options.tightest_only.then(|| "--tightest-only".to_owned()));
+        words.extend(options.skip_idle.then(|| "--skip-idle".to_owned()));
         if !options.only.is_empty() {
             words.push(format!("--only={}", options.only.join(",")));
         }
@@ -74,7 +82,7 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
         return shell::again(&words);
     }
 
-    let bench = Bench { subjects, programs: &programs, directory: &directory, times: options.times };
+    let bench = Bench { subjects, programs: &programs, directory: &directory, options };
     let report = match other {
         Other::Patroni(peer) => bench.against_patroni(peer)?,
         Other::Baseline(baseline, debian) => bench.against_baseline(&baseline, debian)?,
@@ -117,8 +125,7 @@ struct Bench<'a> {
     /// The directory of pgha's binaries.
     programs: &'a Path,
     directory: &'a Path,
-    /// Trials of each subject on a cluster of pgha.
-    times: u32,
+    options: &'a Options,
 }
 
 impl Bench<'_> {
@@ -160,7 +167,7 @@ impl Bench<'_> {
     ) -> Result<T> {
         let lab = Lab::up(&cluster::HOSTS)?;
         let cluster = stage::install(&lab, programs)?;
-        self.side(report, name, &cluster, &PGHA, self.times)?;
+        self.side(report, name, &cluster, &PGHA, self.options.times)?;
         let taken = read(&cluster)?;
         lab.down()?;
         Ok(taken)
@@ -171,7 +178,8 @@ impl Bench<'_> {
         println!("\ninstalling Patroni {}", Programs::version());
         let lab = Lab::up(&cluster::HOSTS)?;
         let mut peer = Peer::install(&lab, programs, model).context("Patroni could not be installed")?;
-        for profile in [Profile::Defaults, Profile::Tightest] {
+        let defaults = (!self.options.tightest_only).then_some(Profile::Defaults);
+        for profile in defaults.into_iter().chain([Profile::Tightest]) {
             peer.set(profile).context("Patroni could not be reconfigured")?;
             self.side(report, profile.name(), &peer.cluster, &PATRONI, 1)?;
         }
@@ -187,12 +195,13 @@ impl Bench<'_> {
         software: &Software,
         times: u32,
     ) -> Result<()> {
-        println!("\n{name}: resource use when idle");
-        let rest = Rest::watch(cluster, software);
         report.sides.push(Side::new(name));
-        match rest {
-            Ok(rest) => Self::last(report)?.rest = Some(rest),
-            Err(error) => report.missing.push(format!("Resource use of {name}: {error}")),
+        if !self.options.skip_idle {
+            println!("\n{name}: resource use when idle");
+            match Rest::watch(cluster, software) {
+                Ok(rest) => Self::last(report)?.rest = Some(rest),
+                Err(error) => report.missing.push(format!("Resource use of {name}: {error}")),
+            }
         }
         for subject in &self.subjects {
             println!("{name}: {}", subject.name);

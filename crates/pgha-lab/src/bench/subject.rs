@@ -1,18 +1,21 @@
 //! The faults of the benchmark, and how one trial is measured.
 
-use std::{thread, time::Instant};
+use std::{
+    thread,
+    time::{Duration, Instant, SystemTime},
+};
 
 use super::{
     figures::Figures,
     limits::{COMPLETE, QUIET, WRITES},
 };
 use crate::{
-    Result, Target,
+    Host, Result, Target,
     cluster::{Cluster, Complete},
     faults::{
         self,
         EnsembleLeader::{self, Anywhere, BesidePrimary, BesideStandby},
-        Scene, Software, lose_power, power_cycle_databases,
+        Scene, Software, await_separation, leave_zookeeper_alone, lose_power, power_cycle_databases,
     },
     wait::until,
     workload::{Settings, Workload},
@@ -20,6 +23,9 @@ use crate::{
 
 /// Rows that show that writing goes on.
 const MORE_ROWS: usize = 100;
+
+/// The subject whose trials follow each other without a pause.
+const SERIES: &str = "power-loss-series";
 
 /// One fault of the benchmark.
 #[derive(Debug)]
@@ -35,7 +41,7 @@ pub struct Subject {
 }
 
 /// All faults of the benchmark.
-pub const SUBJECTS: [Subject; 12] = [
+pub const SUBJECTS: [Subject; 13] = [
     Subject { slug: "switchover", name: "planned switchover", ensemble_leader: Anywhere, inject: switchover },
     Subject {
         slug: "postmaster-killed",
@@ -57,6 +63,12 @@ pub const SUBJECTS: [Subject; 12] = [
         name: "power loss of the primary's host",
         ensemble_leader: BesideStandby,
         inject: power_loss,
+    },
+    Subject {
+        slug: SERIES,
+        name: "power losses in a row, with ZooKeeper's leader left where it is",
+        ensemble_leader: Anywhere,
+        inject: power_loss_in_series,
     },
     Subject {
         slug: "zookeeper-leader-lost-with-primary",
@@ -87,15 +99,30 @@ pub const SUBJECTS: [Subject; 12] = [
 
 /// Runs one trial on a healthy cluster.
 pub fn measure(subject: &Subject, cluster: &Cluster<'_>, software: &Software) -> Result<Figures> {
+    let is_series = subject.slug == SERIES;
+    let has_settled = if subject.ensemble_leader == BesidePrimary {
+        leave_zookeeper_alone(cluster)?;
+        false
+    } else {
+        await_separation(cluster)?
+    };
     subject.ensemble_leader.arrange(cluster, software, COMPLETE)?;
-    thread::sleep(QUIET);
+    if !(is_series && has_settled) {
+        thread::sleep(QUIET);
+    }
     let before = cluster.await_complete(COMPLETE)?;
-    let workload = Workload::start(Settings::new(cluster.balancer.clone()))?;
+    // Clients that never pause would slow down the boot of each lost host.
+    let clients = if is_series { Settings::paced } else { Settings::new };
+    let workload = Workload::start(clients(cluster.balancer.clone()))?;
     workload.await_more(MORE_ROWS, WRITES)?;
     let primary = before.primary.clone();
     let measured = (subject.inject)(&Scene { cluster, workload: &workload, before }, software)?;
     workload.await_more(MORE_ROWS, WRITES)?;
     let after = cluster.await_complete(COMPLETE)?;
+    if is_series {
+        // A write gap during the move of ZooKeeper's leader counts, too.
+        await_separation(cluster)?;
+    }
     let report = workload.finish()?;
     let seconds = measured.unwrap_or(report.longest_gap);
     Ok(Figures {
@@ -103,12 +130,19 @@ pub fn measure(subject: &Subject, cluster: &Cluster<'_>, software: &Software) ->
         trials: vec![seconds],
         acknowledged: report.acknowledged,
         lost: report.lost,
-        summary: format!(
-            "{} {}",
-            after.primary,
-            if after.primary == primary { "remained primary" } else { "took over" }
-        ),
+        summary: if after.primary == primary {
+            format!("{primary} remained primary")
+        } else {
+            format!("{} took over{}", after.primary, takeover_steps(&cluster.host(&after.primary)?)?)
+        },
     })
+}
+
+/// What the new primary's agent has logged about the steps of its takeover, in parentheses. Empty for Patroni.
+fn takeover_steps(host: &Host) -> Result<String> {
+    let journal = host.exec("journalctl --unit=pgha-agent --boot --output=cat --lines=500")?.stdout;
+    let steps = journal.lines().rev().find_map(|line| line.split_once("last renewal: "));
+    Ok(steps.map(|(_, steps)| format!(" (since the last renewal: {steps})")).unwrap_or_default())
 }
 
 /// Restores the cluster after a failed trial.
@@ -179,6 +213,13 @@ fn power_loss(scene: &Scene<'_>, _software: &Software) -> Result<Option<f64>> {
     lose_power(&host, || succeeded(scene))?;
     host.power_on()?;
     Ok(None)
+}
+
+/// The outage depends on the time since the last lease renewal, which must not follow from the steps before the trial.
+fn power_loss_in_series(scene: &Scene<'_>, software: &Software) -> Result<Option<f64>> {
+    let micros = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().subsec_micros();
+    thread::sleep(Duration::from_millis((micros % 1000).into()));
+    power_loss(scene, software)
 }
 
 fn blackout(scene: &Scene<'_>, _software: &Software) -> Result<Option<f64>> {

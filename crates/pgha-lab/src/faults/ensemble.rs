@@ -152,7 +152,7 @@ fn make_leader(scene: &Scene<'_>, host: &Host) -> Result<()> {
     Ok(())
 }
 
-fn leads(host: &Host) -> Result<bool> {
+pub(super) fn leads(host: &Host) -> Result<bool> {
     Ok(host.exec(&mode())?.stdout.trim() == "leader")
 }
 

@@ -17,18 +17,23 @@ mod process;
 mod rejoin;
 mod report;
 mod scene;
+mod separation;
 mod software;
 mod watchdog;
 
 use std::time::{Duration, Instant};
 
 use self::limits::{MORE_ROWS, SOON};
-pub(crate) use self::{ensemble::EnsembleLeader, power::power_cycle_databases, scene::Scene, software::lose_power};
+pub(crate) use self::{
+    ensemble::EnsembleLeader, power::power_cycle_databases, scene::Scene, separation::await_separation,
+    software::lose_power,
+};
 pub use self::{
     fault::Fault,
     limits::CONVERGED,
     outcome::{Outcome, reports_new_primary},
     report::{Entry, Report},
+    separation::leave_zookeeper_alone,
     software::{PGHA, Software},
 };
 use crate::{
@@ -47,13 +52,14 @@ const APPENDERS: u32 = 2;
 const A_FEW: usize = 10;
 
 /// The faults by group, in the order in which they run.
-pub const GROUPS: [(&str, &[Fault]); 12] = [
+pub const GROUPS: [(&str, &[Fault]); 13] = [
     ("power", power::FAULTS),
     ("network", network::FAULTS),
     ("link", link::FAULTS),
     ("process", process::FAULTS),
     ("operator", operator::FAULTS),
     ("ensemble", ensemble::FAULTS),
+    ("separation", separation::FAULTS),
     ("combined", combined::FAULTS),
     ("disk", disk::FAULTS),
     ("rejoin", rejoin::FAULTS),
@@ -79,6 +85,7 @@ impl Fault {
             watchdog::prepare(cluster)?;
         }
         let before = cluster.await_complete(CONVERGED)?;
+        leave_zookeeper_alone(cluster)?;
         ensemble::whole(cluster, Duration::ZERO)?;
         let hosts = DATABASES.iter().map(|name| cluster.host(name)).collect::<Result<Vec<_>>>()?;
         let probe = Probe::start(&cluster.balancer, &hosts)?;

@@ -100,7 +100,7 @@ impl<'a> Comparison<'a> {
              | Fault | Name for `--only` | pgha, median | pgha, range | Patroni, defaults | Patroni, tightest |\n\
              |---|---|---:|---:|---:|---:|\n",
             self.pgha.trials(),
-            self.patroni[0].trials(),
+            self.patroni_trials(),
             self.version,
             self.durability(),
         );
@@ -120,7 +120,7 @@ impl<'a> Comparison<'a> {
              {} for Patroni {}. {}\n\n| Fault | pgha | Patroni, defaults | Patroni, tightest timeouts |\n|---|---:|---:|---:|\n",
             run.cores(),
             self.pgha.trials(),
-            self.patroni[0].trials(),
+            self.patroni_trials(),
             self.version,
             self.durability(),
         );
@@ -132,6 +132,12 @@ impl<'a> Comparison<'a> {
             text += &row(&[&capitalized(subject.name), &self.pgha.median(subject, 1), &defaults, &tightest]);
         }
         text + &self.where_patroni_is_as_fast()
+    }
+
+    /// Trials per fault for Patroni, whose defaults a run may skip.
+    fn patroni_trials(&self) -> String {
+        let [defaults, tightest] = self.patroni;
+        Column(defaults.0.or(tightest.0)).trials()
     }
 
     /// Whether rows were lost. A failed trial ends before the rows are counted.
