@@ -245,6 +245,8 @@ impl Ensemble {
         Command::new("java")
             .args([
                 "-Xmx64m",
+                // As in the unit: the optimizing compiler would compete with the servers for the CPUs.
+                "-XX:TieredStopAtLevel=1",
                 "-Dzookeeper.cnxTimeout=1000",
                 "-Dzookeeper.fastleader.maxNotificationInterval=1000",
                 "-cp",

@@ -86,6 +86,17 @@ async fn write_through(client: &Client, path: &str, data: &[u8]) -> Duration {
     }
 }
 
+/// Has each server accept a session from another one and serve a write. Java loads that code at its first use, which can take
+/// longer than the client waits for a server.
+async fn warm_up(ensemble: &Ensemble, path: &str) {
+    let client = on(ensemble, 2).await;
+    for server in 0..3 {
+        (0..3).for_each(|other| ensemble.cut_client(other, other != server));
+        write_through(&client, path, b"warm").await;
+    }
+    (0..3).for_each(|server| ensemble.cut_client(server, false));
+}
+
 /// A write whose answer is not waited for at once.
 fn write_late(link: &Link, path: &str) -> JoinHandle<Result<(), Error>> {
     let (link, steps) = (link.clone(), [set(path, b"late", None)]);
@@ -256,6 +267,7 @@ async fn no_single_link_holds_a_client_up() {
     let ensemble = Ensemble::start().await;
     let client = ensemble.client();
     make(&client, "/h", Lifetime::Persistent).await;
+    warm_up(&ensemble, "/h").await;
     let mut worst = Duration::ZERO;
     for (one, other) in [(0, 1), (0, 2), (1, 2)] {
         for (host, far) in [(one, other), (other, one)] {
