@@ -6,6 +6,7 @@ use super::names::Instance;
 use crate::host::facts::Facts;
 use crate::inventory::model::Cluster;
 use crate::inventory::{Pooler, Role};
+use crate::roles::cluster_settings::defaults;
 
 /// PostgreSQL's default.
 const MAX_CONNECTIONS: u32 = 100;
@@ -47,11 +48,13 @@ pub(super) fn demand(cluster: &Cluster, pooler: &Pooler, max_connections: u32, d
     of(Instance::Write).saturating_add(of(Instance::Read)).saturating_mul(balancers(cluster))
 }
 
-/// The inventory's value, which takes precedence, or that of the cluster settings.
+/// The inventory's value, which takes precedence, or that of the cluster settings, which a new cluster has yet to store.
 pub(super) fn max_connections(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> u32 {
-    let name = "max_connections";
-    let stored = || all.values().find_map(|facts| facts.settings.as_ref()?.settings().parameters.get(name));
-    cluster.parameters.get(name).or_else(stored).and_then(|text| text.trim().parse().ok()).unwrap_or(MAX_CONNECTIONS)
+    let initial = defaults::initial(&cluster.parameters);
+    let stored =
+        all.values().find_map(|facts| facts.settings.as_ref()).map_or(&initial, |it| &it.settings().parameters);
+    let value = cluster.parameters.iter().chain(stored).find(|(name, _)| name.eq_ignore_ascii_case("max_connections"));
+    value.and_then(|(_, text)| text.trim().parse().ok()).unwrap_or(MAX_CONNECTIONS)
 }
 
 fn balancers(cluster: &Cluster) -> u32 {

@@ -83,7 +83,8 @@ fn without_the_section_no_file_mentions_a_pooler() {
     let blueprint = blueprint("");
     for (path, text) in (0..2).flat_map(|host| files(&blueprint, host, DEBIAN_13)) {
         let is_configuration = [CONFIG, SECRETS, "/etc/haproxy/haproxy.cfg"].contains(&path.as_str());
-        assert!(!path.contains("pgbouncer") && !(is_configuration && text.contains("poole")), "{path}");
+        assert!(!path.contains("pgbouncer"), "{path}");
+        assert!(!(is_configuration && text.contains("poole")), "{path}");
     }
 }
 
@@ -151,9 +152,9 @@ fn the_pools_of_all_balancers_fit_into_max_connections() {
         let demand = sizes::demand(&three, three.pooler.as_ref().unwrap(), max_connections, 3);
         assert!(demand + 10 <= max_connections, "{demand} of {max_connections}");
     }
-    let remarks = findings("[pooler]\npool_size = 60", &facts(DEBIAN_13)).remarks;
-    assert!(remarks[0].contains("can open 152 connections to one server, but max_connections is 100"), "{remarks:?}");
-    let raised = "[pooler]\npool_size = 60\n[postgres.parameters]\nmax_connections = 300";
+    let remarks = findings("[pooler]\npool_size = 90", &facts(DEBIAN_13)).remarks;
+    assert!(remarks[0].contains("can open 238 connections to one server, but max_connections is 200"), "{remarks:?}");
+    let raised = "[pooler]\npool_size = 90\n[postgres.parameters]\nmax_connections = 300";
     assert_eq!(findings(raised, &facts(DEBIAN_13)).remarks, [""; 0]);
 }
 
