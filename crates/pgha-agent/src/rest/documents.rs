@@ -8,6 +8,8 @@ use pgha_core::wire::rest::{ClusterDocs, ClusterView};
 use super::api::{Api, Now, json, text_of};
 use super::metrics;
 use super::pgha_status::pgha_status;
+use crate::context::Context;
+use crate::ha_loop::StatusSnapshot;
 
 pub(super) async fn patroni(Now(published): Now) -> Response {
     text_of(StatusCode::OK, published.status_text.clone())
@@ -22,10 +24,14 @@ pub(super) async fn discarded(State(api): State<Api>) -> Response {
 }
 
 pub(super) async fn cluster(State(api): State<Api>, Now(published): Now) -> Response {
+    json(&cluster_view(&api.context, &published))
+}
+
+pub(super) fn cluster_view(context: &Context, published: &StatusSnapshot) -> ClusterView {
     let documents = &published.documents;
     let settings = documents.config.as_ref().map(|config| config.settings().clone()).unwrap_or_default();
-    json(&ClusterView::build(&ClusterDocs {
-        scope: &api.context.config.cluster,
+    ClusterView::build(&ClusterDocs {
+        scope: &context.config.cluster,
         members: &documents.members,
         leader: documents.leader.as_ref(),
         status: &documents.status,
@@ -33,7 +39,7 @@ pub(super) async fn cluster(State(api): State<Api>, Now(published): Now) -> Resp
         failover: Some(&*documents.failover).filter(|request| !request.is_empty()),
         refusal: documents.refusal.as_ref(),
         settings: &settings,
-    }))
+    })
 }
 
 pub(super) async fn failsafe(Now(published): Now) -> Response {

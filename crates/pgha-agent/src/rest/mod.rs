@@ -16,6 +16,7 @@ mod failsafe;
 mod health;
 mod listener;
 mod metrics;
+mod page;
 mod peer_identity;
 mod pgha_status;
 #[cfg(test)]

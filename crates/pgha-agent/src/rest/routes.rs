@@ -5,7 +5,7 @@ use axum::{Router, middleware};
 
 use super::api::Api;
 use super::{
-    access, backup_request, backups, configuration, documents, failsafe, health, restart, restore, restore_point,
+    access, backup_request, backups, configuration, documents, failsafe, health, page, restart, restore, restore_point,
     source, switchover, unlogged, witness,
 };
 
@@ -42,7 +42,12 @@ pub(super) fn router(api: Api) -> Router {
     ];
     let changes = routes(changes).route_layer(middleware::from_fn_with_state(api.clone(), access::check));
     let private = middleware::from_fn_with_state(api.clone(), access::private);
-    routes(documents).merge(changes).route_layer(private).fallback(health::nowhere).with_state(api)
+    routes(documents)
+        .merge(routes(page::routes()))
+        .merge(changes)
+        .route_layer(private)
+        .fallback(health::nowhere)
+        .with_state(api)
 }
 
 /// As in Patroni, a trailing slash is ignored.

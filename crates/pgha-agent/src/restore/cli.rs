@@ -12,10 +12,13 @@ use pgha_host::{data_dir, program};
 use serde::Serialize;
 
 use super::{cluster, locks, planning, removal, store, verification, worker};
+use crate::archive::listing;
 use crate::system::runtime;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
+    /// Show the backups and recovery windows of all repositories.
+    Catalog,
     /// Show from which backup a target would be restored, or why it cannot be.
     Plan(RequestArgs),
     /// Request a copy that is restored to a target; then start pgha-restore.service, which builds it.
@@ -94,6 +97,7 @@ pub(crate) fn execute(command: Command, mut config: Config) -> anyhow::Result<()
     }
     runtime::new()?.block_on(async {
         match command {
+            Command::Catalog => print(listing::catalog(config).await.map_err(Into::into)).map(drop),
             Command::Plan(request) => print(planning::plan(config, &request.into()).await).map(drop),
             Command::Prepare(request) => print(planning::prepare(config, &request.into()).await).map(drop),
             Command::Run => worker::run(config).await,

@@ -1,0 +1,118 @@
+//! Summarizes the cluster in one line for the top of the status page. The first matching rule wins.
+
+use pgha_core::wire::rest::ServerHealth;
+use serde::Serialize;
+
+use super::members::{Agent, Level, Member, Role};
+use super::overview::{Overview, Stale};
+
+#[derive(Debug, Serialize)]
+pub(super) struct Verdict {
+    pub(super) level: Level,
+    pub(super) title: &'static str,
+    pub(super) detail: String,
+}
+
+pub(super) fn verdict(overview: &Overview) -> Verdict {
+    let (level, title, detail) = judge(overview);
+    Verdict { level, title, detail }
+}
+
+fn judge(overview: &Overview) -> (Level, &'static str, String) {
+    let me = &overview.served_by;
+    if let Some(stale) = overview.stale {
+        let why = match stale {
+            Stale::Starting => format!("The agent on {me} is starting."),
+            Stale::LoopStalled => format!("The agent loop on {me} has stalled."),
+            Stale::NoZookeeper => format!("The agent on {me} cannot reach ZooKeeper."),
+        };
+        return (Level::Unknown, "Stale data", format!("{why} Roles and lag may have changed."));
+    }
+    if overview.restoring {
+        return (Level::Busy, "Restore in progress", "A restored copy is about to become the primary.".to_owned());
+    }
+    let leader = overview.members.iter().find(|member| matches!(member.role, Role::Primary | Role::Promoting));
+    let Some(primary) = leader else {
+        return match (overview.paused, overview.switching) {
+            (_, true) => (Level::Busy, "Switchover in progress", "A standby is about to take over.".to_owned()),
+            (true, _) => (Level::Critical, "No primary", "Automatic failover is paused.".to_owned()),
+            _ => (Level::Critical, "No primary", "No member holds the leader lock, so writes fail.".to_owned()),
+        };
+    };
+    let name = &primary.name;
+    if primary.role == Role::Promoting {
+        return (Level::Busy, "Promotion in progress", format!("{name} holds the leader lock and is being promoted."));
+    }
+    if overview.switching {
+        return (Level::Busy, "Switchover in progress", format!("{name} has been asked to hand over to a standby."));
+    }
+    if matches!(primary.agent, Agent::Unreachable { .. }) {
+        return (Level::Critical, "Primary unreachable", format!("The agent on {name} does not respond to {me}."));
+    }
+    if !primary.is_serving() {
+        return (Level::Critical, "Primary not running", format!("PostgreSQL on {name}: {}.", primary.state));
+    }
+    let (degraded, attention) = (lost_redundancy(overview), needs_attention(overview));
+    let summary = |problems: &[String]| format!("{name} is the primary; {}.", problems.join("; "));
+    if !degraded.is_empty() {
+        return (Level::Warning, "Degraded", summary(&[degraded, attention].concat()));
+    }
+    if !attention.is_empty() {
+        return (Level::Warning, "Needs attention", summary(&attention));
+    }
+    if overview.members.iter().any(|member| matches!(member.agent, Agent::Pending)) {
+        return (Level::Unknown, "Checking", summary(&["waiting for the other agents".to_owned()]));
+    }
+    let standbys = match (overview.members.len() - 1, synchronous_standbys(overview)) {
+        (0, _) => "there is no standby to fail over to".to_owned(),
+        (1, 0) => "1 asynchronous standby is streaming".to_owned(),
+        (1, _) => "1 synchronous standby is streaming".to_owned(),
+        (all, 0) => format!("{all} asynchronous standbys are streaming"),
+        (all, synchronous) => format!("{all} standbys are streaming, {synchronous} of them synchronously"),
+    };
+    (Level::Ok, "Healthy", summary(&[standbys]))
+}
+
+fn synchronous_standbys(overview: &Overview) -> usize {
+    overview.members.iter().filter(|it| matches!(it.role, Role::Sync | Role::Quorum) && it.is_serving()).count()
+}
+
+fn lost_redundancy(overview: &Overview) -> Vec<String> {
+    let is_down = |member: &Member| member.role == Role::Absent || matches!(member.agent, Agent::Unreachable { .. });
+    let lacks_sync = overview.synchronous && overview.members.len() > 1 && synchronous_standbys(overview) == 0;
+    let balancers = overview.balancers.iter().filter(|balancer| balancer.level >= Level::Warning);
+    let servers =
+        overview.zookeeper.iter().filter(|it| matches!(it.state, ServerHealth::Idle | ServerHealth::Unreachable));
+    let (down, all) = (servers.count(), overview.zookeeper.len());
+    let problems = [
+        members(overview, is_down, "unavailable"),
+        members(overview, |member| !is_down(member) && !member.is_serving(), "not streaming"),
+        lacks_sync.then(|| "there is no synchronous standby".to_owned()),
+        (down > 0).then(|| format!("{} of {all} ZooKeeper servers are available", all - down)),
+    ];
+    let balancers = balancers.map(|balancer| format!("load balancer {} does not check it", balancer.address));
+    problems.into_iter().flatten().chain(balancers).collect()
+}
+
+fn needs_attention(overview: &Overview) -> Vec<String> {
+    let warns =
+        |member: &Member| member.is_serving() && matches!(member.agent, Agent::Reachable { level: Level::Warning, .. });
+    let problems = [
+        overview.paused.then(|| "automatic failover is paused".to_owned()),
+        members(overview, warns, "reporting a warning"),
+        members(overview, |member| !member.agent.findings().is_empty(), "reporting findings"),
+        members(overview, |member| member.pending_restart, "waiting for a restart"),
+    ];
+    problems.into_iter().flatten().collect()
+}
+
+/// "db2 is `what`", for the members that match. Many are counted instead, to keep the line short.
+fn members(overview: &Overview, matches: impl Fn(&Member) -> bool, what: &str) -> Option<String> {
+    let names: Vec<_> = overview.members.iter().filter(|member| matches(member)).map(|member| &member.name).collect();
+    match names[..] {
+        [] => None,
+        [name] => Some(format!("{name} is {what}")),
+        [first, second] => Some(format!("{first} and {second} are {what}")),
+        _ => Some(format!("{} members are {what}", names.len())),
+    }
+}
