@@ -2,6 +2,7 @@
 
 use jiff::Timestamp;
 use pgha_core::decide::scheduled_restart::{Conditions, Member, Scheduled};
+use pgha_core::observation::Request;
 use pgha_core::wire::{self, IsoTime, ScheduledRestart};
 
 use crate::decode::OwnMember;
@@ -16,7 +17,7 @@ pub struct Schedule {
 #[derive(Debug, PartialEq, Eq)]
 pub enum Due {
     /// Its time has come.
-    Now(IsoTime),
+    Now(IsoTime, Request),
     /// Its time has come, and something is not as it was asked for.
     Unmet(IsoTime, &'static str),
     /// Postgres was started anew since: nothing is left to do.
@@ -51,7 +52,7 @@ impl Schedule {
         }
         let Scheduled { at, body, .. } = self.restart.take_if(|restart| restart.at.at <= now)?;
         let unmet = Conditions::of(&body).map_or(Some("invalid conditions"), |it| it.unmet(member));
-        Some(unmet.map_or(Due::Now(at), |why| Due::Unmet(at, why)))
+        Some(unmet.map_or(Due::Now(at, Request::restart(body.force)), |why| Due::Unmet(at, why)))
     }
 }
 
@@ -78,7 +79,9 @@ mod tests {
         let (before, after) = (at("2026-01-01T09:59:59Z"), at("2026-01-01T10:00:00Z"));
         let mut restart = schedule("{}");
         assert_eq!(restart.due(before, "yesterday", &MEMBER), None);
-        assert!(matches!(restart.due(after, "yesterday", &MEMBER), Some(Due::Now(_))));
+        assert!(matches!(restart.due(after, "yesterday", &MEMBER), Some(Due::Now(_, Request::Restart))));
+        let forced = schedule(r#"{"force":true}"#).due(after, "yesterday", &MEMBER);
+        assert!(matches!(forced, Some(Due::Now(_, Request::ForcedRestart))), "{forced:?}");
         assert_eq!(restart.due(after, "yesterday", &MEMBER), None);
         let unmet = schedule(r#"{"role":"primary"}"#).due(after, "yesterday", &MEMBER);
         assert!(matches!(unmet, Some(Due::Unmet(_, "host role mismatch"))), "{unmet:?}");

@@ -10,8 +10,8 @@ use pgha_core::config::join_host_port;
 use pgha_core::decide::scheduled_restart;
 use pgha_core::diagnostics::failure::Failure;
 use pgha_core::observation::{
-    Attachment, DataDirHistory, Dcs, EndedJob, JobKind, LoginFailure, Observation, Outcome, Postgres, Request, Role,
-    Running, Watchdog,
+    Attachment, DataDirHistory, Dcs, EndedJob, JobKind, LoginFailure, Observation, Outcome, Postgres, Role, Running,
+    Watchdog,
 };
 use pgha_core::postgres::capacity;
 use pgha_core::types::lsn::Timeline;
@@ -144,11 +144,11 @@ impl Agent {
                 tracing::info!("canceling the scheduled restart: PostgreSQL has restarted since it was requested");
             }
             Some(Due::Unmet(at, why)) => tracing::warn!(%at, why, "not restarting PostgreSQL as scheduled"),
-            Some(Due::Now(at)) if self.member.request().is_none() => {
+            Some(Due::Now(at, request)) if self.member.request().is_none() => {
                 tracing::info!(%at, "restarting PostgreSQL as scheduled");
-                let _ = self.member.ask(Request::Restart);
+                let _ = self.member.ask(request);
             }
-            Some(Due::Now(at)) => {
+            Some(Due::Now(at, _)) => {
                 tracing::warn!(%at, "not restarting PostgreSQL as scheduled: another request is in progress");
             }
         }

@@ -32,6 +32,7 @@ fn settings() -> Settings {
         stall_timeout: Millis::from_secs(300),
         torn_tail_bytes: 0,
         handover_lag_bytes: 0,
+        drain_timeout: None,
     }
 }
 

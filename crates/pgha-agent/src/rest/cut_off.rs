@@ -55,7 +55,9 @@ pub(super) async fn watch(api: Api) {
 }
 
 async fn ask(api: &Api, published: &StatusSnapshot, successor: NodeName) {
-    let request = FailoverRequest { leader: Some(published.name.clone()), member: Some(successor), scheduled_at: None };
+    // No client can reach this primary, so none of their transactions can finish.
+    let (leader, member) = (Some(published.name.clone()), Some(successor));
+    let request = FailoverRequest { leader, member, scheduled_at: None, force: true };
     let seen = published.documents.failover.version;
     if let Err(refusal) = write(api, Znode::Failover, request.render(), seen).await {
         tracing::warn!(why = refusal.1, "cannot request the switchover");

@@ -37,7 +37,7 @@ fn keeps_from(request: Request, reason: &Reason) -> bool {
     match reason {
         Reason::DuplicateName { .. } | Reason::ShuttingDown | Reason::ShutDown => true,
         // A clone replaces such data, so only a restart is refused.
-        Reason::SystemIdMismatch { .. } | Reason::DataUnusable { .. } => request == Request::Restart,
+        Reason::SystemIdMismatch { .. } | Reason::DataUnusable { .. } => request.is_restart(),
         _ => false,
     }
 }

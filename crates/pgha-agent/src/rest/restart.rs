@@ -10,7 +10,7 @@ use axum::response::IntoResponse;
 use jiff::Timestamp;
 use pgha_core::decide::scheduled_restart::{Conditions, Member, Scheduled};
 use pgha_core::observation::{JobKind, Request};
-use pgha_core::wire::rest::RestartBody;
+use pgha_core::wire::rest::{RestartBody, drain_refusal};
 use pgha_core::wire::{IsoTime, ParseIsoTimeError};
 use pgha_host::clock;
 use pgha_member::member::Stopping;
@@ -37,7 +37,7 @@ pub(super) async fn restart(State(api): State<Api>, Now(published): Now, body: B
     }
     let before = published.status.postmaster_start_time.clone();
     let begun = clock::now();
-    request(&api, &published, Request::Restart).await?;
+    request(&api, &published, Request::restart(asked.force)).await?;
     let mut published = api.published.clone();
     let patience = asked.timeout.map_or(Duration::from_secs(60), pgha_core::types::time::Millis::duration);
     let progresses =
@@ -51,8 +51,12 @@ pub(super) async fn restart(State(api): State<Api>, Now(published): Now, body: B
             }
             let of_it =
                 |failed: &&Arc<FailedJob>| matches!(failed.job, JobKind::Stop | JobKind::Start) && failed.at >= begun;
-            if let Some(failed) = now.failed_job.as_ref().filter(of_it) {
-                return Err(format!("{}: {}", failed.job, failed.why));
+            match now.failed_job.as_ref().filter(of_it) {
+                // That was the stop for an earlier request; this one follows.
+                Some(failed) if failed.canceled && asked.force => {}
+                Some(failed) if failed.canceled => return Err(drain_refusal(&failed.why)),
+                Some(failed) => return Err(format!("{}: {}", failed.job, failed.why)),
+                None => {}
             }
         }
         Err(Stopping.to_string())

@@ -57,6 +57,7 @@ async fn change(api: &Api, published: &StatusSnapshot, body: &[u8], planned: boo
         leader: planned.then(|| leader.clone()).flatten(),
         member: asked.candidate.clone(),
         scheduled_at,
+        force: asked.force,
     };
     let expect = published.documents.failover.version;
     write(api, Znode::Failover, request.render(), expect).await?;

@@ -68,8 +68,12 @@ async fn the_last_segment_is_filled_before_a_switchover_and_archived_after_it() 
     client.batch_execute("SELECT pg_switch_wal()").await.unwrap();
     make_worms(&mut world, &first, 5).await;
     let segment: String = client.query_one("SELECT pg_walfile_name(pg_current_wal_lsn())", &[]).await.unwrap().get(0);
-    let body =
-        SwitchoverBody { leader: None, candidate: Some(second.as_str().try_into().unwrap()), scheduled_at: None };
+    let body = SwitchoverBody {
+        leader: None,
+        candidate: Some(second.as_str().try_into().unwrap()),
+        scheduled_at: None,
+        force: false,
+    };
     world.member(&first).authorized().switchover(&body).await.unwrap();
     assert_eq!(count(&mut world, &second).await, 5);
     let (archived, begun) = (world.archive().join(&segment), Instant::now());

@@ -174,7 +174,7 @@ async fn fall_behind(world: &mut World, primary: &str, standby: &str) {
 
 fn switchover(leader: &str, candidate: Option<&str>) -> SwitchoverBody {
     let name = |text: &str| NodeName::try_from(text).unwrap();
-    SwitchoverBody { leader: Some(name(leader)), candidate: candidate.map(name), scheduled_at: None }
+    SwitchoverBody { leader: Some(name(leader)), candidate: candidate.map(name), scheduled_at: None, force: false }
 }
 
 #[tokio::test(flavor = "multi_thread")]

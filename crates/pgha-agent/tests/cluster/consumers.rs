@@ -65,7 +65,7 @@ async fn changes(world: &mut World, name: &str) -> Result<String, String> {
 async fn switch_over(world: &mut World, from: &str, to: &str) {
     world.await_heir(from, to, SOON).await;
     let (leader, candidate) = (Some(from.try_into().unwrap()), Some(to.try_into().unwrap()));
-    let body = SwitchoverBody { leader, candidate, scheduled_at: None };
+    let body = SwitchoverBody { leader, candidate, scheduled_at: None, force: false };
     let begun = Instant::now();
     let answer = world.member(from).authorized().switchover(&body).await;
     assert!(answer.is_ok() && begun.elapsed() < PROMPTLY, "{answer:?} after {:?}\n{}", begun.elapsed(), world.logs());

@@ -79,7 +79,7 @@ async fn failover_slots_survive_a_switchover_and_a_failover_without_a_standby_re
     make_worms(&mut world, "one", 3).await;
     world.await_heir("one", "two", SOON).await;
     let (leader, candidate) = (Some("one".try_into().unwrap()), Some("two".try_into().unwrap()));
-    let body = SwitchoverBody { leader, candidate, scheduled_at: None };
+    let body = SwitchoverBody { leader, candidate, scheduled_at: None, force: false };
     // The standby publishes a synchronized slot in its next loop iteration; until then the switchover is refused.
     let started = Instant::now();
     while let Err(error) = world.member("one").authorized().switchover(&body).await {

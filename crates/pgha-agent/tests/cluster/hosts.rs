@@ -328,7 +328,8 @@ async fn the_data_directory_may_be_a_mount_point_or_a_link() {
     await_log(&mut world, "two", "cloned source=one", 2).await;
     world.await_standbys(&["two"], SOON).await;
     world.await_heir("one", "two", SOON).await;
-    let body = SwitchoverBody { leader: None, candidate: Some("two".try_into().unwrap()), scheduled_at: None };
+    let body =
+        SwitchoverBody { leader: None, candidate: Some("two".try_into().unwrap()), scheduled_at: None, force: false };
     let answer = world.member("one").authorized().switchover(&body).await.unwrap();
     assert_eq!(answer.status, 200, "{}", answer.text);
     world.await_standbys(&["one"], SOON).await;
@@ -382,7 +383,8 @@ async fn segments_of_another_length_are_counted_as_they_are() {
     make_worms(&mut world, "one", 7).await;
     world.member("one").power_off();
     world.member("two").start();
-    let body = SwitchoverBody { leader: None, candidate: Some("two".try_into().unwrap()), scheduled_at: None };
+    let body =
+        SwitchoverBody { leader: None, candidate: Some("two".try_into().unwrap()), scheduled_at: None, force: false };
     let begun = Instant::now();
     while world.member("two").authorized().failover(&body).await.is_err() {
         assert!(begun.elapsed() < SOON, "no failover\n{}", world.logs());

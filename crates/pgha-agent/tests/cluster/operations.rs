@@ -84,6 +84,7 @@ async fn a_refusal_reaches_whom_asked() {
         leader: Some("one".try_into().unwrap()),
         candidate: Some(other.try_into().unwrap()),
         scheduled_at,
+        force: false,
     };
     let agent = world.member(other).authorized();
     let begun = Instant::now();
@@ -159,6 +160,7 @@ async fn a_reload_takes_up_agent_toml() {
         leader: Some(primary.as_str().try_into().unwrap()),
         candidate: Some(standby.as_str().try_into().unwrap()),
         scheduled_at: None,
+        force: false,
     };
     assert_eq!(world.member(&primary).authorized().switchover(&body).await.unwrap_err().status(), Some(412));
     // A machine with much to do has other findings: ZooKeeper is slow there.
@@ -217,6 +219,7 @@ async fn what_is_asked_for_in_a_pause_is_done_whole() {
         leader: Some(primary.as_str().try_into().unwrap()),
         candidate: Some(standby.as_str().try_into().unwrap()),
         scheduled_at: None,
+        force: false,
     };
     let answer = world.member(&primary).authorized().switchover(&body).await;
     let answer = answer.unwrap_or_else(|error| panic!("{error}\n{}", world.logs()));

@@ -58,7 +58,7 @@ async fn where_all_records_are_lost_only_the_last_primary_leads_again_by_itself(
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     let candidate = Some(NodeName::try_from(first.as_str()).unwrap());
-    let body = SwitchoverBody { leader: None, candidate, scheduled_at: None };
+    let body = SwitchoverBody { leader: None, candidate, scheduled_at: None, force: false };
     world.member(&first).authorized().failover(&body).await.unwrap_or_else(|error| panic!("{error}\n{}", world.logs()));
     assert_eq!(world.await_primary(&[&second], SOON).await, first);
     world.member(&second).start();

@@ -144,7 +144,8 @@ async fn a_stray_timeline_is_reported_and_neither_followed_nor_reused() {
 
     world.member("spare").stop();
     world.await_heir("one", "two", SOON).await;
-    let body = SwitchoverBody { leader: None, candidate: Some("two".try_into().unwrap()), scheduled_at: None };
+    let body =
+        SwitchoverBody { leader: None, candidate: Some("two".try_into().unwrap()), scheduled_at: None, force: false };
     world.member("one").authorized().switchover(&body).await.unwrap();
     assert!(text(&mut world, "two", SEGMENT).await.starts_with("00000003"), "{}", world.logs());
     make_worms(&mut world, "two", 1).await;

@@ -34,8 +34,12 @@ async fn only_members_get_the_short_replication_timeouts() {
 
     // Subscriptions run on the primary, and have its `wal_receiver_timeout`.
     world.await_heir(&primary, &standby, SOON).await;
-    let body =
-        SwitchoverBody { leader: Some(primary.as_str().try_into().unwrap()), candidate: None, scheduled_at: None };
+    let body = SwitchoverBody {
+        leader: Some(primary.as_str().try_into().unwrap()),
+        candidate: None,
+        scheduled_at: None,
+        force: false,
+    };
     world.member(&primary).authorized().switchover(&body).await.unwrap();
     world.await_standbys(&[&primary], SOON).await;
     let (primary, standby) = (standby, primary);

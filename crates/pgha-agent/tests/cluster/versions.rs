@@ -209,8 +209,12 @@ async fn a_switchover_does_not_wait_for_a_hung_archive_command() {
     let hangs = "SELECT count(*)::text FROM pg_stat_activity WHERE wait_event = 'ArchiveCommand'";
     await_answer(&mut world, &first, hangs, "1").await;
 
-    let body =
-        SwitchoverBody { leader: None, candidate: Some(second.as_str().try_into().unwrap()), scheduled_at: None };
+    let body = SwitchoverBody {
+        leader: None,
+        candidate: Some(second.as_str().try_into().unwrap()),
+        scheduled_at: None,
+        force: false,
+    };
     let agent = world.member(&first).authorized();
     let answer = tokio::time::timeout(SOON, agent.switchover(&body)).await;
     assert!(matches!(&answer, Ok(Ok(answer)) if answer.status == 200), "{answer:?}\n{}", world.logs());

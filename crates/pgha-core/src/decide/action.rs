@@ -160,6 +160,9 @@ pub enum Action {
     Stop {
         /// Write a checkpoint first, while serving, so that the stop is short.
         checkpoint: bool,
+        /// Whether transactions through a pooler may finish first.
+        #[serde(default)]
+        drain: Drain,
     },
     /// Promote; as a job.
     Promote {
@@ -222,6 +225,19 @@ pub enum Action {
     /// Write to ZooKeeper.
     #[serde(untagged)]
     Write(Write),
+}
+
+/// How a stop treats the transactions that run through a pooler.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Drain {
+    /// It does not wait for them: there is no pooler, or the stop is urgent.
+    #[default]
+    Skip,
+    /// It waits for them. If one outlasts the drain timeout, the stop is canceled and Postgres continues to serve.
+    Required,
+    /// It waits for them until the drain timeout, and then interrupts the remaining ones.
+    BestEffort,
 }
 
 /// The role in which Postgres starts.

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::settings::Settings;
-use crate::decide::action::Action;
+use crate::decide::action::{Action, Drain};
 use crate::observation::{LoginCause, LoginFailure, Observation};
 use crate::types::time::{Instant, Millis};
 
@@ -59,7 +59,11 @@ impl LoginRepair {
     /// The action that stops Postgres. A suspended postmaster cannot shut down cleanly.
     pub(super) fn stop(&mut self, cause: LoginCause, remedy: Remedy, kill: bool) -> Action {
         self.ordered = Some((cause, remedy));
-        if kill || cause == LoginCause::Suspended { Action::Fence } else { Action::Stop { checkpoint: false } }
+        if kill || cause == LoginCause::Suspended {
+            Action::Fence
+        } else {
+            Action::Stop { checkpoint: false, drain: Drain::Skip }
+        }
     }
 
     /// Whether Postgres was stopped so that another member takes over.

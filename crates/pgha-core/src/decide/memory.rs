@@ -10,6 +10,7 @@ use super::leader::memory::LeaderMemory;
 use super::login_repair::LoginRepair;
 use super::restore::memory::RestoreMemory;
 use super::standby::memory::StandbyMemory;
+use super::switchover_drain::SwitchoverDrain;
 use crate::decide::rejoin_method::RejoinStep;
 use crate::diagnostics::failure::Failure;
 use crate::diagnostics::overrides::OverrideHistory;
@@ -37,6 +38,9 @@ pub struct Memory {
     pub known: Option<KnownCluster>,
     /// The job that failed last, and when it may be retried.
     pub backoff: Option<Backoff>,
+    /// The drain of the pooler for the latest switchover.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub switchover_drain: Option<SwitchoverDrain>,
     /// An operation that was requested or started, and is not complete. A pause does not suspend it.
     pub order: Option<PendingOperation>,
     /// The checkpoint that was ordered so that the control file shows the timeline.

@@ -11,6 +11,7 @@
 pub mod action;
 pub mod archive_conflict;
 mod candidacy;
+mod drain;
 mod early_failover;
 mod election;
 mod failover_slots;
@@ -33,9 +34,11 @@ mod slot_copies;
 mod slots;
 mod stall;
 mod standby;
+mod switchover_drain;
 mod topology;
 mod update_memory;
 mod view;
+pub mod zookeeper_leader;
 mod zookeeper_outage;
 
 #[cfg(test)]
@@ -56,4 +59,5 @@ pub use settings::Settings;
 pub use slot_copies::usable_logical_slots;
 pub use stall::Stall;
 pub use standby::memory::StandbyMemory;
+pub use switchover_drain::SwitchoverDrain;
 pub(crate) use topology::streaming_from;

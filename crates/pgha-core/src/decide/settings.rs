@@ -32,6 +32,9 @@ pub struct Settings {
     /// A standby with no more WAL than this to replay counts as caught up in a planned handover.
     #[serde(default = "Settings::default_handover_lag_bytes")]
     pub handover_lag_bytes: u64,
+    /// How long a planned stop waits for transactions through a pooler; `None` if the cluster has no pooler.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drain_timeout: Option<Millis>,
 }
 
 impl Settings {

@@ -2,8 +2,8 @@
 
 use std::ops::ControlFlow::{self, Break, Continue};
 
-use super::leader;
 use super::view::{Verdict, View};
+use super::{drain, leader};
 use crate::decide::action::Action;
 use crate::diagnostics::reason::Reason;
 use crate::observation::{Dcs, JobKind, Postgres, Request};
@@ -36,7 +36,7 @@ pub(super) fn shutdown(view: View<'_>) -> ControlFlow<Verdict, View<'_>> {
         // No other job can start while that one hangs, not even a clean shutdown.
         (_, None) if view.obs.job.is_some() => view.verdict(Reason::ShuttingDown, vec![Action::Fence]),
         (_, None) => {
-            let actions = renewal.into_iter().chain([Action::Stop { checkpoint: true }]).collect();
+            let actions = renewal.into_iter().chain([drain::best_effort_stop(&view, true)]).collect();
             view.verdict(Reason::ShuttingDown, actions)
         }
     })

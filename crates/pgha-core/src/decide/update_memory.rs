@@ -3,6 +3,7 @@
 use super::election::last_known_cluster::KnownCluster;
 use super::memory::{Backoff, DiskFault, Memory, PendingOperation};
 use super::settings::Settings;
+use super::switchover_drain::SwitchoverDrain;
 use crate::decide::rejoin_method::RejoinStep;
 use crate::diagnostics::failure::{Class, Failure};
 use crate::observation::{Cluster, Dcs, Disk, JobKind, Observation, Outcome, Postgres, Request};
@@ -11,10 +12,11 @@ use crate::types::time::{Instant, Millis};
 
 pub(super) fn update(memory: &mut Memory, settings: &Settings, obs: &Observation) {
     ended(memory, settings, obs);
+    SwitchoverDrain::learn(&mut memory.switchover_drain, obs);
     serves(memory, obs);
     match obs.request {
         Some(Request::Reinitialize) => memory.order = Some(PendingOperation::Copy),
-        Some(Request::Restart) => memory.order_running(),
+        Some(Request::Restart | Request::ForcedRestart) => memory.order_running(),
         Some(Request::Shutdown) | None => {}
     }
     if !obs.postgres.is_up() {
@@ -61,6 +63,8 @@ fn ended(memory: &mut Memory, settings: &Settings, obs: &Observation) {
                 }
             }
             Outcome::Failed(failure) => failed(memory, settings, obs.now, ended.kind, failure),
+            // Nothing has failed, so the operator may try again at once.
+            Outcome::Canceled(_) => {}
         }
     }
     if let Some(death) = &obs.death {

@@ -134,6 +134,8 @@ reasons! {
     FirstStart = "first_start", Notice, "starting PostgreSQL as the first primary of the cluster";
     /// Leader.
     Restarting = "restarting", Notice, "restarting PostgreSQL as requested";
+    /// Any role.
+    RestartRefused { why: String } = "restart_refused", Warning, "restart refused: {why}";
     /// Leader.
     PostgresUnresponsive { why: String } = "postgres_mute", Warning, "PostgreSQL is not responding to queries: {why}";
     /// Any role.

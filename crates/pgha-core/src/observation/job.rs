@@ -96,4 +96,6 @@ pub enum Outcome {
     Done,
     /// It failed.
     Failed(Failure),
+    /// A stop left PostgreSQL running, because the pooler was not drained in time. The text names the transaction.
+    Canceled(String),
 }

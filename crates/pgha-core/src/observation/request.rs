@@ -10,6 +10,20 @@ pub enum Request {
     Shutdown,
     /// Discard the data directory and clone it again.
     Reinitialize,
-    /// Restart PostgreSQL.
+    /// Restart PostgreSQL, unless that would interrupt a transaction through the pooler.
     Restart,
+    /// Restart PostgreSQL, even if a transaction through the pooler outlasts the drain.
+    ForcedRestart,
+}
+
+impl Request {
+    /// The request for a restart, forced or not.
+    pub fn restart(force: bool) -> Self {
+        if force { Self::ForcedRestart } else { Self::Restart }
+    }
+
+    /// Whether it requests a restart, forced or not.
+    pub fn is_restart(self) -> bool {
+        matches!(self, Self::Restart | Self::ForcedRestart)
+    }
 }

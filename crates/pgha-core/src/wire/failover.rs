@@ -17,6 +17,8 @@ pub struct FailoverRequest {
     pub member: Option<NodeName>,
     /// When, if not now.
     pub scheduled_at: Option<IsoTime>,
+    /// Proceed even if a transaction through the pooler outlasts the drain.
+    pub force: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -27,6 +29,9 @@ struct Raw {
     member: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     scheduled_at: Option<String>,
+    /// Patroni's tools and earlier agents ignore it.
+    #[serde(default, skip_serializing_if = "codec::is_false")]
+    pgha_force: bool,
 }
 
 const DOCUMENT: &str = "znode `failover`";
@@ -77,6 +82,7 @@ impl TryFrom<Raw> for FailoverRequest {
             leader: name(raw.leader)?,
             member: name(raw.member)?,
             scheduled_at: scheduled_at.map(|text| parse_time(&text)).transpose()?,
+            force: raw.pgha_force,
         })
     }
 }
@@ -87,6 +93,7 @@ impl From<FailoverRequest> for Raw {
             leader: request.leader.map(String::from),
             member: request.member.map(String::from),
             scheduled_at: request.scheduled_at.as_ref().map(IsoTime::to_string),
+            pgha_force: request.force,
         }
     }
 }
@@ -120,7 +127,7 @@ fn legacy(bytes: &[u8]) -> Option<Raw> {
         let text = text.trim();
         (text.is_empty() || NodeName::try_from(text).is_ok()).then(|| text.to_owned())
     };
-    Some(Raw { leader: Some(part(leader)?), member: Some(part(member)?), scheduled_at: None })
+    Some(Raw { leader: Some(part(leader)?), member: Some(part(member)?), scheduled_at: None, pgha_force: false })
 }
 
 #[cfg(test)]
@@ -144,6 +151,14 @@ mod tests {
         assert!(FailoverRequest::parse(&text).unwrap().is_empty());
         assert_eq!(Refusal::parse(&text), Some(refusal));
         assert_eq!(Refusal::parse(br#"{"leader":"a"}"#), None);
+    }
+
+    #[test]
+    fn force_is_written_only_if_it_is_set() {
+        for (text, force) in [(r#"{"leader":"a"}"#, false), (r#"{"leader":"a","pgha_force":true}"#, true)] {
+            let request = FailoverRequest::parse(text.as_bytes()).unwrap();
+            assert_eq!((request.force, request.render()), (force, text.as_bytes().to_vec()));
+        }
     }
 
     #[test]

@@ -59,6 +59,7 @@ fn head() -> Head {
         stall_timeout: Millis(1500),
         torn_tail_bytes: 16 << 20,
         handover_lag_bytes: 16 << 20,
+        drain_timeout: None,
     };
     Head::new(at(0), at(-7), settings, ClusterSettings::default().into())
 }
@@ -85,6 +86,7 @@ fn cluster() -> Cluster {
                 leader: Some(name("db-1")),
                 member: Some(name("db-2")),
                 scheduled_at: Some(IsoTime::utc(at(99))),
+                force: true,
             },
             4,
         ),

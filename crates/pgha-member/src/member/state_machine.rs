@@ -8,7 +8,8 @@ use pgha_core::decide::action::{Action, Write};
 use pgha_core::decide::{Decision, Memory, Settings, decide_with};
 use pgha_core::lease::Lease;
 use pgha_core::observation::{
-    DataDirHistory, Dcs, Disk, EndedJob, Ensemble, JobKind, Observation, PeerAnswers, Postgres, Request, Watchdog,
+    DataDirHistory, Dcs, Disk, EndedJob, Ensemble, JobKind, Observation, Outcome, PeerAnswers, Postgres, Request,
+    Watchdog,
 };
 use pgha_core::types::lsn::TimelineHistory;
 use pgha_core::types::name::Epoch;
@@ -344,6 +345,10 @@ impl Member {
     /// Records the end of a job.
     pub fn job_ended(&mut self, ended: EndedJob) {
         if ended.kind == JobKind::Start {
+            self.request.take_if(|request| request.is_restart());
+        }
+        if matches!(ended.outcome, Outcome::Canceled(_)) {
+            // A forced restart that was requested during the drain remains.
             self.request.take_if(|request| *request == Request::Restart);
         }
         self.ended = Some(ended);

@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow::{self, Break, Continue};
 
-use crate::decide::action::{Action, StartAs};
+use crate::decide::action::{Action, Drain, StartAs};
 use crate::decide::candidacy::why_ineligible;
 use crate::decide::logins;
 use crate::decide::memory::Backoff;
@@ -59,5 +59,7 @@ pub(super) fn fit(view: View<'_>, forced: bool) -> CheckResult<'_> {
     }
     // It is restarted at once; meanwhile an eligible member can take over.
     let short = matches!(reason, Reason::ReplayPaused { .. });
-    Break(view.verdict(reason, if short { vec![Action::Stop { checkpoint: false }] } else { vec![] }))
+    Break(
+        view.verdict(reason, if short { vec![Action::Stop { checkpoint: false, drain: Drain::Skip }] } else { vec![] }),
+    )
 }

@@ -4,13 +4,14 @@
 use std::ops::ControlFlow::{self, Break, Continue};
 
 use super::switchover_readiness::{self, Readiness};
-use crate::decide::action::{Action, Write};
+use crate::decide::action::{Action, Drain, Write};
+use crate::decide::drain;
 use crate::decide::logins;
 use crate::decide::view::{Verdict, View};
 use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, JobKind, Member, Primary, RunningJob};
 use crate::types::name::NodeName;
-use crate::types::time::Instant;
+use crate::types::time::{Instant, Millis};
 use crate::wire::Initialize;
 
 /// A job of the leader that has run too long for the other members to wait for it.
@@ -19,7 +20,9 @@ pub(in crate::decide) fn overdue(view: &View<'_>, cluster: &Cluster, job: Runnin
     let lasts = view.now().since(job.since);
     match job.kind {
         JobKind::Stop if settings.is_synchronous() => {
-            settings.primary_stop_timeout.filter(|limit| lasts >= *limit).map(|_| Reason::StopOverdue)
+            // The drain is extra: a short timeout must not kill the transactions that it waits for.
+            let drain = view.settings.drain_timeout.unwrap_or(Millis(0));
+            settings.primary_stop_timeout.filter(|limit| lasts >= *limit + drain).map(|_| Reason::StopOverdue)
         }
         JobKind::Start if job.writes => start_is_overdue(view, cluster).then_some(Reason::StartOverdue),
         _ => None,
@@ -97,7 +100,7 @@ fn failing_disk<'a>(view: View<'a>, cluster: &Cluster) -> ControlFlow<Verdict, V
     let stop = if settings.is_synchronous() || view.backing_off(JobKind::Stop).is_some() {
         Action::Fence
     } else {
-        Action::Stop { checkpoint: false }
+        Action::Stop { checkpoint: false, drain: Drain::Skip }
     };
     Break(view.verdict(Reason::DiskFailing { disk }, vec![stop]))
 }
@@ -125,6 +128,9 @@ pub(super) fn requested<'a>(
         let answer = clear(Some(why.clone()));
         view.verdict(Reason::SwitchoverRefused { why }, vec![answer])
     };
+    if let Some(why) = drain::canceled_switchover(&view, failover) {
+        return Break(refused(view, why));
+    }
     if view.memory.candidate.taken_with == Some(failover) {
         let why = match &request.member {
             Some(candidate) => format!("{candidate} did not take over in time"),
@@ -154,7 +160,8 @@ pub(super) fn requested<'a>(
         Readiness::Waiting => Continue(view),
         Readiness::Refused(why) => Break(refused(view, why)),
         Readiness::Ready(to) => {
-            Break(view.verdict(Reason::HandingOver { to: to.to_string() }, vec![Action::Stop { checkpoint: true }]))
+            let stop = drain::handover_stop(&mut view, request, failover);
+            Break(view.verdict(Reason::HandingOver { to: to.to_string() }, vec![stop]))
         }
     }
 }

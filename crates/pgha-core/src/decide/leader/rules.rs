@@ -6,9 +6,10 @@ use super::handover::{due_request, failing_host, recovery_is_overdue, start_is_o
 use super::lease::{arming, leave, next_wakeup, renewal};
 use super::{serving, start};
 use crate::decide::action::{Action, Write};
+use crate::decide::drain;
 use crate::decide::view::{Verdict, View};
 use crate::diagnostics::reason::Reason;
-use crate::observation::{Cluster, JobKind, Postgres, Refusal, Request, Role};
+use crate::observation::{Cluster, JobKind, Postgres, Refusal, Role};
 use crate::wire::Initialize;
 
 pub(in crate::decide) fn decide(view: View<'_>, cluster: &Cluster, is_my_session: bool) -> Verdict {
@@ -118,9 +119,9 @@ fn holding(view: View<'_>, cluster: &Cluster, version: i32) -> Verdict {
 }
 
 /// Postgres rejects the agent's connection but still serves its clients, so it is stopped only on request.
-fn refusing(view: View<'_>, cluster: &Cluster, version: i32, refusal: &Refusal) -> Verdict {
-    if view.obs.request == Some(Request::Restart) {
-        return view.verdict(Reason::Restarting, vec![Action::Stop { checkpoint: false }]);
+fn refusing(mut view: View<'_>, cluster: &Cluster, version: i32, refusal: &Refusal) -> Verdict {
+    if let Some(verdict) = drain::requested_restart(&mut view, false) {
+        return verdict;
     }
     if !view.obs.may_accept_writes() {
         // This standby cannot be promoted, but another one can.

@@ -9,10 +9,11 @@ use super::housekeeping::housekeeping;
 use super::lease::{next_wakeup, renewal};
 use super::switchover_readiness::{self, Readiness};
 use crate::decide::action::{Action, Write};
+use crate::decide::drain;
 use crate::decide::memory::Backoff;
 use crate::decide::view::{SETTLING, Verdict, View};
 use crate::diagnostics::reason::Reason;
-use crate::observation::{Cluster, Dcs, JobKind, Postgres, Primary, Request, Role, Running};
+use crate::observation::{Cluster, Dcs, JobKind, Postgres, Primary, Role, Running};
 use crate::types::lsn::Timeline;
 use crate::types::name::NodeName;
 use crate::types::time::Millis;
@@ -22,7 +23,7 @@ use crate::wire::{Initialize, SyncRecord};
 const FAILSAFE_ABSENCE_TTLS: u64 = 10;
 
 pub(super) fn serving(
-    view: View<'_>,
+    mut view: View<'_>,
     cluster: &Cluster,
     version: i32,
     running: &Running,
@@ -49,8 +50,8 @@ pub(super) fn serving(
         let record = Action::Write(Write::RecordCluster { version, system_id: running.system_id });
         return view.verdict(Reason::RecordingCluster, vec![record]);
     }
-    if view.obs.request == Some(Request::Restart) {
-        return view.verdict(Reason::Restarting, vec![Action::Stop { checkpoint: true }]);
+    if let Some(verdict) = drain::requested_restart(&mut view, true) {
+        return verdict;
     }
     let view = match failing_host(view, cluster) {
         Continue(view) => view,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::handover::{due_request, has_failover_candidate, start_is_overdue};
 use super::lease::{arming, killing_and_leaving, leaving};
-use crate::decide::action::{Action, StartAs, Write};
+use crate::decide::action::{Action, Drain, StartAs, Write};
 use crate::decide::slots;
 use crate::decide::view::{SETTLING, Verdict, View};
 use crate::diagnostics::reason::Reason;
@@ -55,7 +55,7 @@ pub(super) fn stopped(view: View<'_>, cluster: &Cluster, version: i32, control: 
     if can_fail_over && view.memory.logins.hands_over() && control.state == ControlState::ShutDown {
         return view.verdict(Reason::HandedOver, release);
     }
-    let asked = view.obs.request == Some(Request::Restart);
+    let asked = view.obs.request.is_some_and(Request::is_restart);
     if can_fail_over && settings.is_synchronous() && !asked {
         // Promotion beats crash recovery, and the standby has every acknowledged commit.
         return view.verdict(Reason::CrashedHandingOver, release);
@@ -83,7 +83,10 @@ pub(super) fn promote(
     if let Some(shortage) = standby.shortage.clone() {
         // A pending promotion would wait forever. The restart discards it.
         view.memory.backoff = view.memory.backoff.take().filter(|backoff| backoff.kind != JobKind::Promote);
-        return view.verdict(Reason::RestartingToReplay { shortage }, vec![Action::Stop { checkpoint: false }]);
+        return view.verdict(
+            Reason::RestartingToReplay { shortage },
+            vec![Action::Stop { checkpoint: false, drain: Drain::Skip }],
+        );
     }
     if let Some(failed) = view.backing_off(JobKind::Promote) {
         // The promotion may still be pending in Postgres; stopping Postgres discards it.

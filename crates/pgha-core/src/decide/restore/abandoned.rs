@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow::{self, Break, Continue};
 
-use crate::decide::action::Action;
+use crate::decide::action::{Action, Drain};
 use crate::decide::memory::PendingOperation;
 use crate::decide::view::{Verdict, View};
 use crate::diagnostics::reason::Reason;
@@ -40,7 +40,12 @@ pub(super) fn decide<'a>(view: View<'a>, cluster: &Cluster) -> ControlFlow<Verdi
             if has_rejoined || view.is_held(cluster) || view.backing_off(JobKind::Stop).is_some() {
                 return Continue(view);
             }
-            Break(view.verdict(Reason::StoppingAfterRestore, vec![Action::Stop { checkpoint: false }]))
+            Break(
+                view.verdict(
+                    Reason::StoppingAfterRestore,
+                    vec![Action::Stop { checkpoint: false, drain: Drain::Skip }],
+                ),
+            )
         }
         _ => Continue(view),
     }

@@ -4,9 +4,8 @@ use std::ops::ControlFlow::{self, Break, Continue};
 
 use super::pending::Pending;
 use super::preparation::obstacle;
-use crate::decide::action::Action;
-use crate::decide::leader;
 use crate::decide::view::{SOON, Verdict, View};
+use crate::decide::{drain, leader};
 use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, ControlState, JobKind, Postgres};
 use crate::wire::{RestorePhase, RestoreRecord};
@@ -29,10 +28,10 @@ pub(super) fn of_leader<'a>(view: View<'a>, cluster: &Cluster) -> ControlFlow<Ve
         {
             let epoch = Some(cluster.epoch.epoch.next());
             actions.push(restore.update(RestoreRecord { epoch, ..record.in_phase(RestorePhase::HandingOver) }));
-            actions.push(Action::Stop { checkpoint: true });
+            actions.push(drain::best_effort_stop(&view, true));
         }
         (RestorePhase::HandingOver, _) if is_primary && view.backing_off(JobKind::Stop).is_none() => {
-            actions.push(Action::Stop { checkpoint: true });
+            actions.push(drain::best_effort_stop(&view, true));
         }
         (RestorePhase::HandingOver, Postgres::Stopped(control)) if control.state == ControlState::ShutDown => {
             actions.extend(leader::leaving(&view, version));

@@ -3,6 +3,7 @@
 use super::pending::Pending;
 use crate::decide::action::Action;
 use crate::decide::view::View;
+use crate::diagnostics::failure::Failure;
 use crate::observation::{Cluster, Outcome};
 use crate::wire::RestorePhase;
 
@@ -62,8 +63,8 @@ fn promote_copy(view: &View<'_>, cluster: &Cluster, restore: Pending<'_>) -> Opt
     Some(match promotion.filter(|it| it.timeline == timeline).and_then(|it| it.outcome.as_ref()) {
         None => Action::PromoteCopy(restore.record.copy.clone(), timeline),
         Some(Outcome::Done) => restore.update(restore.record.in_phase(RestorePhase::Ready)),
-        Some(Outcome::Failed(failure)) => {
-            restore.cancel(&format!("{} cannot promote the copy: {}", view.me(), failure.why))
+        Some(Outcome::Failed(Failure { why, .. }) | Outcome::Canceled(why)) => {
+            restore.cancel(&format!("{} cannot promote the copy: {why}", view.me()))
         }
     })
 }

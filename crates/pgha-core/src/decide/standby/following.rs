@@ -4,11 +4,12 @@ use super::rejoin::diverged;
 use super::stalled_replication::{StalledStandby, stalled_replication};
 use super::upstream::redirected;
 use crate::decide::action::Action;
+use crate::decide::drain;
 use crate::decide::rejoin_method;
 use crate::decide::view::{SOON, Verdict, View};
 use crate::decide::{slot_copies, slots};
 use crate::diagnostics::reason::Reason;
-use crate::observation::{Cluster, Request, Running, Standby};
+use crate::observation::{Cluster, Running, Standby};
 use crate::types::name::NodeName;
 use crate::types::time::Millis;
 
@@ -23,8 +24,8 @@ pub(super) fn following(
     running: &Running,
     standby: &Standby,
 ) -> Verdict {
-    if view.obs.request == Some(Request::Restart) {
-        return view.verdict(Reason::Restarting, vec![Action::Stop { checkpoint: false }]);
+    if let Some(verdict) = drain::requested_restart(&mut view, false) {
+        return verdict;
     }
     if let Some(shortage) = standby.shortage.clone().filter(|_| !view.is_held(cluster)) {
         // Standbys restart one after the other, because one that still streams confirms commits even while its replay
@@ -38,7 +39,8 @@ pub(super) fn following(
         if waited < turn {
             return view.verdict(reason, vec![]).within(Millis(turn.0 - waited.0));
         }
-        return view.verdict(reason, vec![Action::Stop { checkpoint: false }]);
+        let stop = drain::best_effort_stop(&view, false);
+        return view.verdict(reason, vec![stop]);
     }
     let source = cluster.members.get(leader);
     let parted = source.and_then(|source| {

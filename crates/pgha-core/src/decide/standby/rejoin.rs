@@ -1,7 +1,7 @@
 //! Brings a stopped member back as a standby, by a start, a rewind or a clone.
 
 use super::upstream::upstream;
-use crate::decide::action::{Action, StartAs};
+use crate::decide::action::{Action, Drain, StartAs};
 use crate::decide::memory::Backoff;
 use crate::decide::rejoin_method::{self, Plan, RejoinStep};
 use crate::decide::topology;
@@ -18,7 +18,10 @@ pub(super) fn diverged(view: View<'_>, cluster: &Cluster, leader: &NodeName) -> 
     if view.is_held(cluster) {
         return view.verdict(Reason::Paused, vec![]);
     }
-    view.verdict(Reason::Diverged { leader: leader.clone() }, vec![Action::Stop { checkpoint: false }])
+    view.verdict(
+        Reason::Diverged { leader: leader.clone() },
+        vec![Action::Stop { checkpoint: false, drain: Drain::Skip }],
+    )
 }
 
 /// Starts, rewinds or reclones a stopped data directory.

@@ -7,11 +7,12 @@ use super::rejoin::{MAX_RECOVERY_FAILURES, diverged, reclone, rejoin};
 use super::stalled_replication::{StalledStandby, stalled_replication, unresponsive};
 use super::upstream::{is_unsure_of_upstream, redirected, upstream};
 use crate::decide::action::Action;
+use crate::decide::drain;
 use crate::decide::logins;
 use crate::decide::rejoin_method::RejoinStep;
 use crate::decide::view::{SOON, Verdict, View};
 use crate::diagnostics::reason::Reason;
-use crate::observation::{Cluster, JobKind, Postgres, Request, Role};
+use crate::observation::{Cluster, JobKind, Postgres, Role};
 use crate::types::name::NodeName;
 use crate::wire::Initialize;
 
@@ -53,10 +54,13 @@ pub(in crate::decide) fn decide(view: View<'_>, cluster: &Cluster, leader: &Node
             (Postgres::NoData | Postgres::Stopped(_) | Postgres::Unusable(_), None) => {
                 view.verdict(Reason::WaitingForLeader { leader: leader.clone() }, vec![]).within(SOON)
             }
-            _ => view.verdict(Reason::Reinitializing, vec![Action::Stop { checkpoint: false }]),
+            _ => {
+                let stop = drain::best_effort_stop(&view, false);
+                view.verdict(Reason::Reinitializing, vec![stop])
+            }
         };
     }
-    let view = match logins::of_standby(view, source.is_some_and(|primary| primary.can_lead)) {
+    let mut view = match logins::of_standby(view, source.is_some_and(|primary| primary.can_lead)) {
         Continue(view) => view,
         Break(verdict) => return verdict,
     };
@@ -95,12 +99,8 @@ pub(in crate::decide) fn decide(view: View<'_>, cluster: &Cluster, leader: &Node
         (Postgres::Unresponsive { failure, .. }, None) => {
             view.verdict(Reason::PostgresUnresponsive { why: failure.why.clone() }, vec![])
         }
-        (Postgres::Refusing { .. }, _) if obs.request == Some(Request::Restart) => {
-            view.verdict(Reason::Restarting, vec![Action::Stop { checkpoint: false }])
-        }
-        (Postgres::Refusing { refusal, .. }, _) => {
-            view.verdict(Reason::PostgresRefuses { refusal: refusal.clone() }, vec![])
-        }
+        (Postgres::Refusing { refusal, .. }, _) => drain::requested_restart(&mut view, false)
+            .unwrap_or_else(|| view.verdict(Reason::PostgresRefuses { refusal: refusal.clone() }, vec![])),
         (_, None) => view.verdict(Reason::WaitingForLeader { leader: leader.clone() }, vec![]).within(SOON),
         (Postgres::Stopped(control), Some(source)) => rejoin(view, cluster, leader, source, control),
         (Postgres::NoData | Postgres::Unusable(_), Some(_)) => reclone(view, cluster, leader),

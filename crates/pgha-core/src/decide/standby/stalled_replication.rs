@@ -1,7 +1,7 @@
 //! Escalates to a restart, rewind or clone if a standby makes no progress for too long.
 
 use super::rejoin::{LeaderReachability, leader_reachability};
-use crate::decide::action::Action;
+use crate::decide::action::{Action, Drain};
 use crate::decide::stall::Stall;
 use crate::decide::view::{SOON, Verdict, View};
 use crate::diagnostics::failure::{Class, Failure};
@@ -78,7 +78,7 @@ fn give_up(view: View<'_>, leader: &NodeName, waiting: Reason, reason: Reason) -
                 return view.verdict(waiting, vec![]);
             }
             view.memory.following.escalate_to(view.memory.following.attempted.next());
-            view.verdict(reason, vec![Action::Stop { checkpoint: false }])
+            view.verdict(reason, vec![Action::Stop { checkpoint: false, drain: Drain::Skip }])
         }
     }
 }

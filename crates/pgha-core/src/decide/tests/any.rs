@@ -76,7 +76,7 @@ prop_compose! {
             initialize,
             config: if has_settings { configured(ClusterSettings { synchronous_mode: synchrony, synchronous_mode_strict: strict, pause: paused, failsafe_mode: failsafe, ..ClusterSettings::default() }) } else { Document::default() },
             sync: Document::new(SyncRecord { leader: sync_leader, standbys, quorum }, 1),
-            failover: failover.map(|(leader, member, later)| Document::new(FailoverRequest { leader, member, scheduled_at: later.then(tomorrow) }, 1)).unwrap_or_default(),
+            failover: failover.map(|(leader, member, later)| Document::new(FailoverRequest { leader, member, scheduled_at: later.then(tomorrow), force: false }, 1)).unwrap_or_default(),
             failsafe: may_lead_in_failsafe(may_lead),
             members: members.into_iter().map(|(name, (is_primary, is_running, timeline, pending, nofailover))| {
                 (name, Member {
@@ -127,7 +127,7 @@ prop_compose! {
             Just(Watchdog::Off), Just(Watchdog::Unusable), Just(Watchdog::Ready), Just(Watchdog::Armed)],
         guard_alive: bool,
         request in proptest::option::weighted(0.2, prop_oneof![
-            Just(Request::Shutdown), Just(Request::Reinitialize), Just(Request::Restart)]),
+            Just(Request::Shutdown), Just(Request::Reinitialize), Just(Request::Restart), Just(Request::ForcedRestart)]),
         disk in prop_oneof![4 => Just(Disk::Sound), 1 => Just(Disk::Full), 1 => Just(Disk::ReadOnly), 1 => Just(Disk::Hung)],
         promise in proptest::option::weighted(0.3, (1..5_u64, 0..3000_u64)),
         last_renewal in proptest::option::of((0..3_i32, 0..10_000_u64)),

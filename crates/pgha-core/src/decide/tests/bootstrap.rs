@@ -79,7 +79,7 @@ fn where_the_records_are_lost_a_member_whose_replay_is_paused_starts_anew() {
     let decision = decide(&settings(), &knows("peer"), &observe(lost(&[("me", 3), ("peer", 3)]), short_standby()));
     assert_eq!(
         (decision.reason.code(), &decision.actions[..]),
-        ("replay_paused", &[Action::Stop { checkpoint: false }][..])
+        ("replay_paused", &[Action::Stop { checkpoint: false, drain: Drain::Skip }][..])
     );
 }
 

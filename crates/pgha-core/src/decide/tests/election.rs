@@ -422,7 +422,7 @@ fn who_cannot_be_promoted_is_started_again_before_it_leads() {
     let decision = decide(&settings(), &Memory::default(), &vacant);
     assert_eq!(
         (decision.reason.code(), &decision.actions[..]),
-        ("replay_paused", &[Action::Stop { checkpoint: false }][..])
+        ("replay_paused", &[Action::Stop { checkpoint: false, drain: Drain::Skip }][..])
     );
     assert!(!can_lead(&settings(), &Memory::default(), &vacant), "others need not wait for it");
     // It was found out too late.
@@ -431,5 +431,8 @@ fn who_cannot_be_promoted_is_started_again_before_it_leads() {
     let failed = Backoff { kind, failures: 1, since: NOW, until: NOW + Millis(900), failure };
     let decision = decide(&settings(), &Memory { backoff: Some(failed), ..Memory::default() }, &leads);
     assert_eq!(decision.reason.code(), "restarting_to_replay");
-    assert_eq!((decision.actions.last(), decision.memory.backoff), (Some(&Action::Stop { checkpoint: false }), None));
+    assert_eq!(
+        (decision.actions.last(), decision.memory.backoff),
+        (Some(&Action::Stop { checkpoint: false, drain: Drain::Skip }), None)
+    );
 }

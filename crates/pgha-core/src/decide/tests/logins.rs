@@ -61,7 +61,7 @@ fn an_asynchronous_primary_hands_over_only_after_a_clean_stop() {
     all.config = configured(ClusterSettings::default());
     assert_eq!(said(&failing(all.clone(), primary(), LoginCause::Runtime, 6))[0], "restarting_for_logins");
     let first = steady(&failing(all.clone(), primary(), LoginCause::Files, 6));
-    assert_eq!(first.actions, [Action::Stop { checkpoint: false }]);
+    assert_eq!(first.actions, [Action::Stop { checkpoint: false, drain: Drain::Skip }]);
     let then = |state| decide(&settings(), &first.memory, &observe(all.clone(), stopped(state))).reason.code();
     assert_eq!(then(ControlState::ShutDown), "handed_over");
     assert_eq!(then(ControlState::InProduction), "crashed_restarting");

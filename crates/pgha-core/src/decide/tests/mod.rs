@@ -2,6 +2,7 @@
 
 mod any;
 mod bootstrap;
+mod drain;
 mod election;
 mod failover_slots;
 mod fencing;
@@ -16,6 +17,7 @@ mod slots;
 mod standby;
 mod switchover_readiness;
 mod sync;
+mod zookeeper_leader;
 mod zookeeper_outage;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,7 +27,7 @@ use jiff::Timestamp;
 use proptest::prelude::*;
 
 use super::*;
-use crate::decide::action::{Action, ExpiredLease, StartAs, Write};
+use crate::decide::action::{Action, Drain, ExpiredLease, StartAs, Write};
 use crate::decide::rejoin_method::RejoinStep;
 use crate::diagnostics::failure::{Class, Failure};
 use crate::diagnostics::reason::Reason;
@@ -62,7 +64,10 @@ fn tomorrow() -> IsoTime {
 
 /// Somebody asks for a change of the leader.
 fn asks(leader: Option<&str>, member: Option<&str>, version: i32) -> Document<FailoverRequest> {
-    Document::new(FailoverRequest { leader: leader.map(name), member: member.map(name), scheduled_at: None }, version)
+    Document::new(
+        FailoverRequest { leader: leader.map(name), member: member.map(name), ..FailoverRequest::default() },
+        version,
+    )
 }
 
 fn settings() -> Settings {
@@ -77,6 +82,7 @@ fn settings() -> Settings {
         stall_timeout: Millis::from_secs(30),
         torn_tail_bytes: 16,
         handover_lag_bytes: Settings::default_handover_lag_bytes(),
+        drain_timeout: None,
     }
 }
 

@@ -32,7 +32,7 @@ fn an_older_agent_cancels_the_restore_before_the_primary_stops() {
     let actions = decided(&observe(cluster, primary())).actions;
     let Some(Action::Write(Write::UpdateRestore { record, .. })) = actions.last() else { panic!("{actions:?}") };
     assert_eq!(record.phase, RestorePhase::Canceled);
-    assert!(!actions.contains(&Action::Stop { checkpoint: true }), "{actions:?}");
+    assert!(!actions.contains(&Action::Stop { checkpoint: true, drain: Drain::Skip }), "{actions:?}");
 }
 
 #[test]

@@ -420,7 +420,7 @@ fn a_replay_that_is_paused_for_want_of_a_setting_is_restarted_in_turn() {
     let stops = |all: &Cluster, ago| {
         let decision = decide(&settings(), &memory(ago), &observe(all.clone(), short_standby()));
         assert_eq!(decision.reason.code(), "restarting_to_replay");
-        decision.actions == [Action::Stop { checkpoint: false }]
+        decision.actions == [Action::Stop { checkpoint: false, drain: Drain::Skip }]
     };
     assert!(!stops(&all, 0), "commits wait for it: others come first");
     assert!(stops(&all, settings().timing.ttl.0));

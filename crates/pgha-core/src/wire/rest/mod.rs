@@ -12,6 +12,7 @@ mod backup_request;
 mod backups;
 mod cluster;
 mod discarded;
+mod drain_refusal;
 mod ensemble;
 mod pgha;
 mod request;
@@ -26,6 +27,7 @@ pub use cluster::{
     ClusterDocs, ClusterView, Lag, MemberView, Position, RefusedSwitchover, ScheduledSwitchover, ViewRole,
 };
 pub use discarded::{Discarded, DiscardedList, DiscardedTransaction};
+pub use drain_refusal::{drain_refusal, find_drain_refusal};
 pub use ensemble::{EnsembleView, ServerHealth, ServerView};
 pub use pgha::{FindingView, PghaStatus, Takeover};
 pub use request::{FailsafeBody, RestartBody, SwitchoverBody, WitnessBody};

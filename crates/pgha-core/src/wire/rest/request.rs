@@ -25,6 +25,9 @@ pub struct SwitchoverBody {
     /// When, if not now; text, because a wrong time has an answer of its own (422).
     #[serde(default, deserialize_with = "some_text", skip_serializing_if = "Option::is_none")]
     pub scheduled_at: Option<String>,
+    /// Proceed even if a transaction through the pooler outlasts the drain.
+    #[serde(default, skip_serializing_if = "codec::is_false")]
+    pub force: bool,
 }
 
 document!(SwitchoverBody, "the request body", "a JSON object with `leader`, `candidate` and `scheduled_at`");
@@ -52,6 +55,9 @@ pub struct RestartBody {
     /// When, if not now.
     #[serde(default, deserialize_with = "some_text", skip_serializing_if = "Option::is_none")]
     pub schedule: Option<String>,
+    /// Proceed even if a transaction through the pooler outlasts the drain.
+    #[serde(default, skip_serializing_if = "codec::is_false")]
+    pub force: bool,
 }
 
 impl RestartBody {
@@ -78,7 +84,7 @@ impl RestartBody {
 }
 
 /// The names in [`RestartBody`].
-const CONDITIONS: [&str; 5] = ["role", "postgres_version", "timeout", "restart_pending", "schedule"];
+const CONDITIONS: [&str; 6] = ["role", "postgres_version", "timeout", "restart_pending", "schedule", "force"];
 
 /// `POST /witness`: a member that hears nothing of a leader asks whether another one does.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -210,6 +216,14 @@ mod tests {
         let body = SwitchoverBody::parse(br#"{"leader":"a","scheduled_at":""}"#).unwrap();
         assert_eq!(body.scheduled_at, None);
         assert!(RestartBody::parse(br#"{"schedule":true}"#).is_err());
+    }
+
+    #[test]
+    fn only_a_boolean_forces() {
+        assert!(RestartBody::parse(br#"{"force":true}"#).unwrap().force);
+        assert!(SwitchoverBody::parse(br#"{"force":true}"#).unwrap().force);
+        assert!(RestartBody::parse(br#"{"force":"no"}"#).is_err());
+        assert!(SwitchoverBody::parse(br#"{"force":"no"}"#).is_err());
     }
 
     #[test]

@@ -1,0 +1,49 @@
+//! Draining the pooler before a planned stop of PostgreSQL: which stops wait for its transactions, and what happens to
+//! the operator's request if a long transaction cancels the stop.
+
+use super::action::{Action, Drain};
+use super::switchover_drain::SwitchoverDrain;
+use super::view::{SETTLING, Verdict, View};
+use crate::diagnostics::reason::Reason;
+use crate::observation::{Outcome, Request};
+use crate::wire::FailoverRequest;
+use crate::wire::rest::drain_refusal;
+
+/// A stop that lets transactions finish, but that none of them can prevent.
+pub(super) fn best_effort_stop(view: &View<'_>, checkpoint: bool) -> Action {
+    Action::Stop { checkpoint, drain: mode(view, true) }
+}
+
+/// The stop for the switchover or failover request in this version of `failover`.
+pub(super) fn handover_stop(view: &mut View<'_>, request: &FailoverRequest, failover: i32) -> Action {
+    // A failover request names no leader, and overrides the checks of a switchover.
+    let drain = mode(view, request.force || request.leader.is_none());
+    view.memory.switchover_drain = (drain == Drain::Required).then_some(SwitchoverDrain { failover, canceled: None });
+    Action::Stop { checkpoint: true, drain }
+}
+
+/// Why the request in this version of `failover` is refused, if its stop was canceled.
+pub(super) fn canceled_switchover(view: &View<'_>, failover: i32) -> Option<String> {
+    let drain = view.memory.switchover_drain.as_ref().filter(|drain| drain.failover == failover)?;
+    drain.canceled.as_deref().map(drain_refusal)
+}
+
+/// Stops Postgres for a requested restart, or reports that the last one was canceled.
+pub(super) fn requested_restart(view: &mut View<'_>, checkpoint: bool) -> Option<Verdict> {
+    if let Some(request) = view.obs.request.filter(|request| request.is_restart()) {
+        view.memory.switchover_drain = None;
+        let stop = Action::Stop { checkpoint, drain: mode(view, request == Request::ForcedRestart) };
+        return Some(Verdict { reason: Reason::Restarting, actions: vec![stop], wake: view.timing().heartbeat });
+    }
+    let Outcome::Canceled(why) = &view.obs.ended.as_ref()?.outcome else { return None };
+    let reason = Reason::RestartRefused { why: drain_refusal(why) };
+    view.memory.switchover_drain.is_none().then_some(Verdict { reason, actions: vec![], wake: SETTLING })
+}
+
+fn mode(view: &View<'_>, forced: bool) -> Drain {
+    match view.settings.drain_timeout {
+        None => Drain::Skip,
+        Some(_) if forced => Drain::BestEffort,
+        Some(_) => Drain::Required,
+    }
+}
