@@ -243,7 +243,14 @@ impl Client {
     pub async fn restart(&self, body: &RestartBody) -> Result<Answer, ClientError> {
         let requested = body.timeout.map_or(Duration::ZERO, pgha_core::types::time::Millis::duration);
         let within = self.deadlines.complete.max(requested + self.deadlines.change);
-        self.post_while_alive("/restart", body.render(), within).await
+        match self.post_while_alive("/restart", body.render(), within).await {
+            // Earlier agents reject the key. They drain no pooler, so each of their restarts is a forced one.
+            Err(ClientError::Status { status: 400, text, .. }) if body.force && text.contains("`force`") => {
+                let body = RestartBody { force: false, ..body.clone() };
+                self.post_while_alive("/restart", body.render(), within).await
+            }
+            answer => answer,
+        }
     }
 
     /// `DELETE /restart`: cancels the scheduled restart.

@@ -83,7 +83,9 @@ pub(crate) enum Command {
     /// Make a standby the primary of a healthy cluster, without data loss
     #[command(long_about = "Make a standby the primary of a healthy cluster, without data loss.\n\n\
         The primary stops accepting writes, waits until the standby has received all WAL, and steps down. Without \
-        --candidate, the cluster chooses an eligible standby. The members are listed before and after.")]
+        --candidate, the cluster chooses an eligible standby. The members are listed before and after.\n\n\
+        Clients of the pooler wait during the switchover, and their open transactions finish first. If one takes too \
+        long, the switchover is refused and the transaction is named, unless --force is given.")]
     Switchover(Switchover),
     /// Promote a standby if there is no healthy primary; can lose commits
     #[command(long_about = "Promote a standby if there is no healthy primary.\n\n\
@@ -110,7 +112,9 @@ pub(crate) enum Command {
         the former primary as a standby. If max_connections is lowered, or another parameter that must be at least as \
         high on a standby, the primary is instead restarted first, in place. Each step waits until all members run and \
         stream, with as many synchronous standbys as before. If that takes longer than --timeout, the command reports \
-        the cause and the remaining members, and exits with status 1.")]
+        the cause and the remaining members, and exits with status 1.\n\n\
+        Open transactions through the pooler finish before each restart or switchover. If one takes too long, the \
+        command stops and names the transaction, unless --force is given.")]
     Restart(Restart),
     /// Wait until the cluster is healthy: all members run and stream, with a synchronous standby if configured
     Wait(Wait),
@@ -245,6 +249,10 @@ pub(crate) struct Switchover {
     #[arg(long, conflicts_with_all = ["candidate", "at"])]
     pub(crate) cancel: bool,
 
+    /// Interrupt transactions through the pooler that outlast the drain, instead of giving up; implies --yes
+    #[arg(long, conflicts_with = "cancel")]
+    pub(crate) force: bool,
+
     /// Do not ask for confirmation
     #[arg(short, long)]
     pub(crate) yes: bool,
@@ -316,6 +324,10 @@ pub(crate) struct Restart {
     /// Cancel the scheduled restart
     #[arg(long, conflicts_with_all = ["pending", "role", "older_than", "timeout", "at"])]
     pub(crate) cancel: bool,
+
+    /// Interrupt transactions through the pooler that outlast the drain, instead of giving up; implies --yes
+    #[arg(long, conflicts_with = "cancel")]
+    pub(crate) force: bool,
 
     /// Do not ask for confirmation
     #[arg(short, long)]

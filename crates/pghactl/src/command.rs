@@ -7,6 +7,7 @@ mod discarded;
 mod failover;
 mod history;
 mod list;
+mod long_transaction;
 mod members;
 mod pause;
 mod reinit;

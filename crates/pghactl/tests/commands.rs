@@ -330,6 +330,29 @@ fn a_refusal_is_a_failure() {
     }
 }
 
+const NOT_DRAINED: &str = "the pooler was not drained in time: pid 4711 is in a transaction";
+
+fn last_post(seen: &Seen) -> String {
+    seen.lock().unwrap().iter().rfind(|request| request.starts_with("POST")).unwrap().clone()
+}
+
+#[test]
+fn a_long_transaction_is_named_and_only_force_overrides_it() {
+    let (up, seen) = agent(|line| match line {
+        "POST /switchover" => (412, format!("not done: {NOT_DRAINED}")),
+        other => calm(other),
+    });
+    let home = Home::new("long-transaction", &[up]);
+    let outcome = home.run(&["switchover", "--yes"]);
+    assert_eq!(outcome.code, 1, "{outcome:?}");
+    assert!(outcome.err.contains(&format!("the switchover was refused: {NOT_DRAINED}\n")), "{outcome:?}");
+    assert!(outcome.err.contains("add --force"), "{outcome:?}");
+    assert!(last_post(&seen).ends_with(r#"{"leader":"db1"}"#));
+    // As in patronictl, --force also skips the prompt.
+    home.run(&["switchover", "--force"]);
+    assert!(last_post(&seen).ends_with(r#"{"leader":"db1","force":true}"#));
+}
+
 /// One that serves without ZooKeeper: by its own word, or by that of a member that has promised it not to lead.
 #[test]
 fn nobody_is_made_leader_beside_a_primary() {
@@ -509,6 +532,8 @@ struct Trio {
     pending: [bool; 3],
     /// It comes back from a restart and is not streaming.
     lame: Option<usize>,
+    /// It has a long transaction, and refuses to stop.
+    busy: Option<usize>,
     /// What was asked for, in order.
     asked: Vec<String>,
 }
@@ -568,6 +593,11 @@ impl Trio {
                     at + 1
                 ),
             ),
+            "POST /restart" if self.busy == Some(at) => (503, format!("restart failed: {NOT_DRAINED}")),
+            "POST /switchover" if self.busy == Some(at) => {
+                self.asked.push(format!("refused switchover at db{}", at + 1));
+                (412, format!("not done: {NOT_DRAINED}"))
+            }
             "POST /restart" => {
                 self.asked.push(format!("restart db{}", at + 1));
                 self.restart(at);
@@ -641,6 +671,24 @@ fn a_rolling_restart_stops_at_the_first_bad_sign() {
         "{refused:?}"
     );
     assert_eq!(trio.lock().unwrap().asked.len(), 1);
+}
+
+#[test]
+fn a_rolling_restart_stops_at_a_long_transaction_and_can_be_continued() {
+    let (agents, trio) = Trio::start();
+    let home = Home::new("rolling-long-transaction", &agents);
+    for (busy, what, remaining) in
+        [(1, "db2 was not restarted", "db1, db2"), (0, "the switchover from db1 to db2 was refused", "db1")]
+    {
+        trio.lock().unwrap().busy = Some(busy);
+        let outcome = home.run(&["restart", "--cluster", "--pending", "--settle", "100ms", "--yes"]);
+        assert_eq!(outcome.code, 1, "{outcome:?}");
+        for words in [&format!("stopped: {what}: {NOT_DRAINED}"), "add --force", &format!("remaining: {remaining}\n")] {
+            assert!(outcome.err.contains(words), "{words} is missing: {}", outcome.err);
+        }
+        assert!(!outcome.err.contains("not confirmed"), "{outcome:?}");
+    }
+    assert_eq!(trio.lock().unwrap().asked, ["restart db3", "restart db2", "refused switchover at db1"]);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use pgha_core::types::name::NodeName;
 use pgha_core::wire::rest::RestartBody;
 
+use super::long_transaction;
 use super::members::show_members;
 use super::strict::warn_of_blocked_commits;
 use crate::agents::{Snapshot, agent_of};
@@ -29,15 +30,17 @@ pub(super) async fn restart(settings: &Settings, member: &NodeName, arguments: &
         if member.role.is_leader() { " It is the primary: writes are unavailable during the restart." } else { "" };
     let when = arguments.at.as_ref().map(|at| format!(" at {at}")).unwrap_or_default();
     let question = format!("Restart PostgreSQL on {}{when}?{warning}", member.name);
-    screen::confirm(&question, arguments.yes)?;
+    screen::confirm(&question, arguments.yes || arguments.force)?;
     let body = RestartBody {
         role: arguments.role.clone(),
         postgres_version: arguments.older_than.clone(),
         restart_pending: arguments.pending,
         timeout: arguments.timeout,
         schedule: arguments.at.clone(),
+        force: arguments.force,
     };
-    let answer = agent.restart(&body).await?;
+    let refused = format!("{} was not restarted", member.name);
+    let answer = agent.restart(&body).await.map_err(|error| long_transaction::explain(error.into(), &refused))?;
     screen::say(&format!("{}: {}", member.name, answer.text))?;
     Ok(())
 }

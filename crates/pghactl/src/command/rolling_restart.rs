@@ -19,6 +19,7 @@ use self::look::look;
 use self::plan::{Difference, Plan, Role, Step, View};
 use self::trouble::{Trouble, list};
 pub(super) use self::wait::wait;
+use super::long_transaction;
 use super::members::show_members;
 use super::switchover::hand_over;
 use super::unlogged::warn_of_unlogged;
@@ -38,6 +39,7 @@ pub(super) async fn restart_cluster(settings: &Settings, arguments: &Restart) ->
         settings,
         credentials: &credentials,
         timeout: arguments.timeout,
+        force: arguments.force,
         settle: arguments.settle.duration(),
         first: arguments.wait.unwrap_or(arguments.settle).duration(),
         plan: Plan::new(arguments.pending),
@@ -62,7 +64,7 @@ pub(super) async fn restart_cluster(settings: &Settings, arguments: &Restart) ->
         "Restart PostgreSQL on {which} in cluster {scope}, one at a time? If possible, a switchover precedes the \
          restart of the primary."
     );
-    screen::confirm(&question, arguments.yes)?;
+    screen::confirm(&question, arguments.yes || arguments.force)?;
     run.plan.begin(&view);
     run.clock = Instant::now();
     let outcome = tokio::select! {
@@ -78,6 +80,8 @@ struct Run<'a> {
     credentials: &'a Credentials,
     /// How long a step may take, if the command line limits it.
     timeout: Option<Millis>,
+    /// Interrupt transactions through the pooler that outlast the drain.
+    force: bool,
     /// How long looks must agree before a step is taken.
     settle: Duration,
     /// How long the cluster may take to be healthy before the first step.
@@ -208,13 +212,17 @@ impl Run<'_> {
         self.begin_step(member, "restarted".to_owned(), sign);
         // Where somebody hands over at this very moment, the new primary is not restarted in place of a standby.
         let role = Some(condition.to_owned());
-        let body = RestartBody { role, timeout: self.timeout, ..RestartBody::default() };
+        let body = RestartBody { role, timeout: self.timeout, force: self.force, ..RestartBody::default() };
         match agent.restart(&body).await {
             Ok(_) => Ok(()),
             // The answer is lost; whether the restart is, the next looks show.
             Err(error @ (ClientError::Timeout { .. } | ClientError::Broken { .. })) => {
                 self.progress(&format!("{member}: {error}"));
                 Ok(())
+            }
+            Err(error) if long_transaction::refusal(&error).is_some() => {
+                self.plan.not_restarted(member);
+                Err(self.refused(error, &format!("{member} was not restarted")))
             }
             Err(error) => {
                 let state = self.state_of(member).await;
@@ -235,20 +243,27 @@ impl Run<'_> {
 
     async fn switch_over(&mut self, from: &str, to: &str, snapshot: &Snapshot, view: &View) -> Result<(), Failure> {
         let name = |text: &str| NodeName::try_from(text).map_err(|error| Failure::Stopped(error.to_string()));
-        let body = SwitchoverBody { leader: Some(name(from)?), candidate: Some(name(to)?), scheduled_at: None };
+        let (leader, candidate) = (Some(name(from)?), Some(name(to)?));
+        let body = SwitchoverBody { leader, candidate, scheduled_at: None, force: self.force };
         self.progress(&format!("{from}: switching over to {to}"));
         self.begin_step(from, format!("switched over to {to} and restarted"), "streaming");
         let primary = snapshot.member(from)?;
         let answer = match hand_over(self.settings, self.credentials, primary, body.clone()).await {
             // The primary knows more about the candidates, such as which of them has copied the logical slots.
-            Err(Failure::Agent(error)) if error.status() == Some(412) => {
+            Err(Failure::Agent(error))
+                if error.status() == Some(412) && long_transaction::refusal(&error).is_none() =>
+            {
                 self.progress(&format!("{from}: {error}; letting the cluster choose a standby"));
                 hand_over(self.settings, self.credentials, primary, SwitchoverBody { candidate: None, ..body }).await
             }
             answer => answer,
         };
-        let answer = answer
-            .map_err(|failure| Failure::Stopped(format!("the switchover from {from} to {to} failed: {failure}")))?;
+        let answer = answer.map_err(|failure| match failure {
+            Failure::Agent(error) if long_transaction::refusal(&error).is_some() => {
+                self.refused(error, &format!("the switchover from {from} to {to} was refused"))
+            }
+            failure => Failure::Stopped(format!("the switchover from {from} to {to} failed: {failure}")),
+        })?;
         self.progress(&format!("{from}: {}", answer.text));
         let to = self.leader_after(from).await?;
         self.plan.switched_over(from, &to, view);
@@ -267,6 +282,12 @@ impl Run<'_> {
             sleep(PAUSE).await;
         }
         Err(Failure::Stopped(format!("{former} stepped down, but no agent reports a new primary")))
+    }
+
+    /// A long transaction has prevented the step, so nothing is under way.
+    fn refused(&mut self, error: ClientError, what: &str) -> Failure {
+        self.under_way = None;
+        long_transaction::explain(error.into(), what)
     }
 
     fn begin_step(&mut self, member: &str, what: String, sign: &'static str) {

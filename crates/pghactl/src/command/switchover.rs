@@ -7,6 +7,7 @@ use pgha_client::{Answer, Client};
 use pgha_core::types::name::NodeName;
 use pgha_core::wire::rest::{MemberView, SwitchoverBody};
 
+use super::long_transaction;
 use super::members::{leader_name, show_members};
 use super::unlogged::warn_of_unlogged;
 use crate::agents::{Snapshot, agent_of, ask_any};
@@ -52,14 +53,16 @@ pub(super) async fn switchover(settings: &Settings, arguments: &Switchover) -> R
     };
     let when = arguments.at.as_ref().map(|at| format!(" at {at}")).unwrap_or_default();
     let question = format!("Switch cluster {scope} over from {from} to {to}{when}?");
-    screen::confirm(&question, arguments.yes)?;
+    screen::confirm(&question, arguments.yes || arguments.force)?;
 
     let body = SwitchoverBody {
         leader: Some(from.clone()),
         candidate: arguments.candidate.clone(),
         scheduled_at: arguments.at.clone(),
+        force: arguments.force,
     };
-    let answer = hand_over(settings, &credentials, leader, body).await?;
+    let answer = hand_over(settings, &credentials, leader, body).await;
+    let answer = answer.map_err(|failure| long_transaction::explain(failure, "the switchover was refused"))?;
     finish(settings, Some(from.as_str()), answer).await
 }
 

@@ -202,6 +202,11 @@ impl Plan {
         self.done.push(Done::Restarted { member: member.to_owned(), role, started_before });
     }
 
+    /// To be called if the member has refused the restart, and so is still to be restarted.
+    pub(super) fn not_restarted(&mut self, member: &str) {
+        self.done.pop_if(|done| done.restarted() == member);
+    }
+
     /// To be called when `to` leads, with the cluster as it was before.
     pub(super) fn switched_over(&mut self, from: &str, to: &str, view: &View) {
         let started_before = view.member(from).and_then(Member::started);
