@@ -1,5 +1,6 @@
 //! Changes to the whole cluster, made with `pghactl` on a member: settings, pause and switchover.
 
+use crate::host::force;
 use crate::host::manifest::PAUSED;
 use crate::host::remote::Remote;
 use crate::output::event::Failure;
@@ -36,7 +37,7 @@ impl Remote<'_> {
     }
 
     /// Switches over to a standby that the cluster chooses.
-    pub(crate) async fn switch_over(&self) -> Result<(), Failure> {
-        self.run_checked("switch over", &format!("{PGHACTL} switchover --yes")).await
+    pub(crate) async fn switch_over(&self, force: bool) -> Result<(), Failure> {
+        self.run_checked("switch over", &force::script(&format!("{PGHACTL} switchover --yes"), force)).await
     }
 }

@@ -44,7 +44,7 @@ impl Run<'_> {
 
     /// Switches over from `primary` to a standby. The request goes through `member`.
     pub(crate) async fn hand_over(&self, member: &Remote<'_>, primary: &Remote<'_>) -> Result<(), Failure> {
-        self.timed_step(primary, "switch over", member.switch_over()).await
+        self.timed_step(primary, "switch over", member.switch_over(self.force)).await
     }
 
     /// Uninstalls the remaining services and files from the leaving hosts.

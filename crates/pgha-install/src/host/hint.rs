@@ -1,5 +1,7 @@
 //! Hints for well-known error messages of the programs that the installer runs.
 
+use super::force;
+
 const KNOWN: &[(&str, &str)] = &[
     (
         "Could not get lock",
@@ -45,5 +47,9 @@ const KNOWN: &[(&str, &str)] = &[
 
 /// What to try, if `message` contains a known error.
 pub(crate) fn hint(message: &str) -> Option<String> {
+    // First, because the message quotes a client's query, which may contain any pattern.
+    if force::is_refusal(message) {
+        return Some(force::REFUSAL_HINT.to_owned());
+    }
     KNOWN.iter().find(|(pattern, _)| message.contains(pattern)).map(|(_, hint)| (*hint).to_owned())
 }

@@ -24,6 +24,8 @@ pub(crate) struct Options {
     /// `--plan`, or a verb that only inspects: the hosts are neither locked nor changed, and no log is written.
     pub(crate) read_only: bool,
     pub(crate) assume_yes: bool,
+    /// `--force`: switchovers and restarts interrupt long transactions through the pooler.
+    pub(crate) force: bool,
     pub(crate) json: bool,
     pub(crate) accept_host_key: bool,
     pub(crate) sudo_password_file: Option<PathBuf>,
@@ -74,6 +76,7 @@ impl Context {
             verb: self.options.verb,
             operator: &self.operator,
             read_only: self.options.read_only,
+            force: self.options.force,
             interrupt: &self.interrupt,
         };
         self.set_current(Some(reporter.clone()));

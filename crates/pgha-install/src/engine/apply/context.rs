@@ -23,6 +23,8 @@ pub(crate) struct Run<'a> {
     pub(crate) interrupt: &'a Interrupt,
     /// The user who started the run.
     pub(crate) owner: &'a str,
+    /// `--force`: switchovers and restarts interrupt long transactions through the pooler.
+    pub(crate) force: bool,
     pub(crate) copy_progress: CopyProgress,
 }
 

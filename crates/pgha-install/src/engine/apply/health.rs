@@ -47,7 +47,9 @@ impl<'a> Run<'a> {
 
     /// Has `remote` restart the members that have a pending restart.
     pub(super) async fn restart_pending(&self, remote: &Remote<'_>, agents: &[String]) -> Result<(), Failure> {
-        remote.restart_pending(agents, |why| self.report_wait(remote, "wait for a healthy cluster", why)).await
+        remote
+            .restart_pending(agents, self.force, |why| self.report_wait(remote, "wait for a healthy cluster", why))
+            .await
     }
 
     /// Whether the plan gives a member settings that need a restart of PostgreSQL.

@@ -10,6 +10,7 @@ use pgha_client::Client;
 use super::catch_up::CatchUp;
 use super::poll::{Schedule, Verdict, poll};
 use crate::host::agent::Agent;
+use crate::host::force;
 use crate::host::remote::Remote;
 use crate::output::event::Failure;
 use crate::roles::postgres::names::PGHACTL;
@@ -36,7 +37,12 @@ impl Remote<'_> {
     }
 
     /// Restarts the members that have a pending restart, the primary after a switchover, and waits until the cluster is healthy.
-    pub(crate) async fn restart_pending(&self, agents: &[String], report: impl Fn(&str)) -> Result<(), Failure> {
+    pub(crate) async fn restart_pending(
+        &self,
+        agents: &[String],
+        force: bool,
+        report: impl Fn(&str),
+    ) -> Result<(), Failure> {
         let failure = |why: String| Failure {
             hint: Some("the other hosts are unchanged; fix the problem or revert the change, and run again".to_owned()),
             ..self.failure(STEP, why)
@@ -50,8 +56,12 @@ impl Remote<'_> {
                 report(step);
             }
         };
-        let output = self.run_streaming(STEP, &command, RESTART_TIMEOUT, show).await?;
-        if output.ok() { Ok(()) } else { Err(failure(output.error_summary())) }
+        let output = self.run_streaming(STEP, &force::script(&command, force), RESTART_TIMEOUT, show).await?;
+        match output.error_summary() {
+            _ if output.ok() => Ok(()),
+            why if force::is_refusal(&why) => Err(self.failure("restart PostgreSQL", why)),
+            why => Err(failure(why)),
+        }
     }
 
     /// The inner error says why the cluster is not healthy.

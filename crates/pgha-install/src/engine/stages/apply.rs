@@ -28,8 +28,18 @@ pub(crate) async fn begin_apply<'a>(
     })?;
     let entry = run_log::entry(options.operator, options.verb);
     hosts.require_all(join_all(remotes.iter().map(|remote| record_start(remote, blueprint, plan, &entry))).await)?;
-    let (interrupt, owner) = (options.interrupt, options.operator);
-    Ok(Run { blueprint, reporter, remotes, facts, plan, interrupt, owner, copy_progress: CopyProgress::default() })
+    let (interrupt, owner, force) = (options.interrupt, options.operator, options.force);
+    Ok(Run {
+        blueprint,
+        reporter,
+        remotes,
+        facts,
+        plan,
+        interrupt,
+        owner,
+        force,
+        copy_progress: CopyProgress::default(),
+    })
 }
 
 fn save_credentials(blueprint: &Blueprint, plan: &Plan) -> Result<(), String> {

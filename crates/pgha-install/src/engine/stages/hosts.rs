@@ -17,6 +17,8 @@ pub(crate) struct RunOptions<'a> {
     pub(crate) operator: &'a str,
     /// The run takes no locks and ends once it has printed the plan.
     pub(crate) read_only: bool,
+    /// `--force`: switchovers and restarts interrupt long transactions through the pooler.
+    pub(crate) force: bool,
     pub(crate) interrupt: &'a Interrupt,
 }
 
