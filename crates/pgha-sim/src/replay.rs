@@ -2,14 +2,16 @@
 //!
 //! Turns in journal format 1 are shown, but not re-evaluated.
 
+mod recorded;
 mod story;
 
+use std::cell::LazyCell;
 use std::fmt;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
-use pgha_core::decide::Settings;
+use pgha_core::decide::{Memory, Settings};
 use pgha_core::observation::{Cluster, Dcs};
 use pgha_core::wire::{ClusterConfig, Initialize};
 use pgha_member::decode::{Decoder, Documents};
@@ -20,6 +22,7 @@ use pgha_member::snapshot::Snapshot;
 use serde::Serialize;
 use serde_json::Value;
 
+use self::recorded::agrees;
 use self::story::{Mode, Story};
 
 /// A journal that cannot be replayed.
@@ -142,11 +145,11 @@ impl<W: Write> Replay<'_, W> {
     fn file(&mut self, path: &Path, run: &mut Option<Run>) -> Result<(), ReplayError> {
         let file = std::fs::read(path).map_err(|source| ReplayError::File { path: path.to_owned(), source })?;
         self.summary.files += 1;
-        for line in lines(&file) {
+        for (line, text) in lines(&file).zip(file.split(|byte| *byte == b'\n')) {
             let (_, line) = line.map_err(|source| ReplayError::Line { path: path.to_owned(), source })?;
             match (line, run.as_mut()) {
                 (Line::Head(head), _) => self.head(*head, run)?,
-                (Line::Turn(turn), Some(run)) => self.turn(*turn, run)?,
+                (Line::Turn(turn), Some(run)) => self.turn(*turn, text, run)?,
                 (Line::Course(course), Some(run)) => self.course(course, run)?,
                 (Line::Format1(line), _) => {
                     *run = None;
@@ -192,10 +195,13 @@ impl<W: Write> Replay<'_, W> {
         }
     }
 
-    fn turn(&mut self, turn: Turn, run: &mut Run) -> io::Result<()> {
+    fn turn(&mut self, turn: Turn, line: &[u8], run: &mut Run) -> io::Result<()> {
         let Turn { number, at, lost, code, text, actions, memory, observation, znodes } = turn;
         self.count_turn(at, lost)?;
-        let before = run.last.take().filter(|(last, before)| last + 1 == number && *before.memory() != memory);
+        // Parsed only if something differs.
+        let written = LazyCell::new(|| serde_json::from_slice::<Value>(line).unwrap_or_default());
+        let differs = |today: &Memory| *today != memory && !agrees(today, &memory, &written["turn"]["memory"]);
+        let before = run.last.take().filter(|(last, before)| last + 1 == number && differs(before.memory()));
         if let Some((last, before)) = before {
             self.summary.misremembered += 1;
             let differences = differences("memory", before.memory(), &memory);
@@ -209,7 +215,7 @@ impl<W: Write> Replay<'_, W> {
         if let (Dcs::Seen(recorded), Some(znodes)) = (&observation.dcs, &znodes) {
             let (cluster, read) = self::read(znodes, recorded, &run.settings);
             documents = read;
-            if cluster != **recorded {
+            if cluster != **recorded && !agrees(&cluster, recorded, &written["turn"]["observation"]["dcs"]["seen"]) {
                 self.summary.misread += 1;
                 self.story.line(format_args!("  ZNODES     today {}", differences("cluster", &cluster, recorded)))?;
             }
@@ -283,12 +289,7 @@ fn read(znodes: &Snapshot, recorded: &Cluster, settings: &Settings) -> (Cluster,
     if let Initialize::Done(system_id) = recorded.initialize {
         decoder.learn_system_id(system_id);
     }
-    let (mut cluster, documents) = decoder.decode(znodes, &settings.me);
-    // During an upgrade, an agent that predates restores ignored this key in the znodes of newer members.
-    if !recorded.members.values().any(|member| member.knows_restore) {
-        cluster.members.values_mut().for_each(|member| member.knows_restore = false);
-    }
-    (cluster, documents)
+    decoder.decode(znodes, &settings.me)
 }
 
 /// How long a member rests depends on the turns before, too.

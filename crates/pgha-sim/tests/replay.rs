@@ -209,7 +209,8 @@ fn format_4_is_read_without_loss_and_re_evaluated() {
 #[test]
 fn a_released_agent_is_not_expected_to_have_read_the_keys_of_newer_members() {
     let released = fixture_text("format4/db1.jsonl");
-    let mixed = released.replace(r#"{\"conn_url\""#, r#"{\"pgha_knows_restore\":true,\"conn_url\""#);
+    let mixed = released
+        .replace(r#"{\"conn_url\""#, r#"{\"pgha_knows_restore\":true,\"pgha_logical_slots\":[\"cdc\"],\"conn_url\""#);
     assert_ne!(mixed, released);
     let dir = tempfile::tempdir().expect("a directory");
     let path = dir.path().join("db1.jsonl");
