@@ -7,10 +7,12 @@ use std::sync::Arc;
 
 use clap::ValueEnum;
 use pgha_core::decide::Memory;
-use pgha_core::decide::action::{Action, StartAs, Write};
+use pgha_core::decide::action::{Action, Drain, StartAs, Write};
 use pgha_core::diagnostics::failure::Class;
 use pgha_core::diagnostics::reason::Reason;
-use pgha_core::observation::{Attachment, Dcs, Observation, Outcome, Postgres, Primary, Role, SynchronousCommit};
+use pgha_core::observation::{
+    Attachment, Dcs, JobKind, Observation, Outcome, Postgres, Primary, Role, SynchronousCommit,
+};
 use pgha_core::sync::{StandbyNames, SyncMethod};
 use pgha_core::types::lsn::Lsn;
 use pgha_core::types::name::SlotName;
@@ -20,8 +22,9 @@ use pgha_member::member::Turn;
 use pgha_member::transaction::{Step, Transaction};
 
 use crate::mistake::Mistake;
+use crate::model::pooler::DRAIN_TIMEOUT;
 use crate::model::zookeeper::Damage;
-use crate::scenario::{Edit, Fault, Focus, LEADER, Planned, RESTORE_SEEDS, Scenario};
+use crate::scenario::{Edit, Fault, Focus, LEADER, POOLER_SEEDS, Planned, RESTORE_SEEDS, SEPARATION_SEEDS, Scenario};
 
 /// What is wrong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -200,6 +203,22 @@ pub enum Mutant {
     ServeAbandonedData,
     /// A standby that is behind the fork point of a restore replays whatever WAL it finds.
     ReplayAbandonedWal,
+    /// The primary leaves ZooKeeper's leader on its host.
+    KeepZookeeperLeader,
+    /// The primary restarts ZooKeeper's leader although another server is down.
+    StepDownWithoutSpare,
+    /// The primary restarts ZooKeeper's leader however little of its lease is left.
+    StepDownWithShortLease,
+    /// A transaction that outlasts the drain is interrupted even without `--force`.
+    ForceEveryStop,
+    /// A transaction that outlasts the drain cancels even a forced stop.
+    CancelEveryStop,
+    /// The leader does not learn that its stop was canceled, and so does not refuse the switchover.
+    IgnoreCanceledStop,
+    /// The drain counts toward `primary_stop_timeout`.
+    KillDuringDrain,
+    /// Only the job that has drained the pooler resets it.
+    StayDrained,
 }
 
 impl Mutant {
@@ -222,6 +241,12 @@ impl Mutant {
             | Self::RecordRestoreAlone
             | Self::ServeAbandonedData
             | Self::ReplayAbandonedWal => RESTORE_SEEDS,
+            Self::KeepZookeeperLeader | Self::StepDownWithoutSpare | Self::StepDownWithShortLease => SEPARATION_SEEDS,
+            Self::ForceEveryStop
+            | Self::CancelEveryStop
+            | Self::IgnoreCanceledStop
+            | Self::KillDuringDrain
+            | Self::StayDrained => POOLER_SEEDS,
             _ => 0,
         }
     }
@@ -258,6 +283,7 @@ impl Mutant {
             Self::IgnoreArchiveConflicts | Self::DiscardConflictingWal | Self::SkipUnarchivedWal => {
                 scenario.focus == Some(Focus::ArchiveConflict)
             }
+            Self::KeepZookeeperLeader => scenario.is_undisturbed(),
             Self::KeepStaleSlotCopy => scenario.focus == Some(Focus::ChangedSlot),
             Self::HandOverWithoutSlots | Self::ElectWithoutSlots => scenario.focus == Some(Focus::SlotHandover),
             Self::ConsumersRunAhead | Self::NoSlotSync | Self::TouchSyncedSlots => scenario.has_failover_slots(),
@@ -285,7 +311,7 @@ impl Mutant {
         if self == Self::BlameData {
             let ended = observation.ended.as_mut().and_then(|ended| match &mut ended.outcome {
                 Outcome::Failed(failure) => Some(failure),
-                Outcome::Done => None,
+                Outcome::Done | Outcome::Canceled(_) => None,
             });
             for failure in ended.into_iter().chain(&mut observation.death) {
                 if failure.class == Class::Environment {
@@ -311,6 +337,14 @@ impl Mutant {
                 if standby {
                     cluster.sync.leader = None;
                     cluster.sync.standbys.clear();
+                }
+            }
+            Self::IgnoreCanceledStop => {
+                observation.ended.take_if(|ended| matches!(ended.outcome, Outcome::Canceled(_)));
+            }
+            Self::KillDuringDrain => {
+                if let Some(job) = observation.job.as_mut().filter(|job| job.kind == JobKind::Stop) {
+                    job.since = job.since - DRAIN_TIMEOUT;
                 }
             }
             Self::ReuseStrayTimeline => observation.archived_timeline = None,
@@ -473,6 +507,13 @@ impl Mutant {
     pub(crate) fn distort(self, turn: &mut Turn, memory: &mut Memory) {
         match self {
             Self::NoFence => turn.actions.retain(|action| !matches!(action, Action::Fence)),
+            Self::ForceEveryStop | Self::CancelEveryStop => {
+                for action in &mut turn.actions {
+                    if let Action::Stop { drain: drain @ (Drain::Required | Drain::BestEffort), .. } = action {
+                        *drain = if self == Self::ForceEveryStop { Drain::BestEffort } else { Drain::Required };
+                    }
+                }
+            }
             Self::IgnoreTwins => {
                 turn.actions.retain(|action| !matches!(action, Action::Write(Write::ReserveTimeline { .. })));
             }

@@ -4,6 +4,7 @@ mod candidates;
 mod focus;
 mod mistakes;
 mod plan;
+mod pooler;
 mod restores;
 
 use std::collections::BTreeMap;
@@ -17,11 +18,15 @@ use pgha_core::wire::{ClusterSettings, SynchronousMode};
 pub use focus::Focus;
 pub use plan::{Edit, FAULTS_OVER, Fault, LEADER, Moment, Planned, Replay, Strike};
 pub(crate) use plan::{FIRST_FAULT, HEALING, LAST_FAULT, QUIET};
+pub use pooler::POOLER_SEEDS;
 pub use restores::RESTORE_SEEDS;
 
 use crate::mistake::{self, Mistake};
 use crate::model::postgres::Breakage;
 use crate::time::{Span, Time};
+
+/// From this seed up to [`RESTORE_SEEDS`], primaries move ZooKeeper's leader. That would change the histories of lower seeds.
+pub const SEPARATION_SEEDS: u64 = 1 << 59;
 
 /// A history before it happens.
 #[derive(Debug, Clone)]
@@ -64,6 +69,8 @@ pub struct Scenario {
     pub late_effects: bool,
     /// A logical slot exceeds `max_slot_wal_keep_size` whenever its consumer goes away.
     pub slots_overflow: bool,
+    /// Clients use a pooler, which planned stops drain.
+    pub has_pooler: bool,
     /// Everything that will happen.
     pub faults: Vec<Planned>,
 }
@@ -95,8 +102,25 @@ impl Scenario {
         if seed < RESTORE_SEEDS {
             return drawn;
         }
+        if seed >= POOLER_SEEDS {
+            return drawn.with_pooler();
+        }
         let faults = restores::episodes(&mut fastrand::Rng::with_seed(!seed), drawn.members);
         Self { relay: None, spare: None, one_link: false, calm: false, focus: None, faults, ..drawn }
+    }
+
+    /// Adds a pooler and planned stops. Half of these histories keep their other faults, unless those must be the only ones.
+    fn with_pooler(self) -> Self {
+        let mut rng = fastrand::Rng::with_seed(!self.seed);
+        let mut faults = pooler::episodes(&mut rng, self.members);
+        let is_maintenance = self.faults.iter().any(|planned| planned.fault == Fault::Maintenance);
+        let keeps_faults = rng.bool() && !(self.one_link || self.calm || self.focus.is_some() || is_maintenance);
+        if keeps_faults {
+            faults.extend(&self.faults);
+        }
+        faults.sort_by_key(|planned| planned.at);
+        let spare = self.spare.filter(|_| keeps_faults);
+        Self { has_pooler: true, spare, one_link: false, calm: false, focus: None, faults, ..self }
     }
 
     fn drawn(seed: u64) -> Self {
@@ -377,6 +401,7 @@ impl Scenario {
             calm,
             focus,
             late_effects: !calm && !is_isolated && fastrand::Rng::with_seed(seed ^ 0x5EED_0015).u8(0..3) == 0,
+            has_pooler: false,
             faults,
         }
     }
@@ -426,6 +451,11 @@ impl Scenario {
     /// Whether nothing is to happen.
     pub fn is_undisturbed(&self) -> bool {
         self.faults.is_empty()
+    }
+
+    /// Whether its primaries move ZooKeeper's leader off their hosts.
+    pub fn moves_zookeeper_leader(&self) -> bool {
+        (SEPARATION_SEEDS..RESTORE_SEEDS).contains(&self.seed)
     }
 }
 

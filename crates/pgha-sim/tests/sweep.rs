@@ -7,13 +7,16 @@ use pgha_core::diagnostics::reason::Reason;
 use pgha_sim::history::{play, sweep};
 use pgha_sim::mutant::Mutant;
 use pgha_sim::reach::Reached;
-use pgha_sim::scenario::{RESTORE_SEEDS, Scenario};
+use pgha_sim::scenario::{POOLER_SEEDS, RESTORE_SEEDS, Scenario};
 
 /// Histories in which every decision is reached: the rarest one comes about once in 400.
 const ENOUGH: usize = 3000;
 
 /// The same for the histories with a restore.
 const RESTORES: usize = 300;
+
+/// The same for the histories with a pooler.
+const WITH_POOLER: usize = 100;
 
 /// Within so many histories every mutant is found: the best hidden one shows about once in 900.
 const FOUND_WITHIN: usize = 20_000;
@@ -50,7 +53,13 @@ fn a_seed_is_one_history() {
 /// The first seeds hold, and between them every decision is reached and none is a dead end.
 #[test]
 fn every_decision_is_reached_and_left() {
-    let sweep = sweep((0..).take(ENOUGH).chain((RESTORE_SEEDS..).take(RESTORES)), threads(), None, 1, |_| {});
+    let sweep = sweep(
+        (0..).take(ENOUGH).chain((RESTORE_SEEDS..).take(RESTORES)).chain((POOLER_SEEDS..).take(WITH_POOLER)),
+        threads(),
+        None,
+        1,
+        |_| {},
+    );
     assert!(sweep.failed.is_empty(), "{:?}", sweep.failed);
     let never = sweep.reached.never();
     println!("never reached: {never:?}");

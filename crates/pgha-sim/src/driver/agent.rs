@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use pgha_core::decide::action::{Action, StartAs};
+use pgha_core::decide::action::{Action, Drain, StartAs};
 use pgha_core::decide::job_timeout::StallTimer;
+use pgha_core::decide::zookeeper_leader::Separation;
 use pgha_core::diagnostics::failure::Failure;
 use pgha_core::diagnostics::reason::Reason;
 use pgha_core::lease::renewal::RenewalTracker;
@@ -86,6 +87,8 @@ pub struct Agent {
     pub member: Member,
     /// Its word not to lead.
     pub(super) promises: Promises,
+    /// The state of the rule that moves ZooKeeper's leader.
+    pub(crate) separation: Separation,
     /// Its way to ZooKeeper.
     pub connection: Connection,
     pub(super) phase: Phase,
@@ -202,8 +205,17 @@ impl Agent {
     pub(crate) fn is_primary(&self, now: Instant, ageless: bool) -> bool {
         let service = self.member.service();
         let now = service.lease.filter(|_| ageless).map_or(now, |lease| lease.counted_from);
-        let stopping = self.job.as_ref().is_some_and(|job| job.view.kind == JobKind::Stop);
-        !stopping && service.is_primary(now, &self.member.settings().timing)
+        !self.is_stopping() && service.is_primary(now, &self.member.settings().timing)
+    }
+
+    /// Whether an iteration has begun, and has not decided yet.
+    pub(super) fn is_observing(&self) -> bool {
+        matches!(self.phase, Phase::Observing { .. })
+    }
+
+    /// Whether it is stopping its Postgres, so that balancers send it no new clients.
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.job.as_ref().is_some_and(|job| job.view.kind == JobKind::Stop)
     }
 }
 
@@ -264,7 +276,7 @@ pub(super) enum Work {
     Prepare,
     StartPrimary { epoch: Epoch, not_after: Instant },
     StartStandby { upstream: Option<usize> },
-    Stop { checkpoint: bool },
+    Stop { checkpoint: bool, drain: Drain },
     Promote { epoch: Epoch, not_after: Instant, timeline: Timeline },
     Rewind { source: usize },
     Clone { source: usize },
@@ -284,7 +296,7 @@ impl Work {
             Action::Start(StartAs::Standby(upstream)) => {
                 Self::StartStandby { upstream: upstream.as_ref().and_then(number) }
             }
-            Action::Stop { checkpoint } => Self::Stop { checkpoint: *checkpoint },
+            Action::Stop { checkpoint, drain } => Self::Stop { checkpoint: *checkpoint, drain: *drain },
             Action::Promote { epoch, not_after, timeline } => {
                 Self::Promote { epoch: *epoch, not_after: *not_after, timeline: *timeline }
             }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use pgha_core::config::Tags;
 use pgha_core::decide::action::Action;
+use pgha_core::decide::zookeeper_leader::Separation;
 use pgha_core::decide::{LeaderMemory, Memory, Settings};
 use pgha_core::diagnostics::reason::{Reason, Severity};
 use pgha_core::lease::Lease;
@@ -19,6 +20,7 @@ use pgha_member::transaction::Transaction;
 use super::agent::{Agent, Connection, Phase, PostgresProbe, Read};
 use crate::event::{Event, Who};
 use crate::invariant;
+use crate::model::pooler::DRAIN_TIMEOUT;
 use crate::mutant::Mutant;
 use crate::scenario::Moment;
 use crate::time::{Span, Time};
@@ -41,6 +43,7 @@ impl World {
             stall_timeout: Millis::from_secs(20),
             torn_tail_bytes: 0,
             handover_lag_bytes: self.scenario.handover_lag_bytes(),
+            drain_timeout: self.scenario.has_pooler.then_some(DRAIN_TIMEOUT),
             watchdog_required: self.scenario.without_watchdog.is_some(),
             replicatefrom: self.scenario.relayed(member).map(|relay| self.names[relay].clone()),
             nostream: self.scenario.nostream == Some(member),
@@ -93,6 +96,7 @@ impl World {
             late: None,
             works_on_slots: false,
             promises: Promises::remembering(promise),
+            separation: Separation::resume(host_state.step_downs),
             last: None,
             announced: None,
             barred: self.now,
@@ -180,6 +184,7 @@ impl World {
                 Effect::Decided => self.decided(who),
                 Effect::Rest(rest) => {
                     self.rest(who, rest);
+                    self.move_zookeeper_leader(who);
                     None
                 }
                 effect => self.perform_in_time(who, effect),
@@ -295,6 +300,8 @@ impl World {
         invariant::caught_up::check(self, host, &reason);
         invariant::slot_handover::check_candidate(self, host, &reason);
         invariant::sync_lag::check(self, host);
+        invariant::drain::check_decision(self, who);
+        self.reset_pooler(host);
         invariant::restore::check_readers(self, host);
         for action in &writes {
             self.reached.acted(action);

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use pgha_core::decide::action::Drain;
 use pgha_core::decide::job_timeout::{PROMOTION_TIMEOUT, StallTimer};
 use pgha_core::diagnostics::failure::{Class, Failure};
 use pgha_core::diagnostics::reason::Reason;
@@ -12,7 +13,8 @@ use pgha_core::types::name::{Epoch, SlotName};
 use pgha_core::types::time::{Instant, Millis};
 use pgha_member::member::EffectResult;
 
-use super::agent::{Job, Late, Work};
+use super::agent::{Agent, Job, Late, Work};
+use super::drain::DrainProgress;
 use crate::event::{Event, Who};
 use crate::invariant;
 use crate::model::postgres::{Data, Life};
@@ -25,6 +27,10 @@ use crate::world::postgres::MISSING;
 
 /// The step at which slots to copy have been read.
 const READ: u8 = 2;
+
+/// The steps of a stop at which the drain begins, and at which it is polled.
+const BEGIN_DRAIN: u8 = 3;
+const POLL_DRAIN: u8 = 4;
 
 /// The step at which the thread of a job that was given up comes back from a disk.
 const GIVEN_UP: u8 = u8::MAX;
@@ -75,7 +81,7 @@ impl World {
             Work::Prepare => self.prepare(who.host, step),
             Work::StartPrimary { epoch, not_after } => self.start_primary(who.host, step, epoch, not_after),
             Work::StartStandby { upstream } => self.start_standby(who.host, step, upstream, waited.0),
-            Work::Stop { checkpoint } => self.stop(who.host, step, checkpoint, waited.0),
+            Work::Stop { checkpoint, drain } => self.drain_and_stop(who.host, step, checkpoint, drain, waited),
             Work::Promote { .. } if step > 1 && self.has_promotion_stalled(who, waited) => {
                 failed(Class::Other, "the promotion has made no progress")
             }
@@ -206,6 +212,31 @@ impl World {
             None => failed(Class::Other, "Postgres died while starting"),
             Some(server) if server.life == Life::Running && server.stuck_until <= self.now => Step::End(Outcome::Done),
             Some(_) => Step::Again(LOOK, 1),
+        }
+    }
+
+    fn drain_and_stop(&mut self, host: usize, step: u8, checkpoint: bool, drain: Drain, waited: Millis) -> Step {
+        match step {
+            0 if drain != Drain::Skip => {
+                Step::Again(if checkpoint { self.between(10, 1500) } else { LOOK }, BEGIN_DRAIN)
+            }
+            BEGIN_DRAIN => {
+                self.begin_drain(host, waited);
+                Step::Again(LOOK, POLL_DRAIN)
+            }
+            // `pgha-agent` shows a job as running until it has collected the outcome, at the start of an iteration.
+            POLL_DRAIN if self.hosts[host].agent.as_deref().is_some_and(Agent::is_observing) => {
+                Step::Again(LOOK, POLL_DRAIN)
+            }
+            POLL_DRAIN => match self.poll_drain(host, drain) {
+                DrainProgress::Waiting => Step::Again(LOOK, POLL_DRAIN),
+                DrainProgress::Finished => Step::Again(LOOK, 1),
+                DrainProgress::Canceled => Step::End(Outcome::Canceled("a transaction is still open".to_owned())),
+            },
+            _ => {
+                invariant::drain::check_stop(self, host);
+                self.stop(host, step, checkpoint, waited.0)
+            }
         }
     }
 

@@ -3,6 +3,7 @@
 mod act;
 pub mod agent;
 mod connection;
+mod drain;
 mod failsafe;
 mod ha_loop;
 mod jobs;

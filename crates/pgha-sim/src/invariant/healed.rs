@@ -4,7 +4,7 @@
 
 use pgha_core::wire::SynchronousMode;
 
-use super::{archiving, member_slots, permanent_slots, restore};
+use super::{archiving, drain, member_slots, permanent_slots, restore, zookeeper_leader};
 use crate::event::Event;
 use crate::model::postgres::{Life, Server};
 use crate::scenario::HEALING;
@@ -44,7 +44,9 @@ impl World {
             .or_else(|| permanent_slots::problem(self, leader?))
             .or_else(|| member_slots::problem(self))
             .or_else(|| archiving::problem(self))
+            .or_else(|| zookeeper_leader::problem(self))
             .or_else(|| restore::problem(self))
+            .or_else(|| drain::problem(self))
     }
 
     /// Why the cluster does not serve as it should: somebody does not stream, or commits do not wait for enough.

@@ -3,6 +3,7 @@
 pub mod archiving;
 pub mod caught_up;
 pub mod consumer;
+pub mod drain;
 pub mod durability;
 pub mod failover_slots;
 pub mod failsafe_promise;
@@ -29,3 +30,4 @@ pub mod timeline;
 pub mod undisturbed;
 pub mod valid_lease;
 pub mod wal_retained;
+pub mod zookeeper_leader;

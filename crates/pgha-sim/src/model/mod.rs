@@ -3,6 +3,7 @@
 pub mod archive;
 pub mod consumer;
 pub mod network;
+pub mod pooler;
 pub mod postgres;
 pub mod slots;
 pub mod wal;

@@ -55,6 +55,8 @@ pub enum Moment {
     Restore(RestorePhase),
     /// A restored copy begins to replace a data directory.
     InstallCopy,
+    /// An agent has begun to drain the pooler.
+    Drain,
 }
 
 /// What an ambush does to its host.
@@ -121,6 +123,12 @@ pub enum Fault {
     Reinitialize(usize),
     /// An operator wants another primary.
     Switchover(Option<usize>),
+    /// An operator requests a switchover with `--force`.
+    ForcedSwitchover,
+    /// An operator restarts Postgres with `--force`.
+    ForcedRestart(usize),
+    /// A transaction through the pooler stays open on this member.
+    LongTransaction(usize),
     /// An operator pauses the cluster for a while.
     Pause,
     /// The same without any fault beside it: what operators ask for in that time is done by its end.

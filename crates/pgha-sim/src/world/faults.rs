@@ -37,6 +37,8 @@ impl Fault {
             Self::RestartAgent(host) => Self::RestartAgent(aim(host)),
             Self::StopAgent(host) => Self::StopAgent(aim(host)),
             Self::RestartPostgres(host) => Self::RestartPostgres(aim(host)),
+            Self::ForcedRestart(host) => Self::ForcedRestart(aim(host)),
+            Self::LongTransaction(host) => Self::LongTransaction(aim(host)),
             Self::Reinitialize(host) => Self::Reinitialize(aim(host)),
             Self::StartFails(host) => Self::StartFails(aim(host)),
             Self::SlowRecovery(host) => Self::SlowRecovery(aim(host)),
@@ -52,6 +54,7 @@ impl Fault {
             Self::KillServer(_)
             | Self::Elect
             | Self::Switchover(_)
+            | Self::ForcedSwitchover
             | Self::Pause
             | Self::Maintenance
             | Self::RewindFails(_)
@@ -187,6 +190,12 @@ impl World {
                 self.request(host, Request::Shutdown);
             }
             Fault::RestartPostgres(host) => self.request(host, Request::Restart),
+            Fault::ForcedRestart(host) => self.request(host, Request::ForcedRestart),
+            Fault::ForcedSwitchover => {
+                let leader = Some(self.names[leader].clone());
+                self.write_failover(&FailoverRequest { leader, force: true, ..FailoverRequest::default() });
+            }
+            Fault::LongTransaction(host) => self.begin_transaction(host, until),
             Fault::Reinitialize(host) => {
                 // REST refuses it for a leader.
                 if self.zk.committed.leader.is_none_or(|(leader, _)| leader != host) {
@@ -375,6 +384,7 @@ impl World {
             Moment::Stop => "struck at a handover",
             Moment::Bid => "struck while reaching for the leadership",
             Moment::Restore(_) | Moment::InstallCopy => "struck in a restore",
+            Moment::Drain => "struck in a drain",
         });
         // A process that is killed at the very moment leaves other things behind than one that has a moment more.
         match strike {
@@ -422,6 +432,7 @@ impl World {
     /// An operator asks a member for something.
     pub(crate) fn request(&mut self, host: usize, request: Request) {
         if self.hosts[host].agent.as_deref_mut().is_some_and(|agent| agent.member.ask(request).is_ok()) {
+            *self.pooler.requests.entry(host).or_default() += 1;
             self.nudge(host);
         }
     }
@@ -440,7 +451,10 @@ impl World {
         member: Option<NodeName>,
         scheduled_at: Option<IsoTime>,
     ) -> bool {
-        let request = FailoverRequest { leader, member, scheduled_at };
+        self.write_failover(&FailoverRequest { leader, member, scheduled_at, force: false })
+    }
+
+    fn write_failover(&mut self, request: &FailoverRequest) -> bool {
         let seen = self.zk.committed.version(&Znode::Failover);
         self.operate(&Transaction::of([Step::put(Znode::Failover, request.render(), seen)]))
     }

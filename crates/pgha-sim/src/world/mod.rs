@@ -18,6 +18,7 @@ mod host;
 mod logins;
 mod machine;
 mod mistakes;
+mod pooler;
 pub(crate) mod postgres;
 mod replication;
 mod restore;
@@ -25,6 +26,7 @@ mod settings;
 mod slot_sync;
 mod slot_work;
 mod state;
+mod zookeeper_leader;
 
 pub use host::{Host, LeaseRecord};
 pub use state::World;

@@ -14,6 +14,7 @@ use crate::mistake::Aside;
 use crate::model::archive::Archive;
 use crate::model::consumer::Consumer;
 use crate::model::network::Network;
+use crate::model::pooler::Pooler;
 use crate::model::postgres::Sender;
 use crate::model::wal::Wal;
 use crate::model::zookeeper::{Ensemble, SessionId, place_of};
@@ -50,6 +51,8 @@ pub struct World {
     pub wal: Wal,
     /// The archive of WAL.
     pub archive: Archive,
+    /// The pooler, which is idle unless the scenario has one.
+    pub pooler: Pooler,
     /// What clients were told.
     pub oracle: Oracle,
     /// Members whose znodes are gone, and since when they are.
@@ -123,6 +126,7 @@ impl World {
             zk,
             wal: Wal::default(),
             archive: Archive::default(),
+            pooler: Pooler::default(),
             oracle: Oracle::default(),
             away_since: vec![None; scenario.members],
             back_since: vec![None; scenario.members],
