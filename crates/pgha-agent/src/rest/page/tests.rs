@@ -74,6 +74,7 @@ impl Cluster {
             cluster.report(member);
         }
         cluster.documents().leader = Some(name("db1"));
+        cluster.documents().sync.leader = Some(name("db1"));
         cluster.documents().sync.standbys.insert(name("db2"));
         cluster
     }
