@@ -6,6 +6,7 @@ use tokio::time::{sleep, timeout};
 
 use super::plan::isolation;
 use super::targets::Targets;
+use crate::host::force;
 use crate::host::remote::Remote;
 use crate::host::scripts::ISOLATE;
 use crate::output::event::Failure;
@@ -15,10 +16,16 @@ use crate::ssh::quote;
 /// `pghactl` gives up earlier.
 const SWITCHOVER_TIMEOUT: Duration = Duration::from_secs(180);
 
-/// Never forced: a pooler's long transaction calls the switchover off rather than being aborted for an exercise.
-pub(super) async fn switch_over(remote: &Remote<'_>, step: &str, candidate: Option<&str>) -> Result<(), Failure> {
+/// Without `--force`, a long transaction through the pooler calls the switchover off.
+pub(super) async fn switch_over(
+    targets: &Targets<'_>,
+    remote: &Remote<'_>,
+    step: &str,
+    candidate: Option<&str>,
+) -> Result<(), Failure> {
     let candidate = candidate.map(|name| format!(" --candidate {}", quote(name))).unwrap_or_default();
-    let output = remote.run(step, &format!("{PGHACTL} switchover --yes{candidate}"), &[], SWITCHOVER_TIMEOUT).await?;
+    let command = force::script(&format!("{PGHACTL} switchover --yes{candidate}"), targets.hosts.options.force);
+    let output = remote.run(step, &command, &[], SWITCHOVER_TIMEOUT).await?;
     if output.ok() { Ok(()) } else { Err(remote.failure(step, output.error_summary())) }
 }
 

@@ -52,7 +52,7 @@ async fn when_candidate(targets: &Targets<'_>, original: &Remote<'_>, step: &str
         if !is_candidate(&situation, &name) {
             return Ok(Verdict::Pending(format!("{name} has not become a failover candidate")));
         }
-        Ok(match switch_over(original, step, Some(&name)).await {
+        Ok(match switch_over(targets, original, step, Some(&name)).await {
             Ok(()) => Verdict::Passed(()),
             Err(failure) => Verdict::Pending(failure.cause),
         })

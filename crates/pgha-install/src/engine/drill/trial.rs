@@ -45,7 +45,7 @@ impl<'a> Trials<'a, '_> {
         let (step, started) = (fault.step(), self.writer.now());
         let injection = async {
             match fault {
-                Fault::Switchover => faults::switch_over(victim, step, None).await,
+                Fault::Switchover => faults::switch_over(self.targets, victim, step, None).await,
                 Fault::KilledPostgres => faults::kill_postgres(victim, step).await,
                 Fault::IsolatedPrimary => faults::isolate(self.targets, victim, step).await,
                 Fault::Switchback => switch_back(self.targets, &situation, self.original, step).await,
