@@ -19,9 +19,9 @@ local ADMISSION = 5 -- s
 -- Check results with which an agent denies being the primary: 503 and 404.
 local REFUSALS = { L7STS = true, L7OKC = true }
 
--- During an upgrade, this script can meet a configuration that lacks some backends.
+-- During an upgrade, this script can meet a configuration that lacks some backends. HAProxy 3.0 rejects nil as an index.
 local function servers_of(backend)
-    return (core.backends[backend] or {}).servers or {}
+    return (backend and core.backends[backend] or {}).servers or {}
 end
 
 local function now()
