@@ -39,7 +39,7 @@ const INCLUDED: [&str; 12] = [
     "systemd-sysv",
 ];
 /// The packages that hosts can install, with their dependencies; named as on the default release.
-const OFFERED: [&str; 23] = [
+const OFFERED: [&str; 26] = [
     "acl",
     "chrony",
     "dbus",
@@ -47,18 +47,21 @@ const OFFERED: [&str; 23] = [
     "haproxy",
     "hatop",
     "jq",
+    "keepalived",
     "libpam-systemd",
     "libpostgresql-jdbc-java",
     "locales",
     "lz4",
     "netcat-openbsd",
     "pgbackrest",
+    "pgbouncer",
     "polkitd",
     "postgresql-15",
     "postgresql-15-cron",
     "postgresql-15-pgaudit",
     "postgresql-client-15",
     "postgresql-contrib",
+    "prometheus",
     "rsync",
     "strace",
     "zookeeper",

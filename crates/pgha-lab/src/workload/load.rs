@@ -14,7 +14,8 @@ use crate::{Error, Result, command, netns, sql::Server};
 
 /// The Debian package that this machine must have.
 pub const PACKAGE: &str = "postgresql-15";
-const PROGRAM: &str = "/usr/lib/postgresql/15/bin/pgbench";
+/// Its pgbench.
+pub const PROGRAM: &str = "/usr/lib/postgresql/15/bin/pgbench";
 /// How many times pgbench's hundred thousand accounts.
 const SCALE: u32 = 5;
 /// Clients for each CPU. Few of them write at any moment: they wait for the standby.
@@ -125,8 +126,8 @@ fn pgbench(server: &Server, arguments: &[&str]) -> Command {
     pgbench
 }
 
-/// What pgbench says at the end of a run.
-fn transactions(told: &str) -> u64 {
+/// The number of transactions in pgbench's report.
+pub fn transactions(told: &str) -> u64 {
     let count = |line: &str| line.strip_prefix("number of transactions actually processed: ")?.trim().parse().ok();
     told.lines().find_map(count).unwrap_or(0)
 }

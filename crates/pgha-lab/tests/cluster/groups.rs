@@ -5,12 +5,13 @@ use pgha_lab::faults::{self, Fault};
 use crate::applications::{
     access, balancer, cdc, client, cron, dump, dumpall, jdbc, listen, prepared, replay, settings, stalls, subscription,
 };
+use crate::monitoring::{alerts, dashboard, drill, page, prometheus};
 use crate::repositories::{archiving, backups, s3};
 use crate::sections::{Group, Section};
 use crate::site::Site;
 use crate::{
-    archive, bad_input, ensemble, install, intruder, life, package, passwords, recovery, repository, restore, rollout,
-    rough, tls, upgrade,
+    archive, bad_input, ensemble, install, intruder, life, package, passwords, pooler, recovery, repository, restore,
+    rollout, rough, tls, upgrade,
 };
 
 const INSTALL: &str = "install";
@@ -146,6 +147,56 @@ pub(crate) fn applications() -> Group {
     Group::new(installed(setup.into_iter().chain(clients))).with_host(client::HOST)
 }
 
+/// For Debian 13, whose PgBouncer supports prepared statements.
+pub(crate) fn pooler() -> Group {
+    let sections = [
+        Section::new("pooled-logins", pooler::access::logins),
+        Section::new("long-transaction", pooler::switchover::long_transaction),
+        Section::new("many-switchovers", pooler::switchover::many),
+        Section::new("drain-agent-killed", pooler::switchover::agent_killed),
+        Section::new("drain-pooler-failed", pooler::switchover::pooler_failed),
+        Section::new("pooled-power-loss", pooler::failover::power_loss),
+        Section::new("pooled-postmaster-killed", pooler::failover::postmaster_killed),
+        Section::new("many-clients", pooler::capacity::many_clients),
+        Section::new("throughput", pooler::capacity::throughput).after("many-clients"),
+        Section::new("pooled-client-rules", pooler::access::client_rules),
+        Section::new("add-balancer", pooler::setup::add_balancer),
+        Section::new("add-virtual-ip", pooler::setup::add_virtual_ip).after("add-balancer"),
+        Section::new("virtual-ip-tls", pooler::virtual_ip::verified_tls).after("add-virtual-ip"),
+        Section::new("virtual-ip-stopped-services", pooler::virtual_ip::stopped_services).after("add-virtual-ip"),
+        Section::new("virtual-ip-power-loss", pooler::virtual_ip::power_loss).after("add-virtual-ip"),
+        Section::new("virtual-ip-reboot", pooler::virtual_ip::planned_reboot).after("add-virtual-ip"),
+        Section::new("pooled-restart", pooler::maintenance::restart),
+        Section::new("pooled-upgrade", pooler::maintenance::upgrade),
+        Section::new("pooled-rotate", pooler::maintenance::rotate),
+        Section::new("pooled-reboot", pooler::maintenance::reboot_primary),
+        Section::new("secrets", install::secrets),
+        // After the sections that expect the members db1 to db3.
+        Section::new("pooled-replace", pooler::maintenance::replace_primary),
+        Section::new("remove-pooler", pooler::setup::remove),
+    ];
+    let install = Section::new(INSTALL, pooler::setup::install);
+    let sections = [install].into_iter().chain(sections.map(|section| section.after(INSTALL)));
+    Group::new(sections.collect()).with_host(pooler::setup::SECOND_BALANCER).with_host(life::SPARE)
+}
+
+pub(crate) fn monitoring() -> Group {
+    const PROMETHEUS: &str = "start-prometheus";
+    Group::new(installed([
+        Section::new("status-page", page::in_browser),
+        // Before the drills, whose failovers would fire the alert for flapping.
+        Section::new(PROMETHEUS, prometheus::start),
+        Section::new("no-alerts", alerts::none_when_healthy).after(PROMETHEUS),
+        Section::new("alerts-degraded", alerts::degraded).after(PROMETHEUS).undone_by(alerts::repair),
+        Section::new("alerts-no-quorum", alerts::no_quorum).after(PROMETHEUS).undone_by(alerts::repair),
+        Section::new("dashboard", dashboard::every_query_has_data).after("no-alerts").after("alerts-degraded"),
+        Section::new("stop-prometheus", prometheus::stop).after(PROMETHEUS),
+        Section::new("drill-refused", drill::refusal),
+        Section::new("drill", drill::full),
+        Section::new("drill-killed", drill::killed),
+    ]))
+}
+
 pub(crate) fn upgrade() -> Group {
     let after_upgrade = [
         Section::new("no-changes-after", upgrade::no_changes_after),
@@ -223,8 +274,21 @@ fn fault(fault: &'static Fault) -> Section {
 
 #[test]
 fn each_section_can_be_selected() {
-    let groups =
-        [story, faults, install, lifecycle, security, recovery, repositories, applications, upgrade, versions, package];
+    let groups = [
+        story,
+        faults,
+        install,
+        lifecycle,
+        security,
+        recovery,
+        repositories,
+        applications,
+        pooler,
+        monitoring,
+        upgrade,
+        versions,
+        package,
+    ];
     for group in groups.map(|group| group()) {
         for name in group.names() {
             let selected: Vec<_> = group.select(Some(name)).unwrap().iter().map(|section| section.name).collect();

@@ -10,7 +10,7 @@ use std::{
 use anyhow::{Context as _, Result, bail, ensure};
 use pgha_lab::{
     cluster::{Cluster, DATABASES},
-    faults::CONVERGED,
+    faults::{self, CONVERGED},
 };
 use serde_json::Value;
 
@@ -52,6 +52,8 @@ pub(crate) fn bare_hosts(site: &Site<'_>) -> Result<String> {
     }
     let cluster = site.cluster()?;
     cluster.await_complete(CONVERGED)?;
+    // Later sections stop hosts and ZooKeeper servers themselves. The group `pooler` keeps the default.
+    faults::leave_zookeeper_alone(&cluster)?;
     listed(&cluster)?;
     let last = said.text.lines().find(|line| line.contains("changes made"));
     Ok(last.unwrap_or_default().to_owned())

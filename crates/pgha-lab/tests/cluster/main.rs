@@ -12,8 +12,10 @@ mod groups;
 mod install;
 mod intruder;
 mod life;
+mod monitoring;
 mod package;
 mod passwords;
+mod pooler;
 mod recovery;
 mod repositories;
 mod repository;
@@ -73,6 +75,18 @@ fn group_repositories() -> Result<()> {
 #[ignore = "needs root: cargo xtask test --long applications"]
 fn group_applications() -> Result<()> {
     groups::applications().run()
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test --long pooler"]
+fn group_pooler() -> Result<()> {
+    groups::pooler().run()
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test --long monitoring"]
+fn group_monitoring() -> Result<()> {
+    groups::monitoring().run()
 }
 
 #[test]

@@ -10,6 +10,7 @@ use std::{
 use anyhow::{Context as _, Result, ensure};
 use pgha_lab::{Host, Lab, cluster::Cluster, release};
 use tempfile::TempDir;
+use toml::{Table, Value};
 
 const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
@@ -64,6 +65,20 @@ impl<'a> Site<'a> {
         let path = self.file(name);
         fs::write(&path, self.text.replace(from, to))?;
         Ok(path)
+    }
+
+    /// Adds TOML to the inventory. Values replace those of the same key.
+    pub(crate) fn extend(&self, addition: &str) -> Result<()> {
+        let mut inventory: Table = fs::read_to_string(self.inventory())?.parse()?;
+        merge(&mut inventory, addition.parse()?);
+        Ok(fs::write(self.inventory(), inventory.to_string())?)
+    }
+
+    /// Runs the installer, which must succeed.
+    pub(crate) fn converge(&self) -> Result<Said> {
+        let said = self.install(&self.inventory(), &["--yes"])?;
+        ensure!(said.code == Some(0), "exit status {:?}:\n{}", said.code, said.text);
+        Ok(said)
     }
 
     /// Every file of the inventory's directory.
@@ -140,6 +155,15 @@ impl<'a> Site<'a> {
 /// Runs a script on a host, as root, with `input` on its standard input.
 pub(crate) fn feed(host: &Host, script: &str, input: &str) -> Result<Said> {
     said(host.command("bash")?.args(["-c", script]), input)
+}
+
+fn merge(table: &mut Table, addition: Table) {
+    for (key, value) in addition {
+        match (table.get_mut(&key), value) {
+            (Some(Value::Table(inner)), Value::Table(more)) => merge(inner, more),
+            (_, value) => _ = table.insert(key, value),
+        }
+    }
 }
 
 fn said(command: &mut Command, input: &str) -> Result<Said> {

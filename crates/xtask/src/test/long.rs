@@ -17,7 +17,7 @@ use super::{
     suites::{self, Suite, Suites},
     versions::POSTGRES,
 };
-use crate::{package, shell, stage};
+use crate::{package, packages, shell, stage};
 
 /// The sections of the group `package`.
 const DEB: &str = "deb";
@@ -42,6 +42,10 @@ pub(super) enum Group {
     Repositories,
     /// Dumps, CDC, subscriptions, JDBC and other clients through HAProxy and across a switchover
     Applications,
+    /// PgBouncer and the virtual IP on Debian 13: maintenance without client errors
+    Pooler,
+    /// Prometheus with the generated alerts and dashboard, the status page in Chromium, and the drill
+    Monitoring,
     /// From each release to this version, under load
     Upgrade,
     /// A cluster on Debian 13 with PostgreSQL 17, and the agent's process tests on 16, 17 and 18
@@ -152,6 +156,8 @@ impl Group {
             | Self::Security
             | Self::Recovery
             | Self::Repositories
+            | Self::Pooler
+            | Self::Monitoring
             | Self::Applications => suites.cluster()?.sections(&self.name()),
         }
     }
@@ -174,6 +180,14 @@ impl Group {
                 let mut test = run.on_hosts(&name, release::current())?;
                 test.env("PGHA_SEAWEEDFS", conda::ensure("seaweedfs", "weed")?.join("weed"));
                 shell::test(test)
+            }),
+            Self::Pooler => stage(&|| {
+                packages::ensure(&["libpostgresql-jdbc-java"])?;
+                shell::test(run.on_hosts(&name, Debian::Trixie)?)
+            }),
+            Self::Monitoring => stage(&|| {
+                packages::ensure(&["chromium", "fonts-dejavu-core"])?;
+                shell::test(run.on_hosts(&name, release::current())?)
             }),
             Self::Versions => versions(run),
             Self::Package => packages(run),

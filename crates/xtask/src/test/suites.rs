@@ -14,8 +14,18 @@ use pgha_lab::release::Debian;
 use crate::{packages, shell};
 
 /// For the tests that run real servers, and scripts for hosts, on this machine.
-const SERVERS: [&str; 8] =
-    ["curl", "default-jre-headless", "haproxy", "iproute2", "nftables", "pgbackrest", "postgresql-15", "zookeeper"];
+const SERVERS: [&str; 10] = [
+    "curl",
+    "default-jre-headless",
+    "haproxy",
+    "iproute2",
+    "nftables",
+    "pgbackrest",
+    "pgbouncer",
+    "postgresql-15",
+    "prometheus",
+    "zookeeper",
+];
 
 /// Installs what every test run needs, and `more`.
 pub(super) fn install_packages(more: &[&str]) -> Result<()> {

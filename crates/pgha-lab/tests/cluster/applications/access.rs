@@ -8,7 +8,6 @@ use pgha_lab::wait::until;
 use super::{
     client::{Client, READ, WRITE, psql},
     guide,
-    settings::{extend_inventory, install},
 };
 use crate::site::Site;
 
@@ -42,10 +41,10 @@ pub(crate) fn hba_reject(site: &Site<'_>) -> Result<String> {
 /// Installs a changed inventory, checks the installer's output and the cluster, and restores the inventory in any case.
 fn with_inventory(site: &Site<'_>, addition: &str, check: impl Fn(&str, &Client) -> Result<String>) -> Result<String> {
     let (original, client) = (fs::read(site.inventory())?, Client::of(site)?);
-    extend_inventory(site, addition)?;
-    let result = install(site).and_then(|said| check(&said.text, &client));
+    site.extend(addition)?;
+    let result = site.converge().and_then(|said| check(&said.text, &client));
     fs::write(site.inventory(), original)?;
-    install(site)?;
+    site.converge()?;
     client.await_result(WRITE, "SELECT 1", "1")?;
     result
 }

@@ -1,0 +1,10 @@
+//! PgBouncer and the virtual IP: maintenance without client errors, and no single balancer.
+
+pub(crate) mod access;
+pub(crate) mod capacity;
+mod clients;
+pub(crate) mod failover;
+pub(crate) mod maintenance;
+pub(crate) mod setup;
+pub(crate) mod switchover;
+pub(crate) mod virtual_ip;
