@@ -107,6 +107,7 @@ impl Balancer {
              [pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\npool_mode = transaction\n\
              auth_type = scram-sha-256\nauth_file = {name}.users\nadmin_users = {}\n\
              client_tls_sslmode = allow\nclient_tls_cert_file = host.pem\nclient_tls_key_file = host.pem\n\
+             client_tls_ca_file = ca.pem\n\
              server_login_retry = 0\nserver_connect_timeout = 70\nlog_connections = 0\nlog_disconnections = 0\n",
             Pooler::CONSOLE_USER
         );
