@@ -38,7 +38,7 @@ function windowBar(spans, backups) {
   const place = (element, from, to) => {
     const clamp = (iso) => Math.min(Math.max(share(iso), 0), 100);
     element.style.left = `${clamp(from)}%`;
-    if (to) element.style.right = `${100 - clamp(to)}%`;
+    if (to) element.style.right = `${to === end ? 0 : 100 - clamp(to)}%`;
     return element;
   };
   const bar = el(
