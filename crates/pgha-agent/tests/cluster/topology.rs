@@ -160,7 +160,11 @@ async fn a_clone_of_the_primary_leaves_it_alone() {
     tokio::time::sleep(Duration::from_secs(3)).await;
     assert_eq!(world.await_primary(&[], SOON).await, primary);
     assert_eq!(world.member(&primary).why().await.unwrap().epoch, epoch, "{}", world.logs());
-    assert!(world.member("clone").postmaster_of_processes().is_empty());
+    // Before its first answer from ZooKeeper, an agent may start PostgreSQL read-only and without an upstream.
+    let clone = world.member("clone");
+    let is_read_only = clone.log().contains("silent_starting") && clone.dir.join("data/standby.signal").exists();
+    assert!(is_read_only || clone.postmaster_of_processes().is_empty(), "{}", world.logs());
+    assert_eq!(ask(&mut world, &primary, "SELECT count(*)::text FROM pg_stat_replication").await, "1");
 }
 
 const CHANGES: &str =
