@@ -36,9 +36,8 @@ pub(crate) struct CalledOff(pub(crate) String);
 /// One drain of all poolers.
 pub(crate) struct PoolerDrain {
     balancers: Vec<Balancer>,
-    /// `None` after an error.
-    postgres: Option<Connection>,
-    /// This member's pooled sessions at the last poll.
+    postgres: Connection,
+    /// This member's pooled sessions at the last poll that PostgreSQL answered.
     sessions: Vec<Session>,
     timeout: Duration,
     may_call_off: bool,
@@ -84,7 +83,7 @@ impl PoolerDrain {
         join_all(balancers.iter_mut().map(Balancer::connect)).await;
         Some(Self {
             balancers,
-            postgres: Some(Connection::new(config, Duration::from_secs(1))),
+            postgres: Connection::new(config, Duration::from_secs(1)),
             sessions: Vec::new(),
             timeout: pooler.drain_timeout(),
             may_call_off: drain == Drain::Required,
@@ -106,9 +105,7 @@ impl PoolerDrain {
         // The stop would end them anyway, but only after all other clients had waited for them.
         for session in &long {
             tracing::warn!(%session, "drain: ending a long transaction");
-            if let Some(postgres) = &mut self.postgres
-                && let Err(error) = sessions::terminate(postgres, session.pid, self.timeout).await
-            {
+            if let Err(error) = sessions::terminate(&mut self.postgres, session.pid, self.timeout).await {
                 tracing::warn!(%error, pid = session.pid, "cannot terminate a session");
             }
         }
@@ -123,7 +120,7 @@ impl PoolerDrain {
         let begun = Instant::now();
         let is_drained = self.await_drained().await;
         let open = self.older_than(Duration::ZERO);
-        let outcome = self.call_off_for(&open);
+        let outcome = self.call_off_for(&open).and_then(|()| if is_drained { Ok(()) } else { self.call_off_if_busy() });
         if outcome.is_err() {
             join_all(self.balancers.iter_mut().map(|balancer| balancer.request(Logins::Admit))).await;
         }
@@ -159,9 +156,8 @@ impl PoolerDrain {
         let begun = Instant::now();
         loop {
             self.poll(Logins::Hold).await;
-            let is_awaited = |balancer: &Balancer| {
-                balancer.is_busy && (begun.elapsed() < LOGIN_TIMEOUT || balancer.pools.iter().all(|it| !it.is_skipped))
-            };
+            let is_awaited =
+                |balancer: &Balancer| balancer.is_busy && (begun.elapsed() < LOGIN_TIMEOUT || balancer.is_complete());
             // HAProxy does not count the connections that its old process keeps after a reload.
             if self.sessions.is_empty() && !self.balancers.iter().any(is_awaited) {
                 return true;
@@ -178,13 +174,10 @@ impl PoolerDrain {
     async fn poll(&mut self, logins: Logins) {
         join_all(self.balancers.iter_mut().map(|balancer| balancer.request(logins))).await;
         join_all(self.balancers.iter_mut().map(Balancer::list_connections)).await;
-        self.sessions.clear();
-        let Some(postgres) = &mut self.postgres else { return };
-        let mut sessions = match sessions::list(postgres).await {
+        let mut sessions = match sessions::list(&mut self.postgres).await {
             Ok(sessions) => sessions,
             Err(error) => {
-                tracing::warn!(%error, "cannot list the sessions; the drain will not name long transactions");
-                self.postgres = None;
+                tracing::debug!(%error, "cannot list the sessions");
                 return;
             }
         };
@@ -212,13 +205,27 @@ impl PoolerDrain {
         if sessions.is_empty() || !self.may_call_off {
             return Ok(());
         }
-        let why = sessions::still_running(sessions, self.timeout);
-        tracing::warn!(why, "drain: called off");
-        Err(CalledOff(why))
+        Err(called_off(sessions::still_running(sessions, self.timeout)))
+    }
+
+    /// For connections that only HAProxy knows of, as when PostgreSQL is too busy to list its sessions.
+    fn call_off_if_busy(&self) -> Result<(), CalledOff> {
+        match self.balancers.iter().find(|balancer| self.may_call_off && balancer.is_busy && balancer.is_complete()) {
+            Some(Balancer { name, .. }) => Err(called_off(format!(
+                "connections through the pooler on {name} are still open after {:?}",
+                self.timeout
+            ))),
+            None => Ok(()),
+        }
     }
 }
 
 impl Balancer {
+    /// None of its poolers is skipped.
+    fn is_complete(&self) -> bool {
+        self.pools.iter().all(|pool| !pool.is_skipped)
+    }
+
     /// All at once, so that a lost host costs one timeout.
     async fn connect(&mut self) {
         let pools = join_all(self.pools.iter_mut().map(|pool| pool.list_connections(&self.name)));
@@ -282,6 +289,11 @@ async fn request(service: &mut Option<DrainService>, balancer: &NodeName, logins
             false
         }
     }
+}
+
+fn called_off(why: String) -> CalledOff {
+    tracing::warn!(why, "drain: called off");
+    CalledOff(why)
 }
 
 fn warn_skipped(balancer: &NodeName, address: &str, error: &impl Display) {
