@@ -22,7 +22,8 @@ fn step_down(directory: &Path, state: &str, voters: u8, followers: u8) -> Option
         fs::set_permissions(directory.join(name), fs::Permissions::from_mode(0o755)).unwrap();
     }
     let path = format!("{}:/usr/bin:/bin", directory.display());
-    let output = Command::new("sh").args([SCRIPT, "."]).current_dir(directory).env("PATH", path).output().unwrap();
+    let output =
+        Command::new("sh").args([SCRIPT, ".", "deadline"]).current_dir(directory).env("PATH", path).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     fs::read_to_string(directory.join("installer")).ok()
 }
@@ -31,6 +32,9 @@ fn step_down(directory: &Path, state: &str, voters: u8, followers: u8) -> Option
 fn only_a_leader_that_the_ensemble_can_spare_is_restarted_and_never_beside_the_installer() {
     let directory = tempfile::tempdir().unwrap();
     let directory = directory.path();
+    fs::write(directory.join("deadline"), "1000").unwrap();
+    assert_eq!(step_down(directory, "leader", 3, 2), None, "the deadline has passed");
+    fs::write(directory.join("deadline"), "999999999999").unwrap();
     for (state, voters, followers) in
         [("follower", 3, 2), ("leader", 3, 1), ("leader", 5, 3), ("leader", 1, 0), ("leader", 2, 1)]
     {

@@ -13,6 +13,7 @@ use pgha_core::config::Supervisor;
 use pgha_core::decide::zookeeper_leader::{Attempts, Placement, Separation, StepDown};
 use pgha_core::diagnostics::finding::Finding;
 use pgha_core::observation::Observation;
+use pgha_core::types::time::{Instant, Millis};
 use pgha_core::wire::rest::ServerHealth;
 use pgha_host::{clock, files};
 use pgha_member::deadlines::PEERS;
@@ -30,6 +31,8 @@ const UNIT: &str = "pgha-zookeeper-step-down.service";
 const UNIT_DIRECTORY: &str = "/etc/systemd/system";
 /// The installer holds this lock on every host for as long as it runs.
 const INSTALLER_LOCK: &str = "/run/lock/pgha-install.lock";
+/// The part of the election's budget that the unit may use for its start and its checks.
+const UNIT_TIMEOUT: Millis = Millis::from_secs(1);
 
 /// The rule's state, and the attempt in progress.
 #[derive(Debug)]
@@ -87,10 +90,8 @@ async fn attempt(context: Arc<Context>, documents: Arc<Documents>, survey: Surve
         tracing::debug!(?servers, is_connected, "not moving ZooKeeper's leader now");
         return None;
     }
-    let path = attempts_file(&context);
-    let bytes = serde_json::to_vec(&step.attempts).map_err(std::io::Error::from);
-    if let Err(error) = bytes.and_then(|bytes| files::replace(&path, &bytes)) {
-        tracing::warn!(path = %path.display(), %error, "cannot record the attempt, so ZooKeeper's leader is not moved");
+    if let Err(error) = record(&context, step) {
+        tracing::warn!(directory = %context.config.run_dir.display(), %error, "cannot record the attempt, so ZooKeeper's leader is not moved");
         return Some(step.attempts);
     }
     match systemd::start(UNIT, || clock::now() < step.not_after).await {
@@ -101,6 +102,13 @@ async fn attempt(context: Arc<Context>, documents: Arc<Documents>, survey: Surve
         Err(error) => tracing::warn!(%error, "cannot start {UNIT} to move ZooKeeper's leader; run pgha-install"),
     }
     Some(step.attempts)
+}
+
+/// Stores the attempts for the next agent process, and the deadline for the unit.
+fn record(context: &Context, step: StepDown) -> std::io::Result<()> {
+    files::replace(&attempts_file(context), &serde_json::to_vec(&step.attempts)?)?;
+    let Instant(deadline) = step.not_after + UNIT_TIMEOUT;
+    files::replace(&context.config.run_dir.join("zookeeper-step-down.deadline"), deadline.to_string().as_bytes())
 }
 
 /// The remaining servers must reach each other to elect a leader. This host cannot see those links, but the standbys can.
