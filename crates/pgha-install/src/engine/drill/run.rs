@@ -72,6 +72,9 @@ impl<'a> Drill<'a> {
         let (targets, hosts) = (&self.targets, self.targets.hosts);
         // The operator may have taken a while to confirm.
         let primary = check_health(targets).await?.remote;
+        if primary.name() != self.original.remote.name() {
+            return Err(refusal("the primary has changed since the plan was shown; run the drill again".to_owned()));
+        }
         if self.has_leftovers {
             let step = "remove what an interrupted drill has left";
             hosts.timed_step(primary, step, self.remove_leftovers(primary, step)).await?;

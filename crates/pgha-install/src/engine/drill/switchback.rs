@@ -34,7 +34,14 @@ pub(super) async fn switch_back(
         Ok(()) => when_candidate(targets, original, step).await,
         failed => failed,
     };
-    switched.and(restore_count(original, step).await)
+    // A reboot of that host would have canceled its timer, so the setting is also restored without it.
+    let command = format!("{PGHACTL} config set {SETTING}={previous}");
+    let restored = async {
+        let _without_timer = restore_count(original, step).await;
+        targets.primary().await?.remote.run_checked(step, &command).await
+    };
+    let hint = Some(format!("{SETTING} may still be {raised}; run `sudo {command}` on a member"));
+    restored.await.map_err(|failure| Failure { hint, ..failure }).and(switched)
 }
 
 /// Restores the setting now if this member's timer is still waiting to.
