@@ -172,7 +172,10 @@ impl Maintenance {
         due.sort_by_key(|(service, _)| service.phase);
         for (&Service { unit, phase, managed, .. }, refresh) in due {
             if refresh == Refresh::Reload {
-                let reload = restart_change(&format!("reload {unit}"), format!("systemctl reload {unit}"), unit);
+                // systemctl does not wait for the reloads that it propagates, unless they are named, too.
+                let dependents = format!("$(systemctl show --property=PropagatesReloadTo --value {unit})");
+                let command = format!("systemctl try-reload-or-restart {unit} {dependents}");
+                let reload = restart_change(&format!("reload {unit}"), command, unit);
                 add(phase, &format!("unit {unit}"), reload);
                 continue;
             }

@@ -35,7 +35,7 @@ impl<'a> Run<'a> {
         let Some(address) = cluster.virtual_ip.as_ref().map(|virtual_ip| virtual_ip.address) else { return Ok(()) };
         let is_due = HealthCheck::Routing.hosts(cluster).count() > 1
             && HealthCheck::Routing.applies_to(remote.host)
-            && items.iter().any(|item| interrupts_clients(item));
+            && items.iter().any(|item| interrupts_clients(item, cluster.pooler.is_some()));
         if !is_due || !remote.holds(address).await? {
             return Ok(());
         }
@@ -63,10 +63,11 @@ impl<'a> Run<'a> {
 }
 
 /// A restart of PostgreSQL or ZooKeeper on the same host does not: a move would break connections for nothing.
-fn interrupts_clients(item: &Item) -> bool {
+fn interrupts_clients(item: &Item, has_pooler: bool) -> bool {
     match &item.change.operation {
         Operation::Reboot => true,
-        Operation::UpgradePackages { names } => names.iter().any(|name| name == RESTARTING_PACKAGE),
+        // PgBouncer keeps its clients through a restart of HAProxy.
+        Operation::UpgradePackages { names } => !has_pooler && names.iter().any(|name| name == RESTARTING_PACKAGE),
         // Maintenance also plans reloads as restarts, but without a danger to confirm.
         operation => {
             item.change.kind == ChangeKind::Restart
@@ -87,15 +88,17 @@ mod tests {
 
     #[test]
     fn the_address_moves_only_for_changes_that_interrupt_the_balancer() {
-        let moves = |operation, disturbs: bool| {
+        let item = |operation, disturbs: bool| {
             let danger = disturbs.then(|| Danger::Disturbance(String::new()));
             let change = Change::new(ChangeKind::Restart, operation).with_danger(danger);
-            interrupts_clients(&Item { phase: Phase::Services, id: String::new(), change })
+            Item { phase: Phase::Services, id: String::new(), change }
         };
+        let moves = |operation, disturbs| interrupts_clients(&item(operation, disturbs), false);
         let run = |unit: &str, verb| Operation::RunUnit { unit: unit.to_owned(), verb, inputs: BTreeMap::new() };
         let upgrade = |name: &str| Operation::UpgradePackages { names: vec![name.to_owned()] };
         assert!(moves(Operation::Reboot, true));
         assert!(moves(upgrade("haproxy"), true));
+        assert!(!interrupts_clients(&item(upgrade("haproxy"), true), true));
         assert!(moves(run("pgha-pgbouncer@read.service", Verb::Restart), true));
         assert!(!moves(upgrade("postgresql-15"), true));
         assert!(!moves(run("pgha-agent.service", Verb::Restart), true));

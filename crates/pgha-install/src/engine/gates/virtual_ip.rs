@@ -15,7 +15,7 @@ const ELECTION: Schedule = Schedule::timeout(Duration::from_secs(15), Duration::
 const CONNECTION: Schedule = Schedule::attempts(3, Duration::from_millis(500));
 
 /// Within this time, keepalived has run its health check and has claimed the address if it hears no holder.
-pub(crate) const TAKEOVER: Duration = Duration::from_secs(2);
+pub(crate) const TAKEOVER: Duration = Duration::from_secs(4);
 
 impl Remote<'_> {
     /// Whether `address` is on an interface of this host.
