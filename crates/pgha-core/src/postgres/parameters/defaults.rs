@@ -48,7 +48,7 @@ defaults! {
     Stored "log_min_duration_statement" = "1s", "-1", "Logs slow statements, including their literals.";
     Stored "log_replication_commands" = "on", "off", "Records when standbys and consumers connect.";
     Stored "log_temp_files" = "10MB", "-1", "Logs queries that spill to disk.";
-    Stored "max_connections" = "200", "100", "pgha installs no connection pooler.";
+    Stored "max_connections" = "200", "100", "The connection pooler is optional.";
     Both "max_replication_slots" = "10", "10", "";
     Both "max_wal_senders" = "10", "10", "";
     Stored "max_wal_size" = "2GB", "1GB", "Fewer checkpoints during bulk loads.";
