@@ -13,7 +13,7 @@ use pgha_install::engine::plan::{DatabasePlan, HostPlan, Plan, PlanError};
 use pgha_install::engine::rollout::Rollout;
 use pgha_install::host::content::Content;
 use pgha_install::host::ensemble::Ensemble;
-use pgha_install::host::facts::{DataDir, Facts, FileFact, UnitFact};
+use pgha_install::host::facts::{DataDir, Device, Facts, FileFact, UnitFact};
 use pgha_install::host::manifest;
 use pgha_install::host::operation::{Access, Operation, WriteFile};
 use pgha_install::host::script::{self, Script};
@@ -136,13 +136,16 @@ fn summaries(plan: &HostPlan) -> Vec<&str> {
 #[test]
 fn released_systemd_units() {
     let keep = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster { firewall: true, ..example("lab") };
+    let optional = "\n[pooler]\n[haproxy]\nvirtual_ip = '10.77.0.100'\nvirtual_ip_interface = 'eth0'\n";
+    let text = [include_str!("../../../inventory/lab.toml"), optional].concat();
+    let mut cluster = Cluster { firewall: true, ..inventory::parse("lab.toml", &text).unwrap() };
     "db3".clone_into(&mut cluster.hosts[2].cluster_address);
     let blueprint = blueprint(cluster, keep.path());
     let mut units = Vec::new();
     for host in &blueprint.cluster.hosts {
         let mut fake = Fake::default();
         fake.facts.softdog = true;
+        fake.facts.devices = vec![Device { name: "eth0".to_owned(), address: "10.77.0.14/24".parse().unwrap() }];
         fake.install(&blueprint, host);
         // Links are masks of the distribution's units, and subdirectories hold drop-ins.
         let files = fake.facts.files.iter().filter(|(_, file)| file.text.is_some());

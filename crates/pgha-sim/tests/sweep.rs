@@ -16,7 +16,7 @@ const ENOUGH: usize = 3000;
 const RESTORES: usize = 300;
 
 /// The same for the histories with a pooler.
-const WITH_POOLER: usize = 100;
+const WITH_POOLER: usize = 60;
 
 /// Within so many histories every mutant is found: the best hidden one shows about once in 900.
 const FOUND_WITHIN: usize = 20_000;

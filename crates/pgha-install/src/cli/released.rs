@@ -11,9 +11,9 @@ use crate::engine::outcome::Outcome;
 use crate::inventory;
 use crate::inventory::model::{self, Cluster};
 
-/// An inventory that sets no port, with an encrypted archive and one database.
+/// An inventory that sets no port, with an encrypted archive, one database and a pooler.
 fn example() -> Cluster {
-    let text = concat!(include_str!("../../../../inventory/lab.toml"), "\n[[databases]]\nname = \"app\"\n");
+    let text = concat!(include_str!("../../../../inventory/lab.toml"), "\n[[databases]]\nname = \"app\"\n[pooler]\n");
     inventory::parse("lab.toml", text).unwrap()
 }
 
@@ -46,11 +46,15 @@ fn released_exit_codes() {
 #[test]
 fn released_ports() {
     let defaults = example();
+    let pooler = defaults.pooler.as_ref().unwrap();
     let ports = [
         ("postgres", defaults.port),
         ("haproxy read-write", defaults.haproxy.port),
         ("haproxy read-only", defaults.haproxy.read_port),
         ("haproxy statistics", defaults.haproxy.stats_port),
+        ("haproxy drain", pooler.drain_port),
+        ("pgbouncer read-write", pooler.port),
+        ("pgbouncer read-only", pooler.read_port),
         ("rest", model::REST_PORT),
         ("pgbackrest", model::PGBACKREST_PORT),
         ("zookeeper client", model::ZOOKEEPER_PORT),

@@ -128,7 +128,10 @@ fn pgbench(server: &Server, arguments: &[&str]) -> Command {
 
 /// The number of transactions in pgbench's report.
 pub fn transactions(told: &str) -> u64 {
-    let count = |line: &str| line.strip_prefix("number of transactions actually processed: ")?.trim().parse().ok();
+    let count = |line: &str| {
+        // With `--transactions`, a slash and the planned number follow.
+        line.strip_prefix("number of transactions actually processed: ")?.split('/').next()?.trim().parse().ok()
+    };
     told.lines().find_map(count).unwrap_or(0)
 }
 
@@ -147,5 +150,6 @@ mod tests {
                     number of transactions actually processed: 1234\nlatency average = 1 ms\n\
                     SQL script 1: <builtin: TPC-B (sort of)>\n";
         assert_eq!((transactions(told), transactions("pgbench: error\n")), (1234, 0));
+        assert_eq!(transactions("number of transactions actually processed: 9/10"), 9);
     }
 }

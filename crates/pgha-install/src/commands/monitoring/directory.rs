@@ -15,11 +15,11 @@ use crate::resource::diff;
 /// The changes to the directory.
 #[derive(Serialize)]
 pub(super) struct Plan<'a> {
-    pub(super) files: Vec<Change<'a>>,
+    pub(super) files: Vec<FileUpdate<'a>>,
 }
 
 #[derive(Serialize)]
-pub(super) struct Change<'a> {
+pub(super) struct FileUpdate<'a> {
     path: PathBuf,
     action: Action,
     #[serde(skip)]
@@ -57,7 +57,7 @@ impl<'a> Plan<'a> {
                 (Some(old), Some(new)) if old != new || is_exposed => Action::Update,
                 _ => continue,
             };
-            changes.push(Change { path, action, file, previous });
+            changes.push(FileUpdate { path, action, file, previous });
         }
         Ok(Self { files: changes })
     }
@@ -70,7 +70,7 @@ impl<'a> Plan<'a> {
     }
 }
 
-impl Change<'_> {
+impl FileUpdate<'_> {
     fn apply(&self) -> io::Result<()> {
         let Some(content) = &self.file.content else { return fs::remove_file(&self.path) };
         let parent = self.path.parent().unwrap_or(Path::new("."));
@@ -96,7 +96,7 @@ impl fmt::Display for Plan<'_> {
         if self.files.is_empty() {
             return writeln!(f, "The files are up to date.");
         }
-        for Change { path, action, file, previous } in &self.files {
+        for FileUpdate { path, action, file, previous } in &self.files {
             let (verb, note) = match (action, file.kind) {
                 (Action::Remove, _) => ("remove", ""),
                 (Action::Create, Kind::Secret) => ("create", " (mode 0600)"),

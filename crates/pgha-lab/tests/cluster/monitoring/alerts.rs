@@ -41,7 +41,7 @@ pub(crate) fn none_when_healthy(site: &Site<'_>) -> Result<String> {
     prometheus.await_none(r#"ALERTS{code!="zookeeper_slow"}"#, CONVERGED)?;
     let fired = prometheus.query(&format!("count_over_time({FIRING}[1h])"))?;
     ensure!(fired.is_empty(), "these alerts fired: {fired:?}");
-    let failovers = prometheus.query("pgha_failovers_total > 0")?;
+    let failovers = prometheus.query("changes(pgha_failovers_total[1h]) > 0")?;
     ensure!(failovers.is_empty(), "the switchover counts as a failover: {failovers:?}");
     Ok("none during a backup, a restore test, a ZooKeeper restart and a switchover".to_owned())
 }

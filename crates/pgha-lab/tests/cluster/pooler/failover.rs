@@ -28,8 +28,9 @@ fn fail_over(site: &Site<'_>, fault: impl Fn(&Host) -> Result<()>, undo: fn(&Hos
     })?;
     let writers = patient_writers(server.clone())?;
     writers.await_more(50, CONVERGED)?;
-    // Each server connection can be handed to one more transaction before its loss is noticed.
-    let connections = cluster.write(&format!("SELECT FROM pg_stat_activity WHERE usename = '{}'", server.user))?.len();
+    // Each server connection can be handed to one more transaction, or password lookup, before its loss is noticed.
+    let connections =
+        cluster.write(&format!("SELECT FROM pg_stat_activity WHERE usename ~ '^({}|pgha_pooler)'", server.user))?.len();
 
     fault(&primary)?;
     let resumed = writers.await_more(50, CONVERGED);

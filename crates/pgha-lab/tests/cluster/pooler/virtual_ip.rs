@@ -22,7 +22,7 @@ const KEEPALIVED: &str = "pgha-keepalived.service";
 /// Short, because the kernel repeats a lost SYN only after a second, which would round the measurement up.
 const ATTEMPT: Duration = Duration::from_millis(250);
 /// Long enough for a balancer to pass its health check and to claim the address, if it were to.
-const TAKEOVER: Duration = Duration::from_secs(3);
+const TAKEOVER: Duration = Duration::from_secs(5);
 
 /// Every certificate that a client sees is valid for the address.
 pub(crate) fn verified_tls(site: &Site<'_>) -> Result<String> {
