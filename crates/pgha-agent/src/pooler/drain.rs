@@ -20,7 +20,7 @@ use crate::postgres::client::connection::Connection;
 const PAUSE: Duration = Duration::from_millis(5);
 /// Between two polls for long transactions.
 const LONG_PAUSE: Duration = Duration::from_millis(50);
-/// A transaction of this age is waited for before any client is held.
+/// A transaction of this age is waited for before any client is held, and so is every one that began before the drain.
 const LONG: Duration = Duration::from_secs(1);
 /// A pooler closes expired idle connections three times a second.
 const IDLE_TIMEOUT: Duration = Duration::from_millis(500);
@@ -96,7 +96,7 @@ impl PoolerDrain {
         tracing::info!("drain: checking for long transactions");
         let begun = Instant::now();
         self.poll(Logins::Admit).await;
-        while !self.older_than(LONG.min(self.timeout)).is_empty() && begun.elapsed() < self.timeout {
+        while !self.older_than(LONG.min(begun.elapsed())).is_empty() && begun.elapsed() < self.timeout {
             sleep(LONG_PAUSE).await;
             self.poll(Logins::Admit).await;
         }

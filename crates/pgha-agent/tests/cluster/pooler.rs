@@ -15,6 +15,7 @@ use crate::balancer::{self, Balancer, PASSWORD, connect};
 use crate::world::{MemberProcess, World};
 
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
+const HOLDING: &str = "drain: holding pooled logins";
 const WRITE: &[&str] = &["BEGIN", "INSERT INTO worms DEFAULT VALUES", "COMMIT"];
 const READ: &[&str] = &["BEGIN", "SELECT count(*) FROM worms", "COMMIT"];
 
@@ -150,13 +151,20 @@ async fn a_long_transaction_calls_a_stop_off_unless_it_is_forced() {
 
     let load = Load::begin(&[(balancer.write_port, WRITE)]);
     let (long, pid) = open_transaction(balancer.write_port).await;
-    for _ in 0..2 {
-        // At first it is young, so logins are already held when the drain gives up.
-        let why = switchover(&mut world, &primary, false).await.unwrap_err();
-        assert!(why.contains(&format!("pid {pid}, user app")) && !why.contains("SELECT"), "{why}");
-        balancer.await_draining(false).await;
-        long.batch_execute("SELECT 1").await.unwrap();
-    }
+    let why = switchover(&mut world, &primary, false).await.unwrap_err();
+    assert!(why.contains(&format!("pid {pid}, user app")) && !why.contains("SELECT"), "{why}");
+    assert!(!world.member(&primary).log().contains(HOLDING), "other clients have waited for it\n{}", world.logs());
+    long.batch_execute("COMMIT").await.unwrap();
+
+    // Without a visible age it is noticed only once logins are held, like one that begins during the drain.
+    let hidden = connect(balancer.write_port, "lookup", "postgres").await.unwrap();
+    hidden.batch_execute("BEGIN; SET LOCAL track_activities = off").await.unwrap();
+    switchover(&mut world, &primary, false).await.unwrap_err();
+    assert!(world.member(&primary).log().contains(HOLDING), "{}", world.logs());
+    balancer.await_draining(false).await;
+    hidden.batch_execute("COMMIT").await.unwrap();
+
+    let (long, _) = open_transaction(balancer.write_port).await;
     switchover(&mut world, &primary, true).await.unwrap();
     assert!(long.batch_execute("COMMIT").await.is_err());
     load.verify(&mut world, &balancer, &standby).await;
