@@ -72,6 +72,7 @@ impl Agent {
             status_text: status.render().into(),
             status,
             documents,
+            znodes: input.snapshot.clone(),
             job,
             failed_job: self.failed_job.clone(),
             position: Position::of(&observation.postgres).map(|at| ReportedPosition {

@@ -21,6 +21,7 @@ use pgha_host::clock;
 use pgha_member::announcement::Position;
 use pgha_member::decode::Documents;
 use pgha_member::service::Service;
+use pgha_member::snapshot::Snapshot;
 
 use crate::dcs::Health;
 use crate::monitors::staleness::Staleness;
@@ -50,6 +51,8 @@ pub(crate) struct StatusSnapshot {
     /// `status` as JSON, rendered once because load balancers request it many times per second.
     pub(crate) status_text: Bytes,
     pub(crate) documents: Arc<Documents>,
+    /// The raw znodes, if this iteration has reached ZooKeeper.
+    pub(crate) znodes: Option<Arc<Snapshot>>,
     pub(crate) job: Option<JobKind>,
     /// The last job that failed, unless a job of that kind has succeeded since.
     pub(crate) failed_job: Option<Arc<FailedJob>>,
@@ -121,6 +124,7 @@ impl StatusSnapshot {
             status_text: status.render().into(),
             status,
             documents: Arc::default(),
+            znodes: None,
             job: None,
             failed_job: None,
             position: None,

@@ -1,5 +1,6 @@
 //! Passes commands from the REST handlers to the HA loop.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::StatusCode;
@@ -7,12 +8,17 @@ use pgha_core::diagnostics::reason::Reason;
 use pgha_core::observation::Request;
 use pgha_core::wire::Znode;
 use pgha_member::member::Stopping;
+use pgha_member::snapshot::Snapshot;
 use pgha_member::transaction::{Step, Transaction};
 use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout_at};
 
 use super::api::{Api, Refusal};
 use crate::dcs::DcsError;
 use crate::ha_loop::{Command, StatusSnapshot};
+
+/// How long a write waits for ZooKeeper. `pghactl` waits twice as long for the response.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Hands a command over.
 pub(super) async fn file(api: &Api, command: Command) -> Result<(), Refusal> {
@@ -42,14 +48,35 @@ fn keeps_from(request: Request, reason: &Reason) -> bool {
     }
 }
 
-/// Writes a document of the cluster, unless it is another than the one that was `seen`.
+/// Writes a znode if it still has the version that was `seen`. That condition makes it safe to repeat the write after a
+/// ZooKeeper election, which pgha itself causes when it moves ZooKeeper's leader.
 pub(super) async fn write(api: &Api, znode: Znode, data: Vec<u8>, seen: Option<i32>) -> Result<(), Refusal> {
-    let (answer, answered) = oneshot::channel();
-    file(api, Command::Write(Transaction::of([Step::put(znode, data, seen)]), answer)).await?;
-    match answered.await {
-        Ok(Ok(())) => Ok(()),
-        Ok(Err(error @ DcsError::Changed(_))) => Err(Refusal(StatusCode::CONFLICT, error.to_string())),
-        Ok(Err(error)) => Err(Refusal::unavailable(error)),
-        Err(_) => Err(Refusal::unavailable(Stopping)),
+    let deadline = Instant::now() + ELECTION_TIMEOUT;
+    // The error of an attempt that may have been applied.
+    let mut in_doubt = None;
+    loop {
+        let (answer, answered) = oneshot::channel();
+        file(api, Command::Write(Transaction::of([Step::put(znode.clone(), &*data, seen)]), answer)).await?;
+        let Err(error) = answered.await.map_err(|_| Refusal::unavailable(Stopping))? else { return Ok(()) };
+        match error {
+            DcsError::Changed(_) if in_doubt.is_none() => return Err(Refusal(StatusCode::CONFLICT, error.to_string())),
+            DcsError::Other(_) => return Err(Refusal::unavailable(error)),
+            DcsError::Lost | DcsError::Timeout(_) => in_doubt = Some(error.clone()),
+            DcsError::Changed(_) | DcsError::Disconnected | DcsError::InFlight => {}
+        }
+        let Ok(Some(znodes)) = timeout_at(deadline, next_read(api)).await else {
+            return Err(Refusal::unavailable(in_doubt.unwrap_or(error)));
+        };
+        if let (Some(error), Some(stored)) = (&in_doubt, znodes.get(&znode).filter(|it| Some(it.version) != seen)) {
+            return if *stored.data == *data { Ok(()) } else { Err(Refusal::unavailable(error)) };
+        }
     }
+}
+
+/// The znodes of the next iteration that reaches ZooKeeper; `None` if the agent stops first.
+async fn next_read(api: &Api) -> Option<Arc<Snapshot>> {
+    let mut published = api.published.clone();
+    published.mark_unchanged();
+    published.changed().await.ok()?;
+    published.wait_for(|now| now.znodes.is_some()).await.ok()?.znodes.clone()
 }

@@ -237,3 +237,34 @@ async fn what_is_asked_for_in_a_pause_is_done_whole() {
     world.configure(&standby, serde_json::json!({"pause": null})).await;
     await_new_postmaster(&mut world, &primary, before).await;
 }
+
+/// The first request is sent to a server that hangs; the second one arrives when the agent has no connection.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_request_outlasts_a_short_zookeeper_outage() {
+    if !world::is_possible() {
+        return;
+    }
+    let (mut world, primary, standby) = two_members().await;
+    let client = world.member(&standby).authorized();
+    for (lag, is_disconnected) in [(1_000_001, false), (1_000_002, true)] {
+        world.await_primary(&[], SOON).await;
+        world.stop_zookeeper();
+        if is_disconnected {
+            world.await_reason(&standby, "silent_waiting", SOON).await;
+        }
+        let outage = async {
+            tokio::time::sleep(Duration::from_millis(1500)).await;
+            world.continue_zookeeper();
+        };
+        let patch = serde_json::json!({"maximum_lag_on_failover": lag});
+        let (patched, ()) = tokio::join!(client.patch_config(patch.as_object().unwrap()), outage);
+        patched.unwrap_or_else(|error| panic!("{error}\n{}", world.logs()));
+        let begun = Instant::now();
+        while world.member(&primary).client().config().await.unwrap().raw().get("maximum_lag_on_failover")
+            != Some(&lag.into())
+        {
+            assert!(begun.elapsed() < SOON, "the change was not stored\n{}", world.logs());
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    }
+}
