@@ -15,6 +15,7 @@ apt-get --quiet=2 --no-install-recommends install prometheus
 systemctl disable --now prometheus";
 /// A unit of its own, because the sandbox of Debian's unit needs more than a container may have.
 const START: &str = "set -e; chown -R prometheus: /etc/prometheus/pgha/main
+install -d -o prometheus /var/lib/prometheus/lab
 promtool check config /etc/prometheus/prometheus.yml
 systemd-run --quiet --collect --unit=lab-prometheus --uid=prometheus \
 prometheus --config.file=/etc/prometheus/prometheus.yml --storage.tsdb.path=/var/lib/prometheus/lab";

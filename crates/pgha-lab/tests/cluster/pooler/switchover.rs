@@ -81,11 +81,13 @@ pub(crate) fn agent_killed(site: &Site<'_>) -> Result<String> {
             );
             primary.run(&format!(
                 "rm -f /run/killed /run/cursor; journalctl --cursor-file=/run/cursor --lines=1 --unit=pgha-agent > /dev/null
-                 echo {} > /run/watch.sh; systemd-run --quiet --collect --nice=-10 bash /run/watch.sh",
+                 echo {} > /run/watch.sh; systemd-run --quiet --collect --nice=-10 -p RuntimeMaxSec=20 bash /run/watch.sh",
                 quote(&watch)
             ))?;
-            request(cluster, "--yes")?;
-            primary.run("timeout 20 sh -c 'until [ -e /run/killed ]; do sleep 0.1; done'").context(step)?;
+            let requested = request(cluster, "--yes")?;
+            primary
+                .run("timeout 20 sh -c 'until [ -e /run/killed ]; do sleep 0.1; done'")
+                .with_context(|| format!("the agent has not logged `{step}`: {}", requested.stderr))?;
             cluster.await_complete(CONVERGED).context(step)?;
             await_pooling(site).context(step)?;
         }
