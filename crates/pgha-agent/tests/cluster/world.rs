@@ -603,7 +603,8 @@ fn start_zookeeper(dir: &Path, port: u16) -> Child {
     fs::write(&config, text).unwrap();
     let log = fs::File::create(dir.join("zookeeper.log")).unwrap();
     let mut child = reaper::mark(&mut Command::new("java"))
-        .args(["-Xmx128m", "-Dzookeeper.admin.enableServer=false", "-cp", ZOOKEEPER])
+        .args(["-Xmx128m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"])
+        .args(["-Dzookeeper.admin.enableServer=false", "-cp", ZOOKEEPER])
         .arg("org.apache.zookeeper.server.quorum.QuorumPeerMain")
         .arg(&config)
         .stdin(Stdio::null())

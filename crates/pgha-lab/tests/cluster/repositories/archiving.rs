@@ -1,6 +1,7 @@
 //! Asynchronous WAL archiving: its speed, and a repository that is full.
 
 use std::time::{Duration, Instant};
+use std::{fmt, fs};
 
 use anyhow::{Result, ensure};
 use pgha_lab::cluster::{BALANCER, Cluster};
@@ -24,28 +25,47 @@ pub(crate) fn backlog(site: &Site<'_>) -> Result<String> {
     host.run(&format!("grep -qx archive-async=y {CONFIG} && sed -i 's/^archive-async=y/archive-async=n/' {CONFIG}"))?;
     let synchronous = time_backlog(cluster, &primary);
     host.run(&format!("sed -i 's/^archive-async=n/archive-async=y/' {CONFIG}"))?;
-    let (synchronous, asynchronous) = (synchronous?.as_secs_f64(), time_backlog(cluster, &primary)?.as_secs_f64());
+    let (synchronous, asynchronous) = (synchronous?, time_backlog(cluster, &primary)?);
     ensure_no_gap(cluster)?;
     Ok(format!(
-        "{BACKLOG_SEGMENTS} segments: synchronous {synchronous:.1} s, asynchronous {asynchronous:.1} s, ratio {:.1}",
-        synchronous / asynchronous
+        "{BACKLOG_SEGMENTS} segments: synchronous {synchronous}, asynchronous {asynchronous}, ratio {:.1} (goal 2)",
+        synchronous.elapsed.div_duration_f64(asynchronous.elapsed)
     ))
 }
 
 /// Lets WAL pile up behind a suspended archiver, and measures how long it then needs.
-fn time_backlog(cluster: &Cluster<'_>, primary: &str) -> Result<Duration> {
+fn time_backlog(cluster: &Cluster<'_>, primary: &str) -> Result<Cost> {
     let host = cluster.host(primary)?;
     archived(cluster)?;
     host.run(&format!("kill -STOP {ARCHIVER}"))?;
     let written = (0..BACKLOG_SEGMENTS).try_for_each(|_| write_segment(cluster, ROWS_PER_SEGMENT).map(drop));
-    let begun = Instant::now();
+    let (begun, cpu_before) = (Instant::now(), cpu_time());
     host.run(&format!("kill -CONT {ARCHIVER}"))?;
     written?;
     let status = format!("{}/pg_wal/archive_status", pgha_lab::release::current().data_dir());
     host.run(&format!("cd {status} && timeout 180 sh -c 'while ls | grep -q ready; do sleep 0.1; done'"))?;
-    let took = begun.elapsed();
+    let cost = Cost { elapsed: begun.elapsed(), cpu: cpu_time()?.saturating_sub(cpu_before?) };
     cluster.write("TRUNCATE filler")?;
-    Ok(took)
+    Ok(cost)
+}
+
+/// All hosts share this machine's cores, so the CPU time limits what more processes can gain.
+struct Cost {
+    elapsed: Duration,
+    cpu: Duration,
+}
+
+impl fmt::Display for Cost {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:.1} s with {:.1} cores busy", self.elapsed.as_secs_f64(), self.cpu.div_duration_f64(self.elapsed))
+    }
+}
+
+/// This machine's user, nice and system time since its boot.
+fn cpu_time() -> Result<Duration> {
+    let stat = fs::read_to_string("/proc/stat")?;
+    let hundredths: u64 = stat.split_whitespace().skip(1).take(3).map(str::parse::<u64>).sum::<Result<_, _>>()?;
+    Ok(Duration::from_millis(10 * hundredths))
 }
 
 /// WAL waits on the primary while the repository is full, and a switchover goes ahead.

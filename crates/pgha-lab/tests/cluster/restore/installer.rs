@@ -47,6 +47,12 @@ impl Run {
         found.map(|(at, _)| *at).with_context(|| format!("the copy never became the primary:\n{}", self.log()))
     }
 
+    /// When each step ended, from the start of the process.
+    pub(super) fn steps(&self) -> String {
+        let done = self.events.iter().filter(|(_, event)| event["event"] == "step_done");
+        done.map(|(at, event)| format!("{} {:.1} s", event["step"], at.as_secs_f64())).collect::<Vec<_>>().join(", ")
+    }
+
     fn log(&self) -> String {
         let is_shown = |(_, event): &&(Duration, Value)| event["event"] != "restore_progress";
         self.events.iter().filter(is_shown).map(|(_, event)| format!("{event}\n")).collect()

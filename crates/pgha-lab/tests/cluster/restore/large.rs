@@ -62,10 +62,11 @@ pub(crate) fn dropped_table_and_times(site: &Site<'_>) -> Result<String> {
     Ok(format!(
         "writes stopped for {gap:.2} s at {size}: {:.2} of the manual procedure's {manual_gap:.1} s (goal 0.10), and {:.2} of \
          the {small_gap:.2} s at {small_size} (goal 1); the command took {command:.1} s: {:.2} of a bare restore's {bare:.1} s \
-         (goal 1.30)",
+         (goal 1.30); steps ended at: {}",
         gap / manual_gap,
         gap / small_gap,
-        command / bare
+        command / bare,
+        run.steps()
     ))
 }
 
