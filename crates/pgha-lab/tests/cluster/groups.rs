@@ -232,6 +232,7 @@ pub(crate) fn versions() -> Group {
         Section::new("installed-from-repository", repository::installed_from_it).after("add-repository"),
         Section::new("remove-repository", repository::remove).after("add-repository"),
         Section::new("second-run", install::second_run),
+        Section::new("stanza-beside-archiver", archiving::stanza_beside_archiver),
         Section::new("changed-version", repository::changed_version),
         Section::new("confined-services", install::confined),
         Section::new("restore-twice", restore::point_in_time::dropped_table_and_second_restore),

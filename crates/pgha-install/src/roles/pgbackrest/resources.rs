@@ -68,12 +68,9 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     Ok(())
 }
 
-/// `stanza-create` fills the empty repositories, and only verifies the others. So it needs none of the locks that a
-/// running backup or `archive-push` holds, and gets a lock path of its own.
 fn create_stanza(stanza: &str, backups: &Backups, steps: &mut StepBuilder) {
     let mut script = format!(
-        "runuser -u postgres -- pgbackrest --config={CONFIG} --stanza={stanza} --log-level-stderr=warn \
-         --lock-path=/run/pgbackrest/stanza-create stanza-create"
+        "runuser -u postgres -- pgbackrest --config={CONFIG} --stanza={stanza} --log-level-stderr=warn stanza-create"
     );
     let record = backups.s3.as_ref().map(s3::stanza_record);
     if let Some(record) = &record {

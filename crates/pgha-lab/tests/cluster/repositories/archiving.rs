@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use pgha_lab::cluster::{BALANCER, Cluster};
 use pgha_lab::release::{self, Debian};
 
-use super::support::{LIMIT, await_finding, ensure_archived, ensure_no_gap, write_segment};
+use super::support::{LIMIT, PGBACKREST, await_finding, ensure_archived, ensure_no_gap, write_segment};
 use crate::recovery::archived;
 use crate::site::Site;
 
@@ -103,4 +103,20 @@ pub(crate) fn full_repository(site: &Site<'_>) -> Result<String> {
     ensure_no_gap(cluster)?;
     host.run("systemctl start pgha-archive-check.timer")?;
     Ok(format!("{successor} has archived the WAL of {}", members.primary))
+}
+
+/// The installer runs `stanza-create` while the primary's archiver may hold its lock.
+pub(crate) fn stanza_beside_archiver(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
+    let primary = cluster.host(&cluster.await_complete(LIMIT)?.primary)?;
+    // The lock file's name depends on the version.
+    primary.run(
+        "systemd-run --quiet --collect --unit=archive-lock --uid=postgres --working-directory=/run/pgbackrest \
+         --service-type=notify --property=NotifyAccess=all \
+         flock main-archive.lock flock main-archive-1.lock sh -c 'systemd-notify --ready; sleep 60'",
+    )?;
+    let created = cluster.host(BALANCER)?.run(&format!("{PGBACKREST} stanza-create"));
+    primary.run("systemctl stop archive-lock")?;
+    created?;
+    Ok("no lock conflict".to_owned())
 }
