@@ -219,6 +219,8 @@ async fn a_switchover_does_not_wait_for_a_hung_archive_command() {
     let answer = tokio::time::timeout(SOON, agent.switchover(&body)).await;
     assert!(matches!(&answer, Ok(Ok(answer)) if answer.status == 200), "{answer:?}\n{}", world.logs());
     let log = fs::read_to_string(world.member(&first).dir.join("state/postgres.log")).unwrap();
-    assert!(log.contains("archive command was terminated by signal 9"), "{log}");
+    // The command's shell may report the death of its child before it is killed itself.
+    let killed = ["archive command was terminated by signal 9", "archive command failed with exit code 137"];
+    assert!(killed.iter().any(|line| log.contains(line)), "{log}");
     assert!(!log.contains("received immediate shutdown request"), "{log}");
 }

@@ -7,9 +7,10 @@ use std::{
 
 use anyhow::{Result, ensure};
 use pgha_lab::{
-    cluster::{BALANCER, secret},
+    cluster::{BALANCER, DATABASES, secret},
     faults::CONVERGED,
     quote,
+    wait::until,
 };
 use serde_json::Value;
 
@@ -137,7 +138,20 @@ fn recorded(site: &Site<'_>) -> Result<Results> {
     Ok(serde_json::from_slice(&fs::read(site.file(RECORD))?)?)
 }
 
+/// After a power loss, the agents report the host's ZooKeeper server with a key that a healthy cluster lacks.
+fn await_zookeeper(site: &Site<'_>) -> Result<()> {
+    for name in DATABASES {
+        let host = site.lab.host(name)?;
+        until(&format!("a healthy ensemble in the view of {name}"), CONVERGED, || {
+            let status = host.run("curl -sf -m 10 http://127.0.0.1:8008/pgha")?;
+            Ok(if names(&status).contains(".zookeeper.servers.error") { Err(status) } else { Ok(()) })
+        })?;
+    }
+    Ok(())
+}
+
 pub(crate) fn record(site: &Site<'_>) -> Result<String> {
+    await_zookeeper(site)?;
     let calls = calls();
     let results = run(site, &calls)?;
     // Each release answers over HTTP or over HTTPS. Anything else that fails is a mistake here, and would compare nothing.
