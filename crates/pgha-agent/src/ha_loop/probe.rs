@@ -79,6 +79,8 @@ struct PostmasterMemory {
     timeline: Option<Timeline>,
     /// Its CPU time at the last failed query, and when that was.
     used: Option<(Duration, Instant)>,
+    /// The last probe found logins that wait for a lock.
+    had_blocked_logins: bool,
     /// For a cluster that is being restored from its archive.
     archive_end: ArchiveEnd,
     /// Locates its log. systemd is queried early, because it is busy when PostgreSQL exits, which would delay a
@@ -179,6 +181,7 @@ impl PostgresProbe {
             // without standbys, which would then be removed from `sync` and could not take over.
             Ok(_) if !served.postmaster.is_alive() => (self.orphaned(), None),
             Ok(mut heartbeat) => {
+                self.memory.had_blocked_logins = false;
                 self.connection.keep_spare();
                 self.explain_pause(&mut heartbeat, left()).await;
                 self.await_archive(&mut heartbeat);
@@ -297,7 +300,10 @@ impl PostgresProbe {
 
     /// Explains a pending login if a lock blocks all logins.
     async fn held_up(&mut self, postmaster: Postmaster) -> Option<Refusal> {
-        let waits = self.titles.run(self.looks, BRIEF, move || postmaster.has_blocked_logins()).await == Ok(true);
+        let read = self.titles.run(self.looks, BRIEF, move || postmaster.has_blocked_logins()).await;
+        // One slow read on a busy host must not fail the health check. A second one does, because the disk may hang.
+        let waited = std::mem::replace(&mut self.memory.had_blocked_logins, read == Ok(true));
+        let waits = read.unwrap_or(waited);
         let message = "logins wait for a lock on pg_authid or pg_database";
         waits.then(|| Refusal { code: String::new(), message: message.to_owned() })
     }
