@@ -22,7 +22,8 @@ use crate::site::Site;
 const WRITERS: [(&str, &[&str]); 3] = [
     ("simple", &["--protocol=simple", "--client=3", "--rate=15"]),
     ("prepared", &["--protocol=prepared", "--client=3", "--rate=15"]),
-    ("logins", &["--connect", "--client=2", "--rate=4"]),
+    // A thread each: pgbench blocks in a held login, and could not commit another client's transaction meanwhile.
+    ("logins", &["--connect", "--client=2", "--jobs=2", "--rate=4"]),
 ];
 const JDBC: &str = "jdbc";
 /// Longer than any pause: a client that gave up would count as an error.
