@@ -236,6 +236,10 @@ impl<'a> Run<'a> {
                 lock = Some(self.reboot(remote).await?);
             } else {
                 self.step(remote, &self.with_force(item)).await?;
+                // The primary's lease covers a ZooKeeper election or a restart of its agent, but not both at once.
+                if item.phase == Phase::Ensemble {
+                    remote.await_zookeeper().await?;
+                }
             }
         }
         Ok(lock)
