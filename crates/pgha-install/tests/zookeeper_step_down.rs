@@ -2,6 +2,8 @@
 //!
 //! `openssl` and `systemctl` are replaced, so that the test touches no server of the machine that it runs on.
 
+#![expect(clippy::unwrap_used, reason = "a test may panic")]
+
 use std::fs::{self, File};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;

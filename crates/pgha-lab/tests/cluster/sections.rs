@@ -1,6 +1,6 @@
 //! Runs a group of named sections on hosts of its own, and prints a table of the results.
 //!
-//! `PGHA_SECTION=NAME` runs one section and its prerequisites. `PGHA_LIST=1` prints the names and runs nothing.
+//! `PGHA_SECTION=NAME,...` runs these sections and their prerequisites. `PGHA_LIST=1` prints the names and runs nothing.
 //! `PGHA_DEBIAN=13` selects the hosts' release.
 
 use std::{
@@ -84,10 +84,10 @@ impl Group {
         self.sections.iter().map(|section| section.name)
     }
 
-    /// One section after its prerequisites; all sections if none is named.
-    pub(crate) fn select(&self, name: Option<&str>) -> Result<Vec<&Section>> {
-        let Some(name) = name else { return Ok(self.sections.iter().collect()) };
-        let mut wanted = BTreeSet::from([name]);
+    /// The comma-separated sections after their prerequisites; all sections if none is named.
+    pub(crate) fn select(&self, names: Option<&str>) -> Result<Vec<&Section>> {
+        let Some(names) = names else { return Ok(self.sections.iter().collect()) };
+        let mut wanted: BTreeSet<_> = names.split(',').collect();
         for section in self.sections.iter().rev() {
             if wanted.contains(section.name) {
                 wanted.extend(&section.prerequisites);
