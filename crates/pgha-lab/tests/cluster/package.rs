@@ -76,7 +76,11 @@ fn install_without_restarts(host: &Host) -> Result<()> {
     let package = package.context("set PGHA_PACKAGE to the .deb that `cargo xtask package` builds")?;
     copy(&package, host, "/var/tmp/pgha.deb", &["--mode=644"])?;
     let before = host.run(UNITS)?;
-    host.run("DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends /var/tmp/pgha.deb")?;
+    // Lab hosts have dpkg skip man pages and documents.
+    host.run(
+        "DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends \
+         -o 'Dpkg::Options::=--path-include=/usr/share/*' /var/tmp/pgha.deb",
+    )?;
     let after = host.run(UNITS)?;
     ensure!(before == after, "the package changed the units of {}:\n{before}\nbecame\n{after}", host.name());
     Ok(())
