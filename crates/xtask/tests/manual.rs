@@ -44,6 +44,7 @@ fn anchors(page: &Path) -> BTreeSet<String> {
 #[test]
 fn links_lead_to_pages_and_headings() {
     let mut pages = files(&root().join("docs"));
+    pages.retain(|page| page.extension().is_some_and(|extension| extension == "md"));
     pages.extend(["README.md", "ARCHITECTURE.md", "CHANGELOG.md", "vagrant/README.md"].map(|page| root().join(page)));
     let (mut checked, mut broken) = (0, Vec::new());
     for page in pages {
