@@ -22,7 +22,8 @@ const MAIN_FAULTS: [&str; 4] = ["postmaster-killed", "agent-kept-frozen", "prima
 
 pub(crate) fn story() -> Group {
     let second_run = Section::new("second-run", install::second_run);
-    Group::new(installed([second_run].into_iter().chain(named_faults(&STORY)))).fail_fast()
+    let no_drift = Section::new("no-drift-during-move", install::no_drift_during_move);
+    Group::new(installed([second_run].into_iter().chain(named_faults(&STORY)).chain([no_drift]))).fail_fast()
 }
 
 /// `cargo xtask faults` injects the other faults, too.

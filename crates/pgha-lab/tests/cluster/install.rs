@@ -143,3 +143,14 @@ fn listed(cluster: &Cluster<'_>) -> Result<()> {
     ensure!(seen == ["Leader running", "Replica streaming", "Sync Standby streaming"], "{text}");
     Ok(())
 }
+
+/// Like the move of ZooKeeper's leader, which tends to follow an installer run, this restarts a server under the step lock.
+pub(crate) fn no_drift_during_move(site: &Site<'_>) -> Result<String> {
+    site.lab.host("db3")?.run(
+        "systemd-run --quiet --collect --service-type=notify --property=NotifyAccess=all flock /run/lock/pgha-install.step \
+         sh -c 'systemctl stop pgha-zookeeper; systemd-notify --ready; sleep 6; systemctl start pgha-zookeeper'",
+    )?;
+    let said = site.install(&site.inventory(), &["--plan", "--check"])?;
+    ensure!(said.code == Some(0), "--plan --check ends with {:?}:\n{}", said.code, said.text);
+    Ok("the plan has waited".to_owned())
+}

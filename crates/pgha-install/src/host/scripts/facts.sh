@@ -6,6 +6,11 @@ tab=$(printf '\t')
 say() { first=$1; shift; printf '%s' "$first"; for field; do printf '\t%s' "$field"; done; printf '\n'; }
 
 say clock "$(date +%s%N)"
+# Waits for a move of ZooKeeper's leader and prevents a new one: a read-only run would take that restart for drift.
+if [ -r /run/lock/pgha-install.step ]; then
+    exec 8</run/lock/pgha-install.step
+    flock --shared --wait 15 8
+fi
 say uid "$(id -u)"
 ( . /etc/os-release && say os "${ID:-}" "${VERSION_ID:-}" "${PRETTY_NAME:-}" && say codename "${VERSION_CODENAME:-}" )
 say machine "$(uname -m)" "$(uname -n)" "$(cat /etc/machine-id 2>/dev/null)"
