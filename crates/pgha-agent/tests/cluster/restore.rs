@@ -163,6 +163,8 @@ async fn bad_requests_are_refused_with_their_cause() {
     assert!(!member.dir.join("data.restore").exists());
     assert_eq!(value(&client, ROWS).await, "1,2,3");
 
+    // The only backup so far is damaged, and precedes the gap.
+    repository.backup(member);
     // Recovery pauses between the lock of DROP TABLE and its commit.
     let request = Request::to(Target::Time(now(&client).await));
     client.batch_execute("DROP TABLE t").await.unwrap();
