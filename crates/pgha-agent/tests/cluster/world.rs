@@ -41,8 +41,8 @@ pub(crate) fn is_possible() -> bool {
 /// to outgoing connections, which may hold it when the server comes.
 pub(crate) fn free_port() -> u16 {
     static NEXT: AtomicU16 = AtomicU16::new(0);
-    // Test programs that run at the same time begin at different places.
-    let begin = u16::try_from(std::process::id() % 20_000).unwrap();
+    // Test programs that run at the same time begin far apart, even if their process IDs are adjacent.
+    let begin = u16::try_from(u64::from(std::process::id()) * 7_919 % 20_000).unwrap();
     loop {
         let port = 10_000 + (begin + NEXT.fetch_add(1, Ordering::Relaxed)) % 22_000;
         if TcpListener::bind(("127.0.0.1", port)).is_ok() {
@@ -446,8 +446,17 @@ impl MemberProcess {
             agent.kill().unwrap();
             agent.wait().unwrap();
         }
-        for pid in self.processes() {
-            let _ = nix::sys::signal::kill(nix::unistd::Pid::from_raw(pid), nix::sys::signal::Signal::SIGKILL);
+        // A process can start another one before it is killed.
+        let mut killed = Vec::new();
+        loop {
+            let found: Vec<_> = self.processes().into_iter().filter(|pid| !killed.contains(pid)).collect();
+            if found.is_empty() {
+                break;
+            }
+            for pid in &found {
+                let _ = nix::sys::signal::kill(nix::unistd::Pid::from_raw(*pid), nix::sys::signal::Signal::SIGKILL);
+            }
+            killed.extend(found);
         }
         let _ = fs::remove_file(self.dir.join("run/lease.json"));
         let _ = fs::remove_file(self.dir.join("run/promise.json"));
