@@ -17,7 +17,7 @@ use crate::postgres::client::connection::Connection;
 use crate::postgres::client::error::QueryError;
 use crate::postgres::client::foreign_senders::Members;
 use crate::postgres::client::last_segment;
-use crate::postgres::datadir::{archive_status, control};
+use crate::postgres::datadir::{archive_status, control, synchronous_push};
 use crate::postgres::process::exit;
 use crate::system::cancellation::step;
 use crate::system::keepalive;
@@ -110,6 +110,11 @@ pub(crate) async fn stop(context: Arc<Context>, how: Stop) -> Result<(), JobErro
         && unarchived(data_dir).await <= FEW
     {
         archiver.finish_current_file();
+    }
+    if how.last_wal.delays_shutdown()
+        && let Err(error) = step(|| synchronous_push::enable_if_idle(data_dir)).await
+    {
+        tracing::debug!(%error, "cannot switch to synchronous archiving; the shutdown will take longer");
     }
     postmaster.stop_fast().map_err(JobError::failed("signalling PostgreSQL"))?;
     let death = exit::of(postmaster);

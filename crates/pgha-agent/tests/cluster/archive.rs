@@ -6,6 +6,8 @@ use nix::sys::stat::Mode;
 use pgha_core::wire::rest::SwitchoverBody;
 
 use super::{SOON, count, make_worms, two_members};
+use crate::place::write_for_postgres;
+use crate::repository;
 use crate::topology::await_answer;
 use crate::world::{self, World};
 
@@ -84,4 +86,38 @@ async fn the_last_segment_is_filled_before_a_switchover_and_archived_after_it() 
     // How far the filling gets in its time depends on the machine.
     let written = std::fs::read(archived).unwrap().iter().filter(|byte| **byte != 0).count();
     assert!(written > 1 << 20, "{written} bytes\n{}", world.logs());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_the_last_segment_of_a_shutdown_is_pushed_synchronously() {
+    if !repository::is_possible() {
+        return;
+    }
+    let (mut world, repository, name, _) = repository::cluster(&["one"]).await;
+    let dir = world.member(&name).dir.clone();
+    let read = |file: &str| std::fs::read_to_string(dir.join(file)).unwrap();
+    let asynchronous = format!(
+        "[global:archive-push]\narchive-async=y\nlog-level-console=info\nspool-path={}/data/base/pgsql_tmp/pgsql_tmp.archive\n",
+        dir.display()
+    );
+    write_for_postgres(&dir.join("pgbackrest.conf"), &(read("pgbackrest.conf") + &asynchronous));
+    // The second round shows that the restart has ended synchronous pushing.
+    for _ in 0..2 {
+        make_worms(&mut world, &name, 1).await;
+        let session = world.member(&name).connect().await.unwrap();
+        let segment = async |position: &str| -> String {
+            session.query_one(&format!("SELECT pg_walfile_name({position})"), &[]).await.unwrap().get(0)
+        };
+        let first = segment("pg_switch_wal()").await;
+        await_answer(&mut world, &name, "SELECT coalesce(last_archived_wal, '') FROM pg_stat_archiver", &first).await;
+        make_worms(&mut world, &name, 1).await;
+        let last = segment("pg_current_wal_lsn()").await;
+        world.member(&name).stop();
+        repository.segment(&last).await;
+        let log = read("state/postgres.log");
+        assert!(log.contains(&format!("'{first}' to the archive asynchronously")), "{log}");
+        assert!(log.contains(&format!("'{last}' to the archive\n")), "{log}");
+        world.member(&name).start();
+        world.await_primary(&[], SOON).await;
+    }
 }

@@ -6,13 +6,14 @@ use pgha_core::config::Archive;
 
 use super::files::ConfigFiles;
 use super::restore_gate;
+use crate::postgres::datadir::synchronous_push;
 
 impl ConfigFiles {
     pub(super) fn archive_command(&self) -> String {
         match &self.config.archive {
             None => String::new(),
             Some(Archive::Pgbackrest { stanza, config }) => {
-                format!("{} archive-push %p", self.pgbackrest(config, stanza))
+                format!("{} {} archive-push %p", self.pgbackrest(config, stanza), synchronous_push::option())
             }
             Some(Archive::Directory { path }) => {
                 format!("{} archive put {} %p", word(&self.own_binary), word(path))

@@ -10,4 +10,5 @@ pub(crate) mod own_files;
 pub(crate) mod own_timeline;
 pub(crate) mod slots;
 pub(crate) mod state;
+pub(crate) mod synchronous_push;
 pub(crate) mod timeline_reservation;
