@@ -42,8 +42,8 @@ fn only_a_leader_that_the_ensemble_can_spare_is_restarted_and_never_beside_the_i
     {
         assert_eq!(step_down(directory, state, voters, followers), None, "{state}, {followers} of {voters}");
     }
-    for name in ["pgha-install.lock", "pgha-install.step"] {
-        let lock = File::create(directory.join(name)).unwrap();
+    for name in ["pgha-install.lock", "pgha-install.step", SCRIPT] {
+        let lock = File::open(directory.join(name)).unwrap();
         lock.lock().unwrap();
         assert_eq!(step_down(directory, "leader", 3, 2), None, "{name} is held");
     }

@@ -4,13 +4,15 @@ use std::{
     collections::BTreeMap,
     fs,
     os::unix::fs::PermissionsExt as _,
+    thread,
     time::{Duration, Instant},
 };
 
 use anyhow::{Context as _, Result, bail, ensure};
 use pgha_lab::{
-    cluster::{Cluster, DATABASES},
+    cluster::{Cluster, DATABASES, ask_zookeeper},
     faults::{self, CONVERGED},
+    wait::until,
 };
 use serde_json::Value;
 
@@ -144,13 +146,29 @@ fn listed(cluster: &Cluster<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Like the move of ZooKeeper's leader, which tends to follow an installer run, this restarts a server under the step lock.
+/// As in a move of ZooKeeper's leader, which tends to follow an installer run, one host holds the move's lock while another
+/// host's server does not serve.
 pub(crate) fn no_drift_during_move(site: &Site<'_>) -> Result<String> {
-    site.lab.host("db3")?.run(
-        "systemd-run --quiet --collect --service-type=notify --property=NotifyAccess=all flock /run/lock/pgha-install.step \
-         sh -c 'systemctl stop pgha-zookeeper; systemd-notify --ready; sleep 6; systemctl start pgha-zookeeper'",
+    let (mover, voter) = (site.lab.host("db2")?, site.lab.host("db3")?);
+    mover.run(
+        "systemd-run --quiet --collect --unit=move --service-type=notify --property=NotifyAccess=all \
+         flock /usr/local/lib/pgha/zookeeper-step-down sh -c 'systemd-notify --ready; sleep 120'",
     )?;
-    let said = site.install(&site.inventory(), &["--plan", "--check"])?;
+    voter.run("systemctl stop pgha-zookeeper")?;
+    let finish_move = || {
+        voter.run("sleep 4; systemctl start pgha-zookeeper")?;
+        until("the return of ZooKeeper", Duration::from_secs(60), || {
+            let state = voter.run(&format!("({}) || true", ask_zookeeper("srvr")))?;
+            Ok(if state.contains("Mode:") { Ok(()) } else { Err(state) })
+        })?;
+        mover.run("systemctl stop move")
+    };
+    let said = thread::scope(|scope| {
+        let moved = scope.spawn(finish_move);
+        let said = site.install(&site.inventory(), &["--plan", "--check"]);
+        moved.join().ok().context("the move has panicked")??;
+        said
+    })?;
     ensure!(said.code == Some(0), "--plan --check ends with {:?}:\n{}", said.code, said.text);
     Ok("the plan has waited".to_owned())
 }

@@ -10,7 +10,7 @@ use crate::engine::outcome::Outcome;
 use crate::host::facts::{self, Facts, FactsError};
 use crate::host::manifest::Manifest;
 use crate::output::event::Event;
-use crate::roles::legacy;
+use crate::roles::{HealthCheck, legacy};
 use crate::ssh::SshError;
 
 /// The first facts of a run that changes the hosts. The first installation needs all hosts; later runs do without an
@@ -26,13 +26,23 @@ pub(crate) async fn inspect(hosts: &Hosts<'_>) -> Result<BTreeMap<String, Facts>
 
 /// The first facts of any run. Also reports legacy access and the unreachable hosts, and refuses a changed version.
 pub(crate) async fn gather_reachable(hosts: &Hosts<'_>) -> Result<BTreeMap<String, Facts>, Outcome> {
-    let facts = gather(hosts).await?;
+    let mut facts = gather(hosts).await?;
+    // This may be the election of a planned move of ZooKeeper's leader, for whose end the next facts wait.
+    if lacks_quorum(hosts, &facts) {
+        facts = gather(hosts).await?;
+    }
     for access in legacy::kept(&hosts.blueprint.cluster, &facts) {
         hosts.remark(access.notice());
     }
     hosts.report_unreachable();
     require_installed_version(hosts, &facts)?;
     Ok(facts)
+}
+
+/// Whether an installed voter is not part of a quorum.
+fn lacks_quorum(hosts: &Hosts<'_>, facts: &BTreeMap<String, Facts>) -> bool {
+    let voters = hosts.remotes.iter().filter(|remote| HealthCheck::Quorum.applies_to(remote.host));
+    voters.filter_map(|remote| facts.get(&remote.name())).any(|it| it.ensemble.is_none() && Manifest::of(it).is_some())
 }
 
 /// The current facts, by host name.
