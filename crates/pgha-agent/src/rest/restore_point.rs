@@ -6,6 +6,7 @@ use anyhow::Context as _;
 use axum::extract::State;
 use jiff::Timestamp;
 use pgha_core::config::Config;
+use pgha_core::types::lsn::Segment;
 use pgha_core::wire::rest::RestorePoint;
 
 use super::api::{Answer, Api, Now, Refusal, json};
@@ -26,6 +27,8 @@ async fn make(config: &Config) -> anyhow::Result<RestorePoint> {
     let name = format!("pgha-{}", Timestamp::now().as_microsecond());
     let lsn = connection.text(&format!("SELECT pg_create_restore_point('{name}')")).await?;
     let xid = connection.text("SELECT pg_current_xact_id()::xid").await?;
-    connection.execute("SELECT pg_switch_wal()", TIMEOUT).await?;
-    Ok(RestorePoint { name, lsn: lsn.context("no position")?.parse()?, xid: xid.context("no transaction")?.parse()? })
+    let segment = connection.text("SELECT pg_walfile_name(pg_switch_wal())").await?;
+    let timeline = segment.as_deref().and_then(Segment::parse).map(|segment| segment.timeline);
+    let (lsn, xid) = (lsn.context("no position")?.parse()?, xid.context("no transaction")?.parse()?);
+    Ok(RestorePoint { name, lsn, timeline, xid })
 }

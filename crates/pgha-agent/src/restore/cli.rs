@@ -100,7 +100,7 @@ pub(crate) fn execute(command: Command, mut config: Config) -> anyhow::Result<()
             Command::Catalog => print(listing::catalog(config).await.map_err(Into::into)).map(drop),
             Command::Plan(request) => print(planning::plan(config, &request.into()).await).map(drop),
             Command::Prepare(request) => print(planning::prepare(config, &request.into()).await).map(drop),
-            Command::Run => worker::run(config).await,
+            Command::Run => Box::pin(worker::run(config)).await,
             Command::Status => print(store::read(config).map_err(Into::into)).map(drop),
             Command::ReleaseLocks => print(locks::release(config).await).map(drop),
             Command::Remove { abandoned_test: false } => print(removal::remove(config).await).map(drop),

@@ -5,6 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use pgha_core::config::Config;
 use pgha_core::restore::{Cause, CopyId, CopyState, Phase, Plan, Progress, Purpose, Refusal, Request, Target};
+use pgha_core::types::lsn::Timeline;
 use pgha_core::wire::rest::RestorePoint;
 use pgha_host::postmaster::Postmaster;
 
@@ -17,7 +18,17 @@ const REORDERING: Duration = Duration::from_secs(2);
 
 /// A request that is not refused here can fail only during the restore itself.
 pub(super) async fn plan(config: &Config, request: &Request) -> anyhow::Result<Plan> {
-    let mut listing = listing::read(config).await?;
+    plan_with(config, request, None).await
+}
+
+/// `current` is the primary's timeline, if this member does not know it.
+async fn plan_with(config: &Config, request: &Request, current: Option<Timeline>) -> anyhow::Result<Plan> {
+    let read = async || {
+        let mut listing = listing::read(config).await?;
+        listing.own_timelines.extend(current);
+        anyhow::Ok(listing)
+    };
+    let mut listing = read().await?;
     let mut routes = listing.routes(request, Timestamp::now(), None);
     match routes.as_ref().err().map(|refusal| refusal.cause) {
         Some(Cause::AfterWindow) => {
@@ -26,7 +37,7 @@ pub(super) async fn plan(config: &Config, request: &Request) -> anyhow::Result<P
         }
         Some(Cause::Gap) => {
             tokio::time::sleep(REORDERING).await;
-            listing = listing::read(config).await?;
+            listing = read().await?;
             routes = listing.routes(request, Timestamp::now(), None);
         }
         _ => {}
@@ -38,7 +49,7 @@ pub(super) async fn plan(config: &Config, request: &Request) -> anyhow::Result<P
         request: request.clone(),
         route,
         fallbacks,
-        current_timeline: listing.current_branch().timeline,
+        current_timeline: listing.current_timeline(),
         directory: layout::data(config),
         needed_bytes: room.needed,
         available_bytes: room.available,
@@ -59,16 +70,22 @@ pub(super) async fn prepare(config: &Config, request: &Request) -> anyhow::Resul
         let message = format!("PostgreSQL is running on {}; stop pgha-agent there to restore in place", config.name);
         return Err(Refusal::new(Cause::Busy, message).into());
     }
-    let plan = plan(config, request).await?;
+    let mut plan = plan(config, request).await?;
     // What a failed restore in place has left still saves time, and is all that the member has.
     if !(request.in_place && store::is_in_place(config)) {
         removal::remove(config).await?;
     }
     let mut warnings = Vec::new();
     let mut point = None;
-    if plan.route.timeline == plan.current_timeline && !plan.route.ends_at_gap {
+    if plan.reaches_primary() {
         match cluster::restore_point(config).await {
-            Ok(made) => point = Some(made),
+            Ok(made) => {
+                // A member whose agent is stopped has not seen the latest failovers and restores.
+                if made.timeline > Some(plan.current_timeline) {
+                    plan = plan_with(config, request, made.timeline).await?;
+                }
+                point = plan.reaches_primary().then_some(made);
+            }
             Err(error) if request.target == Target::Latest || request.in_place => {
                 warnings.push(format!("WAL that the primary has not archived yet is not restored: {error:#}"));
             }

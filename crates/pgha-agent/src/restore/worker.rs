@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::bail;
 use jiff::SignedDuration;
 use pgha_core::config::Config;
-use pgha_core::restore::{BackupKind, Cause, CopyId, Phase, Progress, Purpose, Refusal, Target};
+use pgha_core::restore::{BackupKind, Cause, CopyId, CopyState, Phase, Plan, Progress, Purpose, Refusal, Target};
 use pgha_host::files;
 
 use super::store::{self, Record};
@@ -87,14 +87,18 @@ pub(super) async fn build(config: &Config, mut record: Record) -> anyhow::Result
     loop {
         let Err(error) = attempt(config, record).await else { return Ok(()) };
         let failure = refusal(error);
-        record = store::update(config, &id, &WORKING, |_| ())?;
+        let has_searched = matches!(failure.cause, Cause::BeforeWindow | Cause::NotFound);
+        record = store::update(config, &id, &WORKING, |it| {
+            let Plan { route, fallbacks, .. } = &mut it.state.plan;
+            fallbacks.retain(|other| !(has_searched && route.covers(other)));
+        })?;
         let has_fallback = !record.state.plan.fallbacks.is_empty();
         match failure.cause {
             Cause::DamagedBackup | Cause::BeforeWindow | Cause::NotFound if has_fallback => {}
             Cause::DamagedBackup => bail!(failure.with_nearest(after_next_full_backup(config, &record).await)),
             _ => bail!(failure),
         }
-        tracing::warn!("{failure}; trying an older backup");
+        tracing::warn!("{failure}; trying another backup");
         if !record.state.plan.request.in_place {
             removal::delete_files(config).await?;
         }
@@ -103,6 +107,11 @@ pub(super) async fn build(config: &Config, mut record: Record) -> anyhow::Result
             state.phase = Phase::Restoring;
             if failure.cause == Cause::DamagedBackup {
                 state.warnings.push(format!("{failure}; another backup is used"));
+            } else if matches!(state.plan.request.target, Target::Name(_)) {
+                state
+                    .warnings
+                    .push("if several restore points have this name, an old one may have been found".to_owned());
+                state.warnings.dedup();
             }
         })?;
     }
@@ -133,6 +142,8 @@ async fn attempt(config: &Config, record: Record) -> anyhow::Result<()> {
         // After a restart, replay may begin behind the last commit.
         state.last_commit = reached.last_commit.or(state.last_commit);
         state.first_discarded = reached.first_discarded;
+        let warning = unproven_time(state).filter(|_| reached.is_at_end && record.point.is_none());
+        state.warnings.extend(warning.filter(|warning| !state.warnings.contains(warning)));
     })?;
     if record.state.purpose == Purpose::Restore {
         // While the operator decides, so that the promotion has little left to write.
@@ -140,6 +151,17 @@ async fn attempt(config: &Config, record: Record) -> anyhow::Result<()> {
         tokio::task::spawn_blocking(move || disks.sync());
     }
     Ok(())
+}
+
+/// For a copy at the end of the archive. Without a later commit, an idle cluster cannot be told from WAL that was never archived.
+fn unproven_time(state: &CopyState) -> Option<String> {
+    let (target, timeline) = (&state.plan.request.target, state.plan.route.timeline);
+    matches!(target, Target::Time(at) if state.last_commit.is_none_or(|commit| commit.time < *at)).then(|| {
+        format!(
+            "the archive of timeline {timeline} has no commit after {target}; if archiving was behind when it ended, earlier \
+             commits are missing too. Check the last replayed commit"
+        )
+    })
 }
 
 /// The first time that can be restored without the damaged backup's files.

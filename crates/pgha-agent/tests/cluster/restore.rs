@@ -178,6 +178,43 @@ async fn bad_requests_are_refused_with_their_cause() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_restore_point_is_found_although_the_oldest_backup_is_damaged() {
+    if !repository::is_possible() {
+        return;
+    }
+    let (mut world, repository, primary, _) = repository::cluster(&["one"]).await;
+    let member = world.member(&primary);
+    let client = member.connect().await.unwrap();
+    damage(&repository.backup(member));
+    repository.backup(member);
+    client.batch_execute("CREATE TABLE t AS SELECT 1 AS n").await.unwrap();
+    value(&client, "pg_create_restore_point('release')").await;
+    client.batch_execute("INSERT INTO t VALUES (2)").await.unwrap();
+    repository.backup(member);
+    let copy = ready_copy(member, &Request::to(Target::Name("release".into()))).await;
+    assert_eq!(on_copy(&copy, ROWS).await, "1");
+    assert!(copy.warnings.iter().any(|warning| warning.contains("several restore points")), "{copy:#?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_has_missed_a_failover_restores_the_latest_rows() {
+    if !repository::is_possible() {
+        return;
+    }
+    let (mut world, repository, primary, standbys) = repository::cluster(&["one", "two"]).await;
+    repository.backup(world.member(&primary));
+    world.await_heir(&primary, &standbys[0], SOON).await;
+    world.member(&primary).power_off();
+    world.await_primary(&[&primary], SOON).await;
+    let client = world.member(&standbys[0]).connect().await.unwrap();
+    client.batch_execute("CREATE TABLE t AS SELECT 1 AS n").await.unwrap();
+    repository.segment(&value(&client, "pg_walfile_name(pg_switch_wal())").await).await;
+    client.batch_execute("INSERT INTO t VALUES (2)").await.unwrap();
+    let copy = ready_copy(world.member(&primary), &Request::to(Target::Latest)).await;
+    assert_eq!(on_copy(&copy, ROWS).await, "1,2");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_restore_test_passes_only_if_the_backup_restores() {
     if !repository::is_possible() {
         return;
@@ -230,6 +267,10 @@ async fn a_restore_in_place_keeps_the_wal_that_the_archive_lacks() {
     assert_eq!(on_copy(&copy, ROWS).await, "1");
     assert!(!member.dir.join("data").exists() && member.dir.join("data.unarchived").join(current).exists());
     assert!(copy.warnings.iter().any(|warning| warning.contains("data.unarchived")), "{copy:#?}");
+
+    remove(member);
+    let copy = ready_copy(member, &Request { target: Target::Time(Timestamp::now()), ..request }).await;
+    assert!(copy.warnings.iter().any(|warning| warning.contains("has no commit after")), "{copy:#?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -68,6 +68,11 @@ impl Listing {
         Branch::of(self, own.unwrap_or_else(|| self.likely_timeline(Timeline(u32::MAX))))
     }
 
+    /// The timeline that the cluster is on, even if its history file is not archived yet.
+    pub fn current_timeline(&self) -> Timeline {
+        self.own_timelines.iter().copied().max().unwrap_or_else(|| self.current_branch().timeline)
+    }
+
     /// The branches that have been the cluster's, newest first.
     pub(super) fn branches(&self) -> Vec<Branch> {
         let mut branches = Vec::new();

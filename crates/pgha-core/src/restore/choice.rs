@@ -1,5 +1,7 @@
 //! Chooses the timeline and the backups for a request, or refuses it.
 
+use std::cmp::Reverse;
+
 use jiff::Timestamp;
 
 use super::branch::Branch;
@@ -10,7 +12,7 @@ use super::plan::Route;
 use super::refusal::{Cause, Refusal};
 use super::target::{Request, Target};
 use super::time::format_time;
-use crate::types::lsn::Lsn;
+use crate::types::lsn::{Lsn, Timeline};
 
 impl Listing {
     /// The route to try first, and the fallbacks. `written` is the primary's WAL position, if it was asked to archive
@@ -28,14 +30,24 @@ impl Listing {
         }
         let branch = self.branch_for(request)?;
         let coverage = Coverage::new(&branch, &self.repositories, self.segment_size);
-        let written = written.filter(|_| branch.timeline == self.current_branch().timeline);
+        let is_current = branch.timeline == self.current_timeline();
+        if *target == Target::Latest && request.timeline.is_none() && !is_current {
+            let message = format!(
+                "the cluster's timeline {} is not in the archive yet; see `pghactl why`, or add --timeline {} to restore to \
+                 the end of that one",
+                self.current_timeline(),
+                branch.timeline
+            );
+            return Err(Refusal::new(Cause::AfterWindow, message));
+        }
         let earlier: Vec<&Backup> = coverage.backups.iter().rev().copied().filter(|it| precedes(it, target)).collect();
-        let mut routes: Vec<Route> = earlier.iter().filter_map(|it| route(&coverage, it, target, written)).collect();
+        let mut routes: Vec<Route> =
+            earlier.iter().filter_map(|it| route(&coverage, it, target, is_current, written)).collect();
         if matches!(target, Target::Xid(_) | Target::Name(_)) {
-            // The position is unknown. The oldest backup of a run of WAL searches all of it.
-            let all = routes.clone();
-            let is_oldest = |it: &Route| all.iter().rfind(|other| other.wal_end == it.wal_end) == Some(it);
-            routes.retain(|it| all.first() == Some(it) || is_oldest(it));
+            // The position is unknown. The oldest backup of a run of WAL searches all of it, and the later ones stand in if
+            // it is damaged.
+            let older = routes.get_mut(1..).unwrap_or_default();
+            older.sort_by_key(|it| (Reverse(it.wal_end), it.backup.stop_lsn));
         }
         if routes.is_empty() {
             return Err(self.refusal(&coverage, request, earlier.first().copied()));
@@ -87,11 +99,7 @@ impl Listing {
             (Some(gap), _) if gap.first == gap.last => format!("the segment {}", gap.first),
             (Some(gap), _) => format!("the segments {} to {}", gap.first, gap.last),
             (None, None) => "the WAL that makes it consistent".to_owned(),
-            (None, Some(run)) => {
-                let message =
-                    format!("{target} is after the end of the WAL of timeline {timeline}, which is {}", run.to);
-                return Refusal::new(Cause::AfterWindow, message).with_nearest(Some(Target::Latest));
-            }
+            (None, Some(run)) => return self.after_end(request, timeline, run),
         };
         let before = coverage.spans().into_iter().rfind(|span| span.from_lsn <= backup.stop_lsn);
         let is_next_nearer = |span: &Span| match (target, &next) {
@@ -114,6 +122,20 @@ impl Listing {
         };
         Refusal::new(Cause::Gap, message).with_nearest(nearest)
     }
+
+    /// The target is after `run`, which is the last WAL of `timeline`.
+    fn after_end(&self, request: &Request, timeline: Timeline, run: &Run) -> Refusal {
+        let (target, end, archived) = (&request.target, run.to, format_time(run.archived()));
+        let mut message = format!(
+            "{target} is after the end of the archived WAL of timeline {timeline}, which is {end} at about {archived}"
+        );
+        let is_current = timeline == self.current_timeline();
+        if !is_current && request.timeline.is_none() {
+            message += &format!(" (add --timeline {timeline} to restore to it)");
+        }
+        let nearest = if is_current { Target::Latest } else { Target::Lsn(end) };
+        Refusal::new(Cause::AfterWindow, message).with_nearest(Some(nearest))
+    }
 }
 
 /// Whether the backup ended before the target, as far as that is known.
@@ -134,13 +156,20 @@ fn next_start(spans: &[Span], target: &Target) -> Option<Target> {
     }
 }
 
-/// `None` if the WAL after the backup cannot reach the target.
-fn route(coverage: &Coverage<'_>, backup: &Backup, target: &Target, written: Option<Lsn>) -> Option<Route> {
+/// `None` if the WAL after the backup cannot reach the target. Only the current timeline gets more WAL.
+fn route(
+    coverage: &Coverage<'_>,
+    backup: &Backup,
+    target: &Target,
+    is_current: bool,
+    written: Option<Lsn>,
+) -> Option<Route> {
     let run = coverage.run_of(backup)?;
     let ends_at_gap = coverage.gap_from(backup.start_lsn).is_some();
+    let continues = is_current && !ends_at_gap;
     let stop = match target {
-        Target::Time(at) => position_at(run, backup, *at).or((!ends_at_gap).then_some(run.to))?,
-        Target::Lsn(lsn) => (*lsn <= run.to || !ends_at_gap && Some(*lsn) <= written).then_some(*lsn)?,
+        Target::Time(at) => position_at(run, backup, *at).or(continues.then_some(run.to))?,
+        Target::Lsn(lsn) => (*lsn <= run.to || continues && Some(*lsn) <= written).then_some(*lsn)?,
         Target::Latest => (!ends_at_gap).then_some(run.to)?,
         Target::Xid(_) | Target::Name(_) => run.to,
     };

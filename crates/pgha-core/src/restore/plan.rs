@@ -23,6 +23,13 @@ pub struct Route {
     pub ends_at_gap: bool,
 }
 
+impl Route {
+    /// Whether a search along this route covers all WAL of `other`.
+    pub fn covers(&self, other: &Self) -> bool {
+        self.wal_end == other.wal_end && self.backup.stop_lsn <= other.backup.stop_lsn
+    }
+}
+
 /// A restore that can be done.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
@@ -40,4 +47,11 @@ pub struct Plan {
     pub needed_bytes: u64,
     /// The disk space that it may use.
     pub available_bytes: u64,
+}
+
+impl Plan {
+    /// Whether the WAL that the primary archives next continues the route.
+    pub fn reaches_primary(&self) -> bool {
+        self.route.timeline == self.current_timeline && !self.route.ends_at_gap
+    }
 }

@@ -129,7 +129,33 @@ fn an_lsn_is_on_the_current_branch_unless_a_timeline_is_given() {
 fn a_name_is_searched_from_the_newest_backup_and_then_from_the_oldest() {
     let archive = Archive::new().wal(1, 1..=20, 1).backup(1, 2, 2).backup(1, 8, 8).backup(1, 15, 15);
     let routes = archive.routes(&Request::to(Target::Name("x".into()))).unwrap();
-    assert_eq!(routes, [("B15".to_owned(), 1), ("B2".to_owned(), 1)]);
+    assert_eq!(routes, ["B15", "B2", "B8"].map(|label| (label.to_owned(), 1)));
+    let (newest, older) = archive.0.routes(&Request::to(Target::Xid(7)), minute(99), None).unwrap();
+    assert!(!newest.covers(&older[1]) && older[0].covers(&older[1]), "B8 is needed only if B2 is damaged");
+}
+
+#[test]
+fn a_time_after_the_archived_end_of_another_timeline_is_refused() {
+    // Archiving failed from minute 10 until the restore in minute 30.
+    let archive = Archive::new().wal(1, 1..=9, 1).backup(1, 2, 2);
+    let archive = archive.history(2, 30, &format!("{}1\t{}\tbefore x\n", mark(2, 1, 30), lsn(5))).wal(2, 5..=6, 31);
+    assert_eq!(archive.first(at(9)).1, 1);
+    let refusal = archive.routes(&Request::to(at(20))).unwrap_err();
+    assert!(refusal.cause == Cause::AfterWindow && refusal.message.contains("--timeline 1"), "{refusal}");
+    let on_first = |target| Request { timeline: Some(Timeline(1)), ..Request::to(target) };
+    assert!(archive.routes(&on_first(refusal.nearest.unwrap())).is_ok());
+    assert_eq!(restored_twice().routes(&on_first(at(20))).unwrap_err().cause, Cause::AfterWindow, "after a failover");
+}
+
+#[test]
+fn an_older_timeline_does_not_stand_in_for_one_that_is_not_archived() {
+    let mut archive = Archive::new().wal(1, 1..=9, 1).backup(1, 2, 2);
+    archive.0.own_timelines = vec![Timeline(1), Timeline(2)];
+    assert_eq!(archive.first(at(5)).1, 1);
+    for target in [at(20), Target::Latest] {
+        assert_eq!(archive.refused(target).0, Cause::AfterWindow);
+    }
+    assert!(archive.routes(&Request { timeline: Some(Timeline(1)), ..Request::to(Target::Latest) }).is_ok());
 }
 
 #[test]

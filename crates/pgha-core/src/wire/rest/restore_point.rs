@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::types::lsn::Lsn;
+use crate::types::lsn::{Lsn, Timeline};
 use crate::wire::codec::document;
 
 /// A restore point, followed by an empty transaction and a WAL switch.
@@ -12,6 +12,9 @@ pub struct RestorePoint {
     pub name: String,
     /// The end of its WAL record.
     pub lsn: Lsn,
+    /// The timeline of that record.
+    #[serde(default)]
+    pub timeline: Option<Timeline>,
     /// The ID of the empty transaction, without its epoch. Its commit ends a recovery to any earlier time.
     pub xid: u64,
 }
