@@ -95,6 +95,8 @@ pub(crate) fn recovery() -> Group {
         Section::new("restore-twice", restore::point_in_time::dropped_table_and_second_restore),
         Section::new("restore-member-away", restore::point_in_time::member_away),
         Section::new("restore-in-place", restore::point_in_time::in_place),
+        Section::new("restore-archive-lags", restore::unarchived::lagging).undone_by(restore::side_copy::remove),
+        Section::new("restore-archive-fails", restore::unarchived::failing).undone_by(restore::side_copy::remove),
         Section::new("restore-killed", restore::interrupted::killed_installer),
         Section::new("pitr", recovery::pitr),
         Section::new("all-databases-lost", recovery::all_databases_lost).after("pitr"),

@@ -122,7 +122,11 @@ impl<'a> Restore<'a> {
             ("the cluster is paused, so it cannot change its primary".to_owned(), "run `pghactl resume`")
         } else if let Some(record) = self.records().find(|record| !record.phase.is_over()) {
             let cause = format!("another restore is in progress on {}: {}", record.member, record.phase);
-            (cause, "wait for it, or cancel it with `restore INVENTORY --remove-copy`")
+            if record.phase == RestorePhase::Installing {
+                (cause, "it is too late to cancel it; if it does not finish, see `pghactl why`")
+            } else {
+                (cause, "wait for it, or cancel it with `restore INVENTORY --remove-copy`")
+            }
         } else {
             return Ok(());
         };
@@ -208,12 +212,16 @@ impl<'a> Restore<'a> {
     /// The point of no return, unless an earlier run has passed it.
     async fn request_takeover(&self, member: &Member<'_>, copy: &CopyState) -> Result<(), Outcome> {
         let (hosts, remote) = (self.hosts, member.remote);
-        let primary = self.members.iter().find(|member| member.state.service == Service::Primary);
-        let loss = remote.restore_loss(copy, primary.map(|it| it.remote), hosts.blueprint.cluster.port).await;
+        let primary = restore::current_primary(self.members).await;
+        let mut dangers = consequences(member);
+        if let Some(primary) = primary {
+            dangers.extend(primary.await_archiver(hosts).await.map_err(|failure| hosts.fail(failure))?);
+        }
+        let loss = remote.restore_loss(copy, primary, hosts.blueprint.cluster.port).await;
         hosts.reporter.report(&restore::describe_copy(remote, copy));
         hosts.reporter.report(&Event::RestoreDiscards(loss));
         let is_interrupted = || hosts.options.interrupt.is_requested();
-        if is_interrupted() || !self.confirm(&consequences(member)) || is_interrupted() {
+        if is_interrupted() || !self.confirm(&dangers) || is_interrupted() {
             let meanwhile = if self.request.in_place { ", which stays out of service" } else { "" };
             hosts.remark(format!(
                 "the cluster keeps its data, and the copy is kept on {}{meanwhile}. The same command continues from here; \

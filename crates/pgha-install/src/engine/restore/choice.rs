@@ -32,6 +32,10 @@ pub(crate) fn candidates<'m, 'a>(
     named: Option<&str>,
 ) -> Result<Vec<&'m Member<'a>>, Failure> {
     let (mut ranked, mut reasons) = (Vec::new(), Vec::new());
+    // A second attempt in place must not cost a second member its data.
+    let is_in_place = matches!(intent, Intent::Primary(request) if request.in_place);
+    let overwritten = members.iter().find(|it| it.state.copies.requested().is_some_and(|it| it.plan.request.in_place));
+    let named = named.or(overwritten.filter(|_| is_in_place).map(|member| member.remote.host.name.as_str()));
     let is_only_choice = named.is_some() || members.len() == 1;
     for member in members.iter().filter(|member| named.is_none_or(|name| member.remote.name() == name)) {
         match rank(&member.state, intent, is_only_choice) {
@@ -66,7 +70,8 @@ fn rank(member: &MemberState, intent: Intent<'_>, is_only_choice: bool) -> Resul
     // A failed copy has no files left, unless it is in place.
     let copy = member.copies.requested().filter(|copy| copy.phase != Phase::Failed || copy.plan.request.in_place);
     let existing = copy.map(|copy| &copy.plan.request);
-    if let Some(other) = existing.filter(|_| existing != request) {
+    let is_retry = copy.is_some_and(|copy| copy.phase == Phase::Failed) && request.is_some_and(|it| it.in_place);
+    if let Some(other) = existing.filter(|_| existing != request && !is_retry) {
         let other = other.arguments().join(" ");
         return Err(format!("has a copy for `{other}`; remove it with `pgha-install restore INVENTORY --remove-copy`"));
     }
@@ -79,6 +84,12 @@ fn rank(member: &MemberState, intent: Intent<'_>, is_only_choice: bool) -> Resul
                 "has a copy of what was the latest state at {:.0}; remove it with `pgha-install restore INVENTORY --remove-copy`",
                 copy.started
             ));
+        }
+        if member.service == Service::RestoreInterrupted {
+            return Err(
+                "must be recloned after an interrupted restore; start another member, or use the manual recovery"
+                    .to_owned(),
+            );
         }
         // A restore in place starts the agent itself.
         if member.service == Service::AgentDown && !request.in_place {
@@ -162,7 +173,8 @@ mod tests {
     #[test]
     fn only_a_side_copy_may_be_on_a_member_that_cannot_lead() {
         let request = Request::to(Target::Latest);
-        for member in [MemberState { nofailover: true, ..member(Service::Standby) }, member(Service::AgentDown)] {
+        let tagged = MemberState { nofailover: true, ..member(Service::Standby) };
+        for member in [tagged, member(Service::AgentDown), member(Service::RestoreInterrupted)] {
             assert!(rank(&member, Intent::Primary(&request), true).is_err());
             assert!(rank(&member, Intent::SideCopy(&request), true).is_ok());
         }
@@ -175,5 +187,8 @@ mod tests {
         assert!(rank(&member(Service::Primary), false).is_err());
         assert!(rank(&member(Service::Primary), true).is_ok());
         assert_eq!(rank(&with_copy(Service::AgentDown, &request, Phase::Failed), false), Ok(Rank::HasTheCopy));
+        let mistyped = Request { in_place: true, ..Request::to(Target::Xid(7)) };
+        assert_eq!(rank(&with_copy(Service::AgentDown, &mistyped, Phase::Failed), false), Ok(Rank::HasTheCopy));
+        assert!(rank(&with_copy(Service::Unhealthy, &mistyped, Phase::Ready), false).is_err());
     }
 }

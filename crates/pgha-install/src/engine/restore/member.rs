@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use futures_util::future::{join, join_all};
 use pgha_client::Client;
+use pgha_core::diagnostics::reason::Reason;
 use pgha_core::wire::{MemberTags, RestoreRecord};
 
 use crate::engine::outcome::Outcome;
@@ -32,6 +33,8 @@ pub(crate) enum Service {
     Primary,
     /// Its agent runs, but it is neither primary nor standby.
     Unhealthy,
+    /// An interrupted restore has replaced its data, and it waits to be recloned.
+    RestoreInterrupted,
     #[default]
     AgentDown,
 }
@@ -62,6 +65,15 @@ pub(crate) async fn survey<'a>(hosts: &'a Hosts<'a>) -> Result<Vec<Member<'a>>, 
     let members = hosts.require_all(join_all(remotes.map(|remote| inspect(hosts, remote))).await)?;
     hosts.report_unreachable();
     Ok(members)
+}
+
+/// The primary may have changed since the survey: restoring a copy can take hours.
+pub(crate) async fn current_primary<'a>(members: &[Member<'a>]) -> Option<&'a Remote<'a>> {
+    let probes = members.iter().map(async |Member { remote, .. }| {
+        let reply = Agent::new(&remote.session, AGENT_TIMEOUT).probe("/primary").await;
+        matches!(reply, Ok(Reply::Answer(200))).then_some(*remote)
+    });
+    join_all(probes).await.into_iter().flatten().next()
 }
 
 async fn inspect<'a>(hosts: &Hosts<'_>, remote: &'a Remote<'a>) -> Result<Member<'a>, Failure> {
@@ -96,6 +108,9 @@ async fn query_agent(remote: &Remote<'_>) -> Result<MemberState, SshError> {
         || agent.probe("/replica").await? == Reply::Answer(200)
     {
         Service::Standby
+    } else if agent.query(Client::pgha).await?.answer().is_some_and(|why| why.code == Reason::RestoreInterrupted.code())
+    {
+        Service::RestoreInterrupted
     } else {
         Service::Unhealthy
     };

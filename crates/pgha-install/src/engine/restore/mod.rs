@@ -1,6 +1,7 @@
 //! The parts of `pgha-install restore`. The agent on a member restores the copy, and the cluster makes it the primary;
 //! the installer chooses the member, starts each part and waits for it.
 
+mod archiver;
 mod choice;
 mod copy;
 mod follow_up;
@@ -11,4 +12,4 @@ mod takeover;
 
 pub(crate) use choice::{Intent, candidates};
 pub(crate) use copy::{client_command, describe_copy, describe_plan, plan, prepare, side_copy};
-pub(crate) use member::{Member, Service, survey};
+pub(crate) use member::{Member, Service, current_primary, survey};

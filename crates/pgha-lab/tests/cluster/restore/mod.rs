@@ -9,3 +9,4 @@ pub(crate) mod point_in_time;
 mod repository;
 pub(crate) mod restore_test;
 pub(crate) mod side_copy;
+pub(crate) mod unarchived;

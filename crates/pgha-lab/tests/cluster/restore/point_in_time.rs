@@ -87,6 +87,8 @@ pub(crate) fn in_place(site: &Site<'_>) -> Result<String> {
     expect(site, &target, 1, &[&format!("{standby}: its data is overwritten"), "one standby fewer", "--yes"])?;
     ensure!(started()? == before, "{standby} was restarted without consent");
 
+    // Only replay shows that a target does not exist. The corrected command must not overwrite another member.
+    expect(site, &["--name", "mistyped", "--in-place", "--yes"], 1, &["is not in the WAL", "stays out of service"])?;
     let run = restore(site, &target)?.ended_with(0)?;
     ensure!(run.host()? == standby, "{} was overwritten instead of {standby}", run.host()?);
     moment.await_on_all_members(cluster)?;
