@@ -21,6 +21,12 @@ impl ConfigFiles {
         }
     }
 
+    /// Whether release ee7ee44 wrote this `archive_command`. A server has it until the upgraded agent reloads it.
+    pub(super) fn is_former_archive_command(&self, command: &str) -> bool {
+        matches!(&self.config.archive, Some(Archive::Pgbackrest { stanza, config })
+            if command == format!("{} archive-push %p", self.pgbackrest(config, stanza)))
+    }
+
     pub(super) fn restore_command(&self) -> String {
         let Some(fetch) = self.fetch("%f", "%p") else { return String::new() };
         // A program that is missing or was killed has not found it: of its own status, above 125, PostgreSQL would end

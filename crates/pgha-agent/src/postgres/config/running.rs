@@ -24,6 +24,9 @@ impl ConfigFiles {
                 name: setting.name.clone(),
                 value: setting.value.clone(),
                 expected: match written {
+                    Some(("archive_command", _)) if self.is_former_archive_command(&setting.value) => {
+                        Expected::FromAgent
+                    }
                     Some((_, value)) => Expected::Value(value.clone()),
                     None if is_owned => Expected::FromAgent,
                     None => Expected::Anything,

@@ -91,6 +91,10 @@ pub(crate) fn upgrade(site: &Site<'_>) -> Result<String> {
     ensure!(fs::read(site.inventory())? == fs::read(release()?.join("lab.toml"))?, "the inventory was changed");
     reports_legacy_access(site, &succeeded(site.status()?)?)?;
     ensure!(cluster.await_complete(CONVERGED)?.primary == primary, "{primary} is no longer the primary");
+    let command = format!("{:?}", cluster.write("SHOW archive_command")?);
+    ensure!(command.contains("--no-archive-async"), "the release's archive_command is still in effect: {command}");
+    let findings = cluster.host(&primary)?.run("pghactl why --format json")?;
+    ensure!(!findings.contains("overridden"), "a setting of the release counts as an override: {findings}");
     for name in DATABASES {
         for binary in ["pgha-agent", "pgha-guard"] {
             let running = format!("sha256sum < /proc/$(systemctl show -P MainPID {binary})/exe");
