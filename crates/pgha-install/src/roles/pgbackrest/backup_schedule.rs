@@ -7,6 +7,7 @@ use serde_json::json;
 use super::config::members_in_order;
 use super::names::{BACKUP_TIMER, LIB, REPOSITORY, STANZA_COMMAND};
 use super::repository::newest_backup;
+use super::session;
 use crate::inventory::backups::Backups;
 use crate::inventory::model::REST_PORT;
 use crate::resource::{Command, File, Unit};
@@ -72,6 +73,7 @@ fn environment(context: &HostContext<'_>, backups: &Backups) -> Result<String, R
         "repositories": repositories.join(" "),
         "full_on": full_on.join(" "),
         "agents": agents.join(" "),
+        "session": session::environment(context.cluster.version),
     }))
 }
 

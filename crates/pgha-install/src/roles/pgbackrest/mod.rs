@@ -10,6 +10,7 @@ mod repository;
 mod resources;
 mod restore_units;
 mod s3;
+mod session;
 mod stanza_version;
 mod version_skew;
 

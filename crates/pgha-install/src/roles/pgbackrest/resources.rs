@@ -6,7 +6,7 @@ use super::names::{
     CA_FILE, CERTIFICATE, CERTIFICATE_FILE, CONFIG, LIB, PASSPHRASE, REPOSITORY, STANZA_COMMAND, TLS, UNIT,
 };
 use super::repository::archive_info;
-use super::{backup_schedule, config, restore_units, s3};
+use super::{backup_schedule, config, restore_units, s3, session};
 use crate::credentials::pki::Authority;
 use crate::inventory::Role;
 use crate::inventory::backups::Backups;
@@ -15,6 +15,8 @@ use crate::resource::{Command, File, Mask, Unit};
 use crate::roles::blueprint::HostContext;
 use crate::roles::steps::{Phase, StepBuilder};
 use crate::roles::template::RenderError;
+
+const SERVER_ENVIRONMENT: &str = "/etc/pgbackrest/server.env";
 
 pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(), RenderError> {
     let Archive::Pgbackrest { host: repository_host, backups } = &context.cluster.archive else {
@@ -47,13 +49,17 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         file = s3::add(context, repository, &config, file, steps);
     }
     steps.file(file);
+    steps.file(File::public(SERVER_ENVIRONMENT, session::environment(context.cluster.version) + "\n"));
     steps.file(File::public(
         format!("/etc/systemd/system/{UNIT}"),
         include_str!("../../../../../units/systemd/system/pgha-pgbackrest.service"),
     ));
     let outdated =
         context.facts.pgbackrest.is_server_outdated().then_some("a different pgBackRest version is installed");
-    let unit = Unit::new(UNIT).restart_on([CONFIG.to_owned()]).restart_on(certificates).restart_because(outdated);
+    let unit = Unit::new(UNIT)
+        .restart_on([CONFIG, SERVER_ENVIRONMENT].map(str::to_owned))
+        .restart_on(certificates)
+        .restart_because(outdated);
     steps.add(Phase::Services, unit);
     if context.host.has(Role::Postgres) {
         let requests = config::render_requests(context, repository_host)?;
