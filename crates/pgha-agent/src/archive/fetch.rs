@@ -32,6 +32,16 @@ pub(crate) enum Fetched {
 
 /// `target` is an absolute path.
 pub(crate) async fn fetch(config: &Config, name: &str, target: &Path) -> anyhow::Result<Fetched> {
+    fetch_from(config, None, name, target).await
+}
+
+/// The same from one pgBackRest repository, or from the first that has the file.
+pub(crate) async fn fetch_from(
+    config: &Config,
+    repository: Option<u32>,
+    name: &str,
+    target: &Path,
+) -> anyhow::Result<Fetched> {
     match &config.archive {
         None => Ok(Fetched::Missing),
         Some(Archive::Directory { path }) => {
@@ -49,6 +59,7 @@ pub(crate) async fn fetch(config: &Config, name: &str, target: &Path) -> anyhow:
                 .arg(format!("--config={}", file.display()))
                 .arg(format!("--stanza={stanza}"))
                 .arg(format!("--pg1-path={}", config.postgres.data_dir.display()))
+                .args(repository.map(|number| format!("--repo={number}")))
                 .args([super::info::ERRORS_TO_STDERR, "--no-archive-async", "archive-get", name])
                 .arg(target)
                 .current_dir("/");

@@ -48,7 +48,11 @@ impl<'a> Pgbackrest<'a> {
 
     /// The output of a short command.
     pub(crate) async fn output(self, arguments: &[&str]) -> anyhow::Result<Vec<u8>> {
-        let ended = tokio::time::timeout(TIMEOUT, self.command().arg(ERRORS_TO_STDERR).args(arguments).output()).await;
+        self.output_within(TIMEOUT, arguments).await
+    }
+
+    pub(super) async fn output_within(self, timeout: Duration, arguments: &[&str]) -> anyhow::Result<Vec<u8>> {
+        let ended = tokio::time::timeout(timeout, self.command().arg(ERRORS_TO_STDERR).args(arguments).output()).await;
         let Output { status, stdout, stderr } =
             ended.context("pgbackrest timed out")?.context("cannot run pgbackrest")?;
         if !status.success() {
@@ -82,6 +86,11 @@ pub(crate) struct Stanza {
 impl Stanza {
     pub(super) fn parse(output: &[u8]) -> anyhow::Result<Self> {
         Ok(parse_json::<Vec<Self>>(output)?.into_iter().next().unwrap_or_default())
+    }
+
+    /// The numbers of its repositories, in ascending order.
+    pub(crate) fn repositories(&self) -> Vec<u32> {
+        self.repo.iter().map(|repo| repo.key).collect()
     }
 
     /// The WAL of the newest database in a repository.

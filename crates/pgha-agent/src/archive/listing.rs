@@ -1,6 +1,7 @@
 //! Lists the backups, segments and history files of all repositories, from which restores are planned.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use anyhow::Context as _;
 use futures_util::future::try_join_all;
@@ -15,6 +16,9 @@ use crate::postgres::datadir::lineage;
 
 /// How many history files are fetched at once.
 const PARALLEL: usize = 8;
+
+/// For listing all WAL of a repository, which takes a request to S3 for every 256 segments.
+const WAL_TIMEOUT: Duration = Duration::from_mins(9);
 
 type Histories = BTreeMap<Timeline, (HistoryFile, Timestamp)>;
 
@@ -67,7 +71,8 @@ async fn list(
     listing.backups = backups.map(|entry| backup(entry, number)).collect::<anyhow::Result<_>>()?;
     let Some(wal) = stanza.wal(number) else { return Ok(listing) };
     let (repo, directory) = (format!("--repo={number}"), format!("archive/{}/{}", pgbackrest.stanza, wal.id));
-    let output = pgbackrest.output(&[&repo, "--recurse", "--output=json", "repo-ls", &directory]).await?;
+    let output =
+        pgbackrest.output_within(WAL_TIMEOUT, &[&repo, "--recurse", "--output=json", "repo-ls", &directory]).await?;
     let files = tokio::task::spawn_blocking(move || info::parse_json::<BTreeMap<String, File>>(&output)).await??;
     let mut wanted = Vec::new();
     for (path, file) in files {

@@ -1,6 +1,7 @@
 //! The WAL archive: its two kinds, listing it, fetching from it, and gaps in it.
 
 pub(crate) mod after_promotion;
+pub(crate) mod current_history;
 pub(crate) mod directory;
 pub(crate) mod fetch;
 pub(crate) mod gap;

@@ -112,6 +112,7 @@ mod tests {
 
     fn result(days: i64, failure: Option<&str>) -> TestResult {
         TestResult {
+            repository: None,
             member: NodeName::try_from("db2").unwrap(),
             started: days_ago(days),
             duration_seconds: 60,

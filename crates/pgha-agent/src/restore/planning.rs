@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use pgha_core::config::Config;
-use pgha_core::restore::{Cause, CopyId, CopyState, Phase, Plan, Progress, Purpose, Refusal, Request, Target};
-use pgha_core::types::lsn::Timeline;
+use pgha_core::restore::{Cause, CopyId, CopyState, Listing, Phase, Plan, Progress, Purpose, Refusal, Request, Target};
 use pgha_core::wire::rest::RestorePoint;
 use pgha_host::postmaster::Postmaster;
 
@@ -18,14 +17,18 @@ const REORDERING: Duration = Duration::from_secs(2);
 
 /// A request that is not refused here can fail only during the restore itself.
 pub(super) async fn plan(config: &Config, request: &Request) -> anyhow::Result<Plan> {
-    plan_with(config, request, None).await
+    plan_with(config, request, |_| ()).await
 }
 
-/// `current` is the primary's timeline, if this member does not know it.
-async fn plan_with(config: &Config, request: &Request, current: Option<Timeline>) -> anyhow::Result<Plan> {
+/// The same for an adjusted listing of the repositories.
+pub(super) async fn plan_with(
+    config: &Config,
+    request: &Request,
+    adjust: impl Fn(&mut Listing),
+) -> anyhow::Result<Plan> {
     let read = async || {
         let mut listing = listing::read(config).await?;
-        listing.own_timelines.extend(current);
+        adjust(&mut listing);
         anyhow::Ok(listing)
     };
     let mut listing = read().await?;
@@ -37,14 +40,15 @@ async fn plan_with(config: &Config, request: &Request, current: Option<Timeline>
         }
         Some(Cause::Gap) => {
             tokio::time::sleep(REORDERING).await;
-            listing = read().await?;
+            let first = std::mem::replace(&mut listing, read().await?);
+            listing.truncate_to(&first);
             routes = listing.routes(request, Timestamp::now(), None);
         }
         _ => {}
     }
     let (route, fallbacks) = routes?;
     let room = space::tightest(config, &route, request.in_place)?;
-    room.check(config, request.in_place)?;
+    room.check(config)?;
     Ok(Plan {
         request: request.clone(),
         route,
@@ -82,7 +86,7 @@ pub(super) async fn prepare(config: &Config, request: &Request) -> anyhow::Resul
             Ok(made) => {
                 // A member whose agent is stopped has not seen the latest failovers and restores.
                 if made.timeline > Some(plan.current_timeline) {
-                    plan = plan_with(config, request, made.timeline).await?;
+                    plan = plan_with(config, request, |listing| listing.own_timelines.extend(made.timeline)).await?;
                 }
                 point = plan.reaches_primary().then_some(made);
             }

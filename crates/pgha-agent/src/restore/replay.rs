@@ -18,7 +18,7 @@ use tokio::process::Command;
 use super::server::{self, ANSWER, CLOSED, FETCHED, POLL};
 use super::store::{self, Record};
 use super::{backup, layout};
-use crate::archive::fetch::{Fetched, fetch};
+use crate::archive::fetch::{Fetched, fetch_from};
 use crate::postgres::client::connection::Connection;
 use crate::postgres::datadir::control;
 use crate::system::command;
@@ -126,8 +126,8 @@ pub(super) async fn replay(config: &Config, record: &Record) -> anyhow::Result<R
                 return Err(if is_gap { gap("is missing") } else { not_reached(record, segment, is_awaited) }.into());
             }
             (Stall::Error, position) => {
-                let scratch = layout::root(config).join("segment");
-                match fetch(&server::as_member(config), &segment.to_string(), &scratch).await {
+                let (scratch, repository) = (layout::root(config).join("segment"), record.state.tested_repository());
+                match fetch_from(&server::as_member(config), repository, &segment.to_string(), &scratch).await {
                     Ok(Fetched::Damaged) if position.is_some_and(|it| is_complete(record, it, size)) => {
                         files::replace(&closed, b"")?;
                     }

@@ -104,8 +104,8 @@ pub(super) async fn start(
     ]);
     settings.extend(target(record).filter(|_| has_target));
     let settings: String = settings.iter().map(|(name, value)| format!("{name} = {}\n", line::quote(value))).collect();
-    let fetch = fetch_script(config)?;
-    // Whoever can reach the socket can also read the data files.
+    let fetch = fetch_script(config, record.state.tested_repository())?;
+    // A user who can reach the socket can also read the data files.
     let files = [("postgresql.conf", &*settings), ("pg_hba.conf", "local all all trust\n"), ("fetch.sh", &fetch)];
     for (name, text) in files.into_iter().chain([("pg_ident.conf", ""), (FETCHED, "")]) {
         fs::write(root.join(name), text).with_context(|| format!("cannot write {name} in {}", root.display()))?;
@@ -154,13 +154,14 @@ pub(super) async fn floors(config: &Config) -> anyhow::Result<BTreeMap<&'static 
 }
 
 /// Runs in the copy's data directory, with the name of a WAL file and the path to put it at.
-fn fetch_script(config: &Config) -> anyhow::Result<String> {
+fn fetch_script(config: &Config, repository: Option<u32>) -> anyhow::Result<String> {
+    let repo = repository.map(|number| format!(" --repo={number}")).unwrap_or_default();
     let Pgbackrest { stanza, config: file } = Pgbackrest::of(config)?;
     let word = |text: &str| format!("'{}'", text.replace('\'', r"'\''"));
     let (file, data) = (word(&file.to_string_lossy()), word(&layout::data(config).to_string_lossy()));
     Ok(format!(
         "[ ! -e ../{CLOSED} ] || {{ echo \"$1 {CLOSED}\" >> ../{FETCHED}; exit 1; }}\n\
-         pgbackrest --config={file} --stanza={} --pg1-path={data} --no-archive-async archive-get \"$1\" \"$2\" >&2\n\
+         pgbackrest --config={file} --stanza={} --pg1-path={data}{repo} --no-archive-async archive-get \"$1\" \"$2\" >&2\n\
          status=$?\n\
          echo \"$1 $status\" >> ../{FETCHED}\n\
          [ $status = 0 ]\n",

@@ -68,20 +68,19 @@ pub(super) fn tightest(config: &Config, route: &Route, in_place: bool) -> anyhow
 }
 
 impl Room {
-    pub(super) fn check(&self, config: &Config, in_place: bool) -> anyhow::Result<()> {
+    pub(super) fn check(&self, config: &Config) -> anyhow::Result<()> {
         if self.needed <= self.available {
             return Ok(());
         }
         let (free, floor) = free_and_floor(config, &self.directory)?;
         let message = format!(
             "there is too little room on {}: the copy needs {} MiB in {}, where {} MiB are free and {} MiB must stay free; \
-             free some space{}",
+             free some space, or use another member",
             config.name,
             self.needed.div_ceil(MIB),
             self.directory.display(),
             free / MIB,
             floor / MIB,
-            if in_place { " or use another member" } else { ", use another member, or restore with --in-place" },
         );
         Err(Refusal::new(Cause::NoRoom, message).into())
     }
@@ -95,7 +94,7 @@ pub(super) fn shortage(config: &Config) -> Option<Refusal> {
         let (name, directory, free, floor) = (&config.name, directory.display(), free / MIB, floor / MIB);
         let message = format!(
             "the copy on {name} was removed, because only {free} MiB were left in {directory} and {floor} MiB must stay \
-             free; free some space, use another member, or restore with --in-place"
+             free; free some space, or use another member"
         );
         Some(Refusal::new(Cause::NoRoom, message))
     })

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, bail, ensure};
 use jiff::Timestamp;
 use pgha_core::config::Config;
-use pgha_core::restore::{Cause, Plan, Purpose, Refusal, Request, Target, TestResult};
+use pgha_core::restore::{Cause, Listing, Plan, Purpose, Refusal, Request, Target, TestResult};
 use tokio::process::Command;
 
 use super::{cluster, layout, planning, removal, server, store, worker};
@@ -15,16 +15,19 @@ use crate::archive::info::Pgbackrest;
 /// How many lines of a failed check are kept.
 const LINES: usize = 3;
 
-/// Runs a test and stores its result. A test that cannot start, or that gives way to an operator, has none.
+/// Runs a test and stores its result. A test that cannot start, or that an operator's request cancels, has none.
 pub(super) async fn test(config: &Config) -> anyhow::Result<TestResult> {
-    Pgbackrest::of(config)?;
+    let pgbackrest = Pgbackrest::of(config)?;
     let busy = || Refusal::new(Cause::Busy, format!("a restore or a restore test is running on {}", config.name));
     let _claim = store::claim(config, Duration::from_secs(1)).await?.ok_or_else(busy)?;
     ensure_no_copy(config)?;
-    let (started, clock, mut backup) = (Timestamp::now(), Instant::now(), None);
+    let (started, clock, mut repository, mut backup) = (Timestamp::now(), Instant::now(), None, None);
     let outcome = async {
         removal::delete_files(config).await?;
-        let plan = planning::plan(config, &Request::to(Target::Latest)).await?;
+        let repositories = pgbackrest.info(&[]).await?.repositories();
+        repository = TestResult::next_repository(store::last_test(config).as_ref(), &repositories);
+        let only_that = |listing: &mut Listing| listing.repositories.retain(|it| Some(it.number) == repository);
+        let plan = planning::plan_with(config, &Request::to(Target::Latest), only_that).await?;
         backup = Some(plan.route.backup.label.clone());
         let point = cluster::restore_point(config).await.context("cannot make a restore point on the primary")?;
         let record = planning::new_record(config, Plan { fallbacks: Vec::new(), ..plan }, Purpose::Test, Some(point));
@@ -48,7 +51,7 @@ pub(super) async fn test(config: &Config) -> anyhow::Result<TestResult> {
         outcome => outcome.err().map(|refusal| refusal.message),
     };
     let duration_seconds = clock.elapsed().as_secs();
-    let result = TestResult { member: config.name.clone(), started, duration_seconds, backup, failure };
+    let result = TestResult { member: config.name.clone(), started, duration_seconds, repository, backup, failure };
     store::save_test(config, &result)?;
     Ok(result)
 }

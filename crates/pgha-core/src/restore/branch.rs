@@ -91,13 +91,16 @@ impl Listing {
         let targeted = branch.switches().filter(|(_, switch)| switch.reason != NO_TARGET).last();
         let by_hand = targeted.filter(|(timeline, _)| marked.is_none_or(|mark| mark.timeline < *timeline));
         let by_hand = by_hand.and_then(|(timeline, _)| {
-            Some(RestoreMark {
-                timeline,
-                replaced: self.likely_timeline(timeline),
-                at: self.histories.get(&timeline)?.1,
-            })
+            Some(RestoreMark { timeline, replaced: self.likely_timeline(timeline), at: self.first_archived(timeline)? })
         });
         by_hand.or(marked).filter(|mark| mark.replaced < branch.timeline)
+    }
+
+    /// When the first file of a timeline arrived. Its history file is archived again after each promotion.
+    fn first_archived(&self, timeline: Timeline) -> Option<Timestamp> {
+        let segments = self.repositories.iter().flat_map(|repository| &repository.segments);
+        let times = segments.filter(|(segment, _)| segment.timeline == timeline).map(|(_, at)| *at);
+        times.chain([self.histories.get(&timeline)?.1]).min()
     }
 
     /// The cluster's last timeline below `limit`, judged by the archive alone: the highest that is not stray.

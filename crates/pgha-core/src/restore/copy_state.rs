@@ -28,7 +28,7 @@ impl fmt::Display for CopyId {
 pub enum Purpose {
     /// An operator asked for it, to read it or to make it the primary.
     Restore,
-    /// A restore test. It gives way to an operator's request.
+    /// A restore test. An operator's request cancels it.
     Test,
 }
 
@@ -136,4 +136,11 @@ pub struct CopyState {
     pub failure: Option<Refusal>,
     /// Whether a process is working on it or keeping it readable. If not, starting `pgha-restore.service` resumes it.
     pub is_running: bool,
+}
+
+impl CopyState {
+    /// The only repository that replay may read. A test must not pass with the WAL of another one.
+    pub fn tested_repository(&self) -> Option<u32> {
+        (self.purpose == Purpose::Test).then_some(self.plan.route.backup.repository)
+    }
 }

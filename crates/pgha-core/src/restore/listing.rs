@@ -22,6 +22,17 @@ pub struct Listing {
     pub segment_size: SegmentSize,
 }
 
+impl Listing {
+    /// Drops the segments after the newest one of an `earlier` listing. While a busy primary archives in parallel, the end of the
+    /// archive always has gaps that are about to close.
+    pub fn truncate_to(&mut self, earlier: &Self) {
+        let newest = earlier.repositories.iter().filter_map(|repository| repository.segments.keys().next_back()).max();
+        for repository in &mut self.repositories {
+            repository.segments.retain(|segment, _| Some(segment) <= newest);
+        }
+    }
+}
+
 /// The files of one repository.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RepositoryListing {

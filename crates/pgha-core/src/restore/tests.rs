@@ -178,6 +178,18 @@ fn a_recovery_by_hand_also_abandons_a_branch() {
     let archive = Archive::new().wal(1, 1..=19, 1).backup(1, 2, 2);
     let archive = archive.history(2, 20, &format!("1\t{}\tbefore x\n", lsn(5))).wal(2, 5..=9, 21);
     assert_eq!((archive.first(at(15)).1, archive.first(at(22)).1), (1, 2));
+    let archived_again = archive.history(2, 90, &format!("1\t{}\tbefore x\n", lsn(5)));
+    assert_eq!(archived_again.first(at(22)).1, 2);
+}
+
+#[test]
+fn a_gap_of_parallel_archiving_is_not_mistaken_for_the_next_one() {
+    let first = Archive::new().wal(1, 1..=9, 1).wal(1, 11..=11, 11).backup(1, 2, 2);
+    for (arrived, is_restorable) in [(10..=14, true), (11..=14, false)] {
+        let mut second = Archive::new().wal(1, 1..=9, 1).wal(1, arrived, 11).wal(1, 16..=16, 16).backup(1, 2, 2);
+        second.0.truncate_to(&first.0);
+        assert_eq!(second.routes(&Request::to(Target::Latest)).is_ok(), is_restorable);
+    }
 }
 
 #[test]

@@ -180,7 +180,9 @@ impl SideCopy {
 
 pub(super) fn render_test(test: &TestResult) -> String {
     let backup = test.backup.as_ref().map(|label| format!(", backup {label}")).unwrap_or_default();
-    let run = format!("{:.0} on {}, {}{backup}", test.started, test.member, duration(test.duration_seconds));
+    let repository = test.repository.map(|number| format!(", repo{number}")).unwrap_or_default();
+    let run =
+        format!("{:.0} on {}, {}{repository}{backup}", test.started, test.member, duration(test.duration_seconds));
     match &test.failure {
         None => format!("The last restore test passed ({run})."),
         Some(why) => format!("The last restore test FAILED ({run}): {why}"),

@@ -110,9 +110,12 @@ pub(crate) fn repositories() -> Group {
     Group::new(installed([
         Section::new("backup-on-request", backups::on_request),
         Section::new("backup-fallback", backups::fallback_to_primary),
+        Section::new("backup-timeouts", backups::application_timeouts),
+        Section::new("failed-expire", backups::failed_expire),
         Section::new("archive-backlog", archiving::backlog),
         Section::new("full-repository", archiving::full_repository),
         Section::new("add-s3", s3::add),
+        Section::new("s3-restore-tests", s3::restore_tests).after("add-s3"),
         Section::new("s3-outage", s3::outage).after("add-s3"),
         Section::new("every-host-lost", s3::every_host_lost).after("add-s3"),
         Section::new("s3-alone", s3::alone).after("add-s3"),

@@ -116,11 +116,12 @@ fn window_rows(window: &Window) -> impl Iterator<Item = Vec<Value>> {
 }
 
 fn describe_test(test: Option<&TestResult>) -> String {
-    let Some(TestResult { member, started, duration_seconds, backup, failure }) = test else {
+    let Some(TestResult { member, started, duration_seconds, repository, backup, failure }) = test else {
         return "Last restore test: none; `pgha-install restore INVENTORY --test` runs one.".to_owned();
     };
     let backup = backup.as_ref().map(|label| format!(", backup {label}")).unwrap_or_default();
-    let run = format!("{} on {member}, {duration_seconds} s{backup}", to_the_second(*started));
+    let repository = repository.map(|number| format!(", repo{number}")).unwrap_or_default();
+    let run = format!("{} on {member}, {duration_seconds} s{repository}{backup}", to_the_second(*started));
     match failure {
         None => format!("Last restore test: passed ({run})"),
         Some(why) => format!("Last restore test: FAILED ({run}): {why}"),

@@ -14,6 +14,7 @@ use tokio::process::Command;
 use tokio::sync::watch;
 
 use super::roles::CheckScope;
+use crate::archive::current_history;
 use crate::archive::info::ERRORS_TO_STDERR;
 use crate::archive::pgbackrest::{self, Contents};
 use crate::context::Context;
@@ -51,7 +52,7 @@ pub(super) async fn watch(
     while !findings.is_closed() {
         let (begun, is_primary) = (Instant::now(), *scope.borrow() != CheckScope::None);
         let problem = match archive {
-            Archive::Pgbackrest { stanza, config } => check_repositories(stanza, config, is_primary).await,
+            Archive::Pgbackrest { stanza, config } => check_repositories(context, stanza, config, is_primary).await,
             Archive::Directory { path } => check_directory(path).await,
         };
         let same = |new: &Problem| known.as_ref().filter(|(old, _)| (old.0.code(), old.1) == (new.0.code(), new.1));
@@ -72,7 +73,7 @@ async fn check_directory(path: &Path) -> Option<Problem> {
 }
 
 /// The first problem of any repository.
-async fn check_repositories(stanza: &str, config: &Path, is_primary: bool) -> Option<Problem> {
+async fn check_repositories(context: &Context, stanza: &str, config: &Path, is_primary: bool) -> Option<Problem> {
     // Further lines count retries, and a finding's text must not change while it lasts.
     let unusable = |why: String, grace| {
         Some((Finding::RepositoryUnusable { why: why.lines().next().unwrap_or_default().to_owned() }, grace))
@@ -91,7 +92,12 @@ async fn check_repositories(stanza: &str, config: &Path, is_primary: bool) -> Op
         let problem = match contents {
             Err(error) => unusable(format!("{name}{error:#}"), BRIEF),
             Ok(contents) if contents == Contents::default() => unusable(format!("{name}{empty}"), INSTALLATION),
-            Ok(contents) if is_primary => judge(&contents, &markers(stanza, config, number).await),
+            Ok(contents) if is_primary => {
+                if let Err(error) = current_history::requeue_if_missing(context, number).await {
+                    tracing::debug!(%error, repository = number, "cannot check for the history file");
+                }
+                judge(&contents, &markers(stanza, config, number).await)
+            }
             Ok(_) => None,
         };
         if problem.is_some() {

@@ -101,8 +101,8 @@ fn done_at(data_dir: &Path, name: &str) -> Option<SystemTime> {
     Some(SystemTime::UNIX_EPOCH + since_1970)
 }
 
-/// Returns whether the file still exists.
-fn mark_ready(data_dir: &Path, name: &str) -> io::Result<bool> {
+/// Returns whether the file was marked as archived.
+pub(crate) fn mark_ready(data_dir: &Path, name: &str) -> io::Result<bool> {
     match std::fs::rename(mark(data_dir, name, "done"), mark(data_dir, name, "ready")) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
         renamed => renamed.map(|()| true),

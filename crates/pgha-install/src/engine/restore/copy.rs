@@ -32,7 +32,7 @@ pub(crate) async fn plan<'m, 'a>(
         Some(copy) => Ok(Ok(copy.plan.clone())),
         None => member.remote.plan_copy(PLAN_STEP, request).await,
     };
-    first_with_room(candidates, attempt).await
+    first_with_room(candidates, request, attempt).await
 }
 
 /// Has the first of `candidates` that can restore `request` do so, or resume it, and waits until the copy is at its target.
@@ -60,7 +60,7 @@ pub(crate) async fn prepare<'m, 'a>(
         }
         Ok(current)
     };
-    let (member, copy) = first_with_room(candidates, attempt).await?;
+    let (member, copy) = first_with_room(candidates, request, attempt).await?;
     let remote = member.remote;
     // A restore in place has shown its plan before the confirmation.
     if !request.in_place {
@@ -90,6 +90,7 @@ fn is_at_target(copy: &CopyState) -> bool {
 /// Only a lack of disk space is a reason to try the next member: all of them read the same repositories.
 async fn first_with_room<'m, 'a, T>(
     candidates: &[&'m Member<'a>],
+    request: &Request,
     attempt: impl AsyncFn(&Member<'a>) -> Result<Result<T, Refusal>, Failure>,
 ) -> Result<(&'m Member<'a>, T), Failure> {
     let mut full = Vec::new();
@@ -100,7 +101,8 @@ async fn first_with_room<'m, 'a, T>(
             Err(refusal) => return Err(member.remote.refusal(PLAN_STEP, &refusal)),
         }
     }
-    Err(Failure { host: None, step: PLAN_STEP.to_owned(), cause: full.join("\n"), hint: None })
+    let hint = (!request.in_place).then(|| "a restore of the whole cluster needs no copy with --in-place".to_owned());
+    Err(Failure { host: None, step: PLAN_STEP.to_owned(), cause: full.join("\n"), hint })
 }
 
 async fn watch(hosts: &Hosts<'_>, remote: &Remote<'_>, requested: &CopyState) -> Result<CopyState, Failure> {

@@ -48,3 +48,29 @@ pub(crate) fn fallback_to_primary(site: &Site<'_>) -> Result<String> {
     ensure!(fallback.contains("backing up from the primary") && fallback.contains("is complete"), "{output}");
     Ok(format!("from {}", members.primary))
 }
+
+/// Timeouts that are meant for applications do not cancel a backup.
+pub(crate) fn application_timeouts(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
+    await_first_backup(cluster, 1)?;
+    cluster.write("ALTER DATABASE postgres SET idle_session_timeout = '500ms'")?;
+    let output = cluster.host("db1")?.run("pghactl backup --full");
+    cluster.write("ALTER DATABASE postgres RESET idle_session_timeout")?;
+    let output = output?;
+    ensure!(!output.contains("failed"), "{output}");
+    Ok("despite idle_session_timeout".to_owned())
+}
+
+/// A backup is not repeated if only the expire after it fails.
+pub(crate) fn failed_expire(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
+    await_first_backup(cluster, 1)?;
+    // pgBackRest removes the directories of backups that it does not know, and cannot remove this one.
+    let (host, stuck) = (cluster.host(BALANCER)?, "/var/lib/pgbackrest/backup/main/20010101-000000F");
+    host.run(&format!("mkdir --parents {stuck}/pg_data"))?;
+    let output = cluster.host("db1")?.run("pghactl backup");
+    host.run(&format!("rm --recursive {stuck}"))?;
+    let output = output?;
+    ensure!(output.matches("is complete").count() == 1 && output.contains("were not expired"), "{output}");
+    Ok("one backup, and the error".to_owned())
+}

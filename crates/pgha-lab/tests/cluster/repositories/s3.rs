@@ -4,6 +4,7 @@ use std::fs;
 
 use anyhow::{Context as _, Result, ensure};
 use pgha_lab::cluster::{BALANCER, Cluster};
+use pgha_lab::wait::until;
 
 use super::object_store::{self, ACCESS_KEY, SECRET_KEY, UNIT};
 use super::support::{
@@ -15,6 +16,10 @@ use crate::site::Site;
 /// Adds S3 to the running cluster, after a run with wrong credentials that leaves archiving intact.
 pub(crate) fn add(site: &Site<'_>) -> Result<String> {
     let cluster = &site.cluster()?;
+    // The new repository then needs a history file that PostgreSQL has already archived.
+    cluster.await_complete(LIMIT)?;
+    cluster.host("db1")?.run("pghactl switchover --yes")?;
+    cluster.await_complete(LIMIT)?;
     object_store::start(site)?;
     fs::write(site.inventory(), format!("{}{}", site.text(), object_store::section()))?;
     let secrets = fs::read_to_string(site.secrets())?;
@@ -40,6 +45,31 @@ pub(crate) fn add(site: &Site<'_>) -> Result<String> {
     let check = site.install(&site.inventory(), &["--plan", "--check"])?;
     ensure!(check.code == Some(0), "something is left to do:\n{}", check.text);
     Ok(labels(cluster, 2)?.join(", "))
+}
+
+/// The new repository gets the current timeline's history file, and restore tests read each repository alone.
+pub(crate) fn restore_tests(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
+    let history = value(cluster, "SELECT substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8) || '.history'")?;
+    until("the history file", LIMIT, || Ok(ensure_archived(cluster, 2, &history).map_err(|error| error.to_string())))?;
+    let test = |code, repository: &str| {
+        let run = site.order("restore", &["--test", "--host", "db2"])?;
+        ensure!(run.code == Some(code) && run.text.contains(repository), "not {code} for {repository}:\n{}", run.text);
+        Ok(())
+    };
+    let segment = write_segment(cluster, 1000)?;
+    archived(cluster)?;
+    let (host, s3) = (cluster.host(BALANCER)?, format!("{PGBACKREST} --repo=2"));
+    let path = format!("archive/main/$({s3} --recurse --filter={segment}- repo-ls archive/main)");
+    host.run(&format!(
+        "{s3} --raw repo-get {path} > /root/segment && head --bytes=4000 /dev/urandom | {s3} --raw repo-put {path}"
+    ))?;
+    let while_damaged = test(0, "repo1").and_then(|()| test(1, "repo2"));
+    host.run(&format!("{s3} --raw repo-put {path} < /root/segment"))?;
+    while_damaged?;
+    test(0, "repo2")?;
+    test(0, "repo1")?;
+    Ok(format!("{segment} was found damaged in repo2"))
 }
 
 /// The server accepts connections but does not answer. No WAL is lost, and a switchover goes ahead.

@@ -44,8 +44,8 @@ pub(crate) fn failing(site: &Site<'_>) -> Result<String> {
     let cluster = &site.cluster()?;
     let moment = archived_moment(cluster, "unarchived")?;
     let primary = cluster.host(&cluster.await_complete(LIMIT)?.primary)?;
-    let closed_port = r"sed -i '/^\[global:archive-push\]/a repo1-host-port=1' $file";
-    with_changed_files(&primary, "/etc/pgbackrest/pgbackrest.conf", closed_port, || {
+    let missing_key = r"sed -i '/^\[global:archive-push\]/a repo1-host-key-file=/missing' $file";
+    with_changed_files(&primary, "/etc/pgbackrest/pgbackrest.conf", missing_key, || {
         // The repository knows to the second when a segment arrived.
         thread::sleep(Duration::from_secs(2));
         cluster.write(&format!("{}; SELECT pg_switch_wal()", insert("unarchived")))?;
