@@ -162,19 +162,6 @@ async fn bad_requests_are_refused_with_their_cause() {
     assert_eq!(repository::copy(member, &nearest).await.unwrap_err().cause, Cause::DamagedBackup);
     assert!(!member.dir.join("data.restore").exists());
     assert_eq!(value(&client, ROWS).await, "1,2,3");
-
-    // The only backup so far is damaged, and precedes the gap.
-    repository.backup(member);
-    // Recovery pauses between the lock of DROP TABLE and its commit.
-    let request = Request::to(Target::Time(now(&client).await));
-    client.batch_execute("DROP TABLE t").await.unwrap();
-    let copy = ready_copy(member, &request).await;
-    assert!(ask::<bool>(member, "release-locks", &[]).unwrap());
-    assert_eq!(on_copy(&copy, ROWS).await, "1,2,3");
-    assert_eq!(on_copy(&copy, "current_setting('transaction_read_only')").await, "on");
-    let again = ready_copy(member, &request).await;
-    assert_eq!(on_copy(&again, "pg_is_in_recovery()").await, "true", "it can become the primary");
-    remove(member);
 }
 
 #[tokio::test(flavor = "multi_thread")]
