@@ -23,9 +23,9 @@ const PGBACKREST_TIMEOUT: Duration = Duration::from_secs(150);
 const FILE_TIMEOUT: Duration = Duration::from_secs(30);
 const QUERY_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// The number of archived segments, and whether the last attempt failed. An earlier failure no longer matters.
+/// The number of archived segments, whether the last attempt failed, and whether the server is a standby.
 const ARCHIVER_STATUS: &str = "select archived_count, \
-    coalesce(last_failed_time > coalesce(last_archived_time, '-infinity'), false) from pg_stat_archiver";
+    coalesce(last_failed_time > coalesce(last_archived_time, '-infinity'), false), pg_is_in_recovery() from pg_stat_archiver";
 
 impl Remote<'_> {
     /// Runs `pgbackrest check`, which follows a WAL segment into the repository on this host.
@@ -105,32 +105,38 @@ impl Remote<'_> {
             shell.run(&switch, QUERY_TIMEOUT).await?;
         }
         let query = format!("{psql} -c {}", quote(ARCHIVER_STATUS));
-        let count = match poll(ARCHIVER, async || Ok(judge(&shell.run(&query, QUERY_TIMEOUT).await?.stdout))).await? {
-            Ok(count) => return Ok(count),
-            Err(unmet) => unmet.why,
-        };
-        let cause = format!(
-            "the last WAL segment was not archived ({count} archived before it){}",
-            self.journal(POSTGRES_UNIT).await
-        );
-        Err(self.failure(STEP, cause))
+        match poll(ARCHIVER, async || Ok(judge(&shell.run(&query, QUERY_TIMEOUT).await?.stdout))).await? {
+            Ok(count) => Ok(count),
+            Err(unmet) => Err(self.failure(STEP, unmet.why + &self.journal(POSTGRES_UNIT).await)),
+        }
     }
 }
 
-/// Judges the row of [`ARCHIVER_STATUS`]. Both verdicts carry the number of archived segments.
-fn judge(row: &str) -> Verdict<u64, u64> {
-    let (count, has_failed) = row.trim().split_once('|').unwrap_or_default();
-    let count = count.parse().unwrap_or(0);
-    if count > 0 && has_failed == "f" { Verdict::Passed(count) } else { Verdict::Pending(count) }
+/// Judges the row of [`ARCHIVER_STATUS`], and passes with the number of archived segments.
+fn judge(row: &str) -> Verdict<u64> {
+    let (count, flags) = row.trim().split_once('|').unwrap_or_default();
+    match (count.parse().unwrap_or(0), flags) {
+        (_, "f|t" | "t|t") => {
+            Verdict::Failed("it is no longer the primary; see `pghactl why`, and run the installer again".to_owned())
+        }
+        (count @ 1.., "f|f") => Verdict::Passed(count),
+        (count, _) => Verdict::Pending(format!("the last WAL segment was not archived ({count} archived before it)")),
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Verdict::{Passed, Pending};
+    use super::Verdict::{Failed, Passed, Pending};
     use super::*;
 
     #[test]
     fn the_archiver_passes_once_its_last_attempt_has_succeeded() {
-        assert_eq!(["", "0|f\n", "7|t\n", "10|f\n"].map(judge), [Pending(0), Pending(0), Pending(7), Passed(10)]);
+        let verdicts = ["", "0|f|f\n", "7|t|f\n", "10|f|f\n"].map(judge);
+        assert!(matches!(verdicts, [Pending(_), Pending(_), Pending(_), Passed(10)]), "{verdicts:?}");
+    }
+
+    #[test]
+    fn a_failover_is_not_blamed_on_the_archive() {
+        assert!(matches!(judge("0|f|t\n"), Failed(why) if why.contains("no longer the primary")));
     }
 }
