@@ -11,8 +11,8 @@ use crate::repositories::{archiving, backups, s3};
 use crate::sections::{Group, Section};
 use crate::site::Site;
 use crate::{
-    archive, bad_input, disturbances, ensemble, install, intruder, life, package, passwords, pooler, recovery,
-    repository, restore, rollout, rough, tls, upgrade,
+    archive, bad_input, disturbances, ensemble, install, intruder, life, neighbors, package, passwords, pooler,
+    recovery, repository, restore, rollout, rough, tls, upgrade,
 };
 
 const INSTALL: &str = "install";
@@ -46,6 +46,12 @@ pub(crate) fn disturbances() -> Group {
     sections.extend(shared.chain(of_primary).map(|section| section.after(INSTALL).undone_by(disturbances::repair)));
     sections.extend(named_faults(&["power-loss"]).map(|section| section.after(DELAY)));
     Group::new(sections)
+}
+
+pub(crate) fn neighbors() -> Group {
+    let sections = [Section::new("haproxy-reloaded", neighbors::haproxy::reloaded)];
+    let sections = sections.map(|section| section.after(INSTALL).undone_by(neighbors::repair));
+    Group::new([Section::new(INSTALL, neighbors::install)].into_iter().chain(sections).collect())
 }
 
 pub(crate) fn install() -> Group {
@@ -302,6 +308,7 @@ fn each_section_can_be_selected() {
         story,
         faults,
         disturbances,
+        neighbors,
         install,
         lifecycle,
         security,

@@ -14,6 +14,7 @@ mod install;
 mod intruder;
 mod life;
 mod monitoring;
+mod neighbors;
 mod package;
 mod passwords;
 mod pooler;
@@ -46,6 +47,12 @@ fn group_faults() -> Result<()> {
 #[ignore = "needs root: cargo xtask test --long disturbances"]
 fn group_disturbances() -> Result<()> {
     groups::disturbances().run()
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test --long neighbors"]
+fn group_neighbors() -> Result<()> {
+    groups::neighbors().run()
 }
 
 #[test]

@@ -32,6 +32,8 @@ pub(super) enum Group {
     Faults,
     /// Stalls, pauses and outages that must end no session; a frozen primary; the failover delay
     Disturbances,
+    /// Faults and routine administration of the services beside pgha
+    Neighbors,
     /// Invalid input, installation, rolling changes, a killed installer
     Install,
     /// restart, reboot, upgrade, replace and destroy, under load
@@ -154,6 +156,7 @@ impl Group {
             Self::Lab => Ok(lab_tests(suites)?.into_iter().flat_map(|(_, tests)| tests).collect()),
             Self::Faults
             | Self::Disturbances
+            | Self::Neighbors
             | Self::Install
             | Self::Lifecycle
             | Self::Security
@@ -198,6 +201,7 @@ impl Group {
             Self::Lab => stage(&|| lab(run)),
             Self::Faults
             | Self::Disturbances
+            | Self::Neighbors
             | Self::Install
             | Self::Lifecycle
             | Self::Security
