@@ -45,7 +45,7 @@ impl Agent {
                         self.cancel_job().await;
                         return Ok(());
                     },
-                    _ = signals.interrupt.recv() => self.shut_down(),
+                    _ = signals.interrupt.recv() => self.shut_down("SIGINT"),
                     _ = signals.reload.recv() => self.configuration.ask(None),
                     () = self.wake.notified() => {}
                     Some(command) = commands.recv(), if !self.must_fence() => {
@@ -94,6 +94,9 @@ impl Agent {
 
     /// Handles SIGTERM. Returns true if the agent should exit at once, because systemd is restarting it and the lease
     /// outlasts that.
+    ///
+    /// The unit stops the agent with SIGINT, so SIGTERM means a restart unless systemd denies it, as after `kill` or with the
+    /// unit of an earlier release. If no agent follows, the guard fences PostgreSQL.
     async fn terminate(&mut self) -> bool {
         if self.context.config.postgres.supervisor == pgha_core::config::Supervisor::Systemd {
             match systemd::is_restarting_us().await {
@@ -102,15 +105,18 @@ impl Agent {
                     return true;
                 }
                 Ok(false) => {}
-                Err(error) => tracing::debug!(%error, "cannot query systemd for a pending restart; assuming a stop"),
+                Err(error) => {
+                    tracing::warn!(%error, "cannot query systemd; assuming a restart, so PostgreSQL keeps running");
+                    return true;
+                }
             }
         }
-        tracing::info!("received SIGTERM; shutting down");
-        self.shut_down();
+        self.shut_down("SIGTERM");
         false
     }
 
-    fn shut_down(&mut self) {
+    fn shut_down(&mut self, signal: &str) {
+        tracing::info!("received {signal}; shutting down");
         // A shutdown request is always accepted.
         let _ = self.member.ask(Request::Shutdown);
     }

@@ -129,7 +129,9 @@ pub(crate) async fn invocation(unit: &str) -> Result<String, SystemdError> {
 
 /// Whether systemd is stopping this process only to start it again (`systemctl restart`).
 pub(crate) async fn is_restarting_us() -> Result<bool, SystemdError> {
-    within(SHORT, async {
+    /// The lease must outlast both this wait and the restart.
+    const TIMEOUT: Duration = Duration::from_millis(250);
+    within(TIMEOUT, async {
         let bus = Connection::system().await?;
         let manager = ManagerProxy::new(&bus).await?;
         let unit = manager.get_unit_by_pid(std::process::id()).await?;

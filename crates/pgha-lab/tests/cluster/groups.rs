@@ -49,7 +49,10 @@ pub(crate) fn disturbances() -> Group {
 }
 
 pub(crate) fn neighbors() -> Group {
-    let sections = [Section::new("haproxy-reloaded", neighbors::haproxy::reloaded)];
+    let sections = [
+        Section::new("dbus-stopped", neighbors::dbus::stopped),
+        Section::new("haproxy-reloaded", neighbors::haproxy::reloaded),
+    ];
     let sections = sections.map(|section| section.after(INSTALL).undone_by(neighbors::repair));
     Group::new([Section::new(INSTALL, neighbors::install)].into_iter().chain(sections).collect())
 }
