@@ -52,6 +52,7 @@ pub(crate) fn neighbors() -> Group {
     let sections = [
         Section::new("dbus-stopped", neighbors::dbus::stopped),
         Section::new("haproxy-reloaded", neighbors::haproxy::reloaded),
+        Section::new("nftables-flushed", neighbors::firewall::flushed),
     ];
     let sections = sections.map(|section| section.after(INSTALL).undone_by(neighbors::repair));
     Group::new([Section::new(INSTALL, neighbors::install)].into_iter().chain(sections).collect())

@@ -11,6 +11,8 @@ use crate::roles::registry;
 use crate::roles::steps::{Phase, StepBuilder};
 
 const RULES: &str = "/etc/pgha/firewall.nft";
+/// Loads the rules again after a flush.
+const KEEP: &str = "/usr/local/lib/pgha/keep-firewall";
 
 pub(crate) const UNIT: &str = "pgha-firewall.service";
 /// The resource IDs of the rules and of the unit that loads them.
@@ -30,7 +32,9 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) {
         format!("/etc/systemd/system/{UNIT}"),
         include_str!("../../../../../units/systemd/system/pgha-firewall.service"),
     ));
-    steps.add(Phase::Services, Unit::new(UNIT).reload_on([RULES]));
+    steps.directory("/usr/local/lib/pgha", 0o755, "root", "root");
+    steps.file(File::public(KEEP, include_str!("../../../../../units/lib/keep-firewall")).owned(0o755, "root", "root"));
+    steps.add(Phase::Services, Unit::new(UNIT).restart_on([KEEP]).reload_on([RULES]));
 }
 
 /// The addresses and networks that may connect to a port.

@@ -1,6 +1,7 @@
 //! The operating system's services and routine administration neither stop the cluster nor void its guarantees.
 
 pub(crate) mod dbus;
+pub(crate) mod firewall;
 pub(crate) mod haproxy;
 
 use anyhow::Result;
