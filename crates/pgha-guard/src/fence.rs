@@ -30,7 +30,7 @@ impl Fence {
         Cgroup::of(postmaster, &self.unit).is_ok_and(|cgroup| cgroup.is_frozen())
     }
 
-    /// Thaws it, unless `fence_at` has passed by now. It does not log, which could block while PostgreSQL runs; the agent does.
+    /// Thaws it, unless `fence_at` has passed by now. The agent logs that.
     pub(crate) fn thaw(&self, postmaster: Postmaster, fence_at: Instant) {
         let thaw = |cgroup: Cgroup| if clock::now() < fence_at { cgroup.thaw() } else { Ok(()) };
         if let Err(error) = Cgroup::of(postmaster, &self.unit).and_then(thaw) {

@@ -3,6 +3,9 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on says where")]
 
 use std::fs;
+use std::io::Write as _;
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
@@ -24,6 +27,8 @@ struct Member {
     dir: TempDir,
     postmaster: Child,
     guard: Child,
+    /// The other end of the guard's standard error. It is full and never read, like that of a hung journald.
+    _journal: UnixStream,
 }
 
 impl Member {
@@ -51,13 +56,17 @@ impl Member {
              [rest]\nadvertise = \"127.0.0.1:2\"\n[postgres]\nadvertise = \"127.0.0.1:3\"\ndata_dir = \"{data}\"\n"
         );
         fs::write(&config, text).unwrap();
+        let (mut log, journal) = UnixStream::pair().unwrap();
+        log.set_nonblocking(true).unwrap();
+        while log.write_all(b"\n").is_ok() {}
+        log.set_nonblocking(false).unwrap();
         let guard = Command::new(env!("CARGO_BIN_EXE_pgha-guard"))
             .arg("--config")
             .arg(&config)
-            .stderr(Stdio::null())
+            .stderr(Stdio::from(OwnedFd::from(log)))
             .spawn()
             .unwrap();
-        Self { dir, postmaster, guard }
+        Self { dir, postmaster, guard, _journal: journal }
     }
 
     fn run_dir(&self) -> PathBuf {

@@ -9,6 +9,7 @@ pub mod fence_record;
 pub mod files;
 pub mod heartbeat;
 pub mod lease_file;
+mod log_writer;
 pub mod parameters;
 pub mod postmaster;
 mod procfs;

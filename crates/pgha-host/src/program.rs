@@ -1,12 +1,14 @@
 //! Process setup for the agent and the guard: configuration, logging, memory locking and exit codes.
 
-use std::io::IsTerminal;
+use std::io::{IsTerminal, Write as _};
 use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::Context as _;
 use pgha_core::config::Config;
 use tracing_subscriber::filter::{LevelFilter, Targets};
+
+use crate::log_writer;
 
 /// Runs a service with the configuration of `path`: exit code 1 if that fails, 2 if the configuration cannot be used.
 pub fn with_config(path: &Path, run: impl FnOnce(Config) -> anyhow::Result<()>) -> ExitCode {
@@ -52,11 +54,11 @@ pub fn outcome(result: anyhow::Result<()>) -> ExitCode {
     result.map_or_else(|error| refused(&error, 1), |()| ExitCode::SUCCESS)
 }
 
-#[expect(clippy::print_stderr, reason = "the last word of a program that ends")]
 fn refused(error: &anyhow::Error, code: u8) -> ExitCode {
     let program = std::env::args_os().next().unwrap_or_default();
     let name = Path::new(&program).file_name().unwrap_or(&program);
-    eprintln!("{}: {error:#}", name.display());
+    let line = format!("{}: {error:#}\n", name.display());
+    let _ = log_writer::stderr().write_all(line.as_bytes());
     ExitCode::from(code)
 }
 
@@ -98,7 +100,7 @@ pub fn log(quiet: &[&'static str]) {
     let lines = tracing_subscriber::fmt::layer()
         .with_target(false)
         .with_ansi(std::io::stderr().is_terminal())
-        .with_writer(std::io::stderr);
+        .with_writer(log_writer::stderr);
     let registry = tracing_subscriber::registry().with(filter);
     if std::env::var_os("JOURNAL_STREAM").is_some() {
         registry.with(lines.without_time()).init();
