@@ -51,6 +51,7 @@ pub(crate) fn disturbances() -> Group {
 pub(crate) fn neighbors() -> Group {
     let sections = [
         Section::new("dbus-stopped", neighbors::dbus::stopped),
+        Section::new("log-burst", neighbors::journald::burst),
         Section::new("haproxy-reloaded", neighbors::haproxy::reloaded),
         Section::new("nftables-flushed", neighbors::firewall::flushed),
     ];

@@ -1,6 +1,7 @@
-//! What every host gets, regardless of its roles: pgha's directories, memory protection, sudo rules for operators, and the firewall.
+//! What every host gets, regardless of its roles: pgha's directories, memory protection, logging, sudo rules, and the firewall.
 
 pub(crate) mod firewall;
+pub(super) mod logging;
 mod sudoers;
 
 use super::blueprint::HostContext;
@@ -21,6 +22,7 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) {
         "/etc/systemd/system/system.slice.d/00-pgha.conf",
         include_str!("../../../../../units/systemd/system/system.slice.d/00-pgha.conf"),
     ));
+    logging::add(steps);
     sudoers::add(context.cluster, steps);
     firewall::add(context, steps);
 }

@@ -6,6 +6,7 @@ use crate::credentials::pki::{Authority, Pair};
 use crate::inventory::Role;
 use crate::inventory::network::Network;
 use crate::resource::{File, Unit};
+use crate::roles::base::logging::NO_RATE_LIMIT;
 use crate::roles::blueprint::HostContext;
 use crate::roles::steps::{Phase, StepBuilder};
 use crate::roles::template::RenderError;
@@ -14,6 +15,7 @@ use crate::roles::tls_migration::TlsStage;
 const CONFIG: &str = "/etc/haproxy/haproxy.cfg";
 const DROP_IN: &str = "/etc/systemd/system/haproxy.service.d/pgha.conf";
 const PRIORITY: &str = "/etc/systemd/system/haproxy.service.d/pgha-priority.conf";
+const LOGGING: &str = "/etc/systemd/system/haproxy.service.d/00-pgha-logging.conf";
 const RESOLVER: &str = "pgha-resolve.service";
 const RESOLVER_SCRIPT: &str = "/usr/local/lib/pgha/resolve";
 
@@ -26,6 +28,7 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         PRIORITY,
         include_str!("../../../../../units/systemd/system/haproxy.service.d/pgha-priority.conf"),
     ));
+    steps.file(File::public(LOGGING, NO_RATE_LIMIT));
     if encrypted {
         let pki = &context.blueprint.pki;
         let certificate = pki.of(CERTIFICATE, context.host).map(Pair::joined).unwrap_or_default();
@@ -43,7 +46,7 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     );
     let unit = Unit::new(UNIT)
         .restart_on([DROP_IN])
-        .reload_on([CONFIG, SCRIPT, PRIORITY, clients::PATH, CERTIFICATE_FILE, CA_FILE])
+        .reload_on([CONFIG, SCRIPT, PRIORITY, LOGGING, clients::PATH, CERTIFICATE_FILE, CA_FILE])
         .restart_impact("a restart of haproxy.service closes every connection that runs through it");
     steps.add(Phase::Services, unit);
     if context.cluster.with(Role::Postgres).any(|host| Network::parse(&host.cluster_address).is_none()) {

@@ -12,6 +12,7 @@ use super::tls::{TlsFiles, agent_files, postgres_files};
 use super::{agent_config, hba};
 use crate::inventory::model::{Archive, REST_PORT};
 use crate::resource::{Command, File, Unit};
+use crate::roles::base::logging;
 use crate::roles::blueprint::HostContext;
 use crate::roles::legacy::is_format_1;
 use crate::roles::steps::{Phase, StepBuilder};
@@ -99,7 +100,18 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         unit = restart_standby(unit, steps);
     }
     steps.add(Phase::Agents, unit);
+    steps.add(Phase::Cluster, apply_log_settings());
     Ok(())
+}
+
+/// systemd passes a unit's rate limit to journald whenever it runs one of the unit's commands, so no restart is needed.
+fn apply_log_settings() -> Command {
+    let script = format!("! systemctl is-active --quiet {POSTGRES_UNIT} || systemctl reload {POSTGRES_UNIT}");
+    let reload =
+        Command::new("log-settings", "reload PostgreSQL to lift journald's rate limit", script, |facts, before| {
+            facts.runs(POSTGRES_UNIT) && before.changed.contains(&format!("file {}", logging::DROP_IN))
+        });
+    reload.unit(POSTGRES_UNIT)
 }
 
 /// A standby of format 1 cannot stream under the new agent: it lacks `PGSERVICEFILE`, by which it finds its `application_name`.

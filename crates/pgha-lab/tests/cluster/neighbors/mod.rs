@@ -3,6 +3,7 @@
 pub(crate) mod dbus;
 pub(crate) mod firewall;
 pub(crate) mod haproxy;
+pub(crate) mod journald;
 
 use anyhow::Result;
 use pgha_lab::{Target, cluster::BALANCER, faults};
