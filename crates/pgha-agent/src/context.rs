@@ -19,6 +19,7 @@ use crate::config::tls::Certificates;
 use crate::fencing::failsafe_promise::Promises;
 use crate::monitors::balancers::Balancers;
 use crate::monitors::disturbances::store::DisturbanceStore;
+use crate::monitors::fitness::local::LocalChecks;
 use crate::monitors::measurements::Measurements;
 use crate::monitors::newest_restore_test::NewestRestoreTest;
 use crate::monitors::staleness::StalenessTracker;
@@ -49,6 +50,7 @@ pub(crate) struct Context {
     pub(crate) stopping: Arc<AtomicBool>,
     pub(crate) balancers: Balancers,
     pub(crate) disturbances: Arc<DisturbanceStore>,
+    pub(crate) fitness: Arc<LocalChecks>,
     pub(crate) measurements: Arc<Measurements>,
     pub(crate) restore_test: NewestRestoreTest,
     pub(crate) staleness: Mutex<StalenessTracker>,
@@ -96,6 +98,7 @@ impl Context {
             stopping: Arc::default(),
             balancers: Balancers::default(),
             disturbances,
+            fitness: Arc::default(),
             measurements: Arc::default(),
             restore_test: NewestRestoreTest::default(),
             staleness: Mutex::default(),

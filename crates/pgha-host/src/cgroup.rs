@@ -63,3 +63,9 @@ pub fn kill_and_wait(postmaster: Postmaster, unit: &str, timeout: Duration) -> b
     let cgroup = Cgroup::of(postmaster, unit).ok();
     postmaster.kill(timeout, || cgroup.as_ref().is_some_and(Cgroup::is_frozen))
 }
+
+/// Whether the postmaster was started by something else than `unit`, such as `pg_ctl`.
+pub fn is_outside(postmaster: Postmaster, unit: &str) -> bool {
+    let groups = fs::read_to_string(postmaster.proc("cgroup"));
+    groups.is_ok_and(|groups| !groups.split(['/', '\n']).any(|name| name == unit)) && !postmaster.is_exiting()
+}

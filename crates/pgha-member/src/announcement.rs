@@ -1,6 +1,6 @@
 //! The state that a member publishes in its own znode.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use pgha_core::config::Tags;
@@ -8,7 +8,7 @@ use pgha_core::decide::{Memory, Settings, can_lead, is_replay_behind, makes_clus
 use pgha_core::observation::{ControlState, Dcs, JobKind, Observation, Postgres, Role};
 use pgha_core::types::lsn::{Lsn, Timeline};
 use pgha_core::types::name::{Epoch, NodeName, SlotName};
-use pgha_core::wire::{Initialize, Member, MemberRole, MemberState, MemberTags, Znode};
+use pgha_core::wire::{Initialize, Member, MemberRole, MemberState, MemberTags, Unreachable, Znode};
 
 use crate::decode::{Documents, OwnMember};
 use crate::transaction::{Step, Transaction};
@@ -26,6 +26,10 @@ pub struct Standing {
     pub checkpoint_pending: bool,
     /// Nothing about itself keeps it from leading.
     pub can_lead: bool,
+    /// Its Postgres could not be started again.
+    pub cannot_start: bool,
+    /// The other members that it finds unreachable.
+    pub unreachable: BTreeMap<NodeName, Unreachable>,
     /// The member that it streams from in place of the leader.
     pub relay: Option<NodeName>,
     /// The newest leadership that it has seen, where ZooKeeper has lost the records of the cluster.
@@ -77,6 +81,8 @@ impl Standing {
             timeline,
             checkpoint_pending,
             can_lead,
+            cannot_start: observation.obstacles.start.is_some(),
+            unreachable: observation.obstacles.unreachable.clone(),
             relay,
             epoch,
             makes_cluster,
@@ -92,6 +98,8 @@ impl Standing {
         member.timeline = self.timeline;
         member.checkpoint_after_promote = self.checkpoint_pending.then_some(false);
         member.pgha_cannot_lead = !self.can_lead;
+        member.pgha_cannot_start = self.cannot_start;
+        member.pgha_unreachable.clone_from(&self.unreachable);
         member.pgha_epoch = self.epoch;
         member.pgha_makes_cluster = self.makes_cluster;
         member.pgha_replay_behind = self.replay_behind;

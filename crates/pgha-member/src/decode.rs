@@ -273,6 +273,8 @@ fn member_view(member: &wire::Member) -> Member {
         replicatefrom: member.tags.replicatefrom().and_then(|name| NodeName::try_from(name).ok()),
         nostream: member.tags.nostream(),
         can_lead: !member.pgha_cannot_lead,
+        cannot_start: member.pgha_cannot_start,
+        unreachable: member.pgha_unreachable.clone(),
         clonefrom: member.tags.clonefrom(),
         stream: member.pgha_stream.clone(),
         epoch: member.pgha_epoch,

@@ -13,6 +13,7 @@ use pgha_core::diagnostics::reason::Reason;
 use pgha_core::observation::{
     Attachment, Contact, Dcs, Freezer, JobKind, Observation, Outcome, Postgres, Primary, Role, SynchronousCommit,
 };
+use pgha_core::sync::UnfitStandbys;
 use pgha_core::sync::{StandbyNames, SyncMethod};
 use pgha_core::types::lsn::Lsn;
 use pgha_core::types::name::SlotName;
@@ -25,7 +26,8 @@ use crate::mistake::Mistake;
 use crate::model::pooler::DRAIN_TIMEOUT;
 use crate::model::zookeeper::Damage;
 use crate::scenario::{
-    DISTURBANCE_SEEDS, Edit, Fault, Focus, LEADER, POOLER_SEEDS, Planned, RESTORE_SEEDS, SEPARATION_SEEDS, Scenario,
+    DISTURBANCE_SEEDS, Edit, FITNESS_SEEDS, Fault, Focus, LEADER, POOLER_SEEDS, Planned, RESTORE_SEEDS,
+    SEPARATION_SEEDS, Scenario,
 };
 
 /// What is wrong.
@@ -243,6 +245,24 @@ pub enum Mutant {
     KillInSharedStall,
     /// Only the lease follows `failover_delay`.
     IgnoreFailoverDelay,
+    /// Fitness does not count in the choice of synchronous standbys.
+    KeepUnfitStandby,
+    /// A server is stopped although it cannot be started again.
+    StopUnstartable,
+    /// A standby stays outside its unit.
+    StayOutsideUnit,
+    /// After a promotion has failed, `sync` makes no other member eligible.
+    KeepSyncAfterFailure,
+    /// A promotion may hang forever before it begins.
+    AwaitHungPromotion,
+    /// A leader that cannot write its lease file keeps the lock.
+    KeepLockWithoutLease,
+    /// A primary that no client reaches stays.
+    StayUnreachable,
+    /// A leader names a successor that lacks some of its WAL.
+    NameLaggingSuccessor,
+    /// The WAL of any crashed primary is taken to end before the fork point.
+    AssumeBehindFork,
 }
 
 impl Mutant {
@@ -280,6 +300,14 @@ impl Mutant {
             | Self::DropStandbysAtThaw
             | Self::IgnoreFailoverDelay
             | Self::KillInSharedStall => DISTURBANCE_SEEDS,
+            Self::KeepUnfitStandby
+            | Self::StopUnstartable
+            | Self::StayOutsideUnit
+            | Self::KeepSyncAfterFailure
+            | Self::AwaitHungPromotion
+            | Self::KeepLockWithoutLease
+            | Self::StayUnreachable
+            | Self::NameLaggingSuccessor => FITNESS_SEEDS,
             _ => 0,
         }
     }
@@ -400,6 +428,24 @@ impl Mutant {
             Self::ServeAbandonedData => {
                 if let Some(record) = &mut *cluster.restore {
                     record.restored = None;
+                }
+            }
+            Self::StopUnstartable if observation.request.is_some() => observation.obstacles.start = None,
+            Self::KeepLockWithoutLease if cluster.leader.as_ref().is_some_and(|it| it.is_my_session) => {
+                observation.obstacles.promotion = None;
+            }
+            Self::StayOutsideUnit => observation.obstacles.outside_unit = false,
+            Self::AwaitHungPromotion => {
+                if let Some(job) = observation.job.as_mut().filter(|job| job.kind == JobKind::Promote) {
+                    job.since = observation.now;
+                }
+            }
+            Self::StayUnreachable if observation.lease.is_some() => {
+                cluster.members.values_mut().for_each(|member| member.unreachable.clear());
+            }
+            Self::NameLaggingSuccessor if observation.lease.is_some() => {
+                for peer in observation.peers.iter_mut().flat_map(|peers| peers.positions.values_mut()) {
+                    peer.position.0 = u64::MAX;
                 }
             }
             Self::TrustOldSession => observation.logins = None,
@@ -546,6 +592,10 @@ impl Mutant {
     /// Changes what a decision orders.
     pub(crate) fn distort(self, turn: &mut Turn, memory: &mut Memory) {
         match self {
+            Self::KeepUnfitStandby => memory.leading.unfit = UnfitStandbys::default(),
+            Self::KeepSyncAfterFailure if turn.actions.contains(&Action::ForgetLease) && turn.observation.postgres.is_up() => {
+                turn.actions.retain(|action| !matches!(action, Action::Write(Write::WriteSync { .. })));
+            }
             Self::NoFence => turn.actions.retain(|action| !matches!(action, Action::Fence | Action::Freeze)),
             Self::ThawWithoutLease if matches!(turn.actions.front(), Some(Action::Write(_))) && turn.reason == Reason::Frozen => {
                 turn.actions.push_front(Action::Thaw);

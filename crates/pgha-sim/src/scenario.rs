@@ -2,6 +2,7 @@
 
 mod candidates;
 mod disturbances;
+mod fitness;
 mod focus;
 mod mistakes;
 mod plan;
@@ -17,8 +18,9 @@ use pgha_core::types::time::Millis;
 use pgha_core::wire::{ClusterSettings, SynchronousMode};
 
 pub use disturbances::DISTURBANCE_SEEDS;
+pub use fitness::FITNESS_SEEDS;
 pub use focus::Focus;
-pub use plan::Disturbance;
+pub use plan::{Defect, Disturbance};
 pub use plan::{Edit, FAULTS_OVER, Fault, LEADER, Moment, Planned, Replay, Strike};
 pub(crate) use plan::{FIRST_FAULT, HEALING, LAST_FAULT, QUIET};
 pub use pooler::POOLER_SEEDS;
@@ -76,6 +78,8 @@ pub struct Scenario {
     pub has_pooler: bool,
     /// Its only faults are disturbances, which must end no session and change no role.
     pub rides_out: bool,
+    /// Its only faults are those of `fitness`, so that a fit successor is always there.
+    pub has_fit_successor: bool,
     /// This member's agent neither freezes its primary nor waits for a frozen one, like those of earlier releases.
     pub released_agent: Option<usize>,
     /// Everything that will happen.
@@ -106,6 +110,9 @@ impl Scenario {
     /// The scenario of a seed.
     pub fn of(seed: u64) -> Self {
         let drawn = Self::drawn(seed);
+        if (FITNESS_SEEDS..DISTURBANCE_SEEDS).contains(&seed) {
+            return drawn.with_unfit_members();
+        }
         if (DISTURBANCE_SEEDS..SEPARATION_SEEDS).contains(&seed) {
             return if seed % 32 == 31 { drawn.with_late_returns() } else { drawn.with_disturbances() };
         }
@@ -117,6 +124,35 @@ impl Scenario {
         }
         let faults = restores::episodes(&mut fastrand::Rng::with_seed(!seed), drawn.members);
         Self { relay: None, spare: None, one_link: false, calm: false, focus: None, faults, ..drawn }
+    }
+
+    /// Adds unfit members. Half of these histories keep their other faults, and then check only the other invariants.
+    fn with_unfit_members(self) -> Self {
+        let mut rng = fastrand::Rng::with_seed(!self.seed);
+        let mut faults = fitness::episodes(&mut rng, self.members);
+        if rng.bool() && self.allows_more_faults() {
+            faults.extend(&self.faults);
+            faults.sort_by_key(|planned| planned.at);
+            return Self { faults, ..self };
+        }
+        let ClusterSettings { synchronous_mode, early_failover, .. } = self.settings;
+        Self {
+            settings: ClusterSettings { synchronous_mode, early_failover, ..ClusterSettings::default() },
+            timing: Timing::default(),
+            servers: 3,
+            without_watchdog: None,
+            nofailover: None,
+            relay: None,
+            nostream: None,
+            spare: None,
+            one_link: false,
+            calm: false,
+            focus: None,
+            late_effects: false,
+            has_fit_successor: true,
+            faults,
+            ..self
+        }
     }
 
     /// Adds a pooler and planned stops. Half of these histories keep their other faults, unless those must be the only ones.
@@ -450,6 +486,7 @@ impl Scenario {
             late_effects: !calm && !is_isolated && fastrand::Rng::with_seed(seed ^ 0x5EED_0015).u8(0..3) == 0,
             has_pooler: false,
             rides_out: false,
+            has_fit_successor: false,
             released_agent: (seed % 5 == 3).then(|| fastrand::Rng::with_seed(!seed).usize(..members)),
             faults,
         }

@@ -37,7 +37,8 @@ impl Agent {
     /// Without systemd, PostgreSQL has no cgroup of its own by design.
     fn missing_freezer(&self, input: &LoopInput) -> Option<Finding> {
         let is_expected = self.context.config.postgres.supervisor == Supervisor::Systemd && input.heartbeat.is_some();
-        if !is_expected || input.observation.freezer != Freezer::Unavailable {
+        if !is_expected || input.observation.freezer != Freezer::Unavailable || input.observation.obstacles.outside_unit
+        {
             return None;
         }
         let error = self.probe.cgroup().err().filter(|_| self.probe.postmaster().is_some())?;

@@ -6,17 +6,17 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use pgha_client::Client;
-use pgha_core::config::join_host_port;
+use pgha_core::config::{Supervisor, join_host_port};
 use pgha_core::decide::scheduled_restart;
 use pgha_core::diagnostics::failure::Failure;
 use pgha_core::observation::{
-    Attachment, DataDirHistory, Dcs, EndedJob, JobKind, LoginFailure, Observation, Outcome, Postgres, Role, Running,
-    Watchdog,
+    Attachment, DataDirHistory, Dcs, EndedJob, JobKind, LoginFailure, Observation, Obstacles, Outcome, Postgres, Role,
+    Running, Watchdog,
 };
 use pgha_core::postgres::capacity;
 use pgha_core::types::lsn::Timeline;
 use pgha_core::wire;
-use pgha_host::{clock, heartbeat};
+use pgha_host::{cgroup, clock, heartbeat};
 use pgha_member::deadlines::look_within;
 use pgha_member::decode::Documents;
 use pgha_member::schedule::Due;
@@ -98,6 +98,7 @@ impl Agent {
             archived_timeline: self.monitors.stray_timelines.poll(&self.context, &dcs, &postgres, now),
             copy_promotion: self.copy_promoter.as_ref().map(CopyPromoter::view),
             logins,
+            obstacles: self.obstacles(&postgres, &documents),
             watchdog: self.watchdog.state(),
             freezer: self.probe.freezer(),
             guard_alive: heartbeat::is_alive(&self.context.config.run_dir, now),
@@ -114,6 +115,19 @@ impl Agent {
             ..self.member.observation(now, dcs, postgres, &self.context.promises.lock())
         };
         LoopInput { observation: Arc::new(observation), documents: Arc::new(documents), snapshot, heartbeat, looked }
+    }
+
+    fn obstacles(&mut self, postgres: &Postgres, documents: &Documents) -> Obstacles {
+        let (config, now) = (&self.context.config, clock::now());
+        let is_running =
+            matches!(postgres, Postgres::Running(_) | Postgres::Refusing { .. } | Postgres::Unresponsive { .. });
+        let supervised =
+            self.probe.postmaster().filter(|_| is_running && config.postgres.supervisor == Supervisor::Systemd);
+        Obstacles {
+            outside_unit: supervised.is_some_and(|postmaster| cgroup::is_outside(postmaster, &config.postgres.unit)),
+            unreachable: self.monitors.ports.poll(&self.context, documents, now),
+            ..self.context.fitness.poll(config, is_running, now)
+        }
     }
 
     fn failing_logins(

@@ -81,9 +81,19 @@ pub(crate) async fn promote(
     let reserved = step(|| timeline_reservation::take(data_dir, own, timeline))
         .await
         .and_then(|()| timeline_reservation::order(run_dir, timeline));
-    reserved.map_err(JobError::failed("reserving timeline IDs in pg_wal"))?;
-    let recorded = step(|| context.data_dir_history.record(|it| it.promotes(epoch, timeline))).await;
-    recorded.map_err(JobError::failed("recording the promotion"))?;
+    let prepared = async {
+        reserved.map_err(JobError::failed("reserving timeline IDs in pg_wal"))?;
+        let recorded = step(|| context.data_dir_history.record(|it| it.promotes(epoch, timeline))).await;
+        recorded.map_err(JobError::failed("recording the promotion"))
+    };
+    if let Err(failure) = prepared.await {
+        // The standby keeps running, and must be able to follow another member's timeline.
+        let undone = step(|| timeline_reservation::forget_dangling(data_dir, own)).await;
+        if let Err(error) = undone.and(timeline_reservation::forget_order(run_dir)) {
+            tracing::warn!(%error, "cannot remove the files of the failed promotion");
+        }
+        return Err(failure);
+    }
     let postmaster = step(|| Postmaster::find(data_dir)).await;
     // Nothing that can block may run between the check of the clock and `pg_promote`.
     connection.ready().await.map_err(asking())?;

@@ -18,7 +18,7 @@ use crate::postgres::config::upstream::Upstream;
 use crate::postgres::config::validation::member::validate;
 use crate::postgres::config::validation::validator::Reader;
 use crate::postgres::datadir::external::{self, tablespaces};
-use crate::postgres::datadir::{own_files, slots};
+use crate::postgres::datadir::{own_files, slots, wal_end};
 use crate::postgres::process::supervisor;
 use crate::quarantine::divergence::DivergencePoint;
 use crate::quarantine::save::save_wal;
@@ -43,6 +43,16 @@ pub(crate) async fn rewind(
     }
     if let Some(why) = step(|| external::missing(data_dir, context.config.postgres.version)).await {
         return Err(JobError::environment(why));
+    }
+    // A promotion that the control file does not show may have written WAL on another timeline.
+    let history = context.data_dir_history.read();
+    let begun = history.promoted_to.max(history.promoting_to);
+    if let Some(fork) = divergence.filter(|fork| begun <= Some(fork.timeline))
+        && wal_end::is_before(&context.config, fork.at).await.map_err(JobError::failed("reading the local WAL"))?
+    {
+        tracing::info!(fork = %fork.at, "the local WAL ends before the fork point, so no rewind is needed");
+        let recorded = step(|| context.data_dir_history.record(|it| it.ends_before = Some(fork.at))).await;
+        return recorded.map_err(JobError::failed("recording the end of the WAL"));
     }
     let wanted = source::tablespaces(&context, &from).await?;
     let fit = step(|| tablespaces::check_new(&wanted, data_dir, context.config.postgres.version)).await;

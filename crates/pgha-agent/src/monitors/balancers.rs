@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use pgha_core::types::name::NodeName;
 use pgha_core::types::time::{Instant, Millis};
 use pgha_host::clock;
 
@@ -17,7 +18,11 @@ const FORGOTTEN: Millis = Millis::from_secs(600);
 const TIMEOUT: Duration = Duration::from_millis(2500);
 
 #[derive(Debug, Default)]
-pub(crate) struct Balancers(Mutex<BTreeMap<(IpAddr, Clients), Answer>>);
+pub(crate) struct Balancers {
+    answers: Mutex<BTreeMap<(IpAddr, Clients), Answer>>,
+    /// The last header `X-Pgha-Ports` of each, such as `db1=1,db2=0`: the members whose ports it can connect to.
+    ports: Mutex<BTreeMap<IpAddr, (Instant, String)>>,
+}
 
 /// Which clients a health check is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,7 +43,7 @@ struct Answer {
 
 impl Balancers {
     fn answers(&self) -> MutexGuard<'_, BTreeMap<(IpAddr, Clients), Answer>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.answers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records a response to a load balancer. `certified`: it presented a certificate from the cluster CA.
@@ -51,6 +56,19 @@ impl Balancers {
         if pause.is_none() {
             answers.retain(|_, answer| at.since(answer.at) < FORGOTTEN);
         }
+    }
+
+    /// Records which members a load balancer can connect to. An earlier configuration does not say.
+    pub(crate) fn reported(&self, balancer: IpAddr, ports: &str) {
+        self.ports.lock().unwrap_or_else(PoisonError::into_inner).insert(balancer, (clock::now(), ports.to_owned()));
+    }
+
+    /// Whether the load balancers reach other members, and none of them reaches this one.
+    pub(crate) fn none_reaches(&self, member: &NodeName, now: Instant) -> bool {
+        let mut reports = self.ports.lock().unwrap_or_else(PoisonError::into_inner);
+        reports.retain(|_, (at, _)| now.since(*at) < LATELY + LATELY);
+        let misses = |ports: &str| ports.split(',').any(|port| port.strip_suffix("=0") == Some(member.as_str()));
+        reports.values().any(|(_, ports)| ports.contains("=1")) && reports.values().all(|(_, ports)| misses(ports))
     }
 
     /// Waits, at most for `timeout`, until every load balancer has been told to send no new clients.

@@ -10,6 +10,7 @@ pub(crate) mod databases;
 pub(crate) mod disk;
 pub(crate) mod disturbances;
 mod failovers;
+pub(crate) mod fitness;
 pub(crate) mod logins;
 pub(crate) mod measurements;
 pub(crate) mod newest_restore_test;

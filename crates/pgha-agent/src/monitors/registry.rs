@@ -15,6 +15,7 @@ use super::databases::Databases;
 use super::disk::DiskProbe;
 use super::disturbances::watch::DisturbanceWatch;
 use super::failovers::FailoverWatch;
+use super::fitness::ports::PortWatch;
 use super::logins::Logins;
 use super::poolers::PoolerWatch;
 use super::readiness::Readiness;
@@ -33,6 +34,7 @@ pub(crate) struct Monitors {
     pub(crate) disk: DiskProbe,
     pub(crate) disturbances: DisturbanceWatch,
     pub(crate) logins: Logins,
+    pub(crate) ports: PortWatch,
     pub(crate) replication: LogWatcher,
     pub(crate) stray_timelines: TimelineWatch,
     pub(crate) zookeeper_leader: ZooKeeperLeader,
@@ -50,6 +52,7 @@ pub(crate) struct Monitors {
 impl Monitors {
     /// Starts the checks that have a thread of their own. The others start when they are first polled.
     pub(crate) fn start(context: &Arc<Context>) -> io::Result<Self> {
+        context.fitness.clone().start(context.config.clone())?;
         Ok(Self {
             archive_wait: ArchiveWait::new(),
             disk: DiskProbe::begin(
@@ -59,6 +62,7 @@ impl Monitors {
             )?,
             disturbances: DisturbanceWatch::start(context)?,
             logins: Logins::default(),
+            ports: PortWatch::default(),
             replication: LogWatcher::default(),
             stray_timelines: TimelineWatch::default(),
             zookeeper_leader: ZooKeeperLeader::resume(context),

@@ -96,6 +96,10 @@ pub(super) async fn answer<B>(
         let clients = if check == Check::Primary { Clients::Writers } else { Clients::Readers };
         let certified = matches!(peer, PeerIdentity::Agent | PeerIdentity::Certified);
         api.context.balancers.told(from.to_canonical(), clients, healthy, certified);
+        if certified && check == Check::Primary {
+            let ports = request.headers().get("x-pgha-ports").and_then(|ports| ports.to_str().ok());
+            api.context.balancers.reported(from.to_canonical(), ports.unwrap_or_default());
+        }
     }
     let may_resume = check == Check::Primary && published.service.keeps_sessions;
     let status = match balancer {

@@ -9,6 +9,7 @@ use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use jiff::Timestamp;
 use pgha_core::decide::scheduled_restart::{Conditions, Member, Scheduled};
+use pgha_core::diagnostics::reason::Reason;
 use pgha_core::observation::{JobKind, Request};
 use pgha_core::wire::rest::{RestartBody, drain_refusal};
 use pgha_core::wire::{IsoTime, ParseIsoTimeError};
@@ -35,8 +36,9 @@ pub(super) async fn restart(State(api): State<Api>, Now(published): Now, body: B
     if published.documents.leader.is_none() {
         return Err(Refusal::unavailable("the cluster has no leader, can not restart"));
     }
+    refuse_for(api.context.fitness.start_obstacle().await)?;
     let before = published.status.postmaster_start_time.clone();
-    let begun = clock::now();
+    let (begun, requested) = (clock::now(), Timestamp::now());
     request(&api, &published, Request::restart(asked.force)).await?;
     let mut published = api.published.clone();
     let patience = asked.timeout.map_or(Duration::from_secs(60), pgha_core::types::time::Millis::duration);
@@ -48,6 +50,12 @@ pub(super) async fn restart(State(api): State<Api>, Now(published): Now, body: B
             let started = &now.status.postmaster_start_time;
             if now.running && started.is_some() && *started != before {
                 return Ok(());
+            }
+            if let Some((refusal @ Reason::RestartRefused { .. }, since)) = &now.reason
+                && *since >= requested
+                && now.failed_job.as_ref().is_none_or(|failed| failed.at < begun)
+            {
+                return Err(refusal.to_string());
             }
             let of_it =
                 |failed: &&Arc<FailedJob>| matches!(failed.job, JobKind::Stop | JobKind::Start) && failed.at >= begun;
@@ -69,6 +77,12 @@ pub(super) async fn restart(State(api): State<Api>, Now(published): Now, body: B
         Ok(()) => Ok("restarted successfully".into_response()),
         Err(why) => Err(Refusal::unavailable(format_args!("restart failed: {why}"))),
     }
+}
+
+fn refuse_for(obstacle: Option<String>) -> Result<(), Refusal> {
+    let refusal =
+        |why| Refusal::unavailable(format_args!("refused, because PostgreSQL could not be started again: {why}"));
+    obstacle.map(refusal).map_or(Ok(()), Err)
 }
 
 async fn schedule(api: &Api, published: &StatusSnapshot, body: RestartBody, text: &str) -> Answer {
@@ -109,6 +123,7 @@ pub(super) async fn reinitialize(State(api): State<Api>, Now(published): Now) ->
     if let Some(job) = published.job {
         return Err(Refusal::unavailable(format_args!("{job} already in progress")));
     }
+    refuse_for(api.context.fitness.launch_obstacle().await)?;
     request(&api, &published, Request::Reinitialize).await?;
     Ok("reinitialize started".into_response())
 }

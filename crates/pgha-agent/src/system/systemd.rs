@@ -40,6 +40,8 @@ trait Unit {
     #[zbus(property)]
     fn active_state(&self) -> zbus::Result<String>;
     #[zbus(property)]
+    fn load_state(&self) -> zbus::Result<String>;
+    #[zbus(property)]
     fn job(&self) -> zbus::Result<(u32, OwnedObjectPath)>;
     #[zbus(property, name = "InvocationID")]
     fn invocation_id(&self) -> zbus::Result<Vec<u8>>;
@@ -75,6 +77,18 @@ pub(crate) async fn start(unit: &str, may_start: impl FnOnce() -> bool) -> Resul
             return Ok(false);
         }
         manager.start_unit(unit, "replace").await.map(|_| true)
+    })
+    .await
+}
+
+/// The load state of `unit`. Fails unless polkit authorizes the first call of [`start`], which has no effect on a running unit.
+pub(crate) async fn authorized_load_state(unit: &str) -> Result<String, SystemdError> {
+    within(LONG, async {
+        let bus = Connection::system().await?;
+        let manager = ManagerProxy::new(&bus).await?;
+        let path = manager.load_unit(unit).await?;
+        manager.reset_failed_unit(unit).await?;
+        UnitProxy::builder(&bus).path(path).cache_properties(CacheProperties::No).build().await?.load_state().await
     })
     .await
 }

@@ -1,9 +1,9 @@
 //! Whether this member is eligible for promotion, judging only by its own state.
 
-use super::memory::{Backoff, Memory};
+use super::memory::Memory;
 use super::settings::Settings;
 use crate::diagnostics::reason::Reason;
-use crate::observation::{Disk, JobKind, Observation, Postgres, Watchdog};
+use crate::observation::{Dcs, Disk, JobKind, Observation, Postgres, Watchdog};
 
 /// Whether this member is eligible. It publishes that for the members that would wait for it.
 pub fn can_lead(settings: &Settings, memory: &Memory, obs: &Observation) -> bool {
@@ -33,8 +33,14 @@ pub(super) fn why_ineligible(settings: &Settings, memory: &Memory, obs: &Observa
         Some(Reason::PostgresRefuses { refusal: refusal.clone() })
     } else if let Postgres::Unresponsive { was_primary: false, failure, .. } = &obs.postgres {
         Some(Reason::PostgresUnresponsive { why: failure.why.clone() })
+    } else if let Some(failed) = memory.backs_off(JobKind::Promote, obs.now) {
+        Some(failed.reason())
+    } else if let Some(why) = &obs.obstacles.promotion {
+        Some(Reason::PromotionBlocked { why: why.clone() })
+    } else if let Dcs::Seen(cluster) = &obs.dcs {
+        cluster.unreachable(&settings.me).map(|why| Reason::Unreachable { why })
     } else {
-        memory.backs_off(JobKind::Promote, obs.now).map(Backoff::reason)
+        None
     }
 }
 

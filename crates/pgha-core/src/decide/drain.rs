@@ -31,6 +31,10 @@ pub(super) fn canceled_switchover(view: &View<'_>, failover: i32) -> Option<Stri
 /// Stops Postgres for a requested restart, or reports that the last one was canceled.
 pub(super) fn requested_restart(view: &mut View<'_>, checkpoint: bool) -> Option<Verdict> {
     if let Some(request) = view.obs.request.filter(|request| request.is_restart()) {
+        if let Some(why) = &view.obs.obstacles.start {
+            let reason = Reason::RestartRefused { why: format!("PostgreSQL could not be started again: {why}") };
+            return Some(Verdict { reason, actions: vec![], wake: SETTLING });
+        }
         view.memory.switchover_drain = None;
         let stop = Action::Stop { checkpoint, drain: mode(view, request == Request::ForcedRestart) };
         return Some(Verdict { reason: Reason::Restarting, actions: vec![stop], wake: view.timing().heartbeat });

@@ -12,7 +12,8 @@ use crate::observation::{Cluster, JobKind, LoginCause, LoginFailure};
 pub(super) fn of_primary<'a>(view: View<'a>, cluster: &Cluster, has_candidate: bool) -> ControlFlow<Verdict, View<'a>> {
     let candidate_for = view.memory.logins.candidate_for(has_candidate, view.obs.now);
     let Some(failure) = due(&view) else { return Continue(view) };
-    let (synchronous, restart_helps) = (cluster.settings().is_synchronous(), failure.cause.restart_helps());
+    let (synchronous, restart_helps) =
+        (cluster.settings().is_synchronous(), failure.cause.restart_helps() && view.can_start());
     // If every member has the fault, a standby looks healthy for a moment after its start, or if the repair reaches it first.
     let has_candidate = candidate_for.is_some_and(|length| restart_helps || length >= view.timing().base_ttl());
     // The faults that a restart repairs can cut a clean stop short, and an asynchronous standby would then lack commits.
@@ -29,7 +30,7 @@ pub(super) fn of_standby(view: View<'_>, primary_is_healthy: bool) -> ControlFlo
         return Continue(view);
     }
     let may_help = |cause| primary_is_healthy && matches!(cause, LoginCause::Resources | LoginCause::Files);
-    match due(&view).filter(|failure| failure.cause.restart_helps() || may_help(failure.cause)) {
+    match due(&view).filter(|failure| view.can_start() && (failure.cause.restart_helps() || may_help(failure.cause))) {
         Some(failure) => Break(stop(view, failure, Remedy::Restart, false)),
         None => Continue(view),
     }

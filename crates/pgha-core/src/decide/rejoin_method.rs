@@ -66,7 +66,7 @@ pub fn plan(
     }
     let parted = data_dir_history.rewind_unfinished
         || lowest > RejoinStep::Restart
-        || has_diverged(control, leader_timeline, history)
+        || has_diverged(control, data_dir_history, leader_timeline, history)
         || has_abandoned_timeline(data_dir_history, leader_timeline, history);
     // If two members began the same timeline, pg_rewind would see no divergence, or too little of it.
     let hidden = has_duplicate_timeline(data_dir_history, me, history)
@@ -106,7 +106,12 @@ fn has_abandoned_timeline(data_dir_history: &DataDirHistory, leader_timeline: Ti
     })
 }
 
-fn has_diverged(control: &Control, leader_timeline: Timeline, history: &History) -> bool {
+fn has_diverged(
+    control: &Control,
+    data_dir_history: &DataDirHistory,
+    leader_timeline: Timeline,
+    history: &History,
+) -> bool {
     if control.timeline == leader_timeline {
         // Only a duplicate timeline ID could make this a crashed primary of the leader's timeline, because each leader
         // promotes to a new one.
@@ -122,7 +127,9 @@ fn has_diverged(control: &Control, leader_timeline: Timeline, history: &History)
         ControlState::ShutDownInRecovery | ControlState::InArchiveRecovery => control.min_recovery_end > end,
         // It may have written WAL that no standby received; pg_rewind finds out after crash recovery. A clone that was
         // never started shows its source's state, and has a backup label.
-        ControlState::InProduction | ControlState::Other => !control.backup_label,
+        ControlState::InProduction | ControlState::Other => {
+            !control.backup_label && data_dir_history.ends_before.is_none_or(|limit| limit > end)
+        }
     }
 }
 
@@ -194,6 +201,7 @@ mod tests {
             state,
             checkpoint: Lsn(checkpoint),
             min_recovery_end: Lsn(checkpoint),
+            segment_size: None,
             backup_label: false,
             standby_signal: matches!(state, ControlState::ShutDownInRecovery | ControlState::InArchiveRecovery),
         }

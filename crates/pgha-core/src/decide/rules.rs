@@ -39,7 +39,11 @@ pub fn decide(settings: &Settings, memory: &Memory, obs: &Observation) -> Decisi
 pub fn decide_with(settings: &Settings, mut memory: Memory, obs: &Observation) -> Decision {
     update_memory::update(&mut memory, settings, obs);
     let Verdict { reason, actions, wake } = match rules(View { settings, memory: &mut memory, obs }) {
-        Break(verdict) => failsafe::overdue_renewal(&mut View { settings, memory: &mut memory, obs }, verdict),
+        Break(verdict) => {
+            let view = &mut View { settings, memory: &mut memory, obs };
+            let verdict = failsafe::overdue_renewal(view, verdict);
+            leader::restore_sync(view, verdict)
+        }
         Continue(never) => match never {},
     };
     for action in &actions {

@@ -85,7 +85,7 @@ pub(super) fn to_copy(
     leader: &NodeName,
     standby: &Standby,
 ) -> BTreeSet<SlotName> {
-    let barred = view.settings.nofailover || view.settings.nostream;
+    let barred = view.settings.nofailover || view.settings.nostream || !view.can_start();
     let asked = cluster.request(view.obs.wall_clock).is_some();
     if barred || cluster.settings().pause || asked || view.backing_off(JobKind::CopySlots).is_some() {
         return BTreeSet::new();

@@ -87,6 +87,11 @@ impl View<'_> {
         lacks_watchdog(self.settings, self.obs)
     }
 
+    /// Whether Postgres could be started again. If not, it is stopped only for safety or on an operator's order.
+    pub(super) fn can_start(&self) -> bool {
+        self.obs.obstacles.start.is_none()
+    }
+
     pub(super) fn failing_disk(&self) -> Option<Disk> {
         failing_disk(self.settings, self.memory, self.obs)
     }

@@ -8,6 +8,7 @@ use std::fmt;
 use crate::observation::{Disk, JobKind, Refusal, Shortage};
 use crate::types::lsn::Lsn;
 use crate::types::name::{NodeName, SystemId};
+use crate::wire::Unreachable;
 
 /// How much attention a reason needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -104,6 +105,14 @@ reasons! {
     FailingOverForLogins { why: String } = "failing_over_for_logins", Warning, "new clients cannot log in: stopping PostgreSQL to fail over to a healthy standby; error: {why}";
     /// Any role.
     RestartingForLogins { why: String } = "restarting_for_logins", Warning, "new clients cannot log in: restarting PostgreSQL; error: {why}";
+    /// Standby.
+    RestartingInUnit = "restarting_in_unit", Warning, "PostgreSQL was started outside its systemd unit: restarting it";
+    /// Leader.
+    StoppingUnreachable { why: Unreachable } = "stopping_unreachable", Warning, "stopping this primary to hand over, because {why}";
+    /// Leader.
+    SeekingSuccessor { why: String } = "seeking_successor", Warning, "waiting for a standby to get all of this member's WAL, because {why}";
+    /// Leader.
+    NamingSuccessor { successor: NodeName } = "naming_successor", Warning, "{successor} has all of this member's WAL: releasing the leader lock";
     /// Leader.
     HandingOver { to: String } = "handing_over", Notice, "shutting PostgreSQL down for a switchover to {to}";
     /// Leader.
@@ -259,6 +268,10 @@ reasons! {
     ReplayPaused { shortage: Shortage } = "replay_paused", Warning, "no leader; WAL replay is paused because {shortage}: PostgreSQL needs a restart before it can be promoted";
     /// No leader.
     LoginsFail { why: String } = "logins_fail", Warning, "no leader; this member is not a candidate, because new clients cannot log in to it: {why}";
+    /// No leader.
+    PromotionBlocked { why: String } = "promotion_blocked", Warning, "no leader; this member is not a candidate, because its promotion would fail: {why}";
+    /// No leader.
+    Unreachable { why: Unreachable } = "unreachable", Warning, "no leader; this member is not a candidate, because {why}";
     /// No leader.
     OtherCandidate { candidate: NodeName } = "other_candidate", Info, "no leader; {candidate} is the requested candidate";
     /// No leader.

@@ -14,7 +14,7 @@ use crate::types::name::{Epoch, NodeName, SlotName, StreamName};
 use crate::types::time::Instant;
 use crate::wire::{
     ClusterConfig, ClusterSettings, Document, EpochRecord, FailoverRequest, FailsafeRecord, Initialize, PermanentSlot,
-    RestoreRecord, Status, SyncRecord,
+    RestoreRecord, Status, SyncRecord, Unreachable,
 };
 
 /// ZooKeeper, as far as it answers.
@@ -151,6 +151,12 @@ impl Cluster {
         let same = self.status.timeline.is_some_and(|on| timeline <= on);
         (same && confirmed.ahead_of(position) > torn_tail_bytes).then_some(confirmed)
     }
+
+    /// Whether all other members find this one unreachable. A single report may be due to the member that makes it.
+    pub fn unreachable(&self, member: &NodeName) -> Option<Unreachable> {
+        let mut others = self.members.iter().filter(|(name, _)| *name != member);
+        others.try_fold(None, |worst, (_, other)| Some(Some(*other.unreachable.get(member)?).max(worst)))?
+    }
 }
 
 /// Owner of the `leader` znode.
@@ -190,6 +196,12 @@ pub struct Member {
     pub nostream: bool,
     /// Nothing about it keeps it from leading: no tag, no broken disk, no missing watchdog.
     pub can_lead: bool,
+    /// Its Postgres could not be started again.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub cannot_start: bool,
+    /// The other members that it finds unreachable.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub unreachable: BTreeMap<NodeName, Unreachable>,
     /// Tag `clonefrom`: new members are copied from it rather than from the leader.
     pub clonefrom: bool,
     /// The name under which its Postgres streams, where it is known.
@@ -222,6 +234,8 @@ impl Default for Member {
             replicatefrom: None,
             nostream: false,
             can_lead: true,
+            cannot_start: false,
+            unreachable: BTreeMap::new(),
             clonefrom: false,
             stream: None,
             epoch: None,
@@ -234,6 +248,11 @@ impl Default for Member {
 }
 
 impl Member {
+    /// Whether it may be chosen as the next primary. One that merely cannot be restarted still takes over from a lost primary.
+    pub fn is_fit(&self) -> bool {
+        self.can_lead && !self.cannot_start
+    }
+
     /// The connection of its standby to a primary, if it streams.
     pub fn sender_in<'a>(&self, primary: &'a Primary) -> Option<&'a Sender> {
         let stream = self.stream.as_ref()?;

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::types::lsn::{Lsn, Timeline};
+use crate::types::lsn::{Lsn, SegmentSize, Timeline};
 use crate::types::name::SystemId;
 
 /// The output of `pg_controldata`, and the marker files in the data directory.
@@ -22,6 +22,21 @@ pub struct Control {
     pub standby_signal: bool,
     /// `backup_label` exists: the directory was cloned or rewound, and has not been started yet.
     pub backup_label: bool,
+    /// `wal_segment_size`; journals of earlier releases lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub segment_size: Option<SegmentSize>,
+}
+
+impl Control {
+    /// Where the WAL before the shutdown checkpoint of a primary ends. With archiving, that record is the first of a segment
+    /// which is not archived (`ShutdownXLOG`).
+    pub fn end_of_changes(&self) -> Option<Lsn> {
+        /// `SizeOfXLogLongPHD`.
+        const SEGMENT_HEADER: u64 = 40;
+        let is_first = self.segment_size.is_some_and(|size| self.checkpoint.0 % size.bytes() == SEGMENT_HEADER);
+        let end = if is_first { Lsn(self.checkpoint.0 - SEGMENT_HEADER) } else { self.checkpoint };
+        (self.state == ControlState::ShutDown).then_some(end)
+    }
 }
 
 /// `Database cluster state`.

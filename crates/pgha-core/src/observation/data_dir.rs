@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::postgres::{Role, Running};
 use crate::lease::Lease;
-use crate::types::lsn::Timeline;
+use crate::types::lsn::{Lsn, Timeline};
 use crate::types::name::{Epoch, SystemId};
 
 /// What this data directory has been through, kept across restarts.
@@ -29,6 +29,9 @@ pub struct DataDirHistory {
     /// It is, or is being replaced by, a restored copy on this timeline that has not been the primary yet.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restoring_to: Option<Timeline>,
+    /// It is a crashed primary's, and its WAL was found to end before this position.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ends_before: Option<Lsn>,
 }
 
 impl DataDirHistory {
@@ -40,7 +43,7 @@ impl DataDirHistory {
     /// Before the first write can be accepted under this leadership.
     pub fn leads(&mut self, epoch: Epoch) {
         self.last_leader_epoch = Some(epoch);
-        self.restoring_to = None;
+        (self.restoring_to, self.ends_before) = (None, None);
     }
 
     /// Before a promotion, which begins this timeline.
@@ -84,6 +87,7 @@ impl DataDirHistory {
 
     /// Postgres runs on it, under this lease; `cluster` is the one that ZooKeeper has on record.
     pub fn runs(&mut self, running: &Running, lease: Option<Lease>, cluster: Option<SystemId>) {
+        self.ends_before = None;
         if cluster == Some(running.system_id) {
             (self.unrecorded, self.cluster) = (false, cluster);
         }

@@ -12,6 +12,7 @@ use super::errors::{Failing, LastExit};
 use super::freezer::Freezer;
 use super::job::{CopyPromotion, EndedJob, RunningJob};
 use super::logins::LoginFailure;
+use super::obstacles::Obstacles;
 use super::peers::{PeerAnswers, Promise};
 use super::postgres::{Postgres, Role};
 use super::request::Request;
@@ -61,6 +62,9 @@ pub struct Observation {
     /// Why new clients cannot log in to the running server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub logins: Option<LoginFailure>,
+    /// Failed preconditions of a promotion, a start or a connection.
+    #[serde(default, skip_serializing_if = "Obstacles::is_empty")]
+    pub obstacles: Obstacles,
     /// The other members' latest responses.
     pub peers: Option<PeerAnswers>,
     /// The kernel watchdog.

@@ -17,6 +17,7 @@
 //! more than the previous one is written only when every PostgreSQL process has the new setting and the earlier commits have
 //! arrived. (The bound is that of Patroni's `quorum.py`, without counting the leader on both sides.)
 
+mod fitness;
 mod lag;
 pub(crate) mod method;
 mod names;
@@ -26,6 +27,7 @@ mod tests;
 mod transition;
 mod voters;
 
+pub use fitness::{Fitness, UnfitStandbys};
 pub use lag::LaggingStandbys;
 pub use method::SyncMethod;
 pub use names::{StandbyNames, waits_in_vain};

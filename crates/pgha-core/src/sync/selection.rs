@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::fitness::Fitness;
 use crate::observation::{Member, Primary, Sender};
 use crate::types::name::{NodeName, StreamName};
 use crate::wire::{ClusterSettings, SyncRecord, SynchronousMode};
@@ -14,6 +15,8 @@ pub struct StandbyHealth {
     pub stalled: BTreeSet<NodeName>,
     /// The priorities of these do not count; see [`LaggingStandbys`](super::LaggingStandbys).
     pub lagging: BTreeSet<NodeName>,
+    /// These make way for fitter ones. They stay if there are none, because they still protect commits.
+    pub unfit: BTreeMap<NodeName, Fitness>,
 }
 
 /// A member's standby that streams.
@@ -28,9 +31,9 @@ pub(super) fn priority(member: &Member) -> (u32, u32) {
     (member.sync_priority, member.failover_priority)
 }
 
-/// The standbys that should be synchronous. The criteria, in order: it makes progress; it may be promoted; its priority; it is
-/// listed in `sync`; commits already wait for it and it hardly lags; it has the most WAL. Without the last but one, two equal
-/// standbys would take turns.
+/// The standbys that should be synchronous. The criteria, in order: it makes progress; it may be promoted; its fitness;
+/// its priority; it is listed in `sync`; commits already wait for it and it hardly lags; it has the most WAL. Without the last
+/// but one, two equal standbys would take turns.
 ///
 /// Lag is measured at the position that `synchronous_commit` waits for. Whether a standby has flushed a commit is a separate
 /// question, which `sync` answers.
@@ -56,17 +59,27 @@ pub(super) fn select<'a>(
         .filter(|(_, member)| !member.nosync && !member.replicatefrom.as_ref().is_some_and(cascades))
         .filter_map(|(name, member)| Some((name, member, standby_of(member)?)));
     let lowest = eligible.clone().map(|(_, member, _)| priority(member)).min().unwrap_or_default();
+    let fitness = |name: &NodeName| health.unfit.get(name).copied().unwrap_or_default();
+    let listed = eligible.clone().filter(|(name, ..)| record.standbys.contains(*name));
+    let least_fit = listed.map(|(name, ..)| fitness(name)).max().unwrap_or_default();
     let mut ranked: Vec<_> = eligible
         .map(|(name, member, standby)| {
             let position = position(standby.sender);
             let listed = record.standbys.contains(name);
+            let is_near = best.ahead_of(position) <= settings.maximum_lag_on_failover;
+            // Commits must not wait for a lagging standby just because it is fitter. After a shared fault, the listed one stays.
+            let fitness = match fitness(name) {
+                Fitness::Recovering if listed => Fitness::Fit,
+                own if listed || is_near && own != Fitness::Recovering => own,
+                own => own.max(least_fit),
+            };
             // Each name in the setting is quoted.
-            let waited_for = best.ahead_of(position) <= settings.maximum_lag_on_failover
-                && primary.sync_names.split('"').any(|part| part == standby.stream.as_str());
+            let waited_for = is_near && primary.sync_names.split('"').any(|part| part == standby.stream.as_str());
             // A listed standby keeps its place, as it would among equals. Otherwise each burst of WAL would swap two standbys.
             let priority = if health.lagging.contains(name) && !listed { lowest } else { priority(member) };
             // Any standby is better than a stalled one. If commits waited only for `nofailover` members, none could be promoted.
-            let order = (health.stalled.contains(name), member.nofailover, Reverse(priority), !listed, !waited_for);
+            let order =
+                (health.stalled.contains(name), member.nofailover, fitness, Reverse(priority), !listed, !waited_for);
             ((order, Reverse(position), name), standby)
         })
         .collect();

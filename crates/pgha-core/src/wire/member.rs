@@ -8,8 +8,9 @@ use serde_json::{Map, Value};
 use super::codec::{self, document};
 use super::state::{MemberRole, MemberState};
 use super::tags::MemberTags;
+use super::unreachable::Unreachable;
 use crate::types::lsn::{Lsn, Timeline};
-use crate::types::name::{Epoch, SlotName, StreamName};
+use crate::types::name::{Epoch, NodeName, SlotName, StreamName};
 
 /// What a member says of itself. Keys are written in Patroni's order, those without a value are left out.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,6 +65,12 @@ pub struct Member {
     /// pgha's own: something about it keeps it from leading; `GET /pgha` says what.
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "codec::is_false")]
     pub pgha_cannot_lead: bool,
+    /// pgha's own: its Postgres could not be started again.
+    #[serde(default, deserialize_with = "or_default", skip_serializing_if = "codec::is_false")]
+    pub pgha_cannot_start: bool,
+    /// pgha's own: the other members that it finds unreachable.
+    #[serde(default, deserialize_with = "or_default", skip_serializing_if = "BTreeMap::is_empty")]
+    pub pgha_unreachable: BTreeMap<NodeName, Unreachable>,
     /// pgha's own: what its Postgres runs with of [`crate::observation::STANDBY_MINIMUMS`].
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "BTreeMap::is_empty")]
     pub pgha_capacity: BTreeMap<String, u64>,
@@ -126,6 +133,8 @@ impl Member {
             scheduled_restart: None,
             pause: false,
             pgha_cannot_lead: false,
+            pgha_cannot_start: false,
+            pgha_unreachable: BTreeMap::new(),
             pgha_capacity: BTreeMap::new(),
             pgha_own_settings: BTreeSet::new(),
             pgha_stream: None,

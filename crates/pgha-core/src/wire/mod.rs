@@ -33,6 +33,7 @@ pub mod status;
 pub mod sync;
 pub mod tags;
 pub mod timelines;
+mod unreachable;
 
 pub use cluster_config::{ClusterConfig, ClusterSettings, PermanentSlot, Refused, SynchronousMode};
 pub use document::Document;
@@ -53,6 +54,7 @@ pub use status::Status;
 pub use sync::SyncRecord;
 pub use tags::MemberTags;
 pub use timelines::Timelines;
+pub use unreachable::Unreachable;
 
 #[cfg(test)]
 mod tests;

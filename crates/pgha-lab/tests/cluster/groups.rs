@@ -6,6 +6,9 @@ use pgha_lab::faults::{self, Fault};
 use crate::applications::{
     access, balancer, cdc, client, cron, dump, dumpall, jdbc, listen, prepared, replay, settings, stalls, subscription,
 };
+use crate::fitness::defects::{self, POLKIT_MASKED, PORT_CLOSED, STATE_DISK_FULL};
+use crate::fitness::operator;
+use crate::fitness::takeover::{self, Trigger};
 use crate::monitoring::{alerts, dashboard, drill, page, prometheus};
 use crate::repositories::{archiving, backups, s3};
 use crate::sections::{Group, Section};
@@ -46,6 +49,22 @@ pub(crate) fn disturbances() -> Group {
     sections.extend(shared.chain(of_primary).map(|section| section.after(INSTALL).undone_by(disturbances::repair)));
     sections.extend(named_faults(&["power-loss"]).map(|section| section.after(DELAY)));
     Group::new(sections)
+}
+
+pub(crate) fn fitness() -> Group {
+    let mut sections = vec![
+        Section::new("closed-port-switchover", |site| takeover::sudden(site, &PORT_CLOSED, Trigger::Switchover)),
+        Section::new("full-disk-power-loss", |site| takeover::sudden(site, &STATE_DISK_FULL, Trigger::PowerLoss)),
+        Section::new("restart-refused", operator::restart_refused),
+        Section::new("outside-unit", operator::outside_unit),
+        Section::new("other-defects", defects::others),
+        Section::new("all-fit", takeover::all_fit),
+    ];
+    let known = [STATE_DISK_FULL, PORT_CLOSED, POLKIT_MASKED];
+    sections.extend(known.map(|defect| Section::new(defect.name, move |site| takeover::known(site, &defect))));
+    sections.push(Section::new("reverted-snapshot", operator::reverted_snapshot));
+    let sections = sections.into_iter().map(|section| section.after(INSTALL).undone_by(defects::repair_all));
+    Group::new([Section::new(INSTALL, defects::install)].into_iter().chain(sections).collect())
 }
 
 pub(crate) fn neighbors() -> Group {
@@ -313,6 +332,7 @@ fn each_section_can_be_selected() {
         story,
         faults,
         disturbances,
+        fitness,
         neighbors,
         install,
         lifecycle,

@@ -9,6 +9,7 @@ mod archive;
 mod bad_input;
 mod disturbances;
 mod ensemble;
+mod fitness;
 mod groups;
 mod install;
 mod intruder;
@@ -47,6 +48,12 @@ fn group_faults() -> Result<()> {
 #[ignore = "needs root: cargo xtask test --long disturbances"]
 fn group_disturbances() -> Result<()> {
     groups::disturbances().run()
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test --long fitness"]
+fn group_fitness() -> Result<()> {
+    groups::fitness().run()
 }
 
 #[test]

@@ -163,6 +163,7 @@ fn observation(role: Role) -> Observation {
         disk: Disk::Full,
         up_since: Instant(7),
         logins: None,
+        obstacles: pgha_core::observation::Obstacles::default(),
         namesake: Some("10.0.0.9:8008".to_owned()),
         promise: Some(Promise { to: name("db-2"), epoch: Epoch(3), until: Instant(8) }),
         last_renewal: Some(LastRenewal { version: Some(9), seen: Instant(3) }),

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use pgha_core::decide::action::{Action, Write};
 use pgha_core::decide::{Decision, Memory, Settings, decide_with};
+use pgha_core::diagnostics::reason::Reason;
 use pgha_core::lease::Lease;
 use pgha_core::observation::{
-    DataDirHistory, Dcs, Disk, EndedJob, Ensemble, Freezer, JobKind, Observation, Outcome, PeerAnswers, Postgres,
-    Request, Watchdog,
+    DataDirHistory, Dcs, Disk, EndedJob, Ensemble, Freezer, JobKind, Observation, Obstacles, Outcome, PeerAnswers,
+    Postgres, Request, Watchdog,
 };
 use pgha_core::types::lsn::TimelineHistory;
 use pgha_core::types::name::Epoch;
@@ -113,6 +114,7 @@ impl Member {
             last_death: None,
             failing: None,
             logins: None,
+            obstacles: Obstacles::default(),
             watchdog: Watchdog::Off,
             freezer: Freezer::Unavailable,
             guard_alive: false,
@@ -174,6 +176,9 @@ impl Member {
         self.ended = None;
         // From here on the memory tracks the request.
         self.request.take_if(|request| *request == Request::Reinitialize);
+        if matches!(reason, Reason::RestartRefused { .. }) {
+            self.request.take_if(|request| request.is_restart() && Some(*request) == observation.request);
+        }
         let is_aside = |action: &Action| {
             matches!(
                 action,

@@ -23,7 +23,7 @@ use crate::event::{Event, Who};
 use crate::invariant;
 use crate::model::pooler::DRAIN_TIMEOUT;
 use crate::mutant::Mutant;
-use crate::scenario::Moment;
+use crate::scenario::{Defect, Moment};
 use crate::time::{Span, Time};
 use crate::world::{LeaseRecord, World};
 use crate::write;
@@ -433,6 +433,9 @@ impl World {
 
     /// A lease that holds longer than the last one did: the guard and the watchdog hear of it first.
     pub(super) fn extend(&mut self, who: Who, lease: Lease) {
+        if self.hosts[who.host].lease_file.is_none() && self.has_defect(who.host, Defect::RunDirectoryFull) {
+            return;
+        }
         let host = who.host;
         self.record(host, lease);
         if let Some(agent) = self.agent(who) {

@@ -8,7 +8,7 @@ use pgha_core::decide::job_timeout::{PROMOTION_TIMEOUT, StallTimer};
 use pgha_core::diagnostics::failure::{Class, Failure};
 use pgha_core::diagnostics::reason::Reason;
 use pgha_core::observation::{ControlState, JobKind, Outcome, RunningJob};
-use pgha_core::types::lsn::Timeline;
+use pgha_core::types::lsn::{Lsn, Timeline};
 use pgha_core::types::name::{Epoch, SlotName};
 use pgha_core::types::time::{Instant, Millis};
 use pgha_member::member::EffectResult;
@@ -20,7 +20,7 @@ use crate::invariant;
 use crate::model::postgres::{Data, Life};
 use crate::model::slots::{Slot, Slots};
 use crate::mutant::Mutant;
-use crate::scenario::{Moment, Replay};
+use crate::scenario::{Defect, Moment, Replay};
 use crate::time::Span;
 use crate::world::World;
 use crate::world::postgres::MISSING;
@@ -186,7 +186,9 @@ impl World {
     }
 
     fn launch(&mut self, host: usize, primary: bool, upstream: Option<usize>) -> Step {
-        if self.hosts[host].start_fails_until.max(self.hosts[host].unreadable_until) > self.now {
+        if self.hosts[host].start_fails_until.max(self.hosts[host].unreadable_until) > self.now
+            || self.has_defect(host, Defect::CannotStart)
+        {
             return Step::Again(self.between(100, 2000), NOT_STARTED);
         }
         if self.hosts[host].pg.data.is_none() || self.hosts[host].pg.server.is_some() {
@@ -262,6 +264,12 @@ impl World {
 
     fn promote(&mut self, host: usize, step: u8, epoch: Epoch, not_after: Instant, timeline: Timeline) -> Step {
         if step == 0 {
+            if self.has_defect(host, Defect::StateDiskFull) {
+                return failed(Class::Environment, "recording the promotion: No space left on device");
+            }
+            if self.has_defect(host, Defect::StateDiskHangs) {
+                return Step::Again(Span::millis(200), 0);
+            }
             self.hosts[host].pg.data_dir_history.promotes(epoch, timeline);
             // Writing the record takes a moment, and now and then a long one.
             let stall = if self.rng.u8(0..32) == 0 { self.between(100, 6000) } else { Span(0) };
@@ -322,6 +330,7 @@ impl World {
         at.on
             && at.frozen_until <= self.now
             && self.network.talks(host, source)
+            && !self.has_defect(source, Defect::PortClosed)
             && at.pg.server.as_ref().is_some_and(|server| {
                 server.life == Life::Running && (server.primary || !primary) && server.stuck_until <= self.now
             })
@@ -351,6 +360,11 @@ impl World {
             return failed(Class::Other, "there is no data");
         };
         if step == 0 {
+            if let Some(fork) = self.fork_ahead(host, &target) {
+                self.reached.mark("WAL ends before the fork point");
+                self.hosts[host].pg.data_dir_history.ends_before = Some(fork);
+                return Step::End(Outcome::Done);
+            }
             // pg_rewind compares the timelines of the control files: before its first checkpoint on the new timeline the
             // source shows the old one.
             let timeline = self.wal.timeline(target.at.branch);
@@ -380,6 +394,16 @@ impl World {
         });
         self.finish_rewind(host);
         Step::End(Outcome::Done)
+    }
+
+    /// The fork point, if this is the data of a crashed primary whose WAL ends before it.
+    fn fork_ahead(&self, host: usize, data: &Data) -> Option<Lsn> {
+        let (timeline, history) = (self.wal.timeline(data.at.branch), &self.hosts[host].pg.data_dir_history);
+        let has_crashed = data.state == ControlState::InProduction && !data.backup_label;
+        let is_shown =
+            timeline == data.checkpoint_timeline && history.promoted_to.max(history.promoting_to) <= Some(timeline);
+        let fork = self.zk.committed.cluster.history.switches.end_of(timeline).filter(|_| has_crashed && is_shown)?;
+        (Lsn(data.at.lsn) < fork || self.is(Mutant::AssumeBehindFork)).then_some(fork)
     }
 
     fn finish_rewind(&mut self, host: usize) {

@@ -127,6 +127,7 @@ impl World {
         let postgres = self.look(who);
         let failing = self.failing(host, &postgres);
         let logins = self.failing_logins(host, &postgres);
+        let obstacles = self.obstacles(host, &postgres);
         let watchdog = match (self.has_watchdog(host), self.hosts[host].resets_at) {
             (false, _) => Watchdog::Unusable,
             (true, None) => Watchdog::Ready,
@@ -176,6 +177,7 @@ impl World {
             death,
             failing,
             logins,
+            obstacles,
             watchdog,
             freezer,
             guard_alive,

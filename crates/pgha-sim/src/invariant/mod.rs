@@ -8,6 +8,7 @@ pub mod durability;
 pub mod failover_slots;
 pub mod failsafe_promise;
 pub mod fenced;
+pub mod fit_successor;
 pub mod former_leader;
 pub mod healed;
 pub mod link;

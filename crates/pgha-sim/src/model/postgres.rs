@@ -100,6 +100,7 @@ impl Data {
             state: self.state,
             checkpoint: Lsn(self.checkpoint),
             min_recovery_end: Lsn(self.recovered.1),
+            segment_size: None,
             standby_signal: self.standby_signal,
             backup_label: self.backup_label,
         }

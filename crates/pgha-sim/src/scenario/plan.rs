@@ -173,6 +173,8 @@ pub enum Fault {
     StopEnsemble,
     /// ZooKeeper answers reads, but its disks complete no write.
     StallCommits,
+    /// A member could not take over and serve: the synchronous standby, if there is one.
+    Unfit(usize, Defect),
     /// Many hosts or links are affected at once.
     Disturbance(Disturbance),
     /// All members but this one lose their power; all but the leader have it back at once.
@@ -187,6 +189,23 @@ pub enum Fault {
     Edit(Edit),
     /// Somebody makes a mistake, and puts it right at the end.
     Mistake(Mistake),
+}
+
+/// What is wrong with a member that streams as usual.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Defect {
+    /// A promotion cannot write its record.
+    StateDiskFull,
+    /// That write hangs.
+    StateDiskHangs,
+    /// The lease file cannot be created.
+    RunDirectoryFull,
+    /// No new connection reaches PostgreSQL from another host.
+    PortClosed,
+    /// The agent cannot start PostgreSQL.
+    CannotStart,
+    /// An operator has restarted PostgreSQL outside its unit.
+    OutsideUnit,
 }
 
 /// A fault that is not the primary's alone.

@@ -49,6 +49,7 @@ impl World {
     pub(crate) fn client(&mut self, client: u32) {
         invariant::one_primary::check(self);
         invariant::logins::check_repaired(self);
+        invariant::fit_successor::check(self);
         self.pooled_client();
         let again = self.between(300, 1100);
         self.later(again, Event::Client(client));

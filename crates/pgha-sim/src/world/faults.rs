@@ -69,6 +69,7 @@ impl Fault {
             | Self::StopEnsemble
             | Self::StallCommits
             | Self::Disturbance(_)
+            | Self::Unfit(..)
             | Self::Blackout(_)
             | Self::Failover(_)
             | Self::Scheduled(_)
@@ -107,7 +108,11 @@ impl World {
         let mut planned = self.scenario.faults[index];
         let leader = self.zk.committed.leader.map_or(0, |(leader, _)| self.member(leader));
         planned.fault = planned.fault.aimed_at(leader);
-        if let Fault::PauseReplay(host) | Fault::DelayReplay(host) | Fault::DropSlotCopies(host) = &mut planned.fault {
+        if let Fault::PauseReplay(host)
+        | Fault::DelayReplay(host)
+        | Fault::DropSlotCopies(host)
+        | Fault::Unfit(host, _) = &mut planned.fault
+        {
             let waited_for = self.zk.committed.cluster.sync.standbys.first();
             *host = waited_for.and_then(|name| self.names.iter().position(|it| it == name)).unwrap_or(*host);
         }
@@ -232,6 +237,7 @@ impl World {
                     self.hosts[host].library_missing = self.now..until;
                 }
             }
+            Fault::Unfit(host, defect) => self.hosts[host].defect = Some((defect, self.now..until)),
             Fault::StartFails(host) => self.hosts[host].start_fails_until = until,
             Fault::Break(host, breakage) => self.break_data(host, breakage),
             Fault::Missing(host) => {

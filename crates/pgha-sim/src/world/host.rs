@@ -10,6 +10,7 @@ use pgha_core::types::time::Instant;
 
 use crate::driver::agent::Agent;
 use crate::model::postgres::Postgres;
+use crate::scenario::Defect;
 use crate::time::{Clock, Time};
 
 /// The lease file.
@@ -80,6 +81,8 @@ pub struct Host {
     pub replay_delayed_at: Option<u64>,
     /// From when until when a library is missing that new sessions load.
     pub library_missing: Range<Time>,
+    /// What makes it unfit, from when until when.
+    pub defect: Option<(Defect, Range<Time>)>,
     /// Its data directory cannot be read until then.
     pub unreadable_until: Time,
     /// Postgres does not start until then.
@@ -124,6 +127,7 @@ impl Host {
             replay_paused_until: Time(0),
             replay_delayed_at: None,
             library_missing: Time(0)..Time(0),
+            defect: None,
             unreadable_until: Time(0),
             start_fails_until: Time(0),
             missing_until: Time(0),

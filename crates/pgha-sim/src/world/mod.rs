@@ -15,6 +15,7 @@ mod disturbances;
 mod ensemble;
 mod event_loop;
 mod faults;
+mod fitness;
 mod freezer;
 mod host;
 mod logins;

@@ -8,7 +8,7 @@ use crate::event::{Event, Who};
 use crate::invariant::{self};
 use crate::model::postgres::{Breakage, Life, Server, SyncNames};
 use crate::mutant::Mutant;
-use crate::scenario::Moment;
+use crate::scenario::{Defect, Moment};
 use crate::time::Span;
 use crate::world::World;
 use crate::world::replication::SILENCE;
@@ -130,6 +130,7 @@ impl World {
 
     /// A clean, fast shutdown begins.
     pub(crate) fn stop_postgres(&mut self, host: usize) {
+        invariant::fit_successor::check_stop(self, host);
         let Some(server) = &mut self.hosts[host].pg.server else { return };
         if server.dying {
             return;
@@ -203,9 +204,14 @@ impl World {
         self.unpark();
         self.arm_guard(host);
         invariant::ridden_out::check_sessions_ended(self, host);
+        // Elsewhere the standbys have the last segment anyway, and it would change what the seeds are known for.
+        let archives = primary && self.archive.obstacle.is_none() && self.has_defect(host, Defect::PortClosed);
         if let Some(data) = &mut self.hosts[host].pg.data
             && clean
         {
+            if archives {
+                self.archive.add(&self.wal, data.at.branch, data.checkpoint);
+            }
             let archived = if primary { self.archive.end(&self.wal, data.at.branch) } else { u64::MAX };
             data.checkpointed(archived);
             data.state = if primary { ControlState::ShutDown } else { ControlState::ShutDownInRecovery };

@@ -8,6 +8,7 @@ use crate::model::postgres::{Life, Sender, SyncNames};
 use crate::model::slots::Kind;
 use crate::model::wal::Position;
 use crate::mutant::Mutant;
+use crate::scenario::Defect;
 use crate::time::Span;
 use crate::violation::Violation;
 use crate::world::World;
@@ -108,7 +109,9 @@ impl World {
     pub(crate) fn walsender(&self, member: usize, upstream: usize) -> Result<(u32, Position, Position), Failure> {
         let declines = |class, words| Err(Failure::new(class, words));
         let (source, target) = (&self.hosts[upstream].pg, &self.hosts[member].pg);
-        let answers = self.network.talks(upstream, member) && self.moves(upstream);
+        let answers = self.network.talks(upstream, member)
+            && self.moves(upstream)
+            && !self.has_defect(upstream, Defect::PortClosed);
         // A standby hands on what it has.
         let server = source.server.as_ref().filter(|server| answers && server.life == Life::Running);
         let (Some(server), Some(theirs), Some(mine)) = (server, &source.data, &target.data) else {

@@ -32,6 +32,8 @@ pub(super) enum Group {
     Faults,
     /// Stalls, pauses and outages that must end no session; a frozen primary; the failover delay
     Disturbances,
+    /// A successor that cannot be promoted, restarted or reached; a reverted snapshot
+    Fitness,
     /// Faults and routine administration of the services beside pgha
     Neighbors,
     /// Invalid input, installation, rolling changes, a killed installer
@@ -156,6 +158,7 @@ impl Group {
             Self::Lab => Ok(lab_tests(suites)?.into_iter().flat_map(|(_, tests)| tests).collect()),
             Self::Faults
             | Self::Disturbances
+            | Self::Fitness
             | Self::Neighbors
             | Self::Install
             | Self::Lifecycle
@@ -201,6 +204,7 @@ impl Group {
             Self::Lab => stage(&|| lab(run)),
             Self::Faults
             | Self::Disturbances
+            | Self::Fitness
             | Self::Neighbors
             | Self::Install
             | Self::Lifecycle
@@ -255,13 +259,17 @@ fn simulate(suites: &Suites) -> Result<()> {
     const HISTORIES: u64 = 10_000;
     /// As in the simulator's `scenario/disturbances.rs`.
     const DISTURBANCE_SEEDS: u64 = 1 << 58;
+    /// As in its `scenario/fitness.rs`.
+    const FITNESS_SEEDS: u64 = 1 << 57;
     let commit = shell::read(shell::git().args(["rev-parse", "HEAD"]))?;
     let from = commit.get(..12).and_then(|hex| u64::from_str_radix(hex, 16).ok()).context("reading the commit hash")?;
     let threads = thread::available_parallelism().map_or(1, usize::from);
-    [(HISTORIES * 4 / 5, from), (HISTORIES / 5, DISTURBANCE_SEEDS + from)].into_iter().try_for_each(|(seeds, from)| {
-        let arguments = [format!("--seeds={seeds}"), format!("--from={from}"), format!("--threads={threads}")];
-        shell::run(shell::command(suites.binaries.join("pgha-sim")).args(arguments))
-    })
+    [(HISTORIES * 7 / 10, from), (HISTORIES / 10, FITNESS_SEEDS + from), (HISTORIES / 5, DISTURBANCE_SEEDS + from)]
+        .into_iter()
+        .try_for_each(|(seeds, from)| {
+            let arguments = [format!("--seeds={seeds}"), format!("--from={from}"), format!("--threads={threads}")];
+            shell::run(shell::command(suites.binaries.join("pgha-sim")).args(arguments))
+        })
 }
 
 /// The lab's own tests, which a plain `cargo test` ignores, by suite.

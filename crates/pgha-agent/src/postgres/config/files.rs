@@ -46,7 +46,7 @@ pub(super) struct RequestedCapacity {
 }
 
 /// The original `postgresql.conf` from `initdb`.
-pub(super) const BASE: &str = "postgresql.base.conf";
+pub(crate) const BASE: &str = "postgresql.base.conf";
 
 /// Holds `synchronous_standby_names`.
 pub(super) const SYNC: &str = "pgha.sync.conf";

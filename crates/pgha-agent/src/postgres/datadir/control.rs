@@ -103,6 +103,7 @@ fn parse(text: &str) -> Result<(Control, SegmentSize), ControlError> {
         min_recovery_end: position("Minimum recovery ending location")?,
         standby_signal: false,
         backup_label: false,
+        segment_size: Some(size),
     };
     Ok((control, size))
 }

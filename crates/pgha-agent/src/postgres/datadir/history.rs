@@ -127,6 +127,7 @@ mod tests {
             rewind_unfinished: true,
             old_data_kept: true,
             restoring_to: None,
+            ends_before: None,
         };
         assert_eq!(HistoryFile::open(dir.path()).unwrap().read(), expected);
     }

@@ -12,3 +12,4 @@ pub(crate) mod slots;
 pub(crate) mod state;
 pub(crate) mod synchronous_push;
 pub(crate) mod timeline_reservation;
+pub(crate) mod wal_end;

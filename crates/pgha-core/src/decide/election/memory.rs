@@ -28,6 +28,9 @@ pub struct ElectionMemory {
     /// The version of the request in `failover` when this member last tried to take the lock. That request's candidate
     /// has had its chance.
     pub taken_with: Option<i32>,
+    /// That request overrode the checks for missing WAL.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub was_forced: bool,
     /// Since when a client session blocks the replay of a standby that has no upstream.
     pub blocked_since: Option<Instant>,
     /// The local standby has disconnected from its upstream.

@@ -60,6 +60,7 @@ pub(super) fn race(view: View<'_>, cluster: &Cluster, running: &Running, standby
         Break(verdict) => verdict,
         Continue(view) => {
             view.memory.candidate.taken_with = failover;
+            view.memory.candidate.was_forced = race.forced;
             let acquire = acquire_lock(&view, cluster, false);
             let reason = match &cluster.leader {
                 Some(leader) => Reason::Evicting { leader: leader.name.clone() },
@@ -154,7 +155,10 @@ impl Race<'_> {
     fn no_other_candidate<'v>(&self, view: View<'v>) -> CheckResult<'v> {
         let chosen = self.request.and_then(|request| request.member.as_ref());
         let runs = |name: &&NodeName| self.cluster.members.get(*name).is_some_and(|member| member.is_running);
-        match chosen.filter(|name| *name != view.me() && self.patience).filter(runs) {
+        // A candidate that has released the lock has had its turn.
+        let has_failed =
+            |name: &NodeName| self.cluster.epoch.released && self.cluster.epoch.leader.as_ref() == Some(name);
+        match chosen.filter(|name| *name != view.me() && self.patience && !has_failed(name)).filter(runs) {
             Some(candidate) => Break(view.verdict(Reason::OtherCandidate { candidate: candidate.clone() }, vec![])),
             None => Continue(view),
         }

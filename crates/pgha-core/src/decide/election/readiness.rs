@@ -53,12 +53,19 @@ pub(super) fn fit(view: View<'_>, forced: bool) -> CheckResult<'_> {
     let vacant = view.memory.candidate.vacant_since.map(|since| view.now().since(since));
     let long = vacant.is_some_and(|length| length >= Millis(view.timing().base_ttl().0 * 3));
     // Likewise failing logins, whose cause an operator may have to repair on a primary.
-    let tolerable = matches!(reason, Reason::DiskFailing { disk: Disk::Full } | Reason::LoginsFail { .. });
+    // A member whose promotion fails, or that stays unreachable, then names a successor.
+    let tolerable = matches!(
+        reason,
+        Reason::DiskFailing { disk: Disk::Full }
+            | Reason::LoginsFail { .. }
+            | Reason::PromotionBlocked { .. }
+            | Reason::Unreachable { .. }
+    );
     if tolerable && (long || forced) {
         return Continue(view);
     }
     // It is restarted at once; meanwhile an eligible member can take over.
-    let short = matches!(reason, Reason::ReplayPaused { .. });
+    let short = matches!(reason, Reason::ReplayPaused { .. }) && view.can_start();
     Break(
         view.verdict(reason, if short { vec![Action::Stop { checkpoint: false, drain: Drain::Skip }] } else { vec![] }),
     )

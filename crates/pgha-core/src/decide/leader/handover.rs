@@ -3,6 +3,7 @@
 
 use std::ops::ControlFlow::{self, Break, Continue};
 
+use super::succession;
 use super::switchover_readiness::{self, Readiness};
 use crate::decide::action::{Action, Drain, Write};
 use crate::decide::drain;
@@ -25,6 +26,9 @@ pub(in crate::decide) fn overdue(view: &View<'_>, cluster: &Cluster, job: Runnin
             settings.primary_stop_timeout.filter(|limit| lasts >= *limit + drain).map(|_| Reason::StopOverdue)
         }
         JobKind::Start if job.writes => start_is_overdue(view, cluster).then_some(Reason::StartOverdue),
+        JobKind::Promote => {
+            succession::is_promotion_stuck(view, job.since).then_some(Reason::JobStuck { job: job.kind })
+        }
         _ => None,
     }
 }
@@ -85,7 +89,12 @@ fn has_votes(view: &View<'_>, cluster: &Cluster) -> bool {
 
 /// A fault of this host that another member may not have.
 pub(super) fn failing_host<'a>(view: View<'a>, cluster: &Cluster) -> ControlFlow<Verdict, View<'a>> {
-    let view = failing_disk(view, cluster)?;
+    let mut view = failing_disk(view, cluster)?;
+    if let Some(verdict) =
+        succession::stop_unreachable(&mut view, cluster, |view| has_failover_candidate(view, cluster))
+    {
+        return Break(verdict);
+    }
     let has_candidate = view.obs.logins.is_some() && has_failover_candidate(&view, cluster);
     logins::of_primary(view, cluster, has_candidate)
 }
@@ -138,6 +147,10 @@ pub(super) fn requested<'a>(
         };
         return Break(refused(view, why));
     }
+    if let Some(why) = view.obs.obstacles.start.as_ref().filter(|_| request.leader.is_some() && !request.force) {
+        let why = format!("{} could not start PostgreSQL again: {why}; `--force` switches over anyway", view.me());
+        return Break(refused(view, why));
+    }
     let candidates = match &request.member {
         Some(candidate) => fit(&view, cluster, primary, candidate).map(|()| vec![candidate]),
         // In a pause, only a named candidate takes the leader lock.
@@ -181,6 +194,8 @@ fn fit(view: &View<'_>, cluster: &Cluster, primary: &Primary, name: &NodeName) -
         Err(format!("{name} is tagged nofailover"))
     } else if !member.can_lead {
         Err(format!("{name} cannot be promoted; `pghactl why {name}` shows why"))
+    } else if member.cannot_start && cluster.failover.leader.is_some() && !cluster.failover.force {
+        Err(format!("{name} could not restart PostgreSQL; `pghactl why {name}` shows why"))
     } else if synchronous && !cluster.sync.standbys.contains(name) {
         Err(format!("{name} is not a synchronous standby"))
     } else if synchronous && !has_votes(view, cluster) {

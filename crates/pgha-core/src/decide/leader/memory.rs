@@ -6,12 +6,13 @@ use serde::{Deserialize, Serialize};
 
 use super::catch_up::CatchUp;
 use super::failsafe_members::{self, FailsafeMembers};
+use super::succession_memory::SuccessionMemory;
 use crate::decide::recent_maximum::RecentMaximum;
 use crate::decide::settings::Settings;
 use crate::decide::stall::Stall;
 use crate::lease::timing::{TOLERATED_DISTURBANCE, Timing};
 use crate::observation::{Cluster, Dcs, Freezer, Observation, Postgres, Primary, Sender};
-use crate::sync::{LaggingStandbys, SyncBarrier};
+use crate::sync::{LaggingStandbys, SyncBarrier, UnfitStandbys};
 use crate::types::lsn::Lsn;
 use crate::types::name::{NodeName, StreamName};
 use crate::types::time::{Instant, Millis};
@@ -59,6 +60,12 @@ pub struct LeaderMemory {
     pub catch_up: Option<CatchUp>,
     /// Standbys whose priority does not count.
     pub lagging: LaggingStandbys,
+    /// Standbys that should not be synchronous.
+    #[serde(skip_serializing_if = "UnfitStandbys::is_empty")]
+    pub unfit: UnfitStandbys,
+    /// What this leader needs to pass the lock on if it cannot serve.
+    #[serde(skip_serializing_if = "SuccessionMemory::is_empty")]
+    pub succession: SuccessionMemory,
 }
 
 impl LeaderMemory {
@@ -80,11 +87,12 @@ impl LeaderMemory {
             self.learn_silence(settings, obs);
         }
         self.catch_up.take_if(|wait| !wait.is_current(obs));
+        self.succession.learn(&settings.me, obs, self.disturbed == Some(obs.now));
         let primary = obs.postgres.primary();
         let last = self.written.map(|(flushed, _)| flushed);
         self.written = primary.map(|primary| (primary.flushed, last.is_some_and(|last| last != primary.flushed)));
         match (primary, &obs.dcs) {
-            (None, _) => (self.unconfirmed, self.lagging) = (BTreeMap::new(), LaggingStandbys::default()),
+            (None, _) => (self.unconfirmed, self.lagging, self.unfit) = Default::default(),
             (Some(primary), Dcs::Seen(cluster)) => self.learn_senders(primary, cluster, obs.now),
             // One failed link can cut the primary off from its standby and its ZooKeeper server at once. Until
             // ZooKeeper is reachable again, a standby is identified by its `application_name` alone.
@@ -140,6 +148,7 @@ impl LeaderMemory {
     fn learn_senders(&mut self, primary: &Primary, cluster: &Cluster, now: Instant) {
         self.unconfirmed = unconfirmed(&self.unconfirmed, primary, |sender| cluster.standby_at(sender).cloned(), now);
         self.lagging.update(cluster, primary, now);
+        self.unfit.update(cluster, now);
         let strangers = primary.senders.iter().filter(|sender| cluster.standby_at(sender).is_none());
         let since = |name: &String| self.strangers.get(name).copied().unwrap_or(now);
         self.strangers = strangers.map(|it| (it.name.clone(), since(&it.name))).collect();

@@ -9,9 +9,12 @@ pub(super) mod memory;
 mod rules;
 mod serving;
 mod start;
+mod succession;
+mod succession_memory;
 mod switchover_readiness;
 
 pub(super) use handover::overdue;
 pub(super) use lease::{arming, leaving, next_wakeup, renewal};
 pub(super) use rules::{decide, stale_lock};
 pub(super) use serving::before_shutdown;
+pub(super) use succession::restore_sync;

@@ -4,7 +4,7 @@ use std::ops::ControlFlow::{Break, Continue};
 
 use super::handover::{due_request, failing_host, recovery_is_overdue, start_is_overdue};
 use super::lease::{arming, leave, next_wakeup, renewal};
-use super::{serving, start};
+use super::{serving, start, succession};
 use crate::decide::action::{Action, Write};
 use crate::decide::drain;
 use crate::decide::view::{Verdict, View};
@@ -73,12 +73,19 @@ pub(in crate::decide) fn stale_lock(view: &View<'_>, cluster: &Cluster) -> Optio
     cluster.epoch.version.filter(|_| is_left && is_recorded && has_served)
 }
 
-fn holding(view: View<'_>, cluster: &Cluster, version: i32) -> Verdict {
+fn holding(mut view: View<'_>, cluster: &Cluster, version: i32) -> Verdict {
     if view.memory.leading.release_ordered == Some(version) {
         // An unanswered release may arrive at any time, so nothing must start in this epoch.
         return leave(view, version, Reason::ReleasingAgain);
     }
+    if let Some(verdict) = succession::unfit_standby(&mut view, cluster, version) {
+        return verdict;
+    }
     let Some(lease) = view.lease().copied() else {
+        // A renewal counts only if the lease file can be written, but it keeps the others from taking over in any case.
+        if let Some(why) = view.obs.obstacles.promotion.clone().filter(|_| !view.obs.may_accept_writes()) {
+            return leave(view, version, Reason::CannotLead { why });
+        }
         // The renewal that precedes these actions decides.
         return view.verdict(Reason::AwaitingRenewal, vec![]);
     };

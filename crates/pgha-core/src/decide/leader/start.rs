@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::handover::{due_request, has_failover_candidate, start_is_overdue};
 use super::lease::{arming, killing_and_leaving, leaving};
+use super::succession;
 use crate::decide::action::{Action, Drain, StartAs, Write};
 use crate::decide::slots;
 use crate::decide::view::{SETTLING, Verdict, View};
@@ -16,9 +17,12 @@ use crate::types::time::Millis;
 use crate::wire::{Initialize, SyncRecord};
 
 /// Postgres is stopped: it crashed, was stopped for a handover, or was never started.
-pub(super) fn stopped(view: View<'_>, cluster: &Cluster, version: i32, control: &Control, lease: Lease) -> Verdict {
+pub(super) fn stopped(mut view: View<'_>, cluster: &Cluster, version: i32, control: &Control, lease: Lease) -> Verdict {
     let release = leaving(&view, version);
     let served = view.obs.data_dir_history.last_leader_epoch == Some(lease.epoch) && !control.standby_signal;
+    if served && let Some(verdict) = succession::after_stop(&mut view, cluster, version, control) {
+        return verdict;
+    }
     let not_after = lease.fence_at(view.timing());
     let start = Action::Start(StartAs::Primary { epoch: lease.epoch, not_after });
     let start = || arming(&view).into_iter().chain([start.clone()]);
@@ -70,7 +74,7 @@ pub(super) fn stopped(view: View<'_>, cluster: &Cluster, version: i32, control: 
 
 /// Promotes the leader's standby.
 pub(super) fn promote(
-    view: View<'_>,
+    mut view: View<'_>,
     cluster: &Cluster,
     version: i32,
     timeline: Timeline,
@@ -81,6 +85,9 @@ pub(super) fn promote(
         return view.verdict(Reason::WatchdogRequired, release);
     }
     if let Some(shortage) = standby.shortage.clone() {
+        if let Some(why) = view.obs.obstacles.start.clone() {
+            return view.verdict(Reason::CannotLead { why }, release);
+        }
         // A pending promotion would wait forever. The restart discards it.
         view.memory.backoff = view.memory.backoff.take().filter(|backoff| backoff.kind != JobKind::Promote);
         return view.verdict(
@@ -111,6 +118,7 @@ pub(super) fn promote(
         return view.verdict(Reason::AwaitingRenewal, vec![]).within(SETTLING);
     }
     let settings = cluster.settings();
+    succession::note_promotion(&mut view, cluster, true);
     // This comes first: if a required watchdog cannot be armed, nothing has changed yet.
     let mut actions: Vec<Action> = arming(&view).into_iter().collect();
     let recorded = cluster.sync.leader.as_ref() == Some(view.me()) && cluster.sync.standbys.is_empty();

@@ -100,7 +100,7 @@ pub(super) fn check(
 /// Whether this member would be a candidate if it were the synchronous standby, and can become that.
 fn is_substitute(member: &Member, primary: &Primary) -> bool {
     let is_excluded = member.nofailover || member.nosync || member.replicatefrom.is_some();
-    member.is_running && member.can_lead && !is_excluded && member.sender_in(primary).is_some()
+    member.is_running && member.is_fit() && !is_excluded && member.sender_in(primary).is_some()
 }
 
 /// The permanent logical slots and failover slots that are usable on the primary, and of which `member` has no copy.

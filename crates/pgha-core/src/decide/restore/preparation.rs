@@ -40,7 +40,7 @@ pub(super) fn obstacle(view: &View<'_>, cluster: &Cluster, restore: Pending<'_>)
     } else if view.is_away_for(&member.slot(), view.settings.stall_timeout) {
         // It must not take over unexpectedly when it returns days later.
         Some(format!("{member} has been absent for too long"))
-    } else if record.phase == RestorePhase::Ready && cluster.members.get(member).is_some_and(|it| !it.can_lead) {
+    } else if record.phase == RestorePhase::Ready && cluster.members.get(member).is_some_and(|it| !it.is_fit()) {
         Some(format!("{member} cannot be the primary; `pghactl why {member}` shows why"))
     } else {
         None

@@ -27,7 +27,11 @@ pub(super) fn following(
     if let Some(verdict) = drain::requested_restart(&mut view, false) {
         return verdict;
     }
-    if let Some(shortage) = standby.shortage.clone().filter(|_| !view.is_held(cluster)) {
+    if view.obs.obstacles.outside_unit && !cluster.settings().pause && view.can_start() {
+        let stop = drain::best_effort_stop(&view, false);
+        return view.verdict(Reason::RestartingInUnit, vec![stop]);
+    }
+    if let Some(shortage) = standby.shortage.clone().filter(|_| !view.is_held(cluster) && view.can_start()) {
         // Standbys restart one after the other, because one that still streams confirms commits even while its replay
         // is paused. A synchronous standby goes last.
         let others = cluster.members.keys().filter(|name| *name != leader && *name < view.me()).count();
@@ -87,7 +91,11 @@ pub(super) fn following(
             upstream: standby.upstream.clone(),
             paused: standby.paused || standby.delayed,
         };
-        return stalled_replication(view, cluster, leader, stalled);
+        // A stopped leader may be waiting for this standby to replay its timeline from the archive. Only a restartpoint shows that.
+        let has_passed = cluster.history.switches.end_of(running.timeline).is_some_and(|end| standby.replayed > end);
+        let is_awaited = has_passed && source.is_some_and(|source| !source.is_running);
+        let restartpoint = is_awaited.then(|| view.checkpoint(cluster.history.timeline())).flatten();
+        return stalled_replication(view, cluster, leader, stalled).and(restartpoint);
     }
     view.memory.serves();
     view.memory.following.stall = None;

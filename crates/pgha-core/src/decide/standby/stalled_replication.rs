@@ -74,7 +74,7 @@ fn give_up(view: View<'_>, leader: &NodeName, waiting: Reason, reason: Reason) -
         LeaderReachability::No => view.verdict(waiting, vec![]),
         LeaderReachability::Yes => {
             view.memory.following.stall = None;
-            if is_declined(view.obs) {
+            if is_declined(view.obs) || !view.can_start() {
                 return view.verdict(waiting, vec![]);
             }
             view.memory.following.escalate_to(view.memory.following.attempted.next());

@@ -25,7 +25,7 @@ fn any_postgres() -> impl Strategy<Value = Postgres> {
                 timeline: Timeline(timeline),
                 state,
                 checkpoint: Lsn(lsn),
-                min_recovery_end: Lsn(lsn),
+                min_recovery_end: Lsn(lsn), segment_size: None,
                 standby_signal,
                 backup_label: false,
             })
@@ -161,7 +161,7 @@ prop_compose! {
             request,
             disk,
             up_since: Instant(1),
-            logins: None,
+            logins: None, obstacles: Obstacles::default(),
             namesake: None,
             promise: promise.map(|(epoch, left)| Promise { to: name("peer"), epoch: Epoch(epoch), until: NOW + Millis(left) }),
             last_renewal: last_renewal.map(|(version, ago)| LastRenewal { version: Some(version), seen: NOW - Millis(ago) }),

@@ -41,7 +41,7 @@ use crate::observation::{
     LastExit, Leader, Member, Outcome, PeerAnswers, PeerPosition, PermanentSlot, Postgres, Primary, Promise, Refusal,
     Request, Role, Running, RunningJob, Sender, Shortage, Slot, Slots, Standby, SynchronousCommit, Watchdog,
 };
-use crate::observation::{Dcs, Freezer, Observation};
+use crate::observation::{Dcs, Freezer, Observation, Obstacles};
 use crate::observation::{Expected, Origin, RunningSetting};
 use crate::sync::{StandbyNames, SyncMethod};
 use crate::types::lsn::{Lsn, Switch, Timeline, TimelineHistory};
@@ -168,6 +168,7 @@ fn stopped(state: ControlState) -> Postgres {
         state,
         checkpoint: Lsn(900),
         min_recovery_end: Lsn(900),
+        segment_size: None,
         standby_signal: standby,
         backup_label: false,
     })
@@ -232,6 +233,7 @@ fn observe(cluster: Cluster, postgres: Postgres) -> Observation {
         disk: Disk::Sound,
         up_since: Instant(1),
         logins: None,
+        obstacles: Obstacles::default(),
         namesake: None,
         promise: None,
         last_renewal: None,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::table::Finding;
-use super::{capacity, parameters, replication, slots, zookeeper};
+use super::{capacity, fitness, parameters, replication, slots, zookeeper};
 use crate::decide::{Memory, Settings};
 use crate::observation::{Dcs, Disk, Observation, Postgres, Role, Shortage};
 use crate::wire::IsoTime;
@@ -11,6 +11,7 @@ use crate::wire::IsoTime;
 /// The findings that follow from one observation. The agent adds those of its background checks.
 pub fn findings(of: &Settings, memory: &Memory, observation: &Observation) -> BTreeSet<Finding> {
     let mut found = BTreeSet::new();
+    found.extend(fitness::check(of, observation));
     found.extend(parameters::check(memory, observation));
     if let Postgres::Running(running) = &observation.postgres
         && let Role::Standby(standby) = &running.role

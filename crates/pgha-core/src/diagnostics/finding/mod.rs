@@ -8,6 +8,7 @@
 
 mod capacity;
 mod detect;
+mod fitness;
 mod join;
 mod parameters;
 mod replication;

@@ -9,6 +9,7 @@ use crate::observation::{Disk, Origin};
 use crate::types::lsn::{Lsn, Timeline};
 use crate::types::name::{NodeName, SlotName};
 use crate::types::time::Millis;
+use crate::wire::Unreachable;
 
 macro_rules! findings {
     ($($(#[$doc:meta])* $variant:ident $({ $($field:ident: $type:ty),* })? = $code:literal, $text:literal, $advice:literal;)*) => {
@@ -91,6 +92,14 @@ findings! {
     LoginsFail { why: String } = "logins_fail", "new clients cannot log in to this member, although existing sessions work: {why}", "fix the reported cause on this host; `pghactl restart` recreates shared memory and the socket; unless the cluster is paused, the agent fails over or restarts PostgreSQL automatically if that can help";
     /// Logins.
     LoginsBlocked { why: String } = "logins_blocked", "the agent's test login fails, and a failover would not help: {why}", "terminate the session that locks a system catalog (see pg_locks), reset the role's or database's setting, or reduce the load";
+    /// Fitness.
+    PromotionBlocked { why: String } = "promotion_blocked", "a promotion of this member would fail: {why}", "fix the reported cause on this host; until then, another standby is synchronous if possible";
+    /// Fitness.
+    StartBlocked { why: String } = "start_blocked", "PostgreSQL could not be started again: {why}", "fix the reported cause on this host; until then, restarts are refused, and so are switchovers from and to this member";
+    /// Fitness.
+    PortUnreachable { why: Unreachable } = "port_unreachable", "this member cannot serve as the primary: {why}", "check the host's firewall, its routes and listen_addresses";
+    /// Fitness.
+    OutsideUnit = "outside_unit", "the postmaster runs outside its systemd unit, as after `pg_ctl restart`: it cannot be frozen, nor stream as a standby", "use `pghactl restart`; a standby is restarted automatically unless the cluster is paused";
     /// Capacity.
     NoPlace { leader: NodeName } = "no_place", "not streaming: {leader} has no free WAL sender, replication slot or connection", "`pghactl why` shows which limit the upstream has reached; the data on this member is intact";
     /// Capacity.

@@ -1,0 +1,55 @@
+//! One unfit member neither keeps the synchronous role nor leaves the cluster without a primary that clients reach.
+//!
+//! Source: docs/internals/safety.md, A11.
+
+use pgha_core::wire::SynchronousMode;
+
+use crate::model::postgres::Server;
+use crate::scenario::Defect;
+use crate::time::Span;
+use crate::violation::Violation;
+use crate::world::World;
+
+/// The agents have reacted to a defect by then.
+const REACTION: Span = Span::secs(20);
+/// The cluster has recovered by then from whatever happened during a defect.
+const RECOVERY: Span = Span::secs(105);
+
+fn violated(world: &mut World, host: usize, what: &str) {
+    let text = format!("{} {what}", world.names[host]);
+    world.violate(Violation::new("fit successor", text));
+}
+
+/// Called regularly.
+pub fn check(world: &mut World) {
+    if !world.scenario.has_fit_successor {
+        return;
+    }
+    let members = 0..world.scenario.members;
+    let current = |host: usize| Some((host, world.hosts[host].defect.clone().filter(|it| it.1.contains(&world.now))?));
+    let Some((host, (defect, time))) = members.clone().find_map(current) else { return };
+    let server = |host: usize| world.hosts[host].pg.server.as_ref();
+    let serves =
+        |host: usize| server(host).is_some_and(Server::writable) && !world.has_defect(host, Defect::PortClosed);
+    let is_quiet = world.scenario.faults.iter().all(|it| it.at <= time.start || it.at > world.now);
+    let cluster = &world.zk.committed.cluster;
+    let is_replaceable = cluster.settings().synchronous_mode == SynchronousMode::On
+        && members.clone().any(|other| other != host && server(other).is_some_and(|it| it.receiver.is_some()));
+    if world.now.since(time.start) >= RECOVERY && !members.clone().any(serves) {
+        violated(world, host, "is unfit, and no other member has become the primary");
+    } else if is_quiet && world.runs_with(host, defect, REACTION) {
+        if defect == Defect::OutsideUnit && !serves(host) {
+            violated(world, host, "still runs outside its unit");
+        } else if is_replaceable && cluster.sync.standbys.contains(&world.names[host]) {
+            violated(world, host, "is unfit, and still the synchronous standby");
+        }
+    }
+}
+
+/// A clean shutdown begins. A diverged standby is stopped in any case, so this applies only while all hosts are up.
+pub fn check_stop(world: &mut World, host: usize) {
+    let is_whole = world.scenario.has_fit_successor && world.hosts.iter().all(|host| host.on);
+    if is_whole && world.runs_with(host, Defect::CannotStart, REACTION) {
+        violated(world, host, "is stopped although it cannot be started again");
+    }
+}
