@@ -127,3 +127,22 @@ fn a_malformed_restore_is_status_2_and_reaches_no_host() {
     }
     assert_eq!(left_behind(directory.path()), ["cluster.toml"]);
 }
+
+#[test]
+fn reclaim_writes_nothing_without_a_host() {
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::write(directory.path().join("cluster.toml"), INVENTORY).unwrap();
+    for (arguments, status, message) in [
+        (&[][..], 1, "a: read the credentials: cannot connect"),
+        (&["--offline", "--reissue"], 1, "a: read the credentials: cannot connect"),
+        (&["--offline"], 2, "--reissue"),
+        (&["--from", "b"], 2, "the inventory has no host b"),
+    ] {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_pgha-install"));
+        command.args(["reclaim", "cluster.toml"]).args(arguments);
+        let output = command.current_dir(directory.path()).output().unwrap();
+        let errors = String::from_utf8(output.stderr).unwrap();
+        assert!(output.status.code() == Some(status) && errors.contains(message), "{arguments:?}: {errors}");
+    }
+    assert_eq!(left_behind(directory.path()), ["cluster.log", "cluster.toml"]);
+}

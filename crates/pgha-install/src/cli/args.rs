@@ -7,6 +7,7 @@ use clap::{Parser, Subcommand};
 use super::drill_args::DrillArgs;
 use super::local::LocalVerb;
 use super::monitoring_args::{self, MonitoringArgs};
+use super::reclaim_args::{self, ReclaimArgs};
 use super::restore_args::RestoreArgs;
 use crate::inventory::Role;
 
@@ -49,6 +50,7 @@ EXAMPLES
   pgha-install drill inventory.toml              prove failover
   pgha-install rotate inventory.toml             rotate the CA and certificates
   pgha-install rotate inventory.toml --passwords rotate the internal passwords
+  pgha-install reclaim inventory.toml            get lost secrets and PKI back
   pgha-install inventory.toml --accept-host-key  connect to new hosts
 
 docs/reference/inventory.md describes every section and key of the inventory.";
@@ -229,6 +231,9 @@ pub(crate) enum Verb {
         #[arg(long, conflicts_with_all = ["passwords", "role"])]
         host_keys: bool,
     },
+    /// Get lost secrets and certificates back from the hosts, and renew the rest without downtime
+    #[command(after_help = reclaim_args::HELP)]
+    Reclaim(ReclaimArgs),
     /// Restore the cluster or a side copy to a point in time, or test that the backups restore
     Restore(Box<RestoreArgs>),
     /// Prove failover on this cluster: inject faults under a writing client, and report gaps and lost rows
@@ -259,6 +264,7 @@ impl Cli {
                 _,
             )
             | (None, Some(inventory)) => inventory,
+            (Some(Verb::Reclaim(arguments)), _) => &arguments.inventory,
             (Some(Verb::Restore(arguments)), _) => &arguments.inventory,
             (Some(Verb::Drill(arguments)), _) => &arguments.inventory,
             (Some(Verb::Monitoring(arguments)), _) => &arguments.inventory,
@@ -281,6 +287,7 @@ impl Cli {
             Some(Verb::Replace { .. }) => "replace",
             Some(Verb::Destroy { .. }) => "destroy",
             Some(Verb::Rotate { .. }) => "rotate",
+            Some(Verb::Reclaim(_)) => "reclaim",
             Some(Verb::Restore(_)) => "restore",
             Some(Verb::Drill(_)) => "drill",
             Some(Verb::Monitoring(_)) => "monitoring",

@@ -8,6 +8,7 @@ mod interrupt;
 mod local;
 mod monitoring_args;
 mod prompt;
+mod reclaim_args;
 #[cfg(test)]
 mod released;
 mod restore_args;

@@ -7,6 +7,7 @@ pub(crate) mod init;
 pub(crate) mod install;
 pub(crate) mod monitoring;
 pub(crate) mod reboot;
+pub(crate) mod reclaim;
 pub(crate) mod remove;
 pub(crate) mod replace;
 pub(crate) mod restart;

@@ -13,6 +13,7 @@ pub(crate) mod outcome;
 pub(crate) mod passwords;
 pub mod plan;
 mod pooler_lookup;
+pub(crate) mod reclaim;
 pub(crate) mod reconfigure;
 pub(crate) mod removal;
 pub(crate) mod restore;

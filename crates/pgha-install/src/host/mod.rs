@@ -4,6 +4,7 @@ pub(crate) mod agent;
 pub mod content;
 pub mod ensemble;
 pub mod facts;
+pub(crate) mod files;
 pub(crate) mod force;
 pub(crate) mod hint;
 mod lock;

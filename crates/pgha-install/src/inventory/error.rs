@@ -9,6 +9,10 @@ use pgha_core::diagnostics::suggestion::nearest;
 
 use super::problem::Problem;
 
+/// The advice for an unreadable file that the inventory names.
+pub(super) const RECLAIM: &str =
+    "if it is lost, `pgha-install reclaim INVENTORY` gets it back from an installed cluster";
+
 /// An inventory that cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum InventoryError {

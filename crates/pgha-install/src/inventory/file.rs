@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::backups::CaFile;
-use super::error::InventoryError;
+use super::error::{InventoryError, RECLAIM};
 use super::model::{Archive, Cluster};
 use super::schema::Inventory;
 use super::validate::validate;
@@ -34,6 +34,18 @@ pub fn write(path: &Path, before: &str, after: &str) -> std::io::Result<PathBuf>
 
 /// Like [`load`], but with `text` instead of the file's content.
 pub fn load_text(path: &Path, text: &str) -> Result<Cluster, InventoryError> {
+    let mut cluster = load_without_files(path, text)?;
+    if let Some(key) = cluster.repository.as_mut().and_then(|repository| repository.key.as_mut()) {
+        key.read().map_err(|why| InventoryError::RepositoryKey { path: key.path.clone(), why })?;
+    }
+    if let Some(ca) = s3_ca(&mut cluster) {
+        *ca = read_ca(ca.path.clone())?;
+    }
+    Ok(cluster)
+}
+
+/// Like [`load_text`], but does not read the files that the inventory names.
+pub(crate) fn load_without_files(path: &Path, text: &str) -> Result<Cluster, InventoryError> {
     let mut cluster = parse_with(&path.display().to_string(), text, &openssh::settings)?;
     // Relative paths start at the inventory's directory, not at the working directory.
     let directory = path.parent().unwrap_or(Path::new(""));
@@ -43,12 +55,9 @@ pub fn load_text(path: &Path, text: &str) -> Result<Cluster, InventoryError> {
     }
     if let Some(key) = cluster.repository.as_mut().and_then(|repository| repository.key.as_mut()) {
         key.path = directory.join(&key.path);
-        key.read().map_err(|why| InventoryError::RepositoryKey { path: key.path.clone(), why })?;
     }
-    if let Archive::Pgbackrest { backups, .. } = &mut cluster.archive
-        && let Some(ca) = backups.s3.as_mut().and_then(|s3| s3.ca.as_mut())
-    {
-        *ca = read_ca(directory.join(&ca.path))?;
+    if let Some(ca) = s3_ca(&mut cluster) {
+        ca.path = directory.join(&ca.path);
     }
     // The key for the hosts usually works on their jump hosts, too.
     for login in cluster.hosts.iter_mut().map(|host| &mut host.ssh) {
@@ -61,10 +70,15 @@ pub fn load_text(path: &Path, text: &str) -> Result<Cluster, InventoryError> {
     Ok(cluster)
 }
 
+fn s3_ca(cluster: &mut Cluster) -> Option<&mut CaFile> {
+    let Archive::Pgbackrest { backups, .. } = &mut cluster.archive else { return None };
+    backups.s3.as_mut()?.ca.as_mut()
+}
+
 /// The file becomes world-readable on the hosts, so it must not contain a key.
 fn read_ca(path: PathBuf) -> Result<CaFile, InventoryError> {
     let why = match std::fs::read_to_string(&path) {
-        Err(error) => format!("cannot be read: {error}"),
+        Err(error) => format!("cannot be read: {error}; {RECLAIM}"),
         Ok(pem) if pem.contains("PRIVATE KEY") => "contains a private key: keep only the certificates".to_owned(),
         Ok(pem) if !pem.contains("BEGIN CERTIFICATE") => "contains no certificate in PEM format".to_owned(),
         Ok(pem) => return Ok(CaFile { path, pem }),

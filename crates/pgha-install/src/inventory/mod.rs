@@ -28,6 +28,7 @@ mod virtual_ip;
 
 pub use backup_schema::{RestoreTestSection, S3Section, UriStyle};
 pub use error::InventoryError;
+pub(crate) use file::load_without_files;
 pub use file::{load, load_text, parse, read, write};
 pub use legacy_access::LegacyAccess;
 pub(crate) use paths::unsuitable;

@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use super::error::RECLAIM;
+
 /// An apt repository with the layout of apt.postgresql.org.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Repository {
@@ -28,7 +30,7 @@ impl RepositoryKey {
 
     /// Reads the file. It becomes world-readable on the hosts, so anything but a public key is an error.
     pub(super) fn read(&mut self) -> Result<(), String> {
-        self.content = std::fs::read(&self.path).map_err(|error| error.to_string())?;
+        self.content = std::fs::read(&self.path).map_err(|error| format!("{error}; {RECLAIM}"))?;
         // The header of a public-key packet, in the legacy and the current format (RFC 9580, section 4.2).
         let is_binary = matches!(self.content.first(), Some(0x98..=0x9a | 0xc6));
         let has_private_key = String::from_utf8_lossy(&self.content).contains("PRIVATE KEY");

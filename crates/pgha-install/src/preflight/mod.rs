@@ -48,6 +48,8 @@ pub fn check(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> Findings {
         role.check_cluster(blueprint, all, &mut findings);
     }
     credentials::check_passwords(blueprint, &reachable, &mut findings);
+    credentials::check_unknown(blueprint, &mut findings);
+    credentials::check_issuable(blueprint, all, &mut findings);
     format1::check(blueprint, all, &mut findings);
     findings.remarks.extend(blueprint.left_for_later(all).map(str::to_owned));
     findings.remarks.extend(warnings(blueprint, all));

@@ -40,6 +40,8 @@ fn refuse_foreign(host: &Host, manifest: &Manifest, findings: &mut Findings) {
     findings.refuse(
         host,
         format!("the host is managed by another inventory with different passwords (cluster {})", manifest.cluster),
-        format!("use that inventory; if it is permanently lost, remove {} on the host", manifest::PATH),
+        format!(
+            "use that inventory, and `pgha-install reclaim INVENTORY` if its secrets file is lost; to reuse the host in another \
+             cluster, remove {} on it", manifest::PATH),
     );
 }

@@ -12,6 +12,7 @@ pub(crate) mod connection_strings;
 pub mod descriptor;
 mod desired_state;
 pub(crate) mod haproxy;
+pub(crate) mod holdings;
 pub(crate) mod keepalived;
 pub mod legacy;
 mod package_sources;

@@ -14,8 +14,8 @@ use crate::repositories::{archiving, backups, s3};
 use crate::sections::{Group, Section};
 use crate::site::Site;
 use crate::{
-    archive, bad_input, disturbances, ensemble, install, intruder, life, neighbors, package, passwords, pooler,
-    recovery, repository, restore, rollout, rough, tls, upgrade,
+    archive, bad_input, control_node, disturbances, ensemble, install, intruder, life, neighbors, package, passwords,
+    pooler, recovery, repository, restore, rollout, rough, tls, upgrade,
 };
 
 const INSTALL: &str = "install";
@@ -130,6 +130,16 @@ pub(crate) fn security() -> Group {
         Section::new("rotate-ca", tls::rotate_ca),
         Section::new("rotate-passwords", passwords::rotate),
     ]))
+}
+
+pub(crate) fn control_node() -> Group {
+    let sections = installed([
+        Section::new("add-s3", s3::add),
+        Section::new("add-features", control_node::add_features).after("add-s3"),
+        Section::new("reclaim", control_node::lost).after("add-features"),
+        Section::new("reclaim-offline", control_node::lost_with_a_host),
+    ]);
+    Group::new(sections).with_host(pooler::setup::SECOND_BALANCER)
 }
 
 pub(crate) fn recovery() -> Group {
@@ -264,6 +274,7 @@ pub(crate) fn upgrade() -> Group {
     let mut sections = vec![
         Section::new("install-release", upgrade::install_release),
         Section::new("no-changes-before", upgrade::no_changes_before).after("install-release"),
+        Section::new("reclaim-plan", control_node::plan_for_release).after("install-release"),
         Section::new("write", upgrade::data::write).after("install-release"),
         Section::new("failover-before", upgrade::failover).after("write"),
         Section::new("calls-before", upgrade::calls::record).after("failover-before"),
@@ -337,6 +348,7 @@ fn each_section_can_be_selected() {
         install,
         lifecycle,
         security,
+        control_node,
         recovery,
         repositories,
         applications,

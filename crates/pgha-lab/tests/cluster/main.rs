@@ -7,6 +7,7 @@
 mod applications;
 mod archive;
 mod bad_input;
+mod control_node;
 mod disturbances;
 mod ensemble;
 mod fitness;
@@ -78,6 +79,12 @@ fn group_lifecycle() -> Result<()> {
 #[ignore = "needs root: cargo xtask test --long security"]
 fn group_security() -> Result<()> {
     groups::security().run()
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test --long control-node"]
+fn group_control_node() -> Result<()> {
+    groups::control_node().run()
 }
 
 #[test]

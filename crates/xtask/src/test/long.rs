@@ -42,6 +42,8 @@ pub(super) enum Group {
     Lifecycle,
     /// TLS, unauthorized clients, secrets, rotation of the CA and of passwords
     Security,
+    /// The loss of the secrets file and the PKI directory
+    ControlNode,
     /// PITR with 2 GB, restore tests, and the loss of ZooKeeper's data or of all database hosts
     Recovery,
     /// Backups, asynchronous archiving, S3, and the loss of every host
@@ -165,6 +167,7 @@ impl Group {
             | Self::Security
             | Self::Recovery
             | Self::Repositories
+            | Self::ControlNode
             | Self::Pooler
             | Self::Monitoring
             | Self::Applications => suites.cluster()?.sections(&self.name()),
@@ -185,7 +188,7 @@ impl Group {
                     upgrade(run, release);
                 }
             }
-            Self::Repositories => stage(&|| {
+            Self::Repositories | Self::ControlNode => stage(&|| {
                 let mut test = run.on_hosts(&name, release::current())?;
                 test.env("PGHA_SEAWEEDFS", conda::ensure("seaweedfs", "weed")?.join("weed"));
                 shell::test(test)

@@ -117,5 +117,5 @@ impl Suite {
 }
 
 fn group_arguments(name: &str) -> [String; 3] {
-    ["--ignored".to_owned(), "--exact".to_owned(), format!("group_{name}")]
+    ["--ignored".to_owned(), "--exact".to_owned(), format!("group_{}", name.replace('-', "_"))]
 }

@@ -28,6 +28,14 @@ pub(crate) fn run(context: &Context, request: &Request<'_>) -> Result<Outcome, C
     if let Some(ca) = [Authority::Cluster, Authority::Ensemble].into_iter().find(|ca| pki.is_new_ca(*ca)) {
         return Err(not_installed(&pki.file(ca)));
     }
+    if let Some(what) = secrets.unreclaimed(&cluster) {
+        return Err(CommandError::Failed(format!("{what}: run `pgha-install reclaim` again")));
+    }
+    if client.as_ref().is_some_and(|subject| pki.of_subject(subject).is_none()) {
+        return Err(CommandError::failed(
+            "Prometheus needs a client certificate, but the CA's key is lost: run `pgha-install reclaim --reissue` first",
+        ));
+    }
     let scrape = Scrape {
         cluster: &cluster,
         request,
@@ -63,7 +71,7 @@ pub(crate) fn run(context: &Context, request: &Request<'_>) -> Result<Outcome, C
 
 fn not_installed(missing: &Path) -> CommandError {
     CommandError::Failed(format!(
-        "{} is missing; install or upgrade the cluster with pgha-install first, or restore that file next to the inventory",
+        "{} is missing; install or upgrade the cluster with pgha-install first, or get a lost file back with `pgha-install reclaim`",
         missing.display()
     ))
 }

@@ -4,9 +4,9 @@ use crate::commands::support::context::Context;
 use crate::commands::support::converge::converge;
 use crate::commands::support::error::CommandError;
 use crate::commands::support::workflow_run::WorkflowRun;
-use crate::credentials::pki::{Authority, Rotation};
+use crate::credentials::pki::{Authority, Pki, PkiError, Rotation};
 use crate::engine::outcome::Outcome;
-use crate::engine::workflow::{self, Evidence, Identity, Progress, Step, Workflow};
+use crate::engine::workflow::{Evidence, Identity, Progress, Step, Workflow};
 use crate::inventory::model::Cluster;
 
 /// Each step moves the PKI directory to its stage and converges the hosts.
@@ -17,16 +17,33 @@ const STEPS: [(Rotation, &str); 4] = [
     (Rotation::Ending, "remove the old CA"),
 ];
 
+/// Moves the PKI directory one stage forward.
+type Advance = fn(&Pki, &Cluster) -> Result<(), PkiError>;
+
 pub(crate) async fn run(context: &Context, announce_only: bool) -> Result<Outcome, CommandError> {
+    let arguments = announce_only.then(|| "--announce".to_owned()).into_iter().collect();
+    rotate(context, Pki::rotate, arguments, announce_only).await
+}
+
+/// Replaces only the CAs whose keys are lost.
+pub(crate) async fn lost_cas(context: &Context, announce_only: bool) -> Result<Outcome, CommandError> {
+    rotate(context, Pki::rotate_lost, Vec::new(), announce_only).await
+}
+
+async fn rotate(
+    context: &Context,
+    advance: Advance,
+    arguments: Vec<String>,
+    announce_only: bool,
+) -> Result<Outcome, CommandError> {
     let cluster = context.cluster()?;
     let pki = context.pki(&cluster)?;
-    let arguments = announce_only.then(|| "--announce".to_owned()).into_iter().collect();
     // The file is missing before the first installation.
     let ca = std::fs::read_to_string(pki.file(Authority::Cluster)).unwrap_or_default();
     let identity = Identity::new(context.options.verb, arguments).with_inputs(&ca);
     let run = WorkflowRun::open(context, &cluster, identity, steps(pki.rotation(), announce_only)).await?;
     let resumed = run.resumed().cloned();
-    let mut rotation = CaRotation { context, cluster: &cluster, resumed, outcome: Outcome::Done(0) };
+    let mut rotation = CaRotation { context, cluster: &cluster, advance, resumed, outcome: Outcome::Done(0) };
     run.execute(&mut rotation).await?;
     Ok(rotation.outcome)
 }
@@ -44,6 +61,7 @@ fn steps(current: Rotation, announce_only: bool) -> Vec<Step<Rotation>> {
 struct CaRotation<'a> {
     context: &'a Context,
     cluster: &'a Cluster,
+    advance: Advance,
     resumed: Option<Progress>,
     /// The result of the latest run.
     outcome: Outcome,
@@ -56,7 +74,7 @@ impl CaRotation<'_> {
         if pki.rotation() == stage {
             return Ok(());
         }
-        pki.rotate(self.cluster).map_err(CommandError::failed)
+        (self.advance)(&pki, self.cluster).map_err(CommandError::failed)
     }
 }
 
@@ -72,10 +90,9 @@ impl Workflow for CaRotation<'_> {
         };
         Err(CommandError::Failed(format!(
             "{} is outdated: {} has already completed the step \"{name}\" of a CA rotation. Copy the directory from \
-             that machine and run again; if it is lost, delete {} on all hosts",
+             that machine and run again; if it is lost, move this one away and run `pgha-install reclaim`",
             self.context.options.inventory.with_extension("pki").display(),
-            resumed.operator,
-            workflow::PROGRESS_FILE
+            resumed.operator
         )))
     }
 

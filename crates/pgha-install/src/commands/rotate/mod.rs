@@ -4,6 +4,6 @@ mod ca;
 mod host_keys;
 mod passwords;
 
-pub(crate) use ca::run as ca;
+pub(crate) use ca::{lost_cas, run as ca};
 pub(crate) use host_keys::run as host_keys;
 pub(crate) use passwords::run as passwords;

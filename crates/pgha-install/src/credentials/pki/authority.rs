@@ -24,7 +24,7 @@ pub enum Authority {
 }
 
 impl Authority {
-    pub(super) const ALL: [Self; 2] = [Self::Cluster, Self::Ensemble];
+    pub(crate) const ALL: [Self; 2] = [Self::Cluster, Self::Ensemble];
 
     /// The name of its files, without the extension.
     pub(super) fn file(self) -> &'static str {
@@ -66,6 +66,14 @@ pub(super) fn self_signed(
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     x509::set_validity(&mut params, VALID_FROM, now + CENTURY);
     Ok(params.self_signed(key)?.pem())
+}
+
+/// Whether a release of pgha has created this CA.
+pub(super) fn is_generated(pem: &str) -> bool {
+    x509::first(pem).is_some_and(|ca| {
+        x509::timestamp(ca.tbs_certificate.validity.not_before) == VALID_FROM
+            && x509::sole_common_name(&ca).is_some_and(|name| name.starts_with("pgha "))
+    })
 }
 
 /// A short digest that distinguishes one CA from another.

@@ -10,7 +10,7 @@ use super::subject::RELOCATED;
 use super::x509::is_ca;
 use crate::atomic_file;
 
-/// Exists while a CA's key is lost, because an earlier release has stored a host's certificate over the CA.
+/// Exists while a CA's key is lost: with the control node, or because an earlier release has stored a host's key over it.
 pub(super) fn lost(directory: &Path, authority: Authority) -> PathBuf {
     directory.join(format!("{}.lost", authority.file()))
 }

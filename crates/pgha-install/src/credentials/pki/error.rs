@@ -3,6 +3,8 @@
 use std::io;
 use std::path::PathBuf;
 
+use crate::credentials::copies::Disagreement;
+
 /// Certificates cannot be issued, read or saved.
 #[derive(Debug, thiserror::Error)]
 pub enum PkiError {
@@ -49,6 +51,27 @@ pub enum PkiError {
         /// Where members have it.
         on_hosts: String,
     },
+    /// A host's certificates are from a CA that the directory lacks.
+    #[error(
+        "{host} uses another CA than {}, which is not overwritten: if the directory is an outdated copy, move it away and run \
+         again; if the host is outdated, name a current one with --from",
+        path.display()
+    )]
+    OtherCa {
+        /// The CA's certificate in the directory.
+        path: PathBuf,
+        /// The host.
+        host: String,
+    },
+    /// The directory has a key that does not belong to the hosts' CA.
+    #[error("{} is not the key of the hosts' CA, and is not overwritten: move it away and run again", path.display())]
+    OtherKey {
+        /// The key.
+        path: PathBuf,
+    },
+    /// The hosts have no CA in common.
+    #[error(transparent)]
+    Disagreement(#[from] Disagreement),
     /// pgha cannot rotate an external CA.
     #[error(
         "the CA key is not in {}. To rotate an external CA, append the new CA certificate to ca.crt there and run \

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use super::authority::{Authority, fingerprint};
 use super::error::PkiError;
 use super::pair::Pair;
-use super::request::Signed;
+use super::request::{Signed, valid_pair};
 use super::rotation::Rotation;
 use super::store::Pki;
 use super::subject::{RENEW, Subject};
@@ -60,6 +60,7 @@ impl Pki {
             rotation,
             unsaved: false,
             created: Vec::new(),
+            lost: Vec::new(),
             requests: Vec::new(),
             warnings: Vec::new(),
         };
@@ -74,6 +75,10 @@ impl Pki {
                     "the CA {} expires on {day}, and the cluster then stops: renew or rotate it",
                     file.display()
                 ));
+            }
+            if ca.key.is_empty() && pki.lost.contains(&authority) {
+                pki.import_remaining(authority, &ca.certificate, subjects, now)?;
+                continue;
             }
             if ca.key.is_empty() {
                 pki.import_signed(authority, &ca.certificate, subjects, now)?;
@@ -103,13 +108,7 @@ impl Pki {
         let ca = match Pair::read(&directory, authority.file())? {
             Some(ca) => lifetime::extended(&ca, now).map_err(crypto)?.map_or(ca, |extended| self.issued(extended)),
             None if path.exists() => {
-                self.warnings.extend(is_lost.then(|| {
-                    format!(
-                        "the key of {} is lost, because an earlier release overwrote it with the key of the host \
-                         with that name: run `pgha-install rotate` before you add a host or the certificates expire",
-                        path.display()
-                    )
-                }));
+                self.lost.extend(is_lost.then_some(authority));
                 let certificate = std::fs::read_to_string(&path).map_err(|source| PkiError::Io { path, source })?;
                 return Ok(Pair { certificate, key: String::new() });
             }
@@ -137,6 +136,29 @@ impl Pki {
         };
         self.pairs.insert(authority.file().to_owned(), ca.clone());
         Ok(ca)
+    }
+
+    /// Imports the certificates of a CA whose key is lost. A missing one is an error only for a run that has to install it.
+    fn import_remaining(
+        &mut self,
+        authority: Authority,
+        trusted: &str,
+        subjects: &[Subject],
+        now: Timestamp,
+    ) -> Result<(), PkiError> {
+        // There are two if the keys were lost during a rotation.
+        let issuers = x509::subjects(trusted);
+        for subject in subjects.iter().filter(|subject| subject.kind.authority == authority) {
+            let pair = valid_pair(subject, &issuers, &self.directory, now)?;
+            self.pairs.extend(pair.map(|pair| (subject.file.clone(), pair)));
+        }
+        let file = self.file(authority);
+        self.warnings.push(format!(
+            "the key of {} is lost, so no certificate can be issued or renewed until `pgha-install reclaim --reissue` has \
+             replaced the CA",
+            file.display()
+        ));
+        Ok(())
     }
 
     /// Imports the certificates that an external CA has signed, and writes signing requests for the missing ones.

@@ -10,7 +10,7 @@ use super::x509;
 use crate::atomic_file;
 
 /// A certificate and its key, in PEM.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct Pair {
     /// The certificate.
     pub certificate: String,
@@ -20,14 +20,7 @@ pub struct Pair {
 
 impl Pair {
     pub(super) fn read(directory: &Path, name: &str) -> Result<Option<Self>, PkiError> {
-        let read = |end: &str| {
-            let path = directory.join(format!("{name}.{end}"));
-            match std::fs::read_to_string(&path) {
-                Ok(text) => Ok(Some(text)),
-                Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-                Err(source) => Err(PkiError::Io { path, source }),
-            }
-        };
+        let read = |end: &str| read_file(&directory.join(format!("{name}.{end}")));
         Ok(read("crt")?.zip(read("key")?).map(|(certificate, key)| Self { certificate, key }))
     }
 
@@ -50,10 +43,26 @@ impl Pair {
     pub fn joined(&self) -> String {
         format!("{}{}", self.certificate, self.key)
     }
+
+    /// The reverse of [`Self::joined`]; `None` unless the text has a certificate and its key.
+    pub(super) fn split(text: &str) -> Option<Self> {
+        let (before, _) = text.split_once("PRIVATE KEY-----")?;
+        let (certificate, key) = text.split_at(before.rfind("-----BEGIN ")?);
+        x509::has_key(certificate, key).then(|| Self { certificate: certificate.to_owned(), key: key.to_owned() })
+    }
+}
+
+/// `None` if the file does not exist.
+pub(super) fn read_file(path: &Path) -> Result<Option<String>, PkiError> {
+    match std::fs::read_to_string(path) {
+        Ok(text) => Ok(Some(text)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(source) => Err(PkiError::Io { path: path.to_owned(), source }),
+    }
 }
 
 /// Creates a directory that only its owner can enter.
-pub(super) fn make_private(directory: &Path) -> io::Result<()> {
+pub(crate) fn make_private(directory: &Path) -> io::Result<()> {
     use std::os::unix::fs::DirBuilderExt as _;
 
     std::fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)

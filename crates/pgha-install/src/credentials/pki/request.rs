@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use jiff::Timestamp;
-use rcgen::{KeyPair, PublicKeyData as _};
+use rcgen::KeyPair;
 
 use super::error::PkiError;
 use super::pair::{Pair, make_private};
@@ -25,9 +25,9 @@ impl Signed {
     /// Looks for a certificate that the first CA in `authority` has signed, directly or through intermediates. Writes a
     /// request next to the key if there is none or it expires soon.
     pub(super) fn of(subject: &Subject, authority: &str, directory: &Path, now: Timestamp) -> Result<Self, PkiError> {
-        let kept = Pair::read(directory, &subject.file)?;
-        let kept =
-            kept.filter(|pair| is_for(subject, pair) && is_issued_by(authority, pair) && !pair.expires_before(now));
+        let mut signer = x509::subjects(authority);
+        signer.truncate(1);
+        let kept = valid_pair(subject, &signer, directory, now)?;
         if let Some(pair) = kept.as_ref().filter(|pair| !pair.expires_before(now + RENEW)) {
             return Ok(Self::Yes(pair.clone()));
         }
@@ -47,19 +47,18 @@ impl Signed {
     }
 }
 
-/// Whether a certificate matches its key and covers all names and addresses of the subject.
-fn is_for(subject: &Subject, pair: &Pair) -> bool {
-    let (Some(certificate), Ok(key)) = (x509::first(&pair.certificate), KeyPair::from_pem(&pair.key)) else {
-        return false;
-    };
-    let names = x509::alternative_names(&certificate);
-    let public_key = certificate.tbs_certificate.subject_public_key_info.subject_public_key;
-    public_key.raw_bytes() == key.der_bytes() && subject.names.iter().all(|name| names.contains(name))
-}
-
-/// Whether the chain of a certificate ends at the first certificate of `authority`.
-fn is_issued_by(authority: &str, pair: &Pair) -> bool {
-    let (Some(top), Some(ca)) = (x509::last(&pair.certificate), x509::first(authority)) else { return false };
-    // Compared as text, because a CA may encode its name with other string types when it signs.
-    top.tbs_certificate.issuer.to_string() == ca.tbs_certificate.subject.to_string()
+/// The subject's certificate in the directory, if it is from one of the `issuers`, matches its key, covers all names and
+/// addresses, and has not expired.
+pub(super) fn valid_pair(
+    subject: &Subject,
+    issuers: &[String],
+    directory: &Path,
+    now: Timestamp,
+) -> Result<Option<Pair>, PkiError> {
+    Ok(Pair::read(directory, &subject.file)?.filter(|pair| {
+        x509::is_issued_by(&pair.certificate, issuers)
+            && x509::has_key(&pair.certificate, &pair.key)
+            && x509::first(&pair.certificate).is_some_and(|it| subject.names.is_subset(&x509::alternative_names(&it)))
+            && !pair.expires_before(now)
+    }))
 }

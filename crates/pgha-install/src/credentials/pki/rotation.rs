@@ -66,14 +66,19 @@ impl Rotation {
         })
     }
 
-    /// Moves the directory to the next stage. `generate` creates a new CA.
-    pub(super) fn advance(self, directory: &Path, generate: impl Fn(Authority) -> io::Result<Pair>) -> io::Result<()> {
+    /// Moves the directory to the next stage. A new rotation is for the CAs in `replaced`, whose successors `generate` creates.
+    pub(super) fn advance(
+        self,
+        directory: &Path,
+        replaced: &[Authority],
+        generate: impl Fn(Authority) -> io::Result<Pair>,
+    ) -> io::Result<()> {
         let path = |name: &str, extension: &str| directory.join(format!("{name}.{extension}"));
         let [signs, ends] = ["signs", "ends"].map(|extension| path(&Authority::Cluster.next_file(), extension));
         match self {
             Self::Settled => {
-                for authority in Authority::ALL {
-                    generate(authority)?.write(directory, &authority.next_file())?;
+                for authority in replaced {
+                    generate(*authority)?.write(directory, &authority.next_file())?;
                 }
             }
             Self::Announced => std::fs::write(signs, "")?,

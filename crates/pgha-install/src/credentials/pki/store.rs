@@ -5,7 +5,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::authority::Authority;
-use super::collision;
 use super::error::PkiError;
 use super::pair::{Pair, make_private};
 use super::rotation::Rotation;
@@ -23,6 +22,8 @@ pub struct Pki {
     pub(super) rotation: Rotation,
     pub(super) unsaved: bool,
     pub(super) created: Vec<Authority>,
+    /// The CAs whose keys are lost.
+    pub(super) lost: Vec<Authority>,
     /// Signing requests for an external CA, for certificates that expire soon.
     pub(super) requests: Vec<String>,
     /// CAs that an operator has to replace.
@@ -55,14 +56,28 @@ impl Pki {
 
     /// Advances the CA rotation by one step on disk. All hosts must have the files of the previous step.
     pub fn rotate(&self, cluster: &Cluster) -> Result<(), PkiError> {
-        let is_own =
-            |ca: Authority| self.pairs.contains_key(ca.file()) || collision::lost(&self.directory, ca).exists();
-        if !Authority::ALL.into_iter().all(is_own) {
+        let is_own = |ca: Authority| self.pairs.contains_key(ca.file()) || self.lost.contains(&ca);
+        if self.rotation == Rotation::Settled && !Authority::ALL.into_iter().all(is_own) {
             return Err(PkiError::KeyElsewhere { path: self.directory.clone() });
         }
+        self.advance(self.rotation, cluster, &Authority::ALL)
+    }
+
+    /// Like [`Self::rotate`], but a new rotation replaces only the CAs whose keys are lost.
+    pub(crate) fn rotate_lost(&self, cluster: &Cluster) -> Result<(), PkiError> {
+        self.advance(self.rotation, cluster, &self.lost)
+    }
+
+    /// Creates the successors of lost CAs that an interrupted announcement has left out.
+    pub(crate) fn complete_announcement(&self, cluster: &Cluster) -> Result<(), PkiError> {
+        let mut missing = self.lost.clone();
+        missing.retain(|ca| self.rotation == Rotation::Announced && !self.next_file(*ca).exists());
+        self.advance(Rotation::Settled, cluster, &missing)
+    }
+
+    fn advance(&self, from: Rotation, cluster: &Cluster, replaced: &[Authority]) -> Result<(), PkiError> {
         let made = |authority: Authority| authority.certify(cluster.name.as_str()).map_err(io::Error::other);
-        self.rotation
-            .advance(&self.directory, made)
+        from.advance(&self.directory, replaced, made)
             .map_err(|source| PkiError::Io { path: self.directory.clone(), source })
     }
 
@@ -81,6 +96,16 @@ impl Pki {
     /// The path of a CA certificate.
     pub fn file(&self, authority: Authority) -> PathBuf {
         self.directory.join(format!("{}.crt", authority.file()))
+    }
+
+    /// The path of its successor's certificate during a rotation.
+    pub(crate) fn next_file(&self, authority: Authority) -> PathBuf {
+        self.directory.join(format!("{}.crt", authority.next_file()))
+    }
+
+    /// The CAs whose keys are lost.
+    pub(crate) fn lost(&self) -> &[Authority] {
+        &self.lost
     }
 
     /// The PKI directory.

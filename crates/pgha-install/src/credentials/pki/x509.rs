@@ -6,7 +6,9 @@ use std::net::IpAddr;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use rcgen::string::BmpString;
-use rcgen::{CertificateParams, DistinguishedName, DnType, DnValue, Issuer, KeyPair, date_time_ymd};
+use rcgen::{
+    CertificateParams, DistinguishedName, DnType, DnValue, Issuer, KeyPair, PublicKeyData as _, date_time_ymd,
+};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use x509_cert::Certificate;
@@ -23,6 +25,25 @@ pub(super) fn first(pem: &str) -> Option<Certificate> {
 /// The last certificate of a PEM file, which is the top of a chain.
 pub(super) fn last(pem: &str) -> Option<Certificate> {
     Certificate::from_der(&CertificateDer::pem_slice_iter(pem.as_bytes()).filter_map(Result::ok).last()?).ok()
+}
+
+/// The subjects of all certificates of a PEM file. They are text, because a CA may encode its name with other string types when
+/// it signs.
+pub(super) fn subjects(pem: &str) -> Vec<String> {
+    let parsed =
+        CertificateDer::pem_slice_iter(pem.as_bytes()).filter_map(|der| Certificate::from_der(&der.ok()?).ok());
+    parsed.map(|certificate| certificate.tbs_certificate.subject.to_string()).collect()
+}
+
+/// Whether a chain ends at a CA with one of these [`subjects`].
+pub(super) fn is_issued_by(chain: &str, issuers: &[String]) -> bool {
+    last(chain).is_some_and(|top| issuers.contains(&top.tbs_certificate.issuer.to_string()))
+}
+
+/// Whether `key` belongs to the first certificate of a PEM file.
+pub(super) fn has_key(pem: &str, key: &str) -> bool {
+    let (Some(certificate), Ok(key)) = (first(pem), KeyPair::from_pem(key)) else { return false };
+    certificate.tbs_certificate.subject_public_key_info.subject_public_key.raw_bytes() == key.der_bytes()
 }
 
 /// Whether the first certificate of a PEM file is that of a CA.

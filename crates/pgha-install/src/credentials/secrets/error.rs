@@ -3,6 +3,8 @@
 use std::io;
 use std::path::PathBuf;
 
+use crate::credentials::copies::Disagreement;
+
 /// The secrets file cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum SecretsError {
@@ -30,4 +32,20 @@ pub enum SecretsError {
         /// Its permission bits.
         mode: u32,
     },
+    /// The file has values that no host has.
+    #[error(
+        "the secrets file {} differs from the hosts in {}, and is not overwritten: if it is an outdated copy for this \
+         cluster, delete those lines and run again",
+        path.display(),
+        keys.join(", ")
+    )]
+    Differs {
+        /// The file.
+        path: PathBuf,
+        /// The keys of those values.
+        keys: Vec<String>,
+    },
+    /// The hosts have different values for a missing key.
+    #[error(transparent)]
+    Disagreement(#[from] Disagreement),
 }

@@ -10,11 +10,11 @@ pub(super) const SERVICES: [&str; 6] = ["superuser", "replication", "rewind", "r
 /// The password of ZooKeeper's superuser.
 pub(super) const ENSEMBLE: &str = "zookeeper_password";
 /// The installation ID. It is not secret: hosts record it to identify the inventory that manages them.
-pub(super) const INSTALLATION: &str = "installation";
+pub(crate) const INSTALLATION: &str = "installation";
 /// Lists the keys of the passwords that still have to be set in the database.
 pub(super) const TO_SET: &str = "to_set";
 /// The archive's passphrase. It never changes, because pgBackRest cannot re-encrypt a repository.
-pub(super) const REPOSITORY: &str = "repository_passphrase";
+pub(crate) const REPOSITORY: &str = "repository_passphrase";
 /// The access key ID for the S3 repository, which the operator adds to the file.
 pub(crate) const S3_ACCESS_KEY: &str = "s3_access_key";
 /// The secret that belongs to it.
@@ -30,6 +30,15 @@ pub(crate) const ROLES: [(&str, &str); 3] =
 /// The key of a database owner's password.
 pub(crate) fn owner_key(owner: &str) -> String {
     if SERVICES.contains(&owner) { format!("role_{owner}_password") } else { format!("{owner}_password") }
+}
+
+/// The key of any role's password.
+pub(super) fn role_key(role: &str) -> String {
+    ROLES.iter().find(|(own, _)| *own == role).map_or_else(|| owner_key(role), |(_, key)| (*key).to_owned())
+}
+
+pub(super) fn is_owner_key(cluster: &Cluster, key: &str) -> bool {
+    cluster.owners().into_iter().any(|owner| owner_key(owner) == key)
 }
 
 pub(super) fn keys(cluster: &Cluster) -> Vec<String> {

@@ -3,12 +3,17 @@
 mod error;
 mod file;
 mod keys;
+mod reclaim;
 mod renewal;
 mod store;
 #[cfg(test)]
 mod tests;
+mod unknown;
 
 pub use error::SecretsError;
-pub(crate) use keys::{POOLER_AUTH, POOLER_CONSOLE, ROLES, S3_ACCESS_KEY, S3_SECRET_KEY, owner_key};
+pub(crate) use keys::{
+    INSTALLATION, POOLER_AUTH, POOLER_CONSOLE, REPOSITORY, ROLES, S3_ACCESS_KEY, S3_SECRET_KEY, owner_key,
+};
+pub(crate) use reclaim::ReclaimedSecrets;
 pub use renewal::Renewal;
 pub use store::Secrets;

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::io;
 
 use super::error::SecretsError;
-use super::file;
-use super::keys::{ENSEMBLE, POOLER_AUTH, POOLER_CONSOLE, ROLES, SERVICES, TO_SET, owner_key};
+use super::keys::{ENSEMBLE, POOLER_AUTH, POOLER_CONSOLE, ROLES, SERVICES, TO_SET, owner_key, role_key};
 use super::store::{Secrets, generate};
+use super::{file, unknown};
 use crate::inventory::model::Cluster;
 
 /// The passwords to replace.
@@ -40,6 +40,9 @@ impl Secrets {
         if !to_set.is_empty() {
             values.insert(TO_SET.to_owned(), to_set.into_iter().collect::<Vec<_>>().join(" "));
         }
+        let mut missing = unknown::listed(&values);
+        missing.retain(|key| !keys.contains(key));
+        unknown::set(&mut values, &missing);
         values.extend(keys.into_iter().map(|key| (key, generate())));
         Self { values, unsaved: true, replaces: true, ..self.clone() }
     }
@@ -59,11 +62,8 @@ impl Secrets {
     /// Records that these roles' passwords must be set in the database, so that the next run does it after an
     /// interruption.
     pub(crate) fn mark_pending(&self, roles: &[String]) -> Result<(), SecretsError> {
-        let key = |role: &String| {
-            let own = ROLES.iter().find(|(own, _)| own == role);
-            own.map_or_else(|| owner_key(role), |(_, key)| (*key).to_owned())
-        };
-        let pending: BTreeSet<String> = self.to_set().map(str::to_owned).chain(roles.iter().map(key)).collect();
+        let keys = roles.iter().map(String::as_str).map(role_key);
+        let pending: BTreeSet<String> = self.to_set().map(str::to_owned).chain(keys).collect();
         if pending.len() == self.to_set().count() {
             return Ok(());
         }

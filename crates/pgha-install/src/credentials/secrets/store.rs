@@ -7,8 +7,8 @@ use rand::RngExt as _;
 use rand::distr::Alphanumeric;
 
 use super::error::SecretsError;
-use super::file;
-use super::keys::{INSTALLATION, REPOSITORY, ROLES, keys, owner_key, unusable};
+use super::keys::{INSTALLATION, REPOSITORY, is_owner_key, keys, role_key, unusable};
+use super::{file, unknown};
 use crate::inventory::model::Cluster;
 
 /// The length of a generated password: 24 letters and digits are 142 bits.
@@ -34,8 +34,13 @@ impl std::fmt::Debug for Secrets {
 impl Secrets {
     /// Reads the file next to `inventory` and generates what is missing. Nothing is written before [`Secrets::save`].
     pub fn load(inventory: &Path, cluster: &Cluster) -> Result<Self, SecretsError> {
-        let path = inventory.with_extension("secrets.toml");
+        let path = file::beside(inventory);
         let mut values = file::read(&path)?;
+        let mut missing = unknown::listed(&values);
+        missing.retain(|key| !values.contains_key(key));
+        unknown::set(&mut values, &missing);
+        // Random placeholders, so that a role that has to be created never gets an empty password.
+        values.extend(missing.into_iter().map(|key| (key, generate())));
         let before = values.len();
         let is_new = values.is_empty();
         for key in keys(cluster) {
@@ -51,6 +56,18 @@ impl Secrets {
         let sentence =
             |key: &String| Some(format!("{key} in {} {}", self.path.display(), unusable(key, self.get(key))?));
         keys(cluster).iter().filter_map(sentence).collect()
+    }
+
+    /// Whether the file has the password of a role. Hosts have only the verifier of a database owner's.
+    pub(crate) fn knows_password(&self, role: &str) -> bool {
+        !unknown::listed(&self.values).contains(&role_key(role))
+    }
+
+    /// Names the secrets that `reclaim` has left open because a host was unreachable.
+    pub(crate) fn unreclaimed(&self, cluster: &Cluster) -> Option<String> {
+        let (mut open, needed) = (unknown::listed(&self.values), keys(cluster));
+        open.retain(|key| needed.contains(key) && !is_owner_key(cluster, key));
+        (!open.is_empty()).then(|| format!("{} still lacks {}", self.path.display(), open.join(", ")))
     }
 
     /// Writes the file if anything was generated.
@@ -98,10 +115,7 @@ impl Secrets {
 
     /// The password of a database role.
     pub fn role_password(&self, role: &str) -> &str {
-        match ROLES.iter().find(|(own, _)| *own == role) {
-            Some((_, key)) => self.get(key),
-            None => self.get(&owner_key(role)),
-        }
+        self.get(&role_key(role))
     }
 }
 

@@ -24,7 +24,7 @@ enum Miss {
 
 impl Remote<'_> {
     /// Connects from this member through a balancer, as an application would, and checks whether it reaches a standby.
-    /// Returns false if no login is possible, because there is no database or its owner may not log in.
+    /// Returns false if no login is possible: there is no database, or its owner may not log in or has an unknown password.
     pub(crate) async fn check_routing(
         &self,
         balancer: &Host,
@@ -46,7 +46,7 @@ impl Remote<'_> {
         expects_standby: Option<bool>,
     ) -> Result<bool, Failure> {
         let step = format!("connect through {} port {port}", balancer.name);
-        let Some(database) = cluster.databases.first() else {
+        let Some(database) = cluster.databases.first().filter(|it| secrets.knows_password(&it.owner)) else {
             return Ok(false);
         };
         let target = format!(

@@ -17,7 +17,7 @@ impl Remote<'_> {
         // An interrupted rotation has not distributed these yet.
         let pending = secrets.changed_roles(cluster);
         let roles = ROLES.iter().map(|(role, _)| (*role).to_owned()).chain(owners.iter().cloned());
-        let passwords = roles.filter(|role| !pending.contains(role)).collect();
+        let passwords = roles.filter(|role| !pending.contains(role) && secrets.knows_password(role)).collect();
         let plan = DatabasePlan { owners, passwords, databases: cluster.databases.clone(), ..DatabasePlan::default() };
         // No standby streams yet.
         self.apply_database_plan(cluster, &plan, secrets, false).await?;

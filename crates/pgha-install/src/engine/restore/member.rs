@@ -86,7 +86,9 @@ async fn inspect<'a>(hosts: &Hosts<'_>, remote: &'a Remote<'a>) -> Result<Member
     match (output.status, Copies::parse(&output.stdout)) {
         (FOREIGN, _) => {
             let cause = format!("the host was installed with another secrets file than {}", secrets.path().display());
-            let hint = Some("use the inventory and the secrets file of that installation".to_owned());
+            let hint = Some(
+                "use the inventory and the secrets file of that installation, or run `pgha-install reclaim`".to_owned(),
+            );
             return Err(Failure { hint, ..remote.failure(STEP, cause) });
         }
         (USAGE, _) => state.is_outdated = true,

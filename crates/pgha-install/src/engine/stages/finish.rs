@@ -33,7 +33,10 @@ fn next_steps(blueprint: &Blueprint, facts: &BTreeMap<String, Facts>) -> Vec<Str
         let mut uris = roles.iter().map(|role| role.connection_uris(cluster, &database.owner, &database.name));
         let through_balancers = ConnectionStrings::of(blueprint, facts).map(|strings| strings.direct());
         lines.extend(through_balancers.or_else(|| uris.find(|uris| !uris.is_empty())).unwrap_or_default());
-        lines.push(("Password", format!("{} in {}", owner_key(&database.owner), blueprint.secrets.path().display())));
+        if blueprint.secrets.knows_password(&database.owner) {
+            let file = blueprint.secrets.path().display();
+            lines.push(("Password", format!("{} in {file}", owner_key(&database.owner))));
+        }
     }
     lines.extend(roles.iter().flat_map(|role| role.next_steps(blueprint, facts)));
     let lines = lines.into_iter().map(|(label, text)| format!("  {label:12} {text}"));

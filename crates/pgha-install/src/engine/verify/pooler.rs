@@ -9,6 +9,9 @@ impl Run<'_> {
     pub(super) async fn verify_pooler(&self, balancer: &Remote<'_>, primary: &Remote<'_>) -> Result<(), Failure> {
         let (cluster, secrets) = (&self.blueprint.cluster, &self.blueprint.secrets);
         let Some((pooler, database)) = cluster.pooler.as_ref().zip(cluster.databases.first()) else { return Ok(()) };
+        if !secrets.knows_password(&database.owner) {
+            return Ok(());
+        }
         let obstacle = postgres::hba::obstacle(cluster, self.facts, database);
         if let Some(rule) = obstacle.or_else(|| pgbouncer::hba::obstacle(cluster, self.facts, database)) {
             self.remark(format!("{}: no test login through PgBouncer, which `{rule}` may refuse", balancer.name()));

@@ -16,4 +16,4 @@ pub(crate) use progress::{Identity, Progress};
 pub(crate) use runner::{checkpoint, execute, schedule};
 pub(crate) use schedule::Schedule;
 pub(crate) use step::{Evidence, Step, Workflow};
-pub(crate) use store::{PROGRESS_FILE, Store};
+pub(crate) use store::Store;

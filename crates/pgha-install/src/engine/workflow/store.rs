@@ -14,7 +14,7 @@ use crate::output::event::Failure;
 use crate::resource::{Change, ChangeKind};
 
 /// One line of JSON. `remove` and `destroy` delete it with its directory.
-pub(crate) const PROGRESS_FILE: &str = "/var/lib/pgha-install/workflow.json";
+const PROGRESS_FILE: &str = "/var/lib/pgha-install/workflow.json";
 const READ_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The progress files of the reachable hosts.

@@ -2,27 +2,19 @@
 
 use std::collections::BTreeMap;
 
+use super::credential::Credential;
 use super::findings::Findings;
 use super::port::Port;
 use super::rollout::{HealthCheck, Importance};
 use super::service::{Interruption, Refresh, Service};
 use super::status::StatusColumn;
-use crate::credentials::pki::{Authority, Subject};
+use crate::credentials::pki::Subject;
 use crate::host::facts::{Facts, Probes};
 use crate::inventory::Role;
 use crate::inventory::model::{Cluster, Host};
 use crate::roles::blueprint::{Blueprint, HostContext};
 use crate::roles::steps::StepBuilder;
 use crate::roles::template::RenderError;
-
-/// A credential that the installer keeps next to the inventory and copies to hosts.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Credential {
-    /// The secrets file.
-    Passwords,
-    /// A CA certificate.
-    Ca(Authority),
-}
 
 /// A role. The first six methods are required; the defaults of the others declare nothing.
 pub trait Descriptor: Sync {
@@ -74,7 +66,7 @@ pub trait Descriptor: Sync {
         Vec::new()
     }
 
-    /// Its copies of credentials. If a host has one and the original is missing, the installer refuses to run.
+    /// Its copies of credentials. If the originals are missing, the installer refuses to run, and `reclaim` reads these.
     fn credential_files(&self) -> &'static [(Credential, &'static str)] {
         &[]
     }

@@ -80,6 +80,24 @@ fn escaped(text: &str) -> String {
     text.bytes().map(escape).collect()
 }
 
+/// The reverse of [`escaped`].
+fn unescaped(word: &str) -> Option<String> {
+    let mut parts = word.split("\\x");
+    let mut bytes = parts.next()?.as_bytes().to_vec();
+    for part in parts {
+        let (digits, rest) = part.split_at_checked(2)?;
+        bytes.push(u8::from_str_radix(digits, 16).ok()?);
+        bytes.extend(rest.bytes());
+    }
+    String::from_utf8(bytes).ok()
+}
+
+/// The secrets in a rendered configuration.
+pub(super) fn read_secrets(text: &str) -> Vec<(&'static str, String)> {
+    let passwords = text.lines().filter_map(|line| unescaped(line.trim().strip_prefix("stats auth admin:")?));
+    passwords.map(|password| ("haproxy_stats_password", password)).collect()
+}
+
 /// `encrypted`: agents are checked over TLS.
 pub(super) fn render(context: &HostContext<'_>, encrypted: bool) -> Result<String, RenderError> {
     // `inter` and `fall` set how soon a dead primary is detected. A new primary announces itself (`send-state`): `downinter` is

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::config::has_stats_tls;
-use super::names::{CERTIFICATE, CERTIFICATE_FILE, PACKAGE, UNIT};
+use super::config::{has_stats_tls, read_secrets};
+use super::names::{CERTIFICATE, CERTIFICATE_FILE, CONFIG, PACKAGE, UNIT};
 use super::resources;
 use crate::credentials::pki::Subject;
 use crate::host::facts::{Facts, Probes};
@@ -11,11 +11,14 @@ use crate::inventory::Role;
 use crate::inventory::model::{Cluster, Host, POOLER_RELAY_PORTS};
 use crate::roles::blueprint::{Blueprint, HostContext};
 use crate::roles::connection_strings::endpoints;
-use crate::roles::descriptor::{Descriptor, HealthCheck, Interruption, Port, Refresh, Service};
+use crate::roles::descriptor::{Credential, Descriptor, HealthCheck, Interruption, Port, Refresh, Service};
 use crate::roles::steps::{Phase, StepBuilder};
 use crate::roles::template::RenderError;
 
 const SERVICES: &[Service] = &[Service::new(UNIT, Phase::Services)];
+
+const CREDENTIAL_FILES: &[(Credential, &str)] =
+    &[(Credential::Settings(read_secrets), CONFIG), (Credential::Certificate(CERTIFICATE), CERTIFICATE_FILE)];
 
 pub(crate) struct Haproxy;
 
@@ -65,6 +68,10 @@ impl Descriptor for Haproxy {
     fn certificates(&self, cluster: &Cluster) -> Vec<Subject> {
         let subject = |host| Subject::new(CERTIFICATE, cluster, host).also_for_virtual_ip(cluster);
         cluster.with(Role::Haproxy).map(subject).collect()
+    }
+
+    fn credential_files(&self) -> &'static [(Credential, &'static str)] {
+        CREDENTIAL_FILES
     }
 
     fn probe(&self, _blueprint: &Blueprint, _host: &Host, probes: &mut Probes) {

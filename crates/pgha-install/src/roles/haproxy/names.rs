@@ -4,6 +4,7 @@ use crate::credentials::pki::{AddressNames, Authority, CertificateKind, CommonNa
 
 pub(crate) const PACKAGE: &str = "haproxy";
 pub(crate) const UNIT: &str = "haproxy.service";
+pub(super) const CONFIG: &str = "/etc/haproxy/haproxy.cfg";
 /// Closes sessions to a former primary or a lost host, and delivers cancel requests.
 pub(super) const SCRIPT: &str = "/etc/haproxy/pgha.lua";
 /// The CA of the agents' certificates.

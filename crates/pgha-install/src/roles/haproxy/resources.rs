@@ -1,6 +1,6 @@
 //! The files and units of a balancer.
 
-use super::names::{CA_FILE, CERTIFICATE, CERTIFICATE_FILE, PACKAGE, SCRIPT, UNIT};
+use super::names::{CA_FILE, CERTIFICATE, CERTIFICATE_FILE, CONFIG, PACKAGE, SCRIPT, UNIT};
 use super::{clients, config};
 use crate::credentials::pki::{Authority, Pair};
 use crate::inventory::Role;
@@ -12,7 +12,6 @@ use crate::roles::steps::{Phase, StepBuilder};
 use crate::roles::template::RenderError;
 use crate::roles::tls_migration::TlsStage;
 
-const CONFIG: &str = "/etc/haproxy/haproxy.cfg";
 const DROP_IN: &str = "/etc/systemd/system/haproxy.service.d/pgha.conf";
 const PRIORITY: &str = "/etc/systemd/system/haproxy.service.d/pgha-priority.conf";
 const LOGGING: &str = "/etc/systemd/system/haproxy.service.d/00-pgha-logging.conf";

@@ -14,6 +14,8 @@ pub(super) const CERTIFICATES_PACKAGE: &str = "ca-certificates";
 /// This package of the distribution provides [`PACKAGED_KEY`], the key of apt.postgresql.org.
 const KEY_PACKAGE: &str = "postgresql-common";
 const PACKAGED_KEY: &str = "/usr/share/postgresql-common/pgdg/apt.postgresql.org.gpg";
+pub(in crate::roles) const ARMORED_KEY: &str = "/etc/pgha/repository.asc";
+pub(in crate::roles) const BINARY_KEY: &str = "/etc/pgha/repository.gpg";
 
 /// The repository that `host` gets. The archive host needs the same version of pgBackRest as the members.
 pub(super) fn of<'a>(cluster: &'a Cluster, host: &Host) -> Option<&'a Repository> {
@@ -38,8 +40,8 @@ pub(super) fn uses_https(repository: &Repository) -> bool {
 /// apt tells the format of a key by its extension.
 pub(super) fn key_file(repository: &Repository) -> &'static str {
     match &repository.key {
-        Some(key) if key.is_armored() => "/etc/pgha/repository.asc",
-        Some(_) => "/etc/pgha/repository.gpg",
+        Some(key) if key.is_armored() => ARMORED_KEY,
+        Some(_) => BINARY_KEY,
         None => PACKAGED_KEY,
     }
 }

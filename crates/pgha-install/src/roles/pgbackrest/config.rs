@@ -6,7 +6,7 @@
 use serde::Serialize;
 
 use super::names::{CONFIG, S3_CA_FILE};
-use crate::credentials::secrets::{S3_ACCESS_KEY, S3_SECRET_KEY, Secrets};
+use crate::credentials::secrets::{REPOSITORY, S3_ACCESS_KEY, S3_SECRET_KEY, Secrets};
 use crate::host::facts::Facts;
 use crate::inventory::backups::{Backups, Repository, Retention, S3};
 use crate::inventory::model::{Cluster, Host, PGBACKREST_PORT};
@@ -162,4 +162,19 @@ fn values<'a>(context: &'a HostContext<'_>, repository_host: &'a str, backups: &
         members: members.collect(),
         port: cluster.port,
     }
+}
+
+/// The secrets in a rendered configuration.
+pub(super) fn read_secrets(text: &str) -> Vec<(&'static str, String)> {
+    let secret = |line: &str| {
+        let (option, value) = line.split_once('=')?;
+        let key = match option {
+            "repo1-cipher-pass" | "repo2-cipher-pass" => REPOSITORY,
+            "repo2-s3-key" => S3_ACCESS_KEY,
+            "repo2-s3-key-secret" => S3_SECRET_KEY,
+            _ => return None,
+        };
+        Some((key, value.to_owned()))
+    };
+    text.lines().filter_map(secret).collect()
 }

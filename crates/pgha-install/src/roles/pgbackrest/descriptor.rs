@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::names::{BACKUP_TIMER, CA_FILE, CERTIFICATE, CERTIFICATE_FILE, PACKAGE, REPOSITORY, UNIT};
+use super::names::{BACKUP_TIMER, CA_FILE, CERTIFICATE, CERTIFICATE_FILE, CONFIG, KEY_FILE, PACKAGE, REPOSITORY, UNIT};
 use super::version_skew::version_skew;
-use super::{minimum_version, preflight, repository, resources, s3, stanza_version};
+use super::{config, minimum_version, preflight, repository, resources, s3, stanza_version};
 use crate::credentials::pki::{Authority, Subject};
 use crate::host::facts::{Facts, Probes};
 use crate::inventory::Role;
@@ -17,6 +17,13 @@ use crate::roles::template::RenderError;
 /// The server must run the same version as its clients.
 const SERVICES: &[Service] =
     &[Service { restart_for: |_, package| package == PACKAGE, ..Service::new(UNIT, Phase::Services) }];
+
+const CREDENTIAL_FILES: &[(Credential, &str)] = &[
+    (Credential::Settings(config::read_secrets), CONFIG),
+    (Credential::Ca(Authority::Cluster), CA_FILE),
+    (Credential::Certificate(CERTIFICATE), CERTIFICATE_FILE),
+    (Credential::Certificate(CERTIFICATE), KEY_FILE),
+];
 
 pub(crate) struct Pgbackrest;
 
@@ -63,11 +70,12 @@ impl Descriptor for Pgbackrest {
     }
 
     fn certificates(&self, cluster: &Cluster) -> Vec<Subject> {
-        cluster.hosts.iter().map(|host| Subject::new(CERTIFICATE, cluster, host)).collect()
+        let hosts = cluster.hosts.iter().filter(|host| self.runs_on(cluster, host));
+        hosts.map(|host| Subject::new(CERTIFICATE, cluster, host)).collect()
     }
 
     fn credential_files(&self) -> &'static [(Credential, &'static str)] {
-        &[(Credential::Ca(Authority::Cluster), CA_FILE)]
+        CREDENTIAL_FILES
     }
 
     fn probe(&self, blueprint: &Blueprint, _host: &Host, probes: &mut Probes) {

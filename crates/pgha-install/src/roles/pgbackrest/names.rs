@@ -15,10 +15,11 @@ pub(super) const REPOSITORY: &str = "/var/lib/pgbackrest";
 pub(super) const LIB: &str = "/usr/local/lib/pgha";
 /// The ID of the command that creates the stanza.
 pub(super) const STANZA_COMMAND: &str = "stanza";
-pub(super) const S3_CA_FILE: &str = "/etc/pgbackrest/tls/s3-ca.crt";
+pub(in crate::roles) const S3_CA_FILE: &str = "/etc/pgbackrest/tls/s3-ca.crt";
 pub(super) const TLS: &str = "/etc/pgbackrest/tls";
 pub(super) const CA_FILE: &str = "/etc/pgbackrest/tls/ca.crt";
 pub(super) const CERTIFICATE_FILE: &str = "/etc/pgbackrest/tls/host.crt";
+pub(super) const KEY_FILE: &str = "/etc/pgbackrest/tls/host.key";
 
 /// pgBackRest authorizes clients by common name, and compares a server's address with DNS names only.
 pub(crate) const CERTIFICATE: CertificateKind = CertificateKind {

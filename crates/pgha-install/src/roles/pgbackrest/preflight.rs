@@ -22,7 +22,7 @@ pub(super) fn check_encryption(blueprint: &Blueprint, known: &[(&Host, &Facts)],
                 host,
                 "the repository's passphrase differs from the one in the secrets file: the backups would become unreadable",
                 format!(
-                    "get {} from the operator who last ran the installer; the passphrase is also in /etc/pgbackrest/pgbackrest.conf on this host",
+                    "if {} is missing or outdated, `pgha-install reclaim INVENTORY` gets the passphrase back from /etc/pgbackrest/pgbackrest.conf on this host",
                     blueprint.secrets.path().display()
                 ),
             );

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::names::{
-    CA_FILE, CERTIFICATE, CERTIFICATE_FILE, CONFIG, LIB, PASSPHRASE, REPOSITORY, STANZA_COMMAND, TLS, UNIT,
+    CA_FILE, CERTIFICATE, CERTIFICATE_FILE, CONFIG, KEY_FILE, LIB, PASSPHRASE, REPOSITORY, STANZA_COMMAND, TLS, UNIT,
 };
 use super::repository::archive_info;
 use super::{backup_schedule, config, restore_units, s3, session};
@@ -30,14 +30,11 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         "/etc/tmpfiles.d/pgha-pgbackrest.conf",
         include_str!("../../../../../units/tmpfiles.d/pgha-pgbackrest.conf"),
     ));
-    let certificates = [CA_FILE.to_owned(), CERTIFICATE_FILE.to_owned(), format!("{TLS}/host.key")];
-    if let Some(pair) = context.blueprint.pki.of(CERTIFICATE, context.host) {
-        let [authority, certificate, key] = &certificates;
-        steps.file(File::public(authority, context.blueprint.pki.authority(Authority::Cluster)).without_diff());
-        steps.file(File::public(certificate, &pair.certificate).without_diff());
-        // pgBackRest refuses a key that others may read.
-        steps.file(File::public(key, &pair.key).without_diff().owned(0o600, "postgres", "postgres"));
-    }
+    let pair = context.blueprint.pki.of(CERTIFICATE, context.host).cloned().unwrap_or_default();
+    steps.file(File::public(CA_FILE, context.blueprint.pki.authority(Authority::Cluster)).without_diff());
+    steps.file(File::public(CERTIFICATE_FILE, pair.certificate).without_diff());
+    // pgBackRest refuses a key that others may read.
+    steps.file(File::public(KEY_FILE, pair.key).without_diff().owned(0o600, "postgres", "postgres"));
     if context.host.has(Role::Archive) || backups.s3.is_some() {
         steps.directory(LIB, 0o755, "root", "root");
     }
@@ -58,7 +55,7 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         context.facts.pgbackrest.is_server_outdated().then_some("a different pgBackRest version is installed");
     let unit = Unit::new(UNIT)
         .restart_on([CONFIG, SERVER_ENVIRONMENT].map(str::to_owned))
-        .restart_on(certificates)
+        .restart_on([CA_FILE, CERTIFICATE_FILE, KEY_FILE])
         .restart_because(outdated);
     steps.add(Phase::Services, unit);
     if context.host.has(Role::Postgres) {

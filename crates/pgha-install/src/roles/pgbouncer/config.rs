@@ -10,7 +10,7 @@ use super::names::{AUTH_DATABASE, CA_FILE, CERTIFICATE_FILE, HBA_FILE, Instance,
 use super::sizes::{AUTH_CONNECTIONS, Sizes, max_connections};
 use super::version::is_modern;
 use crate::credentials::secrets::{POOLER_AUTH, POOLER_CONSOLE, Secrets};
-use crate::inventory::model::POOLER_RELAY_PORTS;
+use crate::inventory::model::{POOLER_RELAY_PORTS, POOLER_ROLE};
 use crate::inventory::{Pooler, Tls};
 use crate::resource::MARK;
 use crate::roles::blueprint::HostContext;
@@ -116,4 +116,18 @@ pub(super) fn users(secrets: &Secrets) -> String {
         line(&login_role(secrets), POOLER_AUTH),
         line(config::Pooler::CONSOLE_USER, POOLER_CONSOLE)
     )
+}
+
+/// The reverse of [`users`].
+pub(super) fn read_secrets(text: &str) -> Vec<(&'static str, String)> {
+    let secret = |line: &str| {
+        let (user, password) = line.strip_prefix('"')?.strip_suffix('"')?.split_once("\" \"")?;
+        let key = match user {
+            config::Pooler::CONSOLE_USER => POOLER_CONSOLE,
+            _ if user.starts_with(POOLER_ROLE) => POOLER_AUTH,
+            _ => return None,
+        };
+        Some((key, password.replace("\"\"", "\"")))
+    };
+    text.lines().filter_map(secret).collect()
 }

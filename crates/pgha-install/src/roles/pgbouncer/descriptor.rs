@@ -2,20 +2,25 @@
 
 use std::collections::BTreeMap;
 
-use super::names::{CERTIFICATE, CERTIFICATE_FILE, Instance, PACKAGE, READ_UNIT, WRITE_UNIT};
+use super::names::{CERTIFICATE, CERTIFICATE_FILE, Instance, PACKAGE, READ_UNIT, USERS_FILE, WRITE_UNIT};
 use super::version::all_modern;
-use super::{lookup, preflight, resources};
+use super::{config, lookup, preflight, resources};
 use crate::credentials::pki::Subject;
 use crate::host::facts::{Facts, Probes};
 use crate::inventory::Role;
 use crate::inventory::model::{Cluster, Host};
 use crate::roles::blueprint::{Blueprint, HostContext};
 use crate::roles::connection_strings::ConnectionStrings;
-use crate::roles::descriptor::{Descriptor, Findings, Interruption, Port, Refresh, Service};
+use crate::roles::descriptor::{Credential, Descriptor, Findings, Interruption, Port, Refresh, Service};
 use crate::roles::steps::{Phase, StepBuilder};
 use crate::roles::template::RenderError;
 
 const SERVICES: &[Service] = &[Service::new(WRITE_UNIT, Phase::Services), Service::new(READ_UNIT, Phase::Services)];
+
+const CREDENTIAL_FILES: &[(Credential, &str)] = &[
+    (Credential::Settings(config::read_secrets), USERS_FILE),
+    (Credential::Certificate(CERTIFICATE), CERTIFICATE_FILE),
+];
 
 pub(crate) struct Pgbouncer;
 
@@ -63,6 +68,10 @@ impl Descriptor for Pgbouncer {
     fn certificates(&self, cluster: &Cluster) -> Vec<Subject> {
         let hosts = cluster.hosts.iter().filter(|host| self.runs_on(cluster, host));
         hosts.map(|host| Subject::new(CERTIFICATE, cluster, host).also_for_virtual_ip(cluster)).collect()
+    }
+
+    fn credential_files(&self) -> &'static [(Credential, &'static str)] {
+        CREDENTIAL_FILES
     }
 
     fn probe(&self, blueprint: &Blueprint, _host: &Host, probes: &mut Probes) {

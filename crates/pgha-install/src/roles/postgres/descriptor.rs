@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::installed_version::InstalledVersion;
 use super::names::{
-    AGENT_CERTIFICATE, AGENT_UNIT, CA_FILE, GUARD_UNIT, PGHACTL, POSTGRES_CERTIFICATE, POSTGRES_HOME, POSTGRES_UNIT,
-    RUN, SECRETS, STATE, ZOOKEEPER_CLIENT_CERTIFICATE,
+    AGENT_CERTIFICATE, AGENT_PEM, AGENT_UNIT, CA_FILE, GUARD_UNIT, PGHACTL, POSTGRES_CERTIFICATE, POSTGRES_HOME,
+    POSTGRES_PEM, POSTGRES_UNIT, RUN, SECRETS, STATE, ZOOKEEPER_CA_FILE, ZOOKEEPER_CLIENT_CERTIFICATE, ZOOKEEPER_PEM,
 };
 use super::{directories, files, packages, parameters, preflight, services, tls, watchdog};
 use crate::credentials::pki::{Authority, Subject};
@@ -34,6 +34,15 @@ const SERVICES: &[Service] = &[
         ..Service::new(POSTGRES_UNIT, Phase::Agents)
     },
     Service { in_status: false, stop: StopOrder::First, ..Service::new(GUARD_UNIT, Phase::Services) },
+];
+
+const CREDENTIAL_FILES: &[(Credential, &str)] = &[
+    (Credential::Passwords(files::read_secrets), SECRETS),
+    (Credential::Ca(Authority::Cluster), CA_FILE),
+    (Credential::Ca(Authority::Ensemble), ZOOKEEPER_CA_FILE),
+    (Credential::Certificate(POSTGRES_CERTIFICATE), POSTGRES_PEM),
+    (Credential::Certificate(AGENT_CERTIFICATE), AGENT_PEM),
+    (Credential::Certificate(ZOOKEEPER_CLIENT_CERTIFICATE), ZOOKEEPER_PEM),
 ];
 
 pub(crate) struct Postgres;
@@ -90,7 +99,7 @@ impl Descriptor for Postgres {
     }
 
     fn credential_files(&self) -> &'static [(Credential, &'static str)] {
-        &[(Credential::Passwords, SECRETS), (Credential::Ca(Authority::Cluster), CA_FILE)]
+        CREDENTIAL_FILES
     }
 
     fn probe(&self, blueprint: &Blueprint, host: &Host, probes: &mut Probes) {

@@ -64,6 +64,14 @@ fn secrets(blueprint: &Blueprint, with_pooler: bool) -> Result<String, RenderErr
     })
 }
 
+/// The reverse of [`secrets`].
+pub(super) fn read_secrets(text: &str) -> Vec<(&'static str, String)> {
+    let table: toml::Table = toml::from_str(text).unwrap_or_default();
+    let same = ["superuser_password", "replication_password", "rewind_password", "rest_username", "rest_password"];
+    let keys = same.into_iter().map(|key| (key, key)).chain([(POOLER_CONSOLE, "pooler_password")]);
+    keys.filter_map(|(key, on_host)| Some((key, table.get(on_host)?.as_str()?.to_owned()))).collect()
+}
+
 fn configuration(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(), RenderError> {
     let secrets = secrets(context.blueprint, context.cluster.pooler.is_some())?;
     let config = agent_config::render(context)?;

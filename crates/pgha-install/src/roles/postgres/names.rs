@@ -23,6 +23,9 @@ pub(super) const POSTGRES_HOME: &str = "/var/lib/postgresql";
 pub(super) const TLS: &str = "/etc/pgha/tls";
 pub(super) const CA_FILE: &str = "/etc/pgha/tls/ca.crt";
 pub(super) const ZOOKEEPER_CA_FILE: &str = "/etc/pgha/tls/zookeeper-ca.crt";
+pub(super) const AGENT_PEM: &str = "/etc/pgha/tls/agent.pem";
+pub(super) const POSTGRES_PEM: &str = "/etc/pgha/tls/postgres.pem";
+pub(super) const ZOOKEEPER_PEM: &str = "/etc/pgha/tls/zookeeper.pem";
 
 /// PostgreSQL's certificate, for its clients and for other members.
 pub(crate) const POSTGRES_CERTIFICATE: CertificateKind = CertificateKind {

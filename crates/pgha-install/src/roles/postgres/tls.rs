@@ -6,7 +6,10 @@ use pgha_core::config::{Clear, Config};
 use serde::Serialize;
 
 use super::installed::{installed_config, installed_configs};
-use super::names::{CA_FILE, POSTGRES_CERTIFICATE, TLS, ZOOKEEPER_CA_FILE, ZOOKEEPER_CLIENT_CERTIFICATE};
+use super::names::{
+    AGENT_PEM, CA_FILE, POSTGRES_CERTIFICATE, POSTGRES_PEM, ZOOKEEPER_CA_FILE, ZOOKEEPER_CLIENT_CERTIFICATE,
+    ZOOKEEPER_PEM,
+};
 use crate::credentials::pki::CertificateKind;
 use crate::host::facts::Facts;
 use crate::inventory::model::Cluster;
@@ -27,12 +30,12 @@ pub(super) struct TlsFiles {
 
 impl TlsFiles {
     pub(super) fn of(kind: CertificateKind, required: bool) -> Self {
-        let (authority, name) = match kind {
-            ZOOKEEPER_CLIENT_CERTIFICATE => (ZOOKEEPER_CA_FILE, "zookeeper"),
-            POSTGRES_CERTIFICATE => (CA_FILE, "postgres"),
-            _ => (CA_FILE, "agent"),
+        let (authority, file) = match kind {
+            ZOOKEEPER_CLIENT_CERTIFICATE => (ZOOKEEPER_CA_FILE, ZOOKEEPER_PEM),
+            POSTGRES_CERTIFICATE => (CA_FILE, POSTGRES_PEM),
+            _ => (CA_FILE, AGENT_PEM),
         };
-        Self { authority, file: format!("{TLS}/{name}.pem"), required }
+        Self { authority, file: file.to_owned(), required }
     }
 }
 

@@ -22,6 +22,9 @@ const SERVICES: &[Service] = &[Service {
     ..Service::new(UNIT, Phase::Ensemble)
 }];
 
+const CREDENTIAL_FILES: &[(Credential, &str)] =
+    &[(Credential::Ca(Authority::Ensemble), CA_FILE), (Credential::Certificate(CERTIFICATE), CERTIFICATE_FILE)];
+
 pub(crate) struct Zookeeper;
 
 impl Descriptor for Zookeeper {
@@ -64,7 +67,7 @@ impl Descriptor for Zookeeper {
     }
 
     fn credential_files(&self) -> &'static [(Credential, &'static str)] {
-        &[(Credential::Ca(Authority::Ensemble), CA_FILE)]
+        CREDENTIAL_FILES
     }
 
     fn probe(&self, _blueprint: &Blueprint, _host: &Host, probes: &mut Probes) {

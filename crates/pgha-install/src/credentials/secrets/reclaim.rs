@@ -1,0 +1,68 @@
+//! Completes the secrets file with the values that the hosts have.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use serde::Serialize;
+
+use super::error::SecretsError;
+use super::keys::{is_owner_key, keys};
+use super::{file, unknown};
+use crate::credentials::copies::Copies;
+use crate::inventory::model::Cluster;
+
+/// What becomes of each key that the file lacks.
+#[derive(Serialize)]
+pub(crate) struct ReclaimedSecrets {
+    pub(crate) path: PathBuf,
+    /// A host has the value.
+    pub(crate) fetched: Vec<String>,
+    /// Applications or unreachable hosts use the value.
+    pub(crate) unknown: Vec<String>,
+    /// The next run generates a value.
+    pub(crate) renewed: Vec<String>,
+    /// The new content of the file, if it changes.
+    #[serde(skip)]
+    content: Option<BTreeMap<String, String>>,
+}
+
+impl ReclaimedSecrets {
+    /// `held` are the hosts' secrets by key. Unless `is_complete`, another host may have more.
+    pub(crate) fn plan(
+        inventory: &Path,
+        cluster: &Cluster,
+        held: &[(&str, Copies<'_, &str>)],
+        is_complete: bool,
+    ) -> Result<Self, SecretsError> {
+        let path = file::beside(inventory);
+        let before = file::read(&path)?;
+        let (mut values, mut fetched, mut differing) = (before.clone(), Vec::new(), Vec::new());
+        for (key, copies) in held {
+            if let Some(own) = before.get(*key) {
+                if copies.0.iter().all(|(_, value)| *value != own.as_str()) {
+                    differing.push((*key).to_owned());
+                }
+            } else if let Some(value) = copies.unanimous(key)? {
+                values.insert((*key).to_owned(), value.to_owned());
+                fetched.push((*key).to_owned());
+            }
+        }
+        if !differing.is_empty() {
+            return Err(SecretsError::Differs { path, keys: differing });
+        }
+        let missing = keys(cluster).into_iter().filter(|key| !values.contains_key(key));
+        let (in_use, renewed): (Vec<String>, Vec<String>) =
+            missing.partition(|key| !is_complete || is_owner_key(cluster, key));
+        unknown::set(&mut values, &in_use);
+        let is_changed = values != before;
+        Ok(Self { path, fetched, unknown: in_use, renewed, content: is_changed.then_some(values) })
+    }
+
+    pub(crate) fn is_changed(&self) -> bool {
+        self.content.is_some()
+    }
+
+    pub(crate) fn save(&self) -> Result<(), SecretsError> {
+        self.content.as_ref().map_or(Ok(()), |values| file::write(&self.path, values))
+    }
+}

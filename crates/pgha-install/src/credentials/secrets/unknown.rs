@@ -1,0 +1,18 @@
+//! The list of secrets that the cluster uses and the secrets file lacks. They must not be generated.
+
+use std::collections::BTreeMap;
+
+/// The key of the list.
+const UNKNOWN: &str = "unknown";
+
+pub(super) fn listed(values: &BTreeMap<String, String>) -> Vec<String> {
+    values.get(UNKNOWN).map_or("", String::as_str).split_whitespace().map(str::to_owned).collect()
+}
+
+pub(super) fn set(values: &mut BTreeMap<String, String>, keys: &[String]) {
+    if keys.is_empty() {
+        values.remove(UNKNOWN);
+    } else {
+        values.insert(UNKNOWN.to_owned(), keys.join(" "));
+    }
+}
