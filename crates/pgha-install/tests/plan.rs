@@ -109,6 +109,7 @@ impl Fake {
                 "create" => self.touch("archive", "archive.info"),
                 "start" => self.touch("backup", "latest"),
                 "remove" => _ = facts.files.remove(manifest::PATH),
+                "stop" => _ = facts.units.remove("pgha-agent.service"),
                 other => panic!("unknown script: {other}"),
             },
         }
@@ -611,4 +612,65 @@ fn a_host_that_has_a_watchdog_now_gets_the_unit_that_loads_one_at_boot() {
     let plan = fake.install(&blueprint, &blueprint.cluster.hosts[0]);
     let place = |summary| summaries(&plan).iter().position(|step| *step == summary).unwrap();
     assert!(place("start pgha-watchdog.service") < place("start pgha-agent.service"));
+}
+
+/// Like [`in_use`], and every ZooKeeper server has stored and reports the ensemble.
+fn with_ensemble(blueprint: &Blueprint) -> BTreeMap<String, Facts> {
+    let (mut all, voters) = (in_use(blueprint), blueprint.voters(&BTreeMap::new()));
+    for name in ["db1", "db2", "db3"] {
+        let facts = all.get_mut(name).unwrap();
+        facts.stored_voters.clone_from(&voters);
+        facts.ensemble = Some(Ensemble { version: 1, voters: voters.clone(), lists_clients: false });
+    }
+    all
+}
+
+/// The hosts whose stored ZooKeeper configuration is edited.
+fn readdressed(plan: &Plan) -> Vec<&str> {
+    let hosts = plan.hosts.iter().filter(|host| host.items.iter().any(|item| item.id == "command readdress-servers"));
+    hosts.map(|host| host.host.as_str()).collect()
+}
+
+#[test]
+fn a_member_with_a_new_address_starts_after_the_others_admit_it() {
+    let keep = tempfile::tempdir().unwrap();
+    let mut blueprint = blueprint(example("lab"), keep.path());
+    let mut all = with_ensemble(&blueprint);
+    "10.77.0.113".clone_into(&mut blueprint.cluster.hosts[2].cluster_address);
+    for is_resumed in [false, true] {
+        let plan = Plan::make(&blueprint, &all).unwrap();
+        let rollout = Rollout::of(&plan, &blueprint.cluster, &all);
+        let [moved] = rollout.new[..] else { panic!("{plan}") };
+        assert_eq!((moved.host.as_str(), rollout.agents.len()), ("db3", 2));
+        assert_eq!(readdressed(&plan), ["db3"]);
+        assert_eq!(moved.in_phase(Phase::Prepare).any(|item| item.id == "command stop-moved-member"), !is_resumed);
+        let mut fake = Fake { facts: all["db3"].clone() };
+        for item in moved.in_phase(Phase::Prepare) {
+            fake.apply(&item.change);
+        }
+        all.insert("db3".to_owned(), fake.facts);
+    }
+    let voters = blueprint.voters(&all);
+    assert_eq!(voters.number_at("10.77.0.113"), Some(3));
+    all.get_mut("db1").unwrap().ensemble.as_mut().unwrap().voters = voters;
+    assert!(Plan::make(&blueprint, &all).unwrap().ensemble.is_some(), "db2 still has the old address");
+}
+
+#[test]
+fn a_majority_of_the_zookeeper_servers_moves_only_in_a_stopped_cluster() {
+    let keep = tempfile::tempdir().unwrap();
+    let mut blueprint = blueprint(example("lab"), keep.path());
+    let mut all = with_ensemble(&blueprint);
+    for host in &mut blueprint.cluster.hosts[..2] {
+        host.cluster_address.push('0');
+    }
+    let is_refused = |all: &BTreeMap<String, Facts>| {
+        pgha_install::preflight::check(&blueprint, all).refusals.iter().any(|it| it.what.contains("a majority"))
+    };
+    assert!(is_refused(&all));
+    for facts in all.values_mut() {
+        facts.agent.clear();
+    }
+    assert!(!is_refused(&all));
+    assert_eq!(readdressed(&Plan::make(&blueprint, &all).unwrap()), ["db1", "db2", "db3"]);
 }

@@ -15,16 +15,22 @@ impl Run<'_> {
         if self.plan.ensemble.is_none() {
             return Ok(());
         }
-        let mut serving = Vec::new();
-        let mut now = None;
+        let wanted = self.blueprint.voters(self.facts);
+        let (mut serving, mut reports) = (Vec::new(), Vec::new());
         for server in self.with(HealthCheck::Quorum) {
-            if let Some(ensemble) = server.ensemble().await? {
-                serving.push(server.host.cluster_address.as_str());
-                now = Some((server, ensemble));
+            let Some(ensemble) = server.ensemble().await? else { continue };
+            let address = server.host.cluster_address.as_str();
+            // A server restarts with its new address before the others are told of it.
+            if progress == Progress::Underway && ensemble.voters.moved(&wanted).number_at(address).is_some() {
+                return Ok(());
             }
+            serving.push(address);
+            reports.push((server, ensemble));
         }
+        // Such a server then reports that address, although the others still have the old one.
+        let now = reports.into_iter().max_by_key(|(_, it)| it.voters.moved(&wanted).0.len());
         let Some((server, ensemble)) = now else { return Ok(()) };
-        let voters = ensemble.voters.next(self.blueprint.voters(self.facts), &serving, progress);
+        let voters = ensemble.voters.next(wanted, &serving, progress);
         if voters == ensemble.voters && !ensemble.lists_clients {
             return Ok(());
         }

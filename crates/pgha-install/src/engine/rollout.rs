@@ -11,7 +11,7 @@ use crate::host::manifest::Manifest;
 use crate::inventory::model::{Cluster, Host, REST_PORT};
 use crate::roles::descriptor::Importance;
 use crate::roles::legacy::{Order, is_format_1};
-use crate::roles::{HealthCheck, Phase, registry};
+use crate::roles::{HealthCheck, Phase, member_has_moved, registry};
 
 /// The hosts that have changes, in three consecutive groups.
 #[derive(Debug, Default)]
@@ -20,7 +20,7 @@ pub struct Rollout<'a> {
     pub undisturbed: Vec<&'a HostPlan>,
     /// Hosts on which a running service is interrupted, one at a time.
     pub rolling: Vec<&'a HostPlan>,
-    /// New hosts, in parallel. If no cluster is running, all hosts count as new.
+    /// New hosts and members with a new address, in parallel. If no cluster is running, all hosts count as new.
     pub new: Vec<&'a HostPlan>,
     /// The agents that must respond before and after each host of the rolling change.
     pub agents: Vec<String>,
@@ -36,9 +36,10 @@ impl<'a> Rollout<'a> {
             let found = find(&plan.host);
             // The other hosts already reject such a host, so restarting its services disturbs nothing.
             let has_expired = found.is_some_and(|(_, facts)| facts.certificates_expired);
-            if is_running && plan.interrupts() && !has_expired {
+            let has_moved = found.is_some_and(|(host, facts)| member_has_moved(host, facts));
+            if is_running && plan.interrupts() && !has_expired && !has_moved {
                 rollout.rolling.push(plan);
-            } else if is_running && found.is_some_and(|(host, facts)| !is_new(cluster, host, facts)) {
+            } else if is_running && !has_moved && found.is_some_and(|(host, facts)| !is_new(cluster, host, facts)) {
                 rollout.undisturbed.push(plan);
             } else {
                 rollout.new.push(plan);
@@ -55,7 +56,8 @@ impl<'a> Rollout<'a> {
         }
         // An unreachable member counts: while it is missing, no other may be interrupted.
         let is_expected = |host: &&Host| {
-            all.get(host.name.as_str()).is_none_or(|facts| HealthCheck::Member.is_running(facts))
+            all.get(host.name.as_str())
+                .is_none_or(|facts| HealthCheck::Member.is_running(facts) && !member_has_moved(host, facts))
                 || rollout.undisturbed.iter().any(|plan| plan.host == host.name.as_str())
         };
         rollout.agents =

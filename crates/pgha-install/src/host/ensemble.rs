@@ -67,6 +67,14 @@ impl Voters {
         self.0.insert(number, canonical(address));
     }
 
+    /// The servers that have another address in the `inventory`, with that address.
+    #[must_use]
+    pub fn moved(&self, inventory: &Self) -> Self {
+        let mut moved = inventory.clone();
+        moved.0.retain(|number, address| self.0.get(number).is_some_and(|before| before.as_str() != address.as_str()));
+        moved
+    }
+
     /// The next set of voters on the way to those of the `inventory`. A new server must be `serving` before it gets a vote.
     #[must_use]
     pub fn next(&self, inventory: Self, serving: &[&str], progress: Progress) -> Self {

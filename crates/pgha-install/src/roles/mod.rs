@@ -29,5 +29,6 @@ pub use blueprint::{Blueprint, HostContext};
 pub use descriptor::{Descriptor, HealthCheck};
 pub use haproxy::HAPROXY_DEFAULTS;
 pub use pgbouncer::lookup::LookupChange;
+pub(crate) use postgres::installed::member_has_moved;
 pub(crate) use postgres::installed_version::InstalledVersion;
 pub use steps::{Phase, Step, StepBuilder};

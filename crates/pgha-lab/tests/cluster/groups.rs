@@ -14,8 +14,8 @@ use crate::repositories::{archiving, backups, s3};
 use crate::sections::{Group, Section};
 use crate::site::Site;
 use crate::{
-    archive, bad_input, control_node, disturbances, ensemble, install, intruder, life, neighbors, package, passwords,
-    pooler, recovery, repository, restore, rollout, rough, tls, upgrade,
+    addresses, archive, bad_input, control_node, disturbances, ensemble, install, intruder, life, neighbors, package,
+    passwords, pooler, recovery, repository, restore, rollout, rough, tls, upgrade,
 };
 
 const INSTALL: &str = "install";
@@ -136,6 +136,8 @@ pub(crate) fn control_node() -> Group {
     let sections = installed([
         Section::new("add-s3", s3::add),
         Section::new("add-features", control_node::add_features).after("add-s3"),
+        Section::new("move-member", addresses::one_member).undone_by(addresses::move_back),
+        Section::new("move-all-members", addresses::all_members).undone_by(addresses::move_back),
         Section::new("reclaim", control_node::lost).after("add-features"),
         Section::new("reclaim-offline", control_node::lost_with_a_host),
     ]);

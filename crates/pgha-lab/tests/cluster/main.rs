@@ -4,6 +4,7 @@
 //! `target/release`, or in `PGHA_BIN_DIR`). `cargo xtask test` runs the story and `cargo xtask test --long` the others; a
 //! plain `cargo test` ignores them.
 
+mod addresses;
 mod applications;
 mod archive;
 mod bad_input;

@@ -42,7 +42,7 @@ pub(super) enum Group {
     Lifecycle,
     /// TLS, unauthorized clients, secrets, rotation of the CA and of passwords
     Security,
-    /// The loss of the secrets file and the PKI directory
+    /// The loss of the secrets file and the PKI directory, and hosts whose addresses change
     ControlNode,
     /// PITR with 2 GB, restore tests, and the loss of ZooKeeper's data or of all database hosts
     Recovery,

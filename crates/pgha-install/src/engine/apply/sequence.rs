@@ -15,7 +15,7 @@ use crate::inventory::model::Host;
 use crate::output::event::{Event, Failure};
 use crate::resource::ChangeKind;
 use crate::roles::base::firewall;
-use crate::roles::{HealthCheck, Phase};
+use crate::roles::{HealthCheck, Phase, member_has_moved};
 
 impl<'a> Run<'a> {
     /// Applies the plan, and verifies the result.
@@ -67,13 +67,17 @@ impl<'a> Run<'a> {
 
     /// Sets up all hosts, group by group, and resumes the cluster if the run has paused it. Returns the primary.
     async fn roll_out(&self, rollout: &Rollout<'a>) -> Result<&'a Remote<'a>, Outcome> {
-        self.in_parallel(&self.work(&rollout.undisturbed), &HOST_PHASES).await?;
         let rolling = self.work(&rollout.rolling);
-        // A new ZooKeeper server joins before any other restarts, because it may replace a lost one.
-        let joins = |(_, plan): &Work<'a>| !rolling.is_empty() && plan.in_phase(Phase::Ensemble).next().is_some();
+        self.judge(&join_all(rolling.iter().map(|work| self.open_firewall(*work))).await)?;
+        self.in_parallel(&self.work(&rollout.undisturbed), &HOST_PHASES).await?;
+        // A new ZooKeeper server joins before any other restarts, because it may replace a lost one. A member that has moved
+        // stops before them.
+        let joins = |(remote, plan): &Work<'a>| {
+            let has_moved = self.facts.get(&plan.host).is_some_and(|facts| member_has_moved(remote.host, facts));
+            !rolling.is_empty() && (has_moved || plan.in_phase(Phase::Ensemble).next().is_some())
+        };
         let (joining, new): (Vec<Work<'a>>, Vec<Work<'a>>) = self.work(&rollout.new).into_iter().partition(joins);
         let (join, rest) = HOST_PHASES.split_at(2);
-        self.judge(&join_all(rolling.iter().map(|work| self.open_firewall(*work))).await)?;
         self.in_parallel(&joining, join).await?;
         self.reconfigure(Progress::Underway).await.map_err(|failure| self.fail(failure))?;
         for (index, work) in rolling.into_iter().enumerate() {
@@ -94,7 +98,7 @@ impl<'a> Run<'a> {
         Ok(primary)
     }
 
-    /// Updates an existing host's firewall early, so that new hosts can reach it.
+    /// Updates an existing host's firewall early, so that new and moved hosts can reach it.
     async fn open_firewall(&self, (remote, plan): Work<'a>) -> Result<(), Failure> {
         let is_update =
             |id: &str| plan.items.iter().any(|item| item.id == id && item.change.kind == ChangeKind::Update);

@@ -22,8 +22,11 @@ pub struct EnsembleChange {
 impl EnsembleChange {
     /// Compares the ensemble with the inventory; `None` if they agree, or if there is no ensemble.
     pub fn make(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> Option<Self> {
-        let Ensemble { voters: before, lists_clients, .. } = all.values().find_map(|facts| facts.ensemble.as_ref())?;
         let after = blueprint.voters(all);
+        // A server that has moved knows its new address before the others do.
+        let reports = all.values().filter_map(|facts| facts.ensemble.as_ref());
+        let Ensemble { voters: before, lists_clients, .. } =
+            reports.min_by_key(|it| it.voters.moved(&after).0.is_empty())?;
         let name = |address: &String| {
             let host = blueprint.cluster.hosts.iter().find(|host| Voters::is_same(&host.cluster_address, address));
             host.map_or_else(|| address.clone(), |host| host.name.to_string())

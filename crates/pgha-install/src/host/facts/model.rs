@@ -7,7 +7,7 @@ use pgha_core::wire::rest::FindingView;
 
 use super::network::{Device, VirtualIpFacts};
 use super::sources::Sources;
-use crate::host::ensemble::Ensemble;
+use crate::host::ensemble::{Ensemble, Voters};
 
 /// The actual state of a host. Files, units, packages and users appear only if a probe has requested them.
 #[derive(Debug, Clone, Default)]
@@ -96,6 +96,8 @@ pub struct Facts {
     pub certified_until: Option<String>,
     /// The ensemble of ZooKeeper that this host's server is part of.
     pub ensemble: Option<Ensemble>,
+    /// The voters in the configuration that this host's server has stored, even if it has no quorum.
+    pub stored_voters: Voters,
     /// Whether the cluster is paused.
     pub paused: bool,
     /// The members that the cluster has, each with its address, as this host's agent knows them.

@@ -9,7 +9,7 @@ use ipnet::Ipv4Net;
 
 use super::model::{ClockAhead, DataDir, DiskFact, Facts, FileFact, ListenerFact, PgbackrestVersions, UnitFact};
 use super::network::Device;
-use crate::host::ensemble::Ensemble;
+use crate::host::ensemble::{Ensemble, Voters};
 
 impl Facts {
     /// Parses the output of a script that ran during `asked`; `None` if its last line is missing.
@@ -122,6 +122,7 @@ impl Facts {
                     ensemble.push_str(line);
                     ensemble.push('\n');
                 }
+                ["stored_server", line] => facts.stored_voters.0.extend(Voters::read(line).0),
                 ["ended", _] => facts.certificates_expired = true,
                 ["until", end] if !end.is_empty() => {
                     let first = facts.certified_until.take().filter(|known| known.as_str() < *end);

@@ -137,6 +137,9 @@ done
 ask conf | while IFS= read -r line; do
     case $line in server.*|version=*) say ensemble "$line" ;; esac
 done
+stored=/var/lib/pgha-zookeeper/conf
+list=$(sed -n 's|^dynamicConfigFile=.*/\(zoo\.cfg\.dynamic\.[0-9a-f]*\)$|\1|p' "$stored/zoo.cfg" 2>/dev/null)
+[ -n "$list" ] && grep -s '^server\.' "$stored/$list" | while IFS= read -r line; do say stored_server "$line"; done
 
 # Prints when a certificate expires, and fails if it has. Loading the system's CAs would take openssl longer than all the rest.
 expiry() {

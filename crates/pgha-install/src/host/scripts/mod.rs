@@ -13,6 +13,7 @@ pub(crate) const PACKAGES: ScriptFile = ScriptFile(include_str!("packages.sh"));
 pub(crate) const PREPARE_COPY: ScriptFile = ScriptFile(include_str!("prepare-copy.sh"));
 pub(crate) const PROCESS_ACTIVITY: ScriptFile = ScriptFile(include_str!("process-activity.sh"));
 pub(crate) const READ_FILES: ScriptFile = ScriptFile(include_str!("read-files.sh"));
+pub(crate) const READDRESS_SERVERS: ScriptFile = ScriptFile(include_str!("readdress-servers.sh"));
 pub(crate) const RELAY: ScriptFile = ScriptFile(include_str!("relay.sh"));
 pub(crate) const REMOVE_STATE: ScriptFile = ScriptFile(include_str!("remove-state.sh"));
 pub(crate) const RUN_UNIT: ScriptFile = ScriptFile(include_str!("run-unit.sh"));

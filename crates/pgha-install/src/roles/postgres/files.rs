@@ -4,6 +4,7 @@ use pgha_core::config::{Config, Secrets};
 use serde::Serialize;
 
 use super::agent_config;
+use super::installed::member_has_moved;
 use super::names::{
     AGENT_BINARY, AGENT_CERTIFICATE, CA_FILE, CONFIG, GUARD_BINARY, PGHACTL, POSTGRES_CERTIFICATE, SECRETS, TLS,
     ZOOKEEPER_CA_FILE, ZOOKEEPER_CLIENT_CERTIFICATE,
@@ -17,7 +18,7 @@ use crate::inventory::Role;
 use crate::inventory::model::REST_PORT;
 use crate::resource::File;
 use crate::roles::blueprint::{Blueprint, HostContext};
-use crate::roles::steps::StepBuilder;
+use crate::roles::steps::{Phase, StepBuilder};
 use crate::roles::template::{RenderError, Template};
 
 static SECRETS_TOML: Template = Template::new("secrets.toml", include_str!("../../../templates/secrets.toml.tera"));
@@ -99,7 +100,9 @@ fn configuration(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(
         steps.file(File::public(file, text).without_diff().owned(0o600, "postgres", "postgres"));
     }
     steps.file(File::public(SECRETS, secrets).without_diff().owned(0o640, "root", "postgres"));
-    steps.file(File::public(CONFIG, config).owned(0o640, "root", "postgres"));
+    // The old address stays in the file until the other members admit the new one, so that an interrupted run resumes in order.
+    let phase = if member_has_moved(context.host, context.facts) { Phase::Services } else { Phase::Prepare };
+    steps.add(phase, File::public(CONFIG, config).owned(0o640, "root", "postgres"));
     steps.file(File::public("/etc/pgha/pghactl.toml", pghactl));
     Ok(())
 }

@@ -8,11 +8,17 @@ use super::names::{AGENT_UNIT, CONFIG};
 use crate::host::facts::Facts;
 use crate::host::script;
 use crate::inventory::Role;
-use crate::inventory::model::Cluster;
+use crate::inventory::model::{Cluster, Host, REST_PORT};
 
 /// The host's current configuration, if it has a valid one.
 pub(crate) fn installed_config(facts: &Facts) -> Option<Config> {
     Config::parse(facts.files.get(CONFIG)?.text.as_ref()?).ok()
+}
+
+/// Whether the host's member is configured with another address than the inventory's.
+pub(crate) fn member_has_moved(host: &Host, facts: &Facts) -> bool {
+    let config = installed_config(facts).filter(|config| host.has(Role::Postgres) && config.name == host.name);
+    config.is_some_and(|config| config.rest.advertise != host.endpoint(REST_PORT))
 }
 
 /// Whether the agent was started with the current configuration.

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use super::installed::member_has_moved;
 use super::names::{
     AGENT_BINARY, AGENT_CERTIFICATE, AGENT_UNIT, CONFIG, GUARD_BINARY, GUARD_UNIT, POSTGRES_HOME, POSTGRES_UNIT,
     SECRETS, ZOOKEEPER_CLIENT_CERTIFICATE,
@@ -98,6 +99,12 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     }
     if is_format_1(context.facts) && !context.facts.is_primary() && context.facts.runs(POSTGRES_UNIT) {
         unit = restart_standby(unit, steps);
+    }
+    if member_has_moved(context.host, context.facts) && context.facts.runs(AGENT_UNIT) {
+        // It cannot stream yet, and would fail the health checks between the other hosts.
+        let summary = "stop the member until the others admit its new address";
+        let stop = Command::new("stop-moved-member", summary, format!("systemctl stop {AGENT_UNIT}"), |_, _| true);
+        steps.add(Phase::Prepare, stop.timeout(Duration::from_secs(300)));
     }
     steps.add(Phase::Agents, unit);
     steps.add(Phase::Cluster, apply_log_settings());

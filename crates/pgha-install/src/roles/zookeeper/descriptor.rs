@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::names::{CA_FILE, CERTIFICATE, CERTIFICATE_FILE, DATA, RUNNING_CONFIG, UNIT};
-use super::{preflight, resources};
+use super::{address_change, preflight, resources};
 use crate::credentials::pki::{Authority, Subject};
 use crate::host::facts::{Facts, Probes};
 use crate::inventory::Role;
@@ -78,6 +78,7 @@ impl Descriptor for Zookeeper {
 
     fn check_cluster(&self, blueprint: &Blueprint, all: &BTreeMap<String, Facts>, findings: &mut Findings) {
         preflight::check_quorum(&blueprint.cluster, &blueprint.reachable(all), findings);
+        address_change::check(blueprint, all, findings);
         preflight::check_session_limit(&blueprint.cluster, &blueprint.reachable(all), findings);
     }
 

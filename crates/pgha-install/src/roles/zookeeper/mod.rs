@@ -1,5 +1,6 @@
 //! The role `zookeeper`: a server of the ZooKeeper ensemble.
 
+mod address_change;
 mod descriptor;
 mod membership;
 pub(crate) mod names;

@@ -7,6 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::Serialize;
 use sha1::{Digest as _, Sha1};
 
+use super::address_change;
 use super::membership::{initial_servers, voters};
 use super::names::{CA_FILE, CERTIFICATE, CERTIFICATE_FILE, CONFIG, DATA, ID, SERVERS, UNIT};
 use crate::credentials::pki::{Authority, Pair};
@@ -99,7 +100,12 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         include_str!("../../../../../units/systemd/system/pgha-zookeeper-step-down.service"),
     ));
     // ZooKeeper 3.8.0 reads its certificates once.
-    let unit = Unit::new(UNIT).restart_on([CONFIG, SERVERS, ID, PREPARE, JAVA]).restart_on([CERTIFICATE_FILE, CA_FILE]);
+    let mut unit =
+        Unit::new(UNIT).restart_on([CONFIG, SERVERS, ID, PREPARE, JAVA]).restart_on([CERTIFICATE_FILE, CA_FILE]);
+    if let Some(command) = address_change::command(context.facts, &voters, own) {
+        steps.add(Phase::Ensemble, command);
+        unit = unit.restart_because(Some("a server's address changed"));
+    }
     steps.add(Phase::Ensemble, unit);
     Ok(())
 }

@@ -50,7 +50,7 @@ fn compare(cluster: &Cluster, host: &Host, facts: &Facts, findings: &mut Finding
                 "the other members reach it at {}, but the inventory specifies {wanted}",
                 installed.postgres.advertise
             ),
-            "restore its address, or remove the host (`pgha-install remove`) and add it again with the new address",
+            "to change its address, run `systemctl stop pgha-agent` on the host first (a primary hands over); it keeps its data",
         );
     }
 }

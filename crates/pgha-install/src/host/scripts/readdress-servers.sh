@@ -1,0 +1,15 @@
+#!/bin/sh
+# Usage: readdress-servers.sh DIRECTORY ID=ADDRESS...
+# Changes the addresses of servers in every stored version of ZooKeeper's dynamic configuration.
+set -eu
+cd "$1"
+shift
+umask 027
+for list in zoo.cfg.dynamic.*; do
+    for server; do
+        sed "s/^server\.${server%%=*}=[^:]*:/server.$server:/" "$list" >readdressed
+        sync readdressed
+        mv readdressed "$list"
+    done
+done
+sync .

@@ -1,0 +1,72 @@
+//! A server whose address has changed keeps its ID and its data.
+//!
+//! It listens on the address in its stored configuration, so it cannot learn the new one from the ensemble. The installer edits
+//! that file, and tells the other servers by a reconfiguration.
+
+use std::collections::BTreeMap;
+
+use super::names::DATA;
+use crate::host::ensemble::Voters;
+use crate::host::facts::Facts;
+use crate::host::scripts::READDRESS_SERVERS;
+use crate::resource::Command;
+use crate::roles::blueprint::Blueprint;
+use crate::roles::descriptor::{Findings, Refusal};
+use crate::ssh::quote;
+
+/// Edits the stored configuration of server `own`, unless a reconfiguration can reach it. The server must restart afterwards.
+pub(super) fn command(facts: &Facts, wanted: &Voters, own: usize) -> Option<Command> {
+    let moved = facts.stored_voters.moved(wanted);
+    let keeps_quorum = facts.ensemble.is_some() && !moved.0.contains_key(&own) && !is_majority(moved.0.len(), wanted);
+    if moved.0.is_empty() || keeps_quorum {
+        return None;
+    }
+    let script = format!("runuser -u zookeeper -- sh -c {}", quote(&edit(&format!("{DATA}/conf"), &moved)));
+    Some(Command::new("readdress-servers", "update the addresses of the ZooKeeper servers", script, |_, _| true))
+}
+
+fn edit(directory: &str, moved: &Voters) -> String {
+    let servers = moved.0.iter().map(|(id, address)| format!("{id}={address}"));
+    READDRESS_SERVERS.command([directory.to_owned()].into_iter().chain(servers))
+}
+
+fn is_majority(count: usize, voters: &Voters) -> bool {
+    count > voters.0.len() / 2
+}
+
+/// A rolling change needs a quorum at the addresses that the agents know.
+pub(super) fn check(blueprint: &Blueprint, all: &BTreeMap<String, Facts>, findings: &mut Findings) {
+    let wanted = blueprint.voters(all);
+    let mut moved = blueprint.reachable(all);
+    moved.retain(|(host, facts)| facts.stored_voters.moved(&wanted).number_at(&host.cluster_address).is_some());
+    if is_majority(moved.len(), &wanted) && all.values().any(Facts::is_in_use) {
+        findings.refusals.push(Refusal {
+            host: None,
+            what: "a majority of the ZooKeeper servers cannot change their addresses in a running cluster".to_owned(),
+            help: "move fewer hosts in one run, or run `systemctl stop pgha-agent` on every member, the primary last"
+                .to_owned(),
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_addresses_of_the_moved_servers_change() {
+        let before = "server.1=a:2888:3888:participant;0.0.0.0:2181\nserver.2=b:2888:3888:participant\n\
+                      server.11=c:2888:3888:participant\n";
+        let after = before.replace("=b:", "=192.0.2.2:").replace("=a:", "=b:");
+        let directory = tempfile::tempdir().unwrap();
+        let lists = ["100", "next"].map(|version| directory.path().join(format!("zoo.cfg.dynamic.{version}")));
+        for list in &lists {
+            std::fs::write(list, before).unwrap();
+        }
+        let script = edit(directory.path().to_str().unwrap(), &Voters::read(before).moved(&Voters::read(&after)));
+        assert!(std::process::Command::new("sh").args(["-c", &script]).status().unwrap().success());
+        for list in &lists {
+            assert_eq!(std::fs::read_to_string(list).unwrap(), after);
+        }
+    }
+}
