@@ -71,6 +71,7 @@ pub(crate) fn neighbors() -> Group {
     let sections = [
         Section::new("dbus-stopped", neighbors::dbus::stopped),
         Section::new("log-burst", neighbors::journald::burst),
+        Section::new("journald-stopped", neighbors::journald::stopped),
         Section::new("haproxy-reloaded", neighbors::haproxy::reloaded),
         Section::new("nftables-flushed", neighbors::firewall::flushed),
     ];
