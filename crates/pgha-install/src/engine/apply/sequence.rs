@@ -68,7 +68,8 @@ impl<'a> Run<'a> {
     /// Sets up all hosts, group by group, and resumes the cluster if the run has paused it. Returns the primary.
     async fn roll_out(&self, rollout: &Rollout<'a>) -> Result<&'a Remote<'a>, Outcome> {
         let rolling = self.work(&rollout.rolling);
-        self.judge(&join_all(rolling.iter().map(|work| self.open_firewall(*work))).await)?;
+        let all = [&rollout.undisturbed, &rollout.rolling, &rollout.new].into_iter().flat_map(|group| self.work(group));
+        self.judge(&join_all(all.map(|work| self.open_firewall(work))).await)?;
         self.in_parallel(&self.work(&rollout.undisturbed), &HOST_PHASES).await?;
         // A new ZooKeeper server joins before any other restarts, because it may replace a lost one. A member that has moved
         // stops before them.
@@ -98,7 +99,7 @@ impl<'a> Run<'a> {
         Ok(primary)
     }
 
-    /// Updates an existing host's firewall early, so that new and moved hosts can reach it.
+    /// Updates an existing host's firewall ahead of its phase: new and moved ZooKeeper servers must reach it for a quorum.
     async fn open_firewall(&self, (remote, plan): Work<'a>) -> Result<(), Failure> {
         let is_update =
             |id: &str| plan.items.iter().any(|item| item.id == id && item.change.kind == ChangeKind::Update);
