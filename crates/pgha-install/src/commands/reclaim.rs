@@ -121,13 +121,14 @@ async fn renew(context: &Context, reissue: bool, signs_at_once: bool) -> Result<
     }
     if !context.options.read_only {
         pki.complete_announcement(&cluster).map_err(CommandError::failed)?;
-    }
-    while signs_at_once && pki.rotation() < Rotation::Signing {
-        if context.options.read_only {
-            return Ok(Outcome::Planned(pki.lost().len()));
+        // An announcement only adds trust, so it shares a rolling restart with ZooKeeper's new password.
+        let first_stage = if signs_at_once { Rotation::Signing } else { Rotation::Announced };
+        while pki.rotation() < first_stage {
+            pki.rotate_lost(&cluster).map_err(CommandError::failed)?;
+            pki = context.pki(&cluster)?;
         }
-        pki.rotate_lost(&cluster).map_err(CommandError::failed)?;
-        pki = context.pki(&cluster)?;
+    } else if signs_at_once && pki.rotation() < Rotation::Signing {
+        return Ok(Outcome::Planned(pki.lost().len()));
     }
     let successor = pki.next_file(Authority::Cluster);
     let affects_clients = pki.lost().contains(&Authority::Cluster) || successor.exists();
