@@ -1,4 +1,4 @@
-//! Hosts get other addresses and keep their data.
+//! Hosts get other addresses and keep their data. They do not move back, so these sections come last in their group.
 
 use std::{fs, net::Ipv4Addr};
 
@@ -18,75 +18,61 @@ const STOP: &str = "systemctl stop pgha-agent";
 /// Changes with a clone, and with a new ZooKeeper server.
 const IDENTITY: &str = "stat --format=%i /var/lib/postgresql/*/pgha/base && cat /var/lib/pgha-zookeeper/myid";
 
-/// A running standby loses its address. Then it moves back as the manual describes.
+/// A running standby loses its address.
 pub(crate) fn one_member(site: &Site<'_>) -> Result<String> {
     let cluster = site.cluster()?;
     let roles = cluster.await_complete(CONVERGED)?;
     let host = cluster.host(&roles.other)?;
     let identity = host.run(IDENTITY)?;
     let workload = Workload::start(Settings::paced(cluster.application(&site.secrets())?))?;
-    readdress(site, &host, other_address(&host))?;
+    let address = readdress(site, &host)?;
     until("the end of replication", CONVERGED, || {
         Ok(if host.exec(&format!("{AGENT}/readiness"))?.success() { Err("it is ready".to_owned()) } else { Ok(()) })
     })?;
-    apply(site, other_address(&host))?;
-    host.run(STOP)?;
-    readdress(site, &host, host.address())?;
-    apply(site, host.address())?;
+    apply(site, address)?;
     let report = workload.finish()?;
     ensure!(report.holds() && report.longest_gap < GAP, "{report}");
     ensure!(host.run(IDENTITY)? == identity, "{} has not kept its data", host.name());
-    ensure!(cluster.await_complete(CONVERGED)?.primary == roles.primary, "the primary has changed");
+    ensure!(cluster.host(&roles.primary)?.exec(&format!("{AGENT}/primary"))?.success(), "the primary has changed");
     Ok(format!("gap {:.2} s, {} rows lost", report.longest_gap, report.lost))
 }
 
-/// All members and ZooKeeper servers move at once, and back.
+/// All members and ZooKeeper servers move at once.
 pub(crate) fn all_members(site: &Site<'_>) -> Result<String> {
     let cluster = site.cluster()?;
     let identities =
         || DATABASES.into_iter().map(|name| cluster.host(name)?.run(IDENTITY)).collect::<Result<Vec<_>, _>>();
     let before = identities()?;
     let workload = Workload::start(Settings::paced(cluster.application(&site.secrets())?))?;
-    move_all(site, other_address)?;
+    stop_members(site)?;
+    let addresses =
+        DATABASES.into_iter().map(|name| readdress(site, &cluster.host(name)?)).collect::<Result<Vec<_>>>()?;
+    apply(site, addresses[0])?;
     workload.await_more(100, CONVERGED)?;
-    move_back(site)?;
-    cluster.await_complete(CONVERGED)?;
     let report = workload.finish()?;
     ensure!(report.holds(), "{report}");
     ensure!(identities()? == before, "a member has not kept its data");
     Ok(format!("outage {:.0} s, {} rows lost", report.longest_gap, report.lost))
 }
 
-pub(crate) fn move_back(site: &Site<'_>) -> Result<()> {
-    move_all(site, Host::address)
-}
-
-fn move_all(site: &Site<'_>, address: fn(&Host) -> Ipv4Addr) -> Result<()> {
-    let hosts = DATABASES.into_iter().map(|name| site.lab.host(name)).collect::<Result<Vec<_>, _>>()?;
+/// Stops the primary last.
+pub(crate) fn stop_members(site: &Site<'_>) -> Result<()> {
     for script in [format!("{AGENT}/primary || {STOP}"), STOP.to_owned()] {
-        for host in &hosts {
-            host.run(&script)?;
+        for name in DATABASES {
+            site.lab.host(name)?.run(&script)?;
         }
     }
-    for host in &hosts {
-        readdress(site, host, address(host))?;
-    }
-    apply(site, address(&hosts[0]))
+    Ok(())
 }
 
-/// An unused address in the lab's network.
-fn other_address(host: &Host) -> Ipv4Addr {
-    Ipv4Addr::from_bits(host.address().to_bits() + 100)
-}
-
-/// Changes the address on the host and in the inventory.
-fn readdress(site: &Site<'_>, host: &Host, new: Ipv4Addr) -> Result<()> {
+/// Switches a host and the inventory between its usual address and an unused one, and returns the new address.
+fn readdress(site: &Site<'_>, host: &Host) -> Result<Ipv4Addr> {
+    let text = fs::read_to_string(site.inventory())?;
+    let (usual, unused) = (host.address(), Ipv4Addr::from_bits(host.address().to_bits() + 100));
+    let (old, new) = if text.contains(&format!("\"{usual}\"")) { (usual, unused) } else { (unused, usual) };
     host.run(&format!("ip -4 address flush dev host0 && ip address add {new}/24 dev host0"))?;
-    let mut text = fs::read_to_string(site.inventory())?;
-    for old in [host.address(), other_address(host)] {
-        text = text.replace(&format!("\"{old}\""), &format!("\"{new}\""));
-    }
-    Ok(fs::write(site.inventory(), text)?)
+    fs::write(site.inventory(), text.replace(&format!("\"{old}\""), &format!("\"{new}\"")))?;
+    Ok(new)
 }
 
 /// One run leaves a healthy cluster in which every ZooKeeper server knows `address`.

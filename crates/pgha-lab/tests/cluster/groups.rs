@@ -134,15 +134,15 @@ pub(crate) fn security() -> Group {
 }
 
 pub(crate) fn control_node() -> Group {
-    let sections = installed([
-        Section::new("add-s3", s3::add),
-        Section::new("add-features", control_node::add_features).after("add-s3"),
-        Section::new("move-member", addresses::one_member).undone_by(addresses::move_back),
-        Section::new("move-all-members", addresses::all_members).undone_by(addresses::move_back),
-        Section::new("reclaim", control_node::lost).after("add-features"),
-        Section::new("reclaim-offline", control_node::lost_with_a_host),
-    ]);
-    Group::new(sections).with_host(pooler::setup::SECOND_BALANCER)
+    let sections = [
+        Section::new("reclaim", control_node::lost).undone_by(control_node::restore_credentials),
+        Section::new("reclaim-offline", control_node::lost_with_a_host).undone_by(control_node::restore_credentials),
+        Section::new("secrets", install::secrets),
+        Section::new("move-member", addresses::one_member),
+        Section::new("move-all-members", addresses::all_members),
+    ];
+    let sections = sections.map(|section| section.after(INSTALL));
+    Group::new([Section::new(INSTALL, control_node::install)].into_iter().chain(sections).collect())
 }
 
 pub(crate) fn recovery() -> Group {
@@ -175,6 +175,7 @@ pub(crate) fn repositories() -> Group {
         Section::new("archive-backlog", archiving::backlog),
         Section::new("full-repository", archiving::full_repository),
         Section::new("add-s3", s3::add),
+        Section::new("s3-reclaim-plan", control_node::plan_for_s3).after("add-s3"),
         Section::new("s3-restore-tests", s3::restore_tests).after("add-s3"),
         Section::new("s3-outage", s3::outage).after("add-s3"),
         Section::new("every-host-lost", s3::every_host_lost).after("add-s3"),

@@ -188,7 +188,7 @@ impl Group {
                     upgrade(run, release);
                 }
             }
-            Self::Repositories | Self::ControlNode => stage(&|| {
+            Self::Repositories => stage(&|| {
                 let mut test = run.on_hosts(&name, release::current())?;
                 test.env("PGHA_SEAWEEDFS", conda::ensure("seaweedfs", "weed")?.join("weed"));
                 shell::test(test)
@@ -212,6 +212,7 @@ impl Group {
             | Self::Install
             | Self::Lifecycle
             | Self::Security
+            | Self::ControlNode
             | Self::Recovery
             | Self::Applications => {
                 stage(&|| shell::test(run.on_hosts(&name, release::current())?));
