@@ -68,6 +68,12 @@ enum Command {
         #[arg(long, default_value = "/etc/pgha/agent.toml")]
         config: PathBuf,
     },
+    /// Record in an empty ZooKeeper that the declared logical slots have existed (used by `pgha-install recover`).
+    RecordSlots {
+        /// Configuration file.
+        #[arg(long, default_value = "/etc/pgha/agent.toml")]
+        config: PathBuf,
+    },
     /// Restore a backup beside this member's data (used by `pgha-install restore`).
     ///
     /// Run it as the owner of the data directory. It prints one line of JSON: {"ok": ...}, or {"refused": ...} with exit
@@ -109,6 +115,7 @@ fn main() -> ExitCode {
         Command::Run { config: path } => program::with_matching_config(&path, |config| run(config, &path)),
         Command::CheckConfig { config } => program::check_config(&config),
         Command::Forget { cluster, config } => program::with_config(&config, |config| forget(&config, &cluster)),
+        Command::RecordSlots { config } => program::with_config(&config, |config| record_slots(&config)),
         Command::Restore { command, config } => {
             program::with_config(&config, |config| restore::cli::execute(command, config))
         }
@@ -124,6 +131,10 @@ fn forget(config: &Config, cluster: &str) -> anyhow::Result<()> {
         anyhow::bail!("this host belongs to the cluster {}, not to {cluster}", config.cluster);
     }
     runtime::new()?.block_on(dcs::forget(config))
+}
+
+fn record_slots(config: &Config) -> anyhow::Result<()> {
+    runtime::new()?.block_on(dcs::record_slots(config, ha_loop::kept_config(&config.state_dir)))
 }
 
 fn run(config: Config, path: &std::path::Path) -> anyhow::Result<()> {

@@ -31,6 +31,7 @@ const SUBJECTS: &[(&str, &str)] = &[
     ("commands/init/layout.rs", "decides which host of a new inventory gets which role"),
     ("commands/monitoring/scrape.rs", "has a scrape job for each role that exports metrics"),
     ("engine/drill/", "injects faults into the members, and writes through HAProxy"),
+    ("engine/recover/", "replaces the ZooKeeper ensemble, and promotes a member"),
     ("engine/gates/", "each gate implements the health check of one role"),
     ("engine/verify/balancer.rs", "logs in through HAProxy"),
     ("engine/verify/virtual_ip.rs", "verifies the address that keepalived holds"),

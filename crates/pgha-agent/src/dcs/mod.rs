@@ -5,6 +5,7 @@ mod error;
 mod forget;
 mod health;
 mod one_off;
+mod record_slots;
 mod tree;
 mod zookeeper;
 
@@ -12,4 +13,5 @@ pub(crate) use error::DcsError;
 pub(crate) use forget::forget;
 pub(crate) use health::{Health, placement};
 pub(crate) use one_off::leader;
+pub(crate) use record_slots::record_slots;
 pub(crate) use zookeeper::ZooKeeper;

@@ -44,3 +44,4 @@ mod state_writer;
 pub(crate) use agent::Agent;
 pub(crate) use command::Command;
 pub(crate) use snapshot::{FailedJob, StatusSnapshot};
+pub(crate) use state_writer::kept_config;

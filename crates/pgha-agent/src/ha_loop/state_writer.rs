@@ -20,7 +20,7 @@ const CONFIG: &str = "config.json";
 const CLUSTER: &str = "cluster.json";
 
 /// The cluster settings that an earlier agent has saved.
-pub(super) fn kept_config(state_dir: &Path) -> Option<ClusterConfig> {
+pub(crate) fn kept_config(state_dir: &Path) -> Option<ClusterConfig> {
     ClusterConfig::parse(&std::fs::read(state_dir.join(CONFIG)).ok()?).ok()
 }
 

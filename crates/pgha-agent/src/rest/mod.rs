@@ -15,6 +15,7 @@ mod documents;
 mod failsafe;
 mod health;
 mod listener;
+mod lost_hosts;
 mod metrics;
 mod page;
 mod peer_identity;

@@ -5,8 +5,8 @@ use axum::{Router, middleware};
 
 use super::api::Api;
 use super::{
-    access, backup_request, backups, configuration, documents, failsafe, health, page, restart, restore, restore_point,
-    source, switchover, unlogged, witness,
+    access, backup_request, backups, configuration, documents, failsafe, health, lost_hosts, page, restart, restore,
+    restore_point, source, switchover, unlogged, witness,
 };
 
 /// All routes except the health checks.
@@ -18,6 +18,7 @@ pub(super) fn router(api: Api) -> Router {
         ("/pgha/backups", get(backups::backups)),
         ("/pgha/restore-test", get(backups::restore_test)),
         ("/pgha/discarded", get(documents::discarded)),
+        ("/pgha/lost-hosts", get(lost_hosts::lost_hosts)),
         ("/pgha/unlogged", get(unlogged::unlogged)),
         ("/pgha/restore", get(restore::status)),
         ("/cluster", get(documents::cluster)),

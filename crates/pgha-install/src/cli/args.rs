@@ -8,6 +8,7 @@ use super::drill_args::DrillArgs;
 use super::local::LocalVerb;
 use super::monitoring_args::{self, MonitoringArgs};
 use super::reclaim_args::{self, ReclaimArgs};
+use super::recover_args::{self, RecoverArgs};
 use super::restore_args::RestoreArgs;
 use crate::inventory::Role;
 
@@ -25,7 +26,7 @@ FILES
   STEM.figures.json   the latest measurements of `check`
   STEM.drill.html     the report of the latest `drill`; also as .json
   STEM.pki/           the cluster CAs and the hosts' certificates
-  STEM.toml.old       the inventory before `remove` or `replace` changed it
+  STEM.toml.old       the inventory before a command changed it
   ~/.ssh/known_hosts  SSH host keys, unless ssh.known_hosts in the
                       inventory names another file
 
@@ -46,6 +47,7 @@ EXAMPLES
   pgha-install inventory.toml --plan             show what would change
   pgha-install inventory.toml --plan --check     the same for scripts
   pgha-install replace inventory.toml db1 db4    replace a failed host
+  pgha-install recover inventory.toml db1 db2    most hosts are lost
   pgha-install restore inventory.toml --time T   point-in-time recovery
   pgha-install drill inventory.toml              prove failover
   pgha-install rotate inventory.toml             rotate the CA and certificates
@@ -234,6 +236,9 @@ pub(crate) enum Verb {
     /// Get lost secrets and certificates back from the hosts, and renew the rest without downtime
     #[command(after_help = reclaim_args::HELP)]
     Reclaim(ReclaimArgs),
+    /// Rebuild the cluster around the survivors after most ZooKeeper servers are permanently lost
+    #[command(after_help = recover_args::HELP)]
+    Recover(RecoverArgs),
     /// Restore the cluster or a side copy to a point in time, or test that the backups restore
     Restore(Box<RestoreArgs>),
     /// Prove failover on this cluster: inject faults under a writing client, and report gaps and lost rows
@@ -265,6 +270,7 @@ impl Cli {
             )
             | (None, Some(inventory)) => inventory,
             (Some(Verb::Reclaim(arguments)), _) => &arguments.inventory,
+            (Some(Verb::Recover(arguments)), _) => &arguments.inventory,
             (Some(Verb::Restore(arguments)), _) => &arguments.inventory,
             (Some(Verb::Drill(arguments)), _) => &arguments.inventory,
             (Some(Verb::Monitoring(arguments)), _) => &arguments.inventory,
@@ -288,6 +294,7 @@ impl Cli {
             Some(Verb::Destroy { .. }) => "destroy",
             Some(Verb::Rotate { .. }) => "rotate",
             Some(Verb::Reclaim(_)) => "reclaim",
+            Some(Verb::Recover(_)) => "recover",
             Some(Verb::Restore(_)) => "restore",
             Some(Verb::Drill(_)) => "drill",
             Some(Verb::Monitoring(_)) => "monitoring",

@@ -14,7 +14,7 @@ use crate::commands::{
     CommandError, Context, Options, check, destroy, install, reboot, remove, replace, restart, restore, rotate, status,
     upgrade,
 };
-use crate::commands::{drill, init, monitoring, reclaim, schema};
+use crate::commands::{drill, init, monitoring, reclaim, recover, schema};
 use crate::engine::outcome::Outcome;
 use crate::inventory::edit::Successor;
 
@@ -80,6 +80,8 @@ async fn dispatch(context: &Context, cli: &Cli) -> Result<Outcome, CommandError>
         }
         Some(Verb::Rotate { announce, .. }) => rotate::ca(context, *announce).await,
         Some(Verb::Reclaim(arguments)) => reclaim::run(context, &arguments.request()).await,
+        Some(Verb::Recover(arguments)) if arguments.readmit => recover::readmit(context, &arguments.hosts).await,
+        Some(Verb::Recover(arguments)) => recover::run(context, &arguments.hosts, arguments.candidate.as_deref()).await,
         Some(Verb::Drill(arguments)) => drill::run(context, arguments.request(), arguments.report.as_deref()).await,
         Some(Verb::Restore(arguments)) => match (arguments.request(), &arguments.copy, arguments.host.as_deref()) {
             (Some(request), Some(host), _) => restore::side_copy(context, &request, host).await,

@@ -9,6 +9,7 @@ mod local;
 mod monitoring_args;
 mod prompt;
 mod reclaim_args;
+mod recover_args;
 #[cfg(test)]
 mod released;
 mod restore_args;

@@ -8,6 +8,7 @@ pub(crate) mod install;
 pub(crate) mod monitoring;
 pub(crate) mod reboot;
 pub(crate) mod reclaim;
+pub(crate) mod recover;
 pub(crate) mod remove;
 pub(crate) mod replace;
 pub(crate) mod restart;

@@ -15,6 +15,7 @@ pub mod plan;
 mod pooler_lookup;
 pub(crate) mod reclaim;
 pub(crate) mod reconfigure;
+pub(crate) mod recover;
 pub(crate) mod removal;
 pub(crate) mod restore;
 pub(crate) mod restore_command;

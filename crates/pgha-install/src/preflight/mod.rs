@@ -10,6 +10,7 @@ mod format1;
 mod ownership;
 mod platform;
 mod ports;
+mod returned;
 mod sources;
 #[cfg(test)]
 mod tests;
@@ -44,6 +45,7 @@ pub fn check(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> Findings {
     clocks::check(&reachable, &mut findings);
     credentials::check(blueprint, &reachable, &mut findings);
     ownership::check(blueprint, all, &mut findings);
+    returned::check(blueprint, all, &mut findings);
     for role in registry::in_start_order() {
         role.check_cluster(blueprint, all, &mut findings);
     }

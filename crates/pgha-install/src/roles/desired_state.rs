@@ -10,7 +10,7 @@ use super::template::RenderError;
 use super::tls_migration::TlsStage;
 use super::{base, registry};
 use crate::host::facts::{Facts, Probes};
-use crate::host::{manifest, run_log};
+use crate::host::{lost_hosts, manifest, run_log};
 use crate::inventory::model::Host;
 
 impl Blueprint {
@@ -42,7 +42,7 @@ impl Blueprint {
             role.probe(self, host, &mut probes);
         }
         probes.files.insert(manifest::PAUSED.to_owned());
-        for path in [manifest::PATH, manifest::BEGUN, &run_log::path()] {
+        for path in [manifest::PATH, manifest::BEGUN, lost_hosts::PATH, &run_log::path()] {
             probes.read(path);
         }
         Ok(probes)

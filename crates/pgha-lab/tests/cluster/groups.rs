@@ -15,7 +15,7 @@ use crate::sections::{Group, Section};
 use crate::site::Site;
 use crate::{
     addresses, archive, bad_input, control_node, disturbances, ensemble, install, intruder, life, neighbors, package,
-    passwords, pooler, recovery, repository, restore, rollout, rough, tls, upgrade,
+    passwords, pooler, recover, recovery, repository, restore, rollout, rough, tls, upgrade,
 };
 
 const INSTALL: &str = "install";
@@ -131,6 +131,16 @@ pub(crate) fn security() -> Group {
         Section::new("rotate-ca", tls::rotate_ca),
         Section::new("rotate-passwords", passwords::rotate),
     ]))
+}
+
+pub(crate) fn recover() -> Group {
+    let sections = installed([
+        Section::new("recover-refusals", recover::refusals),
+        Section::new("recover-synchronous", recover::synchronous).undone_by(recover::is_intact),
+        Section::new("recover-primary", recover::primary).undone_by(recover::is_intact),
+        Section::new("recover-asynchronous", recover::asynchronous).undone_by(recover::is_intact),
+    ]);
+    Group::new(sections)
 }
 
 pub(crate) fn control_node() -> Group {
@@ -353,6 +363,7 @@ fn each_section_can_be_selected() {
         lifecycle,
         security,
         control_node,
+        recover,
         recovery,
         repositories,
         applications,

@@ -21,6 +21,7 @@ mod neighbors;
 mod package;
 mod passwords;
 mod pooler;
+mod recover;
 mod recovery;
 mod repositories;
 mod repository;
@@ -86,6 +87,12 @@ fn group_security() -> Result<()> {
 #[ignore = "needs root: cargo xtask test --long control-node"]
 fn group_control_node() -> Result<()> {
     groups::control_node().run()
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test --long recover"]
+fn group_recover() -> Result<()> {
+    groups::recover().run()
 }
 
 #[test]

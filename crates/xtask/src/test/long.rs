@@ -44,6 +44,8 @@ pub(super) enum Group {
     Security,
     /// The loss of the secrets file and the PKI directory, and hosts whose addresses change
     ControlNode,
+    /// The loss of two of three members with their ZooKeeper servers, and their return
+    Recover,
     /// PITR with 2 GB, restore tests, and the loss of ZooKeeper's data or of all database hosts
     Recovery,
     /// Backups, asynchronous archiving, S3, and the loss of every host
@@ -165,6 +167,7 @@ impl Group {
             | Self::Install
             | Self::Lifecycle
             | Self::Security
+            | Self::Recover
             | Self::Recovery
             | Self::Repositories
             | Self::ControlNode
@@ -213,6 +216,7 @@ impl Group {
             | Self::Lifecycle
             | Self::Security
             | Self::ControlNode
+            | Self::Recover
             | Self::Recovery
             | Self::Applications => {
                 stage(&|| shell::test(run.on_hosts(&name, release::current())?));

@@ -75,6 +75,20 @@ impl Pki {
         self.advance(Rotation::Settled, cluster, &missing)
     }
 
+    /// Replaces ZooKeeper's CA on disk at once, without a period in which both are trusted. The next load reissues its certificates.
+    pub(crate) fn replace_ensemble_ca(&self, cluster: &Cluster) -> Result<(), PkiError> {
+        let (authority, path) = (Authority::Ensemble, || self.directory.clone());
+        let io = |source| PkiError::Io { path: path(), source };
+        // The lost hosts may have certificates of a rotation's new CA. A certificate without its key would complete that rotation.
+        let next = self.next_file(authority);
+        for file in [next.clone(), next.with_extension("key")].iter().filter(|file| file.exists()) {
+            std::fs::remove_file(file).map_err(io)?;
+        }
+        let ca =
+            authority.certify(cluster.name.as_str()).map_err(|source| PkiError::Crypto { path: path(), source })?;
+        ca.write(&self.directory, authority.file()).map_err(io)
+    }
+
     fn advance(&self, from: Rotation, cluster: &Cluster, replaced: &[Authority]) -> Result<(), PkiError> {
         let made = |authority: Authority| authority.certify(cluster.name.as_str()).map_err(io::Error::other);
         from.advance(&self.directory, replaced, made)

@@ -53,6 +53,11 @@ impl<'a> Run<'a> {
             // The restart included a switchover.
             primary = self.await_members().await?;
         }
+        Box::pin(self.complete(primary)).await
+    }
+
+    /// Makes the changes that need a primary, and verifies the result.
+    pub(crate) async fn complete(&self, primary: &'a Remote<'a>) -> Result<(), Outcome> {
         if !self.plan.settings.is_empty() {
             self.stage("cluster settings");
             primary.change_settings(&self.plan.settings).await.map_err(|failure| self.fail(failure))?;
@@ -112,7 +117,7 @@ impl<'a> Run<'a> {
     }
 
     /// Changes all hosts at once. No host starts a phase before all have finished the previous one.
-    async fn in_parallel(&self, hosts: &[Work<'a>], phases: &[Phase]) -> Result<(), Outcome> {
+    pub(crate) async fn in_parallel(&self, hosts: &[Work<'a>], phases: &[Phase]) -> Result<(), Outcome> {
         self.judge(&join_all(hosts.iter().map(|work| mark_restarts(*work, phases))).await)?;
         for phase in phases {
             self.phase(*phase, hosts).await?;

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use crate::inventory::model::Cluster;
+use crate::host::lost_hosts::LostHosts;
+use crate::inventory::model::{Cluster, REST_PORT};
 use crate::resource::{File, Unit};
 use crate::roles::blueprint::HostContext;
 use crate::roles::descriptor::Port;
@@ -23,7 +24,11 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) {
         return;
     }
     steps.packages(&["nftables"]);
-    let ports = registry::ports(context.cluster, context.host);
+    let mut ports = registry::ports(context.cluster, context.host);
+    // A lost host that returns learns of the recovery from the agents.
+    if let Some(rest) = ports.iter_mut().find(|port| port.number == REST_PORT) {
+        rest.allowed_networks.extend(LostHosts::of(context.all).ip_addresses().iter().map(IpAddr::to_string));
+    }
     let roles = registry::on(context.cluster, context.host);
     let other_rules: Vec<String> = roles.iter().flat_map(|role| role.firewall_rules(context.cluster)).collect();
     let rules = rules(context.cluster, &ports, &other_rules);

@@ -1,7 +1,9 @@
-//! What every host gets, regardless of its roles: pgha's directories, memory protection, logging, sudo rules, and the firewall.
+//! What every host gets, regardless of its roles: pgha's directories, memory protection, logging, sudo rules, the firewall,
+//! and the record of lost hosts.
 
 pub(crate) mod firewall;
 pub(super) mod logging;
+mod lost_check;
 mod sudoers;
 
 use super::blueprint::HostContext;
@@ -25,4 +27,5 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) {
     logging::add(steps);
     sudoers::add(context.cluster, steps);
     firewall::add(context, steps);
+    lost_check::add(context, steps);
 }

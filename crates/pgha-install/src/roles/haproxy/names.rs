@@ -10,7 +10,7 @@ pub(super) const SCRIPT: &str = "/etc/haproxy/pgha.lua";
 /// The CA of the agents' certificates.
 pub(crate) const CA_FILE: &str = "/etc/haproxy/pgha-ca.crt";
 /// The balancer's certificate and key, for its health checks and its statistics page.
-pub(super) const CERTIFICATE_FILE: &str = "/etc/haproxy/pgha.pem";
+pub(crate) const CERTIFICATE_FILE: &str = "/etc/haproxy/pgha.pem";
 
 pub(super) const CERTIFICATE: CertificateKind = CertificateKind {
     directory: "haproxy/",

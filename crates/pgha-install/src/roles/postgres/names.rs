@@ -21,9 +21,9 @@ pub(super) const STATE: &str = "/var/lib/pgha";
 pub(super) const POSTGRES_HOME: &str = "/var/lib/postgresql";
 
 pub(super) const TLS: &str = "/etc/pgha/tls";
-pub(super) const CA_FILE: &str = "/etc/pgha/tls/ca.crt";
+pub(crate) const CA_FILE: &str = "/etc/pgha/tls/ca.crt";
 pub(super) const ZOOKEEPER_CA_FILE: &str = "/etc/pgha/tls/zookeeper-ca.crt";
-pub(super) const AGENT_PEM: &str = "/etc/pgha/tls/agent.pem";
+pub(crate) const AGENT_PEM: &str = "/etc/pgha/tls/agent.pem";
 pub(super) const POSTGRES_PEM: &str = "/etc/pgha/tls/postgres.pem";
 pub(super) const ZOOKEEPER_PEM: &str = "/etc/pgha/tls/zookeeper.pem";
 

@@ -6,5 +6,6 @@ mod membership;
 pub(crate) mod names;
 mod preflight;
 mod resources;
+pub(crate) mod retirement;
 
 pub(super) use descriptor::Zookeeper;

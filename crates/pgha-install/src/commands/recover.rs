@@ -1,0 +1,119 @@
+//! `pgha-install recover`: rebuilds a cluster around the survivors after most ZooKeeper servers are lost.
+
+use futures_util::future::join_all;
+
+use super::support::context::Context;
+use super::support::converge::converge;
+use super::support::error::CommandError;
+use super::support::inputs::require_hosts;
+use super::support::workflow_run::WorkflowRun;
+use crate::engine::outcome::Outcome;
+use crate::engine::recover::{rebuild, retire_ensemble, uninstall_returned};
+use crate::engine::workflow::{Evidence, Identity, Step, Workflow};
+use crate::inventory::edit;
+use crate::inventory::model::{Cluster, Host, Leaving};
+use crate::roles::HealthCheck;
+use crate::ssh::SshError;
+
+pub(crate) async fn run(context: &Context, names: &[String], candidate: Option<&str>) -> Result<Outcome, CommandError> {
+    let text = context.inventory_text()?;
+    let before = context.parse(&text)?;
+    require_hosts(&before, names)?;
+    let remaining = context.parse(&edit::without(&text, names)?).map_err(|error| {
+        CommandError::Usage(format!(
+            "the inventory is invalid without {}. Move their roles to other hosts in the inventory, and run `recover` again \
+             (see docs/guides/recover.md):\n{error}",
+            names.join(", ")
+        ))
+    })?;
+    if let Some(name) = candidate
+        && HealthCheck::Member.hosts(&remaining).all(|host| host.name.as_str() != name)
+    {
+        return Err(CommandError::Usage(format!("--candidate: {name} is not a surviving member")));
+    }
+    // In the inventory's order, so that the order of the arguments does not matter for resuming.
+    let lost: Vec<Host> = before.hosts.iter().filter(|host| names.contains(&host.name.to_string())).cloned().collect();
+    let identity = Identity::new(context.options.verb, lost.iter().map(|host| host.name.to_string()).collect());
+    let steps = vec![
+        Step::new("retire the old ZooKeeper ensemble", Task::Retire, Evidence::Unknown),
+        Step::new("start a new ensemble and a primary", Task::Rebuild, Evidence::Unknown),
+        Step::new("remove the lost hosts from the inventory", Task::UpdateInventory, Evidence::Incomplete),
+    ];
+    let outcome = if context.options.read_only { Outcome::Planned(1) } else { Outcome::Done(0) };
+    let mut recovery = Recovery { context, original: &text, remaining: &remaining, names, lost, candidate, outcome };
+    WorkflowRun::open(context, &remaining, identity, steps).await?.execute(&mut recovery).await?;
+    Ok(recovery.outcome)
+}
+
+/// `--readmit`: adds lost hosts that have returned, and that the inventory lists again.
+pub(crate) async fn readmit(context: &Context, names: &[String]) -> Result<Outcome, CommandError> {
+    require_hosts(&context.cluster()?, names)?;
+    let (blueprint, confirm) = (context.blueprint()?, |dangers: &[String]| context.confirm(dangers));
+    let run = context.with_hosts(&blueprint, async |hosts| uninstall_returned(hosts, names, &confirm).await);
+    let outcome = Box::pin(run).await?;
+    if matches!(outcome, Outcome::Done(_)) { converge(context, &blueprint).await } else { Ok(outcome) }
+}
+
+enum Task {
+    Retire,
+    Rebuild,
+    UpdateInventory,
+}
+
+struct Recovery<'a> {
+    context: &'a Context,
+    /// The inventory before the command.
+    original: &'a str,
+    remaining: &'a Cluster,
+    names: &'a [String],
+    lost: Vec<Host>,
+    candidate: Option<&'a str>,
+    /// The result of the last run on the hosts.
+    outcome: Outcome,
+}
+
+impl Workflow for Recovery<'_> {
+    type Task = Task;
+    type Error = CommandError;
+
+    async fn action(&mut self, task: &Task) -> Result<(), CommandError> {
+        let (context, remaining, lost, candidate) = (self.context, self.remaining, &self.lost, self.candidate);
+        // Each step loads its own, because the first one replaces a CA.
+        let load = || context.blueprint_of(remaining.clone(), Leaving::default());
+        let outcome = match task {
+            Task::Retire => {
+                let (blueprint, answering) = (load()?, answering(context, remaining, lost).await?);
+                let confirm = |dangers: &[String]| context.confirm(dangers);
+                let run = context
+                    .with_hosts(&blueprint, async |hosts| retire_ensemble(hosts, lost, &answering, &confirm).await);
+                Box::pin(run).await?
+            }
+            Task::Rebuild => {
+                let blueprint = load()?;
+                Box::pin(context.with_hosts(&blueprint, async |hosts| rebuild(hosts, candidate).await)).await?
+            }
+            Task::UpdateInventory => {
+                return context.update_inventory(self.original, |text| edit::without(text, self.names));
+            }
+        };
+        self.outcome = outcome;
+        Ok(())
+    }
+
+    /// `--plan` ends after the first plan, which covers the later steps.
+    async fn postcondition(&mut self, _task: &Task) -> Result<(), CommandError> {
+        if matches!(self.outcome, Outcome::Done(_)) { Ok(()) } else { Err(CommandError::Stopped(self.outcome)) }
+    }
+}
+
+/// The hosts whose SSH server answers, even if it refuses the login.
+async fn answering<'a>(context: &Context, cluster: &Cluster, lost: &'a [Host]) -> Result<Vec<&'a Host>, CommandError> {
+    let logins = join_all(lost.iter().map(|host| context.log_in(cluster, host))).await;
+    let mut answering = Vec::new();
+    for (host, login) in lost.iter().zip(logins) {
+        if !matches!(login?, Err(SshError::Unreachable { .. })) {
+            answering.push(host);
+        }
+    }
+    Ok(answering)
+}

@@ -1,0 +1,76 @@
+//! Starts the new ensemble, excludes the lost hosts from every configuration, and gives the cluster a primary.
+//!
+//! A rolling change would wait for a healthy cluster, so all hosts change at once.
+
+use std::collections::BTreeMap;
+
+use futures_util::future::join_all;
+
+use super::promotion;
+use super::survey::{self, STEP, UNDERWAY};
+use crate::engine::outcome::Outcome;
+use crate::engine::plan::{DatabasePlan, Plan};
+use crate::engine::stages::{self, Hosts};
+use crate::host::facts::Facts;
+use crate::inventory::model::Archive;
+use crate::output::event::Failure;
+use crate::roles::postgres::names::AGENT_BINARY;
+use crate::roles::{HealthCheck, Phase};
+
+/// Runs the preflight checks and plans the changes.
+pub(super) fn checked_plan(hosts: &Hosts<'_>, all: &BTreeMap<String, Facts>) -> Result<Plan, Outcome> {
+    stages::preflight(hosts, all)?;
+    if all.values().any(|facts| hosts.blueprint.changes_timing(facts)) && all.values().any(Facts::is_primary) {
+        let cause = "the timing cannot change while a primary serves without ZooKeeper".to_owned();
+        let hint = Some("restore the previous timing in the inventory until the cluster is recovered".to_owned());
+        return Err(hosts.fail(Failure { host: None, step: STEP.to_owned(), cause, hint }));
+    }
+    let plan = stages::plan(hosts, all)?;
+    if plan.database.other_passwords {
+        let cause = "the members' passwords differ from the secrets file".to_owned();
+        let hint = Some("use the current secrets file; a recovery changes no passwords".to_owned());
+        return Err(hosts.fail(Failure { host: None, step: STEP.to_owned(), cause, hint }));
+    }
+    // Roles and databases are left to a later run, because commits wait in strict mode.
+    Ok(Plan { database: DatabasePlan::default(), pause: false, ..plan })
+}
+
+/// `candidate` overrides the choice of the member to promote. Safe to repeat.
+pub(crate) async fn rebuild(hosts: &Hosts<'_>, candidate: Option<&str>) -> Result<Outcome, Outcome> {
+    let _locks = stages::lock(hosts).await?;
+    let all = survey::gather(hosts).await?;
+    let members: Vec<_> = hosts.remotes.iter().filter(|remote| HealthCheck::Member.applies_to(remote.host)).collect();
+    let survivors = hosts.require_all(join_all(members.iter().map(|member| survey::survivor(member, &all))).await)?;
+    let mut plan = checked_plan(hosts, &all)?;
+    stages::show_plan(hosts, &all, &mut plan).await?;
+    let run = stages::begin_apply(hosts, &all, &plan).await?;
+    let fail = |failure: Failure| hosts.fail(failure);
+
+    let work = run.work(&plan.hosts.iter().collect::<Vec<_>>());
+    run.in_parallel(&work, &[Phase::Prepare, Phase::Ensemble, Phase::Services]).await?;
+    if let Some((member, _)) = members.iter().zip(&survivors).max_by_key(|(_, it)| it.known.epoch) {
+        let command = format!("{AGENT_BINARY} record-slots");
+        member.run_checked("record the logical slots", &command).await.map_err(fail)?;
+    }
+    // A primary in failsafe mode needs the other agents' promises until it has the lock in the new ensemble.
+    let (serving, others): (Vec<_>, Vec<_>) =
+        work.into_iter().partition(|(_, plan)| all.get(&plan.host).is_some_and(Facts::is_primary));
+    run.in_parallel(&serving, &[Phase::Agents]).await?;
+    for (primary, _) in &serving {
+        promotion::await_ensemble(primary).await.map_err(fail)?;
+    }
+    run.in_parallel(&others, &[Phase::Agents]).await?;
+    Box::pin(promotion::ensure_primary(hosts, &members, candidate)).await.map_err(fail)?;
+
+    let primary = run.await_members().await?;
+    Box::pin(run.complete(primary)).await?;
+    if let Archive::Pgbackrest { host, .. } = &hosts.blueprint.cluster.archive {
+        hosts.start_full_backup(host).await.map_err(fail)?;
+    }
+    let command = format!("rm -f {UNDERWAY}");
+    hosts.require_all(join_all(hosts.remotes.iter().map(|it| it.run_checked("end the recovery", &command))).await)?;
+    let next =
+        "Add hosts to the inventory and run `pgha-install` to restore redundancy. Back up the PKI directory again.";
+    hosts.report_finished(plan.changes(), vec![next.to_owned()]);
+    Ok(Outcome::Done(plan.changes()))
+}
