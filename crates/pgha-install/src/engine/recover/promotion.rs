@@ -30,8 +30,10 @@ struct Standing {
     /// It is eligible, and waits for an operator's choice.
     waits: bool,
     position: Option<(Timeline, Lsn)>,
-    /// It has replayed the WAL on its disk.
+    /// The position is that of all WAL on its disk.
     is_complete: bool,
+    /// Read only for a comparison. While it advances, the timeline may still change.
+    replayed: Option<Lsn>,
 }
 
 impl Standing {
@@ -41,7 +43,21 @@ impl Standing {
             waits: status.code == Reason::RecordsLost { awaited: String::new() }.code(),
             position: status.timeline.zip(status.position),
             is_complete: status.position_complete,
+            replayed: None,
         }
+    }
+
+    /// Corrects the agent's timeline with the result of [`survey::replayed`].
+    fn confirmed(self, replayed: Option<(Timeline, Lsn)>) -> Self {
+        let Some((timeline, lsn)) = replayed else { return Self { is_complete: false, ..self } };
+        let position = self.position.map(|(reported, received)| (reported.max(timeline), received.max(lsn)));
+        Self { position, replayed: Some(lsn), ..self }
+    }
+
+    fn has_advanced(&self, before: &Self) -> bool {
+        before.is_complete == self.is_complete
+            && before.position.is_some()
+            && (self.position > before.position || self.replayed > before.replayed)
     }
 }
 
@@ -75,7 +91,8 @@ pub(super) async fn ensure_primary(
     let mut before: Vec<Standing> = Vec::new();
     let check = async || {
         let answers = try_join_all(members.iter().map(|member| survey::status(member))).await?;
-        let now: Vec<Standing> = answers.iter().map(|it| it.as_ref().map(Standing::of).unwrap_or_default()).collect();
+        let mut now: Vec<Standing> =
+            answers.iter().map(|it| it.as_ref().map(Standing::of).unwrap_or_default()).collect();
         if now.iter().any(|it| it.leads) {
             return Ok(Verdict::Passed(None));
         }
@@ -85,8 +102,14 @@ pub(super) async fn ensure_primary(
             hosts.report_wait(member, STEP, reason);
             reasons.push(format!("{}: {reason}", member.name()));
         }
-        let replays =
-            now.iter().zip(&before).any(|(now, before)| before.position.is_some() && now.position > before.position);
+        if named.is_none() && members.len() > 1 {
+            for (member, standing) in members.iter().zip(&mut now).filter(|(_, it)| it.is_complete) {
+                let replayed = survey::replayed(member, &hosts.blueprint.cluster).await?;
+                reasons.extend(replayed.as_ref().err().map(|why| format!("{}: {why}", member.name())));
+                *standing = standing.confirmed(replayed.ok());
+            }
+        }
+        let replays = now.iter().zip(&before).any(|(now, before)| now.has_advanced(before));
         // The same choice twice leaves the last leader time to resume.
         let chosen = choose(&now, named).filter(|index| !before.is_empty() && choose(&before, named) == Some(*index));
         before = now;
@@ -119,7 +142,22 @@ mod tests {
     use super::*;
 
     fn at(timeline: u32, lsn: u64) -> Standing {
-        Standing { leads: false, waits: true, position: Some((Timeline(timeline), Lsn(lsn))), is_complete: true }
+        Standing {
+            leads: false,
+            waits: true,
+            position: Some((Timeline(timeline), Lsn(lsn))),
+            is_complete: true,
+            replayed: None,
+        }
+    }
+
+    #[test]
+    fn a_standby_whose_control_file_lags_is_not_passed_over() {
+        let lagging = |timeline, lsn| at(1, 9).confirmed(Some((Timeline(timeline), Lsn(lsn))));
+        assert_eq!(choose(&[at(2, 6), lagging(2, 9)], None), Some(1));
+        assert_eq!(choose(&[at(2, 6), at(1, 9).confirmed(None)], None), None);
+        assert!(lagging(1, 3).has_advanced(&lagging(1, 2)), "it may yet replay a timeline switch");
+        assert!(!lagging(1, 3).has_advanced(&lagging(1, 3)));
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use pgha_client::Client;
-use pgha_core::types::lsn::Timeline;
+use pgha_core::types::lsn::{Lsn, Timeline};
 use pgha_core::wire::{ClusterConfig, PghaStatus};
 
 use super::assessment::Survivor;
@@ -16,7 +16,7 @@ use crate::host::files;
 use crate::host::manifest::Manifest;
 use crate::host::remote::Remote;
 use crate::host::scripts::OPEN_PORTS;
-use crate::inventory::model::{Host, REST_PORT, ZOOKEEPER_TLS_PORT};
+use crate::inventory::model::{Cluster, Host, REST_PORT, ZOOKEEPER_TLS_PORT};
 use crate::output::event::Failure;
 
 pub(super) const STEP: &str = "check";
@@ -26,6 +26,7 @@ const KNOWN_CLUSTER: &str = "/var/lib/pgha/cluster.json";
 const KNOWN_SETTINGS: &str = "/var/lib/pgha/config.json";
 const AGENT_TIMEOUT: Duration = Duration::from_secs(3);
 const TIMEOUT: Duration = Duration::from_secs(30);
+const RESTARTPOINT_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// The facts of the survivors, which must all be reachable.
 pub(super) async fn gather(hosts: &Hosts<'_>) -> Result<BTreeMap<String, Facts>, Outcome> {
@@ -47,6 +48,28 @@ pub(super) async fn gather(hosts: &Hosts<'_>) -> Result<BTreeMap<String, Facts>,
 pub(super) async fn status(member: &Remote<'_>) -> Result<Option<PghaStatus>, Failure> {
     let reply = Agent::new(&member.session, AGENT_TIMEOUT).query(Client::pgha).await;
     Ok(reply.map_err(|error| member.broken("query the agent", &error))?.answer())
+}
+
+/// How far a standby has replayed, or why it does not say.
+///
+/// Without a WAL receiver, the agent takes the timeline from `pg_control`, which lags until a page is written. A `CHECKPOINT`
+/// that finds no new checkpoint record updates it (`CreateRestartPoint`), hence two.
+pub(super) async fn replayed(
+    member: &Remote<'_>,
+    cluster: &Cluster,
+) -> Result<Result<(Timeline, Lsn), String>, Failure> {
+    let command = format!(
+        "cd / && runuser -u postgres -- env PGOPTIONS='-c statement_timeout=0 -c role=none' PGCONNECT_TIMEOUT=10 \
+         {}/psql -XqAt -v ON_ERROR_STOP=1 -h /var/run/postgresql -p {} -d postgres -c CHECKPOINT -c CHECKPOINT \
+         -c \"SELECT greatest(timeline_id, min_recovery_end_timeline), pg_last_wal_replay_lsn() - '0/0'::pg_lsn \
+         FROM pg_control_checkpoint(), pg_control_recovery()\"",
+        cluster.bin_dir(),
+        cluster.port
+    );
+    let output = member.run("read the replay position", &command, &[], RESTARTPOINT_TIMEOUT).await?;
+    let row = output.stdout.trim().split_once('|');
+    let position = row.and_then(|(timeline, lsn)| Some((Timeline(timeline.parse().ok()?), Lsn(lsn.parse().ok()?))));
+    Ok(position.ok_or_else(|| format!("its timeline is unknown: {}", output.error_summary())))
 }
 
 /// Fails for a member that does not know the cluster: in an empty ensemble, it might initialize a new one.
