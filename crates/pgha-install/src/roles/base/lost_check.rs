@@ -14,9 +14,8 @@ const SCRIPT: &str = "/usr/local/lib/pgha/lost-check";
 const CONFIG: &str = "/etc/pgha/lost-check.conf";
 /// The agent's unit does not start while it exists. It is deleted when the host is uninstalled.
 const MARKER: &str = "/var/lib/pgha-install/lost";
-/// The agent stops PostgreSQL. The guard and the firewall keep running.
-const STOPPED: &str =
-    "pgha-agent.service pgha-keepalived.service haproxy.service pgha-zookeeper.service pgha-backup.timer";
+/// PostgreSQL may be running without its agent. The guard and the firewall keep running.
+const STOPPED: &str = "pgha-agent.service pgha-postgres.service pgha-keepalived.service haproxy.service pgha-zookeeper.service pgha-backup.timer";
 
 pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) {
     let record = LostHosts::of(context.all).text();
