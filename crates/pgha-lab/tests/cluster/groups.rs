@@ -140,7 +140,8 @@ pub(crate) fn recover() -> Group {
         Section::new("recover-primary", recover::primary).undone_by(recover::is_intact),
         Section::new("recover-asynchronous", recover::asynchronous).undone_by(recover::is_intact),
     ]);
-    Group::new(sections)
+    let first = Section::new("logical-wal", recover::logical_wal);
+    Group::new([first].into_iter().chain(sections.into_iter().map(|section| section.after("logical-wal"))).collect())
 }
 
 pub(crate) fn control_node() -> Group {

@@ -10,6 +10,7 @@ use pgha_lab::wait::until;
 use pgha_lab::workload::probe::Probe;
 use pgha_lab::workload::{Settings, Workload};
 
+use crate::applications::switchover::await_slots;
 use crate::site::{Said, Site};
 
 const NO_LOSS: &str = "no acknowledged commit is lost";
@@ -18,6 +19,27 @@ const DIAGNOSIS: &str =
     "timeout 10 pghactl why 2>&1; cat /etc/pgha/lost-hosts; journalctl -u pgha-lost-check -n 10 --no-pager";
 const FENCED: &str =
     "test -e /var/lib/pgha-install/lost && ! systemctl is-active pgha-agent pgha-postgres pgha-zookeeper";
+
+const DECLARE_SLOT: &str =
+    r#"pghactl config set 'slots={"cdc": {"type": "logical", "database": "app", "plugin": "pgoutput"}}'"#;
+
+/// What a section checks in addition.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Case {
+    /// The survivor lacks a declared logical slot, which must not be recreated.
+    LostSlot,
+    /// Strict mode stays on.
+    Strict,
+    /// The recovery is planned, interrupted and resumed.
+    Interrupted,
+}
+
+/// Before the installation, so that it needs no restart.
+pub(crate) fn logical_wal(site: &Site<'_>) -> Result<String> {
+    let addition = "\n[postgres.parameters]\nwal_level = \"logical\"\n";
+    fs::write(site.inventory(), fs::read_to_string(site.inventory())? + addition)?;
+    Ok("wal_level = logical".to_owned())
+}
 
 pub(crate) fn refusals(site: &Site<'_>) -> Result<String> {
     let before = local_files(site)?;
@@ -32,16 +54,19 @@ pub(crate) fn refusals(site: &Site<'_>) -> Result<String> {
 }
 
 pub(crate) fn primary(site: &Site<'_>) -> Result<String> {
-    survive(site, |roles| roles.primary, NO_LOSS).with_context(|| diagnosis(site))
+    let cluster = site.cluster()?;
+    cluster.host("db1")?.run(DECLARE_SLOT)?;
+    await_slots(&cluster, 1)?;
+    survive(site, |roles| roles.primary, NO_LOSS, Case::LostSlot).with_context(|| diagnosis(site))
 }
 
 pub(crate) fn synchronous(site: &Site<'_>) -> Result<String> {
-    survive(site, |roles| roles.sync, NO_LOSS).with_context(|| diagnosis(site))
+    site.lab.host("db1")?.run("pghactl config set synchronous_mode_strict=true")?;
+    survive(site, |roles| roles.sync, NO_LOSS, Case::Strict).with_context(|| diagnosis(site))
 }
 
-/// This recovery is also interrupted and resumed.
 pub(crate) fn asynchronous(site: &Site<'_>) -> Result<String> {
-    survive(site, |roles| roles.other, LOSS).with_context(|| diagnosis(site))
+    survive(site, |roles| roles.other, LOSS, Case::Interrupted).with_context(|| diagnosis(site))
 }
 
 /// After a failure, the next section runs only if the cluster is complete.
@@ -50,7 +75,7 @@ pub(crate) fn is_intact(site: &Site<'_>) -> Result<()> {
     Ok(())
 }
 
-fn survive(site: &Site<'_>, pick: fn(Complete) -> String, verdict: &str) -> Result<String> {
+fn survive(site: &Site<'_>, pick: fn(Complete) -> String, verdict: &str, case: Case) -> Result<String> {
     let (cluster, before) = (site.cluster()?, local_files(site)?);
     let members = DATABASES.into_iter().map(|name| cluster.host(name)).collect::<Result<Vec<_>, _>>()?;
     let probe = Probe::start(&cluster.balancer, &members)?;
@@ -59,27 +84,44 @@ fn survive(site: &Site<'_>, pick: fn(Complete) -> String, verdict: &str) -> Resu
     cluster.host("db1")?.run("pghactl wait --timeout 90s")?;
     let survivor = pick(cluster.await_complete(CONVERGED)?);
     let lost: Vec<&str> = DATABASES.into_iter().filter(|name| *name != survivor).collect();
+    let kept = cluster.host(&survivor)?;
+    if case == Case::LostSlot {
+        cluster.ask(&survivor, "SELECT pg_drop_replication_slot('cdc')")?;
+    }
     let is_lost = |host: &Host| lost.contains(&host.name());
     site.lab.in_parallel(|host| if is_lost(host) { host.power_off() } else { Ok(()) })?;
     until("the end of the quorum", CONVERGED, || {
-        let answer = cluster.host(&survivor)?.exec(&ask_zookeeper("srvr"))?.stdout;
+        let answer = kept.exec(&ask_zookeeper("srvr"))?.stdout;
         Ok(if answer.contains("Mode: ") { Err(answer) } else { Ok(()) })
     })?;
 
-    if verdict == LOSS {
+    if case == Case::Interrupted {
         expect(&site.order("recover", &[lost[0], lost[1], "--plan", "--check"])?, 3, &[verdict])?;
         ensure!(local_files(site)? == before, "--plan has changed the inventory or the CA");
         site.kill_at("recover", &lost, "workflow_step_done")?;
         expect(&site.order("recover", &lost)?, 0, &["resuming the interrupted"])?;
     } else {
-        expect(&site.order("recover", &lost)?, 0, &[verdict])?;
+        let run = site.order("recover", &lost)?;
+        expect(&run, 0, &[verdict])?;
+        ensure!(run.text.contains("strict mode stays on") == (case == Case::Strict), "strict mode:\n{}", run.text);
+    }
+    match case {
+        Case::LostSlot => {
+            await_code(&kept, "logical_slot_lost")?;
+            kept.run("pghactl config set slots.cdc=null")?;
+        }
+        Case::Strict => {
+            await_code(&kept, "commits_wait")?;
+            kept.run("pghactl config set synchronous_mode_strict=false")?;
+        }
+        Case::Interrupted => {}
     }
     workload.await_more(100, CONVERGED)?;
     expect(&site.install(&site.inventory(), &["--plan", "--check"])?, 0, &[])?;
 
     site.lab.in_parallel(|host| if is_lost(host) { host.power_on() } else { Ok(()) })?;
     for name in &lost {
-        is_excluded(site, &cluster.host(name)?, &cluster.host(&survivor)?)?;
+        is_excluded(site, &cluster.host(name)?, &kept)?;
     }
     workload.await_more(100, CONVERGED)?;
 
@@ -93,6 +135,15 @@ fn survive(site: &Site<'_>, pick: fn(Complete) -> String, verdict: &str) -> Resu
     ensure!(writers.sightings > 0 && writers.overlaps.is_empty(), "{writers:?}");
     ensure!(report.refused_kept == 0 && (report.lost == 0 || verdict == LOSS), "{report}");
     Ok(format!("outage {:.0} s, {} rows lost, one writer", report.longest_gap, report.lost))
+}
+
+/// Waits until the agent reports this reason or finding.
+fn await_code(member: &Host, code: &str) -> Result<()> {
+    until(code, CONVERGED, || {
+        let status = member.run("curl -sf -m 10 http://127.0.0.1:8008/pgha")?;
+        Ok(if status.contains(code) { Ok(()) } else { Err(status) })
+    })?;
+    Ok(())
 }
 
 /// A returned host stops itself, and the survivors would reject it if it did not.

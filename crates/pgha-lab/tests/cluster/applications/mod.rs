@@ -20,5 +20,5 @@ pub(crate) mod settings;
 mod stall;
 pub(crate) mod stalls;
 pub(crate) mod subscription;
-mod switchover;
+pub(crate) mod switchover;
 mod writer;

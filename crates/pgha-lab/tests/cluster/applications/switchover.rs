@@ -15,7 +15,7 @@ const GAP: f64 = 8.0;
 const SOME_ROWS: usize = 50;
 
 /// Waits for a complete cluster in which every member has this many logical slots.
-pub(super) fn await_slots(cluster: &Cluster<'_>, slots: usize) -> Result<Complete> {
+pub(crate) fn await_slots(cluster: &Cluster<'_>, slots: usize) -> Result<Complete> {
     let query = "SELECT count(*) FROM pg_replication_slots WHERE confirmed_flush_lsn IS NOT NULL";
     for name in DATABASES {
         until(&format!("{slots} logical slots on {name}"), CONVERGED, || {
