@@ -134,14 +134,17 @@ pub(crate) fn security() -> Group {
 }
 
 pub(crate) fn recover() -> Group {
-    let sections = installed([
+    const FAILSAFE: &str = "recover-failsafe";
+    let first = [Section::new(INSTALL, recover::install), Section::new(FAILSAFE, recover::failsafe).after(INSTALL)];
+    let sections = [
         Section::new("recover-refusals", recover::refusals),
         Section::new("recover-synchronous", recover::synchronous).undone_by(recover::is_intact),
         Section::new("recover-primary", recover::primary).undone_by(recover::is_intact),
         Section::new("recover-asynchronous", recover::asynchronous).undone_by(recover::is_intact),
-    ]);
-    let first = Section::new("logical-wal", recover::logical_wal);
-    Group::new([first].into_iter().chain(sections.into_iter().map(|section| section.after("logical-wal"))).collect())
+        Section::new("secrets", install::secrets),
+    ];
+    let sections = first.into_iter().chain(sections.map(|section| section.after(FAILSAFE)));
+    recover::VOTERS.into_iter().fold(Group::new(sections.collect()), Group::with_host)
 }
 
 pub(crate) fn control_node() -> Group {

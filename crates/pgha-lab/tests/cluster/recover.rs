@@ -1,6 +1,9 @@
 //! Two of three members are lost with their ZooKeeper servers. The cluster is recovered, they return, and are added again.
 
-use std::{fs, time::Duration};
+use std::{
+    fs,
+    time::{Duration, Instant},
+};
 
 use anyhow::{Context as _, Result, ensure};
 use pgha_lab::Host;
@@ -8,6 +11,7 @@ use pgha_lab::cluster::{BALANCER, Complete, DATABASES, ask_zookeeper};
 use pgha_lab::faults::CONVERGED;
 use pgha_lab::wait::until;
 use pgha_lab::workload::probe::Probe;
+use pgha_lab::workload::sessions::{Port, Sessions};
 use pgha_lab::workload::{Settings, Workload};
 
 use crate::applications::switchover::await_slots;
@@ -34,11 +38,51 @@ enum Case {
     Interrupted,
 }
 
-/// Before the installation, so that it needs no restart.
-pub(crate) fn logical_wal(site: &Site<'_>) -> Result<String> {
-    let addition = "\n[postgres.parameters]\nwal_level = \"logical\"\n";
-    fs::write(site.inventory(), fs::read_to_string(site.inventory())? + addition)?;
-    Ok("wal_level = logical".to_owned())
+/// Two of the three ZooKeeper servers are on these hosts at first.
+pub(crate) const VOTERS: [&str; 2] = ["host5", "host6"];
+
+fn with_voters(site: &Site<'_>, inventory: &str) -> Result<()> {
+    let mut text = format!("{inventory}\n[postgres.parameters]\nwal_level = \"logical\"\n");
+    for name in VOTERS {
+        let address = site.lab.host(name)?.address();
+        text += &format!("\n[[hosts]]\nname = \"{name}\"\naddress = \"{address}\"\nroles = [\"zookeeper\"]\n");
+    }
+    Ok(fs::write(site.inventory(), text)?)
+}
+
+pub(crate) fn install(site: &Site<'_>) -> Result<String> {
+    with_voters(site, &site.text().replacen(", \"zookeeper\"", "", 2))?;
+    site.converge()?;
+    Ok(format!("{} is primary", site.cluster()?.await_complete(CONVERGED)?.primary))
+}
+
+/// Only ZooKeeper's hosts are lost. The primary keeps its sessions while a new ensemble starts on the members.
+pub(crate) fn failsafe(site: &Site<'_>) -> Result<String> {
+    let cluster = site.cluster()?;
+    cluster.host("db1")?.run("pghactl wait --timeout 90s")?;
+    let primary = cluster.await_complete(CONVERGED)?.primary;
+    let login = cluster.application(&site.secrets())?;
+    let sessions = Sessions::open(&login, &Port::DIRECT)?;
+    let workload = Workload::start(Settings::paced(login))?;
+    for name in VOTERS {
+        site.lab.host(name)?.power_off()?;
+    }
+    await_no_quorum(&cluster.host("db3")?)?;
+    with_voters(site, site.text())?;
+    expect(&site.order("recover", &VOTERS)?, 0, &[NO_LOSS]).with_context(|| diagnosis(site))?;
+    workload.await_more(100, CONVERGED)?;
+    let (sessions, report) = (sessions.finish(Instant::now())?, workload.finish()?);
+    ensure!(sessions.ended.is_empty() && sessions.lost == 0 && report.holds(), "{sessions:?}\n{report}");
+    ensure!(cluster.await_complete(CONVERGED)?.primary == primary, "{primary} is no longer the primary");
+    expect(&site.install(&site.inventory(), &["--plan", "--check"])?, 0, &[])?;
+    Ok(format!("no session ended, longest write gap {:.1} s", report.longest_gap))
+}
+
+fn await_no_quorum(server: &Host) -> Result<()> {
+    Ok(until("the end of the quorum", CONVERGED, || {
+        let answer = server.exec(&ask_zookeeper("srvr"))?.stdout;
+        Ok(if answer.contains("Mode: ") { Err(answer) } else { Ok(()) })
+    })?)
 }
 
 pub(crate) fn refusals(site: &Site<'_>) -> Result<String> {
@@ -90,10 +134,7 @@ fn survive(site: &Site<'_>, pick: fn(Complete) -> String, verdict: &str, case: C
     }
     let is_lost = |host: &Host| lost.contains(&host.name());
     site.lab.in_parallel(|host| if is_lost(host) { host.power_off() } else { Ok(()) })?;
-    until("the end of the quorum", CONVERGED, || {
-        let answer = kept.exec(&ask_zookeeper("srvr"))?.stdout;
-        Ok(if answer.contains("Mode: ") { Err(answer) } else { Ok(()) })
-    })?;
+    await_no_quorum(&kept)?;
 
     if case == Case::Interrupted {
         expect(&site.order("recover", &[lost[0], lost[1], "--plan", "--check"])?, 3, &[verdict])?;
