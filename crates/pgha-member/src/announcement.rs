@@ -28,7 +28,7 @@ pub struct Standing {
     pub can_lead: bool,
     /// Its Postgres could not be started again.
     pub cannot_start: bool,
-    /// The other members that it finds unreachable.
+    /// The members that it finds unreachable.
     pub unreachable: BTreeMap<NodeName, Unreachable>,
     /// The member that it streams from in place of the leader.
     pub relay: Option<NodeName>,

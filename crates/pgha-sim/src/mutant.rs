@@ -259,6 +259,8 @@ pub enum Mutant {
     KeepLockWithoutLease,
     /// A primary that no client reaches stays.
     StayUnreachable,
+    /// A standby that no client reaches is promoted once it is alone.
+    PromoteUnreachable,
     /// A leader names a successor that lacks some of its WAL.
     NameLaggingSuccessor,
     /// The WAL of any crashed primary is taken to end before the fork point.
@@ -307,6 +309,7 @@ impl Mutant {
             | Self::AwaitHungPromotion
             | Self::KeepLockWithoutLease
             | Self::StayUnreachable
+            | Self::PromoteUnreachable
             | Self::NameLaggingSuccessor => FITNESS_SEEDS,
             _ => 0,
         }
@@ -441,6 +444,9 @@ impl Mutant {
                 }
             }
             Self::StayUnreachable if observation.lease.is_some() => {
+                cluster.members.values_mut().for_each(|member| member.unreachable.clear());
+            }
+            Self::PromoteUnreachable if cluster.members.len() == 1 => {
                 cluster.members.values_mut().for_each(|member| member.unreachable.clear());
             }
             Self::NameLaggingSuccessor if observation.lease.is_some() => {

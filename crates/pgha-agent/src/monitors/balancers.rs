@@ -63,12 +63,13 @@ impl Balancers {
         self.ports.lock().unwrap_or_else(PoisonError::into_inner).insert(balancer, (clock::now(), ports.to_owned()));
     }
 
-    /// Whether the load balancers reach other members, and none of them reaches this one.
-    pub(crate) fn none_reaches(&self, member: &NodeName, now: Instant) -> bool {
+    /// Whether no load balancer reaches this member. Unless that `is_known`, they must reach another one.
+    pub(crate) fn none_reaches(&self, member: &NodeName, is_known: bool, now: Instant) -> bool {
         let mut reports = self.ports.lock().unwrap_or_else(PoisonError::into_inner);
         reports.retain(|_, (at, _)| now.since(*at) < LATELY + LATELY);
         let misses = |ports: &str| ports.split(',').any(|port| port.strip_suffix("=0") == Some(member.as_str()));
-        reports.values().any(|(_, ports)| ports.contains("=1")) && reports.values().all(|(_, ports)| misses(ports))
+        reports.values().any(|(_, ports)| is_known || ports.contains("=1"))
+            && reports.values().all(|(_, ports)| misses(ports))
     }
 
     /// Waits, at most for `timeout`, until every load balancer has been told to send no new clients.

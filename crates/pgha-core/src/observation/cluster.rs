@@ -152,8 +152,11 @@ impl Cluster {
         (same && confirmed.ahead_of(position) > torn_tail_bytes).then_some(confirmed)
     }
 
-    /// Whether all other members find this one unreachable. A single report may be due to the member that makes it.
+    /// Whether the member itself or all others find it unreachable. The report of one other member may be due to that member.
     pub fn unreachable(&self, member: &NodeName) -> Option<Unreachable> {
+        if let Some(own) = self.members.get(member).and_then(|it| it.unreachable.get(member)) {
+            return Some(*own);
+        }
         let mut others = self.members.iter().filter(|(name, _)| *name != member);
         others.try_fold(None, |worst, (_, other)| Some(Some(*other.unreachable.get(member)?).max(worst)))?
     }
@@ -199,7 +202,7 @@ pub struct Member {
     /// Its Postgres could not be started again.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub cannot_start: bool,
-    /// The other members that it finds unreachable.
+    /// The members that it finds unreachable.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub unreachable: BTreeMap<NodeName, Unreachable>,
     /// Tag `clonefrom`: new members are copied from it rather than from the leader.

@@ -17,7 +17,7 @@ pub struct Obstacles {
     pub start: Option<String>,
     /// The postmaster runs outside its systemd unit, and so without the environment that a standby needs.
     pub outside_unit: bool,
-    /// Other members whose running server cannot be connected to. Only others can see that.
+    /// Members whose running server cannot be connected to. Of this member, only the load balancers can tell that.
     pub unreachable: BTreeMap<NodeName, Unreachable>,
 }
 

@@ -68,7 +68,7 @@ pub struct Member {
     /// pgha's own: its Postgres could not be started again.
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "codec::is_false")]
     pub pgha_cannot_start: bool,
-    /// pgha's own: the other members that it finds unreachable.
+    /// pgha's own: the members that it finds unreachable.
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "BTreeMap::is_empty")]
     pub pgha_unreachable: BTreeMap<NodeName, Unreachable>,
     /// pgha's own: what its Postgres runs with of [`crate::observation::STANDBY_MINIMUMS`].

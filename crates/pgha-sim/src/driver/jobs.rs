@@ -361,6 +361,7 @@ impl World {
         };
         if step == 0 {
             if let Some(fork) = self.fork_ahead(host, &target) {
+                invariant::rejoin::check_behind(self, host, source);
                 self.reached.mark("WAL ends before the fork point");
                 self.hosts[host].pg.data_dir_history.ends_before = Some(fork);
                 return Step::End(Outcome::Done);

@@ -5,7 +5,7 @@
 use pgha_core::wire::SynchronousMode;
 
 use crate::model::postgres::Server;
-use crate::scenario::Defect;
+use crate::scenario::{Defect, Fault, Planned};
 use crate::time::Span;
 use crate::violation::Violation;
 use crate::world::World;
@@ -35,7 +35,14 @@ pub fn check(world: &mut World) {
     let cluster = &world.zk.committed.cluster;
     let is_replaceable = cluster.settings().synchronous_mode == SynchronousMode::On
         && members.clone().any(|other| other != host && server(other).is_some_and(|it| it.receiver.is_some()));
-    if world.now.since(time.start) >= RECOVERY && !members.clone().any(serves) {
+    // It was promoted before it could know, and the others cannot rewind from it (docs/limitations.md).
+    let is_early =
+        |it: &Planned| matches!(it.fault, Fault::Power(_)) && (time.start..time.start + REACTION).contains(&it.at);
+    let is_irreplaceable = defect == Defect::PortClosed
+        && world.scenario.faults.iter().any(is_early)
+        && server(host).is_some_and(Server::writable)
+        && members.clone().all(|other| other == host || server(other).is_none());
+    if world.now.since(time.start) >= RECOVERY && !is_irreplaceable && !members.clone().any(serves) {
         violated(world, host, "is unfit, and no other member has become the primary");
     } else if is_quiet && world.runs_with(host, defect, REACTION) {
         if defect == Defect::OutsideUnit && !serves(host) {

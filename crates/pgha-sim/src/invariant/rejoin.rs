@@ -69,3 +69,13 @@ pub fn check_whole(world: &mut World, host: usize, what: &str) {
         world.violate(Violation::new("safe rejoin", text));
     }
 }
+
+/// `host` skips its rewind from `source`, because its WAL seems to end before the fork point.
+pub fn check_behind(world: &mut World, host: usize, source: usize) {
+    let (Some(mine), Some(theirs)) = (&world.hosts[host].pg.data, &world.hosts[source].pg.data) else { return };
+    let is_current = world.wal.timeline(theirs.at.branch) == world.zk.committed.cluster.history.timeline();
+    if is_current && !world.wal.contains(theirs.at, mine.at) {
+        let text = format!("{} skips its rewind although it has diverged", world.names[host]);
+        world.violate(Violation::new("safe rejoin", text));
+    }
+}

@@ -33,8 +33,7 @@ impl World {
 
     pub(crate) fn obstacles(&self, host: usize, postgres: &Postgres) -> Obstacles {
         let finds = |defect| self.runs_with(host, defect, DETECTION) && postgres.is_up();
-        let closed =
-            (0..self.scenario.members).filter(|it| *it != host && self.runs_with(*it, Defect::PortClosed, DETECTION));
+        let closed = (0..self.scenario.members).filter(|it| self.runs_with(*it, Defect::PortClosed, DETECTION));
         Obstacles {
             promotion: [Defect::StateDiskFull, Defect::StateDiskHangs, Defect::RunDirectoryFull]
                 .into_iter()

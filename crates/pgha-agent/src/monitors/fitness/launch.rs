@@ -1,10 +1,11 @@
-//! Checks that a postmaster could be launched: its programs run, and systemd would start its unit for the agent.
+//! Checks that a postmaster could be launched: its programs run, its TLS files load, and systemd would start its unit for the agent.
 
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use pgha_client::tls;
 use pgha_core::config::{Config, Supervisor};
 use tokio::process::Command;
 
@@ -33,7 +34,8 @@ impl Fingerprint {
         let changed = |path: &Path| path.symlink_metadata().ok().map(|it| (it.ctime(), it.ctime_nsec()));
         let paths =
             WATCHED.into_iter().map(PathBuf::from).chain(programs(config)).chain([config.postgres.data_dir.join(BASE)]);
-        Self(paths.map(|path| changed(&path)).collect())
+        let tls = config.postgres.tls.iter().flat_map(|it| [&it.authority, &it.certificate, &it.key]).cloned();
+        Self(paths.chain(tls).map(|path| changed(&path)).collect())
     }
 }
 
@@ -42,6 +44,10 @@ fn programs(config: &Config) -> [PathBuf; 2] {
 }
 
 pub(super) async fn check(config: &Config) -> Result<(), String> {
+    if let Some(files) = &config.postgres.tls {
+        let loaded = tls::certificates(&files.authority).and(tls::certificates(&files.certificate));
+        loaded.and(tls::private_key(&files.key)).map_err(|error| error.to_string())?;
+    }
     for program in programs(config) {
         let (mut trial, base) = (Command::new(&program), config.postgres.data_dir.join(BASE));
         // A start corrects the other configuration files.

@@ -1,4 +1,4 @@
-//! Finds the other members that standbys or clients could not connect to. Neither does before the member is the primary.
+//! Finds the members that standbys or clients could not connect to. Neither does before the member is the primary.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -42,17 +42,15 @@ impl PortWatch {
         documents: &Documents,
         now: Instant,
     ) -> BTreeMap<NodeName, Unreachable> {
-        let others = documents
-            .members
-            .iter()
-            .filter(|(name, it)| **name != context.config.name && it.state == MemberState::Running);
+        let running = documents.members.iter().filter(|(_, it)| it.state == MemberState::Running);
+        let others = running.clone().filter(|(name, _)| **name != context.config.name);
         if let Some(probe) = self.probe.take_if(|probe| probe.is_finished()) {
             self.closed = probe.now_or_never().and_then(Result::ok).unwrap_or_default();
         }
         if self.probe.is_none()
             && now.since(self.started) >= if self.closed.is_empty() { INTERVAL } else { RETRY_INTERVAL }
         {
-            let probes = join_all(others.clone().filter_map(|(name, member)| {
+            let probes = join_all(others.filter_map(|(name, member)| {
                 let (name, postgres, agent) = (name.clone(), member.postgres_address()?, member.api_address()?);
                 Some(async move { is_closed(&postgres, &agent).await.then_some(name) })
             }));
@@ -60,14 +58,16 @@ impl PortWatch {
             self.started = now;
         }
         let mut found = BTreeMap::new();
-        for (name, _) in others {
-            if context.balancers.none_reaches(name, now) {
+        for (name, _) in running {
+            if context.balancers.none_reaches(name, self.since.contains_key(name), now) {
                 found.insert(name.clone(), Unreachable::FromBalancers);
             } else if self.closed.contains(name) {
                 found.insert(name.clone(), Unreachable::FromMembers);
             }
         }
-        self.since.retain(|name, _| found.contains_key(name));
+        // What a member knows of itself must outlast the ZooKeeper election that may come with the loss of the primary.
+        self.since
+            .retain(|name, _| found.contains_key(name) || documents.members.is_empty() && *name == context.config.name);
         found.retain(|name, _| now.since(*self.since.entry(name.clone()).or_insert(now)) >= CONFIRMATION_TIME);
         found
     }

@@ -8,8 +8,9 @@ use crate::decide::logins;
 use crate::decide::memory::Backoff;
 use crate::decide::view::{Verdict, View};
 use crate::diagnostics::reason::Reason;
-use crate::observation::{Disk, JobKind, Postgres, Role, Running, Standby};
+use crate::observation::{Dcs, Disk, JobKind, Postgres, Role, Running, Standby};
 use crate::types::time::Millis;
+use crate::wire::Unreachable;
 
 /// The result of one check: a verdict, or the view for the next check.
 pub(super) type CheckResult<'v> = ControlFlow<Verdict, View<'v>>;
@@ -61,7 +62,10 @@ pub(super) fn fit(view: View<'_>, forced: bool) -> CheckResult<'_> {
             | Reason::PromotionBlocked { .. }
             | Reason::Unreachable { .. }
     );
-    if tolerable && (long || forced) {
+    // Alone it would serve no client, and the former primary could not rewind from it to replace it.
+    let is_futile = reason == Reason::Unreachable { why: Unreachable::FromBalancers }
+        && matches!(&view.obs.dcs, Dcs::Seen(cluster) if cluster.members.iter().all(|(name, it)| name == view.me() || !it.is_running));
+    if tolerable && (long && !is_futile || forced) {
         return Continue(view);
     }
     // It is restarted at once; meanwhile an eligible member can take over.

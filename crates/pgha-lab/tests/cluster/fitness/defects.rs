@@ -45,7 +45,7 @@ pub(crate) const POLKIT_MASKED: Defect = Defect {
     finding: ["start_blocked", "polkit"],
 };
 
-const OTHERS: [Defect; 10] = [
+const OTHERS: [Defect; 11] = [
     Defect {
         name: "port closed for members",
         cause: "nft 'table inet closed { chain input { type filter hook input priority 0; \
@@ -100,6 +100,12 @@ const OTHERS: [Defect; 10] = [
         cause: "chmod o+r $data",
         repair: "chmod o-r $data",
         finding: ["start_blocked", "with the mode 07"],
+    },
+    Defect {
+        name: "key truncated",
+        cause: "cp $key /root/key; truncate --size=0 $key",
+        repair: "dd if=/root/key of=$key status=none; rm /root/key",
+        finding: ["start_blocked", "postgres.pem"],
     },
     Defect {
         name: "key readable by all",
