@@ -59,7 +59,8 @@ impl Probes {
         };
         list("files", &self.files);
         list("shown", &self.shown);
-        list("units", &self.units);
+        // `systemctl show` fails at a template, and omits all units after it.
+        list("units", &self.units.iter().filter(|unit| !unit.contains("@.")).cloned().collect());
         list("packages", &self.packages);
         list("users", &self.users);
         list("parameters", &self.parameters);
@@ -80,6 +81,12 @@ impl Probes {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_template_does_not_hide_the_units_after_it() {
+        let units = ["a@1.service", "b@.service", "c.service"].map(str::to_owned).into();
+        assert!(Probes { units, ..Probes::default() }.script().contains("\nunits='a@1.service c.service'\n"));
+    }
 
     #[test]
     fn the_script_is_a_shell_script() {
