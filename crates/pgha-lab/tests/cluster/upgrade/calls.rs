@@ -174,6 +174,8 @@ pub(crate) fn record(site: &Site<'_>) -> Result<String> {
 }
 
 pub(crate) fn compare(site: &Site<'_>) -> Result<String> {
+    // During ZooKeeper's election, agents omit `dcs_last_seen`.
+    pgha_lab::faults::leave_zookeeper_alone(&site.cluster()?)?;
     let (calls, before) = (calls(), recorded(site)?);
     let after = run(site, &calls)?;
     let mut differences = Vec::new();
