@@ -16,7 +16,9 @@ impl Run<'_> {
                 self.remark(format!("{host} is unreachable: WAL is not archived until it is back"));
                 return Ok(false);
             };
-            if std::mem::take(&mut switch_wal) {
+            // `pgbackrest check` fails if any member's host is down.
+            let members = cluster.hosts.iter().filter(|host| HealthCheck::Member.applies_to(host));
+            if members.count() == self.with(HealthCheck::Member).count() && std::mem::take(&mut switch_wal) {
                 repository.check_repository(cluster).await?;
             }
         }
