@@ -33,9 +33,11 @@ pub(super) fn resumable(view: &View<'_>) -> Option<Lease> {
 fn is_last_leader(view: &View<'_>, cluster: &Cluster, lease: Lease) -> bool {
     let (record, lock) = (&cluster.epoch, cluster.leader.as_ref());
     let has_retaken = lock.is_some_and(|lock| lock.is_my_session) && record.epoch == lease.epoch.next();
+    // It is one behind if the acknowledgement has come after the read.
+    let is_outdated = view.lease().is_some() && record.epoch.next() == lease.epoch;
     record.leader.as_ref() == Some(view.me())
         && !record.released
-        && (record.epoch == lease.epoch || has_retaken)
+        && (record.epoch == lease.epoch || has_retaken || is_outdated)
         && lock.is_none_or(|lock| lock.name == *view.me())
         && matches!(cluster.initialize, Initialize::Done(_))
 }

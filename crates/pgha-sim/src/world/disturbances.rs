@@ -6,13 +6,15 @@ use crate::time::Span;
 use crate::world::World;
 
 impl World {
-    pub(super) fn disturb(&mut self, disturbance: Disturbance, leader: usize, lasts: Span) {
+    pub(super) fn disturb(&mut self, disturbance: Disturbance, lasts: Span) {
+        // In failsafe mode the primary may be without the leader lock.
+        let is_standby = |host: &usize| self.zk.committed.cluster.epoch.leader.as_ref() != Some(&self.names[*host]);
         let members = 0..self.scenario.members;
         let faults: Vec<Fault> = match disturbance {
             Disturbance::ZooKeeperUnreachable => members.map(Fault::LoseZooKeeper).collect(),
             Disturbance::Network => (0..self.hosts.len()).map(Fault::Isolate).collect(),
             Disturbance::HostsPaused => members.map(Fault::Freeze).collect(),
-            Disturbance::StandbysPaused => members.filter(|host| *host != leader).map(Fault::Freeze).collect(),
+            Disturbance::StandbysPaused => members.filter(is_standby).map(Fault::Freeze).collect(),
             Disturbance::AgentsPaused => members.map(Fault::FreezeAgent).collect(),
             Disturbance::Storage => members.map(Fault::FreezePostgres).chain([Fault::StallCommits]).collect(),
         };

@@ -267,7 +267,7 @@ impl World {
                 self.topology_changed();
             }
             Fault::StallCommits => self.commits_stall_until = self.commits_stall_until.max(until),
-            Fault::Disturbance(disturbance) => self.disturb(disturbance, leader, planned.lasts),
+            Fault::Disturbance(disturbance) => self.disturb(disturbance, planned.lasts),
             Fault::Blackout(left) => {
                 for host in (0..self.scenario.members).filter(|host| *host != left) {
                     self.power_off(host);

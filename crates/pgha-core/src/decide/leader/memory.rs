@@ -170,7 +170,10 @@ fn unrenewed_for(obs: &Observation) -> Millis {
 fn are_others_disturbed(settings: &Settings, obs: &Observation) -> bool {
     let Dcs::Seen(cluster) = &obs.dcs else { return true };
     let mut standbys = cluster.members.iter().filter(|(name, it)| **name != settings.me && !it.nofailover).peekable();
+    // The loop waits for a renewal, so it observes nothing while a slow one is under way.
+    let renewal_took = obs.last_renewal.zip(obs.lease).map(|(renewal, lease)| renewal.seen.since(lease.sent));
     unrenewed_for(obs) > Millis(settings.timing.heartbeat.0 * 5 / 2)
+        || renewal_took > Some(Millis(settings.timing.heartbeat.0 / 2))
         || standbys.peek().is_some() && standbys.all(|(_, standby)| !standby.can_lead)
 }
 
