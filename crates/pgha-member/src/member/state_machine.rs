@@ -304,8 +304,10 @@ impl Member {
     fn announce(&mut self, now: Instant, member: Arc<wire::Member>) -> Effect {
         let over = self.acting.is_over(now);
         let tells = |turn: &&Turn| {
-            // A member with a duplicate name announces nothing.
-            !over && !turn.won && matches!(turn.observation.dcs, Dcs::Seen(_)) && turn.observation.namesake.is_none()
+            let Dcs::Seen(cluster) = &turn.observation.dcs else { return false };
+            // A duplicate name belongs to the lock's holder. The other host would take that lock for one of its own.
+            let leads = cluster.leader.as_ref().is_some_and(|lock| lock.is_my_session);
+            !over && !turn.won && (leads || turn.observation.namesake.is_none())
         };
         let news = (self.turn.as_ref().filter(tells))
             .and_then(|turn| self.announcement.news(&self.settings.me, member, turn.own_member.as_ref()));
