@@ -165,7 +165,8 @@ pub fn standby_has_diverged(
         return Some(false);
     }
     if timeline > leader_timeline {
-        return Some(true);
+        // The stream can bring a new timeline before ZooKeeper does.
+        return (!standby.streaming).then_some(true);
     }
     if history.timeline() < leader_timeline {
         return None;
