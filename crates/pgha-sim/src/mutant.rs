@@ -263,6 +263,8 @@ pub enum Mutant {
     PromoteUnreachable,
     /// A leader names a successor that lacks some of its WAL.
     NameLaggingSuccessor,
+    /// A leader whose own timeline was never recorded names a successor on the one before.
+    NameDivergedSuccessor,
     /// The WAL of any crashed primary is taken to end before the fork point.
     AssumeBehindFork,
 }
@@ -310,6 +312,7 @@ impl Mutant {
             | Self::KeepLockWithoutLease
             | Self::StayUnreachable
             | Self::PromoteUnreachable
+            | Self::NameDivergedSuccessor
             | Self::NameLaggingSuccessor => FITNESS_SEEDS,
             _ => 0,
         }
@@ -453,6 +456,9 @@ impl Mutant {
                 for peer in observation.peers.iter_mut().flat_map(|peers| peers.positions.values_mut()) {
                     peer.position.0 = u64::MAX;
                 }
+            }
+            Self::NameDivergedSuccessor if observation.lease.is_some() && observation.postgres.standby().is_some() => {
+                (observation.data_dir_history.promoted_to, observation.data_dir_history.promoting_to) = (None, None);
             }
             Self::TrustOldSession => observation.logins = None,
             Self::TrustStandbyLogins if observation.logins.is_some() => {

@@ -5,7 +5,6 @@ use std::time::{Duration, Instant as StdInstant};
 
 use pgha_core::config::Config;
 use pgha_core::decide::job_timeout::PROMOTION_TIMEOUT;
-use pgha_core::observation::DataDirHistory;
 use pgha_core::types::lsn::Timeline;
 use pgha_core::types::name::Epoch;
 use pgha_core::types::time::Instant;
@@ -81,28 +80,37 @@ pub(crate) async fn promote(
     let reserved = step(|| timeline_reservation::take(data_dir, own, timeline))
         .await
         .and_then(|()| timeline_reservation::order(run_dir, timeline));
+    let before = context.data_dir_history.read();
     let prepared = async {
         reserved.map_err(JobError::failed("reserving timeline IDs in pg_wal"))?;
         let recorded = step(|| context.data_dir_history.record(|it| it.promotes(epoch, timeline))).await;
-        recorded.map_err(JobError::failed("recording the promotion"))
+        recorded.map_err(JobError::failed("recording the promotion"))?;
+        let postmaster = step(|| Postmaster::find(data_dir)).await;
+        // Nothing that can block may run between the check of the clock and `pg_promote`.
+        connection.ready().await.map_err(asking())?;
+        permit.act()?;
+        let is_in_time = clock::now() < not_after;
+        is_in_time.then_some(postmaster).ok_or_else(|| JobError::other("too little of the lease is left to promote"))
     };
-    if let Err(failure) = prepared.await {
-        // The standby keeps running, and must be able to follow another member's timeline.
-        let undone = step(|| timeline_reservation::forget_dangling(data_dir, own)).await;
-        if let Err(error) = undone.and(timeline_reservation::forget_order(run_dir)) {
-            tracing::warn!(%error, "cannot remove the files of the failed promotion");
+    let postmaster = match prepared.await {
+        Ok(postmaster) => postmaster,
+        Err(failure) => {
+            // The standby keeps running, and must be able to follow another member's timeline.
+            let undone = step(|| {
+                let unrecorded = context.data_dir_history.record(|it| it.promotes_not(timeline, &before));
+                if before.last_leader_epoch == Some(epoch) {
+                    // An earlier order may be pending, and needs the placeholders.
+                    return unrecorded;
+                }
+                let removed = timeline_reservation::forget_dangling(data_dir, own);
+                unrecorded.and(removed).and(timeline_reservation::forget_order(run_dir))
+            });
+            if let Err(error) = undone.await {
+                tracing::warn!(%error, "cannot remove the files of the failed promotion");
+            }
+            return Err(failure);
         }
-        return Err(failure);
-    }
-    let postmaster = step(|| Postmaster::find(data_dir)).await;
-    // Nothing that can block may run between the check of the clock and `pg_promote`.
-    connection.ready().await.map_err(asking())?;
-    let permitted = permit.act();
-    if permitted.is_err() || clock::now() >= not_after {
-        let undone = step(|| context.data_dir_history.record(DataDirHistory::promotes_not)).await;
-        undone.map_err(JobError::failed("recording the canceled promotion"))?;
-        return permitted.and(Err(JobError::other("too little of the lease is left to promote")));
-    }
+    };
     connection.execute("SELECT pg_promote(wait => false)", ANSWER).await.map_err(asking())?;
     let promoted = promoted(&context.config, &mut connection);
     let promoted = unless_stalled(postmaster, PROMOTION_TIMEOUT, |_| false, promoted).await;

@@ -52,9 +52,11 @@ impl DataDirHistory {
         self.promoting_to = Some(timeline);
     }
 
-    /// The order to promote was not given.
-    pub fn promotes_not(&mut self) {
-        self.promoting_to = None;
+    /// The order to promote to this timeline was not given. The record of a later attempt stays.
+    pub fn promotes_not(&mut self, timeline: Timeline, before: &Self) {
+        if self.promoting_to == Some(timeline) {
+            (self.promoting_to, self.last_leader_epoch) = (before.promoting_to, before.last_leader_epoch);
+        }
     }
 
     /// After a promotion.

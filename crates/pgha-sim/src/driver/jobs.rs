@@ -270,13 +270,16 @@ impl World {
             if self.has_defect(host, Defect::StateDiskHangs) {
                 return Step::Again(Span::millis(200), 0);
             }
-            self.hosts[host].pg.data_dir_history.promotes(epoch, timeline);
+            let pg = &mut self.hosts[host].pg;
+            pg.history_before_promotion = pg.data_dir_history;
+            pg.data_dir_history.promotes(epoch, timeline);
             // Writing the record takes a moment, and now and then a long one.
             let stall = if self.rng.u8(0..32) == 0 { self.between(100, 6000) } else { Span(0) };
             return Step::Again(Span(self.between(1, 10).0 + stall.0), 1);
         }
         if step == 1 && self.clock(host) >= not_after && !self.is(Mutant::IgnoreNotAfter) {
-            self.hosts[host].pg.data_dir_history.promotes_not();
+            let pg = &mut self.hosts[host].pg;
+            pg.data_dir_history.promotes_not(timeline, &pg.history_before_promotion);
             return failed(Class::Other, "the lease is too short by now");
         }
         let (takes, now) = (self.between(20, 400), self.now);

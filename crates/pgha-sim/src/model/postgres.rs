@@ -349,6 +349,8 @@ pub struct Postgres {
     pub restored: Option<Position>,
     /// What the agent noted of it.
     pub data_dir_history: DataDirHistory,
+    /// What a promotion that is canceled puts back.
+    pub history_before_promotion: DataDirHistory,
     /// The timelines that `restore_command` may fetch, once the agent knows them.
     pub lineage: Option<pgha_core::observation::Lineage>,
     /// The server.

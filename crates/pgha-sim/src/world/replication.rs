@@ -87,12 +87,15 @@ impl World {
             if !self.moves(host) {
                 continue;
             }
-            let Some(server) = &mut self.hosts[host].pg.server else { continue };
+            let pg = &mut self.hosts[host].pg;
+            let Some(server) = &mut pg.server else { continue };
             if server.senders[member].is_none() {
                 continue;
             }
+            // A checkpoint terminates the walsender of a slot that it invalidates.
+            let has_slot = pg.data.as_ref().is_some_and(|data| data.slots.has(Kind::Member(member)));
             let connected = number.is_some() && receiver == Some((host, server.number));
-            if (!connected && reachable) || now.since(server.confirmed[member]) > SILENCE {
+            if !has_slot || (!connected && reachable) || now.since(server.confirmed[member]) > SILENCE {
                 let sender = server.senders[member].take();
                 server.left[member] = sender.map(|sender| (now, sender.flushed));
             }

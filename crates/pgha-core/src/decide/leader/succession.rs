@@ -40,12 +40,15 @@ pub(super) fn note_promotion(view: &mut View<'_>, cluster: &Cluster, is_ordered:
 pub(super) fn unfit_standby(view: &mut View<'_>, cluster: &Cluster, version: i32) -> Option<Verdict> {
     let (obs, now, ttl) = (view.obs, view.now(), view.timing().base_ttl());
     let (Postgres::Running(running), Some(standby)) = (&obs.postgres, obs.postgres.standby()) else { return None };
-    let why = (view.backing_off(JobKind::Promote).map(|it| format!("the promotion failed: {}", it.failure.why)))
+    // The restart after a promotion that hung can outlast the backoff.
+    let was_tried = view.memory.leading.succession.pending(obs).is_some_and(|it| it.is_ordered);
+    let failed = view.memory.backoff.as_ref().filter(|it| it.kind == JobKind::Promote && (was_tried || now < it.until));
+    let why = (failed.map(|it| format!("the promotion failed: {}", it.failure.why)))
         .or_else(|| obs.obstacles.promotion.as_ref().map(|why| format!("the promotion would fail: {why}")))
         .or_else(|| cluster.unreachable(view.me()).map(|why| why.to_string()))?;
     note_promotion(view, cluster, false);
     let memory = &mut view.memory.leading.succession;
-    let PendingPromotion { sync, is_forced, is_ordered } = memory.promotion.clone()?;
+    let PendingPromotion { sync, is_forced, is_ordered } = memory.pending(obs).cloned()?;
     let since = memory.search.get_or_insert((now, why.clone())).0;
     // The others go first after the release.
     if let Some(backoff) = view.memory.backoff.as_mut().filter(|it| is_ordered && it.kind == JobKind::Promote) {
@@ -60,12 +63,13 @@ pub(super) fn unfit_standby(view: &mut View<'_>, cluster: &Cluster, version: i32
 
 /// Whether a promotion that was ordered at `since` hangs before it has begun. Its lease is too old by now to begin it.
 pub(super) fn is_promotion_stuck(view: &View<'_>, since: Instant) -> bool {
-    view.memory.leading.succession.promotion.is_some() && view.now().since(since) >= view.timing().ttl
+    view.memory.leading.succession.pending(view.obs).is_some() && view.now().since(since) >= view.timing().ttl
 }
 
 /// If the verdict releases the lock before a promotion has begun, makes the members eligible again that were so before.
 pub(in crate::decide) fn restore_sync(view: &View<'_>, mut verdict: Verdict) -> Verdict {
-    let (Some(promotion), Dcs::Seen(cluster)) = (&view.memory.leading.succession.promotion, &view.obs.dcs) else {
+    let (Some(promotion), Dcs::Seen(cluster)) = (view.memory.leading.succession.pending(view.obs), &view.obs.dcs)
+    else {
         return verdict;
     };
     let is_replaced = cluster.sync.leader.as_ref() == Some(view.me()) && cluster.sync.standbys.is_empty();
@@ -129,7 +133,9 @@ fn search(
     since: Instant,
 ) -> Option<Verdict> {
     let names = successors(view, cluster);
-    if names.is_empty() || timeline != cluster.history.timeline() {
+    // A standby reports the timeline of its last restartpoint, which can precede a promotion of its own.
+    let begun = view.obs.data_dir_history.promoted_to.max(view.obs.data_dir_history.promoting_to);
+    if names.is_empty() || timeline != cluster.history.timeline() || begun > Some(timeline) {
         return None;
     }
     let is_fresh = |asked: Instant| asked >= since && view.now().since(asked) < view.timing().heartbeat + SOON;

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::observation::{Dcs, Observation};
+use crate::observation::{Dcs, JobKind, Observation};
 use crate::sync::waits_in_vain;
 use crate::types::name::{Epoch, NodeName};
 use crate::types::time::Instant;
@@ -13,7 +13,7 @@ use crate::wire::{SyncRecord, Unreachable};
 #[serde(default)]
 pub struct SuccessionMemory {
     epoch: Option<Epoch>,
-    /// This member was elected, and `pg_promote` cannot have been called yet.
+    /// This member was elected, and no job that has ended can have called `pg_promote`.
     pub(super) promotion: Option<PendingPromotion>,
     /// Since when no new client can write to this primary.
     pub(super) unreachable_since: Option<Instant>,
@@ -45,8 +45,9 @@ impl SuccessionMemory {
         if self.epoch != epoch {
             *self = Self { epoch, ..Self::default() };
         }
-        // The job records the epoch before it calls `pg_promote`.
-        if self.promotion.take_if(|_| obs.data_dir_history.last_leader_epoch == epoch).is_some() {
+        // A running job may still take its record back.
+        let is_promoting = obs.job.is_some_and(|job| job.kind == JobKind::Promote);
+        if !is_promoting && self.pending(obs).is_none() && self.promotion.take().is_some() {
             self.search = None;
         }
         let is_unreachable = obs.postgres.primary().is_some_and(|primary| match cluster.unreachable(me) {
@@ -55,6 +56,11 @@ impl SuccessionMemory {
             None => false,
         });
         self.unreachable_since = (is_unreachable && !is_disturbed).then(|| self.unreachable_since.unwrap_or(obs.now));
+    }
+
+    /// The promotion, if `pg_promote` cannot have been called: the job records the epoch first.
+    pub(super) fn pending(&self, obs: &Observation) -> Option<&PendingPromotion> {
+        self.promotion.as_ref().filter(|_| obs.data_dir_history.last_leader_epoch != self.epoch)
     }
 
     pub(super) fn is_empty(&self) -> bool {
