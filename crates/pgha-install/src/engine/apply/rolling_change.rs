@@ -27,7 +27,10 @@ impl<'a> Run<'a> {
         let is_legacy = self.facts.get(&plan.host).is_some_and(is_format_1);
         // If the member is out of service, this change may be the fix, or may revert the change that broke it.
         if expects_health && was_running && !is_legacy && !remote.is_out_of_service().await? {
-            remote.await_healthy(agents, HEALTH_BEFORE, SETTLE).await?;
+            let members: Vec<_> = self.with(HealthCheck::Member).collect();
+            if !remote.is_cut_off(&members).await? {
+                remote.await_healthy(agents, HEALTH_BEFORE, SETTLE).await?;
+            }
         }
         let findings = if was_running { remote.findings().await? } else { Vec::new() };
         self.move_virtual_ip(remote, &plan.items.iter().collect::<Vec<_>>(), WithoutBackup::Warn).await?;

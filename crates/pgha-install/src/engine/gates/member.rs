@@ -145,6 +145,24 @@ impl Remote<'_> {
         }
         Ok(!self.is_copying(step).await?)
     }
+
+    /// Whether this standby cannot read from ZooKeeper although another member can, as after a missed change of the CA.
+    pub(crate) async fn is_cut_off(&self, members: &[&Remote<'_>]) -> Result<bool, Failure> {
+        if !has_failed(self.status_code("/config").await?) || !has_failed(self.status_code("/primary").await?) {
+            return Ok(false);
+        }
+        for member in members {
+            if matches!(member.status_code("/config").await?, Reply::Answer(200)) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    async fn status_code(&self, path: &str) -> Result<Reply<u16>, Failure> {
+        let reply = Agent::new(&self.session, Duration::from_secs(5)).probe(path).await;
+        reply.map_err(|error| self.broken("query the agent", &error))
+    }
 }
 
 #[cfg(test)]
