@@ -9,6 +9,7 @@ use pgha_member::transaction::{Step, Transaction};
 
 use crate::event::{Event, Who};
 use crate::model::network::CLIENTS;
+use crate::model::postgres::Life;
 use crate::model::postgres::Server;
 use crate::model::zookeeper::SessionId;
 use crate::scenario::{Edit, Fault, LEADER, Moment, Planned, Strike};
@@ -228,7 +229,8 @@ impl World {
                 at.replay_delayed_at = at.pg.data.as_ref().map(|data| data.at.lsn);
             }
             Fault::LoseSharedMemory(host) => {
-                if let Some(server) = &mut self.hosts[host].pg.server {
+                // A server whose logins have never worked is restarted only once in a while.
+                if let Some(server) = self.hosts[host].pg.server.as_mut().filter(|it| it.life == Life::Running) {
                     server.lost_shared_memory.get_or_insert(self.now);
                 }
             }
