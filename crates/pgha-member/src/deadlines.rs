@@ -11,6 +11,11 @@ use pgha_core::types::time::{Instant, Millis};
 /// How long another member may take to answer.
 pub const PEERS: Millis = Millis(400);
 
+/// The same within the loop, where silence has consequences. A longer heartbeat is chosen for slower hosts and links.
+pub fn peers_within(timing: &Timing) -> Millis {
+    Millis(timing.heartbeat.0 * 2 / 5).max(PEERS)
+}
+
 /// ZooKeeper, Postgres and the disk are looked at within this, all at once.
 pub fn look_within(timing: &Timing) -> Millis {
     timing.heartbeat
@@ -34,13 +39,20 @@ pub struct ActionDeadline {
     waits_end: Option<Instant>,
     least: Millis,
     disk: Millis,
+    peers: Millis,
 }
 
 impl ActionDeadline {
     /// Begins.
     pub fn begin(now: Instant, timing: &Timing) -> Self {
         let whole = timing.heartbeat;
-        Self { ends: now + whole, waits_end: None, least: least(timing), disk: Millis(whole.0 / 2) }
+        Self {
+            ends: now + whole,
+            waits_end: None,
+            least: least(timing),
+            disk: Millis(whole.0 / 2),
+            peers: peers_within(timing),
+        }
     }
 
     /// No step waits much beyond the end of the lease, because the watchdog must be disarmed soon after.
@@ -66,7 +78,7 @@ impl ActionDeadline {
 
     /// For a step that waits for other members.
     pub fn peers(&self, now: Instant) -> Millis {
-        self.patience(now).min(PEERS)
+        self.patience(now).min(self.peers)
     }
 
     /// So much time does not count.

@@ -97,6 +97,8 @@ pub struct Agent {
     pub(super) turn: u32,
     pub(super) turn_began: Time,
     pub(super) looked_at: Time,
+    /// When it looked for the last complete observation, from which it answers other members.
+    pub(super) position_at: Time,
     pub(super) ids: u32,
     /// What the turn waits for, unless that is a write.
     pub(super) waits: Option<u32>,
@@ -202,7 +204,7 @@ impl Agent {
         let looked = Instant::default();
         let said =
             PeerPosition { timeline, position, complete, looked, detached, left_after, can_lead, no_place: false };
-        Some((said, self.looked_at))
+        Some((said, self.position_at))
     }
 
     /// Whether a balancer would send writes to it. `ageless`, for a mutant: its lease has no end.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use pgha_core::observation::{Contact, PeerAnswers, PeerPosition};
 use pgha_core::types::name::{Epoch, NodeName};
-use pgha_member::deadlines::PEERS;
+use pgha_member::deadlines::peers_within;
 use pgha_member::member::EffectResult;
 
 use super::agent::Asking;
@@ -25,7 +25,7 @@ impl World {
         let hangs = |peer: usize| self.hosts[peer].frozen_until.max(self.hosts[peer].agent_frozen_until) > self.now;
         let all = asked.iter().all(|peer| self.network.talks(who.host, *peer))
             && leader.is_none_or(|leader| !hangs(*leader) && !self.only_accepts(*leader));
-        let takes = if all { self.between(1, 20) } else { Span::millis(PEERS.0) };
+        let takes = if all { self.between(1, 20) } else { Span::millis(peers_within(&self.timing).0) };
         let since = self.now;
         let id = self.agent(who)?.wait();
         self.later(takes, Event::PeersAsked { who, id, asked, since });

@@ -82,6 +82,7 @@ impl World {
             turn: 0,
             turn_began: self.now,
             looked_at: self.now,
+            position_at: self.now,
             ids: 0,
             woken: false,
             seen: None,

@@ -143,6 +143,7 @@ impl World {
         }
         let at = &mut self.hosts[host];
         let agent = at.agent.as_deref_mut()?;
+        agent.position_at = agent.looked_at;
         let Phase::Observing { tree, .. } = &mut agent.phase else { return None };
         let read = if let Read::Answered(tree) = std::mem::replace(tree, Read::Failed) { Some(tree) } else { None };
         let seen = read.clone().filter(|_| agent.connection.session.is_some());

@@ -12,8 +12,12 @@ use crate::world::World;
 pub fn check_consumer(world: &mut World, index: usize, host: usize) {
     let consumer = &world.consumers[index];
     let Some(data) = &world.hosts[host].pg.data else { return };
-    let is_protected =
-        world.scenario.has_failover_slots() && world.scenario.settings.is_synchronous() && consumer.logical;
+    // After an early failover, the former primary accepts connections until its lease expires.
+    let is_latest = world.zk.committed.cluster.epoch.leader.as_ref() == Some(&world.names[host]);
+    let is_protected = is_latest
+        && world.scenario.has_failover_slots()
+        && world.scenario.settings.is_synchronous()
+        && consumer.logical;
     if let Some(ahead) = consumer.has.iter().find(|has| is_protected && !world.wal.contains(data.at, **has)) {
         let text = format!("{} has read up to {ahead:?}, which {} does not have", consumer.slot, world.names[host]);
         world.violate(Violation::new("consumer not ahead", text));
