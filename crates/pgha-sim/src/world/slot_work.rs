@@ -160,6 +160,7 @@ impl World {
         let (name, at) = (consumer.slot.clone(), data.at);
         data.slots.recreate(name.clone(), Slot::logical(at.lsn, 0, self.scenario.has_failover_slots()));
         consumer.made.push(at);
+        consumer.has.retain(|had| self.wal.contains(at, *had));
         self.say(|world| format!("{}: an operator recreates {name} at {at:?}", world.names[host]));
     }
 
