@@ -114,7 +114,7 @@ async fn a_refusal_reaches_whom_asked() {
     std::fs::write(&settings, format!("{right}\nno setting at all\n")).unwrap();
     let failed = agent.restart(&RestartBody::default()).await.unwrap_err();
     assert_eq!(failed.status(), Some(503), "{failed}");
-    assert!(failed.to_string().contains("restart failed: starting PostgreSQL: "), "{failed}");
+    assert!(failed.to_string().contains("refused, because PostgreSQL could not be started again"), "{failed}");
     std::fs::write(&settings, right).unwrap();
     world.await_standbys(&[other], SOON).await;
 }
