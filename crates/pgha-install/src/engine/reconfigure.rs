@@ -20,7 +20,7 @@ impl Run<'_> {
         for server in self.with(HealthCheck::Quorum) {
             let Some(ensemble) = server.ensemble().await? else { continue };
             let address = server.host.cluster_address.as_str();
-            // A server restarts with its new address before the others are told of it.
+            // A server restarts with its new address before the ensemble is reconfigured.
             if progress == Progress::Underway && ensemble.voters.moved(&wanted).number_at(address).is_some() {
                 return Ok(());
             }
