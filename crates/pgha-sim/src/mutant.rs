@@ -115,6 +115,8 @@ pub enum Mutant {
     ChooseByFlush,
     /// A member forgets what an operator has ordered in a pause.
     ForgetOrders,
+    /// Standbys do not vote in a pause.
+    AbstainInPause,
     /// An error of the environment counts as one of the data.
     BlameData,
     /// A copy of a logical slot begins where the standby is, not where the consumer is.
@@ -349,6 +351,9 @@ impl Mutant {
             Self::FixedPromotionDeadline | Self::NoPromotionDeadline => scenario.focus == Some(Focus::SlowPromotion),
             Self::IgnoreArchiveConflicts | Self::DiscardConflictingWal | Self::SkipUnarchivedWal => {
                 scenario.focus == Some(Focus::ArchiveConflict)
+            }
+            Self::AbstainInPause => {
+                scenario.is_maintenance() && scenario.settings.synchronous_mode == SynchronousMode::Quorum
             }
             Self::KeepZookeeperLeader => scenario.is_undisturbed(),
             Self::KeepStaleSlotCopy => scenario.focus == Some(Focus::ChangedSlot),
@@ -679,6 +684,9 @@ impl Mutant {
                 }
             }
             Self::RecreateInvalidatedSlots => recreate_invalidated(turn),
+            Self::AbstainInPause if matches!(&turn.observation.dcs, Dcs::Seen(it) if it.settings().pause) => {
+                turn.actions.retain(|action| *action != Action::Follow(None));
+            }
             Self::ConsumersRunAhead => turn.actions.retain(|action| !matches!(action, Action::SetAwaitedSlots(_))),
             Self::NoSlotSync => {
                 turn.actions.retain(|action| !matches!(action, Action::SetSlotSync(_)));

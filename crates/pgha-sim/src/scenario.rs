@@ -202,8 +202,12 @@ impl Scenario {
     }
 
     fn allows_more_faults(&self) -> bool {
-        let is_maintenance = self.faults.iter().any(|planned| planned.fault == Fault::Maintenance);
-        !(self.one_link || self.calm || self.focus.is_some() || is_maintenance)
+        !(self.one_link || self.calm || self.focus.is_some() || self.is_maintenance())
+    }
+
+    /// Whether the only faults are an operator's requests in a pause.
+    pub(crate) fn is_maintenance(&self) -> bool {
+        self.faults.iter().any(|planned| planned.fault == Fault::Maintenance)
     }
 
     fn drawn(seed: u64) -> Self {

@@ -313,6 +313,7 @@ impl World {
         invariant::caught_up::check(self, host, &reason);
         invariant::slot_handover::check_candidate(self, host, &reason);
         invariant::sync_lag::check(self, host);
+        invariant::paused_votes::check(self, host);
         invariant::drain::check_decision(self, who);
         self.reset_pooler(host);
         invariant::restore::check_readers(self, host);

@@ -18,6 +18,7 @@ pub mod most_advanced;
 pub mod no_needless_kill;
 pub mod one_primary;
 pub mod one_writer;
+pub mod paused_votes;
 pub mod permanent_slots;
 pub mod preferred;
 pub mod promotion;
