@@ -18,7 +18,9 @@ impl Cluster {
         let (switches, newest) = (&self.history.switches.0, self.history.timeline());
         let announced = || self.members.get(&self.leader.as_ref()?.name)?.timeline;
         let is_first = || self.history.newest.or_else(announced) == Some(Timeline(1));
-        if !matches!(self.initialize, Initialize::Done(_)) || switches.is_empty() && !is_first() {
+        // `history` alone does not name the current timeline, because a promotion may skip IDs.
+        let is_known = if switches.is_empty() { is_first() } else { self.history.newest.is_some() };
+        if !matches!(self.initialize, Initialize::Done(_)) || !is_known {
             return None;
         }
         let begun = switches.iter().skip(1).map(|switch| switch.parent).chain([newest]);
