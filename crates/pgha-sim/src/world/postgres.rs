@@ -266,7 +266,10 @@ impl World {
         }
         self.begins_to_write(who);
         // A member that is promoted after an operator has passed it over begins nothing that counts.
-        if !self.oracle.passed_over.contains(&who) {
+        // Nor does a deposed one whose successor was promoted first: its commits are judged against the successor's timeline.
+        let is_overtaken = self.oracle.late.contains(&at.branch)
+            && self.oracle.newest.is_some_and(|newest| self.wal.timeline(newest) > timeline);
+        if !self.oracle.passed_over.contains(&who) && !is_overtaken {
             self.oracle.newest = Some(at.branch);
         }
         self.spring(Moment::Promotion, host);
