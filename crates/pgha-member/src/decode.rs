@@ -321,6 +321,7 @@ fn history_view(history: &wire::History, timelines: Option<&wire::Timelines>) ->
     };
     History {
         newest: timelines.map(|timelines| timelines.newest),
+        guessed: timelines.is_some_and(|timelines| timelines.guessed),
         reserved: timelines.and_then(|timelines| timelines.reserved),
         switches: TimelineHistory(switches.collect()),
         begun_by: timelines.map_or_else(guessed, |timelines| timelines.begun_by.clone()),

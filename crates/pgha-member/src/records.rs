@@ -123,7 +123,7 @@ pub fn history(version: i32, begun: Begun<'_>, cluster: &Cluster, documents: &Do
     });
     let lines = wire::History(lines.collect());
     let mut timelines = timelines(cluster);
-    timelines.newest = timeline;
+    (timelines.newest, timelines.guessed) = (timeline, false);
     timelines.reserved = timelines.reserved.max(reserved);
     timelines.begun_by.insert(timeline, by.clone());
     let history = Step::put(Znode::History, lines.render(), documents.history.version);
@@ -134,7 +134,7 @@ pub fn history(version: i32, begun: Begun<'_>, cluster: &Cluster, documents: &Do
 fn timelines(cluster: &Cluster) -> Timelines {
     let history = &cluster.history;
     let begun_by: BTreeMap<_, _> = history.begun_by.clone();
-    Timelines { newest: history.timeline(), reserved: history.reserved, begun_by }
+    Timelines { newest: history.timeline(), guessed: history.is_guess(), reserved: history.reserved, begun_by }
 }
 
 fn put_timelines(timelines: &Timelines, documents: &Documents) -> Step {

@@ -188,6 +188,7 @@ mod tests {
     fn history() -> History {
         let switch = |parent, at| Switch { parent: Timeline(parent), switched_at: Lsn(at), reason: String::new() };
         History {
+            guessed: false,
             newest: Some(Timeline(3)),
             reserved: None,
             switches: TimelineHistory(vec![switch(1, 100), switch(2, 200)]),

@@ -13,6 +13,9 @@ use crate::types::name::NodeName;
 pub struct History {
     /// The timeline of the newest primary that has recorded it; `None` while there is no record but the ancestry.
     pub newest: Option<Timeline>,
+    /// `newest` was derived from `history` after its record had been lost, and may be too low.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub guessed: bool,
     /// The highest number that was ever given to a promotion; `None` where the record is lost, or was never made by an earlier
     /// version.
     pub reserved: Option<Timeline>,
@@ -35,6 +38,11 @@ impl History {
             None => known.0.saturating_add(FORGOTTEN),
         };
         Timeline(taken.saturating_add(1))
+    }
+
+    /// Whether [`Self::timeline`] only assumes that the last promotion skipped no ID.
+    pub fn is_guess(&self) -> bool {
+        self.guessed || self.newest.is_none() && !self.switches.0.is_empty()
     }
 
     /// The cluster's timeline, as far as the documents know.

@@ -19,7 +19,7 @@ impl Cluster {
         let announced = || self.members.get(&self.leader.as_ref()?.name)?.timeline;
         let is_first = || self.history.newest.or_else(announced) == Some(Timeline(1));
         // `history` alone does not name the current timeline, because a promotion may skip IDs.
-        let is_known = if switches.is_empty() { is_first() } else { self.history.newest.is_some() };
+        let is_known = if switches.is_empty() { is_first() } else { !self.history.is_guess() };
         if !matches!(self.initialize, Initialize::Done(_)) || !is_known {
             return None;
         }

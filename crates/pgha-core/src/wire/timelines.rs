@@ -16,6 +16,9 @@ use crate::types::name::NodeName;
 pub struct Timelines {
     /// The timeline of the newest primary.
     pub newest: Timeline,
+    /// `newest` was derived from `history` after this record had been lost, and may be too low.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub guessed: bool,
     /// The highest number that was ever given to a promotion, whatever became of it. A promotion takes the next one, so
     /// that no two members ever write on timelines of one number.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -105,6 +105,7 @@ fn cluster() -> Cluster {
             6,
         ),
         history: Arc::new(History {
+            guessed: false,
             newest: Some(Timeline(2)),
             reserved: Some(Timeline(3)),
             switches: TimelineHistory(vec![Switch {

@@ -63,7 +63,7 @@ pub(super) fn serving(
     };
     let begun_by_other = cluster.history.begun_by.get(&running.timeline).is_some_and(|beginner| beginner != view.me())
         && view.obs.data_dir_history.promoted_to == Some(running.timeline);
-    let lost = cluster.history.newest.is_none() && running.timeline > Timeline(1);
+    let lost = (cluster.history.newest.is_none() || cluster.history.guessed) && running.timeline > Timeline(1);
     if cluster.history.timeline() < running.timeline || begun_by_other || lost {
         return view.verdict(Reason::RecordingHistory, vec![Action::Write(Write::WriteHistory { version })]);
     }

@@ -86,6 +86,7 @@ prop_compose! {
             }).collect::<BTreeMap<_, _>>(),
             status: Document::new(Status { optime: Lsn(1000), ..Status::default() }, 7),
             history: Arc::new(History {
+                guessed: false,
                 newest: None,
                 reserved: None,
                 switches: TimelineHistory((1..=switches).map(|parent| Switch {
