@@ -17,9 +17,11 @@ const PACKAGED_KEY: &str = "/usr/share/postgresql-common/pgdg/apt.postgresql.org
 pub(in crate::roles) const ARMORED_KEY: &str = "/etc/pgha/repository.asc";
 pub(in crate::roles) const BINARY_KEY: &str = "/etc/pgha/repository.gpg";
 
-/// The repository that `host` gets. The archive host needs the same version of pgBackRest as the members.
+/// The repository that `host` gets. The archive host needs the same version of pgBackRest as the members, and all
+/// balancers the same version of PgBouncer.
 pub(super) fn of<'a>(cluster: &'a Cluster, host: &Host) -> Option<&'a Repository> {
-    cluster.repository.as_ref().filter(|_| host.has(Role::Postgres) || host.has(Role::Archive))
+    let has_pooler = cluster.pooler.is_some() && host.has(Role::Haproxy);
+    cluster.repository.as_ref().filter(|_| has_pooler || host.has(Role::Postgres) || host.has(Role::Archive))
 }
 
 pub(in crate::roles) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) {

@@ -12,6 +12,7 @@ use crate::roles::descriptor::{Findings, Refusal};
 
 pub(super) fn check(cluster: &Cluster, pooler: &Pooler, all: &BTreeMap<String, Facts>, findings: &mut Findings) {
     findings.remarks.extend(old_version(cluster, all));
+    findings.remarks.extend(defects(cluster, all));
     findings.remarks.extend(oversized_pools(cluster, pooler, all));
     let limits = hba::limits(Addresses { cluster, all });
     findings.remarks.extend(limits.stricter.iter().map(|limit| format!("postgres.hba: {limit}")));
@@ -35,6 +36,25 @@ fn old_version(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Option<Strin
         hosts.join(", "),
         Version::MODERN
     ))
+}
+
+/// One remark for each defective version on the balancers.
+fn defects(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Vec<String> {
+    let mut hosts: BTreeMap<Version, Vec<&str>> = BTreeMap::new();
+    for host in cluster.with(Role::Haproxy) {
+        if let Some(version) = all.get(host.name.as_str()).and_then(Version::of) {
+            hosts.entry(version).or_default().push(host.name.as_str());
+        }
+    }
+    let source = if cluster.repository.is_none() { "add [postgres.repository] to the inventory, and " } else { "" };
+    let remark = |(version, hosts): (Version, Vec<&str>)| {
+        let (hosts, defect) = (hosts.join(", "), version.defect()?);
+        Some(format!(
+            "{hosts}: PgBouncer {version} {defect}. For a newer version, {source}upgrade the package pgbouncer if it is \
+             already installed"
+        ))
+    };
+    hosts.into_iter().filter_map(remark).collect()
 }
 
 /// PgBouncer limits connections per database and per user, but not in total.

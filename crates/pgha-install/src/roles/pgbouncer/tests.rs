@@ -238,3 +238,14 @@ fn adding_or_removing_the_pooler_changes_no_password_of_the_members() {
     blueprint.secrets = blueprint.secrets.renewed(&Renewal::Members);
     assert!(!has_current_passwords(&blueprint, &without));
 }
+
+#[test]
+fn the_plan_names_defective_versions_and_balancers_get_the_repository() {
+    for (version, defect) in [(DEBIAN_12, "cancel statements"), ("1.21.0-1", "COPY"), ("1.22.0-1build4", "COPY")] {
+        let remarks = findings("[pooler]", &facts(version)).remarks.concat();
+        assert!(remarks.contains(defect) && remarks.contains("[postgres.repository]"), "{remarks}");
+    }
+    assert_eq!(findings("[pooler]", &facts("1.22.1-1.pgdg120+1")).remarks, [""; 0]);
+    let balancer = files(&blueprint("[pooler]\n[postgres.repository]"), 1, DEBIAN_12);
+    assert!(balancer.contains_key("/etc/apt/sources.list.d/pgha-postgresql.sources"));
+}

@@ -13,18 +13,40 @@ use crate::inventory::model::Cluster;
 pub(super) struct Version {
     major: u32,
     minor: u32,
+    patch: u32,
 }
 
 impl Version {
     /// The first release with prepared statements in transaction pooling. It also has `auth_dbname`.
-    pub(super) const MODERN: Self = Self { major: 1, minor: 21 };
+    pub(super) const MODERN: Self = Self { major: 1, minor: 21, patch: 0 };
+
+    /// Whether it fails to notice that `DISCARD ALL` has dropped the statements that it prepared.
+    pub(super) fn mishandles_discard(self) -> bool {
+        (self.major, self.minor) == (1, 21)
+    }
+
+    /// The defect in PgBouncer's changelog that would affect clients.
+    pub(super) fn defect(self) -> Option<&'static str> {
+        match (self.major, self.minor, self.patch) {
+            (1, 18..=20, _) => Some(
+                "can exit with a fatal error when clients cancel statements, as many do in a failover, which disconnects \
+                 all its clients",
+            ),
+            (1, 21, _) => Some(
+                "mishandles COPY FROM STDIN in the extended protocol, and cannot reset session state between clients",
+            ),
+            (1, 22, 0) => Some("mishandles COPY FROM STDIN in the extended protocol"),
+            (1, 23, 0) => Some("has crashes that 1.23.1 fixes"),
+            _ => None,
+        }
+    }
 
     /// The version that is installed, or that apt will install.
     pub(super) fn of(facts: &Facts) -> Option<Self> {
         let text = facts.packages.get(PACKAGE).or_else(|| facts.candidates.get(PACKAGE))?;
         let upstream = text.split_once(':').map_or(text.as_str(), |(_epoch, rest)| rest);
         let mut numbers = upstream.split(|c: char| !c.is_ascii_digit()).map(|number| number.parse().ok());
-        Some(Self { major: numbers.next()??, minor: numbers.next()?? })
+        Some(Self { major: numbers.next()??, minor: numbers.next()??, patch: numbers.next().flatten().unwrap_or(0) })
     }
 }
 
