@@ -109,7 +109,8 @@ impl Balancer {
              auth_type = scram-sha-256\nauth_file = {name}.users\nadmin_users = {}\n\
              client_tls_sslmode = allow\nclient_tls_cert_file = host.pem\nclient_tls_key_file = host.pem\n\
              client_tls_ca_file = ca.pem\n\
-             server_login_retry = 0\nserver_connect_timeout = 70\nlog_connections = 0\nlog_disconnections = 0\n",
+             server_reset_query_always = 1\nserver_login_retry = 0.3\n\
+             server_connect_timeout = 70\nlog_connections = 0\nlog_disconnections = 0\n",
             Pooler::CONSOLE_USER
         );
         write_for_postgres(&self.dir.join(format!("{name}.ini")), &settings);

@@ -24,6 +24,8 @@ pub struct PoolerSection {
     pub pool_size: Option<Spanned<u32>>,
     /// Server connections per database on each balancer's `read_port`. Defaults to a share of `max_connections`.
     pub read_pool_size: Option<Spanned<u32>>,
+    /// Number of roles that can fill their pools in one database while others are still served.
+    pub busy_roles: Option<Spanned<u32>>,
     /// Further settings of `pgbouncer.ini`.
     #[serde(default)]
     pub parameters: BTreeMap<Spanned<String>, Spanned<toml::Value>>,
@@ -46,6 +48,8 @@ pub struct Pooler {
     pub pool_size: Option<u32>,
     /// Server connections per database behind `read_port`, if the operator chose a number.
     pub read_pool_size: Option<u32>,
+    /// Number of roles that can fill their pools in one database while others are still served.
+    pub busy_roles: u32,
     /// Settings of `pgbouncer.ini` that the operator chose.
     pub parameters: BTreeMap<String, String>,
 }

@@ -16,6 +16,7 @@ use crate::inventory::schema::Inventory;
 const MAX_CLIENT_CONN: u32 = 10_000;
 /// With the server connections, this stays below `LimitNOFILE` of `pgha-pgbouncer@.service`.
 const LARGEST_MAX_CLIENT_CONN: u32 = 200_000;
+const BUSY_ROLES: u32 = 2;
 const LARGEST_POOL_SIZE: u32 = 10_000;
 
 /// The values that a setting takes.
@@ -43,6 +44,7 @@ const PARAMETERS: &[(&str, Kind)] = &[
     ("query_timeout", Kind::Number),
     ("query_wait_timeout", Kind::Number),
     ("server_idle_timeout", Kind::Number),
+    ("server_reset_query_always", Kind::Boolean),
     ("server_round_robin", Kind::Boolean),
     ("stats_period", Kind::Number),
 ];
@@ -70,6 +72,7 @@ pub(super) fn pooler(inventory: &Inventory, problems: &mut Problems) -> Option<P
         max_client_conn: max_client_conn.unwrap_or(MAX_CLIENT_CONN),
         pool_size: count(section.pool_size.as_ref(), "pool_size", LARGEST_POOL_SIZE, problems),
         read_pool_size: count(section.read_pool_size.as_ref(), "read_pool_size", LARGEST_POOL_SIZE, problems),
+        busy_roles: count(section.busy_roles.as_ref(), "busy_roles", LARGEST_POOL_SIZE, problems).unwrap_or(BUSY_ROLES),
         parameters: parameters(section, problems),
     })
 }

@@ -8,8 +8,9 @@ use serde::Serialize;
 use super::lookup::{FUNCTION, login_role};
 use super::names::{AUTH_DATABASE, CA_FILE, CERTIFICATE_FILE, HBA_FILE, Instance, USERS_FILE};
 use super::sizes::{AUTH_CONNECTIONS, Sizes, max_connections};
-use super::version::is_modern;
+use super::version::{Version, is_modern};
 use crate::credentials::secrets::{POOLER_AUTH, POOLER_CONSOLE, Secrets};
+use crate::host::facts::Facts;
 use crate::inventory::model::{POOLER_RELAY_PORTS, POOLER_ROLE};
 use crate::inventory::{Pooler, Tls};
 use crate::resource::MARK;
@@ -76,16 +77,17 @@ pub(super) fn render(context: &HostContext<'_>, pooler: &Pooler, instance: Insta
         client_tls: if tls == Tls::Require { "require" } else { "allow" },
         verifies_server: tls != Tls::Off && all_have_certificates(cluster, all),
         max_client_conn: pooler.max_client_conn,
-        pool_size: sizes.per_database,
+        pool_size: sizes.pool,
         server_lifetime: lifetime.as_secs(),
         server_connect_timeout: timeouts.pooled_wait + 10,
         timeouts,
-        settings: settings(pooler, sizes, modern, timeouts),
+        settings: settings(pooler, sizes, context.facts, timeouts),
     })
 }
 
 /// The lines for the settings that `pooler.parameters` can change.
-fn settings(pooler: &Pooler, sizes: Sizes, modern: bool, timeouts: ClientTimeouts) -> Vec<String> {
+fn settings(pooler: &Pooler, sizes: Sizes, facts: &Facts, timeouts: ClientTimeouts) -> Vec<String> {
+    let modern = is_modern(facts);
     // Without `auth_dbname`, lookups count against the client's database, and a busy pool must leave room for them.
     let per_database = sizes.per_database + if modern { 0 } else { AUTH_CONNECTIONS };
     let defaults = [
@@ -96,6 +98,8 @@ fn settings(pooler: &Pooler, sizes: Sizes, modern: bool, timeouts: ClientTimeout
         ("max_user_connections", sizes.per_user),
         // Returns the connections of a database that is no longer busy.
         ("server_idle_timeout", 60),
+        // `DISCARD ALL` after each transaction, so that no client inherits the session state of another.
+        ("server_reset_query_always", u32::from(!Version::of(facts).is_some_and(Version::mishandles_discard))),
     ];
     let mut settings: BTreeMap<&str, String> = defaults.map(|(name, value)| (name, value.to_string())).into();
     settings.insert("query_wait_timeout", timeouts.queue_wait.to_string());

@@ -20,6 +20,9 @@ pub(super) const AUTH_CONNECTIONS: u32 = 2;
 pub(super) struct Sizes {
     /// For one database, however many users share it.
     pub(super) per_database: u32,
+    /// For one user in one database. PgBouncer takes only idle connections from a pool for another, so busy pools must not
+    /// add up to the database's limit.
+    pub(super) pool: u32,
     /// For one user, however many databases it uses.
     pub(super) per_user: u32,
 }
@@ -35,7 +38,8 @@ impl Sizes {
         };
         let databases = count(cluster.databases.len());
         let per_database = chosen.unwrap_or(share / databases).max(1);
-        Self { per_database, per_user: share.max(per_database.saturating_mul(databases)) }
+        let pool = ((per_database - per_database.div_ceil(8)) / pooler.busy_roles).max(1);
+        Self { per_database, pool, per_user: share.max(per_database.saturating_mul(databases)) }
     }
 }
 

@@ -249,3 +249,23 @@ fn the_plan_names_defective_versions_and_balancers_get_the_repository() {
     let balancer = files(&blueprint("[pooler]\n[postgres.repository]"), 1, DEBIAN_12);
     assert!(balancer.contains_key("/etc/apt/sources.list.d/pgha-postgresql.sources"));
 }
+
+#[test]
+fn busy_roles_leave_connections_to_the_others() {
+    for roles in 1..5 {
+        let cluster = cluster(&format!("[pooler]\nbusy_roles = {roles}"));
+        for max_connections in 100..2000 {
+            let sizes = Sizes::of(&cluster, cluster.pooler.as_ref().unwrap(), Instance::Read, max_connections);
+            assert!(roles * sizes.pool < sizes.per_database, "{roles} roles: {sizes:?}");
+        }
+    }
+}
+
+#[test]
+fn session_state_is_reset_unless_that_breaks_prepared_statements() {
+    let blueprint = blueprint("[pooler]");
+    for (version, resets) in [(DEBIAN_12, 1), ("1.21.0-1", 0), (DEBIAN_13, 1)] {
+        let ini = &files(&blueprint, 1, version)[&Instance::Write.config_file()];
+        assert!(ini.contains(&format!("\nserver_reset_query_always = {resets}")), "{ini}");
+    }
+}

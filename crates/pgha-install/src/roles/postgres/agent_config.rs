@@ -131,7 +131,7 @@ fn values<'a>(context: &'a HostContext<'_>) -> Values<'a> {
         replication_networks: replication_networks(cluster),
         hba: hba::lines(context),
         tls: postgres_files(context),
-        defaults: settings(memory::settings(context.facts)),
+        defaults: settings(host_defaults(context)),
         parameters: settings(cluster.parameters.clone()),
         stanza,
         archive_path,
@@ -206,6 +206,16 @@ fn bootstrap(context: &HostContext<'_>) -> Bootstrap {
         failsafe: cluster.failsafe.unwrap_or(true),
         parameters: settings(defaults::initial(&cluster.parameters)),
     }
+}
+
+/// The parameters that apply unless the cluster settings or the inventory have them.
+fn host_defaults(context: &HostContext<'_>) -> BTreeMap<String, String> {
+    let mut parameters = memory::settings(context.facts);
+    if context.cluster.pooler.is_some() {
+        // PgBouncer replaces the server connection of a client that has gone, and does not cancel its statement.
+        parameters.insert("client_connection_check_interval".to_owned(), "2s".to_owned());
+    }
+    parameters
 }
 
 fn settings(map: BTreeMap<String, String>) -> Vec<Setting> {
