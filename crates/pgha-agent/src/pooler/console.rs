@@ -67,6 +67,17 @@ impl Console {
         Ok(connections)
     }
 
+    /// The databases with session pooling.
+    pub(super) async fn session_databases(&mut self) -> Result<Vec<String>, QueryError> {
+        let mut names = Vec::new();
+        for row in self.run("SHOW DATABASES").await? {
+            if row.try_get::<Option<String>>("pool_mode")?.as_deref() == Some("session") {
+                names.push(row.try_get("name")?);
+            }
+        }
+        Ok(names)
+    }
+
     /// Makes the pooler close each server connection after its transaction, and idle ones within a third of a second.
     pub(super) async fn expire_connections(&mut self) -> Result<(), QueryError> {
         self.run("SET server_lifetime = 0").await.map(drop)

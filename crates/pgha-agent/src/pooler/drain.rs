@@ -58,6 +58,8 @@ struct Pool {
     is_skipped: bool,
     /// Its connections to this member at the last poll.
     connections: Vec<ServerConnection>,
+    /// The databases with session pooling.
+    session_databases: Vec<String>,
     /// This drain has changed its `server_lifetime`.
     expires: bool,
 }
@@ -72,7 +74,13 @@ impl PoolerDrain {
     pub(crate) async fn open(context: &Context, drain: Drain) -> Option<Self> {
         let (config, loaded) = (&context.config, context.reloadable.current());
         let pooler = loaded.settings.pooler.as_ref().filter(|_| drain != Drain::Skip)?;
-        let pool = |console| Pool { console, is_skipped: false, connections: Vec::new(), expires: false };
+        let pool = |console| Pool {
+            console,
+            is_skipped: false,
+            connections: Vec::new(),
+            session_databases: Vec::new(),
+            expires: false,
+        };
         let balancers = pooler.balancers.iter().map(|host| Balancer {
             name: host.name.clone(),
             service: Some(DrainService::of(host, config, &loaded)),
@@ -166,7 +174,23 @@ impl PoolerDrain {
                 return false;
             }
             self.expire_connections().await;
+            self.end_session_pooling().await;
             sleep(PAUSE).await;
+        }
+    }
+
+    /// With session pooling a client never releases its connection, and the stop ends its session as on the direct ports.
+    /// That comes last, when no transaction is left that could call the stop off.
+    async fn end_session_pooling(&mut self) {
+        let is_kept = |session: &Session| {
+            let mut pools = self.balancers.iter().flat_map(|balancer| &balancer.pools);
+            pools.any(|pool| pool.session_databases.contains(&session.database))
+        };
+        if self.sessions.is_empty() || !self.sessions.iter().all(is_kept) {
+            return;
+        }
+        if let Err(error) = sessions::terminate_all(&mut self.postgres, &self.sessions).await {
+            tracing::debug!(%error, "cannot terminate the sessions");
         }
     }
 
@@ -228,7 +252,7 @@ impl Balancer {
 
     /// All at once, so that a lost host costs one timeout.
     async fn connect(&mut self) {
-        let pools = join_all(self.pools.iter_mut().map(|pool| pool.list_connections(&self.name)));
+        let pools = join_all(self.pools.iter_mut().map(|pool| pool.connect(&self.name)));
         tokio::join!(pools, request(&mut self.service, &self.name, Logins::Hold));
     }
 
@@ -262,6 +286,13 @@ impl Balancer {
 }
 
 impl Pool {
+    async fn connect(&mut self, balancer: &NodeName) {
+        match self.console.session_databases().await {
+            Ok(names) => self.session_databases = names,
+            Err(error) => self.skip(balancer, &error),
+        }
+    }
+
     async fn list_connections(&mut self, balancer: &NodeName) {
         if !self.is_skipped {
             match self.console.server_connections().await {

@@ -20,7 +20,7 @@ const BEGIN: &str = "CASE WHEN state <> 'idle' THEN coalesce(xact_start, state_c
 pub(super) struct Session {
     pub(super) pid: i32,
     pub(super) user: String,
-    database: String,
+    pub(super) database: String,
     application: String,
     /// The age of its transaction, if it has one.
     age: Option<Millis>,
@@ -62,6 +62,14 @@ pub(super) async fn terminate(connection: &mut Connection, pid: i32, limit: Dura
           WHERE pid = {pid} AND {BEGIN} <= clock_timestamp() - interval '{} ms'",
         limit.as_millis()
     );
+    connection.text(&sql).await.map(drop)
+}
+
+/// Terminates these sessions, whatever they are doing.
+pub(super) async fn terminate_all(connection: &mut Connection, sessions: &[Session]) -> Result<(), QueryError> {
+    let pids: Vec<String> = sessions.iter().map(|session| session.pid.to_string()).collect();
+    let sql =
+        format!("SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity WHERE pid IN ({})", pids.join(", "));
     connection.text(&sql).await.map(drop)
 }
 

@@ -1,6 +1,6 @@
 //! The optional connection pooler: section `[pooler]` as the operator writes it, and its validated form.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::Deserialize;
@@ -26,6 +26,8 @@ pub struct PoolerSection {
     pub read_pool_size: Option<Spanned<u32>>,
     /// Number of roles that can fill their pools in one database while others are still served.
     pub busy_roles: Option<Spanned<u32>>,
+    /// Databases whose clients keep a server connection until they disconnect.
+    pub session_databases: Option<Vec<Spanned<String>>>,
     /// Further settings of `pgbouncer.ini`.
     #[serde(default)]
     pub parameters: BTreeMap<Spanned<String>, Spanned<toml::Value>>,
@@ -50,6 +52,8 @@ pub struct Pooler {
     pub read_pool_size: Option<u32>,
     /// Number of roles that can fill their pools in one database while others are still served.
     pub busy_roles: u32,
+    /// Databases whose clients keep a server connection until they disconnect.
+    pub session_databases: BTreeSet<String>,
     /// Settings of `pgbouncer.ini` that the operator chose.
     pub parameters: BTreeMap<String, String>,
 }

@@ -1,6 +1,6 @@
 //! Section `[pooler]`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use pgha_core::config;
@@ -73,6 +73,7 @@ pub(super) fn pooler(inventory: &Inventory, problems: &mut Problems) -> Option<P
         pool_size: count(section.pool_size.as_ref(), "pool_size", LARGEST_POOL_SIZE, problems),
         read_pool_size: count(section.read_pool_size.as_ref(), "read_pool_size", LARGEST_POOL_SIZE, problems),
         busy_roles: count(section.busy_roles.as_ref(), "busy_roles", LARGEST_POOL_SIZE, problems).unwrap_or(BUSY_ROLES),
+        session_databases: session_databases(section, problems),
         parameters: parameters(section, problems),
     })
 }
@@ -84,6 +85,20 @@ fn drain_timeout(section: &PoolerSection, problems: &mut Problems) -> Option<Dur
         problems.at(given.span(), "pooler.drain_timeout_ms is out of range", "this time", help);
     }
     Some(Duration::from_millis(*given.get_ref()))
+}
+
+fn session_databases(section: &PoolerSection, problems: &mut Problems) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    for given in section.session_databases.iter().flatten() {
+        let name = given.get_ref();
+        let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-.".contains(&byte));
+        if !is_plain || !(1..=63).contains(&name.len()) || name == "pgbouncer" || name.starts_with(POOLER_ROLE) {
+            let help = "expected 1 to 63 letters, digits, `_`, `-` or `.`; pgbouncer and pgha_pooler* are reserved";
+            problems.at(given.span(), "invalid name in pooler.session_databases", "this name", help);
+        }
+        names.insert(name.clone());
+    }
+    names
 }
 
 fn count(given: Option<&Spanned<u32>>, key: &str, largest: u32, problems: &mut Problems) -> Option<u32> {

@@ -128,6 +128,9 @@ fn invalid_sections_are_refused() {
     for (keys, error) in [
         ("[pooler]\nport = 5432", "two services use port 5432"),
         ("[pooler]\nread_port = 6434", "two services use port 6434"),
+        ("[pooler]\nbusy_roles = 0", "pooler.busy_roles is out of range"),
+        ("[pooler]\nsession_databases = ['*']", "invalid name in pooler.session_databases"),
+        ("[pooler]\nsession_databases = ['pgbouncer']", "invalid name in pooler.session_databases"),
         ("[pooler]\npool_size = 0", "pooler.pool_size is out of range"),
         ("[pooler]\ndrain_timeout_ms = 60000", "pooler.drain_timeout_ms is out of range"),
         ("[pooler.parameters]\npool_mode = 'session'", "pooler.parameters.pool_mode cannot be set"),
@@ -268,4 +271,12 @@ fn session_state_is_reset_unless_that_breaks_prepared_statements() {
         let ini = &files(&blueprint, 1, version)[&Instance::Write.config_file()];
         assert!(ini.contains(&format!("\nserver_reset_query_always = {resets}")), "{ini}");
     }
+}
+
+#[test]
+fn only_the_listed_databases_get_session_pooling() {
+    let files = files(&blueprint("[pooler]\nsession_databases = ['wiki', 'wiki']"), 1, DEBIAN_12);
+    let ini = &files[&Instance::Read.config_file()];
+    let lines: Vec<&str> = ini.lines().filter(|line| line.ends_with(" pool_mode=session")).collect();
+    assert!(matches!(lines[..], [line] if line.starts_with("wiki = host=127.0.0.1 port=16433 ")), "{ini}");
 }
