@@ -4,6 +4,8 @@ local INTERVAL = 50 -- ms
 local CONNECT_TIMEOUT = 1 -- s
 -- How long sessions wait for a server that may come back. The configuration of an earlier release does not set it.
 local OUTAGE_LIMIT = tonumber(os.getenv("PGHA_OUTAGE_LIMIT") or 80) -- s
+-- The same for pooled connections to a standby, if another member can serve their clients.
+local LOST_STANDBY_LIMIT = tonumber(os.getenv("PGHA_LOST_STANDBY_LIMIT") or OUTAGE_LIMIT) -- s
 -- The port of `frontend current_primary`.
 local RELAY_PORT = 18008
 local AGENT_PORT = 8008
@@ -405,6 +407,16 @@ local function is_unhealthy(backend, name)
     return health and inspect(health) == "DOWN"
 end
 
+-- Frees the places that a lost standby takes in the pools. Without another target, this host may be the one that is cut off.
+local function close_pooled_readers(name, why)
+    local sessions = pooled_sessions(POOLED.replicas, name)
+    local _, target = choose("read")
+    if sessions > 0 and name ~= primary and target and target ~= name and seen.replicas[name] ~= "UP" then
+        servers_of(POOLED.replicas)[name]:shut_sess()
+        core.Warning(("%s/%s is %s: closing %d sessions"):format(POOLED.replicas, name, why, sessions))
+    end
+end
+
 -- Sessions continue on a server that is down or in maintenance, and in the old process. Keepalives cover them only while they
 -- are idle, and `tcp-ut` would also end a session whose backend is too busy to read.
 local function watch_server(backend, name, server)
@@ -428,6 +440,8 @@ local function watch_server(backend, name, server)
         failing_for, checked_at = failure and failing_for + round or 0, now()
         if failing_for >= OUTAGE_LIMIT and (is_old or inspect(server) ~= "UP") then
             close_sessions(backend, name, ("has been %s for %d s"):format(failure, OUTAGE_LIMIT))
+        elseif failing_for >= LOST_STANDBY_LIMIT and is_down and backend == "replicas" then
+            close_pooled_readers(name, failure)
         end
     end)
 end

@@ -83,7 +83,7 @@ impl Balancer {
             "rest_port": 1, "inter": "250ms", "fastinter": "100ms", "downinter": "50ms", "primary_fall": 8, "fall": 2,
             "read_balance": "leastconn", "max_read_lag": null, "encrypted": false, "port": free_port(),
             "read_port": free_port(), "log_format": "%f %b/%s %ts", "cancel_request": "0000001004d2162e",
-            "pooled": {"wait": Pooler::HOLD.as_secs(), "drain_port": drain_port, "pools": [
+            "pooled": {"wait": Pooler::HOLD.as_secs(), "drain_port": drain_port, "lost_standby_timeout": null, "pools": [
                 {"name": "write", "port": write, "client_port": self.write_port},
                 {"name": "read", "port": read, "client_port": self.read_port},
             ]},

@@ -28,6 +28,8 @@ pub struct PoolerSection {
     pub busy_roles: Option<Spanned<u32>>,
     /// Databases whose clients keep a server connection until they disconnect.
     pub session_databases: Option<Vec<Spanned<String>>>,
+    /// Seconds after which pooled connections to an unreachable standby are closed, if another member can serve.
+    pub lost_standby_timeout: Option<Spanned<u32>>,
     /// Further settings of `pgbouncer.ini`.
     #[serde(default)]
     pub parameters: BTreeMap<Spanned<String>, Spanned<toml::Value>>,
@@ -54,6 +56,8 @@ pub struct Pooler {
     pub busy_roles: u32,
     /// Databases whose clients keep a server connection until they disconnect.
     pub session_databases: BTreeSet<String>,
+    /// Seconds after which pooled connections to an unreachable standby are closed, if another member can serve.
+    pub lost_standby_timeout: Option<u32>,
     /// Settings of `pgbouncer.ini` that the operator chose.
     pub parameters: BTreeMap<String, String>,
 }

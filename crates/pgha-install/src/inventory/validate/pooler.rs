@@ -74,6 +74,7 @@ pub(super) fn pooler(inventory: &Inventory, problems: &mut Problems) -> Option<P
         read_pool_size: count(section.read_pool_size.as_ref(), "read_pool_size", LARGEST_POOL_SIZE, problems),
         busy_roles: count(section.busy_roles.as_ref(), "busy_roles", LARGEST_POOL_SIZE, problems).unwrap_or(BUSY_ROLES),
         session_databases: session_databases(section, problems),
+        lost_standby_timeout: count(section.lost_standby_timeout.as_ref(), "lost_standby_timeout", 60, problems),
         parameters: parameters(section, problems),
     })
 }

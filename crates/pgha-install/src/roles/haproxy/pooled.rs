@@ -11,6 +11,7 @@ pub(super) struct Pooled {
     /// How long a login waits for a member, in seconds.
     wait: u64,
     drain_port: u16,
+    lost_standby_timeout: Option<u32>,
 }
 
 /// The frontend of one PgBouncer process.
@@ -32,6 +33,7 @@ impl Pooled {
             ],
             wait,
             drain_port: pooler.drain_port,
+            lost_standby_timeout: pooler.lost_standby_timeout,
         }
     }
 }

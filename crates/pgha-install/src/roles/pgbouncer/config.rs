@@ -83,12 +83,12 @@ pub(super) fn render(context: &HostContext<'_>, pooler: &Pooler, instance: Insta
         server_lifetime: lifetime.as_secs(),
         server_connect_timeout: timeouts.pooled_wait + 10,
         timeouts,
-        settings: settings(pooler, sizes, context.facts, timeouts),
+        settings: settings(pooler, instance, sizes, context.facts, timeouts),
     })
 }
 
 /// The lines for the settings that `pooler.parameters` can change.
-fn settings(pooler: &Pooler, sizes: Sizes, facts: &Facts, timeouts: ClientTimeouts) -> Vec<String> {
+fn settings(pooler: &Pooler, instance: Instance, sizes: Sizes, facts: &Facts, timeouts: ClientTimeouts) -> Vec<String> {
     let modern = is_modern(facts);
     // Without `auth_dbname`, lookups count against the client's database, and a busy pool must leave room for them.
     let per_database = sizes.per_database + if modern { 0 } else { AUTH_CONNECTIONS };
@@ -98,8 +98,9 @@ fn settings(pooler: &Pooler, sizes: Sizes, facts: &Facts, timeouts: ClientTimeou
         ("max_db_connections", per_database),
         ("max_prepared_statements", 200),
         ("max_user_connections", sizes.per_user),
-        // Returns the connections of a database that is no longer busy.
-        ("server_idle_timeout", 60),
+        // Returns the connections of a database that is no longer busy. An idle connection to a lost standby would hold
+        // the next reader, so those go sooner.
+        ("server_idle_timeout", if instance == Instance::Read { 3 } else { 60 }),
         // `DISCARD ALL` after each transaction, so that no client inherits the session state of another.
         ("server_reset_query_always", u32::from(!Version::of(facts).is_some_and(Version::mishandles_discard))),
     ];
