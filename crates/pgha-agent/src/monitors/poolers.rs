@@ -1,4 +1,4 @@
-//! Checks that the poolers could be drained, and resets a `server_lifetime` that an interrupted drain has left at 0.
+//! Checks that the poolers serve and could be drained, and resets a `server_lifetime` that an interrupted drain has left at 0.
 //!
 //! The primary checks periodically. Any member checks once when its agent starts, and after it has tried to stop PostgreSQL.
 
@@ -42,8 +42,8 @@ struct Poolers {
 struct Endpoint {
     balancer: NodeName,
     client: Client,
-    /// The error of the last check, and whether the one before it failed too.
-    failure: Option<(String, bool)>,
+    /// What the last check found, and whether the one before it found something too.
+    failure: Option<(Finding, bool)>,
 }
 
 enum Client {
@@ -77,7 +77,7 @@ impl PoolerWatch {
             let mut poolers = self.poolers.take().unwrap_or_else(|| Poolers::new(context, loaded));
             (self.has_cleaned_up, self.due) = (true, now + PAUSE);
             self.checking = Some(tokio::spawn(async move {
-                join_all(poolers.endpoints.iter_mut().map(|endpoint| endpoint.check(resets_at_once))).await;
+                join_all(poolers.endpoints.iter_mut().map(|endpoint| endpoint.check(resets_at_once, is_primary))).await;
                 poolers
             }));
         }
@@ -100,27 +100,52 @@ impl Poolers {
 }
 
 impl Endpoint {
-    async fn check(&mut self, resets_at_once: bool) {
-        let error = match &mut self.client {
+    async fn check(&mut self, resets_at_once: bool, is_primary: bool) {
+        let (address, checked) = match &mut self.client {
             Client::Console { console, was_expiring } => {
-                let checked = check_lifetime(console, resets_at_once || *was_expiring).await;
-                *was_expiring = matches!(checked, Ok(true));
-                checked.err().map(|error| error.to_string())
+                let lifetime = check_lifetime(console, resets_at_once || *was_expiring).await;
+                *was_expiring = matches!(lifetime, Ok(true));
+                let checked = match lifetime {
+                    Ok(false) if is_primary => Box::pin(check_clients(console, &self.balancer)).await,
+                    Ok(_) => Ok(None),
+                    Err(error) => Err(error),
+                };
+                (console.address.clone(), checked.map_err(|error| error.to_string()))
             }
-            Client::Service(service) => service.request(Logins::Hold).await.err().map(|error| error.to_string()),
+            Client::Service(service) => {
+                let answer = service.request(Logins::Hold).await;
+                (service.address.clone(), answer.map(|_| None).map_err(|error| error.to_string()))
+            }
         };
-        self.failure = error.map(|why| (why, self.failure.is_some()));
+        let balancer = self.balancer.clone();
+        let found = checked.unwrap_or_else(|why| Some(Finding::PoolerUnreachable { balancer, address, why }));
+        self.failure = found.map(|finding| (finding, self.failure.is_some()));
     }
 
     /// A single failure, as during a restart of the pooler, is not reported.
     fn finding(&self) -> Option<Finding> {
-        let (why, true) = self.failure.clone()? else { return None };
-        let address = match &self.client {
-            Client::Console { console, .. } => console.address.clone(),
-            Client::Service(service) => service.address.clone(),
-        };
-        Some(Finding::PoolerUnreachable { balancer: self.balancer.clone(), address, why })
+        let (finding, is_repeated) = self.failure.clone()?;
+        is_repeated.then_some(finding)
     }
+}
+
+/// Checks that clients can log in and get a server connection.
+async fn check_clients(console: &mut Console, balancer: &NodeName) -> Result<Option<Finding>, QueryError> {
+    let pools = console.pools().await?;
+    // The installer may not have created the lookup role yet. After a failed probe, PgBouncer would refuse the first client.
+    if pools.is_empty() {
+        return Ok(None);
+    }
+    let (balancer, address) = (balancer.clone(), console.address.clone());
+    if let Err(error) = console.probe_login().await {
+        return Ok(Some(Finding::PoolerLoginsFail { balancer, address, why: error.to_string() }));
+    }
+    Ok(pools.into_iter().find(|pool| pool.is_starved).map(|pool| Finding::PoolerStarved {
+        balancer,
+        address,
+        role: pool.user.escape_debug().to_string(),
+        database: pool.database.escape_debug().to_string(),
+    }))
 }
 
 /// Returns whether the lifetime remains 0.

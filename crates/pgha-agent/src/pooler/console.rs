@@ -16,6 +16,10 @@ use crate::postgres::client::row::{Row, rows};
 
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(2);
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(1);
+/// A role that does not exist: the installer reserves the prefix.
+const PROBE_USER: &str = "pgha_pooler_probe";
+/// The errors for an unknown role after a successful lookup. They share their `SQLSTATE` with those of a failed one.
+const UNKNOWN_USER: [&str; 3] = ["no such user", "SASL authentication failed", "login rejected"];
 
 /// Connects on first use, and again after an error.
 pub(crate) struct Console {
@@ -34,6 +38,16 @@ pub(super) struct ServerConnection {
     pub(super) user: String,
     /// No client is using it.
     pub(super) is_idle: bool,
+}
+
+/// The clients and server connections of one role in one database.
+#[derive(Debug)]
+pub(crate) struct PoolStatus {
+    pub(crate) database: String,
+    pub(crate) user: String,
+    /// Clients have waited for seconds, and no server connection is working for them.
+    pub(crate) is_starved: bool,
+    pub(super) is_logging_in: bool,
 }
 
 impl Console {
@@ -65,6 +79,33 @@ impl Console {
             connections.push(ServerConnection { pid: row.try_get("remote_pid")?, user: row.try_get("user")?, is_idle });
         }
         Ok(connections)
+    }
+
+    /// All pools but that of the console.
+    pub(crate) async fn pools(&mut self) -> Result<Vec<PoolStatus>, QueryError> {
+        let mut pools = Vec::new();
+        for row in self.run("SHOW POOLS").await? {
+            let number = |column: &'static str| row.try_get::<i64>(column);
+            pools.push(PoolStatus {
+                database: row.try_get("database")?,
+                user: row.try_get("user")?,
+                is_starved: number("maxwait")? >= 5 && number("sv_active")? + number("sv_tested")? == 0,
+                is_logging_in: number("sv_login")? > 0,
+            });
+        }
+        pools.retain(|pool| pool.database != "pgbouncer");
+        Ok(pools)
+    }
+
+    /// Takes a client's path as far as is possible without its password: through HAProxy to the lookup function.
+    pub(crate) async fn probe_login(&self) -> Result<(), QueryError> {
+        let mut params = self.params.clone();
+        params.user(PROBE_USER).dbname("postgres");
+        match timeout(LOGIN_TIMEOUT, self.log_in(&params)).await {
+            Ok(Err(error)) if error.as_db_error().is_some_and(|it| UNKNOWN_USER.contains(&it.message())) => Ok(()),
+            Ok(login) => login.map(drop).map_err(QueryError::from),
+            Err(_) => Err(QueryError::Timeout(LOGIN_TIMEOUT)),
+        }
     }
 
     /// The databases with session pooling.
@@ -101,7 +142,9 @@ impl Console {
     async fn run(&mut self, command: &str) -> Result<Vec<Row>, QueryError> {
         let client = match self.client.take().filter(|client| !client.is_closed()) {
             Some(client) => client,
-            None => timeout(LOGIN_TIMEOUT, self.log_in()).await.map_err(|_| QueryError::Timeout(LOGIN_TIMEOUT))??,
+            None => timeout(LOGIN_TIMEOUT, self.log_in(&self.params))
+                .await
+                .map_err(|_| QueryError::Timeout(LOGIN_TIMEOUT))??,
         };
         let answer = timeout(COMMAND_TIMEOUT, client.simple_query(command)).await;
         let answer = answer.map_err(|_| QueryError::Timeout(COMMAND_TIMEOUT))??;
@@ -109,13 +152,13 @@ impl Console {
         Ok(rows(answer))
     }
 
-    async fn log_in(&self) -> Result<Client, tokio_postgres::Error> {
+    async fn log_in(&self, params: &tokio_postgres::Config) -> Result<Client, tokio_postgres::Error> {
         let Some(tls) = &self.tls else {
-            let (client, connection) = self.params.connect(NoTls).await?;
+            let (client, connection) = params.connect(NoTls).await?;
             tokio::spawn(connection);
             return Ok(client);
         };
-        let (client, connection) = self.params.connect(MakeRustlsConnect::new(ClientConfig::clone(tls))).await?;
+        let (client, connection) = params.connect(MakeRustlsConnect::new(ClientConfig::clone(tls))).await?;
         tokio::spawn(connection);
         Ok(client)
     }

@@ -78,7 +78,8 @@ impl HostStatus {
         if let Some(facts) = facts {
             status.differences = plan.map_or(0, |plan| plan.items.len());
             status.certified_until = facts.certified_until.as_ref().and_then(|end| Some(end.get(..10)?.to_owned()));
-            let findings = facts.findings.iter().filter(|it| ENDANGER_RECOVERY.contains(&it.code.as_str()));
+            let is_urgent = |code: &str| ENDANGER_RECOVERY.contains(&code) || code == "pooler_logins_fail";
+            let findings = facts.findings.iter().filter(|it| is_urgent(&it.code));
             status.findings = findings.cloned().collect();
         }
         status

@@ -188,6 +188,8 @@ findings! {
     CertificateEnds { file: String, on: String } = "certificate_ends", "the certificate {file} is valid until {on}: after it expires, this member cannot connect to ZooKeeper or the other members", "run `pgha-install` to renew it; if you use your own CA, renew the CA certificate or sign the CSRs that the installer writes";
     /// Clients.
     PoolerUnreachable { balancer: NodeName, address: String, why: String } = "pooler_unreachable", "the pooler on {balancer} does not answer at {address}: {why}; its clients may get errors in a switchover or restart", "check pgha-pgbouncer@write, pgha-pgbouncer@read and HAProxy on that host, and that members can reach these ports; `pgha-install` repairs their configuration";
+    PoolerLoginsFail { balancer: NodeName, address: String, why: String } = "pooler_logins_fail", "clients cannot log in to the pooler on {balancer} at {address}: {why}", "read the journal of pgha-pgbouncer@write and pgha-pgbouncer@read on that host; `pgha-install install` repairs the role, privileges and function for its password lookups";
+    PoolerStarved { balancer: NodeName, address: String, role: String, database: String } = "pooler_starved", "role {role} gets no connection to database {database} from the pooler on {balancer} at {address}", "if other roles use all connections, raise pooler.busy_roles or the pool sizes in the inventory; otherwise look for refused logins in the server log";
     /// Configuration.
     ConfigurationWaits { keys: String } = "configuration_waits", "changes of {keys} in agent.toml need a restart of the agent", "run `systemctl restart pgha-agent`; PostgreSQL keeps running";
     /// Configuration.

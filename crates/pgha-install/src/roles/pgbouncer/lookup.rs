@@ -102,11 +102,13 @@ fn is_login_role(name: &str) -> bool {
     suffix.is_some_and(|it| it.len() == SUFFIX && it.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f')))
 }
 
-/// A query that returns whether the pooler can look up passwords in the current database.
+/// A query that returns whether the pooler can look up passwords in the current database. In `postgres`, it must not depend
+/// on the privileges of `PUBLIC`.
 pub(super) fn probe_query() -> String {
     format!(
         "select exists (select from pg_roles r where rolname = '{POOLER_ROLE}' \
          and has_database_privilege(r.oid, current_database(), 'connect') \
+         and exists (select from pg_database, aclexplode(datacl) a where datname = 'postgres' and a.grantee = r.oid) \
          and has_function_privilege(r.oid, to_regprocedure('{FUNCTION}(text)'), 'execute'))"
     )
 }
@@ -158,8 +160,7 @@ $$;
 REVOKE ALL ON FUNCTION {FUNCTION}(text) FROM PUBLIC;
 GRANT USAGE ON SCHEMA {SCHEMA} TO {POOLER_ROLE};
 GRANT EXECUTE ON FUNCTION {FUNCTION}(text) TO {POOLER_ROLE};
-SELECT format('GRANT CONNECT ON DATABASE %I TO {POOLER_ROLE}', current_database())
-    WHERE NOT has_database_privilege('{POOLER_ROLE}', current_database(), 'connect') \\gexec
+SELECT format('GRANT CONNECT ON DATABASE %I TO {POOLER_ROLE}', current_database()) \\gexec
 COMMIT;
 "
     )
