@@ -13,8 +13,8 @@ use hyper::{Method, Request};
 use pgha_core::config::split_host_port;
 use pgha_core::types::name::NodeName;
 use pgha_core::wire::rest::{
-    BackupBody, BackupId, BackupStatus, Backups, DiscardedList, FailsafeBody, LastRestoreTest, RestartBody,
-    RestorePoint, SourceReport, SwitchoverBody, Unlogged, WitnessBody,
+    BackupBody, BackupId, BackupStatus, Backups, DiscardedList, FailsafeBody, LastRestoreTest, ReconnectBody,
+    RestartBody, RestorePoint, SourceReport, SwitchoverBody, Unlogged, WitnessBody,
 };
 use pgha_core::wire::{
     ClusterConfig, ClusterView, History, PatroniStatus, PghaStatus, RestoreBody, RestoreRecord, WireError,
@@ -303,6 +303,11 @@ impl Client {
     /// `POST /reload`: the agent reloads its configuration.
     pub async fn reload(&self) -> Result<Answer, ClientError> {
         self.post("/reload", Vec::new(), self.deadlines.change).await
+    }
+
+    /// `POST /pgha/pooler/reconnect`: replaces the server connections of all poolers.
+    pub async fn reconnect_poolers(&self, body: &ReconnectBody) -> Result<Answer, ClientError> {
+        self.post("/pgha/pooler/reconnect", body.render(), self.deadlines.complete).await
     }
 
     /// `GET` of a health check such as `/primary`. Returns the status code, whatever it is.

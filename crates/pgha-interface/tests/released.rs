@@ -75,6 +75,7 @@ fn released_rest_request_keys() {
         ("POST /restart", "RestartBody"),
         ("POST /failsafe", "FailsafeBody"),
         ("POST /witness", "WitnessBody"),
+        ("POST /pgha/pooler/reconnect", "ReconnectBody"),
         ("POST /pgha/restore", "RestoreBody"),
         ("POST /pgha/backup", "BackupBody"),
     ];

@@ -121,6 +121,9 @@ pub(crate) enum Command {
     /// Show or change the cluster settings
     #[command(subcommand)]
     Config(Config),
+    /// Manage PgBouncer on all balancers
+    #[command(subcommand)]
+    Pooler(Pooler),
     /// Show the timeline history: position, reason, time and new primary of each promotion
     History(History),
     /// Show the versions of pghactl, the agents and PostgreSQL
@@ -344,6 +347,20 @@ pub(crate) struct Wait {
     /// How long the cluster must stay healthy
     #[arg(long, value_name = "DURATION", default_value = "5s")]
     pub(crate) settle: Millis,
+}
+
+/// `pghactl pooler`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Pooler {
+    /// Replace the server connections, without disconnecting clients
+    #[command(long_about = "Replace the server connections, without disconnecting clients.\n\n\
+        Idle connections close at once, and the others after their transaction or, with session pooling, their session. \
+        Use this after changing the settings or login privileges of a role or database, and before dropping, renaming \
+        or copying a database.")]
+    Reconnect {
+        /// Only the connections to this database
+        database: Option<String>,
+    },
 }
 
 /// `pghactl config`.

@@ -10,6 +10,7 @@ mod list;
 mod long_transaction;
 mod members;
 mod pause;
+mod pooler;
 mod reinit;
 mod restart;
 mod rolling_restart;
@@ -46,6 +47,7 @@ pub(crate) async fn run(cli: &Cli) -> Result<(), Failure> {
         Command::Pause => pause::pause(&settings, true).await,
         Command::Resume => pause::pause(&settings, false).await,
         Command::Config(arguments) => config::config(&settings, arguments).await,
+        Command::Pooler(arguments) => pooler::pooler(&settings, arguments).await,
         Command::Reinit(arguments) => reinit::reinit(&settings, arguments).await,
         Command::Wait(arguments) => rolling_restart::wait(&settings, arguments).await,
         Command::Restart(arguments) => match &arguments.member {

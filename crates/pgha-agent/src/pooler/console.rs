@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use pgha_core::config::{Pooler, PoolerHost, split_host_port};
 use rustls::ClientConfig;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 use tokio_postgres::config::SslMode;
 use tokio_postgres::{Client, NoTls};
 use tokio_postgres_rustls::MakeRustlsConnect;
@@ -16,6 +16,8 @@ use crate::postgres::client::row::{Row, rows};
 
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(2);
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long [`Console::reconnect`] waits for a moment without server logins.
+const QUIET_TIMEOUT: Duration = Duration::from_secs(5);
 /// A role that does not exist: the installer reserves the prefix.
 const PROBE_USER: &str = "pgha_pooler_probe";
 /// The errors for an unknown role after a successful lookup. They share their `SQLSTATE` with those of a failed one.
@@ -47,7 +49,16 @@ pub(crate) struct PoolStatus {
     pub(crate) user: String,
     /// Clients have waited for seconds, and no server connection is working for them.
     pub(crate) is_starved: bool,
-    pub(super) is_logging_in: bool,
+    is_logging_in: bool,
+}
+
+/// Why a pooler keeps its server connections.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ReconnectError {
+    #[error(transparent)]
+    Console(#[from] QueryError),
+    #[error("it is still logging in to a server, and interrupting that would disconnect clients")]
+    LoggingIn,
 }
 
 impl Console {
@@ -95,6 +106,27 @@ impl Console {
         }
         pools.retain(|pool| pool.database != "pgbouncer");
         Ok(pools)
+    }
+
+    /// Has the server connections to one database, or to all, closed when they are released. Returns the number of pools.
+    pub(crate) async fn reconnect(&mut self, database: Option<&str>) -> Result<usize, ReconnectError> {
+        let command = database
+            .map_or_else(|| "RECONNECT".to_owned(), |name| format!("RECONNECT \"{}\"", name.replace('"', "\"\"")));
+        let begun = Instant::now();
+        while begun.elapsed() < QUIET_TIMEOUT {
+            let mut pools = self.pools().await?;
+            pools.retain(|pool| database.is_none_or(|name| name == pool.database));
+            if pools.is_empty() {
+                return Ok(0);
+            }
+            // The command aborts logins, after which PgBouncer refuses clients until the next one succeeds.
+            if !pools.iter().any(|pool| pool.is_logging_in) {
+                self.run(&command).await?;
+                return Ok(pools.len());
+            }
+            sleep(Duration::from_millis(20)).await;
+        }
+        Err(ReconnectError::LoggingIn)
     }
 
     /// Takes a client's path as far as is possible without its password: through HAProxy to the lookup function.

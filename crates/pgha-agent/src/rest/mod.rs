@@ -20,6 +20,7 @@ mod metrics;
 mod page;
 mod peer_identity;
 mod pgha_status;
+mod pooler;
 #[cfg(test)]
 mod released;
 mod requests;

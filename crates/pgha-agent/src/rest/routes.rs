@@ -5,8 +5,8 @@ use axum::{Router, middleware};
 
 use super::api::Api;
 use super::{
-    access, backup_request, backups, configuration, documents, failsafe, health, lost_hosts, page, restart, restore,
-    restore_point, source, switchover, unlogged, witness,
+    access, backup_request, backups, configuration, documents, failsafe, health, lost_hosts, page, pooler, restart,
+    restore, restore_point, source, switchover, unlogged, witness,
 };
 
 /// All routes except the health checks.
@@ -37,6 +37,7 @@ pub(super) fn router(api: Api) -> Router {
         ("/failsafe", post(failsafe::promise)),
         ("/witness", post(witness::witness)),
         ("/pgha/backup", post(backup_request::request)),
+        ("/pgha/pooler/reconnect", post(pooler::reconnect)),
         ("/pgha/restore-point", post(restore_point::create)),
         ("/pgha/source", post(source::report)),
         ("/pgha/restore", post(restore::request).delete(restore::cancel)),
