@@ -232,6 +232,13 @@ pub(crate) fn applications() -> Group {
 pub(crate) fn pooler() -> Group {
     let sections = [
         Section::new("pooled-logins", pooler::access::logins),
+        Section::new("pooled-session-state", pooler::sharing::session_state),
+        Section::new("pooled-busy-roles", pooler::sharing::busy_roles),
+        Section::new("pooled-connection-limit", pooler::sharing::connection_limit),
+        Section::new("pooled-reconnect", pooler::sharing::reconnect),
+        Section::new("session-pooling", pooler::sharing::session_pooling),
+        Section::new("pooled-lookup", pooler::sharing::lookup),
+        Section::new("pooled-lost-standby", pooler::sharing::lost_standby),
         Section::new("long-transaction", pooler::switchover::long_transaction),
         Section::new("many-switchovers", pooler::switchover::many),
         Section::new("drain-agent-killed", pooler::switchover::agent_killed),

@@ -1,4 +1,5 @@
-//! Clients of the pooler that never retry: pgbench in three modes, a reader, JDBC, and the lab's writers.
+//! Clients of the pooler that never retry: pgbench in three modes, a reader, JDBC, and the lab's writers. They use three
+//! roles and two databases.
 
 use std::{
     fmt, fs,
@@ -15,7 +16,7 @@ use pgha_lab::{
     workload::{Settings, Workload, load},
 };
 
-use super::setup::{DIRECT_PORT, READ_PORT, STATEMENT, WRITE_PORT, application, libpq};
+use super::setup::{BILLING, DIRECT_PORT, MAIL, READ_PORT, STATEMENT, WRITE_PORT, application, libpq, login};
 use crate::site::Site;
 
 /// The writers among pgbench's runs: their name in the table `events`, and their options.
@@ -32,6 +33,8 @@ const WAIT: Duration = Duration::from_secs(60);
 pub(super) struct Clients {
     server: Server,
     writers: Vec<Process>,
+    /// A writer in the second database.
+    mail: (Server, Process),
     reader: Process,
     jdbc: Process,
     pooled: Workload,
@@ -51,13 +54,20 @@ impl Clients {
     pub(super) fn start(site: &Site<'_>) -> Result<Self> {
         let server = application(site, WRITE_PORT)?;
         server.query("TRUNCATE events", STATEMENT)?;
-        let writer = |(name, options): (&'static str, &[&str])| {
+        let (billing, mail) = (login(site, BILLING)?, login(site, MAIL)?);
+        mail.query("TRUNCATE events", STATEMENT)?;
+        let writer = |(name, options): (&'static str, &[&str]), server: &Server| {
             let insert = format!("INSERT INTO events VALUES ('{name}');");
-            pgbench(site, name, &server, &format!("BEGIN;\n{insert}\nSELECT 1;\nEND;\n"), options)
+            pgbench(site, name, server, &format!("BEGIN;\n{insert}\nSELECT 1;\nEND;\n"), options)
         };
         let read = ["--protocol=prepared", "--client=2", "--rate=10"];
         let clients = Self {
-            writers: WRITERS.into_iter().map(writer).collect::<Result<_>>()?,
+            writers: WRITERS
+                .into_iter()
+                .zip([&billing, &server, &server])
+                .map(|(run, server)| writer(run, server))
+                .collect::<Result<_>>()?,
+            mail: (mail.clone(), writer(("mail", ["--client=2", "--rate=10"].as_slice()), &mail)?),
             reader: pgbench(site, "reader", &application(site, READ_PORT)?, "SELECT 1;\n", &read)?,
             jdbc: jdbc(site, &server)?,
             pooled: patient_writers(server.clone())?,
@@ -68,6 +78,9 @@ impl Clients {
         until("a row from each client", CONVERGED, || {
             let rows = clients.server.query("SELECT count(DISTINCT client) FROM events", STATEMENT)?;
             Ok(if rows == expected { Ok(()) } else { Err(format!("{rows:?}")) })
+        })?;
+        until("a row in the second database", CONVERGED, || {
+            Ok(if mail.query("TABLE events", STATEMENT)?.is_empty() { Err("no row".to_owned()) } else { Ok(()) })
         })?;
         clients.lap()?;
         Ok(clients)
@@ -91,11 +104,14 @@ impl Clients {
             problems.push(format!("the writers on the direct port:\n{direct}"));
         }
         problems.extend(self.reader.stop_pgbench().err().map(|error| error.to_string()));
-        let mut counts: Vec<_> = self.writers.iter_mut().map(|writer| (writer.name, writer.stop_pgbench())).collect();
-        counts.push((JDBC, self.jdbc.stop_java()));
+        let mut counts: Vec<_> =
+            self.writers.iter_mut().map(|writer| (&self.server, writer.name, writer.stop_pgbench())).collect();
+        let (mail, writer) = &mut self.mail;
+        counts.push((&*mail, writer.name, writer.stop_pgbench()));
+        counts.push((&self.server, JDBC, self.jdbc.stop_java()));
         let mut commits = pooled.acknowledged;
-        for (name, count) in counts {
-            let rows = self.server.query(&format!("SELECT count(*) FROM events WHERE client = '{name}'"), STATEMENT)?;
+        for (server, name, count) in counts {
+            let rows = server.query(&format!("SELECT count(*) FROM events WHERE client = '{name}'"), STATEMENT)?;
             match count {
                 Ok(count) if rows == [[Some(count.to_string())]] => commits += count,
                 Ok(count) => problems.push(format!("{name} committed {count} rows, but the table has {rows:?}")),
@@ -127,7 +143,13 @@ pub(super) fn patient_writers(server: Server) -> Result<Workload> {
     Ok(Workload::start(Settings { connect_timeout: WAIT, statement_timeout: WAIT, ..Settings::paced(server) })?)
 }
 
-fn pgbench(site: &Site<'_>, name: &'static str, server: &Server, script: &str, options: &[&str]) -> Result<Process> {
+pub(super) fn pgbench(
+    site: &Site<'_>,
+    name: &'static str,
+    server: &Server,
+    script: &str,
+    options: &[&str],
+) -> Result<Process> {
     let file = site.file(&format!("{name}.sql"));
     fs::write(&file, script)?;
     let mut command = libpq(site, load::PROGRAM, server);

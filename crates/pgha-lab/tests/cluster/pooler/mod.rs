@@ -6,5 +6,6 @@ mod clients;
 pub(crate) mod failover;
 pub(crate) mod maintenance;
 pub(crate) mod setup;
+pub(crate) mod sharing;
 pub(crate) mod switchover;
 pub(crate) mod virtual_ip;

@@ -18,17 +18,30 @@ pub(super) const STATEMENT: Duration = Duration::from_secs(20);
 
 /// The role and the database of the clients, which the installer does not know.
 const NAME: &str = "shop";
+/// The other roles and their databases.
+pub(super) const BILLING: (&str, &str) = ("billing", NAME);
+pub(super) const MAIL: (&str, &str) = ("mail", "mail");
+/// Its database has session pooling.
+pub(super) const WIKI: (&str, &str) = ("mail", "wiki");
 const PASSWORD: &str = "secret";
 
 pub(crate) fn install(site: &Site<'_>) -> Result<String> {
-    site.extend("[pooler]\n[postgres.parameters]\nmax_connections = 100")?;
+    site.extend("[pooler]\nsession_databases = ['wiki']\nlost_standby_timeout = 3\n[postgres.parameters]\nmax_connections = 100")?;
     let said = site.converge()?;
     ensure!(said.text.contains(&format!(":{WRITE_PORT}")), "the summary lacks the pooler:\n{}", said.text);
     let cluster = site.cluster()?;
     cluster.await_complete(CONVERGED)?;
     cluster.write(&format!("CREATE ROLE {NAME} LOGIN PASSWORD '{PASSWORD}'"))?;
     cluster.write(&format!("CREATE DATABASE {NAME} OWNER {NAME}"))?;
-    application(site, WRITE_PORT)?.query("CREATE TABLE events (client text NOT NULL)", STATEMENT)?;
+    for (role, _) in [BILLING, MAIL] {
+        cluster.write(&format!("CREATE ROLE {role} LOGIN PASSWORD '{PASSWORD}'"))?;
+    }
+    for (role, database) in [MAIL, WIKI] {
+        cluster.write(&format!("CREATE DATABASE {database} OWNER {role}"))?;
+    }
+    for owner in [application(site, WRITE_PORT)?, login(site, MAIL)?] {
+        owner.query("CREATE TABLE events (client text NOT NULL); GRANT ALL ON events TO PUBLIC", STATEMENT)?;
+    }
     unchanged(site)?;
     Ok(site.lab.host(BALANCER)?.run("pgbouncer --version | head --lines=1")?.trim().to_owned())
 }
@@ -82,6 +95,11 @@ pub(crate) fn remove(site: &Site<'_>) -> Result<String> {
 pub(super) fn application(site: &Site<'_>, port: u16) -> Result<Server> {
     let address = (site.lab.host(BALANCER)?.address(), port).into();
     Ok(Server { address, user: NAME.to_owned(), password: PASSWORD.to_owned(), database: NAME.to_owned() })
+}
+
+/// Another role and database on the pooled write port.
+pub(super) fn login(site: &Site<'_>, (user, database): (&str, &str)) -> Result<Server> {
+    Ok(Server { user: user.to_owned(), database: database.to_owned(), ..application(site, WRITE_PORT)? })
 }
 
 /// A libpq program on the controller that connects to `server`.

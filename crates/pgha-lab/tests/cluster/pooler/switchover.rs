@@ -139,7 +139,7 @@ fn request(cluster: &Cluster<'_>, flag: &str) -> Result<Output> {
     Ok(cluster.host(&before.other)?.exec(&format!("pghactl switchover --candidate {} {flag}", before.sync))?)
 }
 
-fn switch(cluster: &Cluster<'_>, flag: &str) -> Result<()> {
+pub(super) fn switch(cluster: &Cluster<'_>, flag: &str) -> Result<()> {
     let output = request(cluster, flag)?;
     ensure!(output.success(), "the switchover failed: {}{}", output.stdout, output.stderr);
     Ok(cluster.await_complete(CONVERGED).map(drop)?)
