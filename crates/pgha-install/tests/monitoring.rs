@@ -178,6 +178,35 @@ fn the_queries_of_the_dashboard_are_valid_and_follow_its_variables() {
     output(Command::new("promtool").args(["check", "rules", "rules.yml"]), site.0.path(), 0);
 }
 
+/// The panel shows the name of a series, so Grafana leaves it blank without one.
+#[test]
+fn the_primary_panel_has_a_series_named_none_without_a_primary() {
+    let test = r#"tests:
+- interval: 1m
+  input_series:
+  - {series: 'pgha_leader{job="pgha", scope="main", name="db1"}', values: 1 0}
+  promql_expr_test:
+  - {expr: QUERY, eval_time: 0m, exp_samples: [{labels: 'pgha_leader{job="pgha", scope="main", name="db1"}', value: 1}]}
+  - {expr: QUERY, eval_time: 1m, exp_samples: [{labels: '{name="none"}', value: 0}]}
+"#;
+    let (site, dashboard) = (Site::new(), serde_json::from_str::<Value>(DASHBOARD).unwrap());
+    let query = dashboard["panels"][0]["targets"][0]["expr"].to_string().replace("$cluster", "main");
+    fs::write(site.path("test.yml"), test.replace("QUERY", &query)).unwrap();
+    output(Command::new("promtool").args(["test", "rules", "test.yml"]), site.0.path(), 0);
+}
+
+/// Without a mapping for null, Grafana gives missing data the color of the lowest threshold.
+#[test]
+fn missing_data_is_never_green() {
+    let dashboard: Value = serde_json::from_str(DASHBOARD).unwrap();
+    for panel in dashboard["panels"].as_array().unwrap().iter().filter(|panel| panel["type"] == "stat") {
+        let field = &panel["fieldConfig"]["defaults"];
+        let mapping = field["mappings"].as_array().into_iter().flatten().find(|it| it["options"]["match"] == "null");
+        let style = mapping.map_or(&field["thresholds"]["steps"][0], |it| &it["options"]["result"]);
+        assert_ne!(style["color"], "green", "{}", panel["title"]);
+    }
+}
+
 #[test]
 fn prometheus_accepts_what_is_printed_and_only_a_private_file_has_the_password() {
     let site = Site::new();
