@@ -1,5 +1,6 @@
 //! Injects the faults on the primary's host. None of them needs the installer in order to end.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use tokio::time::{sleep, timeout};
@@ -9,7 +10,9 @@ use super::targets::Targets;
 use crate::host::force;
 use crate::host::remote::Remote;
 use crate::host::scripts::ISOLATE;
+use crate::inventory::model::{Cluster, Host};
 use crate::output::event::Failure;
+use crate::roles::keepalived;
 use crate::roles::postgres::names::{PGHACTL, POSTGRES_UNIT};
 use crate::ssh::quote;
 
@@ -39,19 +42,27 @@ pub(super) async fn kill_postgres(primary: &Remote<'_>, step: &str) -> Result<()
 }
 
 /// Fails unless a member can be isolated.
-pub(super) async fn require_nftables(member: &Remote<'_>) -> Result<(), Failure> {
+pub(super) async fn require_nftables(cluster: &Cluster, member: &Remote<'_>) -> Result<(), Failure> {
     member.run_checked("check for nftables", "nft list tables >/dev/null").await.map_err(|failure| Failure {
         hint: Some("run `apt-get install nftables` there, or omit --isolate".to_owned()),
         ..failure
-    })
+    })?;
+    member.run_checked("check the rules for --isolate", &isolation_command("check", cluster, member.host)).await
+}
+
+/// It spares the SSH ports of all hosts, because the control node may be any of them. A forwarded port usually leads to 22.
+fn isolation_command(verb: &str, cluster: &Cluster, victim: &Host) -> String {
+    let ports: BTreeSet<u16> = cluster.hosts.iter().map(|host| host.ssh.port).chain([22]).collect();
+    let ports = ports.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
+    let seconds = isolation(cluster).as_secs().to_string();
+    let peers = cluster.hosts.iter().filter(|host| host.name != victim.name).map(|host| host.cluster_address.as_str());
+    ISOLATE.command([verb, seconds.as_str(), ports.as_str(), keepalived::names::CONFIG].into_iter().chain(peers))
 }
 
 /// Cuts the primary off from the inventory's other hosts. Returns when the isolation has expired, or after Ctrl-C.
 pub(super) async fn isolate(targets: &Targets<'_>, primary: &Remote<'_>, step: &str) -> Result<(), Failure> {
     let length = isolation(targets.cluster);
-    let peers = targets.cluster.hosts.iter().filter(|host| host.name != primary.host.name);
-    let arguments = ["begin".to_owned(), length.as_secs().to_string(), primary.host.ssh.port.to_string()];
-    let command = ISOLATE.command(arguments.into_iter().chain(peers.map(|host| host.cluster_address.clone())));
+    let command = isolation_command("begin", targets.cluster, primary.host);
     primary.run_checked(step, &command).await?;
     let began = Instant::now();
     targets.hosts.report_wait(primary, step, &format!("isolated for {} s", length.as_secs()));

@@ -60,6 +60,9 @@ pub(super) fn describe(
         }
         if cluster.with(Role::Postgres).any(|host| host.has(Role::Haproxy)) {
             warnings.push(format!("clients of a balancer on the isolated host cannot write for {seconds} s"));
+            if cluster.virtual_ip.is_some() {
+                warnings.push("if the isolated host holds the virtual IP, the address moves".to_owned());
+            }
         }
     }
     if !can_switch_back(situation) {

@@ -55,12 +55,21 @@ impl<'a> Drill<'a> {
         }
         let original = check_health(&targets).await.map_err(fail)?;
         if request.isolate {
-            hosts.require_all(join_all(targets.members.iter().map(|member| require_nftables(member))).await)?;
+            hosts.require_all(
+                join_all(targets.members.iter().map(|member| require_nftables(targets.cluster, member))).await,
+            )?;
         }
         let existing = targets.table(original.remote).existing().await.map_err(fail)?;
         if existing == Existing::Foreign {
             let why = format!("a role {NAME}, or a schema of that name in the database {DATABASE}, is not a drill's");
             return Err(fail(refusal(format!("{why}; rename it"))));
+        }
+        let publications = targets.table(original.remote).publications().await.map_err(fail)?;
+        if !publications.is_empty() {
+            return Err(fail(refusal(format!(
+                "the database {DATABASE} has a publication FOR ALL TABLES ({publications}), whose subscribers would stop \
+                 at the first row of the drill's table; publish tables or schemas by name instead"
+            ))));
         }
         let (has_leftovers, unlogged) = (existing == Existing::Leftovers, unlogged_warning(original.remote).await);
         let plan = plan::describe(targets.cluster, &original.situation, request.isolate, has_leftovers, unlogged);
@@ -170,7 +179,7 @@ impl<'a> Drill<'a> {
     async fn remove_leftovers(&self, primary: &'a Remote<'a>, step: &str) -> Result<(), Failure> {
         let members = self.targets.members.iter().map(|member| async move {
             // A host on which nftables does not work was never isolated.
-            if require_nftables(member).await.is_ok() {
+            if require_nftables(self.targets.cluster, member).await.is_ok() {
                 end_isolation(member, step).await?;
             }
             restore_count(member, step).await

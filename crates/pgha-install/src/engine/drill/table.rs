@@ -17,6 +17,9 @@ pub(super) const TABLE: &str = "pgha_drill.writes";
 pub(super) const DATABASE: &str = "postgres";
 /// The comment on role and schema. Objects of the same name without it are never dropped.
 const MARK: &str = "created by pgha-install drill";
+/// The publications that would include the table.
+pub(super) const PUBLICATIONS_SQL: &str =
+    "SELECT string_agg(pubname, ', ') FROM pg_publication WHERE puballtables AND pubinsert;\n";
 
 /// What exists under the drill's names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,6 +40,10 @@ pub(super) struct Table<'a> {
 impl Table<'_> {
     pub(super) async fn existing(&self) -> Result<Existing, Failure> {
         Ok(parse_existing(&self.psql("look for an earlier drill's table", &existing_sql()).await?))
+    }
+
+    pub(super) async fn publications(&self) -> Result<String, Failure> {
+        Ok(self.psql("look for publications", PUBLICATIONS_SQL).await?.trim().to_owned())
     }
 
     pub(super) async fn create(&self, step: &str, password: &str) -> Result<(), Failure> {

@@ -85,6 +85,15 @@ async fn until(writer: &Writer<'_>, condition: impl Fn(&Ledger) -> bool) {
     }
 }
 
+#[test]
+fn only_a_publication_of_all_tables_would_include_the_table() {
+    let server = Postgres::start();
+    server.sql("CREATE TABLE orders (); CREATE PUBLICATION named FOR TABLE orders");
+    assert_eq!(server.sql(table::PUBLICATIONS_SQL).trim(), "");
+    server.sql("CREATE PUBLICATION everything FOR ALL TABLES");
+    assert_eq!(server.sql(table::PUBLICATIONS_SQL).trim(), "everything");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn the_writer_replaces_a_hung_connection_and_a_missing_row_is_noticed() {
     let (server, session, password) = (Postgres::start(), test_server::connect().await, generate_password());

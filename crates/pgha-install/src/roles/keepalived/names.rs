@@ -4,7 +4,7 @@ use crate::roles::{haproxy, pgbouncer};
 
 pub(super) const PACKAGE: &str = "keepalived";
 pub(crate) const UNIT: &str = "pgha-keepalived.service";
-pub(super) const CONFIG: &str = "/etc/pgha/keepalived.conf";
+pub(crate) const CONFIG: &str = "/etc/pgha/keepalived.conf";
 /// Sets `ADDRESS` and `CHECK_ARGUMENTS`, for the unit, the facts script and the installer's gates.
 pub(crate) const ENVIRONMENT: &str = "/etc/pgha/virtual-ip.env";
 /// The health check of a balancer.
