@@ -23,6 +23,7 @@ use crate::monitors::fitness::local::LocalChecks;
 use crate::monitors::measurements::Measurements;
 use crate::monitors::newest_restore_test::NewestRestoreTest;
 use crate::monitors::staleness::StalenessTracker;
+use crate::monitors::virtual_ip::VirtualIpReports;
 use crate::postgres::config::files::ConfigFiles;
 use crate::postgres::datadir::history::HistoryFile;
 use crate::postgres::datadir::lineage::LineageFile;
@@ -49,6 +50,7 @@ pub(crate) struct Context {
     /// PostgreSQL is stopping or about to stop, so health checks must turn new clients away at once.
     pub(crate) stopping: Arc<AtomicBool>,
     pub(crate) balancers: Balancers,
+    pub(crate) virtual_ip: VirtualIpReports,
     pub(crate) disturbances: Arc<DisturbanceStore>,
     pub(crate) fitness: Arc<LocalChecks>,
     pub(crate) measurements: Arc<Measurements>,
@@ -97,6 +99,7 @@ impl Context {
             promises,
             stopping: Arc::default(),
             balancers: Balancers::default(),
+            virtual_ip: VirtualIpReports::default(),
             disturbances,
             fitness: Arc::default(),
             measurements: Arc::default(),

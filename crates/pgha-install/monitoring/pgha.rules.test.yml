@@ -256,6 +256,40 @@ tests:
               summary: HAProxy on main/lb1 does not reach the primary
               runbook_url: file:///usr/share/doc/pgha/docs/guides/troubleshooting.md#pghabalancernoprimary
 
+  - name: "PghaVirtualIpDown: keepalived is stopped on both balancers"
+    interval: 1m
+    input_series:
+      - series: 'pgha_finding{job="pgha", scope="main", name="db1", code="virtual_ip_down"}'
+        values: _ 1x6
+      - series: 'pgha_finding{job="pgha", scope="main", name="db1", code="virtual_ip_degraded"}'
+        values: _ 2x6
+    alert_rule_test:
+      - {alertname: PghaVirtualIpDown, eval_time: 1m50s, exp_alerts: []}
+      - alertname: PghaVirtualIpDown
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {scope: main, code: virtual_ip_down, severity: critical}
+            exp_annotations:
+              summary: The virtual IP of cluster main does not work (virtual_ip_down)
+              runbook_url: file:///usr/share/doc/pgha/docs/guides/troubleshooting.md#pghavirtualipdown
+
+  - name: "PghaVirtualIpDegraded: keepalived is stopped on both balancers"
+    interval: 1m
+    input_series:
+      - series: 'pgha_finding{job="pgha", scope="main", name="db1", code="virtual_ip_down"}'
+        values: _ 1x6
+      - series: 'pgha_finding{job="pgha", scope="main", name="db1", code="virtual_ip_degraded"}'
+        values: _ 2x6
+    alert_rule_test:
+      - {alertname: PghaVirtualIpDegraded, eval_time: 5m50s, exp_alerts: []}
+      - alertname: PghaVirtualIpDegraded
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {scope: main, code: virtual_ip_degraded, severity: warning}
+            exp_annotations:
+              summary: A balancer of cluster main cannot take over the virtual IP
+              runbook_url: file:///usr/share/doc/pgha/docs/guides/troubleshooting.md#pghavirtualipdegraded
+
   - name: "PghaPoolerDown: a standby is always down in the backend primary"
     interval: 1m
     input_series:

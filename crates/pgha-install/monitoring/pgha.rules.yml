@@ -120,6 +120,24 @@ groups:
           summary: "HAProxy on {{ $labels.scope }}/{{ $labels.name }} does not reach the primary"
           runbook_url: "file:///usr/share/doc/pgha/docs/guides/troubleshooting.md#pghabalancernoprimary"
 
+      - alert: PghaVirtualIpDown
+        expr: max by (scope, code) (pgha_finding{code=~"virtual_ip_down|virtual_ip_duplicate"})
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The virtual IP of cluster {{ $labels.scope }} does not work ({{ $labels.code }})"
+          runbook_url: "file:///usr/share/doc/pgha/docs/guides/troubleshooting.md#pghavirtualipdown"
+
+      - alert: PghaVirtualIpDegraded
+        expr: max by (scope, code) (pgha_finding{code="virtual_ip_degraded"})
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A balancer of cluster {{ $labels.scope }} cannot take over the virtual IP"
+          runbook_url: "file:///usr/share/doc/pgha/docs/guides/troubleshooting.md#pghavirtualipdegraded"
+
       - alert: PghaPoolerDown
         expr: max by (scope, name, server) (haproxy_server_status{job="pgha-haproxy", proxy="pooler", state="DOWN"}) == 1
         for: 1m
@@ -259,6 +277,7 @@ groups:
             code!~"archiving_fails|repository_unusable|backup_late|restore_test_failed|restore_test_overdue",
             code!~"archive_conflict|archive_gap|backup_damaged|backup_unrestorable|directory_closed",
             code!~"file_blocks_recovery|no_space_for_clone|role_broken|start_refused|stray_timeline",
+            code!~"virtual_ip_down|virtual_ip_duplicate|virtual_ip_degraded",
             code!~"slot_at_risk|logical_slot_lost|logical_slot_ahead|permanent_slot_fails",
             code!~"certificate_ends|connections_taken",
           })

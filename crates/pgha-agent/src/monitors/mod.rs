@@ -23,5 +23,6 @@ pub(crate) mod slot_consumers;
 mod slot_sync;
 pub(crate) mod staleness;
 pub(crate) mod stray_timelines;
+pub(crate) mod virtual_ip;
 pub(crate) mod writable_paths;
 pub(crate) mod zookeeper_leader;

@@ -23,6 +23,7 @@ use super::replication::LogWatcher;
 use super::restore_tests::RestoreTests;
 use super::slot_consumers::ConsumerWatch;
 use super::stray_timelines::TimelineWatch;
+use super::virtual_ip::VirtualIpWatch;
 use super::writable_paths::WritablePaths;
 use super::zookeeper_leader::ZooKeeperLeader;
 use crate::context::Context;
@@ -46,6 +47,7 @@ pub(crate) struct Monitors {
     readiness: Readiness,
     restore_tests: RestoreTests,
     slot_consumers: ConsumerWatch,
+    virtual_ip: VirtualIpWatch,
     writable_paths: WritablePaths,
 }
 
@@ -74,6 +76,7 @@ impl Monitors {
             readiness: Readiness::start(context)?,
             restore_tests: RestoreTests::default(),
             slot_consumers: ConsumerWatch::default(),
+            virtual_ip: VirtualIpWatch::default(),
             writable_paths: WritablePaths::default(),
         })
     }
@@ -100,6 +103,7 @@ impl Monitors {
         found.extend(self.restore_tests.poll(context, observation, documents));
         found.extend(self.slot_consumers.poll(context, observation, heartbeat, config));
         found.extend(self.zookeeper_leader.finding(observation));
+        found.extend(self.virtual_ip.poll(&context.virtual_ip, observation.now, has_lease));
         found.extend(self.writable_paths.poll(context, observation.now));
         found
     }

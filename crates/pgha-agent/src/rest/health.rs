@@ -99,6 +99,8 @@ pub(super) async fn answer<B>(
         if certified && check == Check::Primary {
             let ports = request.headers().get("x-pgha-ports").and_then(|ports| ports.to_str().ok());
             api.context.balancers.reported(from.to_canonical(), ports.unwrap_or_default());
+            let report = request.headers().get("x-pgha-virtual-ip").and_then(|report| report.to_str().ok());
+            api.context.virtual_ip.record(from.to_canonical(), report, clock::now());
         }
     }
     let may_resume = check == Check::Primary && published.service.keeps_sessions;

@@ -252,6 +252,8 @@ pub(crate) fn pooler() -> Group {
         Section::new("add-virtual-ip", pooler::setup::add_virtual_ip).after("add-balancer"),
         Section::new("virtual-ip-tls", pooler::virtual_ip::verified_tls).after("add-virtual-ip"),
         Section::new("virtual-ip-stopped-services", pooler::virtual_ip::stopped_services).after("add-virtual-ip"),
+        Section::new("virtual-ip-findings", pooler::virtual_ip_faults::stopped_keepalived).after("add-virtual-ip"),
+        Section::new("virtual-ip-outage", pooler::virtual_ip_faults::outage).after("add-virtual-ip"),
         Section::new("virtual-ip-power-loss", pooler::virtual_ip::power_loss).after("add-virtual-ip"),
         Section::new("virtual-ip-reboot", pooler::virtual_ip::planned_reboot).after("add-virtual-ip"),
         Section::new("pooled-restart", pooler::maintenance::restart),

@@ -187,6 +187,12 @@ findings! {
     /// Configuration.
     CertificateEnds { file: String, on: String } = "certificate_ends", "the certificate {file} is valid until {on}: after it expires, this member cannot connect to ZooKeeper or the other members", "run `pgha-install` to renew it; if you use your own CA, renew the CA certificate or sign the CSRs that the installer writes";
     /// Clients.
+    VirtualIpDown = "virtual_ip_down", "the virtual IP is down: no balancer that reaches the primary holds it", "read `journalctl -u pgha-keepalived` on the balancers; `pgha-install` starts their services. Meanwhile clients can use a balancer's own address";
+    /// Clients.
+    VirtualIpDuplicate { holders: String } = "virtual_ip_duplicate", "{holders} all hold the virtual IP, so its clients lose their connections repeatedly", "allow VRRP (IP protocol 112) between the balancers, and run `pgha-install` to update their peer lists";
+    /// Clients.
+    VirtualIpDegraded { balancer: String, why: String } = "virtual_ip_degraded", "{balancer} cannot serve the virtual IP: {why}", "check pgha-keepalived, HAProxy, PgBouncer and the network on that host; `pgha-install` starts its services";
+    /// Clients.
     PoolerUnreachable { balancer: NodeName, address: String, why: String } = "pooler_unreachable", "the pooler on {balancer} does not answer at {address}: {why}; its clients may get errors in a switchover or restart", "check pgha-pgbouncer@write, pgha-pgbouncer@read and HAProxy on that host, and that members can reach these ports; `pgha-install` repairs their configuration";
     PoolerLoginsFail { balancer: NodeName, address: String, why: String } = "pooler_logins_fail", "clients cannot log in to the pooler on {balancer} at {address}: {why}", "read the journal of pgha-pgbouncer@write and pgha-pgbouncer@read on that host; `pgha-install install` repairs the role, privileges and function for its password lookups";
     PoolerStarved { balancer: NodeName, address: String, role: String, database: String } = "pooler_starved", "role {role} gets no connection to database {database} from the pooler on {balancer} at {address}", "if other roles use all connections, raise pooler.busy_roles or the pool sizes in the inventory; otherwise look for refused logins in the server log";

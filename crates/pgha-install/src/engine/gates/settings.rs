@@ -56,7 +56,8 @@ impl Remote<'_> {
         }
     }
 
-    /// After a run with changes, first waits for findings about ZooKeeper to clear, because a server may just have restarted.
+    /// After a run with changes, first waits for findings about ZooKeeper or the virtual IP to clear, because a
+    /// service may just have restarted.
     pub(crate) async fn warnings(&self, after_changes: bool) -> Result<Warnings, Failure> {
         let mut agent = Agent::new(&self.session, REQUEST_TIMEOUT);
         let status = agent.query(Client::status).await.map_err(|error| self.broken(STEP, &error))?;
@@ -78,7 +79,9 @@ fn judge_pending_restart(status: Option<&PatroniStatus>) -> Verdict<(), ()> {
 }
 
 fn judge_findings(findings: Vec<FindingView>) -> Verdict<Vec<FindingView>, Vec<FindingView>> {
-    let may_clear = findings.iter().any(|finding| finding.code.starts_with("zookeeper_"));
+    let may_clear = findings
+        .iter()
+        .any(|finding| finding.code.starts_with("zookeeper_") || finding.code.starts_with("virtual_ip_"));
     if may_clear { Verdict::Pending(findings) } else { Verdict::Passed(findings) }
 }
 
@@ -121,10 +124,12 @@ mod tests {
     }
 
     #[test]
-    fn only_findings_about_zookeeper_are_given_time_to_clear() {
+    fn only_findings_about_restarted_services_are_given_time_to_clear() {
         let mut findings = recorded::in_state("refused_settings").remove(0).1.pgha.findings;
         assert!(matches!(judge_findings(findings.clone()), Verdict::Passed(_)));
-        "zookeeper_at_limit".clone_into(&mut findings[0].code);
-        assert!(matches!(judge_findings(findings), Verdict::Pending(_)));
+        for code in ["zookeeper_at_limit", "virtual_ip_down"] {
+            code.clone_into(&mut findings[0].code);
+            assert!(matches!(judge_findings(findings.clone()), Verdict::Pending(_)));
+        }
     }
 }

@@ -26,7 +26,7 @@ const LOG_FORMAT: &str = "client %ci:%cp port %f server %b/%s as %bi(%bp) state 
 /// The first bytes of a `CancelRequest`: its length and its code.
 const CANCEL_REQUEST: &str = "0000001004d2162e";
 /// The port of the relays to the agents. They listen on loopback addresses (`127.0.0.0/8`), which only this host can reach.
-/// `pgha.lua` has the same number.
+/// `pgha.lua` and `watch-virtual-ip` have the same number.
 const RELAY_PORT: u16 = 18_008;
 
 #[derive(Serialize)]
@@ -58,9 +58,17 @@ struct Values<'a> {
     /// Whether agents are checked over TLS.
     encrypted: bool,
     stats_tls: bool,
+    virtual_ip: Option<VirtualIpReport>,
     relay_port: u16,
     servers: Vec<Server>,
     pooled: Option<Pooled>,
+}
+
+/// The fixed fields of the header `X-Pgha-Virtual-Ip`.
+#[derive(Serialize)]
+struct VirtualIpReport {
+    balancer: String,
+    balancers: String,
 }
 
 #[derive(Serialize)]
@@ -148,6 +156,10 @@ pub(super) fn render(context: &HostContext<'_>, encrypted: bool) -> Result<Strin
         authority: CA_FILE,
         encrypted,
         stats_tls: has_stats_tls(context.cluster, context.all),
+        virtual_ip: context.cluster.virtual_ip.is_some().then(|| VirtualIpReport {
+            balancer: context.host.name.to_string(),
+            balancers: context.cluster.with(Role::Haproxy).map(|host| host.name.as_str()).collect::<Vec<_>>().join(","),
+        }),
         relay_port: RELAY_PORT,
         pooled: context.cluster.pooler.as_ref().map(|pooler| Pooled::of(pooler, timeouts.pooled_wait)),
         servers: context

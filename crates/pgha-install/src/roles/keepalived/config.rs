@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 
 use serde::Serialize;
 
-use super::names::{CHECK, CONFIG};
+use super::names::{CHECK, CONFIG, WATCH};
 use super::network::{client_device, vrrp_device};
 use crate::host::facts::Device;
 use crate::inventory::model::{Cluster, Host};
@@ -19,7 +19,9 @@ static KEEPALIVED_CONF: Template =
 #[derive(Serialize)]
 struct Values<'a> {
     check: String,
+    watch: String,
     priority: usize,
+    clients_weight: usize,
     router_id: u8,
     source_interface: &'a str,
     source: Ipv4Addr,
@@ -43,19 +45,30 @@ pub(super) fn render(context: &HostContext<'_>, virtual_ip: &VirtualIp) -> Resul
         // Without a peer, keepalived would advertise by multicast to every VRRP router in the subnet.
         peers.push(Peer { name: "no other balancer", address: Ipv4Addr::LOCALHOST });
     }
-    // A backup waits longer the lower its priority is, so distinct priorities keep two from taking over together.
     let position = cluster.with(Role::Haproxy).take_while(|other| other.name != host.name).count();
+    let (priority, clients_weight) = priority_and_weight(position, cluster.with(Role::Haproxy).count());
+    let interface = name(client_device(virtual_ip, facts));
     let source = vrrp_device(virtual_ip, host, facts);
     KEEPALIVED_CONF.render(&Values {
         check: format!("{CHECK} {}", check_arguments(cluster)),
-        priority: 240_usize.saturating_sub(20 * position).max(1),
+        watch: format!("{WATCH} {} {interface} {}", virtual_ip.address, check_arguments(cluster)),
+        priority,
+        clients_weight,
         router_id: virtual_ip.router_id,
         source_interface: name(source),
         source: source.map_or(Ipv4Addr::UNSPECIFIED, |device| device.address.addr()),
         peers,
         address: virtual_ip.address,
-        interface: name(client_device(virtual_ip, facts)),
+        interface,
     })
+}
+
+/// A backup waits longer the lower its priority is, so distinct priorities keep two from taking over together. The weight
+/// lifts the last balancer above the first, within keepalived's maximum of 254.
+pub(super) fn priority_and_weight(position: usize, balancers: usize) -> (usize, usize) {
+    let step = (126 / balancers.max(1)).min(20);
+    let weight = step * balancers;
+    (254 - weight - step * position, weight)
 }
 
 pub(super) fn check_arguments(cluster: &Cluster) -> String {

@@ -9,6 +9,8 @@ pub(crate) const CONFIG: &str = "/etc/pgha/keepalived.conf";
 pub(crate) const ENVIRONMENT: &str = "/etc/pgha/virtual-ip.env";
 /// The health check of a balancer.
 pub(crate) const CHECK: &str = "/usr/local/lib/pgha/check-balancer";
+/// Reports the state to HAProxy, and tells keepalived whether the address has clients.
+pub(super) const WATCH: &str = "/usr/local/lib/pgha/watch-virtual-ip";
 
 /// The units whose restart interrupts the clients of the virtual IP.
 pub(crate) const SERVING_UNITS: [&str; 4] =

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::Keepalived;
+use super::config::priority_and_weight;
 use super::names::{CONFIG, UNIT};
 use super::preflight::OPERATORS_CONFIG;
 use crate::credentials::pki::Pki;
@@ -102,6 +103,24 @@ fn vrrp_uses_the_cluster_network_and_the_address_goes_to_its_own_subnet() {
         assert!(config.contains(expected), "{config}");
     }
     assert_eq!(site.refusals(), "");
+}
+
+#[test]
+fn any_holder_with_clients_outranks_all_without() {
+    for count in 1..=20 {
+        let ((first, weight), (last, _)) = (priority_and_weight(0, count), priority_and_weight(count - 1, count));
+        assert!(last > 0 && last + weight > first && first + weight <= 254, "{count} balancers");
+    }
+}
+
+#[test]
+fn the_state_reaches_the_agents_through_haproxy() {
+    let site = Site::new(INVENTORY);
+    assert!(site.file(CONFIG).contains("/watch-virtual-ip 192.0.2.100 eth1 7000\""));
+    let haproxy = site.file("/etc/haproxy/haproxy.cfg");
+    for expected in [" hdr X-Pgha-Virtual-Ip lb1;", ";lb1,lb2\n", "bind 127.0.0.3:18008\n"] {
+        assert!(haproxy.contains(expected), "{haproxy}");
+    }
 }
 
 #[test]

@@ -9,3 +9,4 @@ pub(crate) mod setup;
 pub(crate) mod sharing;
 pub(crate) mod switchover;
 pub(crate) mod virtual_ip;
+pub(crate) mod virtual_ip_faults;

@@ -18,7 +18,7 @@ use pgha_lab::{
 use super::setup::{DIRECT_PORT, READ_PORT, SECOND_BALANCER, VIRTUAL_IP, WRITE_PORT, application, libpq};
 use crate::site::Site;
 
-const KEEPALIVED: &str = "pgha-keepalived.service";
+pub(super) const KEEPALIVED: &str = "pgha-keepalived.service";
 /// Short, because the kernel repeats a lost SYN only after a second, which would round the measurement up.
 const ATTEMPT: Duration = Duration::from_millis(250);
 /// Long enough for a balancer to pass its health check and to claim the address, if it were to.
@@ -122,19 +122,19 @@ fn at_virtual_ip(site: &Site<'_>, port: u16) -> Result<Server> {
     Ok(application(site, port)?.at((VIRTUAL_IP, port).into()))
 }
 
-fn holds(host: &Host) -> pgha_lab::Result<bool> {
+pub(super) fn holds(host: &Host) -> pgha_lab::Result<bool> {
     Ok(!host.run(&format!("ip -oneline address show to {VIRTUAL_IP}"))?.trim().is_empty())
 }
 
 /// The only holder, and the other balancer.
-fn balancers(site: &Site<'_>) -> Result<(Host, Host)> {
+pub(super) fn balancers(site: &Site<'_>) -> Result<(Host, Host)> {
     let (first, second) = (site.lab.host(BALANCER)?, site.lab.host(SECOND_BALANCER)?);
     let held = [holds(&first)?, holds(&second)?];
     ensure!(held[0] != held[1], "not exactly one balancer holds the address: {held:?}");
     Ok(if held[0] { (first, second) } else { (second, first) })
 }
 
-fn await_holding(host: &Host) -> Result<()> {
+pub(super) fn await_holding(host: &Host) -> Result<()> {
     let check = || Ok(if holds(host)? { Ok(()) } else { Err(format!("{} does not hold it", host.name())) });
     Ok(until("the move of the virtual IP", CONVERGED, check)?)
 }
@@ -154,7 +154,7 @@ fn await_login(server: &Server) -> Result<()> {
 }
 
 /// Watches that `host` remains the only holder.
-fn stays_on(site: &Site<'_>, host: &Host) -> Result<()> {
+pub(super) fn stays_on(site: &Site<'_>, host: &Host) -> Result<()> {
     let started = Instant::now();
     while started.elapsed() < TAKEOVER {
         let (holder, _) = balancers(site)?;
