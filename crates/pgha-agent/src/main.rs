@@ -74,6 +74,11 @@ enum Command {
         #[arg(long, default_value = "/etc/pgha/agent.toml")]
         config: PathBuf,
     },
+    /// Check or claim the S3 repository (used by `pgha-install`).
+    S3 {
+        #[command(subcommand)]
+        command: archive::s3::cli::Command,
+    },
     /// Restore a backup beside this member's data (used by `pgha-install restore`).
     ///
     /// Run it as the owner of the data directory. It prints one line of JSON: {"ok": ...}, or {"refused": ...} with exit
@@ -116,6 +121,7 @@ fn main() -> ExitCode {
         Command::CheckConfig { config } => program::check_config(&config),
         Command::Forget { cluster, config } => program::with_config(&config, |config| forget(&config, &cluster)),
         Command::RecordSlots { config } => program::with_config(&config, |config| record_slots(&config)),
+        Command::S3 { command } => program::outcome(archive::s3::cli::execute(&command)),
         Command::Restore { command, config } => {
             program::with_config(&config, |config| restore::cli::execute(command, config))
         }

@@ -39,6 +39,7 @@ fn blueprint(cluster: Cluster, keep: &Path) -> Blueprint {
             machine: None,
         },
         leaving: Leaving::default(),
+        claim: pgha_install::roles::Claim::default(),
         cluster,
     }
 }

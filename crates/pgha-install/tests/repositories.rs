@@ -38,6 +38,7 @@ fn blueprint(keys: &str, secrets: &str) -> Blueprint {
         pki: Pki::load(&path, &cluster, &registry::certificates(&cluster)).unwrap(),
         programs: Programs { agent: program(), guard: program(), pghactl: program(), machine: None },
         leaving: Leaving::default(),
+        claim: pgha_install::roles::Claim::default(),
         cluster,
     }
 }
@@ -144,4 +145,49 @@ fn only_new_s3_settings_are_tested() {
     assert!(!is_tested(&format!("processes = 8\nkeep_full = 5\n{S3}"), CREDENTIALS));
     assert!(is_tested(S3, &CREDENTIALS.replace("hunter2", "other")));
     assert!(is_tested(&format!("{S3}path = '/other'"), CREDENTIALS));
+}
+
+/// The member's plan, if the hosts have these files.
+fn plan_with(blueprint: &Blueprint, member: &[(&str, &str)], archive_host: &[(&str, &str)]) -> HostPlan {
+    let all = [("db1", member), ("backup", archive_host)].map(|(name, files)| {
+        let fact = |text: &str| FileFact { text: Some(text.to_owned()), ..FileFact::default() };
+        let files = files.iter().map(|&(path, text)| (path.to_owned(), fact(text))).collect();
+        (name.to_owned(), Facts { files, ..Facts::default() })
+    });
+    HostPlan::make(blueprint, &blueprint.cluster.hosts[MEMBER], &BTreeMap::from(all)).unwrap()
+}
+
+#[test]
+fn the_owner_id_comes_from_the_hosts_and_not_from_the_inventory() {
+    let claims = |plan: HostPlan, expected: &str| {
+        let item = plan.items.into_iter().find(|item| item.id == "command claim-repository").unwrap();
+        let shown = serde_json::to_string(&item.change.operation).unwrap();
+        assert!(shown.contains(expected), "{expected}: {shown}");
+        assert_eq!(item.change.danger.is_some(), expected.ends_with("any"));
+    };
+    let mut copy = blueprint(S3, CREDENTIALS);
+    assert_ne!(copy.claim.new_id, blueprint(S3, CREDENTIALS).claim.new_id);
+    let new = format!("--owner={} --scope=empty", copy.claim.new_id);
+    let id = ("/var/lib/pgha-repository/owner", "abc\n");
+    let manifest = (pgha_install::host::manifest::PATH, r#"{"installation":"x","cluster":"main","resources":{}}"#);
+    claims(plan_with(&copy, &[], &[]), &new);
+    // A host that was removed from the owner; a survivor; all members after `destroy`.
+    claims(plan_with(&copy, &[], &[id]), &new);
+    claims(plan_with(&copy, &[], &[id, manifest]), "--owner=abc ");
+    claims(plan_with(&copy, &[id], &[]), "--owner=abc ");
+    // An earlier release has installed it with this path, or with another.
+    let config = text(&plan(&copy, MEMBER, None), CONFIG);
+    claims(plan_with(&copy, &[(CONFIG, config.as_str())], &[]), "--scope=unowned");
+    claims(plan_with(&copy, &[(CONFIG, config.replace("=/pgha", "=/pgha2").as_str())], &[]), &new);
+    copy.claim.takes_over = true;
+    claims(plan_with(&copy, &[], &[]), "--scope=any");
+}
+
+#[test]
+fn the_agent_is_installed_before_it_checks_s3() {
+    for host in [MEMBER, ARCHIVE_HOST] {
+        let plan = plan(&blueprint(S3, CREDENTIALS), host, None);
+        let position = |path: &str| files(&plan).position(|file| file.path == path).unwrap();
+        assert!(position("/usr/local/bin/pgha-agent") < position(CONFIG));
+    }
 }

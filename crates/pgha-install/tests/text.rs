@@ -44,6 +44,7 @@ fn blueprint(cluster: Cluster, inventory: &Path) -> Blueprint {
         pki: Pki::load(inventory, &cluster, &registry::certificates(&cluster)).unwrap(),
         programs: Programs { agent: program(), guard: program(), pghactl: program(), machine: None },
         leaving: Leaving::default(),
+        claim: pgha_install::roles::Claim::default(),
         cluster,
     }
 }

@@ -79,6 +79,8 @@ pub(crate) struct Stanza {
     /// For each repository, one for each database that had this name, the newest last.
     archive: Vec<Wal>,
     backup: Vec<Entry>,
+    #[serde(default)]
+    db: Vec<Identity>,
     pub(super) repo: Vec<Repo>,
     status: Status,
 }
@@ -91,6 +93,11 @@ impl Stanza {
     /// The numbers of its repositories, in ascending order.
     pub(crate) fn repositories(&self) -> Vec<u32> {
         self.repo.iter().map(|repo| repo.key).collect()
+    }
+
+    /// The system identifiers of all databases that have had this name.
+    pub(super) fn system_ids(&self) -> Vec<u64> {
+        self.db.iter().map(|identity| identity.system_id).collect()
     }
 
     /// The WAL of the newest database in a repository.
@@ -140,6 +147,12 @@ pub(super) struct Database {
     id: u32,
     #[serde(rename = "repo-key")]
     repository: u32,
+}
+
+#[derive(Debug, Deserialize)]
+struct Identity {
+    #[serde(rename = "system-id")]
+    system_id: u64,
 }
 
 /// A backup.

@@ -8,3 +8,4 @@ pub(crate) mod gap;
 pub(crate) mod info;
 pub(crate) mod listing;
 pub(crate) mod pgbackrest;
+pub(crate) mod s3;

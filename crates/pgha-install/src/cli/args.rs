@@ -93,6 +93,10 @@ pub(crate) struct Cli {
     #[arg(long, global = true)]
     pub(crate) force: bool,
 
+    /// Become the owner of the S3 repository, after every host of its cluster is permanently lost
+    #[arg(long)]
+    pub(crate) take_over_repository: bool,
+
     /// Accept unknown host keys and record them; a changed key is still rejected
     #[arg(long, global = true)]
     pub(crate) accept_host_key: bool,

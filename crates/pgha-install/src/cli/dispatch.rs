@@ -60,7 +60,7 @@ fn options(cli: &Cli) -> Options {
 
 async fn dispatch(context: &Context, cli: &Cli) -> Result<Outcome, CommandError> {
     match &cli.verb {
-        None => install::run(context).await,
+        None => install::run(context, cli.take_over_repository).await,
         Some(Verb::Local(verb)) => local(verb, cli),
         Some(Verb::Check { .. }) => check::run(context).await,
         Some(Verb::Status { .. }) => status::run(context).await,

@@ -9,7 +9,7 @@ use pgha_core::postgres::version::PgVersion;
 use pgha_core::types::name::{ClusterName, NodeName};
 use pgha_core::types::time::Millis;
 
-use super::backups::Backups;
+use super::backups::{Backups, S3};
 use super::legacy_access::LegacyAccess;
 use super::pooler::Pooler;
 use super::repository::Repository;
@@ -227,6 +227,11 @@ pub fn endpoint(address: &str, port: u16) -> String {
 }
 
 impl Cluster {
+    /// Its S3 repository.
+    pub fn s3(&self) -> Option<&S3> {
+        self.backups()?.s3.as_ref()
+    }
+
     /// The hosts with a role, in the order of the inventory.
     pub fn with(&self, role: Role) -> impl Iterator<Item = &Host> {
         self.hosts.iter().filter(move |host| host.has(role))

@@ -48,6 +48,7 @@ fn blueprint(cluster: Cluster) -> Blueprint {
             machine: Some("x86_64"),
         },
         leaving: Leaving::default(),
+        claim: crate::roles::Claim::default(),
         cluster,
     }
 }

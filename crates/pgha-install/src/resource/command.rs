@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::change::{Change, ChangeKind};
+use super::change::{Change, ChangeKind, Danger};
 use super::interface::{Preceding, Resource};
 use crate::host::facts::{Facts, Probes};
 use crate::host::operation::Operation;
@@ -20,6 +20,7 @@ pub struct Command {
     needed: Guard,
     script: String,
     timeout: Duration,
+    loss: Option<String>,
 }
 
 impl std::fmt::Debug for Command {
@@ -44,6 +45,7 @@ impl Command {
             needed: Arc::new(needed),
             script: script.into(),
             timeout: Duration::from_secs(60),
+            loss: None,
         }
     }
 
@@ -58,6 +60,13 @@ impl Command {
     #[must_use]
     pub fn unit(mut self, unit: &str) -> Self {
         self.units.push(unit.to_owned());
+        self
+    }
+
+    /// What may be lost, if the operator must confirm that.
+    #[must_use]
+    pub fn risks(mut self, loss: Option<String>) -> Self {
+        self.loss = loss;
         self
     }
 
@@ -87,7 +96,7 @@ impl Resource for Command {
                 unit: self.units.first().cloned(),
                 timeout: self.timeout,
             };
-            Change::new(ChangeKind::Create, script)
+            Change::new(ChangeKind::Create, script).with_danger(self.loss.clone().map(Danger::Loss))
         })
     }
 }

@@ -25,6 +25,23 @@ pub struct Blueprint {
     pub pki: Pki,
     /// pgha's binaries.
     pub programs: Programs,
+    /// How this run claims the S3 repository.
+    pub claim: Claim,
+}
+
+/// How a run makes the cluster the owner of its S3 repository.
+#[derive(Debug)]
+pub struct Claim {
+    /// The owner ID of a cluster that has none yet. It is never stored on the control node, whose files get copied.
+    pub new_id: String,
+    /// Whether it replaces another owner.
+    pub takes_over: bool,
+}
+
+impl Default for Claim {
+    fn default() -> Self {
+        Self { new_id: format!("{:032x}", rand::random::<u128>()), takes_over: false }
+    }
 }
 
 impl Blueprint {

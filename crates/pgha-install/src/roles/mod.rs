@@ -25,7 +25,7 @@ pub mod template;
 mod tls_migration;
 pub(crate) mod zookeeper;
 
-pub use blueprint::{Blueprint, HostContext};
+pub use blueprint::{Blueprint, Claim, HostContext};
 pub use descriptor::{Descriptor, HealthCheck};
 pub use haproxy::HAPROXY_DEFAULTS;
 pub use pgbouncer::lookup::LookupChange;

@@ -48,6 +48,7 @@ impl Planned {
             pki: Pki::load(&path, &cluster, &registry::certificates(&cluster)).unwrap(),
             programs: Programs { agent: program(), guard: program(), pghactl: program(), machine: None },
             leaving: Leaving::default(),
+            claim: pgha_install::roles::Claim::default(),
             cluster,
         };
         Self { blueprint, facts }

@@ -12,7 +12,7 @@ use crate::credentials::secrets::Secrets;
 use crate::inventory;
 use crate::inventory::model::{Cluster, Host, Leaving};
 use crate::roles::binaries::Programs;
-use crate::roles::{Blueprint, registry};
+use crate::roles::{Blueprint, Claim, registry};
 
 const FETCH_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -42,6 +42,7 @@ impl Context {
             pki: self.pki(&cluster)?,
             cluster,
             leaving,
+            claim: Claim::default(),
         })
     }
 

@@ -51,6 +51,7 @@ impl Site {
             pki: Pki::load(path, &cluster, &registry::certificates(&cluster)).unwrap(),
             programs: Programs { agent: program(), guard: program(), pghactl: program(), machine: None },
             leaving: Leaving::default(),
+            claim: crate::roles::Claim::default(),
             cluster,
         };
         Self { blueprint, all }

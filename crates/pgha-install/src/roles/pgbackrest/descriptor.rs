@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::names::{BACKUP_TIMER, CA_FILE, CERTIFICATE, CERTIFICATE_FILE, CONFIG, KEY_FILE, PACKAGE, REPOSITORY, UNIT};
+use super::names::{
+    BACKUP_TIMER, CA_FILE, CERTIFICATE, CERTIFICATE_FILE, CONFIG, KEY_FILE, OWNER_DIRECTORY, OWNER_FILE, PACKAGE,
+    REPOSITORY, UNIT,
+};
 use super::version_skew::version_skew;
 use super::{config, minimum_version, preflight, repository, resources, s3, stanza_version};
 use crate::credentials::pki::{Authority, Subject};
@@ -80,6 +83,7 @@ impl Descriptor for Pgbackrest {
 
     fn probe(&self, blueprint: &Blueprint, _host: &Host, probes: &mut Probes) {
         probes.files.extend(stanza_version::wal_directories(&blueprint.cluster).map(|(_, path)| path));
+        probes.read(OWNER_FILE);
         probes.disks.insert(REPOSITORY.to_owned());
         probes.certificates.insert(CERTIFICATE_FILE.to_owned());
     }
@@ -107,7 +111,8 @@ impl Descriptor for Pgbackrest {
     }
 
     fn data_directories(&self, cluster: &Cluster, _facts: &Facts) -> Vec<String> {
-        repository::directories(cluster.name.as_str()).into()
+        let owner = cluster.s3().map(|_| OWNER_DIRECTORY.to_owned());
+        repository::directories(cluster.name.as_str()).into_iter().chain(owner).collect()
     }
 
     fn replacement_notice(&self, old: &Host, new: &str) -> Option<String> {

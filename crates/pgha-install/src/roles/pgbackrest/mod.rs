@@ -5,6 +5,7 @@ mod config;
 mod descriptor;
 pub(super) mod minimum_version;
 pub(crate) mod names;
+mod owner;
 mod preflight;
 mod repository;
 mod resources;

@@ -15,6 +15,9 @@ pub(super) const REPOSITORY: &str = "/var/lib/pgbackrest";
 pub(super) const LIB: &str = "/usr/local/lib/pgha";
 /// The ID of the command that creates the stanza.
 pub(super) const STANZA_COMMAND: &str = "stanza";
+/// Holds the cluster's owner ID. Like the data, it outlasts an uninstallation.
+pub(in crate::roles) const OWNER_DIRECTORY: &str = "/var/lib/pgha-repository";
+pub(super) const OWNER_FILE: &str = "/var/lib/pgha-repository/owner";
 pub(in crate::roles) const S3_CA_FILE: &str = "/etc/pgbackrest/tls/s3-ca.crt";
 pub(super) const TLS: &str = "/etc/pgbackrest/tls";
 pub(super) const CA_FILE: &str = "/etc/pgbackrest/tls/ca.crt";

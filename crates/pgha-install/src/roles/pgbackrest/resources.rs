@@ -6,7 +6,7 @@ use super::names::{
     CA_FILE, CERTIFICATE, CERTIFICATE_FILE, CONFIG, KEY_FILE, LIB, PASSPHRASE, REPOSITORY, STANZA_COMMAND, TLS, UNIT,
 };
 use super::repository::archive_info;
-use super::{backup_schedule, config, restore_units, s3, session};
+use super::{backup_schedule, config, owner, restore_units, s3, session};
 use crate::credentials::pki::Authority;
 use crate::inventory::Role;
 use crate::inventory::backups::Backups;
@@ -35,7 +35,7 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     steps.file(File::public(CERTIFICATE_FILE, pair.certificate).without_diff());
     // pgBackRest refuses a key that others may read.
     steps.file(File::public(KEY_FILE, pair.key).without_diff().owned(0o600, "postgres", "postgres"));
-    if context.host.has(Role::Archive) || backups.s3.is_some() {
+    if context.host.has(Role::Archive) {
         steps.directory(LIB, 0o755, "root", "root");
     }
     let config = config::render(context, repository_host, backups)?;
@@ -46,6 +46,9 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         file = s3::add(context, repository, &config, file, steps);
     }
     steps.file(file);
+    if let Some(repository) = &backups.s3 {
+        owner::add(context, repository, steps);
+    }
     steps.file(File::public(SERVER_ENVIRONMENT, session::environment(context.cluster.version) + "\n"));
     steps.file(File::public(
         format!("/etc/systemd/system/{UNIT}"),
@@ -75,7 +78,7 @@ fn create_stanza(stanza: &str, backups: &Backups, steps: &mut StepBuilder) {
     let mut script = format!(
         "runuser -u postgres -- pgbackrest --config={CONFIG} --stanza={stanza} --log-level-stderr=warn stanza-create"
     );
-    let record = backups.s3.as_ref().map(s3::stanza_record);
+    let record = backups.s3.as_ref().map(owner::stanza_record);
     if let Some(record) = &record {
         script = format!("{script} && install -D --mode=600 /dev/null {record}");
     }

@@ -2,16 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use super::names::{CONFIG, LIB, S3_CA_FILE};
+use super::names::{CONFIG, S3_CA_FILE};
+use super::owner;
 use crate::credentials::secrets::{S3_ACCESS_KEY, S3_SECRET_KEY};
-use crate::host::content::Content;
-use crate::host::manifest;
 use crate::inventory::backups::S3;
 use crate::resource::File;
 use crate::roles::blueprint::{Blueprint, HostContext};
 use crate::roles::descriptor::{Findings, Refusal};
 use crate::roles::steps::StepBuilder;
-use crate::ssh::quote;
 
 /// The starts of the configuration lines that plans hide.
 pub(super) const SECRET_LINES: [&str; 3] = ["repo2-s3-key=", "repo2-s3-key-secret=", "repo2-cipher-pass="];
@@ -20,17 +18,12 @@ pub(super) const SECRET_LINES: [&str; 3] = ["repo2-s3-key=", "repo2-s3-key-secre
 ///
 /// Only new S3 settings are checked, so that an outage of the object store blocks no other change.
 pub(super) fn add(context: &HostContext<'_>, s3: &S3, config: &str, file: File, steps: &mut StepBuilder) -> File {
-    let script = format!("{LIB}/check-s3");
-    steps.file(File::public(&script, include_str!("../../../../../units/lib/check-s3")).owned(0o755, "root", "root"));
-    let data_dir = context.facts.data_dir.as_ref().map_or_else(|| context.cluster.data_dir(), |dir| dir.path.clone());
-    let check = |config: &str| {
-        format!("runuser -u postgres -- {script} {config} {} {}", context.cluster.name, quote(&data_dir))
-    };
+    let check = |config: &str| owner::command(context, s3, "check", config);
     let installed = context.facts.files.get(CONFIG).and_then(|file| file.text.as_deref());
     let is_unchanged = installed.is_some_and(|installed| access_settings(installed) == access_settings(config));
     if let Some(ca) = &s3.ca {
         let ca = File::public(S3_CA_FILE, &ca.pem).without_diff();
-        let with_new_ca = format!("{} --repo2-storage-ca-file=\"$new\"", check(CONFIG));
+        let with_new_ca = format!("{} --ca-file=\"$new\"", check(CONFIG));
         steps.file(if is_unchanged { ca.checked_by(&with_new_ca) } else { ca });
     } else {
         steps.packages(&["ca-certificates"]);
@@ -40,11 +33,6 @@ pub(super) fn add(context: &HostContext<'_>, s3: &S3, config: &str, file: File, 
 
 fn access_settings(config: &str) -> BTreeSet<&str> {
     config.lines().filter(|line| line.starts_with("repo2-") && !line.starts_with("repo2-retention")).collect()
-}
-
-/// A file on the archive host that records that the stanza was created at this location. Facts cannot see the bucket.
-pub(super) fn stanza_record(s3: &S3) -> String {
-    format!("{}/s3-stanza.{}", manifest::DIRECTORY, Content::new(s3.location().into_bytes()).sum())
 }
 
 /// The credentials are the only secrets that the installer cannot generate.

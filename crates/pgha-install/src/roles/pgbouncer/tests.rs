@@ -44,6 +44,7 @@ fn blueprint(keys: &str) -> Blueprint {
         pki: Pki::load(&path, &cluster, &registry::certificates(&cluster)).unwrap(),
         programs: Programs { agent: program(), guard: program(), pghactl: program(), machine: None },
         leaving: Leaving::default(),
+        claim: crate::roles::Claim::default(),
         cluster,
     }
 }

@@ -17,6 +17,7 @@ use crate::roles::descriptor::{
     Credential, Descriptor, Findings, HealthCheck, Importance, Interruption, ManagedRestart, Port, Service, State,
     StatusColumn, StopOrder,
 };
+use crate::roles::pgbackrest::names::OWNER_DIRECTORY;
 use crate::roles::steps::{Phase, StepBuilder};
 use crate::roles::template::RenderError;
 
@@ -175,7 +176,8 @@ impl Descriptor for Postgres {
         // The data directory may be a symbolic link.
         let target = facts.data_dir.as_ref().map(|dir| dir.path.clone()).filter(|path| !path.starts_with(&data_dir));
         let external = cluster.wal_dir.iter().chain(&cluster.tablespaces).cloned();
-        [data_dir].into_iter().chain(target).chain(external).chain([STATE.to_owned()]).collect()
+        let owner = cluster.s3().map(|_| OWNER_DIRECTORY.to_owned());
+        [data_dir].into_iter().chain(target).chain(external).chain([STATE.to_owned()]).chain(owner).collect()
     }
 
     fn runtime_directories(&self) -> &'static [&'static str] {

@@ -130,8 +130,9 @@ fn recover(site: &Site<'_>, cluster: &Cluster<'_>, table: &str, inventory: &str)
     ensure!(left.is_empty(), "the local repository has survived: {left}");
     fs::write(site.inventory(), inventory)?;
     fs::remove_dir_all(site.file("lab.pki"))?;
-    let output = install(site)?;
-    ensure!(output.contains("it will be restored from the latest backup"), "{output}");
+    let run = site.install(&site.inventory(), &["--yes", "--take-over-repository"])?;
+    let output = run.text;
+    ensure!(run.code == Some(0) && output.contains("it will be restored from the latest backup"), "{output}");
     let primary = cluster.await_complete(LIMIT)?.primary;
     let rows = value(cluster, &format!("SELECT count(*)::text FROM {table}"))?;
     ensure!(rows == "1000", "{table} has {rows} rows");

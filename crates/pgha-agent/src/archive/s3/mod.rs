@@ -1,0 +1,6 @@
+//! `pgha-agent s3`: tests the settings of the S3 repository, and records which cluster owns it.
+
+mod bucket;
+mod cause;
+pub(crate) mod cli;
+mod owner;

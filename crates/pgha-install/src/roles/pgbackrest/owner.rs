@@ -1,0 +1,91 @@
+//! The ID by which a cluster owns its S3 repository. The hosts hold it, so a copied inventory does not have it.
+
+use std::time::Duration;
+
+use super::names::{CONFIG, OWNER_DIRECTORY, OWNER_FILE};
+use crate::host::content::Content;
+use crate::host::facts::Facts;
+use crate::host::manifest::{self, Manifest};
+use crate::inventory::Role;
+use crate::inventory::backups::S3;
+use crate::resource::Command;
+use crate::roles::blueprint::HostContext;
+use crate::roles::postgres::names::AGENT_BINARY;
+use crate::roles::steps::{Phase, StepBuilder};
+use crate::ssh::quote;
+
+/// Hosts store the ID one phase before the claim, so that an interrupted run never leaves an owner that no host knows.
+pub(super) fn add(context: &HostContext<'_>, s3: &S3, steps: &mut StepBuilder) {
+    let (id, location) = (id(context), s3.location());
+    let script = format!(
+        "install -d --mode=755 {OWNER_DIRECTORY} && echo {id} > {OWNER_FILE} && chmod 644 {OWNER_FILE} \
+         && sync {OWNER_FILE} {OWNER_DIRECTORY}"
+    );
+    let is_new = stored_id(context.facts) != Some(id);
+    steps.add(Phase::Prepare, Command::new("owner-id", "store the cluster's owner ID", script, move |_, _| is_new));
+
+    // Facts cannot see the bucket. This record lets later runs proceed while the object store is down.
+    let record = record("s3-claim", s3);
+    let script = format!("{} && install -D --mode=600 /dev/null {record}", command(context, s3, "claim", CONFIG));
+    let takes_over = context.blueprint.claim.takes_over;
+    let is_needed = takes_over || is_new || !context.facts.files.contains_key(&record);
+    let loss = takes_over.then(|| {
+        format!("this cluster takes over {location}: if its owner still runs, the two will damage each other's backups")
+    });
+    let claim =
+        Command::new("claim-repository", format!("claim the repository {location}"), script, move |_, _| is_needed);
+    steps.add(Phase::Services, claim.reads_files([record]).risks(loss).timeout(Duration::from_secs(120)));
+}
+
+/// The command line of `pgha-agent s3`. `config` is a shell word.
+pub(super) fn command(context: &HostContext<'_>, s3: &S3, verb: &str, config: &str) -> String {
+    let scope = if context.blueprint.claim.takes_over {
+        "any"
+    } else if context.all.values().any(|facts| has_used(facts, s3)) {
+        "unowned"
+    } else {
+        "empty"
+    };
+    let data_dir = context.facts.data_dir.as_ref().map_or_else(|| context.cluster.data_dir(), |dir| dir.path.clone());
+    let host = format!("{} ({})", context.host.name, context.host.cluster_address);
+    format!(
+        "runuser -u postgres -- {AGENT_BINARY} s3 {verb} --pgbackrest-config={config} --stanza={} --data-dir={} --host={} \
+         --owner={} --scope={scope}",
+        context.cluster.name,
+        quote(&data_dir),
+        quote(&host),
+        id(context)
+    )
+}
+
+/// A file on the archive host that records that the stanza was created at this location.
+pub(super) fn stanza_record(s3: &S3) -> String {
+    record("s3-stanza", s3)
+}
+
+fn record(kind: &str, s3: &S3) -> String {
+    format!("{}/{kind}.{}", manifest::DIRECTORY, Content::new(s3.location().into_bytes()).sum())
+}
+
+/// One installed host proves the ID. Otherwise all members must have it, as after `destroy` or an interrupted first run: a
+/// single one may have been removed from a cluster that still runs.
+fn id<'a>(context: &HostContext<'a>) -> &'a str {
+    let (all, blueprint) = (context.all, context.blueprint);
+    let installed = all.values().filter(|facts| Manifest::of(facts).is_some()).find_map(stored_id);
+    let mut members = context.cluster.with(Role::Postgres).map(|host| all.get(host.name.as_str()).and_then(stored_id));
+    let common = members.next().flatten().filter(|first| members.all(|other| other == Some(*first)));
+    installed.or(common).unwrap_or(blueprint.claim.new_id.as_str())
+}
+
+fn stored_id(facts: &Facts) -> Option<&str> {
+    let id = facts.files.get(OWNER_FILE)?.text.as_deref()?.trim();
+    (!id.is_empty() && id.bytes().all(|byte| byte.is_ascii_alphanumeric())).then_some(id)
+}
+
+/// A host gets a configuration only after the check has accepted its location.
+fn has_used(facts: &Facts, s3: &S3) -> bool {
+    let config = facts.files.get(CONFIG).and_then(|file| file.text.as_deref()).unwrap_or_default();
+    let has = |key: &str, value: &str| config.lines().any(|line| line.split_once('=') == Some((key, value)));
+    facts.files.contains_key(&stanza_record(s3))
+        || (has("repo2-s3-endpoint", &s3.endpoint) && has("repo2-s3-bucket", &s3.bucket) && has("repo2-path", &s3.path))
+}
