@@ -74,6 +74,14 @@ enum Command {
         #[arg(long, default_value = "/etc/pgha/agent.toml")]
         config: PathBuf,
     },
+    /// Create the data of a new cluster from another cluster's repository (used by `pgha-install`).
+    Clone {
+        /// File with the request, in JSON.
+        request: PathBuf,
+        /// Configuration file.
+        #[arg(long, default_value = "/etc/pgha/agent.toml")]
+        config: PathBuf,
+    },
     /// Check or claim the S3 repository (used by `pgha-install`).
     S3 {
         #[command(subcommand)]
@@ -121,6 +129,9 @@ fn main() -> ExitCode {
         Command::CheckConfig { config } => program::check_config(&config),
         Command::Forget { cluster, config } => program::with_config(&config, |config| forget(&config, &cluster)),
         Command::RecordSlots { config } => program::with_config(&config, |config| record_slots(&config)),
+        Command::Clone { request, config } => {
+            program::with_config(&config, |config| restore::clone::command::execute(config, &request))
+        }
         Command::S3 { command } => program::outcome(archive::s3::cli::execute(&command)),
         Command::Restore { command, config } => {
             program::with_config(&config, |config| restore::cli::execute(command, config))

@@ -191,3 +191,33 @@ fn the_agent_is_installed_before_it_checks_s3() {
         assert!(position("/usr/local/bin/pgha-agent") < position(CONFIG));
     }
 }
+
+const CLONE: &str = "[clone]\ncluster = 'production'\ns3 = { endpoint = 's3.example.com', bucket = 'backups' }\n";
+
+#[test]
+fn access_to_the_source_of_a_clone_is_separate_and_temporary() {
+    let staging = blueprint(CLONE, "clone_s3_access_key = 'hunter1'\nclone_s3_secret_key = 'hunter2'\n");
+    let new = plan_with(&staging, &[], &[]);
+    assert!(text(&new, "/clone.conf").contains("repo2-s3-key-secret=hunter2\n"));
+    assert!(!text(&new, CONFIG).contains("repo2") && !serde_json::to_string(&new).unwrap().contains("hunter"));
+    let position = |id: &str| new.items.iter().position(|item| item.id == id).unwrap();
+    assert!(position("command clone") < position("unit pgha-agent.service"));
+
+    let version = format!("{}/PG_VERSION", staging.cluster.data_dir());
+    let done = plan_with(&staging, &[(version.as_str(), "15")], &[]);
+    let left: Vec<&str> = done.items.iter().map(|item| item.id.as_str()).filter(|id| id.contains("clone")).collect();
+    assert_eq!(left, ["file /etc/pgbackrest/clone.source"]);
+}
+
+#[test]
+fn an_invalid_clone_is_refused() {
+    for (keys, cause) in [
+        (format!("{S3}{CLONE}"), "would write to its source's repository"),
+        (format!("{CLONE}time = '2026-01-31 12:00:00'"), "invalid clone.time"),
+        (CLONE.replace("production", "a/b"), "invalid clone.cluster"),
+        (CLONE.replace("backups", "a b"), "invalid clone.s3.bucket"),
+    ] {
+        let error = inventory::parse("t", &format!("{HOSTS}{keys}")).unwrap_err().to_string();
+        assert!(error.contains(cause), "{keys}: {error}");
+    }
+}

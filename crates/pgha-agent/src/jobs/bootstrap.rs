@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use pgha_core::observation::DataDirHistory;
-use pgha_core::restore::{Backup, Branch, Refusal};
+use pgha_core::restore::{Backup, Branch, CloneRequest, Refusal};
 use pgha_host::files;
 
 use super::error::JobError;
@@ -36,6 +36,12 @@ pub(crate) async fn bootstrap(context: Arc<Context>) -> Result<(), JobError> {
     let disk = step(|| FileSystems::around(&new)).await.map_err(JobError::file(&new))?;
     match newest_backup(&context).await? {
         Some(backup) => backup.restore(&context, &new).await?,
+        None if step(|| is_clone(&context)).await => {
+            return Err(JobError::environment(
+                "no member has data, and the inventory has [clone], so no empty cluster is created: run pgha-install"
+                    .to_owned(),
+            ));
+        }
         None => initdb(&context, &new).await?,
     }
     // Once more for its WAL, which may be on another disk.
@@ -47,6 +53,10 @@ pub(crate) async fn bootstrap(context: Arc<Context>) -> Result<(), JobError> {
     }
     step(|| std::fs::rename(&new, data_dir)).await.map_err(JobError::file(data_dir))?;
     step(|| files::sync_parent(data_dir)).await.map_err(JobError::file(data_dir))
+}
+
+fn is_clone(context: &Context) -> bool {
+    Pgbackrest::of(&context.config).is_ok_and(|it| it.config.with_file_name(CloneRequest::MARKER).exists())
 }
 
 /// The backup from which a cluster without data is restored.

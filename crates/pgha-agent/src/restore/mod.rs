@@ -6,6 +6,7 @@
 
 mod backup;
 pub(crate) mod cli;
+pub(crate) mod clone;
 mod cluster;
 pub(crate) mod install;
 mod layout;

@@ -6,6 +6,7 @@
 mod branch;
 mod catalog;
 mod choice;
+mod clone_request;
 mod copy_state;
 mod coverage;
 mod history_file;
@@ -20,6 +21,7 @@ mod time;
 
 pub use branch::Branch;
 pub use catalog::{Backup, BackupKind, Catalog, Gap, Repository, Span, Window};
+pub use clone_request::CloneRequest;
 pub use copy_state::{Commit, Connection, CopyId, CopyState, Phase, Progress, Purpose};
 pub use history_file::{HistoryFile, RestoreMark};
 pub use listing::{Listing, RepositoryListing};

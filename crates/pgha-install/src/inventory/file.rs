@@ -38,8 +38,8 @@ pub fn load_text(path: &Path, text: &str) -> Result<Cluster, InventoryError> {
     if let Some(key) = cluster.repository.as_mut().and_then(|repository| repository.key.as_mut()) {
         key.read().map_err(|why| InventoryError::RepositoryKey { path: key.path.clone(), why })?;
     }
-    if let Some(ca) = s3_ca(&mut cluster) {
-        *ca = read_ca(ca.path.clone())?;
+    for (section, ca) in s3_cas(&mut cluster) {
+        *ca = read_ca(section, ca.path.clone())?;
     }
     Ok(cluster)
 }
@@ -56,7 +56,7 @@ pub(crate) fn load_without_files(path: &Path, text: &str) -> Result<Cluster, Inv
     if let Some(key) = cluster.repository.as_mut().and_then(|repository| repository.key.as_mut()) {
         key.path = directory.join(&key.path);
     }
-    if let Some(ca) = s3_ca(&mut cluster) {
+    for (_, ca) in s3_cas(&mut cluster) {
         ca.path = directory.join(&ca.path);
     }
     // The key for the hosts usually works on their jump hosts, too.
@@ -70,20 +70,22 @@ pub(crate) fn load_without_files(path: &Path, text: &str) -> Result<Cluster, Inv
     Ok(cluster)
 }
 
-fn s3_ca(cluster: &mut Cluster) -> Option<&mut CaFile> {
-    let Archive::Pgbackrest { backups, .. } = &mut cluster.archive else { return None };
-    backups.s3.as_mut()?.ca.as_mut()
+/// Each with the section that names it.
+fn s3_cas(cluster: &mut Cluster) -> impl Iterator<Item = (&'static str, &mut CaFile)> {
+    let own = if let Archive::Pgbackrest { backups, .. } = &mut cluster.archive { backups.s3.as_mut() } else { None };
+    let source = cluster.clone_source.as_mut().map(|source| &mut source.s3);
+    [("archive", own), ("clone", source)].into_iter().filter_map(|(section, s3)| Some((section, s3?.ca.as_mut()?)))
 }
 
 /// The file becomes world-readable on the hosts, so it must not contain a key.
-fn read_ca(path: PathBuf) -> Result<CaFile, InventoryError> {
+fn read_ca(section: &str, path: PathBuf) -> Result<CaFile, InventoryError> {
     let why = match std::fs::read_to_string(&path) {
         Err(error) => format!("cannot be read: {error}; {RECLAIM}"),
         Ok(pem) if pem.contains("PRIVATE KEY") => "contains a private key: keep only the certificates".to_owned(),
         Ok(pem) if !pem.contains("BEGIN CERTIFICATE") => "contains no certificate in PEM format".to_owned(),
         Ok(pem) => return Ok(CaFile { path, pem }),
     };
-    Err(InventoryError::Invalid(format!("error: archive.s3.ca_file {} {why}", path.display())))
+    Err(InventoryError::Invalid(format!("error: {section}.s3.ca_file {} {why}", path.display())))
 }
 
 /// Parses and validates an inventory without consulting OpenSSH. `name` is the file name for error messages.

@@ -9,6 +9,7 @@
 
 mod backup_schema;
 pub mod backups;
+mod clone;
 pub mod edit;
 mod error;
 mod file;
@@ -27,6 +28,7 @@ mod validate;
 mod virtual_ip;
 
 pub use backup_schema::{RestoreTestSection, S3Section, UriStyle};
+pub use clone::{CloneSection, CloneSource};
 pub use error::InventoryError;
 pub(crate) use file::load_without_files;
 pub use file::{load, load_text, parse, read, write};

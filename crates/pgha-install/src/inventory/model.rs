@@ -10,6 +10,7 @@ use pgha_core::types::name::{ClusterName, NodeName};
 use pgha_core::types::time::Millis;
 
 use super::backups::{Backups, S3};
+use super::clone::CloneSource;
 use super::legacy_access::LegacyAccess;
 use super::pooler::Pooler;
 use super::repository::Repository;
@@ -58,6 +59,8 @@ pub struct Cluster {
     pub watchdog_device: String,
     /// The WAL archive.
     pub archive: Archive,
+    /// Where its first data comes from, if the inventory has `[clone]`.
+    pub clone_source: Option<CloneSource>,
     /// HAProxy's ports and settings.
     pub haproxy: Haproxy,
     /// The address that follows a healthy balancer.

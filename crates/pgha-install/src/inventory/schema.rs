@@ -9,6 +9,7 @@ use serde::Deserialize;
 use toml::Spanned;
 
 use super::backup_schema::{RestoreTestSection, S3Section};
+use super::clone::CloneSection;
 use super::pooler::PoolerSection;
 use super::role::Role;
 use super::schedule::{TimeOfDay, Weekday};
@@ -26,6 +27,8 @@ pub struct Inventory {
     pub ssh: SshSection,
     /// Section `[archive]`: where WAL and backups are stored.
     pub archive: Option<Spanned<ArchiveSection>>,
+    /// Section `[clone]`: another cluster's repository, from which a new cluster gets its data.
+    pub clone: Option<CloneSection>,
     /// Section `[haproxy]`: the ports and limits of the load balancer.
     #[serde(default)]
     pub haproxy: HaproxySection,

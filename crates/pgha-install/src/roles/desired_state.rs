@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::blueprint::{Blueprint, HostContext};
 use super::package_sources::repository;
+use super::pgbackrest::clone;
 use super::postgres::tls;
 use super::steps::{Step, StepBuilder};
 use super::template::RenderError;
@@ -57,6 +58,8 @@ impl Blueprint {
     pub fn left_for_later(&self, all: &BTreeMap<String, Facts>) -> Option<&'static str> {
         let is_migrating = TlsStage::next(&self.cluster, all) < TlsStage::Required;
         let servers = is_migrating.then_some("ZooKeeper and its clients switch to mutual TLS, one step per pass");
-        servers.or_else(|| tls::left_for_later(&self.cluster, all))
+        let access = clone::pending_on(&self.cluster, all)
+            .map(|_| "a second pass removes the credentials of the clone's source");
+        servers.or(access).or_else(|| tls::left_for_later(&self.cluster, all))
     }
 }

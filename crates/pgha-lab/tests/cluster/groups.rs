@@ -10,7 +10,7 @@ use crate::fitness::defects::{self, POLKIT_MASKED, PORT_CLOSED, STATE_DISK_FULL}
 use crate::fitness::operator;
 use crate::fitness::takeover::{self, Trigger};
 use crate::monitoring::{alerts, dashboard, drill, page, prometheus};
-use crate::repositories::{archiving, backups, s3};
+use crate::repositories::{archiving, backups, s3, staging};
 use crate::sections::{Group, Section};
 use crate::site::Site;
 use crate::{
@@ -194,6 +194,7 @@ pub(crate) fn repositories() -> Group {
         Section::new("s3-outage", s3::outage).after("add-s3"),
         Section::new("every-host-lost", s3::every_host_lost).after("add-s3"),
         Section::new("s3-alone", s3::alone).after("add-s3"),
+        Section::new("staging-clone", staging::clone).after("add-s3"),
     ]))
 }
 

@@ -53,7 +53,8 @@ pub(super) fn needs_claim(owner: Option<&Owner>, is_empty: bool, id: &str, scope
     };
     bail!(
         "it belongs to another cluster ({evidence}), whose backups this one would expire. For a second cluster, choose \
-         another archive.s3.path. If every host of the owner is permanently lost, run `pgha-install INVENTORY \
+         another archive.s3.path; [clone] gives it the data (docs/guides/clone.md). \
+         If every host of the owner is permanently lost, run `pgha-install INVENTORY \
          --take-over-repository`"
     )
 }

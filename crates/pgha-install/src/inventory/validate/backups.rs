@@ -76,6 +76,16 @@ pub(super) fn backups(section: Option<&Spanned<ArchiveSection>>, problems: &mut 
     }
 }
 
+/// Section `[clone.s3]`, which has the same keys as `[archive.s3]`.
+pub(super) fn source_repository(section: &S3Section, span: Range<usize>, problems: &mut Problems) -> S3 {
+    let mut found = Problems::default();
+    let s3 = Checks { span: span.clone(), problems: &mut found }.s3(section, DEFAULT_REPOSITORY);
+    for problem in found.0 {
+        problems.at(span.clone(), problem.title.replace("archive.s3", "clone.s3"), "this clone", problem.help);
+    }
+    s3
+}
+
 impl Checks<'_> {
     fn require(&mut self, holds: bool, title: impl Into<String>, help: impl Into<String>) {
         if !holds {

@@ -2,6 +2,7 @@
 
 mod archive;
 mod backups;
+mod clone;
 mod cluster;
 mod databases;
 mod haproxy;
@@ -40,6 +41,7 @@ pub(super) fn validate(inventory: &Inventory, ssh_config: Lookup<'_>) -> Result<
     let mut remarks = topology::remarks(&hosts);
     let virtual_ip = virtual_ip::virtual_ip(&inventory.haproxy, &hosts, &mut remarks, &mut problems);
     let archive = archive::archive(inventory, &mut problems);
+    let clone_source = clone::source(inventory, archive.as_ref(), &hosts, &mut problems);
     ports::conflicts(inventory, port, &haproxy, pooler.as_ref(), archive.as_ref(), &mut problems);
     let watchdog_device = cluster::watchdog_device(&inventory.cluster, &mut problems);
     let parameters = parameters::parameters(&inventory.postgres, version, &mut remarks, &mut problems);
@@ -67,6 +69,7 @@ pub(super) fn validate(inventory: &Inventory, ssh_config: Lookup<'_>) -> Result<
             watchdog: inventory.cluster.watchdog,
             watchdog_device,
             archive,
+            clone_source,
             haproxy,
             virtual_ip,
             pooler,

@@ -7,7 +7,7 @@ use super::names::{
     REPOSITORY, UNIT,
 };
 use super::version_skew::version_skew;
-use super::{config, minimum_version, preflight, repository, resources, s3, stanza_version};
+use super::{clone, config, minimum_version, preflight, repository, resources, s3, stanza_version};
 use crate::credentials::pki::{Authority, Subject};
 use crate::host::facts::{Facts, Probes};
 use crate::inventory::Role;
@@ -83,6 +83,7 @@ impl Descriptor for Pgbackrest {
 
     fn probe(&self, blueprint: &Blueprint, _host: &Host, probes: &mut Probes) {
         probes.files.extend(stanza_version::wal_directories(&blueprint.cluster).map(|(_, path)| path));
+        clone::probe(&blueprint.cluster, probes);
         probes.read(OWNER_FILE);
         probes.disks.insert(REPOSITORY.to_owned());
         probes.certificates.insert(CERTIFICATE_FILE.to_owned());
@@ -98,7 +99,10 @@ impl Descriptor for Pgbackrest {
         if blueprint.cluster.backups().is_some_and(|backups| backups.s3.is_some()) {
             s3::check_credentials(blueprint, findings);
         }
-        preflight::announce_restore(&blueprint.cluster, &reachable, findings);
+        match &blueprint.cluster.clone_source {
+            Some(source) => clone::check(blueprint, source, all, findings),
+            None => preflight::announce_restore(&blueprint.cluster, &reachable, findings),
+        }
         stanza_version::check(&blueprint.cluster, &reachable, findings);
     }
 

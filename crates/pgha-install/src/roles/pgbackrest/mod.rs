@@ -1,6 +1,7 @@
 //! The role `archive`: pgBackRest repositories for WAL and backups, and a TLS server on its host and on every member.
 
 mod backup_schedule;
+pub(super) mod clone;
 mod config;
 mod descriptor;
 pub(super) mod minimum_version;

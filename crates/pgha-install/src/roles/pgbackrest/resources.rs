@@ -6,7 +6,7 @@ use super::names::{
     CA_FILE, CERTIFICATE, CERTIFICATE_FILE, CONFIG, KEY_FILE, LIB, PASSPHRASE, REPOSITORY, STANZA_COMMAND, TLS, UNIT,
 };
 use super::repository::archive_info;
-use super::{backup_schedule, config, owner, restore_units, s3, session};
+use super::{backup_schedule, clone, config, owner, restore_units, s3, session};
 use crate::credentials::pki::Authority;
 use crate::inventory::Role;
 use crate::inventory::backups::Backups;
@@ -64,6 +64,7 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     if context.host.has(Role::Postgres) {
         let requests = config::render_requests(context, repository_host)?;
         steps.file(File::public("/etc/pgbackrest/backup-requests.conf", requests));
+        clone::add(context, steps)?;
         restore_units::add(&backups.restore_test, steps)?;
     }
     if context.host.has(Role::Archive) {

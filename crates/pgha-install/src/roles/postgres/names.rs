@@ -16,7 +16,7 @@ pub(crate) const SECRETS: &str = "/etc/pgha/secrets.toml";
 /// Holds the lease and the WAL receiver's passwords until the host shuts down.
 pub(super) const RUN: &str = "/run/pgha";
 /// Holds the agent's journal and the diverged WAL that it has saved.
-pub(super) const STATE: &str = "/var/lib/pgha";
+pub(in crate::roles) const STATE: &str = "/var/lib/pgha";
 /// The parent of the data directories of all versions.
 pub(super) const POSTGRES_HOME: &str = "/var/lib/postgresql";
 

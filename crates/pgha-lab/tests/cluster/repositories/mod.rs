@@ -4,4 +4,5 @@ pub(crate) mod archiving;
 pub(crate) mod backups;
 mod object_store;
 pub(crate) mod s3;
+pub(crate) mod staging;
 mod support;

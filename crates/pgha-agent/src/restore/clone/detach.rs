@@ -1,0 +1,61 @@
+//! Removes what ties a clone to its source's surroundings, and runs the operator's masking scripts.
+
+use std::fs::{self, File};
+
+use anyhow::{Context as _, ensure};
+use pgha_core::config::Config;
+use pgha_core::restore::CloneRequest;
+use postgres_protocol::escape::escape_literal;
+use tokio::process::Command;
+
+use crate::restore::layout;
+
+/// A connection limit of -2 marks a database whose `DROP DATABASE` was interrupted.
+const DATABASES: &str = "SELECT json_agg(datname) FROM pg_database WHERE datallowconn AND datconnlimit <> -2;";
+
+/// Overrides the defaults of roles and databases. The replica role also keeps the trigger of `pg_cron`, which is not
+/// preloaded, from firing.
+const OPTIONS: &str = "-c statement_timeout=0 -c default_transaction_read_only=off -c role=none \
+                       -c session_replication_role=replica";
+
+/// For the promoted, running copy. Returns sentences for the operator, one per line.
+pub(super) async fn run(config: &Config, request: &CloneRequest) -> anyhow::Result<String> {
+    let mut sql = include_str!("detach_cluster.sql").to_owned();
+    for (role, verifier) in &request.verifiers {
+        let (role, verifier) = (escape_literal(role), escape_literal(verifier));
+        sql += &format!(
+            "SELECT format('ALTER ROLE %I PASSWORD %L', rolname, {verifier}) FROM pg_roles WHERE rolname = {role} \\gexec\n"
+        );
+    }
+    let mut notes = as_system(config, "postgres", &sql).await?;
+    let databases: Vec<String> = serde_json::from_str(&as_system(config, "postgres", DATABASES).await?)?;
+    for database in &databases {
+        notes.push_str(&as_system(config, database, include_str!("detach_database.sql")).await?);
+    }
+    for (database, script) in &request.sql {
+        // Foreign keys and triggers apply as usual. A transaction that the script leaves open must not be lost silently.
+        let script = format!("SET session_replication_role = origin; {script}\n; COMMIT;");
+        psql(config, database, &script).await.with_context(|| format!("clone.sql.{database} failed"))?;
+    }
+    Ok(notes)
+}
+
+/// Runs pgha's own statements, which must not resolve to a user's functions.
+pub(super) async fn as_system(config: &Config, database: &str, sql: &str) -> anyhow::Result<String> {
+    let sql = format!("SET search_path = pg_catalog; {sql}");
+    psql(config, database, &sql).await.with_context(|| format!("cannot prepare the database {database}"))
+}
+
+async fn psql(config: &Config, database: &str, sql: &str) -> anyhow::Result<String> {
+    let (connection, script) = (layout::connection(config), layout::root(config).join("script.sql"));
+    fs::write(&script, sql).with_context(|| format!("cannot write {}", script.display()))?;
+    let mut command = Command::new(config.postgres.bin_dir.join("psql"));
+    command.args(["--no-psqlrc", "--quiet", "--no-align", "--tuples-only", "--set=ON_ERROR_STOP=1", "--file=-"]);
+    command.env("PGHOST", connection.socket_dir).env("PGPORT", connection.port.to_string());
+    command.env("PGUSER", connection.user).env("PGDATABASE", database).env("PGCLIENTENCODING", "UTF8");
+    let timeout = if config.postgres.version.has_transaction_timeout() { " -c transaction_timeout=0" } else { "" };
+    command.env("PGOPTIONS", [OPTIONS, timeout].concat()).current_dir("/").stdin(File::open(&script)?);
+    let output = command.kill_on_drop(true).output().await.context("cannot run psql")?;
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr).trim());
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}

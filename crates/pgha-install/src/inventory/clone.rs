@@ -1,0 +1,39 @@
+//! Section `[clone]`: another cluster's repository, from which a new cluster gets its data.
+
+use std::collections::BTreeMap;
+
+use pgha_core::restore::Target;
+use pgha_core::types::name::ClusterName;
+use serde::Deserialize;
+use toml::Spanned;
+
+use super::backup_schema::S3Section;
+use super::backups::S3;
+
+/// Section `[clone]`, as the operator writes it.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CloneSection {
+    /// Name of the source cluster.
+    pub cluster: Spanned<String>,
+    /// The time to restore to, with a zone. Defaults to the end of the source's archive.
+    pub time: Option<Spanned<String>>,
+    /// Section `[clone.s3]`: the source's `[archive.s3]`.
+    pub s3: S3Section,
+    /// SQL scripts that run before any client connects, by database.
+    #[serde(default)]
+    pub sql: BTreeMap<String, String>,
+}
+
+/// The source of a clone.
+#[derive(Debug, Clone)]
+pub struct CloneSource {
+    /// Its name, which is also that of its stanza.
+    pub cluster: ClusterName,
+    /// Where recovery stops.
+    pub target: Target,
+    /// Its repository.
+    pub s3: S3,
+    /// Masking scripts, by database.
+    pub sql: BTreeMap<String, String>,
+}
