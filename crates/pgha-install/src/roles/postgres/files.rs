@@ -41,7 +41,13 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     for (path, program) in
         [(GUARD_BINARY, &programs.guard), (AGENT_BINARY, &programs.agent), (PGHACTL, &programs.pghactl)]
     {
-        steps.file(File::program(path, program.clone()).checked_by("\"$new\" --version >/dev/null"));
+        let file = File::program(path, program.clone()).checked_by("\"$new\" --version >/dev/null");
+        // The agent checks S3 settings before pgBackRest's configuration is written.
+        if context.cluster.s3().is_some() {
+            steps.user(file);
+        } else {
+            steps.file(file);
+        }
     }
     configuration(context, steps)
 }
