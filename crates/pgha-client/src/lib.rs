@@ -5,6 +5,7 @@
 mod client;
 mod connection;
 mod error;
+pub mod scram;
 pub mod tls;
 mod transport;
 

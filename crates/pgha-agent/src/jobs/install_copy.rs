@@ -7,6 +7,7 @@ use pgha_core::types::lsn::Timeline;
 
 use super::error::JobError;
 use crate::context::Context;
+use crate::pooler;
 use crate::postgres::datadir::slots;
 use crate::postgres::process::supervisor;
 use crate::quarantine::save::save_wal;
@@ -39,5 +40,7 @@ pub(crate) async fn install_copy(
     step(|| history.record(|it| it.restores(timeline))).await.map_err(JobError::failed("recording the restore"))?;
     let installed = step(|| install::install(config, &copy.id, replaced)).await;
     installed.map_err(|error| JobError::environment(format!("{error:#}")))?;
+    let loaded = context.reloadable.current();
+    pooler::restart_all(&loaded).await;
     step(|| history.record(|it| it.restored(timeline))).await.map_err(JobError::failed("recording the restore"))
 }

@@ -161,6 +161,16 @@ impl Console {
         self.run(&format!("SET server_lifetime = {}", self.lifetime.as_secs())).await.map(drop)
     }
 
+    /// Makes the pooler exit at once.
+    pub(super) async fn shut_down(&mut self) -> Result<(), QueryError> {
+        // It exits without an answer, so only an earlier command can show that the login works.
+        self.run("SHOW VERSION").await?;
+        match self.run("SHUTDOWN").await {
+            Err(QueryError::Postgres(error)) if error.as_db_error().is_none_or(|it| it.severity() != "ERROR") => Ok(()),
+            answer => answer.map(drop),
+        }
+    }
+
     /// Whether [`Self::expire_connections`] is in effect.
     pub(crate) async fn expires_connections(&mut self) -> Result<bool, QueryError> {
         for row in self.run("SHOW CONFIG").await? {

@@ -6,8 +6,10 @@
 mod console;
 mod drain;
 mod drain_service;
+mod restart;
 mod sessions;
 
 pub(crate) use console::Console;
 pub(crate) use drain::{CalledOff, PoolerDrain};
 pub(crate) use drain_service::{DrainService, Logins};
+pub(crate) use restart::restart_all;

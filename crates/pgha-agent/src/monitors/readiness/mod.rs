@@ -15,7 +15,6 @@ pub(crate) mod preflight;
 mod repository;
 pub(crate) mod roles;
 mod scan;
-mod scram;
 mod space;
 
 use std::io;

@@ -1,5 +1,10 @@
 //! What a restored cluster needs: today's roles, passwords and databases, and a full backup on its new timeline.
 
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use pgha_client::scram;
+
 use crate::credentials::secrets::ROLES;
 use crate::engine::plan::DatabasePlan;
 use crate::engine::stages::Hosts;
@@ -8,6 +13,7 @@ use crate::output::event::Failure;
 use crate::roles::Blueprint;
 
 const FULL_BACKUP_UNIT: &str = "pgha-backup-full.service";
+const VERIFIERS: &str = "SELECT json_object_agg(rolname, rolpassword) FROM pg_authid WHERE rolpassword IS NOT NULL";
 
 impl Remote<'_> {
     /// Creates on this primary what the inventory has gained since the target, and sets the passwords that clients use now.
@@ -17,7 +23,12 @@ impl Remote<'_> {
         // An interrupted rotation has not distributed these yet.
         let pending = secrets.changed_roles(cluster);
         let roles = ROLES.iter().map(|(role, _)| (*role).to_owned()).chain(owners.iter().cloned());
-        let passwords = roles.filter(|role| !pending.contains(role) && secrets.knows_password(role)).collect();
+        let verifiers: BTreeMap<String, String> =
+            self.query_json(Path::new("/var/run/postgresql"), cluster.port, VERIFIERS).await.unwrap_or_default();
+        // Setting the same password again changes its salt, which invalidates the SCRAM keys that poolers hold.
+        let is_set = |role: &str| verifiers.get(role).is_some_and(|it| scram::matches(it, secrets.role_password(role)));
+        let passwords =
+            roles.filter(|role| !pending.contains(role) && secrets.knows_password(role) && !is_set(role)).collect();
         let plan = DatabasePlan { owners, passwords, databases: cluster.databases.clone(), ..DatabasePlan::default() };
         // No standby streams yet.
         self.apply_database_plan(cluster, &plan, secrets, false).await?;

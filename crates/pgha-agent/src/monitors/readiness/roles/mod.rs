@@ -8,12 +8,12 @@ mod repairs;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use pgha_client::scram;
 use pgha_core::config::Secrets;
 use pgha_core::diagnostics::finding::Finding;
 use tokio::sync::watch;
 
 use self::repairs::{Catalog, Repair, Role};
-use super::scram;
 use crate::config::secrets::read_secrets;
 use crate::context::Context;
 use crate::postgres::client::connection::Connection;

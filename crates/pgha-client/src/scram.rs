@@ -10,7 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 const MOST_ITERATIONS: u32 = 1_000_000;
 
 /// Whether a login with `password` would succeed (RFC 5802, section 3). An MD5 hash never matches.
-pub(super) fn matches(verifier: &str, password: &str) -> bool {
+pub fn matches(verifier: &str, password: &str) -> bool {
     keys(verifier, password).is_some_and(|keys| verifier.ends_with(&keys))
 }
 
