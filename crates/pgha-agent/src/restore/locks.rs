@@ -3,6 +3,7 @@
 //! Paused recovery keeps the exclusive locks of the transactions that were in progress at the target, such as the very
 //! `DROP TABLE` that the operator wants to undo. Only the end of recovery releases them.
 
+use anyhow::Context as _;
 use pgha_core::config::Config;
 use pgha_core::restore::Phase;
 
@@ -10,6 +11,9 @@ use super::{server, store};
 
 const HAS_LOCKS: &str =
     "SELECT pg_is_in_recovery() AND EXISTS (SELECT FROM pg_locks WHERE mode = 'AccessExclusiveLock')";
+
+const ROLLBACKS: &str = "SELECT to_json(ARRAY( \
+    SELECT json_build_array(database, format('ROLLBACK PREPARED %L', gid)) FROM pg_prepared_xacts))";
 
 /// Ends the copy's recovery if it holds such a lock, and returns whether it did. Its timeline is then one that the
 /// cluster has not reserved, so it must be restored again before it can become the primary.
@@ -19,6 +23,17 @@ pub(super) async fn release(config: &Config) -> anyhow::Result<bool> {
         return Ok(false);
     }
     store::update(config, &state.id, &[Phase::Ready], |record| record.has_left_recovery = true)?;
-    server::promote(config).await?;
+    end_recovery(config).await?;
     Ok(true)
+}
+
+/// For a copy that will never be the primary. Prepared transactions would keep their locks, so they are rolled back.
+pub(super) async fn end_recovery(config: &Config) -> anyhow::Result<()> {
+    server::promote(config).await?;
+    let rollbacks: Vec<(String, String)> = server::json(&mut server::connect(config), ROLLBACKS).await?;
+    for (database, rollback) in rollbacks {
+        let outcome = server::connect_to(config, &database).execute(&rollback, server::ANSWER).await;
+        outcome.with_context(|| format!("{rollback} failed in the copy's database {database}"))?;
+    }
+    Ok(())
 }

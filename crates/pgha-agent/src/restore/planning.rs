@@ -144,5 +144,5 @@ pub(super) fn new_record(config: &Config, plan: Plan, purpose: Purpose, point: O
         failure: None,
         is_running: false,
     };
-    Record { state, point, is_at_end: false, has_left_recovery: false }
+    Record { state, point, is_at_end: false, has_left_recovery: false, stop_before: None }
 }

@@ -31,6 +31,9 @@ const PATIENCE: Duration = Duration::from_secs(60);
 pub(super) struct Reached {
     pub(super) lsn: Lsn,
     pub(super) timeline: Timeline,
+    /// The history that replay has followed.
+    pub(super) branch: Branch,
+    pub(super) size: SegmentSize,
     pub(super) last_commit: Option<Commit>,
     pub(super) first_discarded: Option<Commit>,
     /// See [`Record::is_at_end`].
@@ -224,8 +227,12 @@ fn not_reached(record: &Record, segment: Segment, is_awaited: bool) -> Refusal {
 fn stopped(config: &Config, record: &Record, log: &str, last_commit: Option<Timestamp>) -> Refusal {
     let (target, backup) = (&record.state.plan.request.target, &record.state.plan.route.backup);
     if log.contains("requested recovery stop point is before consistent recovery point") {
-        let message = format!("{target} is before the end of the backup {}", backup.label);
-        return Refusal::new(Cause::BeforeWindow, message).with_nearest(Some(Target::Lsn(backup.stop_lsn)));
+        let stop = record
+            .stop_before
+            .map_or_else(|| target.to_string(), |_| format!("the start of a drop that is unfinished at {target}"));
+        let message = format!("{stop} is before the end of the backup {}", backup.label);
+        let nearest = record.stop_before.is_none().then_some(Target::Lsn(backup.stop_lsn));
+        return Refusal::new(Cause::BeforeWindow, message).with_nearest(nearest);
     }
     if log.contains("for Tablespace/CREATE") {
         let message = format!(
@@ -264,7 +271,15 @@ async fn reached(
         logged => logged,
     };
     let is_own = |commit: &Commit| record.point.as_ref().is_some_and(|point| commit.xid == Some(point.xid));
-    Ok(Reached { lsn, timeline, last_commit, first_discarded: next.filter(|commit| !is_own(commit)), is_at_end })
+    Ok(Reached {
+        lsn,
+        timeline,
+        branch,
+        size,
+        last_commit,
+        first_discarded: next.filter(|commit| !is_own(commit)),
+        is_at_end,
+    })
 }
 
 /// From the line `recovery stopping before commit of transaction 735, time 2026-01-31 12:34:56.789+00`.

@@ -17,6 +17,7 @@ use pgha_core::restore::{Purpose, Target, format_time};
 use pgha_core::types::lsn::Timeline;
 use pgha_host::files;
 use pgha_host::postmaster::Postmaster;
+use serde::de::DeserializeOwned;
 use tokio::process::{Child, Command};
 
 use super::layout;
@@ -82,6 +83,15 @@ pub(super) fn connect(config: &Config) -> Connection {
     Connection::new(&as_member(config), ANSWER)
 }
 
+pub(super) fn connect_to(config: &Config, database: &str) -> Connection {
+    Connection::to(&as_member(config), database, ANSWER)
+}
+
+/// Runs a query that returns one JSON value.
+pub(super) async fn json<T: DeserializeOwned>(connection: &mut Connection, query: &str) -> anyhow::Result<T> {
+    Ok(serde_json::from_str(&connection.text(query).await?.unwrap_or_default())?)
+}
+
 /// Starts it. If it has a `standby.signal`, it recovers along `timeline` to the record's target, or to the end of its WAL.
 pub(super) async fn start(
     config: &Config,
@@ -98,7 +108,10 @@ pub(super) async fn start(
         ("hba_file", root.join("pg_hba.conf").display().to_string()),
         ("ident_file", root.join("pg_ident.conf").display().to_string()),
         ("port", config.postgres.port.to_string()),
-        ("recovery_target_inclusive", (!record.state.plan.request.exclusive).to_string()),
+        (
+            "recovery_target_inclusive",
+            (!record.state.plan.request.exclusive && record.stop_before.is_none()).to_string(),
+        ),
         ("recovery_target_timeline", timeline.to_string()),
         ("unix_socket_directories", format!("\"{}\"", root.display())),
     ]);
@@ -122,6 +135,9 @@ pub(super) async fn start(
 }
 
 fn target(record: &Record) -> Option<(&'static str, String)> {
+    if let Some(lsn) = record.stop_before {
+        return Some(("recovery_target_lsn", lsn.to_string()));
+    }
     Some(match &record.state.plan.request.target {
         Target::Time(at) => ("recovery_target_time", format_time(*at)),
         Target::Lsn(lsn) => ("recovery_target_lsn", lsn.to_string()),

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, ensure};
 use pgha_core::config::Config;
 use pgha_core::restore::{CopyId, CopyState, Phase, Progress, TestResult};
-use pgha_core::types::lsn::Timeline;
+use pgha_core::types::lsn::{Lsn, Timeline};
 use pgha_core::wire::rest::RestorePoint;
 use pgha_host::files;
 use serde::de::DeserializeOwned;
@@ -37,6 +37,9 @@ pub(super) struct Record {
     /// Its recovery was ended to release locks, so it is only for reading.
     #[serde(default)]
     pub(super) has_left_recovery: bool,
+    /// Replay stops before this record instead of at the target, because no rollback would undo it.
+    #[serde(default)]
+    pub(super) stop_before: Option<Lsn>,
 }
 
 fn path(config: &Config, name: &str) -> PathBuf {

@@ -9,7 +9,7 @@ use pgha_core::config::Config;
 use pgha_core::restore::{Cause, Listing, Plan, Purpose, Refusal, Request, Target, TestResult};
 use tokio::process::Command;
 
-use super::{cluster, layout, planning, removal, server, store, worker};
+use super::{cluster, layout, locks, planning, removal, store, worker};
 use crate::archive::info::Pgbackrest;
 
 /// How many lines of a failed check are kept.
@@ -37,7 +37,7 @@ pub(super) async fn test(config: &Config) -> anyhow::Result<TestResult> {
         let work = async {
             worker::build(config, record).await?;
             // `pg_amcheck` has to create its extension.
-            server::promote(config).await?;
+            locks::end_recovery(config).await?;
             amcheck(config).await?;
             query(config).await
         };

@@ -9,7 +9,7 @@ use pgha_core::restore::{BackupKind, Cause, CopyId, CopyState, Phase, Plan, Prog
 use pgha_host::files;
 
 use super::store::{self, Record};
-use super::{backup, layout, removal, replay, server, space};
+use super::{backup, inspection, layout, overshoot, removal, replay, server, space};
 use crate::archive::listing;
 use crate::system::syncfs::FileSystems;
 
@@ -85,8 +85,14 @@ pub(super) async fn watched(
 pub(super) async fn build(config: &Config, mut record: Record) -> anyhow::Result<()> {
     let id = record.state.id.clone();
     loop {
-        let Err(error) = attempt(config, record).await else { return Ok(()) };
-        let failure = refusal(error);
+        let failure = match Box::pin(attempt(config, record)).await {
+            Ok(None) => return Ok(()),
+            Ok(Some(earlier)) => {
+                record = earlier;
+                continue;
+            }
+            Err(error) => refusal(error),
+        };
         let has_searched = matches!(failure.cause, Cause::BeforeWindow | Cause::NotFound);
         record = store::update(config, &id, &WORKING, |it| {
             let Plan { route, fallbacks, .. } = &mut it.state.plan;
@@ -117,7 +123,8 @@ pub(super) async fn build(config: &Config, mut record: Record) -> anyhow::Result
     }
 }
 
-async fn attempt(config: &Config, record: Record) -> anyhow::Result<()> {
+/// Returns the record for another attempt if replay has to stop earlier.
+async fn attempt(config: &Config, record: Record) -> anyhow::Result<Option<Record>> {
     let (id, route) = (&record.state.id, &record.state.plan.route);
     let mut is_at_end = record.is_at_end;
     if record.state.phase == Phase::Restoring || record.has_left_recovery || !layout::control_file(config).exists() {
@@ -133,6 +140,27 @@ async fn attempt(config: &Config, record: Record) -> anyhow::Result<()> {
     let replaying =
         store::update(config, id, &WORKING, |it| (it.state.phase, it.is_at_end) = (Phase::Replaying, is_at_end))?;
     let reached = replay::replay(config, &replaying).await?;
+    let mut warnings = Vec::new();
+    match overshoot::find(config, &replaying, &reached).await.map_err(refusal) {
+        Ok(None) => {}
+        Ok(Some(effect)) => {
+            tracing::info!(lsn = %effect.lsn, "restoring again, to stop before {}", effect.statement);
+            let earlier = store::update(config, id, &WORKING, |Record { state, stop_before, .. }| {
+                (*stop_before, state.phase, state.last_commit) = (Some(effect.lsn), Phase::Restoring, None);
+                state.first_discarded = reached.first_discarded.filter(|_| effect.later_commits == 0);
+                state.warnings.push(overshoot::warning(effect));
+            });
+            return earlier.map(Some);
+        }
+        Err(failure) if failure.cause == Cause::BeforeWindow => bail!(failure),
+        // The copy may have taken hours, and the inspection still reports a damaged database.
+        Err(failure) => {
+            warnings.push(format!("cannot check the WAL for an unfinished DROP DATABASE or setval: {failure}"));
+        }
+    }
+    if record.state.purpose == Purpose::Restore {
+        warnings.extend(inspection::warnings(config).await);
+    }
     tracing::info!(lsn = %reached.lsn, timeline = %reached.timeline, "the copy is paused at its target");
     store::update(config, id, &WORKING, |Record { state, is_at_end, .. }| {
         *is_at_end = reached.is_at_end;
@@ -141,16 +169,17 @@ async fn attempt(config: &Config, record: Record) -> anyhow::Result<()> {
         (state.replay_lsn, state.timeline) = (Some(reached.lsn), Some(reached.timeline));
         // After a restart, replay may begin behind the last commit.
         state.last_commit = reached.last_commit.or(state.last_commit);
-        state.first_discarded = reached.first_discarded;
-        let warning = unproven_time(state).filter(|_| reached.is_at_end && record.point.is_none());
-        state.warnings.extend(warning.filter(|warning| !state.warnings.contains(warning)));
+        state.first_discarded = reached.first_discarded.or(state.first_discarded);
+        warnings.extend(unproven_time(state).filter(|_| reached.is_at_end && record.point.is_none()));
+        warnings.retain(|warning| !state.warnings.contains(warning));
+        state.warnings.extend(warnings);
     })?;
     if record.state.purpose == Purpose::Restore {
         // While the operator decides, so that the promotion has little left to write.
         let disks = FileSystems::of(&layout::data(config))?;
         tokio::task::spawn_blocking(move || disks.sync());
     }
-    Ok(())
+    Ok(None)
 }
 
 /// For a copy at the end of the archive. Without a later commit, an idle cluster cannot be told from WAL that was never archived.

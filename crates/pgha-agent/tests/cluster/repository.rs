@@ -71,6 +71,8 @@ impl Repository {
         write_for_postgres(&member.dir.join("pgbackrest.conf"), &config);
         member.edit(|text| {
             let kind = format!("kind = \"pgbackrest\"\nstanza = \"test\"\nconfig = \"{dir}/pgbackrest.conf\"");
+            let text =
+                text.replace("[postgres.parameters]", "[postgres.parameters]\nmax_prepared_transactions = \"2\"");
             text.replace("kind = \"directory\"", &kind).replace(&format!("path = \"{repository}\""), "")
         });
     }

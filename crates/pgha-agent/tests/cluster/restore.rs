@@ -18,9 +18,13 @@ async fn value(client: &Client, query: &str) -> String {
 }
 
 async fn on_copy(copy: &CopyState, query: &str) -> String {
+    in_database(copy, "postgres", query).await
+}
+
+async fn in_database(copy: &CopyState, database: &str, query: &str) -> String {
     let mut config = tokio_postgres::Config::new();
     config.host_path(&copy.connection.socket_dir).port(copy.connection.port).user(&copy.connection.user);
-    let (client, connection) = config.connect(NoTls).await.unwrap();
+    let (client, connection) = config.dbname(database).connect(NoTls).await.unwrap();
     tokio::spawn(connection);
     value(&client, query).await
 }
@@ -109,6 +113,66 @@ async fn a_copy_has_the_rows_of_its_target() {
     let again = ready_copy(member, &request).await;
     assert_eq!(on_copy(&again, "pg_is_in_recovery()").await, "true", "it can become the primary");
     remove(member);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_ends_before_what_no_rollback_undoes() {
+    if !repository::is_possible() {
+        return;
+    }
+    let (mut world, repository, primary, _) = repository::cluster(&["one"]).await;
+    let member = world.member(&primary);
+    let (client, space) = (member.connect().await.unwrap(), member.dir.join("space"));
+    fs::create_dir(&space).unwrap();
+    give_to_postgres(&space);
+    client.batch_execute(&format!("CREATE TABLESPACE space LOCATION '{}'", space.display())).await.unwrap();
+    client.batch_execute("CREATE DATABASE shop").await.unwrap();
+    repository.backup(member);
+    client.batch_execute("CREATE TABLE t AS SELECT 1 AS n; CREATE SEQUENCE s; SELECT setval('s', 500)").await.unwrap();
+    let mut requests = Vec::new();
+    for statement in ["SELECT setval('s', 1)", "DROP TABLESPACE space", "DROP DATABASE shop"] {
+        requests.push(Request::to(Target::Time(now(&client).await)));
+        client.batch_execute(statement).await.unwrap();
+    }
+
+    assert_eq!(on_copy(&ready_copy(member, &requests[0]).await, "SELECT last_value FROM s").await, "500");
+    remove(member);
+    let directories = "SELECT count(*) FROM pg_ls_dir('pg_tblspc') link, pg_ls_dir('pg_tblspc/' || link) entry";
+    assert_eq!(on_copy(&ready_copy(member, &requests[1]).await, directories).await, "1");
+    remove(member);
+    let copy = ready_copy(member, &requests[2]).await;
+    assert_eq!(in_database(&copy, "shop", "current_database()").await, "shop");
+    assert!(matches!(&copy.warnings[..], [only] if only.starts_with("DROP DATABASE")), "{copy:#?}");
+    remove(member);
+    let xid = copy.first_discarded.unwrap().xid.unwrap();
+    let copy = ready_copy(member, &Request { exclusive: true, ..Request::to(Target::Xid(xid)) }).await;
+    assert_eq!(in_database(&copy, "shop", "current_database()").await, "shop");
+    assert_eq!(on_copy(&copy, ROWS).await, "1");
+    remove(member);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unfinished_work_is_reported_and_blocks_neither_a_copy_nor_a_test() {
+    if !repository::is_possible() {
+        return;
+    }
+    let (mut world, repository, primary, _) = repository::cluster(&["one"]).await;
+    let member = world.member(&primary);
+    let client = member.connect().await.unwrap();
+    client.batch_execute("CREATE DATABASE broken").await.unwrap();
+    repository.backup(member);
+    client.batch_execute("UPDATE pg_database SET datconnlimit = -2 WHERE datname = 'broken'").await.unwrap();
+    client.batch_execute("CREATE TABLE t (n) AS VALUES (1), (1); CREATE UNLOGGED TABLE u ()").await.unwrap();
+    client.batch_execute("CREATE UNIQUE INDEX CONCURRENTLY i ON t (n)").await.unwrap_err();
+    client.batch_execute("BEGIN; TRUNCATE t; PREPARE TRANSACTION 'it''s open'").await.unwrap();
+    let copy = ready_copy(member, &Request::to(Target::Time(now(&client).await))).await;
+    for text in ["invalid databases: broken.", "unlogged tables: public.u.", "invalid indexes: public.i."] {
+        assert!(copy.warnings.iter().any(|warning| warning.contains(text)), "{text}: {copy:#?}");
+    }
+    assert!(ask::<bool>(member, "release-locks", &[]).unwrap());
+    assert_eq!(on_copy(&copy, ROWS).await, "1,1");
+    remove(member);
+    assert_eq!(test(member, &[]).unwrap().failure, None);
 }
 
 #[tokio::test(flavor = "multi_thread")]

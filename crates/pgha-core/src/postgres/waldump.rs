@@ -118,7 +118,7 @@ impl CommitSummary {
 }
 
 /// The word after a label.
-fn field<'a>(head: &'a str, label: &str) -> Option<&'a str> {
+pub fn field<'a>(head: &'a str, label: &str) -> Option<&'a str> {
     let (_, after) = head.split_once(label)?;
     after.split([' ', ',', '\t']).find(|word| !word.is_empty())
 }

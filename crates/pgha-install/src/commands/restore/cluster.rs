@@ -214,6 +214,8 @@ impl<'a> Restore<'a> {
         let (hosts, remote) = (self.hosts, member.remote);
         let primary = restore::current_primary(self.members).await;
         let mut dangers = consequences(member);
+        let missing = restore::check_databases(remote, copy, &hosts.blueprint.cluster.databases).await;
+        dangers.extend(missing.map_err(|failure| hosts.fail(failure))?);
         if let Some(primary) = primary {
             dangers.extend(primary.await_archiver(hosts).await.map_err(|failure| hosts.fail(failure))?);
         }
@@ -261,7 +263,12 @@ impl<'a> Restore<'a> {
     }
 
     async fn apply_databases(&mut self) -> Result<(), Failure> {
-        self.primary().await?.reapply_databases(self.hosts.blueprint).await
+        let primary = self.primary().await?;
+        // First, because their locks can block the statements that follow.
+        if let Some(text) = restore::prepared_transactions(primary, self.hosts.blueprint.cluster.port).await {
+            self.hosts.remark(text);
+        }
+        primary.reapply_databases(self.hosts.blueprint).await
     }
 
     /// A member that does not follow is no reason to go without a backup.

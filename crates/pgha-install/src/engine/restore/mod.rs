@@ -4,12 +4,16 @@
 mod archiver;
 mod choice;
 mod copy;
+mod databases;
 mod follow_up;
 mod loss;
 mod member;
+mod prepared;
 mod restore_test;
 mod takeover;
 
 pub(crate) use choice::{Intent, candidates};
 pub(crate) use copy::{client_command, describe_copy, describe_plan, plan, prepare, side_copy};
+pub(crate) use databases::check_databases;
 pub(crate) use member::{Member, Service, current_primary, survey};
+pub(crate) use prepared::prepared_transactions;

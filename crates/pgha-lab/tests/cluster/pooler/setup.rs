@@ -9,8 +9,8 @@ use crate::site::Site;
 
 pub(crate) const SECOND_BALANCER: &str = "lb2";
 pub(super) const VIRTUAL_IP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 100);
-pub(super) const WRITE_PORT: u16 = 6432;
-pub(super) const READ_PORT: u16 = 6433;
+pub(crate) const WRITE_PORT: u16 = 6432;
+pub(crate) const READ_PORT: u16 = 6433;
 /// HAProxy's write port, and PostgreSQL's own.
 pub(super) const DIRECT_PORT: u16 = 5432;
 /// For a single statement.
@@ -103,7 +103,7 @@ pub(super) fn login(site: &Site<'_>, (user, database): (&str, &str)) -> Result<S
 }
 
 /// A libpq program on the controller that connects to `server`.
-pub(super) fn libpq(site: &Site<'_>, program: &str, server: &Server) -> Command {
+pub(crate) fn libpq(site: &Site<'_>, program: &str, server: &Server) -> Command {
     let mut command = site.lab.controller(program);
     command.env("PGHOST", server.address.ip().to_string()).env("PGPORT", server.address.port().to_string());
     command.env("PGUSER", &server.user).env("PGPASSWORD", &server.password).env("PGDATABASE", &server.database);
