@@ -1,6 +1,7 @@
 //! `pgha-agent`: the daemon that manages one member of a highly available PostgreSQL cluster.
 
 mod archive;
+mod backup;
 mod config;
 mod context;
 mod dcs;
@@ -98,6 +99,11 @@ enum Command {
         #[arg(long, global = true, default_value = "/etc/pgha/agent.toml")]
         config: PathBuf,
     },
+    /// Take and check backups (used by the services of the archive host).
+    Backup {
+        #[command(subcommand)]
+        command: backup::cli::Command,
+    },
     /// Access a WAL archive in a directory (used as `archive_command` and `restore_command`).
     Archive {
         #[command(subcommand)]
@@ -136,6 +142,7 @@ fn main() -> ExitCode {
         Command::Restore { command, config } => {
             program::with_config(&config, |config| restore::cli::execute(command, config))
         }
+        Command::Backup { command } => program::outcome(backup::cli::execute(&command)),
         Command::Archive { command } => program::outcome(match command {
             ArchiveCommand::Put { archive, segment } => directory::put(&archive, &segment),
             ArchiveCommand::Get { archived, target } => directory::get(&archived, &target),

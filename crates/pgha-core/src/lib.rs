@@ -11,6 +11,7 @@
 //! | [`config`] | `agent.toml`, which the installer writes and the agent reads |
 //! | [`wire`] | the formats of znodes and REST bodies, compatible with Patroni's |
 //! | [`postgres`] | PostgreSQL's own formats and limits: parameters, `pg_hba.conf`, `pg_waldump` |
+//! | [`pgbackrest`] | pgBackRest's output: `info`, `repo-ls` and its log |
 //! | [`restore`] | point-in-time recovery: targets, the recovery window, and the choice of backup and timeline |
 //! | [`types`] | validated names, WAL positions and monotonic time |
 
@@ -21,6 +22,7 @@ pub mod decide;
 pub mod diagnostics;
 pub mod lease;
 pub mod observation;
+pub mod pgbackrest;
 pub mod postgres;
 pub mod restore;
 pub mod sync;

@@ -221,3 +221,11 @@ fn an_invalid_clone_is_refused() {
         assert!(error.contains(cause), "{keys}: {error}");
     }
 }
+
+#[test]
+fn the_archive_host_gets_the_agents_binary_but_no_agent() {
+    let plan = plan(&blueprint("", ""), ARCHIVE_HOST, None);
+    let position = |name: &str| files(&plan).position(|file| file.path.ends_with(name));
+    assert!(position("/usr/local/bin/pgha-agent").unwrap() < position("pgha-backup.service").unwrap());
+    assert!(plan.items.iter().all(|item| item.id != "unit pgha-agent.service"));
+}

@@ -1,32 +1,25 @@
 //! Lists the backups, segments and history files of all repositories, from which restores are planned.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use anyhow::Context as _;
 use futures_util::future::try_join_all;
 use jiff::Timestamp;
 use pgha_core::config::Config;
+use pgha_core::pgbackrest::{Entry, RepoFile, Stanza};
 use pgha_core::restore::{Backup, Catalog, Cause, HistoryFile, Listing, Refusal, RepositoryListing};
 use pgha_core::types::lsn::{Segment, SegmentSize, Timeline};
-use serde::Deserialize;
 
-use super::info::{self, Entry, Pgbackrest, Stanza};
+use super::info::Pgbackrest;
 use crate::postgres::datadir::lineage;
 
 /// How many history files are fetched at once.
 const PARALLEL: usize = 8;
 
-/// For listing all WAL of a repository, which takes a request to S3 for every 256 segments.
-const WAL_TIMEOUT: Duration = Duration::from_mins(9);
+/// A segment's directory is named after this many of its digits.
+const DIRECTORY_DIGITS: usize = 16;
 
 type Histories = BTreeMap<Timeline, (HistoryFile, Timestamp)>;
-
-/// An entry in the output of `pgbackrest repo-ls`. Directories have no time.
-#[derive(Deserialize)]
-struct File {
-    time: Option<i64>,
-}
 
 /// The backups and recovery windows.
 pub(crate) async fn catalog(config: &Config) -> Result<Catalog, Refusal> {
@@ -70,11 +63,52 @@ async fn list(
     let backups = stanza.backups(number).filter(|it| stanza.wal(number).is_none_or(|wal| wal.database == it.database));
     listing.backups = backups.map(|entry| backup(entry, number)).collect::<anyhow::Result<_>>()?;
     let Some(wal) = stanza.wal(number) else { return Ok(listing) };
-    let (repo, directory) = (format!("--repo={number}"), format!("archive/{}/{}", pgbackrest.stanza, wal.id));
-    let output =
-        pgbackrest.output_within(WAL_TIMEOUT, &[&repo, "--recurse", "--output=json", "repo-ls", &directory]).await?;
-    let files = tokio::task::spawn_blocking(move || info::parse_json::<BTreeMap<String, File>>(&output)).await??;
-    let mut wanted = Vec::new();
+    let directory = format!("archive/{}/{}", pgbackrest.stanza, wal.id);
+    let files = pgbackrest.list_tree(number, &directory).await?;
+    add_wal(pgbackrest, &directory, files, &mut listing, histories).await?;
+    Ok(listing)
+}
+
+/// The first WAL file that a repository lacks to restore this backup up to the present. Earlier WAL is not listed, because each
+/// directory costs a request to S3.
+pub(crate) async fn missing_wal(
+    pgbackrest: Pgbackrest<'_>,
+    stanza: &Stanza,
+    number: u32,
+    entry: &Entry,
+) -> anyhow::Result<Option<String>> {
+    let backup = backup(entry, number)?;
+    let mut repository = RepositoryListing { number, ..Default::default() };
+    let mut histories = Histories::new();
+    if let Some(wal) = stanza.wal(number) {
+        let directory = format!("archive/{}/{}", pgbackrest.stanza, wal.id);
+        let first = entry.archive.start.get(..DIRECTORY_DIGITS).unwrap_or_default();
+        let mut files = BTreeMap::new();
+        for (name, file) in pgbackrest.list(number, &directory).await? {
+            if history_of(&name).is_some_and(|timeline| timeline > backup.timeline) {
+                files.insert(name, file);
+            } else if file.time.is_none() && name.as_str() >= first {
+                let segments = pgbackrest.list(number, &format!("{directory}/{name}")).await?;
+                files.extend(segments.into_iter().map(|(segment, file)| (format!("{name}/{segment}"), file)));
+            }
+        }
+        add_wal(pgbackrest, &directory, files, &mut repository, &mut histories).await?;
+    }
+    let segment_size = segment_size(stanza);
+    let listing = Listing { repositories: vec![repository], histories, own_timelines: Vec::new(), segment_size };
+    Ok(listing.missing_wal(&backup))
+}
+
+/// Adds the segments among `files` to `listing`, and fetches the history files. A crash can leave empty ones, which do not count.
+async fn add_wal(
+    pgbackrest: Pgbackrest<'_>,
+    directory: &str,
+    mut files: BTreeMap<String, RepoFile>,
+    listing: &mut RepositoryListing,
+    histories: &mut Histories,
+) -> anyhow::Result<()> {
+    let (repo, mut wanted) = (format!("--repo={}", listing.number), Vec::new());
+    files.retain(|_, file| file.size > 0);
     for (path, file) in files {
         let Some(at) = file.time.and_then(|time| Timestamp::from_second(time).ok()) else { continue };
         if let Some(segment) = segment_in(&path) {
@@ -94,7 +128,7 @@ async fn list(
             }
         }
     }
-    Ok(listing)
+    Ok(())
 }
 
 async fn history(pgbackrest: Pgbackrest<'_>, repo: &str, path: &str) -> anyhow::Result<HistoryFile> {

@@ -7,5 +7,6 @@ pub(crate) mod fetch;
 pub(crate) mod gap;
 pub(crate) mod info;
 pub(crate) mod listing;
+pub(crate) mod marker;
 pub(crate) mod pgbackrest;
 pub(crate) mod s3;

@@ -4,8 +4,9 @@ use std::path::Path;
 
 use anyhow::{Context as _, anyhow};
 use jiff::Timestamp;
+use pgha_core::pgbackrest::Stanza;
 
-use super::info::{Pgbackrest, Stanza};
+use super::info::Pgbackrest;
 
 /// The backups and the WAL of one stanza.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

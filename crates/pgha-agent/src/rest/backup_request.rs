@@ -1,6 +1,6 @@
 //! `POST /pgha/backup` and `GET /pgha/backup?id=ID`: asks the archive host for a backup, and reports its progress.
 //!
-//! pgBackRest takes backups on the archive host, which may have no agent. Its TLS server already authenticates the
+//! pgBackRest takes backups on the archive host, where no agent need run. Its TLS server already authenticates the
 //! members, so requests and progress logs are files in a directory there that pgBackRest treats as a repository.
 //! `pgha-backup-request.path` watches that directory.
 
@@ -11,6 +11,7 @@ use axum::body::Bytes;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use pgha_core::config::Archive;
+use pgha_core::pgbackrest::LogLine;
 use pgha_core::wire::rest::{BackupBody, BackupId, BackupStatus};
 use serde::Deserialize;
 use tokio::process::Command;
@@ -83,7 +84,7 @@ impl<'a> RequestDirectory<'a> {
         if output.status.success() {
             return Ok(stdout.into_owned());
         }
-        let error = stderr.lines().chain(stdout.lines()).find_map(|line| Some(line.split_once("ERROR: ")?.1));
+        let error = stderr.lines().chain(stdout.lines()).find_map(|line| LogLine::parse(line).error());
         Err(failed(error.unwrap_or("pgbackrest has failed")))
     }
 }

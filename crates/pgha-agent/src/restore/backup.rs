@@ -8,13 +8,14 @@ use std::process::Stdio;
 
 use anyhow::Context as _;
 use pgha_core::config::Config;
+use pgha_core::pgbackrest::{LogLine, Tablespace};
 use pgha_core::restore::{Cause, CopyState, Progress, Purpose, Refusal, Route};
 use pgha_core::types::lsn::{Lsn, Segment, SegmentSize};
 use pgha_host::files;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 use super::{layout, removal, store};
-use crate::archive::info::{Pgbackrest, Tablespace};
+use crate::archive::info::{DETAILED_LOG, Pgbackrest};
 use crate::postgres::config::auto_conf;
 use crate::postgres::datadir::{external, own_files};
 
@@ -102,7 +103,7 @@ pub(super) async fn restore(config: &Config, state: &CopyState) -> anyhow::Resul
     command.arg(format!("--process-max={processes}")).args(["--job-retry-interval=1", "--type=standby"]);
     // Otherwise newer versions check the backup against the highest timeline in the archive, which may be another branch.
     command.arg("--target-timeline=current");
-    command.args(["--log-level-console=detail", "--log-level-stderr=off", "--no-log-timestamp", "restore"]);
+    command.args(DETAILED_LOG).arg("restore");
     // The working directory is how `server::kill` finds its processes.
     command.current_dir(layout::root(config));
     let mut child = command.stdout(Stdio::piped()).spawn().context("cannot run pgbackrest")?;
@@ -111,12 +112,13 @@ pub(super) async fn restore(config: &Config, state: &CopyState) -> anyhow::Resul
     let (mut progress, mut error) = (Progress { restored_bytes: 0, ..restored(&state.plan.route) }, None);
     while let Some(line) = lines.next_segment().await? {
         let line = String::from_utf8_lossy(&line);
-        let bytes = permille(&line).map_or(0, |permille| backup.database_bytes / 1000 * permille);
+        let line = LogLine::parse(&line);
+        let bytes = if let LogLine::Copied(permille) = line { backup.database_bytes / 1000 * permille } else { 0 };
         if bytes > progress.restored_bytes {
             progress.restored_bytes = bytes;
             store::report(config, &progress);
         }
-        error = error.or_else(|| Some(line.split_once("ERROR: ")?.1.to_owned()));
+        error = error.or_else(|| line.error().map(str::to_owned));
     }
     let status = child.wait().await?;
     if !status.success() {
@@ -142,12 +144,6 @@ fn remove_later_tablespaces(data: &Path, in_backup: &[Tablespace]) -> anyhow::Re
     Ok(())
 }
 
-/// The share that is done, from a line like `restore file PATH (768KB, 3.39%) checksum …`.
-fn permille(line: &str) -> Option<u64> {
-    let percent = line.split_once("restore file ")?.1.rsplit_once("%)")?.0.rsplit_once(' ')?.1;
-    Some(percent.replace('.', "").parse::<u64>().ok()? / 10)
-}
-
 fn failure(config: &Config, state: &CopyState, status: Option<i32>, error: &str) -> Refusal {
     let (name, backup) = (&config.name, &state.plan.route.backup);
     let backup = format!("the backup {} in repo{}", backup.label, backup.repository);
@@ -157,20 +153,5 @@ fn failure(config: &Config, state: &CopyState, status: Option<i32>, error: &str)
         Refusal::new(Cause::DamagedBackup, format!("{backup} is damaged: {error}"))
     } else {
         Refusal::new(Cause::Failed, format!("pgbackrest cannot restore {backup} on {name}: {error}"))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn progress_is_read_from_the_lines_about_files() {
-        assert_eq!(permille("P01 DETAIL: restore file /d/base/5/1255 (768KB, 3.39%) checksum 552d"), Some(33));
-        assert_eq!(
-            permille("P01 DETAIL: restore file /d/1 - exists and matches backup (bundle 1/0, 8KB, 100.00%)"),
-            Some(1000)
-        );
-        assert_eq!(permille("P00   INFO: restore size = 22.1MB, file total = 965"), None);
     }
 }

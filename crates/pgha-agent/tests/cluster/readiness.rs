@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use pgha_core::diagnostics::finding::ENDANGER_RECOVERY;
+use pgha_core::wire::rest::{BackupId, BackupState, BackupStatus};
 
 use super::causes::{await_mended, run};
 use super::field::await_finding;
@@ -231,9 +232,18 @@ async fn a_backup_that_cannot_be_restored_is_reported_and_replaced() {
     let dir = world.member("one").dir.display().to_string();
     let (config, state) = (format!("--config={dir}/pgbackrest.conf"), format!("{dir}/state"));
     run_program("pgbackrest", &[&config, "--stanza=test", "stanza-create"]);
-    let script = include_str!("../../../../units/lib/archive-check");
-    let args = ["-c", script, "archive-check", &repository, "test", &state, "pgbackrest", &config, "--stanza=test"];
-    let check = || run_program("sh", &args);
+    let (program, working_file) = (world.member("one").program.clone(), format!("{dir}/pgbackrest.conf"));
+    let backup_with = |config: &str, args: &[&str]| {
+        let mut command = as_postgres(&program);
+        command.env("CONFIG", config).env("STANZA", "test").env("REPOSITORIES", format!("1={repository}"));
+        command.env("FULL_ON", "7").env("RUNTIME_DIRECTORY", &state).arg("backup").args(args).output().unwrap()
+    };
+    let backup = |args: &[&str]| {
+        let output = backup_with(&working_file, args);
+        assert!(output.status.success(), "{args:?}: {output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    let check = || backup(&["check", &state]);
     let replace = |problem: &str, kind: &str| {
         let printed = check();
         assert!(printed.contains(problem) && printed.contains(&format!("starting a {kind} backup")), "{printed}");
@@ -269,12 +279,10 @@ async fn a_backup_that_cannot_be_restored_is_reported_and_replaced() {
     check();
 
     // A replacement backup that fails is started again only after an hour.
-    let working = fs::read_to_string(format!("{dir}/pgbackrest.conf")).unwrap();
+    let working = fs::read_to_string(&working_file).unwrap();
     let failing = format!("{dir}/failing.conf");
     write_for_postgres(Path::new(&failing), &working.replace("pg1-socket-path=", "pg1-socket-path=/nonexistent"));
-    let failing = format!("--config={failing}");
-    let failed =
-        as_postgres(Path::new("sh")).args(args.map(|arg| if arg == config { &failing } else { arg })).output().unwrap();
+    let failed = backup_with(&failing, &["check", &state]);
     let printed = String::from_utf8_lossy(&failed.stdout);
     assert!(!failed.status.success() && printed.contains("starting a full backup"), "{failed:?}");
     for age in ["now", "59 minutes ago"] {
@@ -283,6 +291,24 @@ async fn a_backup_that_cannot_be_restored_is_reported_and_replaced() {
     }
     run_program("touch", &["--date", "61 minutes ago", &format!("{state}/answered")]);
     replace("lacks files-of-", "full");
+
+    // A requested backup whose expire cannot remove a directory of root.
+    let stuck = format!("{repository}/backup/test/20010101-000000F");
+    fs::create_dir_all(format!("{stuck}/pg_data")).unwrap();
+    fs::set_permissions(&stuck, Permissions::from_mode(0o755)).unwrap();
+    write_for_postgres(&Path::new(&state).join("7.diff.request"), "");
+    backup(&["serve", &state]);
+    let status = BackupStatus::from_log(BackupId(7), &fs::read_to_string(format!("{state}/7.log")).unwrap());
+    let [attempt] = status.attempts.as_slice() else { panic!("{status:?}") };
+    assert!(status.state == BackupState::Succeeded && attempt.label.is_some(), "{status:?}");
+    assert!(attempt.error.as_ref().unwrap().contains("Permission denied"), "{status:?}");
+    assert_eq!(check(), "");
+    restart_agent(&mut world, "one");
+    assert!(await_finding(&mut world, "one", "expire_failed").await.contains("repo1"));
+    fs::remove_dir_all(&stuck).unwrap();
+    assert!(backup(&["take"]).contains("new backup label"));
+    assert_eq!(backup(&["take"]), "", "a retry skips a repository that has its backup");
+    await_mended(&mut world, "one", "expire_failed").await;
 
     // A standby whose pgBackRest cannot reach the repository.
     let broken = "[global]\nrepo1-host=127.0.0.1\nrepo1-host-type=tls\nlog-level-file=off\n";

@@ -41,6 +41,17 @@ pub enum BackupKind {
     Incr,
 }
 
+impl BackupKind {
+    /// The value of pgBackRest's option `--type`.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Full => "full",
+            Self::Diff => "diff",
+            Self::Incr => "incr",
+        }
+    }
+}
+
 /// A complete backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Backup {

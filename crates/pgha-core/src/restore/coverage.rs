@@ -71,9 +71,14 @@ impl<'a> Coverage<'a> {
         self.runs.iter().find(|run| run.serves(backup))
     }
 
+    /// The first position at or after this one that is not archived.
+    fn end_from(&self, position: Lsn) -> Lsn {
+        self.runs.iter().find(|run| (run.from..run.to).contains(&position)).map_or(position, |run| run.to)
+    }
+
     /// The first missing segments at or after this position, if later ones are archived.
     pub(super) fn gap_from(&self, position: Lsn) -> Option<Gap> {
-        let start = self.runs.iter().find(|run| (run.from..run.to).contains(&position)).map_or(position, |run| run.to);
+        let start = self.end_from(position);
         let next = self.runs.iter().find(|run| run.from > start)?;
         let name = |position| self.branch.segment_at(position, self.size).to_string();
         Some(Gap { first: name(start), last: name(Lsn(next.from.0 - 1)) })
@@ -102,6 +107,21 @@ impl<'a> Coverage<'a> {
 }
 
 impl Listing {
+    /// The name of the first segment or history file that is missing between this backup's start and the end of the archive.
+    pub fn missing_wal(&self, backup: &Backup) -> Option<String> {
+        let branch = self.branches().into_iter().find(|branch| branch.follows(backup));
+        let branch = branch.unwrap_or_else(|| Branch::of(self, backup.timeline));
+        let (size, start) = (self.segment_size, backup.start_lsn);
+        let coverage = Coverage::new(&branch, &self.repositories, size);
+        if coverage.run_of(backup).is_none() || coverage.gap_from(start).is_some() {
+            return Some(branch.segment_at(coverage.end_from(start), size).to_string());
+        }
+        let segments = self.repositories.iter().flat_map(|repository| repository.segments.keys());
+        let mut later = segments.filter(|segment| segment.timeline > backup.timeline && segment.end(size) > start);
+        let orphan = later.find(|segment| !self.histories.contains_key(&segment.timeline))?;
+        Some(format!("{:08X}.history", orphan.timeline.0))
+    }
+
     /// The backups and recovery windows. Abandoned branches whose backups have expired are left out.
     pub fn catalog(&self) -> Catalog {
         let branches = self.branches();

@@ -222,3 +222,20 @@ fn the_history_of_a_restore_lists_only_timelines_that_were_replayed() {
     assert_eq!(file.to_string(), format!("{}1\t0/5000000\ta\n2\t0/7000000\tbefore x\n", mark(3, 2, 1)));
     assert_eq!(file.clone().without_unreached(), file);
 }
+
+#[test]
+fn the_first_file_that_a_backup_lacks_is_named() {
+    let missing = |archive: Archive| archive.0.missing_wal(&archive.0.repositories[0].backups[0]).unwrap_or_default();
+    let backup = || Archive::new().backup(1, 3, 3);
+    assert_eq!(missing(backup().wal(1, 1..=1, 1).wal(1, 3..=300, 3)), "", "earlier gaps do not matter");
+    assert_eq!(missing(backup()), "000000010000000000000003");
+    assert_eq!(missing(backup().wal(1, 4..=5, 4)), "000000010000000000000003");
+    assert_eq!(missing(backup().wal(1, 3..=127, 3).wal(1, 256..=257, 256)), "000000010000000000000080");
+    let promoted = || backup().history(2, 6, "1\t0/6000028\tno recovery target specified\n");
+    assert_eq!(missing(promoted().wal(1, 3..=5, 3).wal(2, 6..=8, 6)), "");
+    assert_eq!(missing(promoted().wal(1, 3..=4, 3).wal(2, 6..=8, 6)), "000000010000000000000005");
+    // The former primary's segment is no substitute for that of its successor.
+    assert_eq!(missing(promoted().wal(1, 3..=6, 3).wal(2, 7..=8, 7)), "000000020000000000000006");
+    assert_eq!(missing(backup().wal(1, 3..=5, 3).wal(2, 6..=8, 6)), "00000002.history");
+    assert_eq!(missing(Archive::new().backup(4, 3, 3).wal(4, 3..=5, 3)), "", "a new repository");
+}

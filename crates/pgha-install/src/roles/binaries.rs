@@ -1,4 +1,4 @@
-//! Loads pgha's own binaries, which the installer copies to the database hosts.
+//! Loads pgha's own binaries, which the installer copies to the members and the archive host.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use pgha_client::Client;
-use pgha_core::restore::{Backup, BackupKind, TestResult, Window, format_time};
+use pgha_core::restore::{Backup, TestResult, Window, format_time};
 use pgha_core::wire::rest::Backups;
 use serde_json::{Value, json};
 
@@ -89,15 +89,10 @@ fn table(title: &str, columns: Vec<Column>, rows: Vec<Vec<Value>>) -> String {
 }
 
 fn backup_row(backup: &Backup) -> Vec<Value> {
-    let kind = match backup.kind {
-        BackupKind::Full => "full",
-        BackupKind::Diff => "diff",
-        BackupKind::Incr => "incr",
-    };
     vec![
         json!(backup.label),
         json!(backup.repository),
-        json!(kind),
+        json!(backup.kind.as_str()),
         json!(backup.timeline),
         json!(format_time(backup.ended)),
         json!(backup.ended.duration_since(backup.started).as_secs()),

@@ -7,7 +7,7 @@ use anyhow::Result;
 use crate::shell;
 
 /// Never add to this list.
-const EXEMPT: [&str; 14] = [
+const EXEMPT: [&str; 12] = [
     ".ci/run",
     "crates/pgha-agent/src/postgres/config/restore_gate.sh",
     "crates/pgha-core/src/postgres/parameters/postgresql-15.sh",
@@ -17,8 +17,6 @@ const EXEMPT: [&str; 14] = [
     "crates/pgha-install/src/host/scripts/zookeeper.sh",
     "crates/pgha-lab/image/customise.sh",
     "crates/pgha-lab/image/machine.sh",
-    "units/lib/archive-check",
-    "units/lib/backup",
     "units/lib/zookeeper-config",
     "units/lib/zookeeper-java",
     "vagrant/pack-box",

@@ -5,10 +5,11 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
+use pgha_core::pgbackrest::Stanza;
 use tokio::io::AsyncWriteExt as _;
 
 use super::cause::explain;
-use crate::archive::info::{ERRORS_TO_STDERR, Pgbackrest, Stanza};
+use crate::archive::info::{ERRORS_TO_STDERR, Pgbackrest};
 
 /// The installer gives S3 this number, even if it is the only repository.
 pub(super) const NUMBER: u32 = 2;

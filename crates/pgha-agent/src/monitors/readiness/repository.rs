@@ -2,7 +2,7 @@
 //! backup of each repository can be restored.
 //!
 //! `pgbackrest info` shows WAL that is missing at either end of the archive. Gaps and missing backup files are found on the
-//! repository's host by `archive-check`, which leaves a marker file in the repository and starts a new backup.
+//! repository's host by `pgha-agent backup check`, which leaves a marker file in the repository and starts a new backup.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -10,15 +10,14 @@ use std::time::{Duration, Instant};
 use nix::unistd::{AccessFlags, access};
 use pgha_core::config::Archive;
 use pgha_core::diagnostics::finding::Finding;
-use tokio::process::Command;
 use tokio::sync::watch;
 
 use super::roles::CheckScope;
 use crate::archive::current_history;
-use crate::archive::info::ERRORS_TO_STDERR;
+use crate::archive::info::Pgbackrest;
+use crate::archive::marker::Marker;
 use crate::archive::pgbackrest::{self, Contents};
 use crate::context::Context;
-use crate::system::command;
 
 /// Between two checks.
 const PAUSE: Duration = Duration::from_secs(40);
@@ -31,12 +30,6 @@ const BRIEF: Duration = Duration::from_secs(10);
 
 /// The installer creates the stanza and starts the first backup after the members have started.
 const INSTALLATION: Duration = Duration::from_secs(120);
-
-/// For listing the markers.
-const LISTING: Duration = Duration::from_secs(60);
-
-/// A marker is named `pgha-unrestorable.LABEL.MISSING`.
-const MARKER: &str = "pgha-unrestorable";
 
 /// A finding, and how long it must last before it is reported.
 type Problem = (Finding, Duration);
@@ -87,6 +80,8 @@ async fn check_repositories(context: &Context, stanza: &str, config: &Path, is_p
     let is_alone = repositories.len() == 1;
     // An unreadable repository blocks archiving, so it comes first.
     repositories.sort_by_key(|(_, contents)| contents.is_ok());
+    // It must not hide a worse problem of the next repository.
+    let mut unexpired = None;
     for (number, contents) in repositories {
         let name = if is_alone { String::new() } else { format!("repo{number}: ") };
         let problem = match contents {
@@ -96,7 +91,11 @@ async fn check_repositories(context: &Context, stanza: &str, config: &Path, is_p
                 if let Err(error) = current_history::requeue_if_missing(context, number).await {
                     tracing::debug!(%error, repository = number, "cannot check for the history file");
                 }
-                judge(&contents, &markers(stanza, config, number).await)
+                let markers = Marker::list(Pgbackrest { stanza, config }, number).await.unwrap_or_default();
+                if markers.contains(&Marker::Unexpired) {
+                    unexpired = Some((Finding::ExpireFailed { repository: number }, Duration::ZERO));
+                }
+                judge(&contents, &markers)
             }
             Ok(_) => None,
         };
@@ -104,30 +103,22 @@ async fn check_repositories(context: &Context, stanza: &str, config: &Path, is_p
             return problem;
         }
     }
-    None
+    unexpired
 }
 
-/// One per line; none if the repository does not answer.
-async fn markers(stanza: &str, config: &Path, repository: u32) -> String {
-    let mut command = Command::new("pgbackrest");
-    command.arg(format!("--config={}", config.display())).arg(format!("--stanza={stanza}")).current_dir("/");
-    command.arg(format!("--repo={repository}")).arg(ERRORS_TO_STDERR);
-    command.arg(format!("--filter=^{MARKER}")).arg("repo-ls").arg(format!("backup/{stanza}"));
-    let output = command::output(command, LISTING).await;
-    output.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default()
-}
-
-fn judge(contents: &Contents, markers: &str) -> Option<Problem> {
+fn judge(contents: &Contents, markers: &[Marker]) -> Option<Problem> {
     let Some(backup) = contents.backups.last() else {
         return (!contents.is_begun).then(|| (Finding::BackupLate { last: "none".to_owned() }, PAUSE));
     };
-    // A marker of an older backup is removed at the next run of `archive-check`.
-    let prefix = format!("{MARKER}.{}.", backup.label);
-    let marked = markers.lines().find_map(|name| name.strip_prefix(&prefix));
+    // A marker of an older backup is removed at the next check.
+    let marked = markers.iter().find_map(|marker| match marker {
+        Marker::Unrestorable { label, missing } if *label == backup.label => Some(missing),
+        _ => None,
+    });
     let archived = contents.oldest.as_ref().zip(contents.newest.as_ref());
     let has_start = archived.is_some_and(|(oldest, newest)| (oldest..=newest).contains(&&backup.start));
     let missing = if has_start { marked? } else { &backup.start };
-    Some((Finding::BackupUnrestorable { label: backup.label.clone(), missing: missing.to_owned() }, Duration::ZERO))
+    Some((Finding::BackupUnrestorable { label: backup.label.clone(), missing: missing.clone() }, Duration::ZERO))
 }
 
 #[cfg(test)]
@@ -142,7 +133,8 @@ mod tests {
             Backup { label: "2F".to_owned(), start: segment(5), ended: jiff::Timestamp::MIN, is_damaged: false };
         let missing = |oldest: u32, newest: u32, markers: &str| {
             let (oldest, newest) = (Some(segment(oldest)), Some(segment(newest)));
-            match judge(&Contents { backups: vec![backup.clone()], oldest, newest, is_begun: false }, markers) {
+            let markers: Vec<_> = markers.lines().filter_map(Marker::parse).collect();
+            match judge(&Contents { backups: vec![backup.clone()], oldest, newest, is_begun: false }, &markers) {
                 Some((Finding::BackupUnrestorable { missing, .. }, _)) => Some(missing),
                 _ => None,
             }
@@ -151,7 +143,7 @@ mod tests {
         assert_eq!(missing(6, 9, ""), Some(segment(5)));
         assert_eq!(missing(1, 4, ""), Some(segment(5)));
         assert_eq!(missing(1, 9, "pgha-unrestorable.2F.00000002.history\n").unwrap(), "00000002.history");
-        assert_eq!(judge(&Contents::default(), "").unwrap().0.code(), "backup_late");
-        assert_eq!(judge(&Contents { is_begun: true, ..Contents::default() }, ""), None);
+        assert_eq!(judge(&Contents::default(), &[]).unwrap().0.code(), "backup_late");
+        assert_eq!(judge(&Contents { is_begun: true, ..Contents::default() }, &[]), None);
     }
 }

@@ -70,7 +70,7 @@ pub struct BackupAttempt {
 }
 
 impl BackupStatus {
-    /// Reads the progress log that `units/lib/take-backup` and `units/lib/backup-requests` write.
+    /// Reads the progress log that `pgha-agent backup serve` writes.
     pub fn from_log(id: BackupId, log: &str) -> Self {
         let mut status = Self { id, state: BackupState::Queued, attempts: Vec::new() };
         // The last line may be incomplete.

@@ -3,6 +3,7 @@
 //! `pgbackrest check` switches WAL and waits a fixed time (`archive-timeout`) for that segment. After a bulk load or an outage
 //! of the repository, a healthy archiver can need much longer to get to it.
 
+use pgha_core::pgbackrest::Stanza;
 use pgha_core::types::lsn::Segment;
 
 use super::poll::Verdict;
@@ -38,18 +39,24 @@ impl Backlog {
     }
 }
 
+/// Of the repository that is furthest behind.
 fn newest_segment(info: &str) -> Option<Segment> {
-    let info: serde_json::Value = serde_json::from_str(info).ok()?;
-    Segment::parse(info.pointer("/0/archive")?.as_array()?.last()?.get("max")?.as_str()?)
+    let stanza = Stanza::parse(info.as_bytes()).ok()?;
+    stanza.repo.iter().map(|repo| Segment::parse(stanza.wal(repo.key)?.max.as_deref()?)).min().flatten()
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::Verdict::{Advanced, Passed, Pending};
     use super::*;
 
     fn info(newest: u32) -> String {
-        format!(r#"[{{"archive":[{{"id":"15-1","max":"00000001{newest:016X}","min":"000000010000000000000001"}}]}}]"#)
+        let status = json!({"code": 0, "message": "ok"});
+        let wal = |key: u32, max: u32| json!({"id": "15-1", "database": {"id": 1, "repo-key": key}, "max": format!("00000001{max:016X}")});
+        let repo = [1, 2].map(|key| json!({"key": key, "status": status}));
+        json!([{"archive": [wal(1, newest), wal(2, 9)], "backup": [], "repo": repo, "status": status}]).to_string()
     }
 
     #[test]

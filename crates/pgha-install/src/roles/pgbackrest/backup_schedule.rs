@@ -1,11 +1,11 @@
 //! The backups of the archive host: scheduled and requested ones, the first one, and the checks of the archive.
 //!
-//! The units run `units/lib/each-repository`, which reads the inventory's settings from `backup.env`.
+//! The units run `pgha-agent backup`, which reads the inventory's settings from `backup.env`.
 
 use serde_json::json;
 
 use super::config::members_in_order;
-use super::names::{BACKUP_TIMER, LIB, REPOSITORY, STANZA_COMMAND};
+use super::names::{BACKUP_TIMER, REPOSITORY, STANZA_COMMAND};
 use super::repository::newest_backup;
 use super::session;
 use crate::inventory::backups::Backups;
@@ -25,14 +25,6 @@ const FULL_BACKUP: &str = "pgha-backup-full.service";
 const CHECK_TIMER: &str = "pgha-archive-check.timer";
 const REQUEST_PATH: &str = "pgha-backup-request.path";
 
-const SCRIPTS: [(&str, &str); 5] = [
-    ("take-backup", include_str!("../../../../../units/lib/take-backup")),
-    ("backup", include_str!("../../../../../units/lib/backup")),
-    ("archive-check", include_str!("../../../../../units/lib/archive-check")),
-    ("each-repository", include_str!("../../../../../units/lib/each-repository")),
-    ("backup-requests", include_str!("../../../../../units/lib/backup-requests")),
-];
-
 const FIXED_UNITS: [(&str, &str); 4] = [
     ("pgha-archive-check.service", include_str!("../../../../../units/systemd/system/pgha-archive-check.service")),
     (CHECK_TIMER, include_str!("../../../../../units/systemd/system/pgha-archive-check.timer")),
@@ -42,9 +34,6 @@ const FIXED_UNITS: [(&str, &str); 4] = [
 
 pub(super) fn add(context: &HostContext<'_>, backups: &Backups, steps: &mut StepBuilder) -> Result<(), RenderError> {
     let unit_file = |name: &str, text: &str| File::public(format!("/etc/systemd/system/{name}"), text);
-    for (name, script) in SCRIPTS {
-        steps.file(File::public(format!("{LIB}/{name}"), script).owned(0o755, "root", "root"));
-    }
     steps.file(File::public("/etc/pgbackrest/backup.env", environment(context, backups)?));
     steps.directory("/run/pgbackrest/requests", 0o750, "postgres", "postgres");
     for (name, full) in [(BACKUP, false), (FULL_BACKUP, true)] {

@@ -12,6 +12,7 @@ use crate::credentials::pki::{Authority, Subject};
 use crate::host::facts::{Facts, Probes};
 use crate::inventory::Role;
 use crate::inventory::model::{Archive, Cluster, Host, PGBACKREST_PORT};
+use crate::roles::architecture;
 use crate::roles::blueprint::{Blueprint, HostContext};
 use crate::roles::descriptor::{Credential, Descriptor, Findings, Port, Service};
 use crate::roles::steps::{Phase, StepBuilder};
@@ -90,6 +91,9 @@ impl Descriptor for Pgbackrest {
     }
 
     fn check_host(&self, blueprint: &Blueprint, host: &Host, facts: &Facts, findings: &mut Findings) {
+        if !host.has(Role::Postgres) {
+            architecture::check(host, facts, &blueprint.programs, findings);
+        }
         minimum_version::check(&blueprint.cluster, host, facts, findings);
     }
 

@@ -11,8 +11,6 @@ pub(crate) const CONFIG: &str = "/etc/pgbackrest/pgbackrest.conf";
 /// The start of the configuration line with the repository's passphrase.
 pub(super) const PASSPHRASE: &str = "repo1-cipher-pass=";
 pub(super) const REPOSITORY: &str = "/var/lib/pgbackrest";
-/// The directory of the scripts that units run.
-pub(super) const LIB: &str = "/usr/local/lib/pgha";
 /// The ID of the command that creates the stanza.
 pub(super) const STANZA_COMMAND: &str = "stanza";
 /// Holds the cluster's owner ID. Like the data, it outlasts an uninstallation.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::names::{
-    CA_FILE, CERTIFICATE, CERTIFICATE_FILE, CONFIG, KEY_FILE, LIB, PASSPHRASE, REPOSITORY, STANZA_COMMAND, TLS, UNIT,
+    CA_FILE, CERTIFICATE, CERTIFICATE_FILE, CONFIG, KEY_FILE, PASSPHRASE, REPOSITORY, STANZA_COMMAND, TLS, UNIT,
 };
 use super::repository::archive_info;
 use super::{backup_schedule, clone, config, owner, restore_units, s3, session};
@@ -13,6 +13,7 @@ use crate::inventory::backups::Backups;
 use crate::inventory::model::Archive;
 use crate::resource::{Command, File, Mask, Unit};
 use crate::roles::blueprint::HostContext;
+use crate::roles::postgres::names::AGENT_BINARY;
 use crate::roles::steps::{Phase, StepBuilder};
 use crate::roles::template::RenderError;
 
@@ -35,8 +36,10 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     steps.file(File::public(CERTIFICATE_FILE, pair.certificate).without_diff());
     // pgBackRest refuses a key that others may read.
     steps.file(File::public(KEY_FILE, pair.key).without_diff().owned(0o600, "postgres", "postgres"));
-    if context.host.has(Role::Archive) {
-        steps.directory(LIB, 0o755, "root", "root");
+    // It takes the backups, and checks S3 settings before they are written.
+    if !context.host.has(Role::Postgres) {
+        let agent = File::program(AGENT_BINARY, context.blueprint.programs.agent.clone());
+        steps.file(agent.checked_by("\"$new\" --version >/dev/null"));
     }
     let config = config::render(context, repository_host, backups)?;
     let file = File::public(CONFIG, &config).redacts(PASSPHRASE).owned(0o640, "root", "postgres");

@@ -5,12 +5,10 @@ use std::collections::BTreeSet;
 use super::names::{CONFIG, S3_CA_FILE};
 use super::owner;
 use crate::credentials::secrets::{S3_ACCESS_KEY, S3_SECRET_KEY};
-use crate::inventory::Role;
 use crate::inventory::backups::S3;
 use crate::resource::File;
 use crate::roles::blueprint::{Blueprint, HostContext};
 use crate::roles::descriptor::{Findings, Refusal};
-use crate::roles::postgres::names::AGENT_BINARY;
 use crate::roles::steps::StepBuilder;
 
 /// The starts of the configuration lines that plans hide.
@@ -20,10 +18,6 @@ pub(super) const SECRET_LINES: [&str; 3] = ["repo2-s3-key=", "repo2-s3-key-secre
 ///
 /// Only new S3 settings are checked, so that an outage of the object store blocks no other change.
 pub(super) fn add(context: &HostContext<'_>, s3: &S3, config: &str, file: File, steps: &mut StepBuilder) -> File {
-    if !context.host.has(Role::Postgres) {
-        let agent = File::program(AGENT_BINARY, context.blueprint.programs.agent.clone());
-        steps.file(agent.checked_by("\"$new\" --version >/dev/null"));
-    }
     let check = |config: &str| owner::command(context, s3, "check", config);
     let installed = context.facts.files.get(CONFIG).and_then(|file| file.text.as_deref());
     let is_unchanged = installed.is_some_and(|installed| access_settings(installed) == access_settings(config));

@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use pgha_lab::cluster::BALANCER;
 use pgha_lab::wait::until;
 
-use super::support::{LIMIT, await_first_backup, labels};
+use super::support::{LIMIT, await_finding, await_first_backup, labels};
 use crate::site::Site;
 
 /// A backup comes from a standby, and goes on when `pghactl` is killed.
@@ -72,5 +72,8 @@ pub(crate) fn failed_expire(site: &Site<'_>) -> Result<String> {
     host.run(&format!("rm --recursive {stuck}"))?;
     let output = output?;
     ensure!(output.matches("is complete").count() == 1 && output.contains("were not expired"), "{output}");
-    Ok("one backup, and the error".to_owned())
+    await_finding(cluster, "expire_failed", true)?;
+    cluster.host("db1")?.run("pghactl backup")?;
+    await_finding(cluster, "expire_failed", false)?;
+    Ok("one backup, and a finding until the next".to_owned())
 }

@@ -11,11 +11,12 @@ use std::collections::BTreeMap;
 
 use crate::host::facts::Facts;
 use crate::inventory::model::Host;
+use crate::roles::architecture;
 use crate::roles::blueprint::Blueprint;
 use crate::roles::descriptor::Findings;
 
 pub(super) fn check_host(blueprint: &Blueprint, host: &Host, facts: &Facts, findings: &mut Findings) {
-    platform::check_architecture(host, facts, &blueprint.programs, findings);
+    architecture::check(host, facts, &blueprint.programs, findings);
     watchdog::check(&blueprint.cluster, host, facts, findings);
     parameters::check(&blueprint.cluster, host, facts, findings);
     identity::check(blueprint, host, facts, findings);

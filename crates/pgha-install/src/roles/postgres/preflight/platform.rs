@@ -1,22 +1,9 @@
-//! Checks that a host can run a member: the CPU architecture and the C library.
+//! Checks that all members have the same C library.
 
 use crate::host::facts::Facts;
 use crate::inventory::Role;
 use crate::inventory::model::{Cluster, Host};
-use crate::roles::binaries::Programs;
 use crate::roles::descriptor::Findings;
-
-pub(super) fn check_architecture(host: &Host, facts: &Facts, programs: &Programs, findings: &mut Findings) {
-    if let Some(machine) = programs.machine
-        && facts.machine != machine
-    {
-        findings.refuse(
-            host,
-            format!("the host is {}, but pgha-agent is built for {machine}", facts.machine),
-            "build the binaries for the host's architecture and pass their directory with --programs",
-        );
-    }
-}
 
 /// Different glibc versions may collate text differently, so an index built on one member is out of order on another. The same
 /// holds for ICU, whose version also changes with the distribution's release.

@@ -1,0 +1,49 @@
+//! Empty files beside the backups, by which the archive host reports problems to the primary's agent. They fit on a full disk.
+
+use super::info::Pgbackrest;
+
+const UNRESTORABLE: &str = "pgha-unrestorable.";
+const UNEXPIRED: &str = "pgha-unexpired";
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Marker {
+    /// The repository lacks something that this backup needs.
+    Unrestorable { label: String, missing: String },
+    /// The last expire has failed.
+    Unexpired,
+}
+
+impl Marker {
+    pub(crate) fn parse(name: &str) -> Option<Self> {
+        if name == UNEXPIRED {
+            return Some(Self::Unexpired);
+        }
+        let (label, missing) = name.strip_prefix(UNRESTORABLE)?.split_once('.')?;
+        Some(Self::Unrestorable { label: label.to_owned(), missing: missing.to_owned() })
+    }
+
+    pub(crate) async fn list(pgbackrest: Pgbackrest<'_>, repository: u32) -> anyhow::Result<Vec<Self>> {
+        let files = pgbackrest.list(repository, &format!("backup/{}", pgbackrest.stanza)).await?;
+        Ok(files.keys().filter_map(|name| Self::parse(name)).collect())
+    }
+
+    /// Creates or removes it, unless `existing` shows that there is nothing to do.
+    pub(crate) async fn set(
+        &self,
+        pgbackrest: Pgbackrest<'_>,
+        repository: u32,
+        existing: &[Self],
+        is_wanted: bool,
+    ) -> anyhow::Result<()> {
+        let name = match self {
+            Self::Unrestorable { label, missing } => format!("{UNRESTORABLE}{label}.{missing}"),
+            Self::Unexpired => UNEXPIRED.to_owned(),
+        };
+        let (repo, path) = (format!("--repo={repository}"), format!("backup/{}/{name}", pgbackrest.stanza));
+        match (existing.contains(self), is_wanted) {
+            (false, true) => pgbackrest.output(&[&repo, "--raw", "repo-put", &path]).await.map(drop),
+            (true, false) => pgbackrest.output(&[&repo, "repo-rm", &path]).await.map(drop),
+            _ => Ok(()),
+        }
+    }
+}

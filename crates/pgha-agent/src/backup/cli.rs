@@ -1,0 +1,46 @@
+//! The subcommands of `pgha-agent backup`, one for each systemd unit.
+
+use std::path::PathBuf;
+
+use anyhow::ensure;
+use clap::Subcommand;
+use nix::unistd::geteuid;
+
+use super::settings::Settings;
+use super::{check, requests, schedule};
+use crate::system::runtime;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Take a backup in each repository, and expire old ones (used by the service pgha-backup).
+    Take,
+    /// Check that the newest backups can be restored, and replace those that cannot (used by pgha-archive-check).
+    Check {
+        /// Directory for the results of earlier checks.
+        state: PathBuf,
+    },
+    /// Take the backups that `pghactl backup` has requested (used by pgha-backup-request).
+    Serve {
+        /// Directory of the requests.
+        requests: PathBuf,
+    },
+    /// Mark interrupted requests as failed (used by pgha-backup-request).
+    Abandon {
+        /// Directory of the requests.
+        requests: PathBuf,
+    },
+}
+
+pub(crate) fn execute(command: &Command) -> anyhow::Result<()> {
+    ensure!(
+        !geteuid().is_root(),
+        "this command runs as postgres in a systemd unit; for a backup, run `pghactl backup`"
+    );
+    let runtime = runtime::new()?;
+    match command {
+        Command::Take => runtime.block_on(schedule::run(&Settings::load()?)),
+        Command::Check { state } => runtime.block_on(check::run(&Settings::load()?, state)),
+        Command::Serve { requests: directory } => runtime.block_on(requests::serve(directory)),
+        Command::Abandon { requests: directory } => requests::abandon(directory),
+    }
+}

@@ -1,0 +1,13 @@
+//! `pgha-agent backup`: the work of the archive host, which needs neither a running agent nor `agent.toml`.
+
+mod attempt;
+mod check;
+pub(crate) mod cli;
+mod leftovers;
+mod report;
+mod requests;
+mod schedule;
+mod settings;
+mod source;
+mod state;
+mod take;

@@ -1,0 +1,180 @@
+//! The output of `pgbackrest info --output=json`.
+
+use std::path::PathBuf;
+
+use serde::Deserialize;
+
+use super::json::{self, OutputError};
+use crate::restore::BackupKind;
+
+/// The status of an unreadable repository (`INFO_STANZA_STATUS_CODE_OTHER`). Other codes mean that the stanza is
+/// missing or has no backups.
+const UNREADABLE: u32 = 99;
+
+/// A stanza in the output of `pgbackrest info --output=json`.
+#[derive(Debug, Default, Deserialize)]
+pub struct Stanza {
+    /// For each repository, one for each database that had this name, the newest last.
+    archive: Vec<Wal>,
+    backup: Vec<Entry>,
+    #[serde(default)]
+    db: Vec<DatabaseIdentity>,
+    /// In the order of their numbers.
+    pub repo: Vec<Repo>,
+    status: InfoStatus,
+}
+
+impl Stanza {
+    /// Empty if the output has no stanza.
+    pub fn parse(output: &[u8]) -> Result<Self, OutputError> {
+        Ok(json::parse::<Vec<Self>>(output)?.into_iter().next().unwrap_or_default())
+    }
+
+    /// The numbers of its repositories, in ascending order.
+    pub fn repositories(&self) -> Vec<u32> {
+        self.repo.iter().map(|repo| repo.key).collect()
+    }
+
+    /// The system identifiers of all databases that have had this name.
+    pub fn system_ids(&self) -> Vec<u64> {
+        self.db.iter().map(|identity| identity.system_id).collect()
+    }
+
+    /// The WAL of the newest database in a repository.
+    pub fn wal(&self, repository: u32) -> Option<&Wal> {
+        self.archive.iter().rfind(|wal| wal.database.repository == repository)
+    }
+
+    /// Oldest first.
+    pub fn backups(&self, repository: u32) -> impl Iterator<Item = &Entry> {
+        self.backup.iter().filter(move |backup| backup.database.repository == repository)
+    }
+
+    /// Whether a backup holds its lock on this host.
+    pub fn is_backing_up(&self) -> bool {
+        self.status.lock.as_ref().is_some_and(|lock| lock.backup.held)
+    }
+
+    /// The tablespaces of the backup that `--set` names.
+    pub fn into_tablespaces(self) -> Vec<Tablespace> {
+        self.backup.into_iter().filter_map(|backup| backup.tablespace).flatten().collect()
+    }
+}
+
+/// A repository.
+#[derive(Debug, Deserialize)]
+pub struct Repo {
+    /// The N of the `repoN` options.
+    pub key: u32,
+    status: InfoStatus,
+}
+
+impl Repo {
+    /// Why it cannot be read.
+    pub fn error(&self) -> Option<&str> {
+        (self.status.code == UNREADABLE).then_some(&self.status.message)
+    }
+}
+
+/// The archived WAL of one database in one repository.
+#[derive(Debug, Deserialize)]
+pub struct Wal {
+    /// The name of its directory.
+    pub id: String,
+    /// What it belongs to.
+    pub database: DatabaseKey,
+    /// The oldest segment.
+    pub min: Option<String>,
+    /// The newest segment.
+    pub max: Option<String>,
+}
+
+/// Identifies a database in a repository.
+#[derive(Debug, PartialEq, Eq, Deserialize)]
+pub struct DatabaseKey {
+    id: u32,
+    #[serde(rename = "repo-key")]
+    repository: u32,
+}
+
+#[derive(Debug, Deserialize)]
+struct DatabaseIdentity {
+    #[serde(rename = "system-id")]
+    system_id: u64,
+}
+
+/// A backup.
+#[derive(Debug, Deserialize)]
+pub struct Entry {
+    /// Its name, which starts with the local date of its full backup.
+    pub label: String,
+    /// Full, differential or incremental.
+    #[serde(rename = "type")]
+    pub kind: BackupKind,
+    /// What it belongs to.
+    pub database: DatabaseKey,
+    /// Segment names.
+    pub archive: Range<String>,
+    /// WAL positions.
+    pub lsn: Option<Range<String>>,
+    /// In Unix time.
+    pub timestamp: Range<i64>,
+    /// How large it is.
+    pub info: Sizes,
+    /// Unknown if PostgreSQL has no checksums.
+    pub error: Option<bool>,
+    /// The earlier backups that have some of its files.
+    pub reference: Option<Vec<String>>,
+    tablespace: Option<Vec<Tablespace>>,
+}
+
+/// Where a backup starts and stops.
+#[derive(Debug, Deserialize)]
+pub struct Range<T> {
+    /// Inclusive.
+    pub start: T,
+    /// Inclusive.
+    pub stop: T,
+}
+
+/// The sizes of a backup, in bytes.
+#[derive(Debug, Deserialize)]
+pub struct Sizes {
+    /// Of the restored data.
+    pub size: u64,
+    /// Of its files in the repository.
+    pub repository: Stored,
+}
+
+/// Sizes after compression and encryption.
+#[derive(Debug, Deserialize)]
+pub struct Stored {
+    /// Without the files of earlier backups.
+    pub delta: u64,
+}
+
+/// A tablespace in a backup.
+#[derive(Debug, Deserialize)]
+pub struct Tablespace {
+    /// The name of its link in `pg_tblspc`.
+    pub oid: u32,
+    /// The target of that link.
+    pub destination: PathBuf,
+}
+
+#[derive(Debug, Default, Deserialize)]
+struct InfoStatus {
+    code: u32,
+    message: String,
+    lock: Option<Locks>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Locks {
+    backup: Lock,
+}
+
+#[derive(Debug, Deserialize)]
+struct Lock {
+    held: bool,
+}

@@ -1,0 +1,11 @@
+//! Reads pgBackRest's output, for the agent, the installer and the archive host.
+
+mod files;
+mod info;
+mod json;
+mod log;
+
+pub use files::RepoFile;
+pub use info::{DatabaseKey, Entry, Range, Repo, Sizes, Stanza, Stored, Tablespace, Wal};
+pub use json::OutputError;
+pub use log::LogLine;
