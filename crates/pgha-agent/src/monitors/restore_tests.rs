@@ -1,4 +1,4 @@
-//! Collects the results of restore tests, and reports on the primary if the last one failed or the next is overdue.
+//! Collects the results of restore tests, and reports on the primary if a repository's last one failed or the next is overdue.
 //!
 //! A test runs on one member and stores its result there, so the primary queries the other members.
 
@@ -15,6 +15,7 @@ use pgha_core::observation::Observation;
 use pgha_core::restore::{TestResult, format_time};
 use pgha_core::types::time::{Instant, Millis};
 use pgha_core::wire::Member;
+use pgha_core::wire::rest::LastRestoreTest;
 use pgha_member::decode::Documents;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::timeout;
@@ -67,14 +68,26 @@ async fn check(context: Arc<Context>, peers: Option<Vec<Arc<Member>>>) -> Vec<Fi
     let current = context.reloadable.current();
     let limit = current.settings.restore.test_overdue_hours.map(|hours| SignedDuration::from_hours(hours.into()));
     let local = context.clone();
-    let read = move || (store::last_test(&local.config), limit.and_then(|_| expected_since(&local.config)));
-    let (own, since) = spawn_blocking(read).await.unwrap_or_default();
+    let read = move || {
+        (store::tests(&local.config), repositories(&local.config), limit.and_then(|_| expected_since(&local.config)))
+    };
+    let (own, configured, since) = spawn_blocking(read).await.unwrap_or_default();
+    context.restore_test.set_repositories(configured);
     context.restore_test.learn(own);
     let Some(peers) = peers else { return Vec::new() };
     let clients: Vec<_> = peers.iter().filter_map(|peer| peer_client::client(peer, &current)).collect();
     let answers = join_all(clients.iter().map(|client| timeout(PEER_TIMEOUT, client.restore_test()))).await;
-    context.restore_test.learn(answers.into_iter().filter_map(|answer| answer.ok()?.ok()?.restore_test));
-    judge(context.restore_test.get(), since, limit, Timestamp::now())
+    context
+        .restore_test
+        .learn(answers.into_iter().filter_map(|answer| answer.ok()?.ok()).flat_map(LastRestoreTest::into_results));
+    judge(context.restore_test.per_repository(), since, limit, Timestamp::now())
+}
+
+/// The N of each `repoN` option in pgBackRest's configuration. Running pgBackRest would contact the repositories.
+fn repositories(config: &Config) -> Vec<u32> {
+    let Some(Archive::Pgbackrest { config: file, .. }) = &config.archive else { return Vec::new() };
+    let text = fs::read_to_string(file).unwrap_or_default();
+    text.lines().filter_map(|line| line.strip_prefix("repo")?.split_once('-')?.0.parse::<u32>().ok()).collect()
 }
 
 /// When this member first expected restore tests.
@@ -84,19 +97,20 @@ fn expected_since(config: &Config) -> Option<Timestamp> {
 }
 
 fn judge(
-    last: Option<TestResult>,
+    results: Vec<TestResult>,
     since: Option<Timestamp>,
     limit: Option<SignedDuration>,
     now: Timestamp,
 ) -> Vec<Finding> {
-    let started = last.as_ref().map(|last| last.started);
+    let started = results.last().map(|last| last.started);
     let is_overdue = started.or(since).zip(limit).is_some_and(|(from, limit)| now.duration_since(from) > limit);
     let overdue =
         is_overdue.then(|| Finding::RestoreTestOverdue { last: started.map_or("none".to_owned(), format_time) });
-    let failed = last.and_then(|TestResult { member, started, failure, .. }| {
-        Some(Finding::RestoreTestFailed { member, at: format_time(started), why: failure? })
+    let failed = results.into_iter().filter_map(|TestResult { member, started, repository, failure, .. }| {
+        let place = repository.map(|number| format!("repo{number}: ")).unwrap_or_default();
+        Some(Finding::RestoreTestFailed { member, at: format_time(started), why: format!("{place}{}", failure?) })
     });
-    failed.into_iter().chain(overdue).collect()
+    failed.chain(overdue).collect()
 }
 
 #[cfg(test)]
@@ -124,8 +138,11 @@ mod tests {
     #[test]
     fn a_failed_or_overdue_test_is_a_finding() {
         let week = Some(SignedDuration::from_hours(24 * 7));
-        let codes = |last, since, limit| {
-            judge(last, Some(days_ago(since)), limit, days_ago(0)).iter().map(Finding::code).collect::<Vec<_>>()
+        let codes = |last: Option<TestResult>, since, limit| {
+            judge(last.into_iter().collect(), Some(days_ago(since)), limit, days_ago(0))
+                .iter()
+                .map(Finding::code)
+                .collect::<Vec<_>>()
         };
         assert_eq!(codes(None, 6, week), [""; 0], "a new cluster");
         assert_eq!(codes(None, 8, week), ["restore_test_overdue"]);
@@ -133,6 +150,17 @@ mod tests {
         assert_eq!(codes(Some(result(8, None)), 1, week), ["restore_test_overdue"], "a new member");
         assert_eq!(codes(Some(result(8, None)), 100, None), [""; 0], "tests are switched off");
         assert_eq!(codes(Some(result(1, Some("damaged"))), 100, None), ["restore_test_failed"]);
+    }
+
+    #[test]
+    fn a_failure_outlasts_tests_of_other_repositories_but_not_its_own_repository() {
+        let known = NewestRestoreTest::default();
+        known.learn([TestResult { repository: Some(2), ..result(2, Some("damaged")) }]);
+        known.learn([TestResult { repository: Some(1), ..result(1, None) }]);
+        let findings = || judge(known.per_repository(), None, None, days_ago(0));
+        assert!(matches!(findings().as_slice(), [Finding::RestoreTestFailed { why, .. }] if why == "repo2: damaged"));
+        known.set_repositories(vec![1]);
+        assert!(findings().is_empty());
     }
 
     #[test]

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use axum::extract::State;
 use axum::response::Response;
-use pgha_core::restore::TestResult;
 use pgha_core::wire::rest::{Backups, LastRestoreTest};
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
@@ -24,24 +23,28 @@ const READ_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) async fn backups(State(api): State<Api>) -> Answer {
     let _turn = ONE_AT_A_TIME.lock().await;
     let catalog = listing::catalog(&api.context.config).await.map_err(Refusal::unavailable)?;
-    Ok(json(&Backups { catalog, restore_test: newest_test(&api).await }))
+    let LastRestoreTest { restore_test, restore_tests, .. } = tests(&api).await;
+    Ok(json(&Backups { catalog, restore_test, restore_tests }))
 }
 
 pub(super) async fn restore_test(State(api): State<Api>) -> Response {
-    json(&LastRestoreTest { restore_test: newest_test(&api).await })
+    json(&tests(&api).await)
 }
 
 /// Includes a test that has finished since the monitor's last check.
-async fn newest_test(api: &Api) -> Option<TestResult> {
+async fn tests(api: &Api) -> LastRestoreTest {
     let context = api.context.clone();
     let read = async {
         let reading = READING.lock().await;
         spawn_blocking(move || {
-            context.restore_test.learn(store::last_test(&context.config));
+            context.restore_test.learn(store::tests(&context.config));
+            let turn = (store::is_testing(&context.config), store::test_declined(&context.config));
             drop(reading);
+            turn
         })
         .await
     };
-    let _best_effort = timeout(READ_TIMEOUT, read).await;
-    api.context.restore_test.get()
+    let (is_running, declined) = timeout(READ_TIMEOUT, read).await.ok().and_then(Result::ok).unwrap_or_default();
+    let restore_tests = api.context.restore_test.per_repository();
+    LastRestoreTest { restore_test: restore_tests.last().cloned(), restore_tests, is_running, declined }
 }

@@ -11,7 +11,8 @@ use pgha_core::types::lsn::Timeline;
 use pgha_host::{data_dir, program};
 use serde::Serialize;
 
-use super::{cluster, locks, planning, removal, store, verification, worker};
+use super::test_turn::{self, Turn};
+use super::{locks, planning, removal, store, verification, worker};
 use crate::archive::listing;
 use crate::system::runtime;
 
@@ -37,7 +38,7 @@ pub(crate) enum Command {
     },
     /// Restore the newest backup up to now, check it with `pg_amcheck` and the configured query, and remove it.
     Test {
-        /// Do nothing unless this member is the one that runs the cluster's scheduled test.
+        /// Do nothing unless this member is the first in line that has room for the cluster's scheduled test.
         #[arg(long)]
         scheduled: bool,
     },
@@ -115,10 +116,9 @@ pub(crate) fn execute(command: Command, mut config: Config) -> anyhow::Result<()
 }
 
 async fn test(config: &Config, scheduled: bool) -> anyhow::Result<Option<TestResult>> {
-    if scheduled && !cluster::is_own_turn(config).await.context("cannot tell which member runs the test")? {
-        return Ok(None);
-    }
-    verification::test(config).await.map(Some)
+    let turn = if scheduled { Box::pin(test_turn::wait(config)).await } else { Ok(Some(Turn::Requested)) };
+    let Some(turn) = turn.context("cannot tell which member runs the test")? else { return Ok(None) };
+    verification::test(config, turn).await
 }
 
 /// Prints the outcome as an [`Answer`], and returns it.

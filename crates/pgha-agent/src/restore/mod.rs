@@ -20,6 +20,7 @@ mod replay;
 mod server;
 mod space;
 pub(crate) mod store;
+mod test_turn;
 mod verification;
 mod wal_tail;
 mod worker;

@@ -1,4 +1,4 @@
-//! The state of the copy and the result of the last restore test, in `restore/` of the state directory.
+//! The state of the copy and the results of restore tests, in `restore/` of the state directory.
 //!
 //! The command line, the worker and the agent are separate processes that share these files.
 
@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
+use jiff::Timestamp;
 use pgha_core::config::Config;
 use pgha_core::restore::{CopyId, CopyState, Phase, Progress, TestResult};
 use pgha_core::types::lsn::{Lsn, Timeline};
@@ -19,6 +20,11 @@ use serde::{Deserialize, Serialize};
 const RECORD: &str = "copy.json";
 const PROGRESS: &str = "progress.json";
 const LAST_TEST: &str = "last-test.json";
+const TESTS: &str = "tests.json";
+const DECLINED: &str = "test-declined.json";
+
+/// Locked during a restore test.
+const TEST_LOCK: &str = "test.lock";
 
 /// Locked by the process that works on the copy.
 const WORKER_LOCK: &str = "worker.lock";
@@ -70,6 +76,10 @@ fn lock_file(config: &Config, name: &str) -> anyhow::Result<File> {
         .with_context(|| format!("cannot open {}", path.display()))
 }
 
+fn is_locked(config: &Config, name: &str) -> bool {
+    File::open(path(config, name)).is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock)))
+}
+
 pub(super) fn record(config: &Config) -> io::Result<Option<Record>> {
     load(config, RECORD)
 }
@@ -80,8 +90,7 @@ pub(crate) fn read(config: &Config) -> io::Result<Option<CopyState>> {
     if let (Phase::Restoring | Phase::Replaying, Ok(Some(progress))) = (state.phase, load(config, PROGRESS)) {
         state.progress = progress;
     }
-    let lock = File::open(path(config, WORKER_LOCK));
-    state.is_running = lock.is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock)));
+    state.is_running = is_locked(config, WORKER_LOCK);
     Ok(Some(state))
 }
 
@@ -152,10 +161,37 @@ pub(super) async fn claim(config: &Config, patience: Duration) -> anyhow::Result
 }
 
 /// The last restore test on this member.
-pub(crate) fn last_test(config: &Config) -> Option<TestResult> {
+pub(super) fn last_test(config: &Config) -> Option<TestResult> {
     load(config, LAST_TEST).ok().flatten()
 }
 
 pub(super) fn save_test(config: &Config, result: &TestResult) -> anyhow::Result<()> {
+    save(config, TESTS, &TestResult::per_repository(tests(config).into_iter().chain([result.clone()])))?;
     save(config, LAST_TEST, result)
+}
+
+/// This member's last test of each repository. Earlier releases have stored only the very last one.
+pub(crate) fn tests(config: &Config) -> Vec<TestResult> {
+    let stored = load::<Vec<TestResult>>(config, TESTS).ok().flatten().unwrap_or_default();
+    TestResult::per_repository(stored.into_iter().chain(last_test(config)))
+}
+
+/// Makes [`is_testing`] true until the result is dropped.
+pub(super) fn begin_test(config: &Config) -> anyhow::Result<File> {
+    let lock = lock_file(config, TEST_LOCK)?;
+    lock.lock()?;
+    Ok(lock)
+}
+
+pub(crate) fn is_testing(config: &Config) -> bool {
+    is_locked(config, TEST_LOCK)
+}
+
+/// Leaves the scheduled test to the next member.
+pub(super) fn decline_test(config: &Config) -> anyhow::Result<()> {
+    save(config, DECLINED, &Timestamp::now())
+}
+
+pub(crate) fn test_declined(config: &Config) -> Option<Timestamp> {
+    load(config, DECLINED).ok().flatten()
 }

@@ -9,6 +9,7 @@ use pgha_core::config::Config;
 use pgha_core::restore::{Cause, Listing, Plan, Purpose, Refusal, Request, Target, TestResult};
 use tokio::process::Command;
 
+use super::test_turn::{self, Turn};
 use super::{cluster, layout, locks, planning, removal, store, worker};
 use crate::archive::info::Pgbackrest;
 
@@ -16,16 +17,20 @@ use crate::archive::info::Pgbackrest;
 const LINES: usize = 3;
 
 /// Runs a test and stores its result. A test that cannot start, or that an operator's request cancels, has none.
-pub(super) async fn test(config: &Config) -> anyhow::Result<TestResult> {
+/// `None` if it is left to the next member.
+pub(super) async fn test(config: &Config, turn: Turn) -> anyhow::Result<Option<TestResult>> {
     let pgbackrest = Pgbackrest::of(config)?;
     let busy = || Refusal::new(Cause::Busy, format!("a restore or a restore test is running on {}", config.name));
     let _claim = store::claim(config, Duration::from_secs(1)).await?.ok_or_else(busy)?;
     ensure_no_copy(config)?;
+    let _running = store::begin_test(config)?;
     let (started, clock, mut repository, mut backup) = (Timestamp::now(), Instant::now(), None, None);
     let outcome = async {
         removal::delete_files(config).await?;
         let repositories = pgbackrest.info(&[]).await?.repositories();
-        repository = TestResult::next_repository(store::last_test(config).as_ref(), &repositories);
+        let others = test_turn::results(config).await.unwrap_or_default();
+        let results = TestResult::per_repository(store::tests(config).into_iter().chain(others));
+        repository = TestResult::next_repository(&results, &repositories, turn != Turn::Requested);
         let only_that = |listing: &mut Listing| listing.repositories.retain(|it| Some(it.number) == repository);
         let plan = planning::plan_with(config, &Request::to(Target::Latest), only_that).await?;
         backup = Some(plan.route.backup.label.clone());
@@ -48,12 +53,16 @@ pub(super) async fn test(config: &Config) -> anyhow::Result<TestResult> {
     };
     let failure = match Box::pin(outcome).await.map_err(worker::refusal) {
         Err(refusal) if refusal.cause == Cause::Busy => bail!(refusal),
+        Err(refusal) if refusal.cause == Cause::NoRoom && turn == Turn::Scheduled => {
+            tracing::warn!("leaving the restore test to the next member: {refusal}");
+            return store::decline_test(config).map(|()| None);
+        }
         outcome => outcome.err().map(|refusal| refusal.message),
     };
     let duration_seconds = clock.elapsed().as_secs();
     let result = TestResult { member: config.name.clone(), started, duration_seconds, repository, backup, failure };
     store::save_test(config, &result)?;
-    Ok(result)
+    Ok(Some(result))
 }
 
 fn ensure_no_copy(config: &Config) -> anyhow::Result<()> {

@@ -292,6 +292,15 @@ async fn a_restore_test_passes_only_if_the_backup_restores() {
 
     damage(&repository.backup(world.member(&primary)));
     assert!(failure(world.member(&standbys[0])).contains("is damaged"));
+
+    // A scheduled test moves to a member with room, and fails only if none has any.
+    repository.backup(world.member(&primary));
+    let full = "min_free_bytes = 1_000_000_000_000_000";
+    configure(world.member(&standbys[0]), full);
+    assert_eq!(test(world.member(&standbys[0]), &scheduled), None);
+    assert_eq!(test(world.member(&primary), &scheduled).unwrap().failure, None);
+    configure(world.member(&primary), full);
+    assert!(test(world.member(&primary), &scheduled).unwrap().failure.unwrap().contains("too little room"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

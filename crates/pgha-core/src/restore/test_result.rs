@@ -24,10 +24,24 @@ pub struct TestResult {
 }
 
 impl TestResult {
-    /// Which of the ascending `repositories` the next test reads. They take turns, but only a test of the same repository may
-    /// replace a failed one.
-    pub fn next_repository(last: Option<&Self>, repositories: &[u32]) -> Option<u32> {
-        let lowest = last.and_then(|last| Some(last.repository?.saturating_add(last.failure.is_none().into())));
-        repositories.iter().find(|number| Some(**number) >= lowest).or(repositories.first()).copied()
+    /// The newest result of each repository, oldest first. One without a repository counts only until there is any later one.
+    pub fn per_repository(results: impl IntoIterator<Item = Self>) -> Vec<Self> {
+        let mut all: Vec<Self> = results.into_iter().collect();
+        all.sort_by_key(|result| result.started);
+        let mut kept: Vec<Self> = Vec::new();
+        for result in all {
+            kept.retain(|older| older.repository.is_some() && older.repository != result.repository);
+            kept.push(result);
+        }
+        kept
+    }
+
+    /// Which repository the next test reads: the one that has waited longest. An operator's test first repeats a failed one.
+    /// `results` come from [`Self::per_repository`].
+    pub fn next_repository(results: &[Self], repositories: &[u32], is_scheduled: bool) -> Option<u32> {
+        repositories.iter().copied().min_by_key(|number| {
+            let last = results.iter().find(|result| result.repository == Some(*number));
+            (is_scheduled || last.is_none_or(|last| last.failure.is_none()), last.map(|last| last.started))
+        })
     }
 }

@@ -239,3 +239,23 @@ fn the_first_file_that_a_backup_lacks_is_named() {
     assert_eq!(missing(backup().wal(1, 3..=5, 3).wal(2, 6..=8, 6)), "00000002.history");
     assert_eq!(missing(Archive::new().backup(4, 3, 3).wal(4, 3..=5, 3)), "", "a new repository");
 }
+
+#[test]
+fn each_repository_keeps_its_own_test_result() {
+    let result = |at: u64, repository: Option<u32>, failure: Option<&str>| TestResult {
+        member: crate::types::name::NodeName::try_from("db2").unwrap(),
+        started: minute(at),
+        duration_seconds: 1,
+        repository,
+        backup: None,
+        failure: failure.map(str::to_owned),
+    };
+    let (passed, failed) = (result(3, Some(1), None), result(4, Some(2), Some("damaged")));
+    let earlier = [result(1, Some(1), Some("damaged")), result(2, None, Some("unreachable"))];
+    let kept = TestResult::per_repository([failed.clone(), passed.clone()].into_iter().chain(earlier));
+    assert_eq!(kept, [passed, failed]);
+    assert_eq!(TestResult::next_repository(&kept, &[1, 2], true), Some(1));
+    assert_eq!(TestResult::next_repository(&kept, &[1, 2], false), Some(2));
+    assert_eq!(TestResult::next_repository(&kept[..1], &[1, 2], true), Some(2));
+    assert_eq!(TestResult::next_repository(&[], &[1, 2], false), Some(1));
+}

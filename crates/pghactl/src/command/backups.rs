@@ -30,7 +30,7 @@ async fn fetch(agents: &[Client]) -> Result<Backups, Failure> {
         match answer {
             Ok(last) => {
                 present.push(agent);
-                tests.extend(last.restore_test);
+                tests.extend(last.into_results());
             }
             Err(error) => unanswered.push(error),
         }
@@ -42,7 +42,8 @@ async fn fetch(agents: &[Client]) -> Result<Backups, Failure> {
                 for Unanswered(why) in unanswered {
                     screen::warn(&why)?;
                 }
-                return Ok(Backups { restore_test: tests.into_iter().max_by_key(|test| test.started), ..backups });
+                let restore_tests = TestResult::per_repository(tests);
+                return Ok(Backups { restore_test: restore_tests.last().cloned(), restore_tests, ..backups });
             }
             Err(error) => refused = Some(error),
         }
@@ -50,7 +51,7 @@ async fn fetch(agents: &[Client]) -> Result<Backups, Failure> {
     Err(refused.map_or(Failure::NoAnswer(unanswered), Failure::from))
 }
 
-fn describe(Backups { catalog, restore_test }: &Backups) -> String {
+fn describe(Backups { catalog, restore_test, restore_tests }: &Backups) -> String {
     let mut all: Vec<_> = catalog.repositories.iter().flat_map(|repository| &repository.backups).collect();
     all.sort_by_key(|backup| backup.ended);
     let mut lines = Vec::new();
@@ -80,6 +81,8 @@ fn describe(Backups { catalog, restore_test }: &Backups) -> String {
     }
     let stray = catalog.stray_timelines.iter();
     lines.extend(stray.map(|timeline| format!("Timeline {timeline} is not part of the cluster's history.")));
+    let of_other_repositories = restore_tests.iter().filter(|test| Some(*test) != restore_test.as_ref());
+    lines.extend(of_other_repositories.map(|test| describe_test(Some(test))));
     lines.push(describe_test(restore_test.as_ref()));
     lines.join("\n")
 }

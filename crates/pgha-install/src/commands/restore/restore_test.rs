@@ -11,7 +11,14 @@ pub(crate) async fn run(context: &Context, host: Option<&str>) -> Result<Outcome
     with_members(context, host, async |hosts, members, _archive_host| {
         let fail = |failure| hosts.fail(failure);
         let candidates = restore::candidates(members, Intent::Test, host).map_err(fail)?;
-        let member = candidates.first().ok_or(Outcome::Failed)?;
+        let mut member = candidates.first().ok_or(Outcome::Failed)?;
+        for next in candidates.iter().skip(1) {
+            if Box::pin(member.has_room_for_test()).await.map_err(fail)? {
+                break;
+            }
+            hosts.remark(format!("{} has too little room for the test", member.remote.name()));
+            member = next;
+        }
         if hosts.options.read_only {
             hosts.remark(format!("{} would restore the newest backup, check it and remove it", member.remote.name()));
             return Ok(Outcome::Planned(1));

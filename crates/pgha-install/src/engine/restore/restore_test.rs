@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use pgha_core::restore::{Purpose, TestResult};
+use pgha_core::restore::{Cause, Purpose, Request, Target, TestResult};
 
 use super::copy::{Meter, POLL_INTERVAL};
 use super::member::Member;
@@ -16,6 +16,12 @@ const STEP: &str = "run the restore test";
 const TIMEOUT: Duration = Duration::from_secs(7 * 24 * 3600);
 
 impl Member<'_> {
+    /// Any other refusal is left to the test, which records it as a failure.
+    pub(crate) async fn has_room_for_test(&self) -> Result<bool, Failure> {
+        let plan = self.remote.plan_copy(STEP, &Request::to(Target::Latest)).await?;
+        Ok(!plan.is_err_and(|refusal| refusal.cause == Cause::NoRoom))
+    }
+
     /// A test that has run is `Ok`, whether it has passed or not.
     pub(crate) async fn run_restore_test(&self, hosts: &Hosts<'_>) -> Result<TestResult, Failure> {
         let (remote, command) = (self.remote, format!("systemctl start {TEST_UNIT}"));
