@@ -99,6 +99,7 @@ fn invalid_values_are_refused() {
         ("s3 = { endpoint = 'https://s3.example.com', bucket = 'b' }", "invalid archive.s3.endpoint"),
         ("s3 = { endpoint = 'e', bucket = \"b\\nrepo2-type=posix\" }", "invalid archive.s3.bucket"),
         ("s3 = { endpoint = 'e', bucket = 'b', path = '/a/../b' }", "invalid archive.s3.path"),
+        ("s3 = { endpoint = 'e', bucket = 'a.b' }", "has a dot"),
         ("restore_test.database = 'app'", "a database but no query"),
     ] {
         let error = inventory::parse("t", &format!("{HOSTS}{keys}")).unwrap_err().to_string();

@@ -7,7 +7,7 @@ use std::path::Path;
 use toml::Spanned;
 
 use super::values::is_plain_path;
-use crate::inventory::backup_schema::{RestoreTestSection, S3Section};
+use crate::inventory::backup_schema::{RestoreTestSection, S3Section, UriStyle};
 use crate::inventory::backups::{Backups, CaFile, Repository, RestoreTest, Retention, S3};
 use crate::inventory::problem::Problems;
 use crate::inventory::schedule::{TimeOfDay, Weekday};
@@ -126,6 +126,11 @@ impl Checks<'_> {
     fn s3(&mut self, section: &S3Section, inherited: Repository) -> S3 {
         let retention = self.retention("archive.s3", section.keep_full, section.keep_days);
         self.require(section.port != Some(0), "archive.s3.port cannot be 0", "expected 1 to 65535, as in 443");
+        self.require(
+            !section.bucket.contains('.') || section.uri_style == UriStyle::Path,
+            format!("archive.s3.bucket {:?} has a dot, which pgBackRest refuses in a host name", section.bucket),
+            "use a bucket without dots, or set uri_style = \"path\" with pgBackRest 2.58 or newer",
+        );
         let given = section.path.as_deref().unwrap_or("/pgha");
         let path = format!("/{}", given.trim_matches('/'));
         self.require(

@@ -1,9 +1,22 @@
-//! Refuses a pgBackRest that is too old for the cluster's version of PostgreSQL.
+//! Refuses a pgBackRest that is too old for the cluster's version of PostgreSQL, or for its bucket's name.
 
 use super::names::PACKAGE;
 use crate::host::facts::Facts;
 use crate::inventory::model::{Cluster, Host};
 use crate::roles::descriptor::Findings;
+
+/// The first version that accepts dots in a bucket's name.
+const DOTTED_BUCKETS: [u16; 3] = [2, 58, 0];
+
+/// The oldest usable version, and what needs it.
+fn required(cluster: &Cluster) -> ([u16; 3], String) {
+    let server = (cluster.version.minimum_pgbackrest(), format!("PostgreSQL {}", cluster.version));
+    let mut buckets = cluster.s3().into_iter().chain(cluster.clone_source.as_ref().map(|source| &source.s3));
+    match buckets.find(|s3| s3.bucket.contains('.')) {
+        Some(s3) => server.max((DOTTED_BUCKETS, format!("a bucket with a dot in its name ({})", s3.bucket))),
+        None => server,
+    }
+}
 
 pub(super) fn check(cluster: &Cluster, host: &Host, facts: &Facts, findings: &mut Findings) {
     let offered = facts.sources.as_ref().and_then(|sources| sources.candidates.get(PACKAGE));
@@ -19,12 +32,9 @@ pub(super) fn check(cluster: &Cluster, host: &Host, facts: &Facts, findings: &mu
     if !is_too_old(cluster, version) {
         return;
     }
-    let [major, minor, patch] = cluster.version.minimum_pgbackrest();
+    let ([major, minor, patch], reason) = required(cluster);
     let patch = if patch == 0 { String::new() } else { format!(".{patch}") };
-    let what = format!(
-        "{subject} pgBackRest {version}, but PostgreSQL {} needs {major}.{minor}{patch} or newer",
-        cluster.version
-    );
+    let what = format!("{subject} pgBackRest {version}, but {reason} needs {major}.{minor}{patch} or newer");
     let source = if cluster.repository.is_none() { ", which [postgres.repository] in the inventory adds" } else { "" };
     findings.refuse(host, what, format!("{action}; apt.postgresql.org has a current version{source}"));
 }
@@ -39,8 +49,26 @@ fn is_too_old(cluster: &Cluster, version: &str) -> bool {
     let upstream = version.split(|char: char| !char.is_ascii_digit() && char != '.').next().unwrap_or_default();
     let numbers: Vec<u16> = upstream.split('.').map_while(|number| number.parse().ok()).collect();
     match numbers[..] {
-        [major, minor] => [major, minor, 0] < cluster.version.minimum_pgbackrest(),
-        [major, minor, patch, ..] => [major, minor, patch] < cluster.version.minimum_pgbackrest(),
+        [major, minor] => [major, minor, 0] < required(cluster).0,
+        [major, minor, patch, ..] => [major, minor, patch] < required(cluster).0,
         _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bucket_with_a_dot_needs_a_recent_version() {
+        let text = "hosts = [{ name = 'a', roles = ['postgres', 'zookeeper', 'archive'] }]\n[archive]\nkind = 'pgbackrest'\n\
+                    s3 = { endpoint = 'e', bucket = 'a.b', uri_style = 'path' }";
+        let cluster = crate::inventory::parse("t", text).unwrap();
+        for (version, refusals) in [("2.57.0", 1), ("2.58.0", 0)] {
+            let (mut facts, mut findings) = (Facts::default(), Findings::default());
+            facts.pgbackrest.installed = Some(version.to_owned());
+            check(&cluster, &cluster.hosts[0], &facts, &mut findings);
+            assert_eq!(findings.refusals.len(), refusals, "{version}");
+        }
     }
 }
