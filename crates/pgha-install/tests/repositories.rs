@@ -100,6 +100,9 @@ fn invalid_values_are_refused() {
         ("s3 = { endpoint = 'e', bucket = \"b\\nrepo2-type=posix\" }", "invalid archive.s3.bucket"),
         ("s3 = { endpoint = 'e', bucket = 'b', path = '/a/../b' }", "invalid archive.s3.path"),
         ("s3 = { endpoint = 'e', bucket = 'a.b' }", "has a dot"),
+        ("s3 = { endpoint = 'e', bucket = 'b', key_type = 'web-id' }", "does not match role and token_file"),
+        ("s3 = { endpoint = 'e', bucket = 'b', key_type = 'auto', role = \"a'b\" }", "invalid archive.s3.role"),
+        ("s3 = { endpoint = 'e', bucket = 'b', token_file = '/tmp/t' }", "invalid archive.s3.token_file"),
         ("restore_test.database = 'app'", "a database but no query"),
     ] {
         let error = inventory::parse("t", &format!("{HOSTS}{keys}")).unwrap_err().to_string();
@@ -133,6 +136,22 @@ fn s3_credentials_are_required_and_never_shown() {
         for file in files(&plan).filter(|file| String::from_utf8_lossy(file.content.bytes()).contains("hunter")) {
             assert_eq!((file.path.as_str(), file.access.mode), (CONFIG, 0o640));
         }
+    }
+}
+
+#[test]
+fn temporary_credentials_need_no_access_key() {
+    let auto = blueprint(&format!("{S3}key_type = 'auto'\nrole = 'backup'"), "");
+    let web = blueprint(&format!("{S3}key_type = 'web-id'\nrole = 'arn:aws:iam::1:role/b'\ntoken_file = '/run/t'"), "");
+    for host in [MEMBER, ARCHIVE_HOST] {
+        for (blueprint, lines) in [(&auto, "auto\nrepo2-s3-role=backup"), (&web, "web-id")] {
+            let config = text(&plan(blueprint, host, None), CONFIG);
+            assert!(config.contains(&format!("repo2-s3-key-type={lines}\nrepo2-bundle=y\n")), "{config}");
+            let refusals = preflight::check(blueprint, &BTreeMap::new()).refusals;
+            assert!(refusals.iter().all(|refusal| !refusal.what.contains("s3_")));
+        }
+        let wrapper = text(&plan(&web, host, None), "/usr/local/bin/pgbackrest");
+        assert!(wrapper.contains("AWS_ROLE_ARN='arn:aws:iam::1:role/b' AWS_WEB_IDENTITY_TOKEN_FILE='/run/t'\n"));
     }
 }
 

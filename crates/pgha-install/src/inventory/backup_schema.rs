@@ -24,6 +24,13 @@ pub struct S3Section {
     /// Whether the bucket is part of the host name or of the path.
     #[serde(default)]
     pub uri_style: UriStyle,
+    /// How pgBackRest gets its credentials.
+    #[serde(default)]
+    pub key_type: S3KeyType,
+    /// The IAM role: its name for `auto`, where it is optional, or its ARN for `web-id`.
+    pub role: Option<String>,
+    /// For `web-id`: the file on each host that has the identity token.
+    pub token_file: Option<String>,
     /// The CA certificate of the server, if the hosts do not trust it yet.
     pub ca_file: Option<PathBuf>,
     /// Whether WAL and backups are encrypted. Defaults to `archive.encrypt`.
@@ -43,6 +50,20 @@ pub enum UriStyle {
     Host,
     /// `https://ENDPOINT/BUCKET/`
     Path,
+}
+
+/// pgBackRest's `repo-s3-key-type`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum S3KeyType {
+    /// An access key from the secrets file.
+    #[default]
+    Shared,
+    /// Temporary credentials of the host's instance profile.
+    Auto,
+    /// Temporary credentials for a web identity token.
+    #[serde(rename = "web-id")]
+    WebId,
 }
 
 /// Section `[archive.restore_test]`.

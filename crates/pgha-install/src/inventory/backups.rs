@@ -62,6 +62,24 @@ pub struct S3 {
     pub uri_style: UriStyle,
     /// The server's CA, if the hosts do not trust it yet.
     pub ca: Option<CaFile>,
+    /// How pgBackRest authenticates.
+    pub credentials: S3Credentials,
+}
+
+/// The source of the credentials for S3.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum S3Credentials {
+    /// The secrets file.
+    AccessKey,
+    /// The host's instance profile, with the name of its role if the inventory has it.
+    InstanceProfile(Option<String>),
+    /// A token that is exchanged for those of a role.
+    WebIdentity {
+        /// The role's ARN.
+        role: String,
+        /// An absolute path on each host.
+        token_file: String,
+    },
 }
 
 /// A file with CA certificates.

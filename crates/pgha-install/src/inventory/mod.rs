@@ -27,7 +27,7 @@ mod time_limit;
 mod validate;
 mod virtual_ip;
 
-pub use backup_schema::{RestoreTestSection, S3Section, UriStyle};
+pub use backup_schema::{RestoreTestSection, S3KeyType, S3Section, UriStyle};
 pub use clone::{CloneSection, CloneSource};
 pub use error::InventoryError;
 pub(crate) use file::load_without_files;

@@ -7,8 +7,8 @@ use std::path::Path;
 use toml::Spanned;
 
 use super::values::is_plain_path;
-use crate::inventory::backup_schema::{RestoreTestSection, S3Section, UriStyle};
-use crate::inventory::backups::{Backups, CaFile, Repository, RestoreTest, Retention, S3};
+use crate::inventory::backup_schema::{RestoreTestSection, S3KeyType, S3Section, UriStyle};
+use crate::inventory::backups::{Backups, CaFile, Repository, RestoreTest, Retention, S3, S3Credentials};
 use crate::inventory::problem::Problems;
 use crate::inventory::schedule::{TimeOfDay, Weekday};
 use crate::inventory::schema::ArchiveSection;
@@ -79,7 +79,13 @@ pub(super) fn backups(section: Option<&Spanned<ArchiveSection>>, problems: &mut 
 /// Section `[clone.s3]`, which has the same keys as `[archive.s3]`.
 pub(super) fn source_repository(section: &S3Section, span: Range<usize>, problems: &mut Problems) -> S3 {
     let mut found = Problems::default();
-    let s3 = Checks { span: span.clone(), problems: &mut found }.s3(section, DEFAULT_REPOSITORY);
+    let mut checks = Checks { span: span.clone(), problems: &mut found };
+    let s3 = checks.s3(section, DEFAULT_REPOSITORY);
+    checks.require(
+        section.key_type == S3KeyType::Shared,
+        "clone.s3.key_type must be \"shared\"",
+        "use a read-only access key: the hosts would keep a role's access to the source after the clone",
+    );
     for problem in found.0 {
         problems.at(span.clone(), problem.title.replace("archive.s3", "clone.s3"), "this clone", problem.help);
     }
@@ -160,7 +166,39 @@ impl Checks<'_> {
             path,
             uri_style: section.uri_style,
             ca: section.ca_file.clone().map(|path| CaFile { path, pem: String::new() }),
+            credentials: self.credentials(section),
         }
+    }
+
+    fn credentials(&mut self, section: &S3Section) -> S3Credentials {
+        if let Some(role) = &section.role {
+            let is_plain = role.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+=,.@_-:/".contains(&byte));
+            self.require(
+                is_plain && !role.is_empty(),
+                format!("invalid archive.s3.role {role:?}"),
+                "expected the name or ARN of an IAM role",
+            );
+        }
+        if let Some(file) = &section.token_file {
+            let path = Path::new(file);
+            let is_hidden = ["/home", "/root", "/run/user", "/tmp", "/var/tmp"].iter().any(|it| path.starts_with(it));
+            self.require(
+                path.is_absolute() && is_plain_path(path) && !is_hidden,
+                format!("invalid archive.s3.token_file {file:?}"),
+                "expected a path such as \"/run/identity/token\"; the services cannot see home and temporary directories",
+            );
+        }
+        match (section.key_type, section.role.clone(), section.token_file.clone()) {
+            (S3KeyType::Shared, None, None) => {}
+            (S3KeyType::Auto, role, None) => return S3Credentials::InstanceProfile(role),
+            (S3KeyType::WebId, Some(role), Some(token_file)) => return S3Credentials::WebIdentity { role, token_file },
+            _ => self.require(
+                false,
+                "archive.s3.key_type does not match role and token_file",
+                "\"shared\" takes neither, \"auto\" an optional role, and \"web-id\" both",
+            ),
+        }
+        S3Credentials::AccessKey
     }
 
     fn restore_test(&mut self, section: &RestoreTestSection) -> RestoreTest {

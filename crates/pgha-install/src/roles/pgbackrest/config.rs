@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::names::{CONFIG, S3_CA_FILE};
 use crate::credentials::secrets::{REPOSITORY, S3_ACCESS_KEY, S3_SECRET_KEY, Secrets};
 use crate::host::facts::Facts;
-use crate::inventory::backups::{Backups, Repository, Retention, S3};
+use crate::inventory::backups::{Backups, Repository, Retention, S3, S3Credentials};
 use crate::inventory::model::{Cluster, Host, PGBACKREST_PORT};
 use crate::inventory::{Role, UriStyle};
 use crate::roles::blueprint::HostContext;
@@ -55,6 +55,8 @@ struct S3Values<'a> {
     path: &'a str,
     uri_style: UriStyle,
     ca_file: Option<&'a str>,
+    key_type: &'static str,
+    role: Option<&'a str>,
     access_key: &'a str,
     secret_key: &'a str,
 }
@@ -121,6 +123,11 @@ fn stored(number: u8, repository: Repository, secrets: &Secrets) -> Stored<'_> {
 }
 
 fn s3_values<'a>(s3: &'a S3, secrets: &'a Secrets) -> S3Values<'a> {
+    let (key_type, role) = match &s3.credentials {
+        S3Credentials::AccessKey => ("shared", None),
+        S3Credentials::InstanceProfile(role) => ("auto", role.as_deref()),
+        S3Credentials::WebIdentity { .. } => ("web-id", None),
+    };
     S3Values {
         endpoint: &s3.endpoint,
         port: s3.port,
@@ -129,6 +136,8 @@ fn s3_values<'a>(s3: &'a S3, secrets: &'a Secrets) -> S3Values<'a> {
         path: &s3.path,
         uri_style: s3.uri_style,
         ca_file: s3.ca.as_ref().map(|_| S3_CA_FILE),
+        key_type,
+        role,
         access_key: secrets.get(S3_ACCESS_KEY),
         secret_key: secrets.get(S3_SECRET_KEY),
     }

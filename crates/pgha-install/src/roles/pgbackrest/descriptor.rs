@@ -11,6 +11,7 @@ use super::{clone, config, minimum_version, preflight, repository, resources, s3
 use crate::credentials::pki::{Authority, Subject};
 use crate::host::facts::{Facts, Probes};
 use crate::inventory::Role;
+use crate::inventory::backups::S3Credentials;
 use crate::inventory::model::{Archive, Cluster, Host, PGBACKREST_PORT};
 use crate::roles::architecture;
 use crate::roles::blueprint::{Blueprint, HostContext};
@@ -100,7 +101,7 @@ impl Descriptor for Pgbackrest {
     fn check_cluster(&self, blueprint: &Blueprint, all: &BTreeMap<String, Facts>, findings: &mut Findings) {
         let reachable = blueprint.reachable(all);
         preflight::check_encryption(blueprint, &reachable, findings);
-        if blueprint.cluster.backups().is_some_and(|backups| backups.s3.is_some()) {
+        if blueprint.cluster.s3().is_some_and(|s3| s3.credentials == S3Credentials::AccessKey) {
             s3::check_credentials(blueprint, findings);
         }
         match &blueprint.cluster.clone_source {

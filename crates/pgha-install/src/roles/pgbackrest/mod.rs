@@ -15,5 +15,6 @@ mod s3;
 mod session;
 mod stanza_version;
 mod version_skew;
+mod web_identity;
 
 pub(super) use descriptor::Pgbackrest;

@@ -6,7 +6,7 @@ use super::names::{
     CA_FILE, CERTIFICATE, CERTIFICATE_FILE, CONFIG, KEY_FILE, PASSPHRASE, REPOSITORY, STANZA_COMMAND, TLS, UNIT,
 };
 use super::repository::archive_info;
-use super::{backup_schedule, clone, config, owner, restore_units, s3, session};
+use super::{backup_schedule, clone, config, owner, restore_units, s3, session, web_identity};
 use crate::credentials::pki::Authority;
 use crate::inventory::Role;
 use crate::inventory::backups::Backups;
@@ -46,6 +46,7 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     // Also without S3, because the previous file may have these lines.
     let mut file = s3::SECRET_LINES.into_iter().fold(file, File::redacts);
     if let Some(repository) = &backups.s3 {
+        web_identity::add(repository, steps);
         file = s3::add(context, repository, &config, file, steps);
     }
     steps.file(file);
