@@ -7,13 +7,11 @@ use anyhow::Result;
 use crate::shell;
 
 /// Never add to this list.
-const EXEMPT: [&str; 12] = [
+const EXEMPT: [&str; 10] = [
     ".ci/run",
     "crates/pgha-agent/src/postgres/config/restore_gate.sh",
     "crates/pgha-core/src/postgres/parameters/postgresql-15.sh",
-    "crates/pgha-install/src/host/scripts/facts.sh",
     "crates/pgha-install/src/host/scripts/maintenance.sh",
-    "crates/pgha-install/src/host/scripts/survey.sh",
     "crates/pgha-install/src/host/scripts/zookeeper.sh",
     "crates/pgha-lab/image/customise.sh",
     "crates/pgha-lab/image/machine.sh",

@@ -69,6 +69,7 @@ pub(crate) async fn measure(
 /// Parses the output of [`SCRIPT`]. Returns `None` if it is truncated.
 pub(super) fn parse(text: &str) -> Option<Measurements> {
     let mut figures = Measurements::default();
+    let mut syncs = BTreeMap::<&str, Vec<f64>>::new();
     for line in text.lines() {
         match line.split('\t').collect::<Vec<_>>().as_slice() {
             ["trip", address, micros] => {
@@ -76,9 +77,7 @@ pub(super) fn parse(text: &str) -> Option<Measurements> {
                 figures.round_trips.insert((*address).to_owned(), millis);
             }
             ["mtu", address, bytes] => _ = figures.mtu.insert((*address).to_owned(), bytes.parse().ok()?),
-            ["sync", disk, seconds] => {
-                figures.syncs.insert((*disk).to_owned(), seconds.parse::<f64>().ok()? * 1000.0);
-            }
+            ["sync", disk, message] => syncs.entry(*disk).or_default().extend(dd_millis(message)),
             ["port", address, port, how] => {
                 figures.closed.push(((*address).to_owned(), port.parse().ok()?, (*how).to_owned()));
             }
@@ -86,9 +85,24 @@ pub(super) fn parse(text: &str) -> Option<Measurements> {
             ["steal", percent] => figures.steal = percent.parse().ok()?,
             ["clock", kept] => figures.clock = *kept == "yes",
             ["manager", unit] => figures.managers.push((*unit).to_owned()),
-            ["done"] => return Some(figures),
+            ["done"] => {
+                figures.syncs.extend(
+                    syncs.into_iter().filter_map(|(disk, times)| Some((disk.to_owned(), percentile_99(times)?))),
+                );
+                return Some(figures);
+            }
             _ => {}
         }
     }
     None
+}
+
+/// From a line like `8192 bytes (8.2 kB, 8.0 KiB) copied, 0.0012 s, 6.8 MB/s`.
+fn dd_millis(message: &str) -> Option<f64> {
+    Some(message.split_once("copied, ")?.1.split_once(" s")?.0.parse::<f64>().ok()? * 1000.0)
+}
+
+fn percentile_99(mut samples: Vec<f64>) -> Option<f64> {
+    samples.sort_by(f64::total_cmp);
+    samples.get((samples.len() * 99).div_ceil(100).checked_sub(1)?).copied()
 }

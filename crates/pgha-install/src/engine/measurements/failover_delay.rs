@@ -48,7 +48,7 @@ mod tests {
             ("a", "steal\t0.0", 0),
             ("a", "hypervisor\tkvm\nsteal\t0.4", 5),
             ("a", "hypervisor\tkvm\nsteal\t12.0", 15),
-            ("a", "sync\t/var/lib/postgresql\t0.4", 15),
+            ("a", "sync\t/var/lib/postgresql\t8192 bytes (8.2 kB, 8.0 KiB) copied, 0.4 s, 20 kB/s", 15),
             ("b", "hypervisor\tkvm", 0),
         ] {
             let all = BTreeMap::from([(host.to_owned(), parse(&format!("{text}\ndone\n")).unwrap())]);

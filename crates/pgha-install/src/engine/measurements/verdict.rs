@@ -89,7 +89,7 @@ mod tests {
         let cluster = crate::inventory::parse("t", HOSTS).unwrap();
         let text = |trip: u32, sync: &str| {
             format!(
-                "trip\t10.0.0.2\t{trip}\nmtu\t10.0.0.2\t9000\nsync\t/var/lib/pgha-zookeeper\t{sync}\nclock\tyes\ndone\n"
+                "trip\t10.0.0.2\t{trip}\nmtu\t10.0.0.2\t9000\nsync\t/var/lib/pgha-zookeeper\tcopied, {sync} s\nclock\tyes\ndone\n"
             )
         };
         let evaluated = |first: &str| {

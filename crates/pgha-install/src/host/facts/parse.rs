@@ -62,7 +62,9 @@ impl Facts {
                 ["virtual_ip", address] => facts.virtual_ip.configured = address.parse().ok(),
                 ["neighbor", mac] => facts.virtual_ip.neighbor = Some((*mac).to_owned()),
                 ["interface", name, address] => facts.add_address(name, address),
-                ["unknown_parameter", name] => _ = facts.unknown_parameters.insert((*name).to_owned()),
+                ["parameter", name, message] if message.contains("unrecognized configuration parameter") => {
+                    facts.unknown_parameters.insert((*name).to_owned());
+                }
                 ["locale", name] => _ = facts.locales.insert(name.to_ascii_lowercase().replace('-', "")),
                 ["watchdog", device, group] => {
                     facts.watchdogs.insert((*device).to_owned(), (*group).to_owned());
@@ -200,9 +202,11 @@ mod tests {
                     memory_limit\t1048576\nfile\t/etc/a\tregular file\t640\troot\tpostgres\nsum\t/etc/a\tabc\n\
                     text\t/etc/a\taGk=\nunit\tId=a.service\nunit\tActiveState=active\nunit\t\nunit\tId=b.service\n\
                     unit\tLoadState=not-found\npolicy\tpostgresql-15:\npolicy\t  Installed: (none)\n\
-                    policy\t  Candidate: 15.18\nlisten\t[::]:22\tsshd\tssh.service\nrole\tapp\ndone\n";
+                    policy\t  Candidate: 15.18\nlisten\t[::]:22\tsshd\tssh.service\nrole\tapp\n\
+                    parameter\tport\t5432\nparameter\tprot\tFATAL:  unrecognized configuration parameter\ndone\n";
         let facts = Facts::parse(text, UNIX_EPOCH..=UNIX_EPOCH + Duration::from_millis(400)).unwrap();
         assert!(facts.root);
+        assert!(facts.unknown_parameters.iter().eq(["prot"]));
         assert_eq!(facts.clock, ClockAhead { min: 600, max: 1000 });
         assert_eq!((facts.memory, facts.memory_limited), (1024, true));
         let file = &facts.files["/etc/a"];

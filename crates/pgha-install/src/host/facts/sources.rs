@@ -73,8 +73,8 @@ impl Sources {
                     .extend(package.split_once('\t').map(|(name, version)| (name.to_owned(), version.to_owned()))),
                 ("unavailable", name) => _ = sources.unavailable.insert(name.to_owned()),
                 ("server", major) => sources.servers.extend(major.parse::<u16>().ok()),
-                ("update_error", message) => sources.update_errors.push(message.to_owned()),
-                ("repository_error", message) => messages.push(message.to_owned()),
+                ("update_error", message) => sources.update_errors.extend(apt_problem(message)),
+                ("repository_error", message) => messages.extend(apt_problem(message)),
                 ("repository_failed", _) => {
                     sources.repository_error = Some(RepositoryError::Rejected(std::mem::take(&mut messages)));
                 }
@@ -85,6 +85,11 @@ impl Sources {
         }
         None
     }
+}
+
+/// The text of an error or a warning of apt.
+fn apt_problem(line: &str) -> Option<String> {
+    line.strip_prefix("E: ").or_else(|| line.strip_prefix("W: ")).map(str::to_owned)
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 # Prints what is true of this host, one fact per line, fields parted by tabs. Changes nothing. The installer puts
 # `files`, `shown`, `units`, `packages`, `users`, `parameters`, `port`, `bin`, `data`, `lookup`, `conffiles`, `disks`, `certificates` and
 # `peer_certificates` in front, and `virtual_ip`.
+# shellcheck shell=sh disable=SC1091,SC2086,SC2154 # those variables are lists of words
 export LC_ALL=C TZ=UTC PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 tab=$(printf '\t')
 say() { first=$1; shift; printf '%s' "$first"; for field; do printf '\t%s' "$field"; done; printf '\n'; }
@@ -52,7 +53,7 @@ fi
 locale -a 2>/dev/null | while read -r name; do say locale "$name"; done
 for name in $parameters; do
     "$bin/postgres" -C "$name" -D / --config-file=/dev/null 2>&1 </dev/null |
-        grep -q 'unrecognized configuration parameter' && say unknown_parameter "$name"
+        while IFS= read -r line; do say parameter "$name" "$line"; done
 done
 # Only looked at from outside: whoever opens a watchdog arms it.
 for device in /dev/watchdog*; do [ -c "$device" ] && say watchdog "$device" "$(stat -c %G "$device")"; done
@@ -167,4 +168,4 @@ query() {
 [ -n "$port" ] && [ -n "$lookup" ] &&
     query postgres "select datname from pg_database where datallowconn and datconnlimit <> -2 and datname !~ '[[:cntrl:]]'" |
     while IFS= read -r name; do say pooler_lookup "$name" "$(query "$name" "$lookup")"; done
-say done
+say 'done'

@@ -38,7 +38,7 @@ CONFIG
 get() { apt-get -c "$work/apt.conf" -qq "$@"; }
 cache() { apt-cache -c "$work/apt.conf" "$@"; }
 # Prints apt's messages from the file "errors" under a label.
-report() { sed -n "s/^[EW]: /$1\t/p" errors; }
+report() { sed "s/^/$1\t/" errors; }
 update() { get --error-on=any "$@" update >/dev/null 2>errors; }
 
 # Debian 13 has the key in postgresql-client-common, which postgresql-common depends on.

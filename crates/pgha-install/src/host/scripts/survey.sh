@@ -1,5 +1,6 @@
 # Prints what this host measures, one figure per line, fields parted by tabs. Leaves nothing behind. The installer puts
 # `disks` (directories) and `peers` (address:port/port/…) in front. For bash: it has TCP and a clock.
+# shellcheck shell=bash disable=SC2154
 export LC_ALL=C PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 open() { timeout 2 bash -c "exec 3<>/dev/tcp/$1/$2" 2>/dev/null; }
 
@@ -33,7 +34,7 @@ for disk in $disks; do
     while [ ! -d "$place" ]; do place=$(dirname "$place"); done
     file=$(mktemp "$place/.pgha-install.XXXXXX") || continue
     for _ in $(seq 200); do dd if=/dev/zero of="$file" bs=8k count=1 conv=notrunc,fdatasync 2>&1; done |
-        sed -n 's/.* copied, \([0-9.e-]*\) s,.*/\1/p' | sort -g | sed -n 198p | while read -r slow; do printf 'sync\t%s\t%s\n' "$disk" "$slow"; done
+        while read -r line; do printf 'sync\t%s\t%s\n' "$disk" "$line"; done
     rm -f "$file"
 done
 
@@ -45,4 +46,4 @@ printf 'clock\t%s\n' "$(timedatectl show -P NTPSynchronized 2>/dev/null)"
 for unit in patroni repmgrd pgautofailover stolon-keeper pg_auto_failover pacemaker; do
     systemctl is-active --quiet "$unit" 2>/dev/null && printf 'manager\t%s\n' "$unit"
 done
-echo done
+echo 'done'
