@@ -243,7 +243,7 @@ pub(crate) enum Verb {
     /// Rebuild the cluster around the survivors after most ZooKeeper servers are permanently lost
     #[command(after_help = recover_args::HELP)]
     Recover(RecoverArgs),
-    /// Restore the cluster or a side copy to a point in time, or test that the backups restore
+    /// Restore the cluster, tables or a side copy to a point in time, or test that the backups restore
     Restore(Box<RestoreArgs>),
     /// Prove failover on this cluster: inject faults under a writing client, and report gaps and lost rows
     Drill(DrillArgs),

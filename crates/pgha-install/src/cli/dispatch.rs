@@ -85,7 +85,10 @@ async fn dispatch(context: &Context, cli: &Cli) -> Result<Outcome, CommandError>
         Some(Verb::Drill(arguments)) => drill::run(context, arguments.request(), arguments.report.as_deref()).await,
         Some(Verb::Restore(arguments)) => match (arguments.request(), &arguments.copy, arguments.host.as_deref()) {
             (Some(request), Some(host), _) => restore::side_copy(context, &request, host).await,
-            (Some(request), None, host) => restore::cluster(context, &request, host).await,
+            (Some(request), None, host) => match arguments.tables() {
+                Some(tables) => Box::pin(restore::tables(context, &request, host, &tables)).await,
+                None => restore::cluster(context, &request, host).await,
+            },
             (None, _, host) if arguments.test => restore::test(context, host).await,
             (None, _, host) => restore::remove_copies(context, host).await,
         },

@@ -6,6 +6,9 @@ use clap::{ArgGroup, Args};
 use pgha_core::restore::{Request, Target};
 use pgha_core::types::lsn::Timeline;
 
+use crate::commands::restore::Selection;
+use crate::engine::table_restore::Mode;
+
 const AFTER_HELP: &str = "\
 WHAT IT DOES
   Restores a backup beside the data of one member and replays WAL up to the
@@ -13,14 +16,21 @@ WHAT IT DOES
   discarded and asks. The copy becomes the primary, the other members follow,
   and a full backup starts. Run the same command again to resume it.
 
+  With --table, only those tables are taken from the copy, in one transaction,
+  and the cluster keeps all other commits.
+
   `pghactl backups` lists the times that can be restored.
 
 EXAMPLES
   pgha-install restore inventory.toml --time '2027-01-31 12:34:56+00' --plan
   pgha-install restore inventory.toml --time '2027-01-31 12:34:56+00'
+  pgha-install restore inventory.toml --time 2027-01-31T12:34:56Z --table orders
   pgha-install restore inventory.toml --xid 7403 --exclusive --copy db3
   pgha-install restore inventory.toml --remove-copy
   pgha-install restore inventory.toml --test";
+
+/// Each table option lists these, because clap waives `requires` if the required option has a conflict.
+const WITHOUT_TABLES: [&str; 4] = ["copy", "in_place", "remove_copy", "test"];
 
 /// Exactly one target, `--remove-copy` or `--test`, and the options that apply to it.
 #[derive(Debug, Args)]
@@ -71,6 +81,18 @@ pub(crate) struct RestoreArgs {
     #[arg(long, value_name = "HOST", conflicts_with_all = ["host", "remove_copy", "test"])]
     pub(super) copy: Option<String>,
 
+    /// Restore only these tables, each into a new table beside the live one; names are quoted as in SQL
+    #[arg(long, value_name = "NAME", num_args = 1.., conflicts_with_all = WITHOUT_TABLES)]
+    table: Vec<String>,
+
+    /// The database of the tables [default: the inventory's only database]
+    #[arg(long, value_name = "NAME", requires = "table", conflicts_with_all = WITHOUT_TABLES)]
+    database: Option<String>,
+
+    /// Replace the rows of the live tables instead, and create dropped tables again
+    #[arg(long, requires = "table", conflicts_with_all = WITHOUT_TABLES)]
+    replace: bool,
+
     /// Remove the side copies, or only that of --host; this also cancels an unfinished restore
     #[arg(long, group = "task")]
     remove_copy: bool,
@@ -81,6 +103,13 @@ pub(crate) struct RestoreArgs {
 }
 
 impl RestoreArgs {
+    /// `None` without `--table`.
+    pub(super) fn tables(&self) -> Option<Selection<'_>> {
+        let mode = if self.replace { Mode::Replace } else { Mode::Beside };
+        let selection = Selection { names: &self.table, database: self.database.as_deref(), mode };
+        (!self.table.is_empty()).then_some(selection)
+    }
+
     /// `None` for `--remove-copy` and `--test`.
     pub(super) fn request(&self) -> Option<Request> {
         let named = [&self.time, &self.lsn, &self.xid, &self.name].into_iter().flatten().next().cloned();

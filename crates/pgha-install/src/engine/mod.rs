@@ -22,6 +22,7 @@ pub(crate) mod restore_command;
 pub(crate) mod rolling;
 pub mod rollout;
 pub(crate) mod stages;
+pub(crate) mod table_restore;
 pub(crate) mod unlogged;
 pub(crate) mod verify;
 pub(crate) mod workflow;

@@ -75,6 +75,12 @@ impl Session {
         })
     }
 
+    /// Opens an independent session to the same host.
+    pub async fn duplicate(&self) -> Result<Self, SshError> {
+        let session = Self::connect(self.target.clone(), &self.trust, &self.keyring).await?;
+        Ok(Self { password: self.password.clone(), ..session })
+    }
+
     /// Reconnects, for example after a reboot.
     pub async fn renew(&self) -> Result<(), SshError> {
         let first = connect(&self.target, &self.trust, &self.keyring).await?;

@@ -162,7 +162,8 @@ pub(crate) fn control_node() -> Group {
 pub(crate) fn recovery() -> Group {
     Group::new(installed([
         Section::new("zookeeper-data-loss", recovery::zookeeper_data_loss),
-        Section::new("single-table", restore::side_copy::single_table).undone_by(restore::side_copy::remove),
+        Section::new("side-copy", restore::side_copy::dropped_table).undone_by(restore::side_copy::remove),
+        Section::new("single-table", restore::tables::damaged_table).undone_by(restore::side_copy::remove),
         Section::new("restore-bad-requests", restore::bad_requests::change_nothing)
             .undone_by(restore::side_copy::remove),
         Section::new("restore-test", restore::restore_test::passes_and_fails).undone_by(restore::side_copy::remove),

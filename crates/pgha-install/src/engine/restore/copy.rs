@@ -204,7 +204,7 @@ pub(crate) fn describe_copy(remote: &Remote<'_>, copy: &CopyState) -> Event {
 }
 
 /// The command with which an operator on the copy's host connects `program` to it.
-pub(crate) fn client_command(program: &str, copy: &CopyState) -> String {
+fn client_command(program: &str, copy: &CopyState) -> String {
     let socket_dir = quote(&copy.connection.socket_dir.to_string_lossy());
     format!("sudo -u postgres {program} --host={socket_dir} --port={}", copy.connection.port)
 }

@@ -13,7 +13,7 @@ mod restore_test;
 mod takeover;
 
 pub(crate) use choice::{Intent, candidates};
-pub(crate) use copy::{client_command, describe_copy, describe_plan, plan, prepare, side_copy};
+pub(crate) use copy::{describe_copy, describe_plan, plan, prepare, side_copy};
 pub(crate) use databases::check_databases;
 pub(crate) use member::{Member, Service, current_primary, survey};
 pub(crate) use prepared::prepared_transactions;

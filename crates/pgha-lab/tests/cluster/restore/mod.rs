@@ -10,5 +10,6 @@ pub(crate) mod pooled;
 mod repository;
 pub(crate) mod restore_test;
 pub(crate) mod side_copy;
+pub(crate) mod tables;
 pub(crate) mod unarchived;
 pub(crate) mod unfinished;

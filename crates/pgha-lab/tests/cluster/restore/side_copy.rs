@@ -1,4 +1,4 @@
-//! `restore --copy`: a dropped table comes back by the printed commands, and the cluster keeps its later commits.
+//! `restore --copy`: a dropped table comes back from the copy, and the cluster keeps its later commits.
 
 use std::time::Duration;
 
@@ -8,9 +8,9 @@ use pgha_lab::quote;
 use super::data::{LIMIT, now};
 use super::installer::expect;
 use super::repository::take_backup;
-use crate::site::{Site, feed};
+use crate::site::Site;
 
-pub(crate) fn single_table(site: &Site<'_>) -> Result<String> {
+pub(crate) fn dropped_table(site: &Site<'_>) -> Result<String> {
     let cluster = &site.cluster()?;
     take_backup(cluster)?;
     let application = cluster.application(&site.secrets())?;
@@ -28,15 +28,8 @@ pub(crate) fn single_table(site: &Site<'_>) -> Result<String> {
     let settings = "SELECT current_setting('transaction_read_only'), current_setting('archive_mode'), current_setting('listen_addresses')";
     let settings = host.run(&format!("{psql} -XAt --command={}", quote(settings)))?;
     ensure!(settings.trim() == "on|off|", "the copy is not isolated: {settings}");
-    let copy_back: Vec<&str> = output.lines().skip_while(|line| !line.contains("pg_dump")).take(2).collect();
-    let copy_back = copy_back.join("\n").replace("TABLE", "orders");
-    // The password must not appear in a command line.
-    let copied = feed(
-        &host,
-        &format!("set -o pipefail; read -r PGPASSWORD; export PGPASSWORD\n{copy_back}"),
-        &application.password,
-    )?;
-    ensure!(copied.code == Some(0), "{copy_back}\n{}", copied.text);
+    let table = ["--time", &then, "--database", "app", "--table", "public.orders", "--replace", "--yes"];
+    expect(site, &table, 0, &["it is created again", "the copy is kept"])?;
     let rows = ask("SELECT count(*)::text FROM orders; SELECT count(*)::text FROM later")?;
     ensure!(rows == ["1000", "7"].map(|count| [Some(count.to_owned())]), "{rows:?}");
 

@@ -1,0 +1,72 @@
+-- Creates the staging tables, and the routines that move their rows into a table with the privileges of its owner.
+
+-- Rows arrive as text, because the input of a domain runs its constraints.
+SELECT format('CREATE UNLOGGED TABLE %s (%s)', staging, (
+    SELECT string_agg(format('c%s text', number), ', ' ORDER BY number)
+    FROM pgha_restore.old_column WHERE id = s.id AND generated IS NULL))
+FROM pgha_restore.source s \gexec
+
+CREATE FUNCTION pgha_restore.owner(rel regclass) RETURNS regrole LANGUAGE sql AS $$
+    SELECT relowner::regrole FROM pg_class WHERE oid = rel
+$$;
+
+-- The table in a FROM clause: with its partitions, but without its inheritance children.
+CREATE FUNCTION pgha_restore.scan(rel regclass) RETURNS text LANGUAGE sql AS $$
+    SELECT CASE relkind WHEN 'p' THEN '' ELSE 'ONLY ' END || rel::text FROM pg_class WHERE oid = rel
+$$;
+
+CREATE FUNCTION pgha_restore.run(rel text, statements text) RETURNS bool LANGUAGE plpgsql AS $$
+DECLARE
+    detail text;
+    hint text;
+BEGIN
+    EXECUTE statements;
+    RETURN true;
+EXCEPTION WHEN OTHERS THEN
+    GET STACKED DIAGNOSTICS detail = PG_EXCEPTION_DETAIL, hint = PG_EXCEPTION_HINT;
+    RAISE '%: %', rel, concat_ws(E'\n', SQLERRM, nullif(detail, ''), nullif(hint, '')) USING ERRCODE = SQLSTATE;
+END $$;
+
+CREATE FUNCTION pgha_restore.fail(message text) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    RAISE '%', message;
+END $$;
+
+GRANT USAGE ON SCHEMA pgha_restore TO PUBLIC;
+GRANT EXECUTE ON FUNCTION pgha_restore.run, pgha_restore.fail TO PUBLIC;
+
+-- Constraints, indexes and generated columns call functions that the owner controls, and these could undo a SET ROLE.
+-- A refresh is a security-restricted operation: it cannot change its role, and its settings end with it.
+CREATE PROCEDURE pgha_restore.as_owner(rel regclass, statements text) LANGUAGE plpgsql AS $$
+BEGIN
+    EXECUTE format('CREATE MATERIALIZED VIEW pgha_restore.sandbox AS SELECT pgha_restore.run(%L, %L) WITH NO DATA', rel, statements);
+    EXECUTE format('ALTER MATERIALIZED VIEW pgha_restore.sandbox OWNER TO %s', pgha_restore.owner(rel));
+    REFRESH MATERIALIZED VIEW pgha_restore.sandbox;
+    DROP MATERIALIZED VIEW pgha_restore.sandbox;
+END $$;
+
+-- Fills an empty table, compares it with the staged rows, and returns a line for the operator.
+CREATE FUNCTION pgha_restore.load(source_id oid, staging text, rel regclass) RETURNS text LANGUAGE plpgsql AS $$
+DECLARE
+    checksum CONSTANT text := 'SELECT count(*), coalesce(sum(hashtextextended(ROW(%s)::text COLLATE "C", 0::int8)), 0) FROM %s';
+    list record;
+    total bigint;
+    hash numeric;
+BEGIN
+    -- The casts have no length, because an explicit cast would truncate.
+    SELECT string_agg(quote_ident(name), ', ') AS live, string_agg('c' || number, ', ') AS staged,
+        string_agg(format('c%s::%s', number, format_type(type, -1)), ', ') AS casts
+    INTO list FROM pgha_restore.column_map(source_id, rel) WHERE NOT is_generated;
+    EXECUTE format(checksum, list.staged, staging) INTO total, hash;
+    EXECUTE format('GRANT SELECT ON %s TO %s', staging, pgha_restore.owner(rel));
+    -- The owner's functions may rely on the database's search path.
+    CALL pgha_restore.as_owner(rel, format('RESET search_path; INSERT INTO %s %s OVERRIDING SYSTEM VALUE SELECT %s FROM %s; ANALYZE %1$s',
+        rel, '(' || list.live || ')', list.casts, staging));
+    -- Planning needs that path too, but a regclass must be printed without it, as on the copy.
+    CALL pgha_restore.as_owner(rel, format(
+        'RESET search_path; SELECT pgha_restore.fail(%L) WHERE CASE '
+        'WHEN set_config(''search_path'', ''pg_catalog'', true) IS NOT NULL THEN (%s::int8, %s::numeric) <> (%s) END',
+        'the current column types would change the restored values; change them back, or omit --replace',
+        total, hash, format(checksum, list.live, pgha_restore.scan(rel))));
+    RETURN format('%s has the %s of the target.', rel, total || CASE total WHEN 1 THEN ' row' ELSE ' rows' END);
+END $$;

@@ -1,0 +1,143 @@
+//! Runs `cases.txt` against a real PostgreSQL, through SSH servers on the loopback interface.
+
+use std::cell::Cell;
+use std::fs;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
+use std::process::Command;
+
+use pgha_core::postgres::version::PgVersion;
+use tempfile::TempDir;
+
+use super::{Mode, Progress, Server, TableRestore};
+use crate::host::test_server;
+use crate::ssh::{Session, quote};
+
+/// A server that has only a Unix socket, in its own directory.
+struct Postgres {
+    directory: TempDir,
+    run_as: &'static str,
+    bin_dir: String,
+}
+
+impl Postgres {
+    fn start() -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        fs::set_permissions(&directory, fs::Permissions::from_mode(0o777)).unwrap();
+        let run_as = if directory.path().metadata().unwrap().uid() == 0 { "runuser -u postgres --" } else { "" };
+        let installed = PgVersion::ALL.iter().map(|version| version.bin_dir()).find(|it| it.join("initdb").exists());
+        let bin_dir = installed.expect("PostgreSQL is not installed").display().to_string();
+        let server = Self { directory, run_as, bin_dir };
+        server.sh("initdb --no-sync -U postgres -E UTF8 --locale=C -D data");
+        server.sh(r#"pg_ctl -D data -l log -w start -o "-F -h '' -k $PWD -c max_prepared_transactions=1""#);
+        server.sql("postgres", "CREATE ROLE app; CREATE ROLE other;");
+        server
+    }
+
+    fn shell(&self, script: &str) -> Command {
+        let script = format!(
+            "export PATH={}:\"$PATH\" PGHOST=\"$PWD\" PGPORT=5432 PGUSER=postgres PGCLIENTENCODING=UTF8 \
+             PGOPTIONS='-c statement_timeout=0 -c role=none'; {script}",
+            self.bin_dir
+        );
+        let mut command = Command::new("env");
+        command.args(self.run_as.split_whitespace()).args(["sh", "-ec", &script]).current_dir(&self.directory);
+        command
+    }
+
+    fn sh(&self, script: &str) -> String {
+        let output = self.shell(script).output().unwrap();
+        assert!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8(output.stdout).unwrap()
+    }
+
+    fn sql(&self, database: &str, sql: &str) -> String {
+        self.sh(&format!("printf %s {} | psql -XqAt -v ON_ERROR_STOP=1 {database}", quote(sql)))
+    }
+
+    /// Without the lines that hold a random key.
+    fn dump(&self, database: &str) -> String {
+        let dump = self.sh(&format!("pg_dump {database}"));
+        dump.split_inclusive('\n').filter(|line| !line.contains("restrict ")).collect()
+    }
+
+    /// A database that is created from a template has the same OIDs, as a restored copy does.
+    fn prepare(&self, live: &str, copy: &str, before: &str) {
+        self.sql("postgres", &format!("CREATE DATABASE {live} OWNER app"));
+        self.sql(live, &format!("SET ROLE app; {before}"));
+        self.sql("postgres", &format!("CREATE DATABASE {copy} TEMPLATE {live}"));
+    }
+
+    fn server<'a>(&self, session: &'a Session, database: &'a str) -> Server<'a> {
+        let socket_dir = self.directory.path().display().to_string();
+        Server { session, run_as: self.run_as, bin_dir: self.bin_dir.clone(), socket_dir, port: 5432, database }
+    }
+}
+
+impl Drop for Postgres {
+    fn drop(&mut self) {
+        let _stopped = self.shell("pg_ctl -D data -m immediate stop").output();
+    }
+}
+
+fn field<'a>(case: &'a str, key: &str) -> Vec<&'a str> {
+    case.lines().filter_map(|line| line.strip_prefix(key)?.strip_prefix(": ")).collect()
+}
+
+async fn run(restore: &TableRestore<'_>) -> Result<String, String> {
+    let plan = restore.plan().await?;
+    let report = restore.apply(&plan, &Cell::new(Progress::Transferring(0))).await?;
+    Ok(format!("{}\n{report}", plan.effects.join("\n")))
+}
+
+#[tokio::test]
+async fn each_case_is_restored_or_refused() {
+    let postgres = Postgres::start();
+    let (first, second) = (test_server::connect().await, test_server::connect().await);
+    for (index, case) in include_str!("cases.txt").split("\n== ").enumerate().skip(1) {
+        let (live, copy) = (format!("live{index}"), format!("copy{index}"));
+        let text = |key: &str| field(case, key).join("\n");
+        postgres.prepare(&live, &copy, &text("before"));
+        postgres.sql(&live, &format!("SET ROLE app; {}", text("damage")));
+        let damaged = postgres.dump(&live);
+        let (mode, key) = if text("beside").is_empty() { (Mode::Replace, "replace") } else { (Mode::Beside, "beside") };
+        let names: Vec<String> = text(key).split(", ").map(str::to_owned).collect();
+        let primary = postgres.server(&second, &live);
+        let restore = TableRestore { copy: postgres.server(&first, &copy), primary, names: &names, mode };
+
+        let result = Box::pin(run(&restore)).await;
+        assert_eq!(result.is_ok(), text("refused").is_empty(), "{case}\n{result:?}");
+        let (Ok(output) | Err(output)) = &result;
+        for expected in [field(case, "says"), field(case, "refused")].concat() {
+            assert!(output.contains(expected), "{case}\n{output}");
+        }
+        if result.is_err() {
+            assert_eq!(postgres.dump(&live), damaged, "{case}");
+        } else if text("check").is_empty() {
+            assert_eq!(postgres.dump(&live), postgres.dump(&copy), "{case}");
+        } else {
+            assert_eq!(postgres.sql(&live, &text("check")), "t\n", "{case}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_outdated_plan_or_an_unreadable_copy_changes_nothing() {
+    let postgres = Postgres::start();
+    let (first, second) = (test_server::connect().await, test_server::connect().await);
+    postgres.prepare("live", "side", "CREATE TABLE t AS SELECT generate_series(1, 5000) AS n, 1 AS m");
+    let (copy, primary) = (postgres.server(&first, "side"), postgres.server(&second, "live"));
+    let restore = TableRestore { copy, primary, names: &["t".to_owned()], mode: Mode::Replace };
+    let plan = restore.plan().await.unwrap();
+    postgres.sql("live", "ALTER TABLE t DROP m");
+    let before = postgres.dump("live");
+    let error = restore.apply(&plan, &Cell::new(Progress::Transferring(0))).await.unwrap_err();
+    assert!(error.contains("altered since the plan"), "{error}");
+
+    // The transfer fails after its last good row.
+    let file = postgres.sql("side", "CHECKPOINT; SELECT pg_relation_filepath('t')");
+    postgres.sh(&format!("yes | head -c 8192 >>data/{}", file.trim()));
+    let error = Box::pin(run(&restore)).await.unwrap_err();
+    assert!(error.contains("on the side copy: invalid page"), "{error}");
+    restore.cancel().await.unwrap();
+    assert_eq!(postgres.dump("live"), before);
+}
