@@ -12,7 +12,7 @@ use crate::commands::support::error::CommandError;
 use crate::engine::outcome::Outcome;
 use crate::engine::restore::{self, Intent, Member};
 use crate::engine::stages::Hosts;
-use crate::engine::table_restore::{Mode, Plan, Progress, Server, TableRestore};
+use crate::engine::table_restore::{Mode, Plan, Progress, Server, TableRestore, check_names};
 use crate::host::remote::Remote;
 use crate::output::event::Failure;
 
@@ -44,13 +44,15 @@ pub(crate) async fn run(
         let fail = |failure| hosts.fail(failure);
         let candidates = restore::candidates(members, Intent::SideCopy(request), host).map_err(fail)?;
         // Before the copy is restored, which can take hours.
-        find_primary(members).await.map_err(fail)?;
+        Box::pin(check_primary(hosts, members, selection.names, &database)).await.map_err(fail)?;
         let (member, copy) = if hosts.options.read_only {
             let (member, plan) = restore::plan(&candidates, request).await.map_err(fail)?;
             hosts.reporter.report(&restore::describe_plan(member.remote, &plan));
             let ready = member.state.copies.requested().filter(|copy| copy.phase == Phase::Ready && copy.is_running);
             let Some(copy) = ready else {
-                hosts.remark("the tables are checked once the side copy exists; --copy HOST restores only the copy");
+                hosts.remark(
+                    "the tables are fully checked once the side copy exists; --copy HOST restores only the copy",
+                );
                 return Ok(Outcome::Planned(selection.names.len()));
             };
             (member, copy.clone())
@@ -96,6 +98,33 @@ async fn find_primary<'a>(members: &[Member<'a>]) -> Result<&'a Remote<'a>, Fail
     })
 }
 
+fn live_server<'a>(hosts: &Hosts<'_>, primary: &'a Remote<'_>, database: &'a str) -> Server<'a> {
+    let cluster = &hosts.blueprint.cluster;
+    Server {
+        session: &primary.session,
+        run_as: AS_POSTGRES,
+        bin_dir: cluster.bin_dir(),
+        socket_dir: "/var/run/postgresql".to_owned(),
+        port: cluster.port,
+        database,
+    }
+}
+
+async fn check_primary(
+    hosts: &Hosts<'_>,
+    members: &[Member<'_>],
+    names: &[String],
+    database: &str,
+) -> Result<(), Failure> {
+    let primary = find_primary(members).await?;
+    let server = live_server(hosts, primary, database);
+    let unknown = check_names(&server, names).await.map_err(|cause| unchanged(primary, CHECK, cause))?;
+    for line in unknown.lines() {
+        hosts.remark(line);
+    }
+    Ok(())
+}
+
 /// Shows the plan, asks, and returns the report; `None` with `--plan`.
 async fn restore_from(
     context: &Context,
@@ -109,17 +138,16 @@ async fn restore_from(
     let (cluster, fail) = (&hosts.blueprint.cluster, |failure| hosts.fail(failure));
     let primary = find_primary(members).await.map_err(fail)?;
     let session = Box::pin(source.session.duplicate()).await.map_err(|error| fail(source.broken(CHECK, &error)))?;
-    let server = |session, socket_dir, port| Server {
-        session,
-        run_as: AS_POSTGRES,
-        bin_dir: cluster.bin_dir(),
-        socket_dir,
-        port,
-        database,
-    };
     let tables = TableRestore {
-        copy: server(&session, copy.connection.socket_dir.display().to_string(), copy.connection.port),
-        primary: server(&primary.session, "/var/run/postgresql".to_owned(), cluster.port),
+        copy: Server {
+            session: &session,
+            run_as: AS_POSTGRES,
+            bin_dir: cluster.bin_dir(),
+            socket_dir: copy.connection.socket_dir.display().to_string(),
+            port: copy.connection.port,
+            database,
+        },
+        primary: live_server(hosts, primary, database),
         names: selection.names,
         mode: selection.mode,
     };

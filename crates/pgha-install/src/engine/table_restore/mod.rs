@@ -3,11 +3,13 @@
 //! The rows stream through the installer into staging tables, so the live tables are locked only after the transfer.
 //! What needs the catalog is in `sql/`.
 
+mod names;
 mod psql;
 mod server;
 #[cfg(test)]
 mod tests;
 mod transaction;
 
+pub(crate) use names::check_names;
 pub(crate) use server::Server;
 pub(crate) use transaction::{Mode, Plan, Progress, TableRestore};

@@ -2,13 +2,14 @@
 
 use std::cell::Cell;
 use std::fs;
+use std::io::Read as _;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use pgha_core::postgres::version::PgVersion;
 use tempfile::TempDir;
 
-use super::{Mode, Progress, Server, TableRestore};
+use super::{Mode, Progress, Server, TableRestore, check_names};
 use crate::host::test_server;
 use crate::ssh::{Session, quote};
 
@@ -140,4 +141,43 @@ async fn an_outdated_plan_or_an_unreadable_copy_changes_nothing() {
     assert!(error.contains("on the side copy: invalid page"), "{error}");
     restore.cancel().await.unwrap();
     assert_eq!(postgres.dump("live"), before);
+}
+
+/// Returns once another session waits for a lock.
+const AWAIT_RESTORE: &str = "SET statement_timeout = '2min'; DO 'BEGIN \
+    WHILE NOT EXISTS (SELECT FROM pg_locks WHERE NOT granted) LOOP PERFORM pg_sleep(0.01); END LOOP; END'";
+
+#[tokio::test]
+async fn a_writer_in_mid_transaction_causes_no_deadlock() {
+    let postgres = Postgres::start();
+    let (first, second) = (test_server::connect().await, test_server::connect().await);
+    let tables = "CREATE TABLE a (); CREATE TABLE b (); CREATE TABLE c (n int UNIQUE DEFERRABLE)";
+    postgres.prepare("live", "side", tables);
+    let (copy, primary) = (postgres.server(&first, "side"), postgres.server(&second, "live"));
+    let names = ["a", "b", "c"].map(str::to_owned);
+    let restore = TableRestore { copy, primary, names: &names, mode: Mode::Replace };
+    for (begun, written) in [("DELETE FROM b", "a"), ("TABLE c", "c")] {
+        let rest = format!("{AWAIT_RESTORE}; INSERT INTO {written} DEFAULT VALUES; COMMIT");
+        let script = format!("psql -XqAt -c 'BEGIN; {begun}; SELECT 1' -c {} live", quote(&rest));
+        let mut writer = postgres.shell(&script).stdout(Stdio::piped()).spawn().unwrap();
+        writer.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+        let result = Box::pin(run(&restore)).await;
+        let status = writer.wait().unwrap();
+        assert!(status.success() && result.is_ok(), "{begun}: {status}, {result:?}");
+        assert_eq!(postgres.dump("live"), postgres.dump("side"));
+    }
+}
+
+#[tokio::test]
+async fn typos_show_without_a_copy() {
+    let (postgres, session) = (Postgres::start(), test_server::connect().await);
+    postgres.sql("postgres", "CREATE TABLE t ()");
+    let (live, missing) = (postgres.server(&session, "postgres"), postgres.server(&session, "shop"));
+    let names = ["t", "public.T", "typo", "a,b"].map(str::to_owned);
+    let unknown = Box::pin(check_names(&live, &names[..3])).await.unwrap();
+    assert!(unknown.lines().count() == 1 && unknown.contains("no table typo"), "{unknown}");
+    let error = Box::pin(check_names(&live, &names)).await.unwrap_err();
+    assert!(error.contains("not a valid identifier"), "{error}");
+    let error = Box::pin(check_names(&missing, &names)).await.unwrap_err();
+    assert!(error.contains("\"shop\" does not exist"), "{error}");
 }

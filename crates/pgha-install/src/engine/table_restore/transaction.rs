@@ -98,7 +98,9 @@ impl TableRestore<'_> {
         progress.set(Progress::Loading);
         if !plan.dropped.is_empty() {
             let definitions = self.copy.definitions(&plan.dropped).await?;
+            primary.run(r"SELECT suspend FROM pgha_restore.default_grant \gexec").await?;
             primary.run(&format!("{definitions}\n{SETTINGS}{LIMIT_IDLING}")).await?;
+            primary.run(r"SELECT resume FROM pgha_restore.default_grant \gexec").await?;
         }
         let load = match self.mode {
             Mode::Beside => include_str!("sql/beside.sql"),

@@ -21,6 +21,19 @@ BEGIN
         IF additions <> '{}' THEN
             CALL pgha_restore.as_owner(t.beside, format('ALTER TABLE %s %s', t.beside, array_to_string(additions, ', ')));
         END IF;
+        -- An enum, domain or composite type may have changed since.
+        EXECUTE format('GRANT SELECT ON %s TO %s', t.staging, t.role);
+        FOR c IN
+            SELECT o.* FROM pgha_restore.old_column o JOIN pg_type y ON y.oid = to_regtype(type)
+            WHERE id = t.id AND generated IS NULL AND typnamespace <> 'pg_catalog'::regnamespace ORDER BY number
+        LOOP
+            BEGIN
+                CALL pgha_restore.as_owner(t.beside, format('RESET search_path; SELECT count(c%s::%s) FROM %s', c.number, c.type, t.staging));
+            EXCEPTION WHEN data_exception OR integrity_constraint_violation THEN
+                EXECUTE format('ALTER TABLE %s ALTER %I TYPE text USING NULL', t.beside, c.name);
+                RETURN NEXT format('The column %I becomes text in %s', c.name, SQLERRM);
+            END;
+        END LOOP;
         FOR c IN SELECT * FROM pgha_restore.old_column WHERE id = t.id AND generated IS NOT NULL ORDER BY number LOOP
             BEGIN
                 CALL pgha_restore.as_owner(t.beside, format(

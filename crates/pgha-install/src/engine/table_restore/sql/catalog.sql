@@ -56,9 +56,34 @@ SELECT DISTINCT v.* FROM pgha_restore.source, jsonb_to_recordset(views) AS v (na
 WHERE was_dropped AND to_regclass(v.name) IS NULL;
 
 CREATE UNLOGGED TABLE pgha_restore.dropped_key AS
-SELECT k.* FROM pgha_restore.source, jsonb_to_recordset(incoming) AS k (child text, name text, definition text)
+SELECT k.* FROM pgha_restore.source, jsonb_to_recordset(incoming) AS k (objid oid, child text, name text, definition text)
 WHERE was_dropped AND to_regclass(child) IS NOT NULL
     AND NOT EXISTS (SELECT FROM pg_constraint WHERE conrelid = to_regclass(child) AND conname = k.name);
+
+CREATE VIEW pgha_restore.dropped (name) AS
+SELECT unnest(tree) FROM pgha_restore.source WHERE was_dropped UNION SELECT name FROM pgha_restore.dropped_view;
+
+CREATE FUNCTION pgha_restore.is_gone(type text, names text[], args text[]) RETURNS bool LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM pg_get_object_address(type, names, args);
+    RETURN false;
+EXCEPTION WHEN syntax_error_or_access_rule_violation OR invalid_schema_name THEN
+    RETURN true;
+END $$;
+
+-- The objects around the tables and their views that are gone, and that --replace does not create again.
+CREATE UNLOGGED TABLE pgha_restore.lost AS
+WITH link AS (
+    SELECT *, holder IN (TABLE pgha_restore.dropped) AS is_dumped FROM jsonb_to_recordset(:'description'::jsonb -> 'links') AS l (
+        holder text, kind text, classid oid, objid oid, label text, type text, object_names text[], object_args text[])
+)
+SELECT holder, kind, type, label FROM link
+WHERE (classid, objid) NOT IN (
+        SELECT classid, objid FROM link WHERE is_dumped AND kind IN ('piece', 'internal')
+        UNION SELECT 'pg_constraint'::regclass, objid FROM pgha_restore.dropped_key)
+    -- A definition needs an object by its name. Otherwise, a renamed object is not lost.
+    AND CASE WHEN CASE kind WHEN 'need' THEN is_dumped WHEN 'internal' THEN false ELSE pg_describe_object(classid, objid, 0) IS NULL END
+        THEN pgha_restore.is_gone(type, object_names, object_args) END;
 
 CREATE VIEW pgha_restore.stale_view AS
 WITH RECURSIVE reader (oid, depth) AS (

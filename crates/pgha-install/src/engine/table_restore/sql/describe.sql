@@ -21,6 +21,26 @@ WITH RECURSIVE relation AS NOT MATERIALIZED (
     UNION SELECT root, ev_class FROM reader
     JOIN pg_depend ON (classid, refclassid, refobjid) = ('pg_rewrite'::regclass, 'pg_class'::regclass, reader.oid)
     JOIN pg_rewrite w ON w.oid = objid AND ev_type = '1'
+), piece (holder, classid, objid, is_internal) AS (
+    -- Each table or view, and what is dropped with it even without CASCADE.
+    SELECT oid, 'pg_class'::regclass::oid, oid, false FROM reader
+    UNION SELECT holder, d.classid, d.objid, is_internal OR deptype = 'i'
+    FROM piece p JOIN pg_depend d ON (refclassid, refobjid) = (p.classid, p.objid) AND deptype IN ('a', 'i')
+    WHERE (d.classid, d.objid) <> (p.classid, p.objid)
+), link (holder, kind, classid, objid) AS (
+    -- pg_dump --table leaves out publications and statistics objects.
+    SELECT holder, CASE WHEN classid IN ('pg_publication_rel'::regclass, 'pg_statistic_ext'::regclass) THEN 'dependent'
+        WHEN is_internal THEN 'internal' ELSE 'piece' END, classid, objid
+    FROM piece WHERE NOT is_internal OR classid IN ('pg_class'::regclass, 'pg_type'::regclass)
+    UNION SELECT holder, 'dependent', d.classid, d.objid
+    FROM piece p JOIN pg_depend d ON (refclassid, refobjid, deptype) = (p.classid, p.objid, 'n')
+    WHERE objsubid = 0
+        AND NOT EXISTS (SELECT FROM pg_depend WHERE (classid, objid, objsubid) = (d.classid, d.objid, 0) AND deptype IN ('i', 'P'))
+    UNION SELECT holder, 'need', refclassid, refobjid FROM piece JOIN pg_depend USING (classid, objid)
+    -- A definition does not name the constraints, indexes and partitions of the tables that it refers to.
+    WHERE deptype = 'n' AND refclassid <> 'pg_constraint'::regclass
+        AND NOT (classid = 'pg_constraint'::regclass AND objid IN (SELECT oid FROM pg_constraint WHERE conparentid <> 0))
+        AND NOT (refclassid = 'pg_class'::regclass AND refobjid IN (SELECT indexrelid FROM pg_index))
 ), refusal (text) AS (
     SELECT CASE count(oid)
         WHEN 0 THEN format('%s did not exist in database %I at the target; use the name that it had then, quoted as in SQL',
@@ -38,6 +58,10 @@ WITH RECURSIVE relation AS NOT MATERIALIZED (
 )
 SELECT jsonb_build_object(
     'refusals', ARRAY(SELECT text FROM refusal WHERE text IS NOT NULL ORDER BY 1),
+    'links', ARRAY(
+        SELECT to_jsonb(l) || to_jsonb(pg_identify_object_as_address(classid, objid, 0))
+            || jsonb_build_object('holder', holder::regclass, 'label', pg_describe_object(classid, objid, 0))
+        FROM link l),
     'tables', ARRAY(SELECT jsonb_build_object(
         'id', t.oid, 'name', name, 'nspname', nspname, 'relname', relname, 'owner', pg_get_userbyid(relowner),
         'is_partition', relispartition,
@@ -48,7 +72,7 @@ SELECT jsonb_build_object(
             SELECT jsonb_build_object('name', name, 'is_populated', relispopulated)
             FROM reader JOIN relation USING (oid) WHERE root = t.oid AND relkind IN ('v', 'm') ORDER BY name),
         'incoming', ARRAY(
-            SELECT jsonb_build_object('child', conrelid::regclass, 'name', conname, 'definition', pg_get_constraintdef(oid))
+            SELECT jsonb_build_object('objid', oid, 'child', conrelid::regclass, 'name', conname, 'definition', pg_get_constraintdef(oid))
             FROM pg_constraint WHERE confrelid = ANY (tree) AND conparentid = 0),
         'columns', ARRAY(
             SELECT jsonb_build_object(

@@ -70,3 +70,13 @@ BEGIN
         total, hash, format(checksum, list.live, pgha_restore.scan(rel))));
     RETURN format('%s has the %s of the target.', rel, total || CASE total WHEN 1 THEN ' row' ELSE ' rows' END);
 END $$;
+
+-- The superuser's default privileges would add to the grants of a table that is created again.
+CREATE UNLOGGED TABLE pgha_restore.default_grant AS
+SELECT format('ALTER DEFAULT PRIVILEGES %s REVOKE %s FROM %s', scope, what, who) AS suspend,
+    format('ALTER DEFAULT PRIVILEGES %s GRANT %s TO %s %s', scope, what, who, CASE WHEN is_grantable THEN 'WITH GRANT OPTION' END) AS resume
+FROM pg_default_acl, aclexplode(defaclacl), LATERAL (
+    SELECT 'IN SCHEMA ' || nullif(defaclnamespace, 0)::regnamespace,
+        privilege_type || CASE defaclobjtype WHEN 'r' THEN ' ON TABLES' ELSE ' ON SEQUENCES' END,
+        coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC')) clause (scope, what, who)
+WHERE pg_get_userbyid(defaclrole) = current_user AND defaclobjtype IN ('r', 'S') AND grantee <> defaclrole;

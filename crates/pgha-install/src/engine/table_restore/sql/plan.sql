@@ -5,12 +5,17 @@ CREATE FUNCTION pgha_restore.refusals(replaces bool) RETURNS SETOF text LANGUAGE
         SELECT name || CASE
             WHEN to_regnamespace(quote_ident(nspname)) IS NULL THEN format(': its schema is gone; create schema %I', nspname)
             WHEN role IS NULL THEN format(': its owner is gone; create role %I', owner)
+            WHEN NOT has_schema_privilege(role, nspname, 'USAGE')
+                THEN format(': its owner cannot use its schema; run GRANT USAGE ON SCHEMA %I TO %s', nspname, role)
             WHEN NOT replaces THEN CASE WHEN to_regclass(beside) IS NOT NULL THEN format(': %s exists; drop or rename it', beside) END
             WHEN live IS NULL AND EXISTS (SELECT FROM pg_class WHERE oid = id AND relkind IN ('r', 'p'))
                 THEN format(' has been renamed to %s; rename it back, or omit --replace', id::regclass)
             WHEN live IS NULL AND is_partition THEN ' is a dropped partition; create it again, empty'
             WHEN relkind NOT IN ('r', 'p') THEN ' is no longer a table; omit --replace' END
         FROM pgha_restore.target
+        UNION SELECT format('%s needs %s, which is gone; %s, or omit --replace', min(holder), label,
+            CASE type WHEN 'table' THEN 'name it too' ELSE 'create it as on the side copy' END)
+        FROM pgha_restore.lost WHERE replaces AND kind = 'need' GROUP BY label, type
         UNION SELECT why || '; omit --replace' FROM (
             SELECT format('%s: the values of the new column %I would be lost', t.name, c.name)
             FROM pgha_restore.target t, pgha_restore.column_map(id, live) c WHERE number IS NULL AND NOT is_generated
@@ -47,11 +52,14 @@ UNION SELECT 3, format('foreign key %I of %s is %s', conname, child,
     CASE WHEN convalidated THEN 'checked' ELSE 'NOT VALID, so it is not checked' END)
 FROM pgha_restore.foreign_key
 UNION SELECT 3, format('foreign key %I of %s is created again', name, child) FROM pgha_restore.dropped_key
+UNION SELECT 3, format('%s keeps its current rows; if the damage has cascaded to it, name it too', child)
+FROM pgha_restore.foreign_key WHERE child NOT IN (TABLE pgha_restore.affected)
 UNION SELECT 4, format('view %s is created again', name) FROM pgha_restore.dropped_view
 UNION SELECT 4, format('materialized view %s is refreshed; its readers wait meanwhile', name) FROM pgha_restore.stale_view
 UNION SELECT 5, format('publication %I sends a DELETE of each current row and an INSERT of each restored row, '
     'if it publishes these operations', pubname)
-FROM pg_publication_tables WHERE format('%I.%I', schemaname, tablename) IN (SELECT part::text FROM pgha_restore.affected);
+FROM pg_publication_tables WHERE format('%I.%I', schemaname, tablename) IN (SELECT part::text FROM pgha_restore.affected)
+UNION SELECT 6, label || ' is gone and is not created again' FROM pgha_restore.lost;
 
 CREATE FUNCTION pgha_restore.plan(replaces bool) RETURNS jsonb LANGUAGE sql AS $$
     SELECT jsonb_build_object(
@@ -62,9 +70,7 @@ CREATE FUNCTION pgha_restore.plan(replaces bool) RETURNS jsonb LANGUAGE sql AS $
             UNION SELECT 9, format('%s: large objects that column %I refers to are not restored', s.name, c.name)
             FROM pgha_restore.source s JOIN pgha_restore.old_column c USING (id) WHERE is_large_object
         ) effect ORDER BY rank, text),
-        'dropped', ARRAY(
-            SELECT unnest(tree) FROM pgha_restore.source WHERE replaces AND was_dropped
-            UNION SELECT name FROM pgha_restore.dropped_view WHERE replaces ORDER BY 1),
+        'dropped', ARRAY(SELECT name FROM pgha_restore.dropped WHERE replaces ORDER BY 1),
         -- Unlike a query, COPY of a table is not planned, so it evaluates none of the owner's functions.
         'transfers', ARRAY(
             SELECT jsonb_build_object(

@@ -1,38 +1,83 @@
 -- Replaces the rows of the live tables with the staged ones, and prints a line for each.
 
--- The lock admits readers. It also holds up the foreign key checks of other tables, so those need no lock.
-CREATE PROCEDURE pgha_restore.lock(rel regclass, mode text) LANGUAGE plpgsql AS $$
+-- What would disturb the load despite session_replication_role, with the lock that turning it off takes.
+CREATE VIEW pgha_restore.obstacle (part, mode, disable, enable) AS
+SELECT part, mode, format('ALTER TABLE ONLY %s DISABLE %s %I', part, kind, name),
+    format('ALTER TABLE ONLY %s ENABLE %s %s %I', part, CASE enabled WHEN 'A' THEN 'ALWAYS' ELSE 'REPLICA' END, kind, name)
+FROM pgha_restore.part JOIN (
+    SELECT tgrelid, 'TRIGGER', tgname, tgenabled, 'EXCLUSIVE' FROM pg_trigger
+    UNION ALL SELECT ev_class, 'RULE', rulename, ev_enabled, 'ACCESS EXCLUSIVE' FROM pg_rewrite
+) hook (rel, kind, name, enabled, mode) ON rel = part AND enabled IN ('A', 'R')
+UNION SELECT oid::regclass, 'ACCESS EXCLUSIVE', format('ALTER TABLE ONLY %s NO FORCE ROW LEVEL SECURITY', oid::regclass),
+    format('ALTER TABLE ONLY %s FORCE ROW LEVEL SECURITY', oid::regclass)
+FROM pg_class WHERE relforcerowsecurity AND oid IN (
+    SELECT live FROM pgha_restore.target
+    UNION SELECT unnest(ARRAY[child, parent]) FROM pgha_restore.foreign_key
+    UNION SELECT child::regclass FROM pgha_restore.dropped_key)
+-- A NOT VALID check tolerates old rows, but not their insertion. A partition that has validated it would forget that.
+UNION SELECT part, 'ACCESS EXCLUSIVE', format('ALTER TABLE %s DROP CONSTRAINT %I', part, conname),
+    format('CALL pgha_restore.as_owner(%L, %L)', part, format('ALTER TABLE %s ADD CONSTRAINT %I %s; COMMENT ON CONSTRAINT %2$I ON %1$s IS %4$L',
+        part, conname, pg_get_constraintdef(c.oid), obj_description(c.oid, 'pg_constraint')))
+FROM pgha_restore.part JOIN pg_constraint c ON conrelid = part
+WHERE contype = 'c' AND NOT convalidated AND coninhcount = 0
+    AND NOT EXISTS (SELECT FROM pg_constraint WHERE conname = c.conname AND coninhcount > 0 AND convalidated);
+
+-- Deferrable unique and exclusion constraints are enforced by triggers, which do not fire. REINDEX checks them.
+CREATE VIEW pgha_restore.deferrable_index AS
+SELECT part, indexrelid::regclass AS name, relkind FROM pgha_restore.part JOIN pg_index ON indrelid = part
+JOIN pg_class c ON c.oid = indexrelid WHERE NOT indimmediate;
+
+-- Each table gets its strongest lock at once: an upgrade deadlocks with a transaction that reads and then writes.
+-- EXCLUSIVE admits readers. It also holds up the foreign key checks of other tables, so those need no lock.
+CREATE VIEW pgha_restore.needed_lock AS
+SELECT rel, min(mode) AS mode FROM (
+    SELECT name::regclass, 'EXCLUSIVE' FROM pgha_restore.source
+    UNION SELECT child::regclass, 'EXCLUSIVE' FROM pgha_restore.dropped_key
+    UNION SELECT part, mode FROM pgha_restore.obstacle
+    UNION SELECT part, 'ACCESS EXCLUSIVE' FROM pgha_restore.deferrable_index
+) needed (rel, mode) GROUP BY rel;
+
+-- Applications lock the tables in an order of their own. Before a wait can count as a deadlock, this releases all
+-- locks and starts again with the table that it was waiting for. The last attempt waits as long as it may.
+CREATE PROCEDURE pgha_restore.lock() LANGUAGE plpgsql AS $$
+DECLARE
+    attempts CONSTANT int := 10;
+    timeout CONSTANT text := current_setting('lock_timeout');
+    brief CONSTANT text := (SELECT least(setting::int / 2 + 1, 500) FROM pg_settings WHERE name = 'deadlock_timeout');
+    contended regclass[] := '{}';
+    is_brief bool;
+    it record;
 BEGIN
-    EXECUTE format('LOCK %s IN %s MODE', pgha_restore.scan(rel), mode);
-EXCEPTION WHEN lock_not_available THEN
-    RAISE '% is still locked after % (by %); run again when these transactions have ended', rel, current_setting('lock_timeout'), (
+    FOR attempt IN 1..attempts LOOP
+        is_brief := false;
+        BEGIN
+            FOR it IN SELECT * FROM pgha_restore.needed_lock ORDER BY array_position(contended, rel), rel LOOP
+                PERFORM set_config('lock_timeout', CASE WHEN is_brief THEN brief ELSE timeout END, true);
+                EXECUTE format('LOCK %s IN %s MODE', pgha_restore.scan(it.rel), it.mode);
+                is_brief := attempt < attempts;
+            END LOOP;
+            PERFORM set_config('lock_timeout', timeout, true);
+            RETURN;
+        EXCEPTION WHEN lock_not_available THEN
+            EXIT WHEN NOT is_brief;
+            contended := it.rel || contended;
+        END;
+    END LOOP;
+    RAISE '% is still locked after % (by %); run again when these transactions have ended', it.rel, timeout, (
         SELECT string_agg(DISTINCT coalesce('PID ' || pid, 'a prepared transaction'), ', ') FROM pg_locks
         WHERE granted AND pid IS DISTINCT FROM pg_backend_pid()
             AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
-            AND (relation = rel OR relation IN (SELECT relid FROM pg_partition_tree(rel))));
+            AND (relation = it.rel OR relation IN (SELECT relid FROM pg_partition_tree(it.rel))));
 END $$;
 
--- Turns off what session_replication_role leaves on, and returns the statements that turn it on again.
+-- Turns the obstacles off, and returns the statements that turn them on again.
 CREATE FUNCTION pgha_restore.suspend() RETURNS SETOF text LANGUAGE plpgsql AS $$
 DECLARE
     it record;
 BEGIN
-    FOR it IN
-        SELECT part, mode, format('DISABLE %s %I', kind, name) AS disable,
-            format('ENABLE %s %s %I', CASE enabled WHEN 'A' THEN 'ALWAYS' ELSE 'REPLICA' END, kind, name) AS enable
-        FROM pgha_restore.part JOIN (
-            SELECT tgrelid, 'TRIGGER', tgname, tgenabled, 'EXCLUSIVE' FROM pg_trigger
-            UNION ALL SELECT ev_class, 'RULE', rulename, ev_enabled, 'ACCESS EXCLUSIVE' FROM pg_rewrite
-        ) hook (rel, kind, name, enabled, mode) ON rel = part AND enabled IN ('A', 'R')
-        UNION SELECT oid::regclass, 'ACCESS EXCLUSIVE', 'NO FORCE ROW LEVEL SECURITY', 'FORCE ROW LEVEL SECURITY'
-        FROM pg_class WHERE relforcerowsecurity AND oid IN (
-            SELECT live FROM pgha_restore.target
-            UNION SELECT unnest(ARRAY[child, parent]) FROM pgha_restore.foreign_key
-            UNION SELECT child::regclass FROM pgha_restore.dropped_key)
-    LOOP
-        CALL pgha_restore.lock(it.part, it.mode);
-        EXECUTE format('ALTER TABLE ONLY %s %s', it.part, it.disable);
-        RETURN NEXT format('ALTER TABLE ONLY %s %s', it.part, it.enable);
+    FOR it IN TABLE pgha_restore.obstacle LOOP
+        EXECUTE it.disable;
+        RETURN NEXT it.enable;
     END LOOP;
     -- The owner of an append-only table may have revoked its own privileges.
     FOR it IN
@@ -118,9 +163,7 @@ DECLARE
     resume text[];
 BEGIN
     CALL pgha_restore.check_large_objects();
-    FOR it IN SELECT name FROM pgha_restore.source ORDER BY name LOOP
-        CALL pgha_restore.lock(it.name, 'EXCLUSIVE');
-    END LOOP;
+    CALL pgha_restore.lock();
     -- The tables may have changed during the transfer.
     PERFORM pgha_restore.fail(why) FROM pgha_restore.refusals(true) why;
     resume := ARRAY(SELECT pgha_restore.suspend());
@@ -131,11 +174,7 @@ BEGIN
     FOR it IN SELECT id, staging, live FROM pgha_restore.target ORDER BY name LOOP
         RETURN NEXT pgha_restore.load(it.id, it.staging, it.live);
     END LOOP;
-    -- Deferrable unique and exclusion constraints are enforced by triggers, which have not fired.
-    FOR it IN
-        SELECT part, indexrelid::regclass AS name FROM pgha_restore.part JOIN pg_index ON indrelid = part
-        JOIN pg_class c ON c.oid = indexrelid WHERE NOT indimmediate AND relkind = 'i'
-    LOOP
+    FOR it IN SELECT * FROM pgha_restore.deferrable_index WHERE relkind = 'i' LOOP
         CALL pgha_restore.as_owner(it.part, format('RESET search_path; REINDEX INDEX %s', it.name));
     END LOOP;
     FOR it IN SELECT oid FROM pgha_restore.foreign_key WHERE convalidated ORDER BY conname LOOP
