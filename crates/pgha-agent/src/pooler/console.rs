@@ -43,13 +43,38 @@ pub(super) struct ServerConnection {
 }
 
 /// The clients and server connections of one role in one database.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct PoolStatus {
     pub(crate) database: String,
     pub(crate) user: String,
-    /// Clients have waited for seconds, and no server connection is working for them.
-    pub(crate) is_starved: bool,
-    is_logging_in: bool,
+    /// Server connections that serve a client, or are being reset.
+    pub(super) busy: i64,
+    /// Clients that wait for a server connection.
+    pub(super) waiting: i64,
+    /// In seconds. It stays 0 for a client that waits in its login.
+    pub(super) longest_wait: i64,
+    pub(super) is_logging_in: bool,
+}
+
+impl PoolStatus {
+    /// Clients wait, and no server connection is working for them or about to.
+    pub(crate) fn is_starved(&self) -> bool {
+        self.waiting > 0 && self.busy == 0 && (!self.is_logging_in || self.longest_wait >= 5)
+    }
+}
+
+/// A database that is configured, or that a client has named.
+#[derive(Debug, Default)]
+pub(super) struct DatabaseStatus {
+    pub(super) name: String,
+    /// It has another name in PostgreSQL, as only the entry for password lookups does.
+    pub(super) is_alias: bool,
+    pub(super) has_session_pooling: bool,
+    pub(super) pool_size: i64,
+    /// The server connections of all roles.
+    pub(super) connections: i64,
+    /// Their limit, or 0.
+    pub(super) limit: i64,
 }
 
 /// Why a pooler keeps its server connections.
@@ -100,7 +125,9 @@ impl Console {
             pools.push(PoolStatus {
                 database: row.try_get("database")?,
                 user: row.try_get("user")?,
-                is_starved: number("maxwait")? >= 5 && number("sv_active")? + number("sv_tested")? == 0,
+                busy: number("sv_active")? + number("sv_tested")?,
+                waiting: number("cl_waiting")?,
+                longest_wait: number("maxwait")?,
                 is_logging_in: number("sv_login")? > 0,
             });
         }
@@ -140,15 +167,33 @@ impl Console {
         }
     }
 
+    pub(super) async fn databases(&mut self) -> Result<Vec<DatabaseStatus>, QueryError> {
+        let mut databases = Vec::new();
+        for row in self.run("SHOW DATABASES").await? {
+            let name: String = row.try_get("name")?;
+            databases.push(DatabaseStatus {
+                is_alias: row.try_get::<String>("database")? != name,
+                name,
+                has_session_pooling: row.try_get::<Option<String>>("pool_mode")?.as_deref() == Some("session"),
+                pool_size: row.try_get("pool_size")?,
+                connections: row.try_get("current_connections")?,
+                limit: row.try_get("max_connections")?,
+            });
+        }
+        Ok(databases)
+    }
+
     /// The databases with session pooling.
     pub(super) async fn session_databases(&mut self) -> Result<Vec<String>, QueryError> {
-        let mut names = Vec::new();
-        for row in self.run("SHOW DATABASES").await? {
-            if row.try_get::<Option<String>>("pool_mode")?.as_deref() == Some("session") {
-                names.push(row.try_get("name")?);
-            }
-        }
-        Ok(names)
+        Ok(self.databases().await?.into_iter().filter(|it| it.has_session_pooling).map(|it| it.name).collect())
+    }
+
+    pub(super) async fn default_pool_size(&mut self) -> Result<i64, QueryError> {
+        self.setting("default_pool_size").await?.try_get("value")
+    }
+
+    pub(super) async fn set_default_pool_size(&mut self, size: i64) -> Result<(), QueryError> {
+        self.run(&format!("SET default_pool_size = {size}")).await.map(drop)
     }
 
     /// Makes the pooler close each server connection after its transaction, and idle ones within a third of a second.
@@ -173,12 +218,16 @@ impl Console {
 
     /// Whether [`Self::expire_connections`] is in effect.
     pub(crate) async fn expires_connections(&mut self) -> Result<bool, QueryError> {
+        Ok(self.setting("server_lifetime").await?.try_get::<String>("value")? == "0")
+    }
+
+    async fn setting(&mut self, key: &'static str) -> Result<Row, QueryError> {
         for row in self.run("SHOW CONFIG").await? {
-            if row.try_get::<String>("key")? == "server_lifetime" {
-                return Ok(row.try_get::<String>("value")? == "0");
+            if row.try_get::<String>("key")? == key {
+                return Ok(row);
             }
         }
-        Err(QueryError::Unexpected("server_lifetime"))
+        Err(QueryError::Unexpected(key))
     }
 
     async fn run(&mut self, command: &str) -> Result<Vec<Row>, QueryError> {

@@ -6,10 +6,12 @@
 mod console;
 mod drain;
 mod drain_service;
+mod fair_share;
 mod restart;
 mod sessions;
 
 pub(crate) use console::Console;
 pub(crate) use drain::{CalledOff, PoolerDrain};
 pub(crate) use drain_service::{DrainService, Logins};
+pub(crate) use fair_share::share_connections;
 pub(crate) use restart::restart_all;

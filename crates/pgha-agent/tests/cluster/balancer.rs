@@ -105,12 +105,14 @@ impl Balancer {
         write_for_postgres(&self.dir.join(format!("{name}.users")), &users.concat());
         let settings = format!(
             "[databases]\n* = host=127.0.0.1 port={relay} auth_user=lookup\n\
+             {} = host=127.0.0.1 port={relay} pool_size=20\n\
              [pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\npool_mode = transaction\n\
              auth_type = scram-sha-256\nauth_file = {name}.users\nadmin_users = {}\n\
              client_tls_sslmode = allow\nclient_tls_cert_file = host.pem\nclient_tls_key_file = host.pem\n\
              client_tls_ca_file = ca.pem\n\
              server_reset_query_always = 1\nserver_login_retry = 0.3\n\
              server_connect_timeout = 70\nlog_connections = 0\nlog_disconnections = 0\n",
+            Pooler::SIZE_ENTRY,
             Pooler::CONSOLE_USER
         );
         write_for_postgres(&self.dir.join(format!("{name}.ini")), &settings);
@@ -131,11 +133,23 @@ impl Balancer {
 
     /// Waits until the pooler for writes does, or does not, have `server_lifetime = 0`.
     pub(crate) async fn await_draining(&self, expected: bool) {
-        let console = connect(self.write_port, Pooler::CONSOLE_USER, "pgbouncer").await.unwrap();
-        let is_zero = |message: &SimpleQueryMessage| matches!(message, SimpleQueryMessage::Row(row) if [row.get(0), row.get(1)] == ["server_lifetime", "0"].map(Some));
-        let begun = Instant::now();
-        while console.simple_query("SHOW CONFIG").await.unwrap().iter().any(is_zero) != expected {
-            assert!(begun.elapsed() < SOON, "draining is not {expected}\n{}", self.log());
+        self.await_row("SHOW CONFIG", &[("key", "server_lifetime"), ("value", "0")], expected).await;
+    }
+
+    /// The console of the pooler for writes.
+    pub(crate) async fn console(&self) -> Client {
+        connect(self.write_port, Pooler::CONSOLE_USER, "pgbouncer").await.unwrap()
+    }
+
+    /// Waits until a command on that console does, or does not, return a row with these values.
+    pub(crate) async fn await_row(&self, command: &str, values: &[(&str, &str)], expected: bool) {
+        let has_values = |message: &SimpleQueryMessage| match message {
+            SimpleQueryMessage::Row(row) => values.iter().all(|&(column, value)| row.get(column) == Some(value)),
+            _ => false,
+        };
+        let (console, begun) = (self.console().await, Instant::now());
+        while console.simple_query(command).await.unwrap().iter().any(has_values) != expected {
+            assert!(begun.elapsed() < SOON, "{command}: {values:?} is not {expected}\n{}", self.log());
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     }

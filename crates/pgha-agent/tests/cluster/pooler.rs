@@ -224,3 +224,67 @@ async fn a_failover_holds_waiting_clients_and_keeps_idle_ones() {
     await_answer(&mut world, &standby, "SELECT (count(*) > 5)::text FROM worms", "true").await;
     load.verify(&mut world, &balancer, &standby).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_starved_role_is_reported_and_gets_a_released_connection() {
+    if !balancer::is_possible() {
+        return;
+    }
+    let (mut world, balancer, primary, _) = pooled_cluster().await;
+    balancer.console().await.batch_execute("SET max_db_connections = 4").await.unwrap();
+    // Not the database `postgres`, in which the agent's own login would starve first.
+    let mut clients = Vec::new();
+    for _ in 0..8 {
+        clients.push(connect(balancer.write_port, "app", "template1").await.unwrap());
+    }
+    let (holders, mut queued) = (clients.split_off(4), JoinSet::new());
+    for holder in &holders {
+        holder.batch_execute("BEGIN").await.unwrap();
+    }
+    // These would take over all four connections, and keep them.
+    for client in clients {
+        queued.spawn(async move {
+            client.batch_execute("BEGIN").await.unwrap();
+            client
+        });
+    }
+    let login = connect(balancer.write_port, "lookup", "template1");
+    let starved = tokio::spawn(async move { login.await.unwrap().batch_execute("SELECT 1").await });
+    let text = await_finding(&mut world, &primary, "pooler_starved").await;
+    assert!(text.contains("role lookup gets no connection to database template1"), "{text}");
+
+    for holder in &holders {
+        holder.batch_execute("COMMIT").await.unwrap();
+    }
+    tokio::time::timeout(SOON, starved).await.expect("the role still starves").unwrap().unwrap();
+    drop(queued);
+    balancer.await_row("SHOW CONFIG", &[("key", "default_pool_size"), ("value", "20")], true).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_waiting_statement_survives_a_cancel_request_but_not_query_wait_timeout() {
+    if !balancer::is_possible() {
+        return;
+    }
+    let (mut world, balancer, primary, _) = pooled_cluster().await;
+    let (holder, waiter) = (application(balancer.write_port).await, application(balancer.write_port).await);
+    let (console, insert) = (balancer.console().await, "INSERT INTO worms DEFAULT VALUES");
+    console.batch_execute("SET max_user_connections = 1").await.unwrap();
+    holder.batch_execute("BEGIN").await.unwrap();
+    let cancel = async {
+        let waiting = [("user", "app"), ("cl_waiting", "1")];
+        balancer.await_row("SHOW POOLS", &waiting, true).await;
+        waiter.cancel_token().cancel_query(tokio_postgres::NoTls).await.unwrap();
+        balancer.await_row("SHOW POOLS", &waiting, true).await;
+        holder.batch_execute("COMMIT").await.unwrap();
+    };
+    let (inserted, ()) = tokio::join!(waiter.batch_execute(insert), Box::pin(cancel));
+    inserted.unwrap();
+
+    holder.batch_execute("BEGIN").await.unwrap();
+    console.batch_execute("SET query_wait_timeout = 1").await.unwrap();
+    let error = waiter.batch_execute(insert).await.unwrap_err();
+    assert!(error.as_db_error().is_some_and(|it| it.message() == "query_wait_timeout"), "{error:?}");
+    holder.batch_execute("COMMIT").await.unwrap();
+    assert_eq!(count(&mut world, &primary).await, 1);
+}

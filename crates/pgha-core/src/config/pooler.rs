@@ -37,6 +37,8 @@ pub struct PoolerHost {
 impl Pooler {
     /// The role with which agents log in to the admin console.
     pub const CONSOLE_USER: &'static str = "pgha_console";
+    /// The entry of `[databases]` that records the configured `default_pool_size`, which agents may lower for a while.
+    pub const SIZE_ENTRY: &'static str = "pgha_pooler_size";
     /// The allowed `drain_timeout_ms`. New clients of the direct port wait during a drain, and fail after 10 s.
     pub const DRAIN_TIMEOUT_MS: RangeInclusive<u64> = 100..=8000;
     /// How long the load balancer holds a pooler's login while no member can take it, plus the failover delay.

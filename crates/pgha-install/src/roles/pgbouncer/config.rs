@@ -44,6 +44,7 @@ struct Values<'a> {
     verifies_server: bool,
     max_client_conn: u32,
     pool_size: u32,
+    size_entry: &'a str,
     session_databases: &'a BTreeSet<String>,
     /// In seconds, like the next.
     server_lifetime: u64,
@@ -79,6 +80,7 @@ pub(super) fn render(context: &HostContext<'_>, pooler: &Pooler, instance: Insta
         verifies_server: tls != Tls::Off && all_have_certificates(cluster, all),
         max_client_conn: pooler.max_client_conn,
         pool_size: sizes.pool,
+        size_entry: config::Pooler::SIZE_ENTRY,
         session_databases: &pooler.session_databases,
         server_lifetime: lifetime.as_secs(),
         server_connect_timeout: timeouts.pooled_wait + 10,

@@ -281,3 +281,14 @@ fn only_the_listed_databases_get_session_pooling() {
     let lines: Vec<&str> = ini.lines().filter(|line| line.ends_with(" pool_mode=session")).collect();
     assert!(matches!(lines[..], [line] if line.starts_with("wiki = host=127.0.0.1 port=16433 ")), "{ini}");
 }
+
+#[test]
+fn agents_can_read_the_configured_pool_size() {
+    let files = files(&blueprint("[pooler]\npool_size = 104"), 1, DEBIAN_12);
+    let ini = &files[&Instance::Write.config_file()];
+    assert!(ini.contains("\ndefault_pool_size = 45\n"), "{ini}");
+    assert!(
+        ini.lines().any(|line| line.starts_with("pgha_pooler_size = ") && line.ends_with(" pool_size=45")),
+        "{ini}"
+    );
+}
