@@ -290,6 +290,21 @@ tests:
               summary: A balancer of cluster main cannot take over the virtual IP
               runbook_url: file:///usr/share/doc/pgha/docs/guides/troubleshooting.md#pghavirtualipdegraded
 
+  - name: "PghaPoolerNotServing: the password lookup fails"
+    interval: 1m
+    input_series:
+      - series: 'pgha_finding{job="pgha", scope="main", name="db1", code="pooler_logins_fail"}'
+        values: _ 2x4
+    alert_rule_test:
+      - {alertname: PghaPoolerNotServing, eval_time: 1m50s, exp_alerts: []}
+      - alertname: PghaPoolerNotServing
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {scope: main, code: pooler_logins_fail, severity: critical}
+            exp_annotations:
+              summary: Pooled clients of cluster main are not served (pooler_logins_fail)
+              runbook_url: file:///usr/share/doc/pgha/docs/guides/troubleshooting.md#pghapoolernotserving
+
   - name: "PghaPoolerDown: a standby is always down in the backend primary"
     interval: 1m
     input_series:

@@ -147,6 +147,15 @@ groups:
           summary: "The {{ $labels.server }} pooler on {{ $labels.scope }}/{{ $labels.name }} does not answer"
           runbook_url: "file:///usr/share/doc/pgha/docs/guides/troubleshooting.md#pghapoolerdown"
 
+      - alert: PghaPoolerNotServing
+        expr: max by (scope, code) (pgha_finding{code=~"pooler_logins_fail|pooler_starved"})
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Pooled clients of cluster {{ $labels.scope }} are not served ({{ $labels.code }})"
+          runbook_url: "file:///usr/share/doc/pgha/docs/guides/troubleshooting.md#pghapoolernotserving"
+
   - name: pgha-maintenance
     interval: 30s
     rules:
@@ -277,7 +286,7 @@ groups:
             code!~"archiving_fails|repository_unusable|backup_late|restore_test_failed|restore_test_overdue",
             code!~"archive_conflict|archive_gap|backup_damaged|backup_unrestorable|directory_closed",
             code!~"file_blocks_recovery|no_space_for_clone|role_broken|start_refused|stray_timeline",
-            code!~"virtual_ip_down|virtual_ip_duplicate|virtual_ip_degraded",
+            code!~"virtual_ip_down|virtual_ip_duplicate|virtual_ip_degraded|pooler_logins_fail|pooler_starved",
             code!~"slot_at_risk|logical_slot_lost|logical_slot_ahead|permanent_slot_fails",
             code!~"certificate_ends|connections_taken",
           })
