@@ -245,7 +245,9 @@ fn adding_or_removing_the_pooler_changes_no_password_of_the_members() {
 
 #[test]
 fn the_plan_names_defective_versions_and_balancers_get_the_repository() {
-    for (version, defect) in [(DEBIAN_12, "cancel statements"), ("1.21.0-1", "COPY"), ("1.22.0-1build4", "COPY")] {
+    for (version, defect) in
+        [(DEBIAN_12, "cancel statements"), ("1.21.0-1", "COPY"), ("1.22.0-1build4", "COPY"), ("1.25.0-1", "SCRAM")]
+    {
         let remarks = findings("[pooler]", &facts(version)).remarks.concat();
         assert!(remarks.contains(defect) && remarks.contains("[postgres.repository]"), "{remarks}");
     }

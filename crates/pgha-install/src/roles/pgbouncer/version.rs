@@ -37,6 +37,7 @@ impl Version {
             ),
             (1, 22, 0) => Some("mishandles COPY FROM STDIN in the extended protocol"),
             (1, 23, 0) => Some("has crashes that 1.23.1 fixes"),
+            (1, 25, 0) => Some("can fail SCRAM logins after it reconnects to a server, which 1.25.1 fixes"),
             _ => None,
         }
     }
