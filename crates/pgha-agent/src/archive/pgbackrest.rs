@@ -107,6 +107,12 @@ mod tests {
                 is_begun: false
             }
         );
+        let offline = r#"{"archive":{"start":null,"stop":null},"database":{"id":1,"repo-key":1},"label":"20261228-232226F",
+                          "info":{"size":9,"repository":{"delta":1}},"timestamp":{"start":1,"stop":2},"type":"full"}"#;
+        assert_eq!(
+            info(archive, &format!("{backup},{offline}"), 0, "ok").unwrap(),
+            info(archive, backup, 0, "ok").unwrap()
+        );
         assert_eq!(info("", "", 1, "missing stanza path").unwrap(), Contents::default());
         let refused = info("", "", 99, "[HostConnectError] unable to connect").unwrap_err().to_string();
         assert_eq!(refused, "the archive cannot be read: [HostConnectError] unable to connect");

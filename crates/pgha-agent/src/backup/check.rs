@@ -112,7 +112,8 @@ async fn missing_files(
         let files = pgbackrest.list_tree(number, &format!("backup/{}/{label}", pgbackrest.stanza)).await?;
         let has = |name: &str| files.get(name).is_some_and(|file| file.size > 0);
         let has_manifest = has("backup.manifest") || has("backup.manifest.copy");
-        let Some(entry) = stanza.backups(number).find(|entry| entry.label == *label).filter(|_| has_manifest) else {
+        let Some(entry) = stanza.all_backups(number).find(|entry| entry.label == *label).filter(|_| has_manifest)
+        else {
             return Ok(Some(format!("manifest-of-{label}")));
         };
         let found: u64 = files.iter().filter(|(path, _)| path.contains('/')).map(|(_, file)| file.size).sum();

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 
 use super::json::{self, OutputError};
 use crate::restore::BackupKind;
@@ -45,8 +45,13 @@ impl Stanza {
         self.archive.iter().rfind(|wal| wal.database.repository == repository)
     }
 
-    /// Oldest first.
+    /// Oldest first. An operator's offline backups are left out, because they have no position in the WAL.
     pub fn backups(&self, repository: u32) -> impl Iterator<Item = &Entry> {
+        self.all_backups(repository).filter(|backup| !backup.archive.start.is_empty())
+    }
+
+    /// Also the offline ones, to which later backups can refer.
+    pub fn all_backups(&self, repository: u32) -> impl Iterator<Item = &Entry> {
         self.backup.iter().filter(move |backup| backup.database.repository == repository)
     }
 
@@ -113,7 +118,8 @@ pub struct Entry {
     pub kind: BackupKind,
     /// What it belongs to.
     pub database: DatabaseKey,
-    /// Segment names.
+    /// Segment names; empty for an offline backup.
+    #[serde(deserialize_with = "segment_names")]
     pub archive: Range<String>,
     /// WAL positions.
     pub lsn: Option<Range<String>>,
@@ -126,6 +132,11 @@ pub struct Entry {
     /// The earlier backups that have some of its files.
     pub reference: Option<Vec<String>>,
     tablespace: Option<Vec<Tablespace>>,
+}
+
+fn segment_names<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Range<String>, D::Error> {
+    let Range { start, stop } = Range::<Option<String>>::deserialize(deserializer)?;
+    Ok(Range { start: start.unwrap_or_default(), stop: stop.unwrap_or_default() })
 }
 
 /// Where a backup starts and stops.
