@@ -19,6 +19,7 @@ use super::take::take;
 use crate::archive::info::Pgbackrest;
 use crate::archive::listing;
 use crate::archive::marker::Marker;
+use crate::archive::s3::owner;
 
 /// Parallel archiving leaves a gap for a moment whenever a segment overtakes another.
 const REORDERING: Duration = Duration::from_secs(5);
@@ -46,6 +47,7 @@ async fn check(settings: &Settings, repository: &Repository, state_dir: &Path) -
     let (gap, answered) = (state_dir.join("gap"), state_dir.join("answered"));
     let previous = fs::read_to_string(&gap).ok();
     let stanza = settings.info(number).await?;
+    owner::ensure_no_takeover(pgbackrest, number).await?;
     let problem = find_problem(pgbackrest, &stanza, number, previous.is_none()).await?;
     let marker = problem.as_ref().and_then(|problem| problem.marker.as_ref());
     log_failure("update the markers", mark(pgbackrest, number, marker).await);

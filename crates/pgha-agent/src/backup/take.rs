@@ -13,6 +13,7 @@ use super::source::{self, Source};
 use super::{leftovers, state};
 use crate::archive::info::Pgbackrest;
 use crate::archive::marker::Marker;
+use crate::archive::s3::owner;
 
 /// Waits for a backup that is running.
 pub(super) async fn take(
@@ -61,6 +62,7 @@ impl Job<'_> {
 
     /// `members` are the primary and perhaps a standby. Without any, pgBackRest searches for the primary itself.
     async fn attempt(&self, members: &[Source<'_>]) -> anyhow::Result<Expire> {
+        owner::ensure_no_takeover(self.settings.pgbackrest(), self.repository).await?;
         let Settings { config, stanza, run_dir, .. } = self.settings;
         let narrowed = run_dir.join("pgha-backup.conf");
         let config = if members.is_empty() {

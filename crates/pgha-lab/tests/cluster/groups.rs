@@ -10,7 +10,7 @@ use crate::fitness::defects::{self, POLKIT_MASKED, PORT_CLOSED, STATE_DISK_FULL}
 use crate::fitness::operator;
 use crate::fitness::takeover::{self, Trigger};
 use crate::monitoring::{alerts, dashboard, drill, page, prometheus};
-use crate::repositories::{archiving, backups, s3, staging};
+use crate::repositories::{archiving, backups, former_owner, s3, staging};
 use crate::sections::{Group, Section};
 use crate::site::Site;
 use crate::{
@@ -193,6 +193,7 @@ pub(crate) fn repositories() -> Group {
         Section::new("add-s3", s3::add),
         Section::new("s3-reclaim-plan", control_node::plan_for_s3).after("add-s3"),
         Section::new("s3-restore-tests", s3::restore_tests).after("add-s3"),
+        Section::new("s3-former-owner", former_owner::leaves_backups_alone).after("add-s3"),
         Section::new("s3-outage", s3::outage).after("add-s3"),
         Section::new("every-host-lost", s3::every_host_lost).after("add-s3"),
         Section::new("s3-alone", s3::alone).after("add-s3"),

@@ -3,4 +3,4 @@
 mod bucket;
 mod cause;
 pub(crate) mod cli;
-mod owner;
+pub(crate) mod owner;

@@ -2,12 +2,16 @@
 //!
 //! A restored copy has the same name, secrets and system identifier as its original, so only this ID tells them apart.
 
-use anyhow::bail;
+use anyhow::{anyhow, bail};
 use jiff::Timestamp;
 use pgha_core::restore::format_time;
 use serde::{Deserialize, Serialize};
 
-use super::bucket::Bucket;
+use super::bucket::{Bucket, NUMBER};
+use crate::archive::info::Pgbackrest;
+
+/// Where the installer stores this cluster's ID.
+const OWN_ID: &str = "/var/lib/pgha-repository/owner";
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Owner {
@@ -40,6 +44,28 @@ pub(super) async fn read(bucket: Bucket<'_>) -> anyhow::Result<Option<Owner>> {
 pub(super) async fn write(bucket: Bucket<'_>, id: &str, host: &str) -> anyhow::Result<()> {
     let owner = Owner { id: id.to_owned(), host: host.to_owned(), since: Timestamp::now() };
     bucket.put(&file(bucket), &serde_json::to_vec(&owner)?).await
+}
+
+/// A message for the operator if another cluster has taken over this repository. A host without an ID cannot tell.
+pub(crate) async fn takeover(pgbackrest: Pgbackrest<'_>, repository: u32) -> anyhow::Result<Option<String>> {
+    if repository != NUMBER {
+        return Ok(None);
+    }
+    let Ok(id) = tokio::fs::read_to_string(OWN_ID).await else { return Ok(None) };
+    let found = Box::pin(read(Bucket { pgbackrest, ca_file: None })).await?;
+    Ok(found.filter(|owner| owner.id != id.trim()).map(|owner| {
+        format!(
+            "another cluster has taken it over ({} at {}): shut this cluster down, or choose another archive.s3.path and \
+             run pgha-install",
+            owner.host,
+            format_time(owner.since)
+        )
+    }))
+}
+
+/// Keeps a former owner from changing its successor's backups.
+pub(crate) async fn ensure_no_takeover(pgbackrest: Pgbackrest<'_>, repository: u32) -> anyhow::Result<()> {
+    takeover(pgbackrest, repository).await?.map_or(Ok(()), |message| Err(anyhow!(message)))
 }
 
 /// Whether the cluster `id` has yet to claim the stanza. Fails if it may not.

@@ -17,6 +17,7 @@ use crate::archive::current_history;
 use crate::archive::info::Pgbackrest;
 use crate::archive::marker::Marker;
 use crate::archive::pgbackrest::{self, Contents};
+use crate::archive::s3::owner;
 use crate::context::Context;
 
 /// Between two checks.
@@ -88,6 +89,9 @@ async fn check_repositories(context: &Context, stanza: &str, config: &Path, is_p
             Err(error) => unusable(format!("{name}{error:#}"), BRIEF),
             Ok(contents) if contents == Contents::default() => unusable(format!("{name}{empty}"), INSTALLATION),
             Ok(contents) if is_primary => {
+                if let Ok(Some(why)) = owner::takeover(Pgbackrest { stanza, config }, number).await {
+                    return unusable(format!("{name}{why}"), BRIEF);
+                }
                 if let Err(error) = current_history::requeue_if_missing(context, number).await {
                     tracing::debug!(%error, repository = number, "cannot check for the history file");
                 }
