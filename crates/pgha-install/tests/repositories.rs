@@ -184,6 +184,7 @@ fn the_owner_id_comes_from_the_hosts_and_not_from_the_inventory() {
         let shown = serde_json::to_string(&item.change.operation).unwrap();
         assert!(shown.contains(expected), "{expected}: {shown}");
         assert_eq!(item.change.danger.is_some(), expected.ends_with("any"));
+        assert_eq!(item.change.summary.contains("the run stops"), item.change.danger.is_none());
     };
     let mut copy = blueprint(S3, CREDENTIALS);
     assert_ne!(copy.claim.new_id, blueprint(S3, CREDENTIALS).claim.new_id);

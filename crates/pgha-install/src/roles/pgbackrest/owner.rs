@@ -32,8 +32,9 @@ pub(super) fn add(context: &HostContext<'_>, s3: &S3, steps: &mut StepBuilder) {
     let loss = takes_over.then(|| {
         format!("this cluster takes over {location}: if its owner still runs, the two will damage each other's backups")
     });
-    let claim =
-        Command::new("claim-repository", format!("claim the repository {location}"), script, move |_, _| is_needed);
+    let condition = if takes_over { "" } else { " (the run stops if it belongs to another cluster)" };
+    let summary = format!("claim the repository {location}{condition}");
+    let claim = Command::new("claim-repository", summary, script, move |_, _| is_needed);
     steps.add(Phase::Services, claim.reads_files([record]).risks(loss).timeout(Duration::from_secs(120)));
 }
 

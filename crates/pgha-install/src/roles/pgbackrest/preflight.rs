@@ -55,7 +55,8 @@ pub(super) fn announce_restore(cluster: &Cluster, known: &[(&Host, &Facts)], fin
         findings.remarks.extend(backups.s3.as_ref().map(|s3| {
             format!(
                 "all database hosts are new: if {} has backups of the cluster {}, it will be restored from the latest backup \
-                 and all WAL archived since; if no host of that cluster is left, this needs --take-over-repository",
+                 and all WAL archived since; if no host of that cluster is in this inventory, the run stops instead. \
+                 Use [clone] for a copy of it, or --take-over-repository if it is permanently lost",
                 s3.location(),
                 cluster.name
             )
