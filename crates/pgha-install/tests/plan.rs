@@ -37,6 +37,7 @@ fn blueprint(cluster: Cluster, keep: &Path) -> Blueprint {
             guard: Content::new(b"guard".to_vec()),
             pghactl: Content::new(b"pghactl".to_vec()),
             machine: None,
+            archive_agent: None,
         },
         leaving: Leaving::default(),
         claim: pgha_install::roles::Claim::default(),

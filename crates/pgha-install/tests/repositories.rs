@@ -36,7 +36,13 @@ fn blueprint(keys: &str, secrets: &str) -> Blueprint {
     Blueprint {
         secrets: Secrets::load(&path, &cluster).unwrap(),
         pki: Pki::load(&path, &cluster, &registry::certificates(&cluster)).unwrap(),
-        programs: Programs { agent: program(), guard: program(), pghactl: program(), machine: None },
+        programs: Programs {
+            agent: program(),
+            guard: program(),
+            pghactl: program(),
+            machine: None,
+            archive_agent: None,
+        },
         leaving: Leaving::default(),
         claim: pgha_install::roles::Claim::default(),
         cluster,
@@ -249,4 +255,30 @@ fn the_archive_host_gets_the_agents_binary_but_no_agent() {
     let position = |name: &str| files(&plan).position(|file| file.path.ends_with(name));
     assert!(position("/usr/local/bin/pgha-agent").unwrap() < position("pgha-backup.service").unwrap());
     assert!(plan.items.iter().all(|item| item.id != "unit pgha-agent.service"));
+}
+
+#[test]
+fn an_archive_host_of_another_architecture_gets_its_own_binary() {
+    let (dir, mut mixed) = (tempfile::tempdir().unwrap(), blueprint("", ""));
+    let elf = |machine: char| format!("\x7fELF{}{machine}\0", " ".repeat(14));
+    let (amd64, arm) = (elf('\x3e'), elf('\x28'));
+    let facts = |machine: &str| {
+        BTreeMap::from([("backup".to_owned(), Facts { machine: machine.to_owned(), ..Facts::default() })])
+    };
+    let is_refused = |blueprint: &Blueprint| {
+        let refusals = preflight::check(blueprint, &facts("armv7l")).refusals;
+        refusals.iter().any(|refusal| refusal.help.contains("pgha-agent.archive-host"))
+    };
+    for name in ["pgha-agent", "pgha-guard", "pghactl"] {
+        fs::write(dir.path().join(name), &amd64).unwrap();
+    }
+    mixed.programs = Programs::load(Some(dir.path())).unwrap();
+    assert!(is_refused(&mixed));
+    fs::write(dir.path().join("pgha-agent.archive-host"), &arm).unwrap();
+    mixed.programs = Programs::load(Some(dir.path())).unwrap();
+    assert!(!is_refused(&mixed));
+    for (machine, expected) in [("armv7l", arm), ("x86_64", amd64)] {
+        let plan = HostPlan::make(&mixed, &mixed.cluster.hosts[ARCHIVE_HOST], &facts(machine)).unwrap();
+        assert_eq!(text(&plan, "/usr/local/bin/pgha-agent"), expected);
+    }
 }

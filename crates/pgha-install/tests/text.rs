@@ -42,7 +42,13 @@ fn blueprint(cluster: Cluster, inventory: &Path) -> Blueprint {
     Blueprint {
         secrets: Secrets::load(inventory, &cluster).unwrap(),
         pki: Pki::load(inventory, &cluster, &registry::certificates(&cluster)).unwrap(),
-        programs: Programs { agent: program(), guard: program(), pghactl: program(), machine: None },
+        programs: Programs {
+            agent: program(),
+            guard: program(),
+            pghactl: program(),
+            machine: None,
+            archive_agent: None,
+        },
         leaving: Leaving::default(),
         claim: pgha_install::roles::Claim::default(),
         cluster,

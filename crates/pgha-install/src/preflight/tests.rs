@@ -46,6 +46,7 @@ fn blueprint(cluster: Cluster) -> Blueprint {
             guard: Content::new(Vec::new()),
             pghactl: Content::new(Vec::new()),
             machine: Some("x86_64"),
+            archive_agent: None,
         },
         leaving: Leaving::default(),
         claim: crate::roles::Claim::default(),

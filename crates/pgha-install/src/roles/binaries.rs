@@ -5,6 +5,9 @@ use std::path::{Path, PathBuf};
 
 use crate::host::content::Content;
 
+/// The optional file with `pgha-agent` for an archive host of another architecture.
+pub(super) const ARCHIVE_AGENT: &str = "pgha-agent.archive-host";
+
 /// The binaries to install.
 #[derive(Debug, Clone)]
 pub struct Programs {
@@ -16,6 +19,8 @@ pub struct Programs {
     pub pghactl: Content,
     /// Their architecture, as `uname -m` prints it.
     pub machine: Option<&'static str>,
+    /// `pgha-agent` for an archive host of another architecture.
+    pub archive_agent: Option<Content>,
 }
 
 /// Why the binaries cannot be installed.
@@ -64,7 +69,14 @@ impl Programs {
         if machine != guards || machine != pghactls {
             return Err(ProgramError::Mixed { directory });
         }
-        Ok(Self { agent, guard, pghactl, machine })
+        let optional = directory.join(ARCHIVE_AGENT);
+        let archive_agent = if optional.exists() { Some(read(&optional)?.0) } else { None };
+        Ok(Self { agent, guard, pghactl, machine, archive_agent })
+    }
+
+    /// `pgha-agent` for an archive host that is no member, by its architecture.
+    pub(super) fn for_archive_host(&self, machine: &str) -> Option<&Content> {
+        if self.machine.is_none_or(|own| own == machine) { Some(&self.agent) } else { self.archive_agent.as_ref() }
     }
 }
 

@@ -49,7 +49,13 @@ impl Site {
         let blueprint = Blueprint {
             secrets: Secrets::load(path, &cluster).unwrap(),
             pki: Pki::load(path, &cluster, &registry::certificates(&cluster)).unwrap(),
-            programs: Programs { agent: program(), guard: program(), pghactl: program(), machine: None },
+            programs: Programs {
+                agent: program(),
+                guard: program(),
+                pghactl: program(),
+                machine: None,
+                archive_agent: None,
+            },
             leaving: Leaving::default(),
             claim: crate::roles::Claim::default(),
             cluster,

@@ -93,7 +93,7 @@ impl Descriptor for Pgbackrest {
 
     fn check_host(&self, blueprint: &Blueprint, host: &Host, facts: &Facts, findings: &mut Findings) {
         if !host.has(Role::Postgres) {
-            architecture::check(host, facts, &blueprint.programs, findings);
+            architecture::check_archive_host(host, facts, &blueprint.programs, findings);
         }
         minimum_version::check(&blueprint.cluster, host, facts, findings);
     }

@@ -38,8 +38,9 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     steps.file(File::public(KEY_FILE, pair.key).without_diff().owned(0o600, "postgres", "postgres"));
     // It takes the backups, and checks S3 settings before they are written.
     if !context.host.has(Role::Postgres) {
-        let agent = File::program(AGENT_BINARY, context.blueprint.programs.agent.clone());
-        steps.file(agent.checked_by("\"$new\" --version >/dev/null"));
+        let programs = &context.blueprint.programs;
+        let agent = programs.for_archive_host(&context.facts.machine).unwrap_or(&programs.agent);
+        steps.file(File::program(AGENT_BINARY, agent.clone()).checked_by("\"$new\" backup take --help >/dev/null"));
     }
     let config = config::render(context, repository_host, backups)?;
     let file = File::public(CONFIG, &config).redacts(PASSPHRASE).owned(0o640, "root", "postgres");

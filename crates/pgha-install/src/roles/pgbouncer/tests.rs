@@ -42,7 +42,13 @@ fn blueprint(keys: &str) -> Blueprint {
     Blueprint {
         secrets: Secrets::load(&path, &cluster).unwrap(),
         pki: Pki::load(&path, &cluster, &registry::certificates(&cluster)).unwrap(),
-        programs: Programs { agent: program(), guard: program(), pghactl: program(), machine: None },
+        programs: Programs {
+            agent: program(),
+            guard: program(),
+            pghactl: program(),
+            machine: None,
+            archive_agent: None,
+        },
         leaving: Leaving::default(),
         claim: crate::roles::Claim::default(),
         cluster,
