@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use super::descriptor::Credential;
 use super::package_sources::repository::{ARMORED_KEY, BINARY_KEY};
+use super::pgbackrest::clone::SOURCE_CA_FILE;
 use super::pgbackrest::names::S3_CA_FILE;
 use super::postgres::names::CONFIG;
 use super::registry;
@@ -87,6 +88,9 @@ fn named_files(cluster: &Cluster) -> Vec<(PathBuf, &'static str)> {
     let mut files = Vec::new();
     if let Some(ca) = cluster.backups().and_then(|backups| backups.s3.as_ref()?.ca.as_ref()) {
         files.push((ca.path.clone(), S3_CA_FILE));
+    }
+    if let Some(ca) = cluster.clone_source.as_ref().and_then(|source| source.s3.ca.as_ref()) {
+        files.push((ca.path.clone(), SOURCE_CA_FILE));
     }
     if let Some(key) = cluster.repository.as_ref().and_then(|repository| repository.key.as_ref()) {
         files.extend([ARMORED_KEY, BINARY_KEY].map(|path| (key.path.clone(), path)));

@@ -311,3 +311,22 @@ fn an_announcement_that_was_interrupted_between_the_cas_is_completed() {
     blueprint.pki.complete_announcement(&blueprint.cluster).unwrap();
     assert!(second.exists() && node.read("t.pki/next-ca.crt") == first);
 }
+
+#[test]
+fn every_member_of_a_clone_holds_the_ca_of_its_source() {
+    let node = ControlNode::prepared();
+    node.write("source.crt", "-----BEGIN CERTIFICATE-----\nsource\n");
+    let text = format!(
+        "{INVENTORY}[clone]\ncluster = 'p'\ns3 = {{ endpoint = 'e', bucket = 'source', ca_file = 'source.crt' }}"
+    );
+    let mut blueprint = node.blueprint();
+    blueprint.cluster = inventory::load_text(&node.path("t.toml"), &text).unwrap();
+    let (host, mut files) = (&blueprint.cluster.hosts[1], Files::new());
+    for item in HostPlan::make(&blueprint, host, &facts(&blueprint)).unwrap().items {
+        if let Operation::WriteFile(file) = item.change.operation {
+            files.insert(file.path, file.content.bytes().to_vec());
+        }
+    }
+    let held = Holdings::of(&blueprint.cluster, host, &files);
+    assert_eq!(held.named_files[&node.path("source.crt")], node.read("source.crt").into_bytes());
+}

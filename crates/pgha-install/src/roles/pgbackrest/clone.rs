@@ -23,7 +23,7 @@ use crate::roles::template::{RenderError, Template};
 static CLONE_CONF: Template = Template::new("clone.conf", include_str!("../../../templates/clone.conf.tera"));
 
 const SOURCE_CONFIG: &str = "/etc/pgbackrest/clone.conf";
-const SOURCE_CA_FILE: &str = "/etc/pgbackrest/tls/clone-ca.crt";
+pub(in crate::roles) const SOURCE_CA_FILE: &str = "/etc/pgbackrest/tls/clone-ca.crt";
 const REQUEST: &str = "/etc/pgbackrest/clone.json";
 
 /// The installer cannot see the progress of PostgreSQL's processes, so this also limits a masking script.
@@ -40,12 +40,14 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     let Some(source) = &cluster.clone_source else { return Ok(()) };
     let marker = Path::new(CONFIG).with_file_name(CloneRequest::MARKER).display().to_string();
     steps.file(File::public(marker, format!("# Managed by pgha-install\n{}\n", describe(source))));
+    // It stays for `reclaim`: the inventory cannot be loaded without it.
+    if let Some(ca) = &source.s3.ca {
+        steps.file(File::public(SOURCE_CA_FILE, &ca.pem).without_diff());
+    }
     if pending_on(cluster, context.all).is_none_or(|first| first.name != context.host.name) {
         return Ok(());
     }
-    if let Some(ca) = &source.s3.ca {
-        steps.file(File::public(SOURCE_CA_FILE, &ca.pem).without_diff());
-    } else {
+    if source.s3.ca.is_none() {
         steps.packages(&["ca-certificates"]);
     }
     let mut roles = cluster.owners().into_iter().collect::<Vec<&str>>();
