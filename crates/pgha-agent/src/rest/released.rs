@@ -44,7 +44,7 @@ fn standby(dir: &Path) -> Api {
         dir = dir.display(),
     );
     let context = Context::open(Config::parse(&config).unwrap(), Path::new("agent.toml")).unwrap();
-    let test = r#"{"member":"db1","started":"2027-01-31T12:00:00Z","duration_seconds":1}"#;
+    let test = r#"{"member":"db1","started":"2027-01-31T12:00:00Z","duration_seconds":1,"repository":1}"#;
     context.restore_test.learn([serde_json::from_str(test).unwrap()]);
     context.measurements.set_disk_space(DiskSpace { data: Some(Space { size: 2, available: 1 }), wal: None });
     let finding = Finding::LogicalSlotsUndeclared { slots: "app".to_owned() };

@@ -1,13 +1,18 @@
 //! `pgha-install status`: shows the state of each host, and its differences from the inventory.
 
-use futures_util::future::{join, join_all};
+use std::time::Duration;
+
+use futures_util::future::{join_all, join3};
+use pgha_client::Client;
 use pgha_core::diagnostics::finding::ENDANGER_RECOVERY;
+use pgha_core::restore::TestResult;
 
 use super::support::context::Context;
 use super::support::error::CommandError;
 use crate::engine::outcome::Outcome;
 use crate::engine::plan::{HostPlan, Plan};
 use crate::engine::{measurements, restore, stages};
+use crate::host::agent::Agent;
 use crate::host::facts::Facts;
 use crate::host::remote::Remote;
 use crate::host::run_log;
@@ -21,14 +26,22 @@ use crate::roles::{HealthCheck, registry};
 /// How many entries of the run log are shown.
 const RECENT_RUNS: usize = 5;
 
+const AGENT_TIMEOUT: Duration = Duration::from_secs(5);
+
 pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
     let blueprint = context.blueprint()?;
     let run = context.with_hosts(&blueprint, async |hosts| {
         let members = || hosts.remotes.iter().filter(|remote| HealthCheck::Member.applies_to(remote.host));
-        let (facts, copies) = join(stages::gather_reachable(hosts), join_all(members().map(Remote::copies))).await;
+        let (facts, copies, known) = join3(
+            stages::gather_reachable(hosts),
+            join_all(members().map(Remote::copies)),
+            join_all(members().map(known_tests)),
+        )
+        .await;
         let facts = facts?;
         let copies = || members().zip(&copies).filter_map(|(remote, copies)| Some((remote, copies.as_ref()?)));
-        let restore_test = copies().filter_map(|(_, it)| it.last_test.clone()).max_by_key(|test| test.started);
+        let stored = copies().filter_map(|(_, it)| it.last_test.clone());
+        let restore_tests = current_tests(&blueprint.cluster, known.into_iter().flatten().chain(stored));
         // Without a plan there are no differences to show; an installation reports why it failed.
         let plans = Plan::make(&blueprint, &facts).map(|plan| plan.hosts).unwrap_or_default();
         let status = |host: &Host| {
@@ -39,7 +52,7 @@ pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
         let warnings = preflight::warnings(&blueprint, &facts);
         let is_healthy = statuses.iter().all(HostStatus::is_healthy)
             && warnings.is_empty()
-            && restore_test.as_ref().is_none_or(|test| test.failure.is_none());
+            && restore_tests.iter().all(|test| test.failure.is_none());
         hosts.reporter.report(&Event::Status {
             hosts: statuses,
             measured: measurements::load(&measurements::path(&context.options.inventory)),
@@ -47,7 +60,8 @@ pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
                 .values()
                 .find_map(|facts| registry::ALL.iter().find_map(|role| role.last_backup(&blueprint.cluster, facts))),
             runs: run_log::recent(facts.values(), RECENT_RUNS),
-            restore_test,
+            restore_test: restore_tests.last().cloned(),
+            restore_tests,
             copies: copies().filter_map(|(remote, it)| Some(restore::side_copy(remote, it.requested()?))).collect(),
         });
         for warning in warnings {
@@ -56,6 +70,24 @@ pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
         Ok(if is_healthy { Outcome::Done(0) } else { Outcome::SomeFailed })
     });
     Box::pin(run).await
+}
+
+/// The restore tests that a member's agent knows of; none if it does not answer.
+async fn known_tests(remote: &Remote<'_>) -> Vec<TestResult> {
+    let mut agent = Agent::new(&remote.session, AGENT_TIMEOUT);
+    let Ok(reply) = agent.query(Client::restore_test).await else { return Vec::new() };
+    reply.answer().unwrap_or_default().into_results().collect()
+}
+
+/// The last test of each repository that the inventory still has, oldest first.
+fn current_tests(cluster: &Cluster, results: impl IntoIterator<Item = TestResult>) -> Vec<TestResult> {
+    let mut tests = TestResult::per_repository(results);
+    tests.retain(|test| match test.repository {
+        Some(1) => cluster.backups().is_some_and(|backups| backups.local.is_some()),
+        Some(_) => cluster.s3().is_some(),
+        None => true,
+    });
+    tests
 }
 
 impl HostStatus {
@@ -129,6 +161,24 @@ mod tests {
         let unready = status(Finding::NoSpaceForClone { directory: "/data".to_owned() });
         assert!(!unready.is_healthy());
         assert!(table(&[unready]).contains("\ndb1: no_space_for_clone: the disk of /data"));
+    }
+
+    #[test]
+    fn a_failed_restore_test_is_shown_until_its_repository_is_removed() {
+        let results: Vec<TestResult> = serde_json::from_str(
+            r#"[{"member":"db1","started":"2027-01-24T05:00:00Z","duration_seconds":1,"repository":2,"failure":"damaged"},
+                {"member":"db1","started":"2027-01-31T05:00:00Z","duration_seconds":1,"repository":1}]"#,
+        )
+        .unwrap();
+        let shown = |keys: &str| {
+            let hosts =
+                "hosts = [{ name = 'db1', address = '10.0.0.1', roles = ['postgres', 'zookeeper', 'archive'] }]";
+            let cluster =
+                crate::inventory::parse("t", &format!("{hosts}\n[archive]\nkind = 'pgbackrest'\n{keys}")).unwrap();
+            current_tests(&cluster, results.clone())
+        };
+        assert_eq!(shown("s3 = { endpoint = 's3.example.com', bucket = 'backups' }"), results);
+        assert_eq!(shown(""), results[1..]);
     }
 
     #[test]

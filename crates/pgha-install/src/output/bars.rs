@@ -74,7 +74,7 @@ impl Sink for Bars {
             Event::Measured { host, figures } => {
                 self.print(&format!("measured: {}", measurements::render(host, figures)));
             }
-            Event::Status { hosts, measured, last_backup, runs, restore_test, copies } => {
+            Event::Status { hosts, measured, last_backup, runs, restore_tests, copies, .. } => {
                 for bar in self.hosts.values() {
                     bar.finish_and_clear();
                 }
@@ -83,7 +83,7 @@ impl Sink for Bars {
                     measured.as_ref(),
                     last_backup.as_deref(),
                     runs,
-                    restore_test.as_ref(),
+                    restore_tests,
                     copies,
                 ));
             }

@@ -60,6 +60,8 @@ pub enum Event {
         runs: Vec<RunRecord>,
         /// The newest restore test of the reachable members.
         restore_test: Option<TestResult>,
+        /// The newest one of each repository, oldest first.
+        restore_tests: Vec<TestResult>,
         /// The copies that `restore` has left on the members.
         copies: Vec<SideCopy>,
     },

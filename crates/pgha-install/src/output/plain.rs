@@ -27,8 +27,8 @@ impl Sink for Plain {
         let line = match event {
             Event::Remark { text } => format!("note: {text}"),
             Event::Measured { host, figures } => format!("measured: {}", measurements::render(host, figures)),
-            Event::Status { hosts, measured, last_backup, runs, restore_test, copies } => {
-                status::render(hosts, measured.as_ref(), last_backup.as_deref(), runs, restore_test.as_ref(), copies)
+            Event::Status { hosts, measured, last_backup, runs, restore_tests, copies, .. } => {
+                status::render(hosts, measured.as_ref(), last_backup.as_deref(), runs, restore_tests, copies)
             }
             Event::RestorePlanned(plan) => plan.render(),
             Event::RestoreProgress(progress) => {

@@ -56,17 +56,18 @@ pub(super) fn render(
     measured: Option<&SavedMeasurements>,
     last_backup: Option<&str>,
     runs: &[RunRecord],
-    restore_test: Option<&TestResult>,
+    restore_tests: &[TestResult],
     copies: &[SideCopy],
 ) -> String {
     let mut text = table(hosts);
     if let Some(began) = last_backup {
         text.push_str(&format!("\n\nThe latest backup started at {began} (archive host time)."));
     }
-    match restore_test {
-        Some(test) => text.push_str(&format!("\n{}", restore::render_test(test))),
-        None if last_backup.is_some() => text.push_str("\nNo restore test yet: run `pgha-install restore --test`."),
-        None => {}
+    for test in restore_tests {
+        text.push_str(&format!("\n{}", restore::render_test(test)));
+    }
+    if restore_tests.is_empty() && last_backup.is_some() {
+        text.push_str("\nNo restore test yet: run `pgha-install restore --test`.");
     }
     for copy in copies {
         text.push_str(&format!("\n{}", copy.render()));

@@ -12,4 +12,17 @@ pub(super) fn render(out: &mut Exposition, context: &Context) {
     out.gauge("pgha_restore_test_duration_seconds", "Duration of the last restore test.", Some(last.duration_seconds));
     let passed = u8::from(last.failure.is_none());
     out.gauge("pgha_restore_test_passed", "1 if the last restore test passed.", Some(passed));
+    let tests = context.restore_test.per_repository();
+    out.gauges(
+        "pgha_restore_test_repository_time",
+        "When the last restore test of a repository started, in Unix time.",
+        "repository",
+        tests.iter().filter_map(|test| Some((test.repository?, test.started.as_second()))),
+    );
+    out.gauges(
+        "pgha_restore_test_repository_passed",
+        "1 if the last restore test of a repository passed.",
+        "repository",
+        tests.iter().filter_map(|test| Some((test.repository?, u8::from(test.failure.is_none())))),
+    );
 }

@@ -11,6 +11,7 @@ use jiff::Timestamp;
 use pgha_client::Client;
 use pgha_core::config::Archive;
 use pgha_core::restore::{Answer, Backup, Catalog, TestResult, Window};
+use pgha_core::wire::rest::LastRestoreTest;
 use serde::Serialize;
 use tokio::process::Command;
 
@@ -34,7 +35,9 @@ pub(super) enum Backups {
     Loading,
     Listed {
         repositories: Arc<Repositories>,
+        /// For a page that an earlier release has served.
         restore_test: Option<TestResult>,
+        restore_tests: Vec<TestResult>,
     },
 }
 
@@ -50,9 +53,9 @@ pub(super) struct Repositories {
     newest: Vec<Backup>,
     /// The recovery window of the current timeline.
     window: Option<Window>,
-    /// The newest result that another member knows of.
+    /// The results that other members know of.
     #[serde(skip)]
-    peer_test: Option<TestResult>,
+    peer_tests: Vec<TestResult>,
 }
 
 pub(super) struct BackupCache(Cache<Repositories>);
@@ -73,18 +76,19 @@ impl BackupCache {
             let members = published.documents.members.values();
             let clients: Vec<_> = members.filter_map(|member| peer_client::client(member, &current)).collect();
             async move {
-                let (catalog, test) = join(catalog(&config), newest_test(&clients)).await;
-                Repositories::new(catalog, test, Timestamp::now())
+                let (catalog, tests) = join(catalog(&config), tests_of(&clients)).await;
+                Repositories::new(catalog, tests, Timestamp::now())
             }
         });
         let Some(repositories) = cached else { return Backups::Loading };
-        let tests = repositories.peer_test.clone().into_iter().chain(context.restore_test.get());
-        Backups::Listed { restore_test: tests.max_by_key(|test| test.started), repositories }
+        context.restore_test.learn(repositories.peer_tests.iter().cloned());
+        let restore_tests = context.restore_test.per_repository();
+        Backups::Listed { restore_test: restore_tests.last().cloned(), restore_tests, repositories }
     }
 }
 
 impl Repositories {
-    fn new(catalog: anyhow::Result<Catalog>, peer_test: Option<TestResult>, listed_at: Timestamp) -> Self {
+    fn new(catalog: anyhow::Result<Catalog>, peer_tests: Vec<TestResult>, listed_at: Timestamp) -> Self {
         let mut errors: Vec<_> = catalog.as_ref().err().map(|error| format!("{error:#}")).into_iter().collect();
         let Catalog { repositories, mut windows, .. } = catalog.unwrap_or_default();
         let mut backups = Vec::new();
@@ -94,7 +98,7 @@ impl Repositories {
         }
         backups.sort_by_key(|backup| backup.ended);
         let newest = backups.iter().rev().take(NEWEST).cloned().collect();
-        Self { listed_at, errors, count: backups.len(), newest, window: windows.pop(), peer_test }
+        Self { listed_at, errors, count: backups.len(), newest, window: windows.pop(), peer_tests }
     }
 }
 
@@ -111,9 +115,9 @@ async fn catalog(config: &Path) -> anyhow::Result<Catalog> {
     Ok(Result::from(answer)?)
 }
 
-async fn newest_test(clients: &[Client]) -> Option<TestResult> {
+async fn tests_of(clients: &[Client]) -> Vec<TestResult> {
     let responses = join_all(clients.iter().map(Client::restore_test)).await;
-    responses.into_iter().filter_map(|response| response.ok()?.restore_test).max_by_key(|test| test.started)
+    responses.into_iter().flatten().flat_map(LastRestoreTest::into_results).collect()
 }
 
 #[cfg(test)]
@@ -150,10 +154,10 @@ mod tests {
             repository(&[], Some("repo3 cannot be read")),
         ];
         let summary =
-            Repositories::new(Ok(Catalog { repositories, ..Catalog::default() }), None, Timestamp::UNIX_EPOCH);
+            Repositories::new(Ok(Catalog { repositories, ..Catalog::default() }), Vec::new(), Timestamp::UNIX_EPOCH);
         assert_eq!(summary.newest.iter().map(|backup| backup.label.as_str()).collect::<String>(), "98765432");
         assert_eq!((summary.count, summary.errors), (9, vec!["repo3 cannot be read".to_owned()]));
-        let failed = Repositories::new(Err(anyhow::anyhow!("no route")), None, Timestamp::UNIX_EPOCH);
+        let failed = Repositories::new(Err(anyhow::anyhow!("no route")), Vec::new(), Timestamp::UNIX_EPOCH);
         assert_eq!((failed.count, failed.errors), (0, vec!["no route".to_owned()]));
     }
 }

@@ -69,6 +69,8 @@ pub(crate) fn restore_tests(site: &Site<'_>) -> Result<String> {
     while_damaged?;
     test(0, "repo2")?;
     test(0, "repo1")?;
+    let status = site.order("status", &[])?.text;
+    ensure!(status.matches("restore test passed").count() == 2, "not one test per repository:\n{status}");
     Ok(format!("{segment} was found damaged in repo2"))
 }
 

@@ -24,11 +24,14 @@ function backupTile(backup, now, findings) {
   return tile("Last backup", isBad ? "warning" : "ok", ago(backup.ended, now), `${KINDS[backup.kind]}, ${bytes(backup.database_bytes)}`);
 }
 
+const ofRepository = ({ repository }) => (repository ? ` of repo${repository}` : "");
+
 function testTile(test, now, findings) {
   const level = findings.has("restore_test_overdue") ? "warning" : test ? "ok" : "unknown";
   if (!test) return tile("Restore test", level, "None yet", "No test has run");
   const detail = `${ago(test.started, now)} on ${test.member}, took ${duration(test.duration_seconds * 1000)}`;
-  return test.failure ? tile("Restore test", "critical", "Failed", detail) : tile("Restore test", level, "Passed", detail);
+  const label = `Restore test${ofRepository(test)}`;
+  return test.failure ? tile(label, "critical", "Failed", detail) : tile(label, level, "Passed", detail);
 }
 
 /** A time axis with the spans that can be restored, and a mark for each listed backup. */
@@ -72,7 +75,8 @@ export function showBackups({ backups, members, now }) {
   if (backups.state === "loading") return show("backups", el("p.empty", icon("busy"), "Reading the repositories."));
   const { errors, count, newest, window, listed_at: listedAt } = backups.repositories;
   const { spans, gaps } = window ?? { spans: [], gaps: [] };
-  const test = backups.restore_test;
+  // During an upgrade, the answer may come from an agent that reports only the newest test.
+  const tests = backups.restore_tests?.length ? backups.restore_tests : [backups.restore_test];
   const findings = new Set(members.flatMap(({ agent }) => agent.findings ?? []).map(({ code }) => code));
   const isUnreadable = errors.length > 0 && count === 0;
   const tiles = isUnreadable
@@ -80,9 +84,9 @@ export function showBackups({ backups, members, now }) {
     : [windowTile(spans, gaps), backupTile(newest[0], now, findings)];
   show(
     "backups",
-    el("div.tiles", tiles, testTile(test, now, findings)),
+    el("div.tiles", tiles, tests.map((test) => testTile(test, now, findings))),
     errors.map(problem),
-    test?.failure && problem(`The restore test failed: ${test.failure}`),
+    tests.map((test) => test?.failure && problem(`The restore test${ofRepository(test)} failed: ${test.failure}`)),
     spans.length > 0 && windowBar(spans, newest),
     count > 0 && table(newest),
     el("p.muted.listed", count > 0 && `${newest.length} of ${plural(count, "backup")} · `, `listed ${ago(listedAt, now)}`),
