@@ -7,16 +7,14 @@ use anyhow::Result;
 use crate::shell;
 
 /// Never add to this list.
-const EXEMPT: [&str; 10] = [
+const EXEMPT: [&str; 8] = [
     ".ci/run",
-    "crates/pgha-agent/src/postgres/config/restore_gate.sh",
     "crates/pgha-core/src/postgres/parameters/postgresql-15.sh",
     "crates/pgha-install/src/host/scripts/maintenance.sh",
     "crates/pgha-install/src/host/scripts/zookeeper.sh",
     "crates/pgha-lab/image/customise.sh",
     "crates/pgha-lab/image/machine.sh",
     "units/lib/zookeeper-config",
-    "units/lib/zookeeper-java",
     "vagrant/pack-box",
 ];
 

@@ -1,5 +1,6 @@
 # The first part of restore_command: exits where the archive need not be asked for $wanted. It runs in the data directory.
-# pgha-agent writes this file, and the files that it looks at.
+# pgha-agent writes this file, and the files that it looks at. It also prepends the variables.
+# shellcheck shell=dash disable=SC2154
 
 # Whether a file was written within so many seconds. One that is not there costs no process.
 younger() { [ -e "$1" ] && [ -n "$(find "$1" -newermt "$2 seconds ago" 2>/dev/null)" ]; }
