@@ -59,7 +59,10 @@ impl<'a> Pgbackrest<'a> {
         let Output { status, stdout, stderr } =
             ended.context("pgbackrest timed out")?.context("cannot run pgbackrest")?;
         if !status.success() {
-            bail!("pgbackrest: {}", String::from_utf8_lossy(&stderr).trim());
+            match String::from_utf8_lossy(&stderr).trim() {
+                "" => bail!("pgbackrest failed with {status} and printed no error"),
+                printed => bail!("pgbackrest: {printed}"),
+            }
         }
         Ok(stdout)
     }
