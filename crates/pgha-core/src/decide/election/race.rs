@@ -8,7 +8,7 @@ use super::votes::{self, VotingRules};
 use crate::decide::action::Action;
 use crate::decide::view::{SETTLING, Verdict, View};
 use crate::diagnostics::reason::Reason;
-use crate::observation::{Attachment, Cluster, Running, Standby};
+use crate::observation::{Attachment, Cluster, Postgres, Running, Standby};
 use crate::types::lsn::Timeline;
 use crate::types::name::{Epoch, NodeName};
 use crate::types::time::Millis;
@@ -41,25 +41,11 @@ struct Race<'a> {
 }
 
 pub(super) fn race(view: View<'_>, cluster: &Cluster, running: &Running, standby: &Standby) -> Verdict {
-    let (request, failover) = cluster.request(view.obs.wall_clock).unzip();
-    let is_chosen = |it: &FailoverRequest| it.member.as_ref() == Some(view.me());
-    let vacant_since = view.memory.candidate.vacant_since;
-    let race = Race {
-        cluster,
-        timeline: running.timeline,
-        standby,
-        request,
-        forced: request.is_some_and(|request| is_chosen(request) && request.leader.is_none()),
-        may_live: cluster.leader.is_some() && !view.memory.candidate.has_lapsed(view.settings, view.obs, cluster),
-        led_last: cluster.epoch.leader.as_ref() == Some(view.me())
-            && !cluster.restore.as_ref().is_some_and(|it| it.explains_lock(view.me(), cluster.epoch.epoch)),
-        patience: vacant_since.is_some_and(|since| view.now().since(since) < view.timing().base_ttl()),
-        synchronous: cluster.settings().is_synchronous() && (cluster.sync.leader.is_some() || cluster.sync.unreadable),
-    };
+    let race = Race::new(&view, cluster, running, standby);
     match race.run(view) {
         Break(verdict) => verdict,
         Continue(view) => {
-            view.memory.candidate.taken_with = failover;
+            view.memory.candidate.taken_with = cluster.request(view.obs.wall_clock).map(|(_, version)| version);
             view.memory.candidate.was_forced = race.forced;
             let acquire = acquire_lock(&view, cluster, false);
             let reason = match &cluster.leader {
@@ -73,11 +59,49 @@ pub(super) fn race(view: View<'_>, cluster: &Cluster, running: &Running, standby
     }
 }
 
-impl Race<'_> {
-    fn run<'v>(&self, view: View<'v>) -> CheckResult<'v> {
+/// The part of a standby that may not take over itself: a candidate needs its vote in quorum mode.
+pub(super) fn vote<'v>(view: View<'v>, cluster: &Cluster) -> CheckResult<'v> {
+    let postgres = &view.obs.postgres;
+    match (postgres, postgres.standby()) {
+        (Postgres::Running(running), Some(standby)) if is_voter(&view, cluster) => {
+            Race::new(&view, cluster, running, standby).vote(view)
+        }
+        _ => Continue(view),
+    }
+}
+
+fn is_voter(view: &View<'_>, cluster: &Cluster) -> bool {
+    cluster.settings().is_synchronous() && cluster.sync.quorum > 0 && cluster.sync.standbys.contains(view.me())
+}
+
+impl<'a> Race<'a> {
+    fn new(view: &View<'_>, cluster: &'a Cluster, running: &Running, standby: &'a Standby) -> Self {
+        let request = cluster.request(view.obs.wall_clock).map(|(request, _)| request);
+        let is_chosen = |it: &FailoverRequest| it.member.as_ref() == Some(view.me());
+        let vacant_since = view.memory.candidate.vacant_since;
+        Self {
+            cluster,
+            timeline: running.timeline,
+            standby,
+            request,
+            forced: request.is_some_and(|request| is_chosen(request) && request.leader.is_none()),
+            may_live: cluster.leader.is_some() && !view.memory.candidate.has_lapsed(view.settings, view.obs, cluster),
+            led_last: cluster.epoch.leader.as_ref() == Some(view.me())
+                && !cluster.restore.as_ref().is_some_and(|it| it.explains_lock(view.me(), cluster.epoch.epoch)),
+            patience: vacant_since.is_some_and(|since| view.now().since(since) < view.timing().base_ttl()),
+            synchronous: cluster.settings().is_synchronous()
+                && (cluster.sync.leader.is_some() || cluster.sync.unreadable),
+        }
+    }
+
+    fn vote<'v>(&self, view: View<'v>) -> CheckResult<'v> {
         let view = self.lock_is_vacant(view)?;
         let view = self.no_failsafe_promise(view)?;
-        let view = self.detach_from_primary(view)?;
+        self.detach_from_primary(view)
+    }
+
+    fn run<'v>(&self, view: View<'v>) -> CheckResult<'v> {
+        let view = self.vote(view)?;
         let view = self.listed_in_failsafe(view)?;
         let view = readiness::fit(view, self.forced)?;
         let view = self.no_other_candidate(view)?;
@@ -110,9 +134,8 @@ impl Race<'_> {
     /// A frozen primary may resume for a moment, and must get no more confirmations from a standby that has voted. One
     /// with a valid lease may run for longer, so the disconnection must be verified.
     fn detach_from_primary<'v>(&self, view: View<'v>) -> CheckResult<'v> {
-        let (sync, may_live) = (&self.cluster.sync, self.may_live);
-        let votes = self.cluster.settings().is_synchronous() && sync.quorum > 0 && sync.standbys.contains(view.me());
-        if !votes && !may_live {
+        let may_live = self.may_live;
+        if !is_voter(&view, self.cluster) && !may_live {
             return Continue(view);
         }
         if may_live {

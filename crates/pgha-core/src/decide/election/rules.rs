@@ -3,15 +3,14 @@
 use std::ops::ControlFlow::{Break, Continue};
 
 use super::acquire_lock::acquire_lock;
-use super::race::race;
+use super::race::{race, vote};
 use super::readiness::standby;
 use super::votes::OTHERS_TURN;
 use super::{bootstrap, lost_znodes};
-use crate::decide::action::Action;
 use crate::decide::memory::PendingOperation;
-use crate::decide::view::{SETTLING, Verdict, View};
+use crate::decide::view::{Verdict, View};
 use crate::diagnostics::reason::Reason;
-use crate::observation::{Attachment, Cluster, Postgres};
+use crate::observation::{Cluster, Postgres};
 use crate::types::time::Millis;
 use crate::wire::Initialize;
 
@@ -44,13 +43,11 @@ fn made(view: View<'_>, cluster: &Cluster) -> Verdict {
     // A member that was stopped for a requested operation may start again.
     let ordered = view.memory.order == Some(PendingOperation::Run) && matches!(view.obs.postgres, Postgres::Stopped(_));
     if settings.pause && !led_last && asked_for != Some(view.me()) && !ordered {
-        // The candidate of a switchover needs the votes of the quorum's standbys.
-        let votes = settings.is_synchronous() && cluster.sync.quorum > 0 && cluster.sync.standbys.contains(view.me());
-        let is_attached = view.obs.postgres.standby().is_some_and(|it| it.attachment == Attachment::Attached);
-        if asked_for.is_some() && cluster.epoch.released && votes && is_attached {
-            return view.verdict(Reason::Detaching, vec![Action::Follow(None)]).within(SETTLING);
-        }
-        return view.verdict(Reason::Paused, vec![]);
+        let voted = if asked_for.is_some() { vote(view, cluster) } else { Continue(view) };
+        return match voted {
+            Continue(view) => view.verdict(Reason::Paused, vec![]),
+            Break(verdict) => verdict,
+        };
     }
     if let Some(left) = successors_turn(&view, cluster) {
         return view.verdict(Reason::AwaitingSuccessor, vec![]).within(left);

@@ -73,6 +73,22 @@ fn without_synchronous_mode_a_standby_far_behind_does_not_take_over() {
 }
 
 #[test]
+fn a_standby_votes_in_a_pause_only_for_a_requested_candidate() {
+    let mut all = cluster(None);
+    all.config = configured(ClusterSettings { pause: true, ..all.settings().clone() });
+    (all.sync.standbys, all.sync.quorum) = ([name("me"), name("third")].into(), 1);
+    assert_eq!(said(&observe(all.clone(), standby())), ["paused"]);
+    all.failover = asks(None, Some("third"), 1);
+    let mut obs = observe(all, standby());
+    assert_eq!(said(&obs), ["detaching", "Follow"]);
+    let Postgres::Running(running) = &mut obs.postgres else { panic!("it runs") };
+    let Role::Standby(standby) = &mut running.role else { panic!("a standby") };
+    standby.attachment = Attachment::Blocked;
+    let candidate = ElectionMemory { blocked_since: Some(NOW - Millis(500)), ..ElectionMemory::default() };
+    assert_eq!(decide(&settings(), &Memory { candidate, ..Memory::default() }, &obs).actions, [Action::EndConflict]);
+}
+
+#[test]
 fn a_quorum_is_counted_in_fresh_answers_of_voters_that_are_not_ahead() {
     let mut all = cluster(None);
     all.sync.standbys = [name("me"), name("peer"), name("third")].into();
