@@ -61,6 +61,8 @@ pub enum Mutant {
     FollowStrayTimeline,
     /// Agents do not search the archive for stray timelines.
     ReuseStrayTimeline,
+    /// Without its record, the current timeline ID is assumed to follow its parent's.
+    GuessTimeline,
     /// Diverged data is started as if nothing were.
     StartDiverged,
     /// Timelines are not reserved, and twins not recognised.
@@ -361,7 +363,9 @@ impl Mutant {
             Self::ConsumersRunAhead | Self::NoSlotSync | Self::TouchSyncedSlots => scenario.has_failover_slots(),
             Self::CountUnanswered => !scenario.rides_out,
             Self::PromiseBriefly | Self::ForgetElectorate => failsafe,
-            Self::FollowStrayTimeline | Self::ReuseStrayTimeline => has(|fault| *fault == Fault::StrayTimeline),
+            Self::FollowStrayTimeline | Self::ReuseStrayTimeline | Self::GuessTimeline => {
+                has(|fault| *fault == Fault::StrayTimeline)
+            }
             Self::IgnoreIdentity => has(|fault| matches!(fault, Fault::Mistake(Mistake::WrongData(_)))),
             Self::IgnoreGarbageInSync => scenario.settings.is_synchronous() && damages(&[Damage::Sync]),
             Self::ForgetSettings => damages(&[Damage::Config, Damage::ConfigGarbage]),

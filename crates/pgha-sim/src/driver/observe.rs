@@ -7,8 +7,8 @@ use pgha_core::diagnostics::failure::{Class, Failure, SILENT};
 use pgha_core::lease::Lease;
 use pgha_core::lease::renewal::Renewal;
 use pgha_core::observation::{
-    Attachment, DataDirHistory, Dcs, EndedJob, Failing, Freezer, JobKind, Observation, Outcome, Postgres, Primary,
-    Refusal, Role, Running, Sender, Shortage, Standby, SynchronousCommit, Watchdog,
+    Attachment, Cluster, DataDirHistory, Dcs, EndedJob, Failing, Freezer, JobKind, Observation, Outcome, Postgres,
+    Primary, Refusal, Role, Running, Sender, Shortage, Standby, SynchronousCommit, Watchdog,
 };
 use pgha_core::types::lsn::Lsn;
 use pgha_member::deadlines::look_within;
@@ -166,7 +166,8 @@ impl World {
             }
         }
         if let Dcs::Seen(cluster) = &dcs
-            && let Some(lineage) = cluster.lineage()
+            && let Some(lineage) =
+                if mutant == Some(Mutant::GuessTimeline) { guessed(cluster).lineage() } else { cluster.lineage() }
         {
             at.pg.lineage = Some(lineage);
         }
@@ -366,4 +367,14 @@ impl World {
 /// For a mutant: the version stands for the transaction.
 fn versioned(renewal: Renewal) -> Renewal {
     Renewal { zxid: i64::from(renewal.version), ..renewal }
+}
+
+/// The cluster as [`Mutant::GuessTimeline`] sees it.
+fn guessed(cluster: &Cluster) -> Cluster {
+    let mut cluster = cluster.clone();
+    if cluster.history.is_guess() {
+        let history = Arc::make_mut(&mut cluster.history);
+        (history.newest, history.guessed) = (Some(history.timeline()), false);
+    }
+    cluster
 }
