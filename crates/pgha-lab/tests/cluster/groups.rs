@@ -188,6 +188,7 @@ pub(crate) fn repositories() -> Group {
         Section::new("backup-fallback", backups::fallback_to_primary),
         Section::new("backup-timeouts", backups::application_timeouts),
         Section::new("failed-expire", backups::failed_expire),
+        Section::new("tls-server", archiving::tls_server),
         Section::new("archive-backlog", archiving::backlog),
         Section::new("full-repository", archiving::full_repository),
         Section::new("add-s3", s3::add),

@@ -17,6 +17,24 @@ const ROWS_PER_SEGMENT: u32 = 110_000;
 const CONFIG: &str = "/etc/pgbackrest/pgbackrest.conf";
 const ARCHIVER: &str = "$(pgrep --full '^postgres: .*archiver')";
 
+/// pgBackRest's server needs neither of its unsafe signal handlers: it leaves no zombie, and stops cleanly.
+pub(crate) fn tls_server(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
+    let (archive, member) = (cluster.host(BALANCER)?, cluster.host(&cluster.await_complete(LIMIT)?.other)?);
+    let show =
+        |property| archive.run(&format!("systemctl show -P {property} pgha-pgbackrest")).map(|it| it.trim().to_owned());
+    let server = show("MainPID")?;
+    member.run(&format!("seq 200 | xargs -P 16 -I % {PGBACKREST} repo-ls >/dev/null"))?;
+    ensure!(show("MainPID")? == server, "the server was restarted");
+    archive
+        .run(&format!("grep -q '^SigBlk:.*14000$' /proc/{server}/status && ! pgrep --runstates Z --parent {server}"))?;
+    archive.run("systemctl stop pgha-pgbackrest")?;
+    let result = show("Result")?;
+    archive.run("systemctl start pgha-pgbackrest")?;
+    ensure!(result == "success", "the server stopped with the result {result}");
+    Ok("200 clients, 16 at a time".to_owned())
+}
+
 /// Prints how much faster a backlog is archived than with synchronous pushing.
 pub(crate) fn backlog(site: &Site<'_>) -> Result<String> {
     let cluster = &site.cluster()?;
