@@ -1,11 +1,13 @@
 //! Runs pgBackRest for the cluster's stanza.
 
 use std::collections::BTreeMap;
+use std::os::unix::process::ExitStatusExt as _;
 use std::path::Path;
 use std::process::Output;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
+use nix::sys::signal::Signal;
 use pgha_core::config::{Archive, Config};
 use pgha_core::pgbackrest::{RepoFile, Stanza};
 use pgha_core::restore::{Cause, Refusal};
@@ -23,6 +25,16 @@ pub(crate) const DETAILED_LOG: [&str; 3] =
 
 /// Since version 2.53, pgBackRest prints errors and warnings on standard output by default.
 pub(crate) const ERRORS_TO_STDERR: &str = "--log-level-stderr=warn";
+
+/// pgBackRest 2.45 corrupts its memory when a repository host fails to decrypt a file for it.
+fn crashed(signal: Signal) -> Refusal {
+    let message = format!(
+        "pgbackrest crashed with {signal}, as it does if the archive host cannot decrypt the repository: the passphrase is \
+         wrong, or the info files are damaged. `pgbackrest info` on that host confirms that; put the passphrase that the \
+         repository was created with into the secrets file, and run pgha-install"
+    );
+    Refusal::new(Cause::WrongPassphrase, message)
+}
 
 /// pgBackRest with its configuration file and stanza.
 #[derive(Debug, Clone, Copy)]
@@ -58,6 +70,11 @@ impl<'a> Pgbackrest<'a> {
         let ended = tokio::time::timeout(timeout, self.command().arg(ERRORS_TO_STDERR).args(arguments).output()).await;
         let Output { status, stdout, stderr } =
             ended.context("pgbackrest timed out")?.context("cannot run pgbackrest")?;
+        if let Some(signal @ (Signal::SIGSEGV | Signal::SIGABRT | Signal::SIGBUS)) =
+            status.signal().and_then(|it| Signal::try_from(it).ok())
+        {
+            bail!(crashed(signal));
+        }
         if !status.success() {
             match String::from_utf8_lossy(&stderr).trim() {
                 "" => bail!("pgbackrest failed with {status} and printed no error"),

@@ -31,7 +31,9 @@ pub(crate) async fn catalog(config: &Config) -> Result<Catalog, Refusal> {
 /// Fails only if no repository can be read.
 pub(crate) async fn read(config: &Config) -> Result<Listing, Refusal> {
     let pgbackrest = Pgbackrest::of(config)?;
-    let stanza = pgbackrest.info(&[]).await.map_err(|error| Refusal::new(Cause::Unreachable, format!("{error:#}")))?;
+    let stanza = pgbackrest.info(&[]).await.map_err(|error| {
+        error.downcast().unwrap_or_else(|error| Refusal::new(Cause::Unreachable, format!("{error:#}")))
+    })?;
     let (mut repositories, mut histories) = (Vec::new(), Histories::new());
     for repo in &stanza.repo {
         let listed = match repo.error() {
