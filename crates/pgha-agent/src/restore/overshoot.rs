@@ -64,6 +64,12 @@ pub(super) async fn find(config: &Config, record: &Record, reached: &Reached) ->
     found
 }
 
+/// Whether replay has stopped inside a `DROP DATABASE`.
+pub(super) async fn is_dropping(config: &Config) -> anyhow::Result<bool> {
+    let catalog: Catalog = server::json(&mut server::connect(config), CATALOG).await?;
+    Ok(!catalog.dropping.is_empty())
+}
+
 /// Reads twice as much WAL each time, because `pg_waldump` cannot read backwards.
 async fn search(
     config: &Config,

@@ -153,9 +153,13 @@ async fn attempt(config: &Config, record: Record) -> anyhow::Result<Option<Recor
             return earlier.map(Some);
         }
         Err(failure) if failure.cause == Cause::BeforeWindow => bail!(failure),
-        // The copy may have taken hours, and the inspection still reports a damaged database.
+        Err(failure) if overshoot::is_dropping(config).await? => bail!(
+            "a DROP DATABASE is unfinished at the target, and its beginning cannot be found in the WAL: {failure}; restore \
+             to a time before the last commit that preceded it"
+        ),
+        // The copy may have taken hours, and has all its databases.
         Err(failure) => {
-            warnings.push(format!("cannot check the WAL for an unfinished DROP DATABASE or setval: {failure}"));
+            warnings.push(format!("cannot check the WAL for an unfinished DROP or setval: {failure}"));
         }
     }
     if record.state.purpose == Purpose::Restore {
