@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use futures_util::future::{join, join_all};
+use futures_util::future::{join_all, join3};
 use pgha_client::Client;
 use pgha_core::diagnostics::reason::Reason;
 use pgha_core::wire::{MemberTags, RestoreRecord};
@@ -11,19 +11,17 @@ use crate::engine::outcome::Outcome;
 use crate::engine::restore_command::Copies;
 use crate::engine::stages::Hosts;
 use crate::host::agent::{Agent, Reply};
-use crate::host::manifest;
+use crate::host::manifest::{self, Manifest};
 use crate::host::remote::Remote;
 use crate::output::event::Failure;
 use crate::roles::HealthCheck;
-use crate::ssh::{SshError, quote};
+use crate::ssh::SshError;
 
 const STEP: &str = "inspect the member";
 const TIMEOUT: Duration = Duration::from_secs(60);
 const AGENT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The exit status of an agent that has no `restore` command.
 const USAGE: u32 = 2;
-/// The exit status of the script on a host of another installation.
-const FOREIGN: u32 = 3;
 
 /// What a member does for the cluster, in the order of preference for a restore.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -77,20 +75,23 @@ pub(crate) async fn current_primary<'a>(members: &[Member<'a>]) -> Option<&'a Re
 }
 
 async fn inspect<'a>(hosts: &Hosts<'_>, remote: &'a Remote<'a>) -> Result<Member<'a>, Failure> {
-    let secrets = &hosts.blueprint.secrets;
-    let (path, installation) = (manifest::PATH, quote(secrets.installation()));
-    let script =
-        format!("[ ! -e {path} ] || grep -qF -e {installation} {path} || exit {FOREIGN}; {}", Copies::command());
-    let (output, state) = join(remote.run(STEP, &script, &[], TIMEOUT), Box::pin(query_agent(remote))).await;
+    let (secrets, path) = (&hosts.blueprint.secrets, manifest::PATH);
+    let (read_manifest, list_copies) = (format!("[ ! -e {path} ] || cat {path}"), Copies::command());
+    let (manifest, output, state) = join3(
+        Box::pin(remote.run(STEP, &read_manifest, &[], TIMEOUT)),
+        Box::pin(remote.run(STEP, &list_copies, &[], TIMEOUT)),
+        Box::pin(query_agent(remote)),
+    )
+    .await;
+    let manifest = manifest?.stdout;
+    let is_ours = serde_json::from_str(&manifest).is_ok_and(|it: Manifest| it.installation == secrets.installation());
+    if !manifest.is_empty() && !is_ours {
+        let cause = format!("the host was installed with another secrets file than {}", secrets.path().display());
+        let hint = "use the inventory and the secrets file of that installation, or run `pgha-install reclaim`";
+        return Err(Failure { hint: Some(hint.to_owned()), ..remote.failure(STEP, cause) });
+    }
     let (output, mut state) = (output?, state.map_err(|error| remote.broken(STEP, &error))?);
     match (output.status, Copies::parse(&output.stdout)) {
-        (FOREIGN, _) => {
-            let cause = format!("the host was installed with another secrets file than {}", secrets.path().display());
-            let hint = Some(
-                "use the inventory and the secrets file of that installation, or run `pgha-install reclaim`".to_owned(),
-            );
-            return Err(Failure { hint, ..remote.failure(STEP, cause) });
-        }
         (USAGE, _) => state.is_outdated = true,
         (_, Some(copies)) => state.copies = copies,
         (_, None) => state.error = Some(output.error_summary()),
