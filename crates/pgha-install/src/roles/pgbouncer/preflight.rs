@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::version::Version;
-use super::{hba, sizes};
+use super::{hba, reset, sizes};
 use crate::host::facts::Facts;
 use crate::inventory::model::Cluster;
 use crate::inventory::{Pooler, Role};
@@ -13,6 +13,7 @@ use crate::roles::descriptor::{Findings, Refusal};
 pub(super) fn check(cluster: &Cluster, pooler: &Pooler, all: &BTreeMap<String, Facts>, findings: &mut Findings) {
     findings.remarks.extend(old_version(cluster, all));
     findings.remarks.extend(defects(cluster, all));
+    findings.remarks.extend(reset::recommendation(pooler, all));
     findings.remarks.extend(oversized_pools(cluster, pooler, all));
     let limits = hba::limits(Addresses { cluster, all });
     findings.remarks.extend(limits.stricter.iter().map(|limit| format!("postgres.hba: {limit}")));

@@ -63,7 +63,11 @@ fn facts(version: &str) -> BTreeMap<String, Facts> {
 
 /// The files of a host, by path.
 fn files(blueprint: &Blueprint, host: usize, version: &str) -> BTreeMap<String, String> {
-    let steps = blueprint.steps(&blueprint.cluster.hosts[host], &facts(version)).unwrap();
+    files_with(blueprint, host, &facts(version))
+}
+
+fn files_with(blueprint: &Blueprint, host: usize, all: &BTreeMap<String, Facts>) -> BTreeMap<String, String> {
+    let steps = blueprint.steps(&blueprint.cluster.hosts[host], all).unwrap();
     let changes = steps.iter().filter_map(|step| step.resource.diff(&Facts::default(), &Preceding::default()));
     let file = |operation| match operation {
         Operation::WriteFile(file) => Some((file.path, String::from_utf8_lossy(file.content.bytes()).into_owned())),
@@ -279,6 +283,20 @@ fn session_state_is_reset_unless_that_breaks_prepared_statements() {
     for (version, resets) in [(DEBIAN_12, 1), ("1.21.0-1", 0), (DEBIAN_13, 1)] {
         let ini = &files(&blueprint, 1, version)[&Instance::Write.config_file()];
         assert!(ini.contains(&format!("\nserver_reset_query_always = {resets}")), "{ini}");
+    }
+}
+
+#[test]
+fn an_upgraded_pooler_resets_only_once_the_inventory_says_so() {
+    let (mut all, path) = (facts(DEBIAN_13), Instance::Write.config_file());
+    let mut ini = "[pgbouncer]\npool_mode = transaction\n".to_owned();
+    let chosen = "[pooler.parameters]\nserver_reset_query_always = true";
+    for (keys, resets) in [("[pooler]", false), ("[pooler]", false), (chosen, true), ("[pooler]", true)] {
+        all.get_mut("lb1").unwrap().files.insert(path.clone(), FileFact { text: Some(ini), ..FileFact::default() });
+        assert_eq!(findings(keys, &all).remarks.concat().contains("server_reset_query_always"), !resets);
+        // A new balancer follows the existing one.
+        ini = files_with(&blueprint(keys), 2, &all).remove(&path).unwrap();
+        assert_eq!(ini.contains("\nserver_reset_query_always = 1"), resets, "{ini}");
     }
 }
 
