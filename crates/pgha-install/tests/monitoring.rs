@@ -195,6 +195,62 @@ fn the_primary_panel_has_a_series_named_none_without_a_primary() {
     output(Command::new("promtool").args(["test", "rules", "test.yml"]), site.0.path(), 0);
 }
 
+#[test]
+fn the_restore_test_panels_show_the_newest_test_of_each_repository() {
+    let test = r#"tests:
+- interval: 1m
+  input_series:
+  - {series: 'pgha_restore_test_time{job="pgha", scope="main", name="db1"}', values: 1 4 5}
+  - {series: 'pgha_restore_test_passed{job="pgha", scope="main", name="db1"}', values: 1 1 0}
+  - {series: 'pgha_restore_test_repository_time{job="pgha", scope="main", name="db1", repository="1"}', values: _ 4 4}
+  - {series: 'pgha_restore_test_repository_passed{job="pgha", scope="main", name="db1", repository="1"}', values: _ 1 1}
+  - {series: 'pgha_restore_test_repository_time{job="pgha", scope="main", name="db1", repository="2"}', values: _ 3 3}
+  - {series: 'pgha_restore_test_repository_passed{job="pgha", scope="main", name="db1", repository="2"}', values: _ 0 0}
+  # A standby knows only an older failure.
+  - {series: 'pgha_restore_test_time{job="pgha", scope="main", name="db2"}', values: _ 2 2}
+  - {series: 'pgha_restore_test_passed{job="pgha", scope="main", name="db2"}', values: _ 0 0}
+  - {series: 'pgha_restore_test_repository_time{job="pgha", scope="main", name="db2", repository="1"}', values: _ 2 2}
+  - {series: 'pgha_restore_test_repository_passed{job="pgha", scope="main", name="db2", repository="1"}', values: _ 0 0}
+  promql_expr_test:
+  # An earlier release names no repository.
+  - expr: RESULT
+    eval_time: 0m
+    exp_samples:
+    - {labels: '{repository="unknown"}', value: 1}
+  - expr: RESULT
+    eval_time: 1m
+    exp_samples:
+    - {labels: '{repository="1"}', value: 1}
+    - {labels: '{repository="2"}', value: 0}
+  # The newest test failed before it chose a repository.
+  - expr: RESULT
+    eval_time: 2m
+    exp_samples:
+    - {labels: '{repository="1"}', value: 1}
+    - {labels: '{repository="2"}', value: 0}
+    - {labels: '{repository="unknown"}', value: 0}
+  - expr: STARTED
+    eval_time: 1m
+    exp_samples:
+    - {labels: '{repository="1"}', value: 4000}
+    - {labels: '{repository="2"}', value: 3000}
+  - expr: STARTED
+    eval_time: 2m
+    exp_samples:
+    - {labels: '{repository="1"}', value: 4000}
+    - {labels: '{repository="2"}', value: 3000}
+    - {labels: '{repository="unknown"}', value: 5000}
+"#;
+    let (site, dashboard) = (Site::new(), serde_json::from_str::<Value>(DASHBOARD).unwrap());
+    let query = |title: &str| {
+        let panel = dashboard["panels"].as_array().unwrap().iter().find(|panel| panel["title"] == title).unwrap();
+        panel["targets"][0]["expr"].to_string().replace("$cluster", "main")
+    };
+    let test = test.replace("RESULT", &query("Restore test result")).replace("STARTED", &query("Last restore test"));
+    fs::write(site.path("test.yml"), test).unwrap();
+    output(Command::new("promtool").args(["test", "rules", "test.yml"]), site.0.path(), 0);
+}
+
 /// Without a mapping for null, Grafana gives missing data the color of the lowest threshold.
 #[test]
 fn missing_data_is_never_green() {
