@@ -151,14 +151,27 @@ const AWAIT_RESTORE: &str = "SET statement_timeout = '2min'; DO 'BEGIN \
 async fn a_writer_in_mid_transaction_causes_no_deadlock() {
     let postgres = Postgres::start();
     let (first, second) = (test_server::connect().await, test_server::connect().await);
-    let tables = "CREATE TABLE a (); CREATE TABLE b (); CREATE TABLE c (n int UNIQUE DEFERRABLE)";
+    let tables = "CREATE TABLE a (); CREATE TABLE b (id serial); CREATE TABLE p (id int UNIQUE); \
+        CREATE TABLE q (id int UNIQUE); CREATE TABLE c (n int UNIQUE DEFERRABLE REFERENCES p (id)); \
+        CREATE TABLE d (n int REFERENCES q (id)); CREATE TABLE input (); \
+        CREATE MATERIALIZED VIEW m AS SELECT FROM a, input; SELECT setval('b_id_seq', 9)";
     postgres.prepare("live", "side", tables);
     let (copy, primary) = (postgres.server(&first, "side"), postgres.server(&second, "live"));
-    let names = ["a", "b", "c"].map(str::to_owned);
+    let names = ["a", "b", "c", "d"].map(str::to_owned);
     let restore = TableRestore { copy, primary, names: &names, mode: Mode::Replace };
-    for (begun, written) in [("DELETE FROM b", "a"), ("TABLE c", "c")] {
-        let rest = format!("{AWAIT_RESTORE}; INSERT INTO {written} DEFAULT VALUES; COMMIT");
-        let script = format!("psql -XqAt -c 'BEGIN; {begun}; SELECT 1' -c {} live", quote(&rest));
+    for (damage, begun, written) in [
+        ("", "DELETE FROM b", "a"),
+        ("", "TABLE c", "c"),
+        ("", "TABLE m", "a"),
+        ("", "TRUNCATE input", "a"),
+        ("", "LOCK p", "c"),
+        ("TRUNCATE b RESTART IDENTITY", "DO $$BEGIN PERFORM nextval('b_id_seq'); END$$", "b"),
+        ("DROP TABLE d", "DELETE FROM a", "q"),
+    ] {
+        postgres.sql("live", damage);
+        let start = format!("BEGIN; {begun}; SELECT 1");
+        let rest = format!("{AWAIT_RESTORE}; INSERT INTO {written} DEFAULT VALUES; DELETE FROM q; COMMIT");
+        let script = format!("psql -XqAt -c {} -c {} live", quote(&start), quote(&rest));
         let mut writer = postgres.shell(&script).stdout(Stdio::piped()).spawn().unwrap();
         writer.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
         let result = Box::pin(run(&restore)).await;

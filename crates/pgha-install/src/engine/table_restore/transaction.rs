@@ -8,8 +8,14 @@ use super::psql::{Psql, SETTINGS};
 use super::server::{APPLICATION, Server};
 
 const DESCRIBE: &str = include_str!("sql/describe.sql");
-const BEGIN: &str = concat!(include_str!("sql/catalog.sql"), include_str!("sql/plan.sql"));
+const BEGIN: &str = concat!(
+    include_str!("sql/catalog.sql"),
+    include_str!("sql/owner.sql"),
+    include_str!("sql/partitions.sql"),
+    include_str!("sql/plan.sql")
+);
 const LOAD: &str = include_str!("sql/load.sql");
+const LOCK: &str = include_str!("sql/lock.sql");
 /// An installer that loses its network must not leave tables locked.
 const LIMIT_IDLING: &str = "SET idle_in_transaction_session_timeout = '1min';";
 /// The staged rows, the restored rows and their WAL.
@@ -96,8 +102,12 @@ impl TableRestore<'_> {
             primary.copy_from(&mut copy, read, write, count).await?;
         }
         progress.set(Progress::Loading);
-        if !plan.dropped.is_empty() {
-            let definitions = self.copy.definitions(&plan.dropped).await?;
+        let definitions =
+            if plan.dropped.is_empty() { None } else { Some(self.copy.definitions(&plan.dropped).await?) };
+        if self.mode == Mode::Replace {
+            primary.run(&format!("{LIMIT_IDLING}\n{LOCK}")).await?;
+        }
+        if let Some(definitions) = definitions {
             primary.run(r"SELECT suspend FROM pgha_restore.default_grant \gexec").await?;
             primary.run(&format!("{definitions}\n{SETTINGS}{LIMIT_IDLING}")).await?;
             primary.run(r"SELECT resume FROM pgha_restore.default_grant \gexec").await?;

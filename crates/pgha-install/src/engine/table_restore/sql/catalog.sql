@@ -7,11 +7,15 @@ CREATE UNLOGGED TABLE pgha_restore.source AS
 SELECT *, 'pgha_restore.rows_' || id AS staging, to_regclass(name) IS NULL AS was_dropped
 FROM jsonb_to_recordset(:'description'::jsonb -> 'tables') AS t (
     id oid, name text, nspname text, relname text, owner text, is_partition bool, tree text[], leaves text[],
-    bytes bigint, views jsonb, incoming jsonb, columns jsonb);
+    bytes bigint, views jsonb, partitions jsonb, referenced text[], incoming jsonb, columns jsonb);
 
 CREATE VIEW pgha_restore.old_column AS
 SELECT id, c.* FROM pgha_restore.source, jsonb_to_recordset(columns) AS c (
     number int, name text, type text, collation_name text, generated text, is_large_object bool, last_value bigint);
+
+CREATE VIEW pgha_restore.old_partition AS
+SELECT was_dropped, p.* FROM pgha_restore.source, jsonb_to_recordset(partitions) AS p (
+    objid oid, name text, parent text, key text, bound text, has_data bool);
 
 CREATE VIEW pgha_restore.target AS
 SELECT s.*, c.oid::regclass AS live, relkind, coalesce(relowner::regrole, to_regrole(quote_ident(owner))) AS role,

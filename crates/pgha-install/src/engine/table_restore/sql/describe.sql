@@ -71,6 +71,12 @@ SELECT jsonb_build_object(
         'views', ARRAY(
             SELECT jsonb_build_object('name', name, 'is_populated', relispopulated)
             FROM reader JOIN relation USING (oid) WHERE root = t.oid AND relkind IN ('v', 'm') ORDER BY name),
+        'partitions', ARRAY(
+            SELECT jsonb_build_object('objid', oid, 'name', name, 'parent', parentrelid, 'key', pg_get_partkeydef(parentrelid),
+                'bound', pg_get_expr(relpartbound, 0),
+                'has_data', EXISTS (SELECT FROM pg_partition_tree(oid) below WHERE pg_relation_size(below.relid) > 0))
+            FROM pg_partition_tree(t.oid) JOIN relation ON oid = relid WHERE level > 0),
+        'referenced', ARRAY(SELECT confrelid::regclass FROM pg_constraint WHERE conrelid = ANY (tree) AND contype = 'f' AND conparentid = 0),
         'incoming', ARRAY(
             SELECT jsonb_build_object('objid', oid, 'child', conrelid::regclass, 'name', conname, 'definition', pg_get_constraintdef(oid))
             FROM pg_constraint WHERE confrelid = ANY (tree) AND conparentid = 0),
@@ -81,8 +87,12 @@ SELECT jsonb_build_object(
                 'generated', CASE WHEN attgenerated <> '' THEN pg_get_expr(adbin, adrelid) END,
                 'is_large_object', 'oid'::regtype IN (atttypid, typbasetype) AND EXISTS (SELECT FROM pg_largeobject_metadata),
                 'last_value', (
-                    SELECT max(pg_sequence_last_value(s.oid)) FROM pg_class s
-                    WHERE s.relkind = 'S' AND s.relpersistence = 'p' AND s.oid IN (
+                    -- After RESTART or setval(..., false), only the sequence's own row has its position.
+                    SELECT max(coalesce(pg_sequence_last_value(s.oid), nullif(substring(
+                        query_to_xml('SELECT last_value FROM ' || s.oid::regclass, false, true, '')::text,
+                        '<last_value>(-?[0-9]+)')::numeric, CASE WHEN seqincrement > 0 THEN seqmin ELSE seqmax END) - seqincrement))
+                    FROM pg_class s JOIN pg_sequence ON seqrelid = s.oid
+                    WHERE s.relpersistence = 'p' AND s.oid IN (
                         SELECT pg_get_serial_sequence(t.name, attname)::regclass::oid
                         UNION SELECT refobjid FROM pg_depend WHERE (classid, objid) = ('pg_attrdef'::regclass, d.oid))))
             FROM pg_attribute JOIN pg_type y ON y.oid = atttypid

@@ -48,6 +48,11 @@ WHERE NOT was_dropped AND generated IS NULL
     AND NOT EXISTS (SELECT FROM pgha_restore.column_map(id, live) m WHERE m.number = c.number)
 UNION SELECT 2, format('%s: the new child table %s keeps its rows', part, inhrelid::regclass)
 FROM pgha_restore.part JOIN pg_inherits ON inhparent = part WHERE inhrelid NOT IN (TABLE pgha_restore.part)
+UNION SELECT 2, format('%s: the detached partition %s stays as it is; its rows of the target go to the current partitions', parent, oid::regclass)
+FROM pgha_restore.old_partition JOIN pg_class ON oid = objid WHERE NOT relispartition
+UNION SELECT 2, format('%s: the new partition %s loses its current rows too', name, relid)
+FROM pgha_restore.target, pg_partition_tree(live)
+WHERE level > 0 AND relid NOT IN (SELECT objid FROM pgha_restore.old_partition)
 UNION SELECT 3, format('foreign key %I of %s is %s', conname, child,
     CASE WHEN convalidated THEN 'checked' ELSE 'NOT VALID, so it is not checked' END)
 FROM pgha_restore.foreign_key
@@ -63,7 +68,10 @@ UNION SELECT 6, label || ' is gone and is not created again' FROM pgha_restore.l
 
 CREATE FUNCTION pgha_restore.plan(replaces bool) RETURNS jsonb LANGUAGE sql AS $$
     SELECT jsonb_build_object(
-        'refusals', ARRAY(SELECT pgha_restore.refusals(replaces)),
+        'refusals', ARRAY(SELECT pgha_restore.refusals(replaces)) || ARRAY(SELECT pgha_restore.missing_partitions() WHERE replaces)
+            || ARRAY(SELECT name || ' has outlived its partitioned table; rename it and its indexes, or omit --replace'
+                FROM pgha_restore.old_partition WHERE replaces AND was_dropped AND to_regclass(name) IS NOT NULL
+                    AND to_regclass(parent) IS NULL AND NOT (SELECT relispartition FROM pg_class WHERE oid = to_regclass(name))),
         'effects', ARRAY(SELECT text FROM (
             SELECT * FROM pgha_restore.effect_beside WHERE NOT replaces
             UNION SELECT * FROM pgha_restore.effect_replace WHERE replaces
