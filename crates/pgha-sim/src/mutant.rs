@@ -135,6 +135,8 @@ pub enum Mutant {
     ForgetRenewals,
     /// Garbage in `sync` counts as no record.
     IgnoreGarbageInSync,
+    /// An unparsable `sync` is written back as an empty record.
+    ClearUnparsableSync,
     /// Settings of the cluster that somebody has deleted, or spoilt, count as none.
     ForgetSettings,
     /// The cluster is not put on record.
@@ -367,7 +369,9 @@ impl Mutant {
                 has(|fault| *fault == Fault::StrayTimeline)
             }
             Self::IgnoreIdentity => has(|fault| matches!(fault, Fault::Mistake(Mistake::WrongData(_)))),
-            Self::IgnoreGarbageInSync => scenario.settings.is_synchronous() && damages(&[Damage::Sync]),
+            Self::IgnoreGarbageInSync | Self::ClearUnparsableSync => {
+                scenario.settings.is_synchronous() && damages(&[Damage::Sync])
+            }
             Self::ForgetSettings => damages(&[Damage::Config, Damage::ConfigGarbage]),
             Self::ForgetMembers => damages(&[Damage::Everything]),
             Self::ExpireMemberSlots | Self::FreezeMemberSlots => {
@@ -658,6 +662,14 @@ impl Mutant {
                         && record.standbys.is_empty()
                     {
                         record.standbys.clone_from(&cluster.sync.standbys);
+                    }
+                }
+            }
+            Self::ClearUnparsableSync if turn.reason == Reason::ConfirmingSync => {
+                let Dcs::Seen(cluster) = &turn.observation.dcs else { return };
+                for action in &mut turn.actions {
+                    if let Action::Write(Write::WriteSync { record, .. }) = action {
+                        record.leader.clone_from(&cluster.sync.leader);
                     }
                 }
             }

@@ -31,7 +31,11 @@ pub(super) fn housekeeping(
     if view.memory.leading.sync_ordered.is_some() && view.memory.leading.sync_ordered == cluster.sync.version {
         // Rewriting the znode makes the earlier, unanswered write fail. That one could otherwise still set an outdated
         // value.
-        let record = SyncRecord::clone(&cluster.sync);
+        let mut record = SyncRecord::clone(&cluster.sync);
+        if cluster.sync.unreadable {
+            // It reads as a record without a leader, which would make every member eligible.
+            record.leader = Some(view.me().clone());
+        }
         return view.verdict(Reason::ConfirmingSync, vec![write(record)]).within(SETTLING);
     }
     if awaits_standbys(&view, cluster, primary) {
