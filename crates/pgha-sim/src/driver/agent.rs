@@ -155,6 +155,8 @@ impl Agent {
     pub fn is_settled(&self, now: Time, steady: Span) -> bool {
         self.position().is_some()
             && now.since(self.barred) > steady
+            // `barred` is set at the end of an iteration, which a slow write can delay.
+            && self.member.standing(None).is_none_or(|it| it.can_lead)
             && self.job.is_none()
             && now.since(self.turn_began) < steady
     }
