@@ -20,7 +20,7 @@ use crate::error::{Error, Result};
 
 /// What this process holds: to the kernel a second lock of the same process is the first one, and the closing of either
 /// file ends both.
-static BLOCKED_FOR_LONG: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
+static HELD: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 static RELEASED: Condvar = Condvar::new();
 
 /// Held until dropped.
@@ -94,7 +94,7 @@ fn signature() -> String {
 }
 
 fn held() -> MutexGuard<'static, BTreeSet<PathBuf>> {
-    BLOCKED_FOR_LONG.lock().unwrap_or_else(PoisonError::into_inner)
+    HELD.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn open(path: &Path) -> Result<File> {
@@ -103,7 +103,7 @@ fn open(path: &Path) -> Result<File> {
 
 #[cfg(test)]
 mod tests {
-    use std::{os::unix::fs::MetadataExt, thread, time::Duration};
+    use std::{os::fd::AsRawFd, thread, time::Duration};
 
     use super::*;
 
@@ -126,9 +126,10 @@ mod tests {
     fn it_belongs_to_this_process_and_not_to_its_children() {
         let path = path("owner");
         let lock = Lock::take(&path, "the lab").expect("free");
-        let inode = fs::metadata(&path).expect("it exists").ino();
-        let locks = fs::read_to_string("/proc/locks").expect("Linux has it");
-        let ours = locks.lines().find(|line| line.contains(&format!(":{inode} "))).expect("it is listed");
+        // A read of /proc/locks can skip a line while other locks come and go.
+        let descriptor = lock.file.as_ref().expect("open").as_raw_fd();
+        let info = fs::read_to_string(format!("/proc/self/fdinfo/{descriptor}")).expect("Linux has it");
+        let ours = info.lines().find(|line| line.starts_with("lock:")).expect("it is listed");
         assert!(ours.contains("POSIX") && ours.contains(&format!(" {} ", std::process::id())), "{ours}");
         drop(lock);
         fs::remove_file(path).expect("it exists");
