@@ -134,9 +134,7 @@ impl Agent {
         if self.reload && self.may_order() {
             self.reload_postgres().await;
         }
-        if self.may_order() {
-            self.skip_silent_archive(input).await;
-        }
+        self.skip_silent_archive(input).await;
         self.monitors.zookeeper_leader.poll(&self.context, &self.member, &self.zookeeper);
         if !std::mem::take(&mut self.troubled) {
             self.failed.clear();
@@ -163,7 +161,9 @@ impl Agent {
         let now = input.observation.now;
         let is_led = input.documents.leader.as_ref().is_some_and(|leader| *leader != self.member.settings().me)
             || input.observation.promise.as_ref().is_some_and(|promise| promise.holds(now));
-        if let Some(waited) = self.monitors.archive_wait.goes_on(standby.replayed, now, is_led) {
+        // The wait also counts in iterations that cannot act, which in a network outage are all of them.
+        let can_skip = is_led && self.may_order();
+        if let Some(waited) = self.monitors.archive_wait.goes_on(standby.replayed, now, can_skip) {
             tracing::warn!(%waited, replayed = %standby.replayed, "the archive does not respond; switching to streaming replication");
             if let Err(error) = self.write_config(ConfigTask::SkipArchive).await {
                 self.warn_once("cannot cancel restore_command", &error);
