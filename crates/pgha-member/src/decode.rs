@@ -4,13 +4,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use pgha_core::config::join_host_port;
 use pgha_core::observation::{Cluster, History, Leader, Member};
 use pgha_core::types::lsn::{Switch, Timeline, TimelineHistory};
 use pgha_core::types::name::{Epoch, NodeName, SlotName, SystemId};
 use pgha_core::wire::{
     self, ClusterConfig, Document, EpochRecord, FailsafeRecord, Initialize, MemberRole, MemberState, Refusal, Refused,
     RestoreRecord, Status, SyncRecord, Timelines, WireError, Znode,
+};
+use pgha_core::{
+    config::{DataOrigin, join_host_port},
+    wire::{Generation, Mode, Parity, SiteRecord},
 };
 
 use crate::snapshot::{Snapshot, Stored};
@@ -40,6 +43,8 @@ pub struct Documents {
     pub timelines: Document<Option<Timelines>>,
     /// The current or most recent restore.
     pub restore: Document<Option<RestoreRecord>>,
+    /// See [`Cluster::site`].
+    pub site: Document<Option<SiteRecord>>,
     /// What the members say of themselves.
     pub members: BTreeMap<NodeName, Arc<wire::Member>>,
     /// This member's own znode.
@@ -49,6 +54,11 @@ pub struct Documents {
 }
 
 impl Documents {
+    /// See [`Cluster::mode`].
+    pub fn mode(&self) -> Mode {
+        self.site.as_ref().map_or(Mode::Primary, |site| site.mode)
+    }
+
     /// Where the agents of members are: by their own word, or by that of who has put them on record for failsafe mode.
     pub fn addresses(&self) -> impl Iterator<Item = (&NodeName, String)> {
         let recorded = self.failsafe.members.keys().filter_map(|name| Some((name, self.failsafe.address(name)?)));
@@ -86,12 +96,16 @@ pub struct Decoder {
     history: Memo<wire::History>,
     timelines: Memo<Option<Timelines>>,
     restore: Memo<Option<RestoreRecord>>,
+    site: Memo<Option<SiteRecord>>,
     members: BTreeMap<NodeName, Memo<Announced>>,
     told: Told,
     /// The settings that were last read: they stand in for a znode that is garbage, or gone.
     last_config: Arc<Option<ClusterConfig>>,
     /// The cluster's identity, in case its znode is garbage.
     last_system_id: Option<SystemId>,
+    /// `pgha/site` as last read: its loss must not promote a standby cluster.
+    last_site: Arc<Option<SiteRecord>>,
+    origin: DataOrigin,
 }
 
 impl Decoder {
@@ -108,6 +122,31 @@ impl Decoder {
     /// The local data directory is that of this cluster.
     pub fn learn_system_id(&mut self, system_id: SystemId) {
         self.last_system_id.get_or_insert(system_id);
+    }
+
+    /// Sets what stands in for a missing `pgha/site`: the record that an earlier process has stored, or else the declared origin.
+    pub fn remember_site(&mut self, origin: DataOrigin, known: Option<SiteRecord>) {
+        (self.origin, self.last_site) = (origin, Arc::new(known));
+    }
+
+    fn site(
+        &mut self,
+        garbage: &mut Vec<String>,
+        stored: Option<&Stored>,
+        initialize: Initialize,
+    ) -> Document<Option<SiteRecord>> {
+        let mut site = self.site.document(garbage, stored, |bytes| SiteRecord::parse(bytes).map(Some));
+        let first = |mode| Arc::new(Some(SiteRecord::new(mode, Generation(0), Parity::Even)));
+        if site.is_some() {
+            self.last_site = site.content.clone();
+        } else if let Some(last) = &*self.last_site {
+            site.content = Arc::new(Some(last.after_loss()));
+        } else if site.unreadable {
+            site.content = first(Mode::Fenced);
+        } else if self.origin == DataOrigin::Source && !matches!(initialize, Initialize::Done(_)) {
+            site.content = first(Mode::Standby);
+        }
+        site
     }
 
     /// What a snapshot says.
@@ -175,6 +214,7 @@ impl Decoder {
             history,
             timelines,
             restore,
+            site: self.site(&mut garbage, stored(Znode::Site), initialize),
             garbage,
         };
         let cluster = Cluster {
@@ -189,6 +229,7 @@ impl Decoder {
             status: documents.status.clone(),
             history: self.told.history(&documents.history, &documents.timelines),
             restore: documents.restore.clone(),
+            site: documents.site.clone(),
         };
         (cluster, documents)
     }

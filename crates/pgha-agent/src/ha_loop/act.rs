@@ -71,7 +71,7 @@ impl Agent {
                 })?;
             }
             Action::Follow(leader) => {
-                let upstream = leader.map(|name| source(input, &name)).transpose()?;
+                let upstream = leader.map(|name| source(input, member(&name)?)).transpose()?;
                 self.write_config(ConfigTask::Follow(upstream)).await?;
             }
             Action::LeaveArchive => {
@@ -85,7 +85,7 @@ impl Agent {
             Action::CreateLogicalSlots(slots) => self.slots.create_logical(&self.context, slots),
             Action::AdvanceSlots(slots) => self.slots.advance(&self.context, slots, input),
             Action::CopySlots(leader, slots) => {
-                let (context, source) = (self.context.clone(), source(input, &leader)?);
+                let (context, source) = (self.context.clone(), source(input, member(&leader)?)?);
                 self.begin(JobKind::CopySlots, false, |_| jobs::copy_slots(context, source, slots))?;
             }
             Action::SetSlotSync(enabled) => {
@@ -109,19 +109,19 @@ impl Agent {
             }
             Action::Checkpoint => self.checkpoint_in_background(),
             Action::Rewind(leader) => {
-                let (context, source) = (self.context.clone(), source(input, &leader)?);
+                let (context, source) = (self.context.clone(), source(input, member(&leader)?)?);
                 let (parted, parameters) =
                     (divergence(&self.context, input), cluster_parameters(&self.context, self.decoder.config()));
-                let agent = self.agent_of(input, &leader);
+                let agent = self.agent_of(input, member(&leader)?);
                 self.begin(JobKind::Rewind, false, |_| jobs::rewind(context, parameters, source, agent, parted))?;
             }
             Action::Clone(leader) => {
-                let (context, source) = (self.context.clone(), source(input, &leader)?);
+                let (context, source) = (self.context.clone(), source(input, member(&leader)?)?);
                 let parted = divergence(&context, input);
-                let tablespaces = input.documents.members.get(&leader).map(|it| &it.pgha_tablespaces);
+                let tablespaces = input.documents.members.get(member(&leader)?).map(|it| &it.pgha_tablespaces);
                 let tablespaces = tablespaces.into_iter().flatten().map(PathBuf::from).collect();
                 let rate = self.decoder.config().and_then(|config| config.settings().copy_rate);
-                let agent = self.agent_of(input, &leader);
+                let agent = self.agent_of(input, member(&leader)?);
                 self.begin(JobKind::Clone, false, |_| jobs::clone(context, source, agent, tablespaces, parted, rate))?;
             }
             Action::PromoteCopy(copy, timeline) => {
@@ -227,9 +227,11 @@ impl Agent {
         let mode = match how {
             StartAs::Primary { epoch, not_after } => jobs::Mode::Primary { epoch, not_after },
             StartAs::Standby(Some(leader)) if is_silent => {
-                jobs::Mode::Standby(upstream(&self.publisher.borrow().documents, &leader))
+                jobs::Mode::Standby(upstream(&self.publisher.borrow().documents, member(&leader)?))
             }
-            StartAs::Standby(leader) => jobs::Mode::Standby(leader.map(|name| source(input, &name)).transpose()?),
+            StartAs::Standby(leader) => {
+                jobs::Mode::Standby(leader.map(|name| source(input, member(&name)?)).transpose()?)
+            }
         };
         // Without ZooKeeper, a new application_name could not be published.
         let name = if is_silent { application_name::Name::Kept } else { application_name::Name::Drawn };
@@ -341,6 +343,15 @@ impl Agent {
                 Err(error) => tracing::warn!(%error, "the checkpoint after the promotion failed"),
             }
         });
+    }
+}
+
+fn member(upstream: &pgha_core::types::upstream::Upstream) -> anyhow::Result<&NodeName> {
+    match upstream {
+        pgha_core::types::upstream::Upstream::Member(name) => Ok(name),
+        pgha_core::types::upstream::Upstream::Source(address) => {
+            anyhow::bail!("{address} is not a member of this cluster")
+        }
     }
 }
 

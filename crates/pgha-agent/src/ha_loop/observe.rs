@@ -275,7 +275,7 @@ impl Agent {
         if let (ServerRole::Standby { conninfo, .. }, Role::Standby(standby)) = (&heartbeat.role, &mut running.role) {
             standby.upstream = documents.members.keys().find_map(|name| {
                 let upstream = upstream(documents, name)?;
-                (self.context.conf.conninfo(&upstream) == without_timeout(conninfo)).then_some(upstream.name)
+                (self.context.conf.conninfo(&upstream) == without_timeout(conninfo)).then_some(upstream.name.into())
             });
             if standby.streaming
                 && let Err(error) = Mark::Streaming.set(&self.context.config)

@@ -71,7 +71,7 @@ mod tests {
     fn a_takeover_is_told_from_the_last_renewal_on() {
         let leader = || NodeName::try_from("db1").unwrap();
         let mut way = PromotionTimer::default();
-        let following = Reason::Following { leader: leader() };
+        let following = Reason::Following { leader: leader().into() };
         way.decided(Instant(500), &Reason::Detaching, Some(Instant(400)));
         way.decided(Instant(1000), &following, Some(Instant(900)));
         way.decided(Instant(2000), &following, Some(Instant(1900)));

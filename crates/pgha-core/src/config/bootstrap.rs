@@ -10,6 +10,9 @@ use crate::wire::SynchronousMode;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Bootstrap {
+    /// Where the first data comes from.
+    #[serde(default)]
+    pub origin: DataOrigin,
     /// Commits wait for standbys: `true`, `false` or `"quorum"`.
     #[serde(default = "default_synchronous_mode")]
     pub synchronous_mode: SynchronousMode,
@@ -30,9 +33,21 @@ pub struct Bootstrap {
     pub parameters: BTreeMap<String, String>,
 }
 
+/// Where a new cluster gets its data. That also sets its first mode; later changes of the mode are recorded in ZooKeeper.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum DataOrigin {
+    /// An existing data directory, else the newest backup, else `initdb`. The cluster has a primary.
+    #[default]
+    Own,
+    /// A base backup of the source. The cluster is a standby cluster.
+    Source,
+}
+
 impl Default for Bootstrap {
     fn default() -> Self {
         Self {
+            origin: DataOrigin::Own,
             synchronous_mode: default_synchronous_mode(),
             synchronous_mode_strict: false,
             synchronous_node_count: 1,

@@ -3,7 +3,6 @@
 //! `schema.rs` has the top level, and each section has a file. Cluster-wide settings are in the `config` znode
 //! ([`crate::wire::cluster_config`]); `[bootstrap]` holds their initial values.
 
-mod address;
 mod archive;
 mod bootstrap;
 mod error;
@@ -16,6 +15,7 @@ mod rest;
 mod restore;
 mod schema;
 mod secrets;
+mod site;
 mod tags;
 #[cfg(test)]
 mod tests;
@@ -25,9 +25,9 @@ mod validate;
 mod watchdog;
 mod zookeeper;
 
-pub use address::{join_host_port, split_host_port};
+pub use crate::types::address::{join_host_port, split_host_port};
 pub use archive::Archive;
-pub use bootstrap::Bootstrap;
+pub use bootstrap::{Bootstrap, DataOrigin};
 pub use error::ConfigError;
 pub use journal::Journal;
 pub use pooler::{Pooler, PoolerHost};
@@ -38,6 +38,7 @@ pub use rest::{Clear, Rest, VerifyClient};
 pub use restore::Restore;
 pub use schema::Config;
 pub use secrets::Secrets;
+pub use site::{Site, SslMode};
 pub use tags::Tags;
 pub use timing::TimingSection;
 pub use tls::Tls;

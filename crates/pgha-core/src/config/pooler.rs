@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::address::split_host_port;
 use super::error::ConfigError;
+use crate::types::address::split_host_port;
 use crate::types::name::NodeName;
 
 /// Section `[pooler]`.

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
 
-use super::bootstrap::Bootstrap;
 use super::pooler::Pooler;
 use super::postgres::Postgres;
 use super::quarantine::Quarantine;
 use super::restore::Restore;
 use super::schema::Config;
 use super::tags::Tags;
+use super::{bootstrap::Bootstrap, site::Site};
 
 /// The keys that a running agent applies on a reload.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,6 +31,8 @@ pub struct Reloadable {
     pub restore: Restore,
     /// See [`Config::pooler`].
     pub pooler: Option<Pooler>,
+    /// See [`Config::site`].
+    pub site: Option<Site>,
     /// See [`Config::bootstrap`].
     pub bootstrap: Bootstrap,
 }
@@ -56,6 +58,7 @@ impl Config {
             quarantine: self.quarantine,
             restore: self.restore.clone(),
             pooler: self.pooler.clone(),
+            site: self.site.clone(),
             bootstrap: self.bootstrap.clone(),
         }
     }
@@ -72,10 +75,11 @@ impl Config {
             quarantine,
             restore,
             pooler,
+            site,
             bootstrap,
         } = reloadable;
         let postgres = Postgres { defaults, parameters, hba, replication_networks, ..self.postgres };
-        Self { postgres, restore, pooler, tags, quarantine, bootstrap, ..self }
+        Self { postgres, restore, pooler, site, tags, quarantine, bootstrap, ..self }
     }
 
     /// The keys that differ in `newer`.

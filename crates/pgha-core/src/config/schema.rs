@@ -4,7 +4,6 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use super::archive::Archive;
 use super::bootstrap::Bootstrap;
 use super::journal::Journal;
 use super::pooler::Pooler;
@@ -17,6 +16,7 @@ use super::timing::TimingSection;
 use super::tls::Tls;
 use super::watchdog::Watchdog;
 use super::zookeeper::ZooKeeper;
+use super::{archive::Archive, site::Site};
 use crate::lease::timing::Timing;
 use crate::types::name::{ClusterName, NodeName};
 
@@ -61,6 +61,9 @@ pub struct Config {
     /// The connection poolers to drain before a planned stop.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pooler: Option<Pooler>,
+    /// The other site, or the source of a standby cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub site: Option<Site>,
     /// The kernel watchdog.
     #[serde(default)]
     pub watchdog: Watchdog,

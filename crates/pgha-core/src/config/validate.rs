@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use super::address::split_host_port;
 use super::archive::Archive;
 use super::error::ConfigError;
 use super::pooler::Pooler;
 use super::schema::Config;
 use crate::postgres::hba;
 use crate::postgres::parameters::{Catalog, owned};
+use crate::types::address::split_host_port;
 use crate::wire::Refused;
 
 /// A journal file must hold several iterations with their observations.

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::observation::PermanentSlot;
 use crate::restore::CopyId;
 use crate::types::lsn::{Lsn, Timeline};
 use crate::types::name::{Epoch, NodeName, SlotName, SystemId};
 use crate::types::time::Instant;
 use crate::wire::{RestoreRecord, SyncRecord};
+use crate::{observation::PermanentSlot, types::upstream::Upstream};
 
 /// A lease that was not renewed in time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -178,7 +178,7 @@ pub enum Action {
         timeline: Timeline,
     },
     /// Change or clear the upstream; a reload.
-    Follow(Option<NodeName>),
+    Follow(Option<Upstream>),
     /// Do not fetch from the archive for a few seconds, because a promotion waits for each fetch.
     LeaveArchive,
     /// Terminate the client sessions on a standby that may block its replay.
@@ -191,8 +191,8 @@ pub enum Action {
     CreateLogicalSlots(BTreeMap<SlotName, PermanentSlot>),
     /// Advance a standby's permanent slots to the leader's positions; in the background.
     AdvanceSlots(BTreeMap<SlotName, Lsn>),
-    /// Copy these logical slots from this member, while Postgres is stopped; as a job, which leaves it stopped.
-    CopySlots(NodeName, BTreeSet<SlotName>),
+    /// Copy these logical slots from this primary, while Postgres is stopped; as a job, which leaves it stopped.
+    CopySlots(Upstream, BTreeSet<SlotName>),
     /// Set `sync_replication_slots` on a standby; a reload.
     SetSlotSync(bool),
     /// Set `synchronized_standby_slots` on the primary; a reload.
@@ -201,10 +201,10 @@ pub enum Action {
     DropSlots(BTreeSet<SlotName>),
     /// Write a checkpoint so that `pg_rewind` on others sees the new timeline; in the background.
     Checkpoint,
-    /// `pg_rewind` against this member; as a job.
-    Rewind(NodeName),
-    /// Clone from the archive or from this member; as a job.
-    Clone(NodeName),
+    /// `pg_rewind` against this primary; as a job.
+    Rewind(Upstream),
+    /// Clone from this server; as a job.
+    Clone(Upstream),
     /// Promote this restored copy to this timeline, out of reach of clients, and shut it down; in the background.
     PromoteCopy(CopyId, Timeline),
     /// Replace the data directory with the promoted copy; as a job.
@@ -256,5 +256,5 @@ pub enum StartAs {
         not_after: Instant,
     },
     /// As a standby, with this upstream or none.
-    Standby(Option<NodeName>),
+    Standby(Option<Upstream>),
 }

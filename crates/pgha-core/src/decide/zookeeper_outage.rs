@@ -80,6 +80,6 @@ fn at_rest(view: View<'_>, control: &Control) -> Verdict {
     }
     // A primary in failsafe mode is still the upstream.
     let primary = view.obs.promise.as_ref().filter(|promise| promise.holds(view.now()));
-    let upstream = primary.map(|promise| promise.to.clone()).filter(|_| !view.memory.candidate.has_left());
+    let upstream = primary.map(|promise| promise.to.clone().into()).filter(|_| !view.memory.candidate.has_left());
     view.verdict(Reason::SilentStarting, vec![Action::Start(StartAs::Standby(upstream))])
 }

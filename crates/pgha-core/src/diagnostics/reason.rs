@@ -8,6 +8,7 @@ use std::fmt;
 use crate::observation::{Disk, JobKind, Refusal, Shortage};
 use crate::types::lsn::Lsn;
 use crate::types::name::{NodeName, SystemId};
+use crate::types::upstream::Upstream;
 use crate::wire::Unreachable;
 
 /// How much attention a reason needs.
@@ -182,39 +183,39 @@ reasons! {
     SilentStarting = "silent_starting", Warning, "ZooKeeper is unreachable: starting PostgreSQL read-only";
 
     /// Standby.
-    Following { leader: NodeName } = "following", Info, "streaming from {leader}";
+    Following { leader: Upstream } = "following", Info, "streaming from {leader}";
     /// Standby.
     Replaying = "replaying", Info, "replaying WAL from the archive (tag nostream)";
     /// Standby.
-    CopyingSlots { leader: NodeName } = "copying_slots", Notice, "copying permanent logical slots from {leader}; this restarts PostgreSQL";
+    CopyingSlots { leader: Upstream } = "copying_slots", Notice, "copying permanent logical slots from {leader}; this restarts PostgreSQL";
     /// Standby.
-    Redirecting { leader: NodeName } = "redirecting", Notice, "changing the upstream to {leader}";
+    Redirecting { leader: Upstream } = "redirecting", Notice, "changing the upstream to {leader}";
     /// Standby.
-    NotStreaming { leader: NodeName } = "not_streaming", Warning, "running, but not streaming from {leader}";
+    NotStreaming { leader: Upstream } = "not_streaming", Warning, "running, but not streaming from {leader}";
     /// Standby.
-    GivingUpStreaming { leader: NodeName } = "giving_up_streaming", Warning, "{leader} is reachable, but no WAL has arrived for too long: stopping to rewind or reinitialize";
+    GivingUpStreaming { leader: Upstream } = "giving_up_streaming", Warning, "{leader} is reachable, but no WAL has arrived for too long: stopping to rewind or reinitialize";
     /// Standby.
     GivingUpStarting { times: u32, why: String } = "giving_up_starting", Warning, "PostgreSQL exited {times} times because of errors in its data directory: rewinding or reinitializing; last error: {why}";
     /// Standby.
     GivingUpUnresponsive { why: String } = "giving_up_mute", Warning, "PostgreSQL keeps reporting corrupt data: stopping to rewind or reinitialize; last error: {why}";
     /// Standby.
-    Diverged { leader: NodeName } = "diverged", Warning, "the local WAL has diverged from {leader}: stopping to rewind";
+    Diverged { leader: Upstream } = "diverged", Warning, "the local WAL has diverged from {leader}: stopping to rewind";
     /// Standby.
     RestartingToReplay { shortage: Shortage } = "restarting_to_replay", Notice, "WAL replay is paused because {shortage}: restarting PostgreSQL with the primary's value";
     /// Standby.
     Starting = "starting", Info, "PostgreSQL is starting";
     /// Rejoin.
-    RejoinStart { leader: NodeName } = "rejoin_start", Notice, "starting as a standby of {leader}; no rewind is needed";
+    RejoinStart { leader: Upstream } = "rejoin_start", Notice, "starting as a standby of {leader}; no rewind is needed";
     /// Rejoin.
-    RejoinRewind { leader: NodeName } = "rejoin_rewind", Notice, "the timeline has diverged from {leader}: running pg_rewind";
+    RejoinRewind { leader: Upstream } = "rejoin_rewind", Notice, "the timeline has diverged from {leader}: running pg_rewind";
     /// Rejoin.
-    RejoinClone { leader: NodeName } = "rejoin_clone", Notice, "cloning from {leader}";
+    RejoinClone { leader: Upstream } = "rejoin_clone", Notice, "cloning from {leader}";
     /// Rejoin.
-    WaitingForHistory { leader: NodeName } = "waiting_for_history", Info, "waiting for {leader} to record its timeline";
+    WaitingForHistory { leader: Upstream } = "waiting_for_history", Info, "waiting for {leader} to record its timeline";
     /// Rejoin.
-    WaitingForCheckpoint { leader: NodeName } = "waiting_for_checkpoint", Info, "waiting for the first checkpoint after the promotion of {leader}";
+    WaitingForCheckpoint { leader: Upstream } = "waiting_for_checkpoint", Info, "waiting for the first checkpoint after the promotion of {leader}";
     /// Rejoin.
-    WaitingForLeader { leader: NodeName } = "waiting_for_leader", Info, "waiting for {leader} to run as the primary";
+    WaitingForLeader { leader: Upstream } = "waiting_for_leader", Info, "waiting for {leader} to run as the primary";
     /// Rejoin.
     DroppingOldData = "dropping_old_data", Notice, "removing a replaced data directory, or the remains of an interrupted clone";
     /// Rejoin.

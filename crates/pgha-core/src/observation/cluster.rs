@@ -9,12 +9,15 @@ use serde::{Deserialize, Serialize};
 use super::history::History;
 use super::primary::{Primary, Sender};
 use super::slots::Slots;
-use crate::types::lsn::{Lsn, Timeline};
 use crate::types::name::{Epoch, NodeName, SlotName, StreamName};
 use crate::types::time::Instant;
 use crate::wire::{
     ClusterConfig, ClusterSettings, Document, EpochRecord, FailoverRequest, FailsafeRecord, Initialize, PermanentSlot,
     RestoreRecord, Status, SyncRecord, Unreachable,
+};
+use crate::{
+    types::lsn::{Lsn, Timeline},
+    wire::{Mode, SiteRecord},
 };
 
 /// ZooKeeper, as far as it answers.
@@ -57,9 +60,16 @@ pub struct Cluster {
     pub history: Arc<History>,
     /// The current or most recent restore.
     pub restore: Document<Option<RestoreRecord>>,
+    /// The mode of a cluster that has had another site. If the znode is lost, it is what this member may assume.
+    pub site: Document<Option<SiteRecord>>,
 }
 
 impl Cluster {
+    /// Whether the leader is a primary or a standby leader.
+    pub fn mode(&self) -> Mode {
+        self.site.as_ref().map_or(Mode::Primary, |site| site.mode)
+    }
+
     /// The cluster-wide settings; before the first leader has written them, synchronous mode is taken to be off.
     pub fn settings(&self) -> &ClusterSettings {
         static UNWRITTEN: ClusterSettings = ClusterSettings::UNWRITTEN;

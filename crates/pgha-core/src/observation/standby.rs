@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::slots::Slots;
 use crate::types::lsn::Lsn;
-use crate::types::name::NodeName;
+use crate::types::upstream::Upstream;
 
 /// A running standby.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,8 +18,8 @@ pub struct Standby {
     pub complete: bool,
     /// The walreceiver is connected.
     pub streaming: bool,
-    /// The member it is configured to stream from.
-    pub upstream: Option<NodeName>,
+    /// The server that it is configured to stream from.
+    pub upstream: Option<Upstream>,
     /// Whether it may get WAL from anybody.
     #[serde(default)]
     pub attachment: Attachment,

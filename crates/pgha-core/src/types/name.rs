@@ -174,6 +174,11 @@ impl fmt::Display for StreamName {
 pub struct SlotName(Arc<str>);
 
 impl SlotName {
+    /// For a name that pgha chooses itself.
+    pub(crate) fn constant(name: &'static str) -> Self {
+        Self(name.into())
+    }
+
     /// The name, if it can be one.
     pub fn parse(name: &str) -> Option<Self> {
         let plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_';

@@ -5,7 +5,7 @@
 //! | [`paths`] | the path of each znode |
 //! | [`plain`] | the text znodes `leader` and `initialize` |
 //! | [`member`], [`status`], [`sync`], [`failover`], [`history`], [`cluster_config`], [`failsafe`] | Patroni's JSON znodes |
-//! | [`epoch`], [`timelines`], [`restore`] | pgha's additional znodes |
+//! | [`epoch`], [`timelines`], [`restore`], [`site`] | pgha's additional znodes |
 //! | [`state`], [`tags`], [`iso_time`] | values that several documents share |
 //! | [`merge`] | the merge behind `PATCH /config` |
 //! | [`rest`] | bodies of the REST API |
@@ -28,6 +28,7 @@ pub mod paths;
 pub mod plain;
 pub mod rest;
 pub mod restore;
+pub mod site;
 pub mod state;
 pub mod status;
 pub mod sync;
@@ -49,6 +50,7 @@ pub use paths::{Paths, Znode};
 pub use plain::{Initialize, LeaderName};
 pub use rest::{ClusterView, PatroniStatus, PghaStatus};
 pub use restore::{RestoreBody, RestorePhase, RestoreRecord};
+pub use site::{Generation, Mode, Parity, SiteAction, SiteRecord, SiteRequest, Token};
 pub use state::{MemberRole, MemberState};
 pub use status::Status;
 pub use sync::SyncRecord;

@@ -32,13 +32,15 @@ pub enum Znode {
     Timelines,
     /// pgha's own: the [restore of the cluster](super::RestoreRecord).
     Restore,
+    /// pgha's own: the [mode of the cluster](super::SiteRecord).
+    Site,
     /// Ephemeral: one [member](super::Member).
     Member(NodeName),
 }
 
 impl Znode {
     /// All but those of members.
-    pub const SHARED: [Self; 11] = [
+    pub const SHARED: [Self; 12] = [
         Self::Leader,
         Self::Initialize,
         Self::Config,
@@ -50,6 +52,7 @@ impl Znode {
         Self::Epoch,
         Self::Timelines,
         Self::Restore,
+        Self::Site,
     ];
 }
 
@@ -67,6 +70,7 @@ impl fmt::Display for Znode {
             Self::Epoch => "pgha/epoch",
             Self::Timelines => "pgha/timelines",
             Self::Restore => "pgha/restore",
+            Self::Site => "pgha/site",
             Self::Member(name) => return write!(f, "members/{name}"),
         })
     }

@@ -68,6 +68,7 @@ fn head() -> Head {
 /// Nothing in it is empty.
 fn cluster() -> Cluster {
     Cluster {
+        site: Document::default(),
         epoch: Document::new(EpochRecord { epoch: Epoch(3), leader: Some(name("db-1")), released: true }, 2),
         leader: Some(Leader { name: name("db-1"), is_my_session: true }),
         initialize: Initialize::Done(SystemId(u64::MAX)),
@@ -210,7 +211,7 @@ fn standby() -> Role {
         replayed: Lsn(900),
         complete: true,
         streaming: true,
-        upstream: Some(name("db-2")),
+        upstream: Some(name("db-2").into()),
         attachment: Attachment::Attached,
         slots: Slots::default(),
         checkpoint_pending: true,
@@ -241,7 +242,7 @@ fn memory() -> Memory {
             attempted: RejoinStep::Restart,
             stall: Some(Stall { position: Lsn(5), since: Instant(4) }),
             attempted_with: Some(name("db-2")),
-            followed: Some(name("db-2")),
+            followed: Some(name("db-2").into()),
             relay_suspended_since: Some(Instant(2)),
             ..StandbyMemory::default()
         },

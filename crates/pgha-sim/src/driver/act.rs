@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use pgha_core::decide::action::Action;
 use pgha_core::types::name::NodeName;
+use pgha_core::{decide::action::Action, types::upstream::Upstream};
 use pgha_member::acknowledgement::Acknowledgement;
 use pgha_member::member::EffectResult;
 use pgha_member::transaction::{Proof, Transaction};
@@ -21,7 +21,7 @@ impl World {
     /// Does an action. `None`: what comes of it is told later, or the process has ended.
     pub(super) fn act(&mut self, who: Who, action: Action) -> Option<EffectResult> {
         let host = who.host;
-        if let Some(work) = Work::of(&action, |name| self.number(name)) {
+        if let Some(work) = Work::of(&action, |upstream| self.place(upstream)) {
             return Some(self.begin_job(who, work));
         }
         match action {
@@ -40,7 +40,7 @@ impl World {
                 return None;
             }
             Action::Follow(upstream) => {
-                let upstream = upstream.and_then(|name| self.number(&name));
+                let upstream = upstream.and_then(|upstream| self.place(&upstream));
                 return Some(self.order(who, Order::Follow(upstream)));
             }
             Action::SetSyncNames(names) => return Some(self.order(who, Order::SyncNames(names))),
@@ -104,6 +104,14 @@ impl World {
         let at = self.now + Span::secs(left.into());
         self.hosts[host].resets_at = Some(at);
         self.queue.push(at, Event::Watchdog { host, boot });
+    }
+
+    /// The host of an upstream.
+    fn place(&self, upstream: &Upstream) -> Option<usize> {
+        match upstream {
+            Upstream::Member(name) => self.number(name),
+            Upstream::Source(_) => None,
+        }
     }
 
     /// The host where a member is: where its znode says.

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use pgha_core::decide::action::{Action, Drain, StartAs};
 use pgha_core::decide::job_timeout::StallTimer;
 use pgha_core::decide::zookeeper_leader::Separation;
 use pgha_core::diagnostics::failure::Failure;
@@ -17,6 +16,10 @@ use pgha_core::types::lsn::Timeline;
 use pgha_core::types::name::{Epoch, NodeName, SlotName};
 use pgha_core::types::time::{Instant, Millis};
 use pgha_core::wire;
+use pgha_core::{
+    decide::action::{Action, Drain, StartAs},
+    types::upstream::Upstream,
+};
 use pgha_member::acknowledgement::Acknowledgement;
 use pgha_member::announcement::{Position, Standing};
 use pgha_member::member::{Effect, Member};
@@ -294,7 +297,7 @@ pub(super) enum Work {
 
 impl Work {
     /// The job that an action begins, if it begins one; `number` tells where a member is.
-    pub(super) fn of(action: &Action, number: impl Fn(&NodeName) -> Option<usize>) -> Option<Self> {
+    pub(super) fn of(action: &Action, number: impl Fn(&Upstream) -> Option<usize>) -> Option<Self> {
         Some(match action {
             Action::Bootstrap => Self::Bootstrap,
             Action::Prepare => Self::Prepare,

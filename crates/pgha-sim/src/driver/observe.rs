@@ -3,7 +3,6 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use pgha_core::diagnostics::failure::{Class, Failure, SILENT};
 use pgha_core::lease::Lease;
 use pgha_core::lease::renewal::Renewal;
 use pgha_core::observation::{
@@ -11,6 +10,10 @@ use pgha_core::observation::{
     Primary, Refusal, Role, Running, Sender, Shortage, Standby, SynchronousCommit, Watchdog,
 };
 use pgha_core::types::lsn::Lsn;
+use pgha_core::{
+    diagnostics::failure::{Class, Failure, SILENT},
+    types::upstream::Upstream,
+};
 use pgha_member::deadlines::look_within;
 use pgha_member::member::Look;
 
@@ -241,7 +244,13 @@ impl World {
         let silence = self.is(Mutant::TakeRefusalForSilence);
         // By its address; a member that is elsewhere by now is nobody that it knows.
         let named = |host: usize| Some(&self.names[host]).filter(|name| self.number(name) == Some(host)).cloned();
-        let upstream = self.hosts[who.host].pg.server.as_ref().and_then(|server| server.upstream).and_then(named);
+        let upstream = self.hosts[who.host]
+            .pg
+            .server
+            .as_ref()
+            .and_then(|server| server.upstream)
+            .and_then(named)
+            .map(Upstream::Member);
         let may_attach = self.may_attach(who);
         let host = &mut self.hosts[who.host];
         let Some(agent) = host.agent.as_deref_mut() else { return Postgres::NoData };

@@ -36,7 +36,7 @@ pub(super) fn standby(view: View<'_>) -> ControlFlow<Verdict, (View<'_>, &Runnin
             }
             // A primary in failsafe mode is still the upstream.
             let primary = view.obs.promise.as_ref().filter(|promise| promise.holds(view.now()));
-            let upstream = primary.map(|promise| promise.to.clone());
+            let upstream = primary.map(|promise| promise.to.clone().into());
             view.verdict(Reason::StartingUnled, vec![Action::Start(StartAs::Standby(upstream))])
         }
         Postgres::Running(running) => match &running.role {

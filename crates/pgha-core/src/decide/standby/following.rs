@@ -1,8 +1,8 @@
 //! Rules for a running standby: follow the right upstream, detect divergence, and maintain its slots.
 
-use super::rejoin::diverged;
 use super::stalled_replication::{StalledStandby, stalled_replication};
 use super::upstream::redirected;
+use super::{feed::Feed, rejoin::diverged};
 use crate::decide::action::Action;
 use crate::decide::drain;
 use crate::decide::rejoin_method;
@@ -10,7 +10,6 @@ use crate::decide::view::{SOON, Verdict, View};
 use crate::decide::{slot_copies, slots};
 use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, Running, Standby};
-use crate::types::name::NodeName;
 use crate::types::time::Millis;
 
 /// A requested restartpoint takes effect within this time.
@@ -19,11 +18,12 @@ const RESTARTPOINT: Millis = Millis::from_secs(5);
 pub(super) fn following(
     mut view: View<'_>,
     cluster: &Cluster,
-    leader: &NodeName,
-    upstream: Option<NodeName>,
+    feed: &Feed<'_>,
+
     running: &Running,
     standby: &Standby,
 ) -> Verdict {
+    let Feed { leader, ref upstream, .. } = *feed;
     if let Some(verdict) = drain::requested_restart(&mut view, false) {
         return verdict;
     }
@@ -46,7 +46,7 @@ pub(super) fn following(
         let stop = drain::best_effort_stop(&view, false);
         return view.verdict(reason, vec![stop]);
     }
-    let source = cluster.members.get(leader);
+    let source = feed.state.as_deref();
     let parted = source.and_then(|source| {
         rejoin_method::standby_has_diverged(
             running.timeline,
@@ -66,26 +66,26 @@ pub(super) fn following(
         let ordered = view.memory.checkpoint.filter(|order| order.timeline == newest).map(|order| order.at);
         if ordered.is_none_or(|at| view.now().since(at) < RESTARTPOINT) {
             let actions = view.checkpoint(newest).into_iter().collect();
-            return view.verdict(Reason::NotStreaming { leader: leader.clone() }, actions).within(Millis(500));
+            return view.verdict(Reason::NotStreaming { leader: feed.head.clone() }, actions).within(Millis(500));
         }
     }
     if parted == Some(true) {
-        return diverged(view, cluster, leader);
+        return diverged(view, cluster, feed);
     }
     if !standby.streaming && rejoin_method::awaits_record(&view.obs.data_dir_history, &cluster.history) {
-        return view.verdict(Reason::WaitingForHistory { leader: leader.clone() }, vec![]).within(SOON);
+        return view.verdict(Reason::WaitingForHistory { leader: feed.head.clone() }, vec![]).within(SOON);
     }
     // A synchronous standby keeps its upstream until another one replaces it.
     let counted_on = standby.streaming
-        && standby.upstream.as_ref() == Some(leader)
+        && standby.upstream.as_ref() == Some(&feed.head)
         && cluster.settings().is_synchronous()
         && cluster.sync.standbys.contains(view.me());
-    if standby.upstream != upstream && !counted_on {
-        return redirected(view, leader, upstream);
+    if standby.upstream != *upstream && !counted_on {
+        return redirected(view, feed);
     }
     if !standby.streaming && upstream.is_some() {
         let stalled = StalledStandby {
-            reason: Reason::NotStreaming { leader: leader.clone() },
+            reason: Reason::NotStreaming { leader: feed.head.clone() },
             // A standby with a backlog replays it all before it connects again.
             position: standby.replayed,
             upstream: standby.upstream.clone(),
@@ -95,7 +95,7 @@ pub(super) fn following(
         let has_passed = cluster.history.switches.end_of(running.timeline).is_some_and(|end| standby.replayed > end);
         let is_awaited = has_passed && source.is_some_and(|source| !source.is_running);
         let restartpoint = is_awaited.then(|| view.checkpoint(cluster.history.timeline())).flatten();
-        return stalled_replication(view, cluster, leader, stalled).and(restartpoint);
+        return stalled_replication(view, cluster, feed, stalled).and(restartpoint);
     }
     view.memory.serves();
     view.memory.following.stall = None;
@@ -105,8 +105,8 @@ pub(super) fn following(
     let drops_old_data = view.obs.data_dir_history.old_data_kept && (ordered || !settings.pause);
     let missing = slot_copies::to_copy(&mut view, cluster, leader, standby);
     if !missing.is_empty() {
-        let reason = Reason::CopyingSlots { leader: leader.clone() };
-        return view.verdict(reason, vec![Action::CopySlots(leader.clone(), missing)]);
+        let reason = Reason::CopyingSlots { leader: feed.head.clone() };
+        return view.verdict(reason, vec![Action::CopySlots(feed.head.clone(), missing)]);
     }
     let mut actions = slots::of_standby(&mut view, cluster, leader, standby);
     if standby.checkpoint_pending {
@@ -118,7 +118,7 @@ pub(super) fn following(
     }
     match upstream {
         _ if settings.pause => view.verdict(Reason::Paused, actions),
-        Some(upstream) => view.verdict(Reason::Following { leader: upstream }, actions),
+        Some(upstream) => view.verdict(Reason::Following { leader: upstream.clone() }, actions),
         None => view.verdict(Reason::Replaying, actions),
     }
 }

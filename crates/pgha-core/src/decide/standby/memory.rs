@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::decide::rejoin_method::RejoinStep;
 use crate::decide::settings::Settings;
 use crate::decide::stall::Stall;
 use crate::observation::{Disk, Observation, Postgres};
 use crate::types::name::NodeName;
 use crate::types::time::{Instant, Millis};
+use crate::{decide::rejoin_method::RejoinStep, types::upstream::Upstream};
 
 /// A cascading upstream that sends no WAL is tried again after this many stall timeouts.
 const RELAY_SUSPENDED_FOR: u64 = 12;
@@ -30,7 +30,7 @@ pub struct StandbyMemory {
     /// Its replay makes no progress.
     pub stall: Option<Stall>,
     /// The upstream that was last configured.
-    pub followed: Option<NodeName>,
+    pub followed: Option<Upstream>,
     /// When that was.
     pub follow_ordered: Option<Instant>,
     /// Since when it streams from the leader because its `replicatefrom` upstream sent no WAL.

@@ -1,7 +1,6 @@
 //! Brings a stopped member back as a standby, by a start, a rewind or a clone.
 
-use super::upstream::upstream;
-use crate::decide::action::{Action, Drain, StartAs};
+use super::feed::Feed;
 use crate::decide::memory::Backoff;
 use crate::decide::rejoin_method::{self, Plan, RejoinStep};
 use crate::decide::topology;
@@ -9,17 +8,20 @@ use crate::decide::view::{SOON, Verdict, View};
 use crate::diagnostics::failure::Class;
 use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, Control, JobKind, Member};
-use crate::types::name::NodeName;
+use crate::{
+    decide::action::{Action, Drain, StartAs},
+    types::upstream::Upstream,
+};
 
 /// After this many exits that seem to be caused by the data directory, it is rewound or recloned.
 pub(super) const MAX_RECOVERY_FAILURES: u32 = 5;
 
-pub(super) fn diverged(view: View<'_>, cluster: &Cluster, leader: &NodeName) -> Verdict {
+pub(super) fn diverged(view: View<'_>, cluster: &Cluster, feed: &Feed<'_>) -> Verdict {
     if view.is_held(cluster) {
         return view.verdict(Reason::Paused, vec![]);
     }
     view.verdict(
-        Reason::Diverged { leader: leader.clone() },
+        Reason::Diverged { leader: feed.head.clone() },
         vec![Action::Stop { checkpoint: false, drain: Drain::Skip }],
     )
 }
@@ -28,11 +30,11 @@ pub(super) fn diverged(view: View<'_>, cluster: &Cluster, leader: &NodeName) -> 
 pub(super) fn rejoin(
     view: View<'_>,
     cluster: &Cluster,
-    leader: &NodeName,
-    source: &Member,
+    feed: &Feed<'_>,
+    (primary, source): (&Upstream, &Member),
     control: &Control,
 ) -> Verdict {
-    let name = leader.clone();
+    let name = primary.clone();
     let paused = cluster.settings().pause;
     if u64::from(view.memory.following.recovery_failures)
         >= u64::from(MAX_RECOVERY_FAILURES) * view.memory.following.patience()
@@ -59,10 +61,10 @@ pub(super) fn rejoin(
             if let Some(reason) = view.backing_off(JobKind::Start).map(Backoff::reason) {
                 return view.verdict(reason, vec![]);
             }
-            let upstream = upstream(&view, cluster, leader);
+            let upstream = feed.upstream.clone();
             view.memory.following.followed.clone_from(&upstream);
             let start = Action::Start(StartAs::Standby(upstream));
-            view.verdict(Reason::RejoinStart { leader: name }, vec![start])
+            view.verdict(Reason::RejoinStart { leader: feed.head.clone() }, vec![start])
         }
         Plan::Rewind => {
             let Some(waiting) = view.backing_off(JobKind::Rewind).map(Backoff::reason) else {
@@ -72,7 +74,7 @@ pub(super) fn rejoin(
                 it.failure.class == Class::Refused && view.now().since(it.since) >= view.settings.stall_timeout
             };
             let failing = view.memory.backoff.as_ref().is_some_and(declined);
-            match leader_reachability(&view, leader) {
+            match leader_reachability(&view, feed) {
                 _ if !failing || paused => view.verdict(waiting, vec![]),
                 LeaderReachability::Unknown(ask) => view.verdict(waiting, vec![ask]),
                 LeaderReachability::No => view.verdict(waiting, vec![]),
@@ -84,11 +86,11 @@ pub(super) fn rejoin(
                 }
             }
         }
-        Plan::Clone => reclone(view, cluster, leader),
+        Plan::Clone => reclone(view, cluster, feed),
     }
 }
 
-pub(super) fn reclone(view: View<'_>, cluster: &Cluster, leader: &NodeName) -> Verdict {
+pub(super) fn reclone(view: View<'_>, cluster: &Cluster, feed: &Feed<'_>) -> Verdict {
     if let Some(reason) = view.backing_off(JobKind::Clone).map(Backoff::reason) {
         return view.verdict(reason, vec![]);
     }
@@ -100,9 +102,9 @@ pub(super) fn reclone(view: View<'_>, cluster: &Cluster, leader: &NodeName) -> V
     let never = view.settings.nostream || cluster.members.get(view.me()).is_some_and(|it| it.nosync);
     let confirms = cluster.settings().is_synchronous() && !never;
     let source = if failed || recorded || confirms || view.memory.following.attempted == RejoinStep::Clone {
-        leader.clone()
+        feed.head.clone()
     } else {
-        topology::copy_source(cluster, leader, view.me())
+        topology::copy_source(cluster, feed.leader, view.me()).into()
     };
     view.verdict(Reason::RejoinClone { leader: source.clone() }, vec![Action::Clone(source)])
 }
@@ -115,7 +117,8 @@ pub(super) enum LeaderReachability {
     Yes,
 }
 
-pub(super) fn leader_reachability(view: &View<'_>, leader: &NodeName) -> LeaderReachability {
+pub(super) fn leader_reachability(view: &View<'_>, feed: &Feed<'_>) -> LeaderReachability {
+    let leader = feed.leader;
     let lately = view.obs.peers.as_ref().filter(|peers| view.now().since(peers.asked) < view.timing().base_ttl());
     match lately.filter(|peers| peers.covers(leader)) {
         None => LeaderReachability::Unknown(Action::AskPeers([leader.clone()].into())),

@@ -2,15 +2,15 @@
 
 use std::ops::ControlFlow::{Break, Continue};
 
-use super::following::following;
 use super::rejoin::{MAX_RECOVERY_FAILURES, diverged, reclone, rejoin};
 use super::stalled_replication::{StalledStandby, stalled_replication, unresponsive};
-use super::upstream::{is_unsure_of_upstream, redirected, upstream};
-use crate::decide::action::Action;
+use super::upstream::{is_unsure_of_upstream, redirected};
+use super::{feed::Feed, following::following};
 use crate::decide::drain;
 use crate::decide::logins;
 use crate::decide::rejoin_method::RejoinStep;
 use crate::decide::view::{SOON, Verdict, View};
+use crate::decide::{action::Action, rejoin_method};
 use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, JobKind, Postgres, Role};
 use crate::types::name::NodeName;
@@ -39,70 +39,66 @@ pub(in crate::decide) fn decide(view: View<'_>, cluster: &Cluster, leader: &Node
     if at_rest && view.is_held(cluster) {
         return view.verdict(Reason::Paused, vec![]);
     }
-    let source = cluster.members.get(leader).filter(|member| member.is_primary && member.is_running);
+    let feed = Feed::of(&view, cluster, leader);
+    let source = feed.primary.as_ref().zip(feed.state.as_deref());
     if source.is_none() {
         // No standby makes progress without a primary.
         view.memory.following.stall = None;
     }
-    let upstream = upstream(&view, cluster, leader);
+
     let obs = view.obs;
     if view.memory.is_to_be_copied() {
-        return match (&obs.postgres, source) {
-            (Postgres::NoData | Postgres::Stopped(_) | Postgres::Unusable(_), Some(_)) => {
-                reclone(view, cluster, leader)
-            }
-            (Postgres::NoData | Postgres::Stopped(_) | Postgres::Unusable(_), None) => {
-                view.verdict(Reason::WaitingForLeader { leader: leader.clone() }, vec![]).within(SOON)
-            }
+        return match (at_rest, feed.runs) {
+            (true, true) => reclone(view, cluster, &feed),
+            (true, false) => view.verdict(Reason::WaitingForLeader { leader: feed.head.clone() }, vec![]).within(SOON),
             _ => {
                 let stop = drain::best_effort_stop(&view, false);
                 view.verdict(Reason::Reinitializing, vec![stop])
             }
         };
     }
-    let mut view = match logins::of_standby(view, source.is_some_and(|primary| primary.can_lead)) {
+    let mut view = match logins::of_standby(view, source.is_some_and(|(_, primary)| primary.can_lead)) {
         Continue(view) => view,
         Break(verdict) => return verdict,
     };
     match (&obs.postgres, source) {
         (Postgres::Running(running), _) => match &running.role {
-            Role::Standby(standby) => following(view, cluster, leader, upstream, running, standby),
+            Role::Standby(standby) => following(view, cluster, &feed, running, standby),
             // Unreachable after the fencing rules, but the match must be exhaustive.
             Role::Primary(_) => view.verdict(Reason::Deposed { by: leader.clone() }, vec![Action::Fence]),
         },
-        (Postgres::Starting { .. }, Some(source)) if view.memory.following.followed != upstream => {
-            if crate::decide::rejoin_method::starts_diverged(&obs.data_dir_history, source, &cluster.history) {
-                return diverged(view, cluster, leader);
+        (Postgres::Starting { .. }, _) if feed.runs && view.memory.following.followed != feed.upstream => {
+            if source.is_some_and(|(_, it)| rejoin_method::starts_diverged(&obs.data_dir_history, it, &cluster.history))
+            {
+                return diverged(view, cluster, &feed);
             }
-            if crate::decide::rejoin_method::awaits_record(&obs.data_dir_history, &cluster.history) {
-                return view.verdict(Reason::WaitingForHistory { leader: leader.clone() }, vec![]).within(SOON);
+            if rejoin_method::awaits_record(&obs.data_dir_history, &cluster.history) {
+                return view.verdict(Reason::WaitingForHistory { leader: feed.head.clone() }, vec![]).within(SOON);
             }
             // To reach consistency it may need WAL that only this leader has.
-            redirected(view, leader, upstream)
+            redirected(view, &feed)
         }
-        (Postgres::Starting { .. }, Some(_)) if is_unsure_of_upstream(&view) => {
+        (Postgres::Starting { .. }, _) if feed.runs && is_unsure_of_upstream(&view) => {
             view.memory.following.follow_ordered = Some(view.now());
-            view.verdict(Reason::Starting, vec![Action::Follow(upstream)])
+            view.verdict(Reason::Starting, vec![Action::Follow(feed.upstream)])
         }
         (Postgres::Starting { awaits: Some(position), .. }, Some(_)) => {
             let upstream = view.memory.following.followed.clone();
             let stalled = StalledStandby { reason: Reason::Starting, position: *position, upstream, paused: false };
-            stalled_replication(view, cluster, leader, stalled)
+            stalled_replication(view, cluster, &feed, stalled)
         }
         (Postgres::Starting { .. }, _) => {
             view.memory.following.stall = None;
             view.verdict(Reason::Starting, vec![])
         }
-        (Postgres::Unresponsive { since, failure, .. }, Some(_)) => {
-            unresponsive(view, cluster, leader, *since, failure)
-        }
+        (Postgres::Unresponsive { since, failure, .. }, Some(_)) => unresponsive(view, cluster, &feed, *since, failure),
         (Postgres::Unresponsive { failure, .. }, None) => {
             view.verdict(Reason::PostgresUnresponsive { why: failure.why.clone() }, vec![])
         }
         (Postgres::Refusing { refusal, .. }, _) => drain::requested_restart(&mut view, false)
             .unwrap_or_else(|| view.verdict(Reason::PostgresRefuses { refusal: refusal.clone() }, vec![])),
-        (_, None) => view.verdict(Reason::WaitingForLeader { leader: leader.clone() }, vec![]).within(SOON),
-        (Postgres::Stopped(control), Some(source)) => rejoin(view, cluster, leader, source, control),
-        (Postgres::NoData | Postgres::Unusable(_), Some(_)) => reclone(view, cluster, leader),
+        (Postgres::Stopped(control), Some(source)) => rejoin(view, cluster, &feed, source, control),
+        (Postgres::NoData | Postgres::Unusable(_), _) if feed.runs => reclone(view, cluster, &feed),
+        _ => view.verdict(Reason::WaitingForLeader { leader: feed.head.clone() }, vec![]).within(SOON),
     }
 }

@@ -1,6 +1,9 @@
 //! Escalates to a restart, rewind or clone if a standby makes no progress for too long.
 
-use super::rejoin::{LeaderReachability, leader_reachability};
+use super::{
+    feed::Feed,
+    rejoin::{LeaderReachability, leader_reachability},
+};
 use crate::decide::action::{Action, Drain};
 use crate::decide::stall::Stall;
 use crate::decide::view::{SOON, Verdict, View};
@@ -8,15 +11,15 @@ use crate::diagnostics::failure::{Class, Failure};
 use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, Failing, Observation};
 use crate::types::lsn::Lsn;
-use crate::types::name::NodeName;
 use crate::types::time::{Instant, Millis};
+use crate::types::upstream::Upstream;
 
 /// A standby that does not stream, or is not even consistent yet.
 pub(super) struct StalledStandby {
     /// The reason to report while waiting.
     pub(super) reason: Reason,
     pub(super) position: Lsn,
-    pub(super) upstream: Option<NodeName>,
+    pub(super) upstream: Option<Upstream>,
     /// An operator has paused or delayed replay.
     pub(super) paused: bool,
 }
@@ -25,7 +28,7 @@ pub(super) struct StalledStandby {
 pub(super) fn stalled_replication(
     view: View<'_>,
     cluster: &Cluster,
-    leader: &NodeName,
+    feed: &Feed<'_>,
     stalled: StalledStandby,
 ) -> Verdict {
     let StalledStandby { reason: waiting, position, upstream, paused } = stalled;
@@ -33,27 +36,27 @@ pub(super) fn stalled_replication(
     let here = view.memory.following.stall.filter(|stall| stall.position == position);
     let since = here.map_or(now, |stall| stall.since);
     view.memory.following.stall = Some(Stall { position, since });
-    let serves = cluster.members.get(leader).is_some_and(|member| member.is_primary && member.is_running);
+    let serves = feed.primary.is_some();
     let patience = Millis(view.settings.stall_timeout.0 * view.memory.following.patience());
     if now.since(since) < patience || !serves || paused || cluster.settings().pause {
         let young = now.since(since) < view.timing().base_ttl();
         let decision = view.verdict(waiting, vec![]);
         return if young { decision.within(SOON) } else { decision };
     }
-    if upstream.is_some_and(|upstream| upstream != *leader) {
+    if upstream.is_some_and(|upstream| upstream != feed.head) {
         // Try the leader instead of the cascading upstream.
         view.memory.following.relay_suspended_since = Some(now);
         view.memory.following.stall = None;
         return view.verdict(waiting, vec![]);
     }
-    give_up(view, leader, waiting, Reason::GivingUpStreaming { leader: leader.clone() })
+    give_up(view, feed, waiting, Reason::GivingUpStreaming { leader: feed.head.clone() })
 }
 
 /// Postgres runs but does not answer. It may be slow, but if it reports only corruption it will never recover.
 pub(super) fn unresponsive(
     view: View<'_>,
     cluster: &Cluster,
-    leader: &NodeName,
+    feed: &Feed<'_>,
     since: Instant,
     failure: &Failure,
 ) -> Verdict {
@@ -64,12 +67,12 @@ pub(super) fn unresponsive(
     if !is_over || cluster.settings().pause {
         return view.verdict(waiting, vec![]);
     }
-    give_up(view, leader, waiting, Reason::GivingUpUnresponsive { why: why() })
+    give_up(view, feed, waiting, Reason::GivingUpUnresponsive { why: why() })
 }
 
 /// Escalates to the next step, if the leader is reachable.
-fn give_up(view: View<'_>, leader: &NodeName, waiting: Reason, reason: Reason) -> Verdict {
-    match leader_reachability(&view, leader) {
+fn give_up(view: View<'_>, feed: &Feed<'_>, waiting: Reason, reason: Reason) -> Verdict {
+    match leader_reachability(&view, feed) {
         LeaderReachability::Unknown(ask) => view.verdict(waiting, vec![ask]),
         LeaderReachability::No => view.verdict(waiting, vec![]),
         LeaderReachability::Yes => {

@@ -67,7 +67,7 @@ prop_compose! {
             any_name(), (any::<bool>(), any::<bool>(), 1..4_u32, any::<bool>(), any::<bool>()), 0..4),
         switches in 0..3_u32,
     ) -> Cluster {
-        Cluster {
+        Cluster { site: Document::default(),
             epoch: Document {
                 version,
                 ..Document::new(EpochRecord { epoch: Epoch(3), leader: epoch_leader, released }, 0)

@@ -70,7 +70,7 @@ fn a_standby_restarts_only_for_a_permanent_slot_that_the_worker_does_not_synchro
         obs.now = NOW + Millis::from_secs(seconds);
         memory.looked = Some(obs.now);
         obs.last_renewal = None;
-        decide(&settings(), &memory, &obs).actions.contains(&Action::CopySlots(name("peer"), [cdc()].into()))
+        decide(&settings(), &memory, &obs).actions.contains(&Action::CopySlots(name("peer").into(), [cdc()].into()))
     };
     assert_eq!([copies_after(44, true), copies_after(45, true), copies_after(45, false)], [false, true, false]);
 }
@@ -84,7 +84,7 @@ fn a_cascading_standby_keeps_using_copies() {
     };
     let advance = Action::AdvanceSlots([(cdc(), Lsn(950))].into());
     assert_eq!(actions(Slot { synced: false, ..synced() }), [advance, Action::SetSlotSync(false)]);
-    assert_eq!(actions(synced()), [Action::CopySlots(name("peer"), [cdc()].into())]);
+    assert_eq!(actions(synced()), [Action::CopySlots(name("peer").into(), [cdc()].into())]);
 }
 
 #[test]

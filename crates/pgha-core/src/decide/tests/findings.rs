@@ -46,7 +46,7 @@ fn what_keeps_a_standby_from_streaming_is_told_and_only_its_data_is_given_up_for
     Arc::make_mut(cluster).members.insert(name("third"), relay);
     let Postgres::Running(running) = &mut obs.postgres else { unreachable!() };
     let Role::Standby(of) = &mut running.role else { unreachable!() };
-    of.upstream = Some(name("third"));
+    of.upstream = Some(name("third").into());
     let cascading = Settings { replicatefrom: Some(name("third")), ..settings() };
     assert_eq!(decide(&cascading, &memory, &obs).memory.following.relay_suspended_since, Some(obs.now));
 }

@@ -131,7 +131,7 @@ fn standby() -> Postgres {
         replayed: Lsn(1000),
         complete: true,
         streaming: true,
-        upstream: Some(name("peer")),
+        upstream: Some(name("peer").into()),
         attachment: Attachment::Attached,
         slots: Slots::default(),
         checkpoint_pending: false,
@@ -207,6 +207,7 @@ fn cluster(leader: Option<&str>) -> Cluster {
         status: Document::new(Status { optime: Lsn(1000), ..Status::default() }, 7),
         history: Arc::default(),
         restore: Document::default(),
+        site: Document::default(),
     }
 }
 

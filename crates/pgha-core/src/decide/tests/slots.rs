@@ -103,7 +103,7 @@ fn logical_slots_are_copied_once_and_not_again_at_once() {
     // `me` comes before `peer` in the order in which members copy.
     let copied = decide(&settings(), &Memory::default(), &obs);
     let cdc = BTreeSet::from([SlotName::parse("cdc").unwrap()]);
-    assert_eq!(copied.actions, [Action::CopySlots(name("peer"), cdc)]);
+    assert_eq!(copied.actions, [Action::CopySlots(name("peer").into(), cdc)]);
     assert_eq!(decide(&settings(), &copied.memory, &obs).reason.code(), "following");
     obs.now = NOW + Millis::from_secs(30);
     assert_eq!(decide(&settings(), &copied.memory, &obs).reason.code(), "copying_slots");

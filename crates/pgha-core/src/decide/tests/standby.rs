@@ -192,7 +192,7 @@ fn tags_say_where_a_member_streams_from() {
     all.members.insert(name("third"), Member { is_running: true, timeline: Some(Timeline(1)), ..Member::default() });
     let obs = observe(all, standby());
     let decision = decide(&relayed, &Memory::default(), &obs);
-    assert_eq!(decision.actions, [Action::Follow(Some(name("third")))]);
+    assert_eq!(decision.actions, [Action::Follow(Some(name("third").into()))]);
     let alone = Settings { nostream: true, ..settings() };
     assert_eq!(decide(&alone, &Memory::default(), &obs).actions, [Action::Follow(None)]);
     let mut obs = obs;
@@ -358,7 +358,7 @@ fn an_error_of_the_environment_is_told_and_tried_again_and_nothing_else() {
 fn recovery_that_waits_for_wal_that_never_comes_is_given_up() {
     let mut memory = Memory {
         following: StandbyMemory {
-            followed: Some(name("peer")),
+            followed: Some(name("peer").into()),
             attempted_with: Some(name("peer")),
             ..StandbyMemory::default()
         },
@@ -393,7 +393,7 @@ fn a_standby_that_replays_a_backlog_or_delays_replay_is_not_stalled() {
             let mut obs = observe(cluster(Some("peer")), standby());
             let Postgres::Running(running) = &mut obs.postgres else { unreachable!() };
             let Role::Standby(standby) = &mut running.role else { unreachable!() };
-            (standby.streaming, standby.upstream, standby.delayed) = (false, Some(name("peer")), delayed);
+            (standby.streaming, standby.upstream, standby.delayed) = (false, Some(name("peer").into()), delayed);
             (standby.received, standby.replayed) = (Lsn(1000), Lsn(replayed));
             obs.now = now;
             let positions = [(name("peer"), peer_at(1000))].into();

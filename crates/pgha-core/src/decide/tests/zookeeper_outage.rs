@@ -26,7 +26,7 @@ fn without_zookeeper_and_lease_postgres_runs_to_be_read() {
     assert_eq!(decided(&obs).reason, Reason::SilentStarting);
     assert_eq!(decided(&obs).actions, [Action::Start(StartAs::Standby(None))]);
     obs.promise = Some(Promise { to: name("peer"), epoch: Epoch(3), until: NOW + Millis(1) });
-    assert_eq!(decided(&obs).actions, [Action::Start(StartAs::Standby(Some(name("peer"))))]);
+    assert_eq!(decided(&obs).actions, [Action::Start(StartAs::Standby(Some(name("peer").into())))]);
     let mut paused = cluster(Some("peer"));
     paused.config = configured(ClusterSettings { pause: true, ..ClusterSettings::default() });
     let held = decided(&observe(paused, stopped(ControlState::InArchiveRecovery))).memory;

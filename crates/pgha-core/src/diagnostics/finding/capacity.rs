@@ -32,7 +32,7 @@ pub(super) fn exhausted(me: &NodeName, cluster: &Cluster, primary: &Primary, has
 pub(super) fn upstream_exhausted(cluster: &Cluster, observation: &Observation, standby: &Standby) -> Option<Finding> {
     let leader = cluster.leader.as_ref().map(|leader| &leader.name).filter(|_| !standby.streaming)?;
     let answer = observation.peers.as_ref()?.positions.get(leader)?;
-    answer.no_place.then(|| Finding::NoPlace { leader: leader.clone() })
+    answer.no_place.then(|| Finding::NoPlace { leader: leader.clone().into() })
 }
 
 /// Limits that are too low for the members, even without other clients.

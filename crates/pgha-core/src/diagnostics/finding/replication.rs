@@ -25,7 +25,7 @@ pub(super) fn streaming_or_archiving(observation: &Observation) -> Option<Findin
         _ => None,
     };
     let leader = || match &observation.dcs {
-        Dcs::Seen(cluster) => cluster.leader.as_ref().map(|leader| leader.name.clone()),
+        Dcs::Seen(cluster) => cluster.leader.as_ref().map(|leader| leader.name.clone().into()),
         Dcs::Silent { .. } => None,
     };
     let from = upstream.or_else(leader)?;

@@ -5,11 +5,14 @@
 
 use std::fmt;
 
-use crate::observation::{Disk, Origin};
 use crate::types::lsn::{Lsn, Timeline};
 use crate::types::name::{NodeName, SlotName};
 use crate::types::time::Millis;
 use crate::wire::Unreachable;
+use crate::{
+    observation::{Disk, Origin},
+    types::upstream::Upstream,
+};
 
 macro_rules! findings {
     ($($(#[$doc:meta])* $variant:ident $({ $($field:ident: $type:ty),* })? = $code:literal, $text:literal, $advice:literal;)*) => {
@@ -101,7 +104,7 @@ findings! {
     /// Fitness.
     OutsideUnit = "outside_unit", "the postmaster runs outside its systemd unit, as after `pg_ctl restart`: it cannot be frozen, nor stream as a standby", "use `pghactl restart`; a standby is restarted automatically unless the cluster is paused";
     /// Capacity.
-    NoPlace { leader: NodeName } = "no_place", "not streaming: {leader} has no free WAL sender, replication slot or connection", "`pghactl why` shows which limit the upstream has reached; the data on this member is intact";
+    NoPlace { leader: Upstream } = "no_place", "not streaming: {leader} has no free WAL sender, replication slot or connection", "`pghactl why` shows which limit the upstream has reached; the data on this member is intact";
     /// Capacity.
     PlacesShort { setting: &'static str, value: u32, needed: u32 } = "places_short", "the server runs with {setting} = {value}, but the members need {needed}", "restart PostgreSQL with `pghactl restart`, standbys first; reset a lower value from ALTER SYSTEM before that";
     /// Capacity.
@@ -115,9 +118,9 @@ findings! {
     /// Replication.
     ReplayPaused { why: String } = "replay_paused", "WAL replay is paused, so reads on this standby are stale: {why}", "if an operator paused it, run `SELECT pg_wal_replay_resume()`; if a parameter is too low, the agent restarts PostgreSQL unless the cluster is paused";
     /// Replication.
-    StreamRefused { from: NodeName, why: String } = "stream_refused", "cannot stream from {from}: {why}", "check the replication password, `replication_networks`, the network, and the upstream's slots (`pghactl why`); the data here is intact and is not rewound or reinitialized";
+    StreamRefused { from: Upstream, why: String } = "stream_refused", "cannot stream from {from}: {why}", "check the replication password, `replication_networks`, the network, and the upstream's slots (`pghactl why`); the data here is intact and is not rewound or reinitialized";
     /// Replication.
-    StreamBroken { from: NodeName, why: String } = "stream_broken", "cannot continue with the WAL of {from}: {why}", "no action is needed: after five minutes without WAL the agent restarts this member, then tries pg_rewind, then a clone";
+    StreamBroken { from: Upstream, why: String } = "stream_broken", "cannot continue with the WAL of {from}: {why}", "no action is needed: after five minutes without WAL the agent restarts this member, then tries pg_rewind, then a clone";
     /// Settings.
     HeldBack { setting: String, value: String, members: String } = "held_back", "{setting} = {value} is deferred on the primary until {members} run with that value", "run `pghactl restart --cluster --pending`, which restarts the members in the right order";
     /// Archive.

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-use super::ensemble::EnsembleView;
+use super::{ensemble::EnsembleView, site::SiteStatus};
 use crate::lease::renewal::RenewalId;
 use crate::types::lsn::{Lsn, Timeline};
 use crate::types::name::{Epoch, NodeName};
@@ -90,6 +90,9 @@ pub struct PghaStatus {
     /// The most recent disturbances that it rode out, newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub disturbances: Vec<DisturbanceView>,
+    /// The role of its site, if there is another site or a source.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub site: Option<SiteStatus>,
 }
 
 impl PghaStatus {
