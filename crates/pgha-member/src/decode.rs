@@ -313,6 +313,7 @@ fn member_view(member: &wire::Member) -> Member {
         sync_priority: member.tags.sync_priority(),
         replicatefrom: member.tags.replicatefrom().and_then(|name| NodeName::try_from(name).ok()),
         nostream: member.tags.nostream(),
+        zone: member.tags.zone(),
         can_lead: !member.pgha_cannot_lead,
         cannot_start: member.pgha_cannot_start,
         unreachable: member.pgha_unreachable.clone(),

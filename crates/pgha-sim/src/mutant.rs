@@ -27,7 +27,7 @@ use crate::model::pooler::DRAIN_TIMEOUT;
 use crate::model::zookeeper::Damage;
 use crate::scenario::{
     DISTURBANCE_SEEDS, Edit, FITNESS_SEEDS, Fault, Focus, LEADER, POOLER_SEEDS, Planned, RESTORE_SEEDS,
-    SEPARATION_SEEDS, Scenario,
+    SEPARATION_SEEDS, Scenario, ZONE_SEEDS,
 };
 
 /// What is wrong.
@@ -179,6 +179,8 @@ pub enum Mutant {
     OutrunPreferred,
     /// The priority of a standby counts however far it lags.
     PreferLaggingStandby,
+    /// Zones play no part in the choice of synchronous standbys.
+    IgnoreZones,
     /// The timeout of a promotion counts from its start.
     FixedPromotionDeadline,
     /// A promotion never times out.
@@ -295,6 +297,7 @@ impl Mutant {
             | Self::RecordRestoreAlone
             | Self::ServeAbandonedData
             | Self::ReplayAbandonedWal => RESTORE_SEEDS,
+            Self::IgnoreZones => ZONE_SEEDS,
             Self::KeepZookeeperLeader | Self::StepDownWithoutSpare | Self::StepDownWithShortLease => SEPARATION_SEEDS,
             Self::ForceEveryStop
             | Self::CancelEveryStop
@@ -351,6 +354,7 @@ impl Mutant {
             Self::TrustOldSession => has(|fault| matches!(fault, Fault::LoseSharedMemory(_))),
             Self::IgnoreReplayLag => has(|fault| matches!(fault, Fault::DelayReplay(_))),
             Self::TrustStandbyLogins | Self::OutrunPreferred => scenario.calm,
+            Self::IgnoreZones => scenario.zones.is_some(),
             Self::PreferLaggingStandby => matches!(scenario.focus, Some(Focus::LaggingStandby(_))),
             Self::FixedPromotionDeadline | Self::NoPromotionDeadline => scenario.focus == Some(Focus::SlowPromotion),
             Self::IgnoreArchiveConflicts | Self::DiscardConflictingWal | Self::SkipUnarchivedWal => {
@@ -492,6 +496,7 @@ impl Mutant {
                     peer.looked = observation.now;
                 }
             }
+            Self::IgnoreZones => cluster.members.values_mut().for_each(|member| member.zone = None),
             Self::PreferLaggingStandby if cluster.config.is_some() => {
                 let settings = ClusterSettings { maximum_lag_on_failover: u64::MAX, ..cluster.settings().clone() };
                 *cluster.config = Some(settings.into());

@@ -8,6 +8,7 @@ mod mistakes;
 mod plan;
 mod pooler;
 mod restores;
+mod zones;
 
 use std::collections::BTreeMap;
 
@@ -25,6 +26,7 @@ pub use plan::{Edit, FAULTS_OVER, Fault, LEADER, Moment, Planned, Replay, Strike
 pub(crate) use plan::{FIRST_FAULT, HEALING, LAST_FAULT, QUIET};
 pub use pooler::POOLER_SEEDS;
 pub use restores::RESTORE_SEEDS;
+pub use zones::{ZONE_SEEDS, Zones};
 
 use crate::mistake::{self, Mistake};
 use crate::model::postgres::Breakage;
@@ -60,6 +62,8 @@ pub struct Scenario {
     pub clonefrom: Option<usize>,
     /// This member lives on the archive alone.
     pub nostream: Option<usize>,
+    /// The hosts have zones.
+    pub zones: Option<Zones>,
     /// Commits wait until standbys have replayed them.
     pub remote_apply: bool,
     /// A host that is none yet, where one will be started under the name of a member.
@@ -116,6 +120,9 @@ impl Scenario {
         if (DISTURBANCE_SEEDS..SEPARATION_SEEDS).contains(&seed) {
             return if seed % 32 == 31 { drawn.with_late_returns() } else { drawn.with_disturbances() };
         }
+        if (ZONE_SEEDS..2 * ZONE_SEEDS).contains(&seed) {
+            return drawn.with_zones();
+        }
         if seed < RESTORE_SEEDS {
             return drawn;
         }
@@ -151,6 +158,40 @@ impl Scenario {
             late_effects: false,
             has_fit_successor: true,
             faults,
+            ..self
+        }
+    }
+
+    /// Adds zones. Half of these histories keep their faults, and the others lose whole zones.
+    fn with_zones(self) -> Self {
+        let mut rng = fastrand::Rng::with_seed(!self.seed);
+        if rng.bool() && self.allows_more_faults() && !self.is_undisturbed() {
+            return Self { zones: Some(Zones::Two), ..self };
+        }
+        let members = rng.usize(4..=5);
+        let settings = ClusterSettings {
+            synchronous_mode: if rng.bool() { SynchronousMode::On } else { SynchronousMode::Quorum },
+            synchronous_node_count: [1, 1, 2][rng.usize(..3)],
+            early_failover: self.settings.early_failover,
+            failsafe_mode: self.settings.failsafe_mode,
+            ..ClusterSettings::default()
+        };
+        Self {
+            members,
+            settings,
+            timing: Timing::default(),
+            servers: 3,
+            without_watchdog: None,
+            nofailover: None,
+            relay: None,
+            nostream: None,
+            zones: Some(Zones::Three),
+            spare: None,
+            one_link: false,
+            calm: false,
+            focus: None,
+            late_effects: false,
+            faults: zones::episodes(&mut rng, members),
             ..self
         }
     }
@@ -481,6 +522,7 @@ impl Scenario {
             relay: relay.filter(|(member, from)| member != from),
             clonefrom,
             nostream,
+            zones: None,
             remote_apply,
             spare,
             one_link,

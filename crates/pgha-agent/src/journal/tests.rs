@@ -29,6 +29,7 @@ fn settings() -> Settings {
         watchdog_required: false,
         replicatefrom: None,
         nostream: false,
+        zone: None,
         stall_timeout: Millis::from_secs(300),
         freeze_limit: Millis::from_secs(60),
         torn_tail_bytes: 0,

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::diagnostics::suggestion::nearest;
-use crate::types::name::NodeName;
+use crate::types::name::{NodeName, ZoneName};
 use crate::wire::MemberTags;
 
 /// Section `[tags]`: Patroni's tags, with the same meanings, and custom tags.
@@ -52,6 +52,13 @@ impl Tags {
         "sync_priority",
     ];
 
+    /// Adds the tag for the zone. It is not a field, because the inventory shares this type and has the zone as a key of the host.
+    #[must_use]
+    pub fn in_zone(mut self, zone: Option<&ZoneName>) -> Self {
+        self.own.extend(zone.map(|zone| (MemberTags::ZONE.to_owned(), Value::from(zone.as_str()))));
+        self
+    }
+
     /// The first invalid custom tag, and why it is invalid.
     pub fn mistake(&self) -> Option<(&str, String)> {
         let plain = |name: &str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
@@ -61,6 +68,10 @@ impl Tags {
                 None if name.is_empty() || !plain(name) => {
                     "a tag name may contain only letters, digits, `_` and `-`".to_owned()
                 }
+                None if name == MemberTags::ZONE => match value.as_str() {
+                    Some(zone) => ZoneName::try_from(zone).err()?.to_string(),
+                    None => "a zone name must be a string".to_owned(),
+                },
                 None if value.is_string() || value.is_number() || value.is_boolean() => return None,
                 None => "a custom tag must be a string, a number or a boolean".to_owned(),
             };

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::lease::timing::Timing;
-use crate::types::name::NodeName;
+use crate::types::name::{NodeName, ZoneName};
 use crate::types::time::Millis;
 
 /// A member's name, tags and timeouts.
@@ -23,6 +23,9 @@ pub struct Settings {
     pub replicatefrom: Option<NodeName>,
     /// Tag `nostream`: replay only from the archive.
     pub nostream: bool,
+    /// Tag `pgha_zone`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<ZoneName>,
     /// A standby that receives no WAL from a reachable leader for this long is stalled.
     pub stall_timeout: Millis,
     /// A partly received record is not visible after a restart. A member's WAL may therefore end this many bytes before

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::history::History;
 use super::primary::{Primary, Sender};
 use super::slots::Slots;
-use crate::types::name::{Epoch, NodeName, SlotName, StreamName};
+use crate::types::name::{Epoch, NodeName, SlotName, StreamName, ZoneName};
 use crate::types::time::Instant;
 use crate::wire::{
     ClusterConfig, ClusterSettings, Document, EpochRecord, FailoverRequest, FailsafeRecord, Initialize, PermanentSlot,
@@ -207,6 +207,9 @@ pub struct Member {
     pub replicatefrom: Option<NodeName>,
     /// Tag `nostream`: it lives on the archive alone.
     pub nostream: bool,
+    /// Tag `pgha_zone`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub zone: Option<ZoneName>,
     /// Nothing about it keeps it from leading: no tag, no broken disk, no missing watchdog.
     pub can_lead: bool,
     /// Its Postgres could not be started again.
@@ -246,6 +249,7 @@ impl Default for Member {
             sync_priority: 1,
             replicatefrom: None,
             nostream: false,
+            zone: None,
             can_lead: true,
             cannot_start: false,
             unreachable: BTreeMap::new(),
@@ -264,6 +268,11 @@ impl Member {
     /// Whether it may be chosen as the next primary. One that merely cannot be restarted still takes over from a lost primary.
     pub fn is_fit(&self) -> bool {
         self.can_lead && !self.cannot_start
+    }
+
+    /// Whether it is known to be in another zone than this one.
+    pub fn is_outside(&self, zone: Option<&ZoneName>) -> bool {
+        self.zone.as_ref().zip(zone).is_some_and(|(own, other)| own != other)
     }
 
     /// The connection of its standby to a primary, if it streams.

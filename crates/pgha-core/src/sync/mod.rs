@@ -26,6 +26,7 @@ mod selection;
 mod tests;
 mod transition;
 mod voters;
+pub(crate) mod zones;
 
 pub use fitness::{Fitness, UnfitStandbys};
 pub use lag::LaggingStandbys;

@@ -4,8 +4,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::fitness::Fitness;
+use super::zones::is_confined;
 use crate::observation::{Member, Primary, Sender};
-use crate::types::name::{NodeName, StreamName};
+use crate::types::name::{NodeName, StreamName, ZoneName};
 use crate::wire::{ClusterSettings, SyncRecord, SynchronousMode};
 
 /// What the primary has observed of its standbys over time.
@@ -13,10 +14,12 @@ use crate::wire::{ClusterSettings, SyncRecord, SynchronousMode};
 pub struct StandbyHealth {
     /// These are connected but confirm nothing, or must make way for the candidate of a switchover.
     pub stalled: BTreeSet<NodeName>,
-    /// The priorities of these do not count; see [`LaggingStandbys`](super::LaggingStandbys).
+    /// The priorities and zones of these do not count; see [`LaggingStandbys`](super::LaggingStandbys).
     pub lagging: BTreeSet<NodeName>,
     /// These make way for fitter ones. They stay if there are none, because they still protect commits.
     pub unfit: BTreeMap<NodeName, Fitness>,
+    /// The primary's zone: the standbys in it may fail together with the primary.
+    pub zone: Option<ZoneName>,
 }
 
 /// A member's standby that streams.
@@ -34,6 +37,8 @@ pub(super) fn priority(member: &Member) -> (u32, u32) {
 /// The standbys that should be synchronous. The criteria, in order: it makes progress; it may be promoted; its fitness;
 /// its priority; it is listed in `sync`; commits already wait for it and it hardly lags; it has the most WAL. Without the last
 /// but one, two equal standbys would take turns.
+///
+/// With zones, the first place goes to the best standby in another zone, unless it loses on one of the first three criteria.
 ///
 /// Lag is measured at the position that `synchronous_commit` waits for. Whether a standby has flushed a commit is a separate
 /// question, which `sync` answers.
@@ -89,6 +94,26 @@ pub(super) fn select<'a>(
         ranked.retain(|(_, standby)| best.ahead_of(position(standby.sender)) <= most);
     }
     ranked.sort_by_key(|(order, _)| *order);
+    let zone = health.zone.as_ref();
+    let is_outside = |name: &NodeName| members.get(name).is_some_and(|member| member.is_outside(zone));
+    // Recent trouble delays the move to another zone, but is no reason to leave it.
+    let is_steady = |name: &NodeName| {
+        let is_relied_on = record.standbys.contains(name) && !is_confined(zone, record, members);
+        is_relied_on || !(health.lagging.contains(name) || fitness(name) == Fitness::Recovering)
+    };
+    let mut grades =
+        ranked.iter().map(|&(((stalls, barred, fitness, ..), _, name), _)| ((stalls, barred, fitness), name));
+    let best_grade = grades.clone().next().map(|(grade, _)| grade);
+    let outside = grades.position(|(grade, name)| Some(grade) == best_grade && is_outside(name) && is_steady(name));
+    if let Some(place) = outside {
+        ranked[..=place].rotate_right(1);
+        // Too few remain in the primary's zone to confirm a commit on their own, also in quorum mode.
+        let mut inside = 0;
+        ranked.retain(|&((_, _, name), _)| {
+            inside += usize::from(!is_outside(name));
+            is_outside(name) || inside < settings.synchronous_node_count
+        });
+    }
     // If too few make progress, commits wait only for those, as they do when a standby is lost.
     let progressing = ranked.iter().filter(|(((stalls, ..), ..), _)| !stalls).count();
     if (1..settings.synchronous_node_count).contains(&progressing) {

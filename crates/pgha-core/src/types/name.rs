@@ -82,6 +82,11 @@ name!(
     NodeName,
     "node name"
 );
+name!(
+    /// The name of a zone: hosts that can fail together.
+    ZoneName,
+    "zone name"
+);
 
 impl NodeName {
     /// The replication slot that this member uses on the node it streams from.

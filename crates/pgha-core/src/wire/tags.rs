@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::codec;
+use crate::types::name::ZoneName;
 
 /// A member's tags; those that pgha does not know are kept.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -11,6 +12,9 @@ use super::codec;
 pub struct MemberTags(pub Map<String, Value>);
 
 impl MemberTags {
+    /// The tag for the member's zone. Clusters may already have a custom tag `zone`, which must stay without effect.
+    pub const ZONE: &str = "pgha_zone";
+
     /// Whether there are none, so that the key is left out.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
@@ -62,6 +66,11 @@ impl MemberTags {
     /// The member that it streams from in place of the leader.
     pub fn replicatefrom(&self) -> Option<&str> {
         self.0.get("replicatefrom").and_then(Value::as_str)
+    }
+
+    /// The zone of its host.
+    pub fn zone(&self) -> Option<ZoneName> {
+        ZoneName::try_from(self.0.get(Self::ZONE)?.as_str()?).ok()
     }
 
     fn flag(&self, name: &str) -> Option<bool> {

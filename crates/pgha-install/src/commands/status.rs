@@ -93,7 +93,8 @@ fn current_tests(cluster: &Cluster, results: impl IntoIterator<Item = TestResult
 impl HostStatus {
     /// `facts` is `None` for an unreachable host.
     fn of(cluster: &Cluster, host: &Host, facts: Option<&Facts>, plan: Option<&HostPlan>) -> Self {
-        let mut status = Self { host: host.name.to_string(), answers: facts.is_some(), ..Self::default() };
+        let zone = host.zone.as_ref().map(ToString::to_string);
+        let mut status = Self { host: host.name.to_string(), zone, answers: facts.is_some(), ..Self::default() };
         let mut roles = registry::ALL.to_vec();
         roles.retain(|role| cluster.hosts.iter().any(|host| role.runs_on(cluster, host)));
         roles.sort_by_key(|role| role.own_role());

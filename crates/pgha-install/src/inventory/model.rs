@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use pgha_core::config::{Clear, Tags, VerifyClient, WatchdogMode};
 use pgha_core::lease::timing::{Profile, Timing};
 use pgha_core::postgres::version::PgVersion;
-use pgha_core::types::name::{ClusterName, NodeName};
+use pgha_core::types::name::{ClusterName, NodeName, ZoneName};
 use pgha_core::types::time::Millis;
 
 use super::backups::{Backups, S3};
@@ -178,6 +178,8 @@ pub struct Host {
     pub cluster_address: String,
     /// What runs on it.
     pub roles: BTreeSet<Role>,
+    /// Its zone. Either all hosts have one, or none.
+    pub zone: Option<ZoneName>,
     /// How to log in.
     pub ssh: Login,
     /// The member's tags, such as `nofailover`.

@@ -303,6 +303,8 @@ pub struct HostSection {
     pub cluster_address: Option<Spanned<String>>,
     /// What runs on the host.
     pub roles: Spanned<Vec<Spanned<Role>>>,
+    /// The zone of the host, such as its availability zone. Set it on all hosts or on none.
+    pub zone: Option<Spanned<String>>,
     /// SSH settings of this host alone.
     #[serde(default)]
     pub ssh: SshSection,

@@ -14,7 +14,10 @@ use super::restore::{self, SideCopy};
 pub struct HostStatus {
     /// The host's name.
     pub host: String,
-    /// Whether the host is reachable. If not, the other fields are empty.
+    /// Its zone in the inventory.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
+    /// Whether the host is reachable. If not, the following fields are empty.
     pub answers: bool,
     /// The state of each role that has one, by column name; `None` if the host lacks the role.
     #[serde(flatten)]
@@ -107,7 +110,9 @@ pub fn table(hosts: &[HostStatus]) -> String {
 
 fn headings(host: &HostStatus) -> Vec<String> {
     let (states, versions) = (host.states.keys().copied(), host.versions.keys().copied());
-    let names = ["host"].into_iter().chain(states).chain(["services", "inventory", "certificates"]).chain(versions);
+    let zone = host.zone.is_some().then_some("zone");
+    let names =
+        ["host"].into_iter().chain(zone).chain(states).chain(["services", "inventory", "certificates"]).chain(versions);
     names.map(str::to_uppercase).collect()
 }
 
@@ -125,6 +130,7 @@ fn row(host: &HostStatus) -> Vec<String> {
     };
     let until = host.certified_until.as_ref().map(|day| format!("until {day}"));
     let mut row = vec![host.host.clone()];
+    row.extend(host.zone.clone());
     row.extend(host.states.values().map(|state| cell(*state)));
     row.extend([services, cell(Some(&differences)), cell(until.as_deref())]);
     row.extend(host.versions.values().map(|version| cell(version.as_deref())));

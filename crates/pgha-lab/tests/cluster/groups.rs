@@ -15,7 +15,7 @@ use crate::sections::{Group, Section};
 use crate::site::Site;
 use crate::{
     addresses, archive, bad_input, control_node, disturbances, ensemble, install, intruder, life, neighbors, package,
-    passwords, pooler, recover, recovery, repository, restore, rollout, rough, tls, upgrade,
+    passwords, pooler, recover, recovery, repository, restore, rollout, rough, tls, upgrade, zones,
 };
 
 const INSTALL: &str = "install";
@@ -65,6 +65,17 @@ pub(crate) fn fitness() -> Group {
     sections.push(Section::new("reverted-snapshot", operator::reverted_snapshot));
     let sections = sections.into_iter().map(|section| section.after(INSTALL).undone_by(defects::repair_all));
     Group::new([Section::new(INSTALL, defects::install)].into_iter().chain(sections).collect())
+}
+
+pub(crate) fn zones() -> Group {
+    Group::new(vec![
+        Section::new("zone-warnings", zones::warnings),
+        Section::new(INSTALL, zones::install),
+        Section::new("zone-standby", zones::standby).after(INSTALL),
+        Section::new("zone-power-loss", zones::power_loss).after(INSTALL),
+        Section::new("zone-restart", zones::restart).after(INSTALL),
+    ])
+    .fail_fast()
 }
 
 pub(crate) fn neighbors() -> Group {
@@ -377,6 +388,7 @@ fn each_section_can_be_selected() {
         faults,
         disturbances,
         fitness,
+        zones,
         neighbors,
         install,
         lifecycle,

@@ -32,6 +32,7 @@ mod sections;
 mod site;
 mod tls;
 mod upgrade;
+mod zones;
 
 use anyhow::Result;
 
@@ -57,6 +58,12 @@ fn group_disturbances() -> Result<()> {
 #[ignore = "needs root: cargo xtask test --long fitness"]
 fn group_fitness() -> Result<()> {
     groups::fitness().run()
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test --long zones"]
+fn group_zones() -> Result<()> {
+    groups::zones().run()
 }
 
 #[test]

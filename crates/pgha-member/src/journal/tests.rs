@@ -56,6 +56,7 @@ fn head() -> Head {
         watchdog_required: true,
         replicatefrom: Some(name("db-2")),
         nostream: true,
+        zone: None,
         stall_timeout: Millis(1500),
         freeze_limit: Millis(60_000),
         torn_tail_bytes: 16 << 20,

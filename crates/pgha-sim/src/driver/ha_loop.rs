@@ -50,6 +50,7 @@ impl World {
             watchdog_required: self.scenario.without_watchdog.is_some(),
             replicatefrom: self.scenario.relayed(member).map(|relay| self.names[relay].clone()),
             nostream: self.scenario.nostream == Some(member),
+            zone: self.scenario.zones.and_then(|zones| zones.of(member).try_into().ok()),
         };
         let clock = self.clock(host);
         let host_state = &mut self.hosts[host];
@@ -404,7 +405,7 @@ impl World {
             ..Tags::default()
         };
         let mut member = wire::Member {
-            tags: standing.tags(&tags),
+            tags: standing.tags(&tags.in_zone(settings.zone.as_ref())),
             pgha_stream: stream,
             pgha_knows_restore: true,
             ..wire::Member::at("postgres://host/", "http://host/")

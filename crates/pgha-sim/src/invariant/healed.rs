@@ -4,7 +4,7 @@
 
 use pgha_core::wire::SynchronousMode;
 
-use super::{archiving, drain, member_slots, permanent_slots, restore, zookeeper_leader};
+use super::{archiving, drain, member_slots, permanent_slots, restore, zones, zookeeper_leader};
 use crate::event::Event;
 use crate::model::postgres::{Life, Server};
 use crate::scenario::HEALING;
@@ -43,6 +43,7 @@ impl World {
         self.unserved(false)
             .or_else(|| permanent_slots::problem(self, leader?))
             .or_else(|| member_slots::problem(self))
+            .or_else(|| zones::problem(self))
             .or_else(|| archiving::problem(self))
             .or_else(|| zookeeper_leader::problem(self))
             .or_else(|| restore::problem(self))
@@ -95,8 +96,10 @@ impl World {
         let others = (self.scenario.members - 1 - usize::from(from_archive.is_some())).saturating_sub(standing);
         let wanted = match settings.synchronous_mode {
             SynchronousMode::Off => 0,
-            SynchronousMode::On => settings.synchronous_node_count.min(others.saturating_sub(relayed)),
-            SynchronousMode::Quorum => others.saturating_sub(relayed),
+            SynchronousMode::Quorum if self.scenario.zones.is_none() => others.saturating_sub(relayed),
+            SynchronousMode::On | SynchronousMode::Quorum => {
+                settings.synchronous_node_count.min(others.saturating_sub(relayed))
+            }
         };
         if tree.cluster.sync.standbys.len() < wanted {
             return Some("not enough standbys are synchronous".to_owned());

@@ -34,4 +34,5 @@ pub mod timeline;
 pub mod undisturbed;
 pub mod valid_lease;
 pub mod wal_retained;
+pub mod zones;
 pub mod zookeeper_leader;

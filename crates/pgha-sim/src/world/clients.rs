@@ -50,6 +50,7 @@ impl World {
         invariant::one_primary::check(self);
         invariant::logins::check_repaired(self);
         invariant::fit_successor::check(self);
+        invariant::zones::check(self);
         self.pooled_client();
         let again = self.between(300, 1100);
         self.later(again, Event::Client(client));

@@ -34,6 +34,8 @@ pub(super) enum Group {
     Disturbances,
     /// A successor that cannot be promoted, restarted or reached; a reverted snapshot
     Fitness,
+    /// The synchronous standby in another zone, and the power loss of the primary's whole zone
+    Zones,
     /// Faults and routine administration of the services beside pgha
     Neighbors,
     /// Invalid input, installation, rolling changes, a killed installer
@@ -163,6 +165,7 @@ impl Group {
             Self::Faults
             | Self::Disturbances
             | Self::Fitness
+            | Self::Zones
             | Self::Neighbors
             | Self::Install
             | Self::Lifecycle
@@ -211,6 +214,7 @@ impl Group {
             Self::Faults
             | Self::Disturbances
             | Self::Fitness
+            | Self::Zones
             | Self::Neighbors
             | Self::Install
             | Self::Lifecycle

@@ -197,7 +197,13 @@ fn fit(view: &View<'_>, cluster: &Cluster, primary: &Primary, name: &NodeName) -
     } else if member.cannot_start && cluster.failover.leader.is_some() && !cluster.failover.force {
         Err(format!("{name} could not restart PostgreSQL; `pghactl why {name}` shows why"))
     } else if synchronous && !cluster.sync.standbys.contains(name) {
-        Err(format!("{name} is not a synchronous standby"))
+        Err(match member.zone.as_ref().filter(|_| member.zone == view.settings.zone && !member.nosync) {
+            Some(zone) => format!(
+                "{name} is not a synchronous standby: it shares zone {zone} with the primary, and other zones go first; \
+                 switch over to another zone, or raise synchronous_node_count until {name} is synchronous"
+            ),
+            None => format!("{name} is not a synchronous standby"),
+        })
     } else if synchronous && !has_votes(view, cluster) {
         Err(format!("{} other standbys must be running to vote for {name}", cluster.sync.quorum))
     } else if member.sender_in(primary).is_none() {

@@ -44,7 +44,8 @@ pub(super) fn housekeeping(
     let mut stalled = view.stalled();
     stalled.extend(view.memory.leading.catch_up.iter().flat_map(|wait| wait.replace.iter().cloned()));
     let leading = &view.memory.leading;
-    let health = StandbyHealth { stalled, lagging: leading.lagging.names(), unfit: leading.unfit.counted() };
+    let zone = view.settings.zone.clone();
+    let health = StandbyHealth { stalled, lagging: leading.lagging.names(), unfit: leading.unfit.counted(), zone };
     let barrier = std::mem::take(&mut view.memory.leading.sync_barrier);
     let (step, barrier) = sync::step(view.me(), settings, &cluster.sync, primary, &cluster.members, &health, barrier);
     view.memory.leading.sync_barrier = barrier;

@@ -12,7 +12,7 @@ use crate::decide::settings::Settings;
 use crate::decide::stall::Stall;
 use crate::lease::timing::{TOLERATED_DISTURBANCE, Timing};
 use crate::observation::{Cluster, Dcs, Freezer, Observation, Postgres, Primary, Sender};
-use crate::sync::{LaggingStandbys, SyncBarrier, UnfitStandbys};
+use crate::sync::{LaggingStandbys, SyncBarrier, UnfitStandbys, zones};
 use crate::types::lsn::Lsn;
 use crate::types::name::{NodeName, StreamName};
 use crate::types::time::{Instant, Millis};
@@ -63,6 +63,9 @@ pub struct LeaderMemory {
     /// Standbys that should not be synchronous.
     #[serde(skip_serializing_if = "UnfitStandbys::is_empty")]
     pub unfit: UnfitStandbys,
+    /// Since when commits need no standby outside the primary's zone.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub confined_since: Option<Instant>,
     /// What this leader needs to pass the lock on if it cannot serve.
     #[serde(skip_serializing_if = "SuccessionMemory::is_empty")]
     pub succession: SuccessionMemory,
@@ -92,8 +95,8 @@ impl LeaderMemory {
         let last = self.written.map(|(flushed, _)| flushed);
         self.written = primary.map(|primary| (primary.flushed, last.is_some_and(|last| last != primary.flushed)));
         match (primary, &obs.dcs) {
-            (None, _) => (self.unconfirmed, self.lagging, self.unfit) = Default::default(),
-            (Some(primary), Dcs::Seen(cluster)) => self.learn_senders(primary, cluster, obs.now),
+            (None, _) => (self.unconfirmed, self.lagging, self.unfit, self.confined_since) = Default::default(),
+            (Some(primary), Dcs::Seen(cluster)) => self.learn_senders(settings, primary, cluster, obs.now),
             // One failed link can cut the primary off from its standby and its ZooKeeper server at once. Until
             // ZooKeeper is reachable again, a standby is identified by its `application_name` alone.
             (Some(primary), Dcs::Silent { .. }) => {
@@ -145,9 +148,14 @@ impl LeaderMemory {
     }
 
     /// Records the progress of the standbys.
-    fn learn_senders(&mut self, primary: &Primary, cluster: &Cluster, now: Instant) {
+    fn learn_senders(&mut self, settings: &Settings, primary: &Primary, cluster: &Cluster, now: Instant) {
         self.unconfirmed = unconfirmed(&self.unconfirmed, primary, |sender| cluster.standby_at(sender).cloned(), now);
-        self.lagging.update(cluster, primary, now);
+        let (zone, stalls) = (settings.zone.as_ref(), &self.unconfirmed);
+        let is_stalled =
+            |name: &NodeName| stalls.get(name).is_some_and(|it| now.since(it.since) >= settings.timing.heartbeat);
+        self.lagging.update(cluster, primary, zone, is_stalled, now);
+        let is_confined = zones::is_confined(zone, &cluster.sync, &cluster.members);
+        self.confined_since = is_confined.then(|| self.confined_since.unwrap_or(now));
         self.unfit.update(cluster, now);
         let strangers = primary.senders.iter().filter(|sender| cluster.standby_at(sender).is_none());
         let since = |name: &String| self.strangers.get(name).copied().unwrap_or(now);

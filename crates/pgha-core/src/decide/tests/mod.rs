@@ -18,6 +18,7 @@ mod slots;
 mod standby;
 mod switchover_readiness;
 mod sync;
+mod zones;
 mod zookeeper_leader;
 mod zookeeper_outage;
 
@@ -80,6 +81,7 @@ fn settings() -> Settings {
         watchdog_required: false,
         replicatefrom: None,
         nostream: false,
+        zone: None,
         stall_timeout: Millis::from_secs(30),
         freeze_limit: Millis(0),
         torn_tail_bytes: 16,

@@ -44,6 +44,7 @@ pub fn findings(of: &Settings, memory: &Memory, observation: &Observation) -> BT
                 found.extend(stray.map(|timeline| Finding::StrayTimeline { timeline }));
                 found.extend(slots::lost(cluster, primary));
                 found.extend(replication::duplicate_names(memory, observation.now, cluster, primary));
+                found.extend(replication::confined_commits(of, memory, observation.now));
                 found.extend(replication::stalled_sync_standbys(memory, observation.now, cluster));
                 found
                     .extend(observation.places.iter().flat_map(|it| capacity::exhausted(&of.me, cluster, primary, it)));

@@ -1,7 +1,7 @@
 //! Findings about streaming replication, synchronous standbys and WAL archiving.
 
 use super::table::Finding;
-use crate::decide::Memory;
+use crate::decide::{Memory, Settings};
 use crate::diagnostics::failure::{Class, Failure};
 use crate::observation::{Cluster, Dcs, Failing, Observation, Postgres, Primary, Role};
 use crate::types::name::{NodeName, StreamName};
@@ -58,6 +58,15 @@ pub(super) fn duplicate_names<'a>(
         let client = sender.client.clone().unwrap_or_else(|| "this host".to_owned());
         Some(Finding::Namesake { member, client })
     })
+}
+
+/// Within this time a standby in another zone restarts and becomes synchronous again.
+const ZONE_TOLERANCE: Millis = Millis::from_secs(30);
+
+/// Commits that are protected only within the primary's zone.
+pub(super) fn confined_commits(of: &Settings, memory: &Memory, now: Instant) -> Option<Finding> {
+    let (since, zone) = (memory.leading.confined_since?, of.zone.clone()?);
+    (now.since(since) >= ZONE_TOLERANCE).then_some(Finding::CommitsInOneZone { zone })
 }
 
 /// A shorter disk or network stall delays commits, but is not a persistent problem.

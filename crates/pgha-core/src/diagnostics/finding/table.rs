@@ -6,7 +6,7 @@
 use std::fmt;
 
 use crate::types::lsn::{Lsn, Timeline};
-use crate::types::name::{NodeName, SlotName};
+use crate::types::name::{NodeName, SlotName, ZoneName};
 use crate::types::time::Millis;
 use crate::wire::Unreachable;
 use crate::{
@@ -205,6 +205,8 @@ findings! {
     ConfigurationWaits { keys: String } = "configuration_waits", "changes of {keys} in agent.toml need a restart of the agent", "run `systemctl restart pgha-agent`; PostgreSQL keeps running";
     /// Configuration.
     ConfigurationRefused { why: String } = "configuration_refused", "agent.toml is invalid, and the agent keeps its previous configuration: {why}", "correct the file, then run `systemctl reload pgha-agent`; the agent would not start with this one";
+    /// Replication.
+    CommitsInOneZone { zone: ZoneName } = "commits_in_one_zone", "commits wait for no standby outside the primary's zone, {zone}: the loss of that zone could lose commits, and would need a manual failover", "check with `pghactl list` and `pghactl why` that a standby in another zone streams from the primary, does not lag, can be promoted and is not tagged nosync";
     /// Replication.
     ConfirmsNothing { member: NodeName } = "confirms_nothing", "commits are waiting for {member}, which is connected but does not confirm WAL", "check that member's disk and network; with synchronous_commit = remote_apply, check whether its replay is paused (`SELECT pg_wal_replay_resume()`)";
 

@@ -7,7 +7,7 @@ use std::ops::Range;
 use pgha_core::types::name::NodeName;
 use toml::Spanned;
 
-use super::ssh;
+use super::{ssh, zones};
 use crate::inventory::model::Host;
 use crate::inventory::problem::Problems;
 use crate::inventory::role::Role;
@@ -89,6 +89,7 @@ pub(super) fn hosts(inventory: &Inventory, ssh_config: Lookup<'_>, problems: &mu
             );
         }
         let roles = roles(section, problems);
+        let zone = zones::zone(inventory, section, problems);
         match NodeName::try_from(name.as_str()) {
             Ok(node) => hosts.push(Host {
                 name: node,
@@ -97,7 +98,8 @@ pub(super) fn hosts(inventory: &Inventory, ssh_config: Lookup<'_>, problems: &mu
                 address,
                 roles,
                 ssh: login,
-                tags: section.tags.clone(),
+                tags: section.tags.clone().in_zone(zone.as_ref()),
+                zone,
             }),
             Err(error) => {
                 problems.at(section.name.span(), "invalid host name", "this name", error.to_string());

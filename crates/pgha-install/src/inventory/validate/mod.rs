@@ -18,6 +18,7 @@ mod ssh;
 mod topology;
 mod values;
 mod virtual_ip;
+mod zones;
 
 use super::model::Cluster;
 use super::problem::{Problem, Problems};
@@ -41,6 +42,7 @@ pub(super) fn validate(inventory: &Inventory, ssh_config: Lookup<'_>) -> Result<
     let mut remarks = topology::remarks(&hosts);
     let virtual_ip = virtual_ip::virtual_ip(&inventory.haproxy, &hosts, &mut remarks, &mut problems);
     let archive = archive::archive(inventory, &mut problems);
+    remarks.extend(zones::remarks(&hosts, archive.as_ref()));
     let clone_source = clone::source(inventory, archive.as_ref(), &hosts, &mut problems);
     ports::conflicts(inventory, port, &haproxy, pooler.as_ref(), archive.as_ref(), &mut problems);
     let watchdog_device = cluster::watchdog_device(&inventory.cluster, &mut problems);

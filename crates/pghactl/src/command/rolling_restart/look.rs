@@ -84,6 +84,7 @@ fn described(member: &MemberView, answer: &Result<Answer, String>) -> Member {
         state: member.state.clone(),
         is_streamed_to: !member.tags.nostream(),
         may_be_synchronous: !member.tags.nosync() && !member.tags.nostream(),
+        zone: member.tags.zone(),
         lag: received.zip(replayed).map(|(received, replayed)| received.max(replayed)),
         failover_priority: (!member.tags.nofailover()).then(|| member.tags.failover_priority()),
         report: answer.as_ref().map(reported).map_err(Clone::clone),

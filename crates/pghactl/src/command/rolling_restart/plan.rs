@@ -6,6 +6,8 @@
 
 use std::collections::BTreeMap;
 
+use pgha_core::types::name::ZoneName;
+
 use super::trouble::Trouble;
 
 /// A standby that is no further behind (bytes) is near its primary: one WAL segment.
@@ -34,6 +36,7 @@ pub(super) struct Member {
     pub(super) is_streamed_to: bool,
     /// Commits may wait for it.
     pub(super) may_be_synchronous: bool,
+    pub(super) zone: Option<ZoneName>,
     /// How far a standby is behind, in bytes, in what it has received or replayed.
     pub(super) lag: Option<u64>,
     /// Among equals the greater one is promoted; `None`: it never is.
@@ -120,6 +123,7 @@ pub(super) struct Plan {
 struct Begin {
     primary: String,
     synchronous_standbys: usize,
+    spanned_zones: bool,
     /// When the Postgres of each member was started.
     started: BTreeMap<String, Option<String>>,
 }
@@ -135,6 +139,16 @@ impl View {
 
     fn standbys(&self) -> impl Iterator<Item = &Member> {
         self.members.iter().filter(|member| member.role != Role::Primary)
+    }
+
+    /// Whether the member is in another zone than the primary.
+    fn is_outside(&self, member: &Member) -> bool {
+        let home = self.primary().and_then(|primary| primary.zone.as_ref());
+        home.zip(member.zone.as_ref()).is_some_and(|(home, zone)| home != zone)
+    }
+
+    fn spans_zones(&self) -> bool {
+        self.standbys().any(|standby| standby.role == Role::Synchronous && self.is_outside(standby))
     }
 
     fn synchronous_standbys(&self) -> usize {
@@ -192,6 +206,7 @@ impl Plan {
         self.began_with = view.primary().map(|primary| Begin {
             primary: primary.name.clone(),
             synchronous_standbys: view.synchronous_standbys(),
+            spanned_zones: view.spans_zones(),
             started: view.members.iter().map(|member| (member.name.clone(), member.started())).collect(),
         });
     }
@@ -275,7 +290,13 @@ impl Plan {
         troubles.extend(view.members.iter().filter_map(|member| self.trouble_of(member)));
         if view.synchronous_mode {
             // After a switchover commits may wait for fewer: the tags of the former primary count as well.
-            let possible = view.standbys().filter(|standby| standby.may_be_synchronous).count();
+            let eligible = || view.standbys().filter(|standby| standby.may_be_synchronous);
+            // So does the new primary's zone, whose standbys quorum mode leaves out.
+            let outside = eligible().filter(|it| view.is_outside(it) && it.failover_priority.is_some()).count();
+            let possible = if outside > 0 { outside } else { eligible().count() };
+            if outside > 0 && !view.spans_zones() && self.began_with.as_ref().is_some_and(|it| it.spanned_zones) {
+                troubles.push(Trouble::OneZone);
+            }
             let needed = self.began_with.as_ref().map_or(1, |begin| begin.synchronous_standbys).min(possible);
             let there = view.synchronous_standbys();
             if there < needed {
@@ -360,7 +381,10 @@ fn successor(view: &View) -> Option<&Member> {
         let can_lead = standby.report.as_ref().is_ok_and(|report| report.can_lead);
         can_lead && standby.failover_priority.is_some() && (!view.synchronous_mode || standby.role == Role::Synchronous)
     });
-    able.max_by_key(|standby| (standby.failover_priority, std::cmp::Reverse((standby.lag, &standby.name))))
+    // One in the primary's zone may be about to lose the synchronous role.
+    able.max_by_key(|standby| {
+        (view.is_outside(standby), standby.failover_priority, std::cmp::Reverse((standby.lag, &standby.name)))
+    })
 }
 
 #[cfg(test)]

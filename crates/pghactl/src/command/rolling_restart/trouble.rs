@@ -31,6 +31,8 @@ pub(super) enum Trouble {
     FarBehind { member: String, bytes: Option<u64> },
     /// Commits wait for fewer standbys than they should.
     TooFewSynchronous { there: usize, needed: usize },
+    /// The synchronous role has not returned to another zone than the primary's.
+    OneZone,
     /// A setting waits for a restart though there was one.
     PendingAgain { member: String },
     /// Looks do not agree on what is to be done.
@@ -86,6 +88,7 @@ impl fmt::Display for Trouble {
             Self::TooFewSynchronous { there, needed } => {
                 write!(f, "the cluster has {there} synchronous standbys instead of {needed}")
             }
+            Self::OneZone => f.write_str("no standby outside the primary's zone is synchronous yet"),
             Self::PendingAgain { member } => write!(
                 f,
                 "{member} still has a pending restart after it was restarted: \

@@ -72,6 +72,7 @@ impl Cluster {
             state: if at == self.primary { "running" } else { "streaming" }.to_owned(),
             is_streamed_to: true,
             may_be_synchronous: true,
+            zone: None,
             lag: Some(0),
             failover_priority: host.priority,
             report: Ok(Report {
@@ -297,6 +298,23 @@ fn commits_may_wait_for_fewer_where_tags_say_so() {
     let mut after = it.view();
     (after.members[0].role, after.members[0].may_be_synchronous) = (Role::Asynchronous, false);
     assert!(matches!(plan.next_step(&after), Step::Restart { .. }), "{:?}", plan.next_step(&after));
+}
+
+#[test]
+fn with_zones_the_run_waits_for_a_synchronous_standby_in_another_zone() {
+    let view = |roles: [Role; 3]| {
+        let mut view = cluster(3, [5, 5], [5, 5]).view();
+        for ((member, role), zone) in view.members.iter_mut().zip(roles).zip(["a", "a", "b"]) {
+            (member.role, member.zone) = (role, zone.try_into().ok());
+        }
+        view
+    };
+    let both = view([Role::Primary, Role::Synchronous, Role::Synchronous]);
+    let mut plan = Plan::new(false);
+    plan.begin(&both);
+    assert_eq!(successor(&both).unwrap().name, "2");
+    assert_eq!(plan.troubles(&view([Role::Primary, Role::Synchronous, Role::Asynchronous])), [Trouble::OneZone]);
+    assert_eq!(plan.troubles(&view([Role::Primary, Role::Asynchronous, Role::Synchronous])), []);
 }
 
 #[test]
