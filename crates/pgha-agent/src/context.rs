@@ -80,7 +80,7 @@ impl Context {
             secrets: secrets.clone(),
             certificates,
         });
-        let conf = ConfigFiles::new(config.clone(), reloadable.clone())?;
+        let conf = ConfigFiles::new(config.clone(), file, reloadable.clone())?;
         conf.write_passfile(&secrets).with_context(|| format!("cannot write {}", conf.passfile().display()))?;
         let data_dir_history = HistoryFile::open(&config.state_dir)?;
         let promises = Promises::open(&config.run_dir)

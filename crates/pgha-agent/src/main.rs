@@ -18,6 +18,7 @@ mod quarantine;
 mod released;
 mod rest;
 mod restore;
+mod site;
 mod system;
 
 use std::path::PathBuf;
@@ -29,7 +30,7 @@ use clap::{Parser, Subcommand};
 use pgha_core::config::{Config, Supervisor};
 use pgha_host::{clock, heartbeat, program};
 
-use crate::archive::directory;
+use crate::archive::{directory, other_site};
 use crate::context::Context;
 use crate::system::fd_store;
 use crate::system::runtime;
@@ -104,7 +105,7 @@ enum Command {
         #[command(subcommand)]
         command: backup::cli::Command,
     },
-    /// Access a WAL archive in a directory (used as `archive_command` and `restore_command`).
+    /// Access a WAL archive in a directory or at the other site (used as `archive_command` and `restore_command`).
     Archive {
         #[command(subcommand)]
         command: ArchiveCommand,
@@ -127,6 +128,17 @@ enum ArchiveCommand {
         /// Destination path.
         target: PathBuf,
     },
+    /// Restore a WAL file from the other site's archive.
+    #[command(name = other_site::SUBCOMMAND)]
+    GetFromSite {
+        /// Name of the WAL segment or history file.
+        name: String,
+        /// Destination path.
+        target: PathBuf,
+        /// Configuration file.
+        #[arg(long, default_value = "/etc/pgha/agent.toml")]
+        config: PathBuf,
+    },
 }
 
 fn main() -> ExitCode {
@@ -146,6 +158,9 @@ fn main() -> ExitCode {
         Command::Archive { command } => program::outcome(match command {
             ArchiveCommand::Put { archive, segment } => directory::put(&archive, &segment),
             ArchiveCommand::Get { archived, target } => directory::get(&archived, &target),
+            ArchiveCommand::GetFromSite { name, target, config } => {
+                program::read(&config).and_then(|config| other_site::get(&config, &name, &target))
+            }
         }),
     }
 }

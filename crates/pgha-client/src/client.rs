@@ -14,10 +14,11 @@ use pgha_core::config::split_host_port;
 use pgha_core::types::name::NodeName;
 use pgha_core::wire::rest::{
     BackupBody, BackupId, BackupStatus, Backups, DiscardedList, FailsafeBody, LastRestoreTest, ReconnectBody,
-    RestartBody, RestorePoint, SourceReport, SwitchoverBody, Unlogged, WitnessBody,
+    RestartBody, RestorePoint, SiteReport, SourceReport, SwitchoverBody, Unlogged, WitnessBody,
 };
 use pgha_core::wire::{
-    ClusterConfig, ClusterView, History, PatroniStatus, PghaStatus, RestoreBody, RestoreRecord, WireError,
+    ClusterConfig, ClusterView, History, PatroniStatus, PghaStatus, RestoreBody, RestoreRecord, SiteRecord,
+    SiteRequest, WireError,
 };
 use serde_json::{Map, Value};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -26,6 +27,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::connection::{Connection, Label, Response};
 use crate::error::ClientError;
+use crate::fingerprint::fingerprint;
 use crate::tls::Encryption;
 use crate::transport::{Address, connect};
 
@@ -121,6 +123,14 @@ impl Client {
         Ok(Self { persistent: Some(Arc::new(Mutex::new(connection))), ..Self::new(address)? })
     }
 
+    /// Connects now, and sends all requests over that connection. As with [`Client::over`], it does not reconnect.
+    pub async fn connected(self) -> Result<Self, ClientError> {
+        let stream = connect(&self.address, self.encryption.as_ref(), self.deadlines.connect).await?;
+        let connection =
+            Connection::open(stream, Label { address: &self.address.text, request: "the first request" }).await?;
+        Ok(Self { persistent: Some(Arc::new(Mutex::new(connection))), ..self })
+    }
+
     /// Uses TLS, or plaintext if `encryption` is `None`.
     #[must_use]
     pub fn encrypted(mut self, encryption: Option<Encryption>) -> Self {
@@ -195,6 +205,24 @@ impl Client {
         self.parsed(&response, Backups::parse)
     }
 
+    /// `GET /pgha/wal`: writes a file of the agent's WAL archive to `sink`. It opens a connection of its own, and times out only if
+    /// the transfer stalls.
+    pub async fn wal_file(&self, name: &str, sink: &mut impl std::io::Write) -> Result<(), ClientError> {
+        let path = format!("/pgha/wal?name={name}");
+        let (address, request) = (self.address.text.clone(), format!("GET {path}"));
+        let label = Label { address: &address, request: &request };
+        let message = self.request(Method::GET, &path, Bytes::new())?;
+        let stream = connect(&self.address, self.encryption.as_ref(), self.deadlines.connect).await?;
+        let refusal =
+            Connection::open(stream, label).await?.download(message, label, self.deadlines.change, sink).await?;
+        match refusal {
+            None => Ok(()),
+            Some(Response { status, body, .. }) => {
+                Err(ClientError::Status { address, request, status, text: text(&body) })
+            }
+        }
+    }
+
     /// `GET /pgha/restore-test`: the newest restore test that the member knows of.
     pub async fn restore_test(&self) -> Result<LastRestoreTest, ClientError> {
         self.read("/pgha/restore-test", LastRestoreTest::parse).await
@@ -209,6 +237,29 @@ impl Client {
     /// `GET /pgha/unlogged`: the primary's unlogged tables and sequences that a switchover would reset.
     pub async fn unlogged(&self) -> Result<Unlogged, ClientError> {
         self.read("/pgha/unlogged", Unlogged::parse).await
+    }
+
+    /// `GET /pgha/site`: what the member knows of its site.
+    pub async fn site(&self) -> Result<SiteReport, ClientError> {
+        self.read("/pgha/site", SiteReport::parse).await
+    }
+
+    /// The same with its [`fingerprint`]. The agent holds the response for up to `wait` while that equals `known`.
+    pub async fn next_site(&self, known: Option<u64>, wait: Duration) -> Result<(SiteReport, u64), ClientError> {
+        let (path, within) = match known {
+            Some(known) => {
+                (format!("/pgha/site?known={known}&wait_ms={}", wait.as_millis()), wait + self.deadlines.read)
+            }
+            None => ("/pgha/site".to_owned(), self.deadlines.read),
+        };
+        let response = self.call(Method::GET, &path, Bytes::new(), within).await?;
+        Ok((self.parsed(&response, SiteReport::parse)?, fingerprint(&response.body)))
+    }
+
+    /// `POST /pgha/site`: returns once the request is recorded. The status is 409 if it does not apply.
+    pub async fn change_site(&self, request: &SiteRequest) -> Result<SiteRecord, ClientError> {
+        let response = self.call(Method::POST, "/pgha/site", request.render().into(), self.deadlines.change).await?;
+        self.parsed(&response, SiteRecord::parse)
     }
 
     /// `GET /config`: the settings of the cluster.
@@ -361,8 +412,7 @@ impl Client {
         })
     }
 
-    async fn send(&self, method: Method, path: &str, body: Bytes, within: Duration) -> Result<Response, ClientError> {
-        let name = format!("{method} {path}");
+    fn request(&self, method: Method, path: &str, body: Bytes) -> Result<Request<Full<Bytes>>, ClientError> {
         let changes = method != Method::GET;
         let bad_path = || ClientError::Path(path.to_owned());
         if !path.starts_with('/') {
@@ -384,6 +434,12 @@ impl Client {
                 headers.insert(AUTHORIZATION, authorization.clone());
             }
         }
+        Ok(request)
+    }
+
+    async fn send(&self, method: Method, path: &str, body: Bytes, within: Duration) -> Result<Response, ClientError> {
+        let name = format!("{method} {path}");
+        let request = self.request(method, path, body)?;
         let (deadline, label) = (Instant::now() + within, Label { address: &self.address.text, request: &name });
         let response = if let Some(connection) = &self.persistent {
             timeout_at(deadline, async {

@@ -1,17 +1,24 @@
 //! An HTTP/1 connection over any byte stream.
 
+use std::io::Write;
+use std::time::Duration;
+
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
-use hyper::body::Bytes;
+use hyper::body::{Bytes, Incoming};
 use hyper::{Request, client::conn::http1};
 use hyper_util::rt::TokioIo;
 use pgha_core::wire::rest::REMARK_HEADER;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 
 use crate::error::ClientError;
 
-/// No agent sends a larger body.
+/// No agent sends a larger document.
 const BODY_LIMIT: usize = 1 << 20;
+
+/// The largest WAL segment.
+const FILE_LIMIT: usize = 1 << 30;
 
 /// A complete response.
 pub(crate) struct Response {
@@ -67,6 +74,38 @@ impl Connection {
         label: Label<'_>,
     ) -> Result<Response, ClientError> {
         let response = self.sender.send_request(request).await.map_err(|error| label.broken(&error))?;
+        Self::collect(response, label).await
+    }
+
+    /// Writes the body of a 200 response to `sink`, and returns any other response. `idle` limits each wait for data.
+    pub(crate) async fn download(
+        &mut self,
+        request: Request<Full<Bytes>>,
+        label: Label<'_>,
+        idle: Duration,
+        sink: &mut impl Write,
+    ) -> Result<Option<Response>, ClientError> {
+        let late = || ClientError::Timeout {
+            address: label.address.to_owned(),
+            request: label.request.to_owned(),
+            after: idle,
+        };
+        let response = timeout(idle, self.sender.send_request(request)).await.map_err(|_| late())?;
+        let response = response.map_err(|error| label.broken(&error))?;
+        if response.status().as_u16() != 200 {
+            return timeout(idle, Self::collect(response, label)).await.map_err(|_| late())?.map(Some);
+        }
+        let mut body = Limited::new(response.into_body(), FILE_LIMIT);
+        while let Some(frame) = timeout(idle, body.frame()).await.map_err(|_| late())? {
+            let frame = frame.map_err(|error| label.broken(error.as_ref()))?;
+            if let Some(data) = frame.data_ref() {
+                sink.write_all(data).map_err(ClientError::Save)?;
+            }
+        }
+        Ok(None)
+    }
+
+    async fn collect(response: hyper::Response<Incoming>, label: Label<'_>) -> Result<Response, ClientError> {
         let status = response.status().as_u16();
         let remarks = response.headers().get_all(REMARK_HEADER).iter();
         let remarks = remarks.filter_map(|value| value.to_str().ok()).map(str::to_owned).collect();

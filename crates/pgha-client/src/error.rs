@@ -101,6 +101,9 @@ pub enum ClientError {
         /// The cause.
         source: WireError,
     },
+    /// A downloaded file cannot be written.
+    #[error("cannot save the response: {0}")]
+    Save(io::Error),
     /// The path is malformed.
     #[error("`{0}` is not a path: expected one like /primary")]
     Path(String),

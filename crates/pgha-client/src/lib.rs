@@ -5,10 +5,12 @@
 mod client;
 mod connection;
 mod error;
+mod fingerprint;
 pub mod scram;
 pub mod tls;
 mod transport;
 
 pub use client::{Answer, Client, Deadlines, Patched};
 pub use error::ClientError;
+pub use fingerprint::fingerprint;
 pub use tls::Encryption;

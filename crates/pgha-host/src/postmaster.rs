@@ -194,16 +194,23 @@ impl Postmaster {
         self.children().into_iter().filter_map(walsender).collect()
     }
 
-    /// Kills the programs of `restore_command` that have this among their arguments. The shell is spared: recovery ends the server
-    /// where the command itself dies of a signal (`RestoreArchivedFile`, xlogarchive.c).
-    pub fn end_restore_command(self, argument: &str) {
+    /// Kills the programs of `restore_command` that have one of these arguments, and their descendants. The shell is spared: recovery
+    /// ends the server where the command itself dies of a signal (`RestoreArchivedFile`, xlogarchive.c).
+    pub fn end_restore_command(self, arguments: &[&str]) {
         let is_startup = |child: &Self| child.title().is_some_and(|title| is(&title, "startup"));
         let shells = self.children().into_iter().filter(is_startup).flat_map(Self::children);
         for program in shells.flat_map(Self::children) {
-            if program.title().is_some_and(|line| line.split('\0').any(|word| word == argument)) {
-                let _ = kill(Pid::from_raw(program.pid), Signal::SIGKILL);
+            if program.title().is_some_and(|line| line.split('\0').any(|word| arguments.contains(&word))) {
+                program.kill_tree();
             }
         }
+    }
+
+    /// An orphan would keep writing to the file that recovery requests next.
+    fn kill_tree(self) {
+        let children = self.children();
+        let _ = kill(Pid::from_raw(self.pid), Signal::SIGKILL);
+        children.into_iter().for_each(Self::kill_tree);
     }
 
     /// The titles of its children (`update_process_title`).

@@ -667,3 +667,110 @@ tests:
         exp_samples:
           - {labels: '{alertname="PghaNoPrimary"}', value: 1}
           - {labels: '{alertname="PghaZooKeeperNoQuorum"}', value: 1}
+
+  - name: "PghaNoPrimaryAtEitherSite: a primary site needs none at the other site"
+    interval: 1m
+    input_series:
+      - series: 'pgha_other_site_primary{job="pgha", scope="dr", name="db4"}'
+        values: 1 0x8
+      - series: 'pgha_site_mode{job="pgha", scope="dr", name="db4", mode="standby"}'
+        values: 1x9
+      - series: 'pgha_other_site_primary{job="pgha", scope="main", name="db1"}'
+        values: 0x9
+      - series: 'pgha_site_mode{job="pgha", scope="main", name="db1", mode="primary"}'
+        values: 1x9
+    alert_rule_test:
+      - {alertname: PghaNoPrimaryAtEitherSite, eval_time: 1m50s, exp_alerts: []}
+      - alertname: PghaNoPrimaryAtEitherSite
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {scope: dr, severity: critical}
+            exp_annotations:
+              summary: Standby cluster dr reaches no primary
+              runbook_url: file:///usr/share/doc/pgha/docs/guides/troubleshooting.md#pghanoprimaryateithersite
+
+  - name: "PghaSiteNeedsRejoin: fenced and diverged sites"
+    interval: 1m
+    input_series:
+      - series: 'pgha_site_mode{job="pgha", scope="main", name="db1", mode="fenced"}'
+        values: _ 1x8
+      - series: 'pgha_reason{job="pgha", scope="dr", name="db4", code="source_diverged"}'
+        values: _ 1x8
+    alert_rule_test:
+      - {alertname: PghaSiteNeedsRejoin, eval_time: 1m50s, exp_alerts: []}
+      - alertname: PghaSiteNeedsRejoin
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {scope: dr, severity: critical}
+            exp_annotations:
+              summary: Cluster dr is fenced or has diverged from its source
+              runbook_url: file:///usr/share/doc/pgha/docs/guides/troubleshooting.md#pghasiteneedsrejoin
+          - exp_labels: {scope: main, severity: critical}
+            exp_annotations:
+              summary: Cluster main is fenced or has diverged from its source
+              runbook_url: file:///usr/share/doc/pgha/docs/guides/troubleshooting.md#pghasiteneedsrejoin
+
+  - name: "PghaSourceLag: the most advanced member counts"
+    interval: 1m
+    input_series:
+      - series: 'pgha_site_lag_milliseconds{job="pgha", scope="dr", name="db4"}'
+        values: 0 31000x8
+      - series: 'pgha_site_lag_milliseconds{job="pgha", scope="dr", name="db5"}'
+        values: 90000x9
+    alert_rule_test:
+      - {alertname: PghaSourceLag, eval_time: 5m50s, exp_alerts: []}
+      - alertname: PghaSourceLag
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {scope: dr, severity: warning}
+            exp_annotations:
+              summary: Standby cluster dr is more than 30 seconds behind its source
+              runbook_url: file:///usr/share/doc/pgha/docs/guides/troubleshooting.md#pghasourcelag
+
+  - name: "PghaStandbySiteDown: the primary reports it"
+    interval: 1m
+    input_series:
+      - series: 'pgha_finding{job="pgha", scope="main", name="db1", code="other_site_unreachable"}'
+        values: _ 1x8
+    alert_rule_test:
+      - {alertname: PghaStandbySiteDown, eval_time: 5m50s, exp_alerts: []}
+      - alertname: PghaStandbySiteDown
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {scope: main, code: other_site_unreachable, severity: warning}
+            exp_annotations:
+              summary: The standby site of cluster main is unavailable (other_site_unreachable)
+              runbook_url: file:///usr/share/doc/pgha/docs/guides/troubleshooting.md#pghastandbysitedown
+
+  - name: "A healthy standby cluster fires nothing, and its balancer needs a primary only if the source is a pgha cluster"
+    interval: 1m
+    input_series:
+      - series: 'up{job="pgha", scope="dr", name="db4"}'
+        values: 1x9
+      - series: 'pgha_leader{job="pgha", scope="dr", name="db4"}'
+        values: 0x9
+      - series: 'patroni_primary{job="pgha", scope="dr", name="db4"}'
+        values: 0x9
+      - series: 'patroni_postgres_streaming{job="pgha", scope="dr", name="db4"}'
+        values: 1x9
+      - series: 'pgha_synchronous_standbys{job="pgha", scope="dr", name="db4"}'
+        values: 0x9
+      - series: 'pgha_synchronous_standbys_wanted{job="pgha", scope="dr", name="db4"}'
+        values: 1x9
+      - series: 'pgha_other_site_primary{job="pgha", scope="dr", name="db4"}'
+        values: 1x9
+      - series: 'pgha_site_lag_milliseconds{job="pgha", scope="dr", name="db4"}'
+        values: 900x9
+      - series: 'up{job="pgha", scope="dr", name="db5"}'
+        values: 1x9
+      - series: 'pgha_site_mode{job="pgha", scope="dr", name="db4", mode="standby"}'
+        values: 1x9
+      - series: 'pgha_other_site_mode{job="pgha", scope="dr", name="db4", mode="primary"}'
+        values: _x8 1 1
+      - series: 'haproxy_backend_active_servers{job="pgha-haproxy", scope="dr", name="lb2", proxy="primary"}'
+        values: 0x9
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 7m, exp_samples: []}
+      - expr: count by (alertname) (ALERTS)
+        eval_time: 9m
+        exp_samples: [{labels: '{alertname="PghaBalancerNoPrimary"}', value: 1}]

@@ -10,6 +10,7 @@ groups:
         expr: |
           count by (scope) (up{job="pgha"})
           unless on (scope) pgha_leader == 1
+          unless on (scope) pgha_site_mode{mode=~"standby|fenced"}
           unless on (scope) haproxy_backend_active_servers{job="pgha-haproxy", proxy="primary"} > 0
         for: 1m
         labels:
@@ -112,7 +113,7 @@ groups:
       - alert: PghaBalancerNoPrimary
         expr: |
           max by (scope, name) (haproxy_backend_active_servers{job="pgha-haproxy", proxy="primary"}) == 0
-          and on (scope) pgha_leader == 1
+          and on (scope) (pgha_leader == 1 or pgha_other_site_primary == 1 and ignoring (mode) pgha_other_site_mode)
         for: 1m
         labels:
           severity: critical
@@ -155,6 +156,50 @@ groups:
         annotations:
           summary: "Pooled clients of cluster {{ $labels.scope }} are not served ({{ $labels.code }})"
           runbook_url: "file:///usr/share/doc/pgha/docs/guides/troubleshooting.md#pghapoolernotserving"
+
+  - name: pgha-sites
+    interval: 5s
+    rules:
+      - alert: PghaNoPrimaryAtEitherSite
+        expr: |
+          max by (scope) (pgha_other_site_primary) == 0
+          and on (scope) pgha_site_mode{mode=~"standby|fenced"}
+          unless on (scope) pgha_leader == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Standby cluster {{ $labels.scope }} reaches no primary"
+          runbook_url: "file:///usr/share/doc/pgha/docs/guides/troubleshooting.md#pghanoprimaryateithersite"
+
+      - alert: PghaSiteNeedsRejoin
+        expr: max by (scope) (pgha_site_mode{mode="fenced"} or pgha_reason{code="source_diverged"})
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Cluster {{ $labels.scope }} is fenced or has diverged from its source"
+          runbook_url: "file:///usr/share/doc/pgha/docs/guides/troubleshooting.md#pghasiteneedsrejoin"
+
+      - alert: PghaSourceLag
+        expr: |
+          min by (scope) (pgha_site_lag_milliseconds) > 30000
+          unless on (scope) pgha_site_mode{mode="fenced"}
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Standby cluster {{ $labels.scope }} is more than 30 seconds behind its source"
+          runbook_url: "file:///usr/share/doc/pgha/docs/guides/troubleshooting.md#pghasourcelag"
+
+      - alert: PghaStandbySiteDown
+        expr: max by (scope, code) (pgha_finding{code=~"other_site_unreachable|other_site_not_streaming"})
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The standby site of cluster {{ $labels.scope }} is unavailable ({{ $labels.code }})"
+          runbook_url: "file:///usr/share/doc/pgha/docs/guides/troubleshooting.md#pghastandbysitedown"
 
   - name: pgha-maintenance
     interval: 30s
@@ -288,7 +333,7 @@ groups:
             code!~"file_blocks_recovery|no_space_for_clone|role_broken|start_refused|stray_timeline",
             code!~"virtual_ip_down|virtual_ip_duplicate|virtual_ip_degraded|pooler_logins_fail|pooler_starved",
             code!~"slot_at_risk|logical_slot_lost|logical_slot_ahead|permanent_slot_fails",
-            code!~"certificate_ends|connections_taken",
+            code!~"certificate_ends|connections_taken|other_site_unreachable|other_site_not_streaming",
           })
         for: 15m
         labels:

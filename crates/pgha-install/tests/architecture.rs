@@ -34,6 +34,7 @@ const SUBJECTS: &[(&str, &str)] = &[
     ("engine/recover/", "replaces the ZooKeeper ensemble, and promotes a member"),
     ("engine/gates/", "each gate implements the health check of one role"),
     ("engine/verify/balancer.rs", "logs in through HAProxy"),
+    ("engine/site/balancers.rs", "logs in through HAProxy and PgBouncer"),
     ("engine/verify/virtual_ip.rs", "verifies the address that keepalived holds"),
     ("engine/apply/virtual_ip.rs", "restarts keepalived to move the address"),
     ("engine/verify/pooler.rs", "logs in through PgBouncer"),

@@ -146,3 +146,21 @@ fn reclaim_writes_nothing_without_a_host() {
     }
     assert_eq!(left_behind(directory.path()), ["cluster.log", "cluster.toml"]);
 }
+
+#[test]
+fn site_commands_need_no_binaries_and_refuse_an_unreachable_site() {
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::write(directory.path().join("cluster.toml"), INVENTORY).unwrap();
+    for (verb, status, last) in
+        [("status", 4, "site_status"), ("switchover", 1, "failed"), ("promote", 1, "failed"), ("rejoin", 1, "failed")]
+    {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_pgha-install"));
+        command.args(["site", verb, "cluster.toml", "--plan", "--json", "--programs", "/nowhere"]);
+        let output = command.current_dir(directory.path()).output().unwrap();
+        let text = String::from_utf8(output.stdout).unwrap();
+        let event: serde_json::Value = serde_json::from_str(text.lines().last().unwrap()).unwrap();
+        assert_eq!((output.status.code(), event["event"].as_str()), (Some(status), Some(last)), "{text}");
+        assert!(text.contains("no agent of"), "{text}");
+    }
+    assert_eq!(left_behind(directory.path()), ["cluster.toml"]);
+}

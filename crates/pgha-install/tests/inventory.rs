@@ -39,11 +39,13 @@ fn bad_inventories_are_refused_with_place_and_expectation() {
 #[test]
 fn every_example_is_taken() {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../inventory");
-    let examples: Vec<PathBuf> =
-        files(&directory).into_iter().filter(|path| !path.to_string_lossy().ends_with(".secrets.toml")).collect();
+    let examples: Vec<PathBuf> = files(&directory)
+        .into_iter()
+        .filter(|path| ![".secrets.toml", ".site.toml"].iter().any(|end| path.to_string_lossy().ends_with(end)))
+        .collect();
     assert!(examples.len() >= 4);
     for path in examples {
-        inventory::load(&path).unwrap_or_else(|error| panic!("{error}"));
+        inventory::load(&path).and_then(|it| inventory::load_other(&it)).unwrap_or_else(|error| panic!("{error}"));
     }
 }
 

@@ -145,8 +145,9 @@ fn haproxy_exports_every_metric_that_is_queried() {
 
 #[test]
 fn rules_name_existing_findings_and_cover_those_that_endanger_recovery() {
+    let rules: String = RULES.lines().filter(|line| !line.contains("pgha_reason")).collect();
     let codes = |operators: &[&str]| -> BTreeSet<&str> {
-        let lists = operators.iter().flat_map(|operator| RULES.split(operator).skip(1));
+        let lists = operators.iter().flat_map(|operator| rules.split(operator).skip(1));
         lists.flat_map(|rest| rest.split('"').next().unwrap().split('|')).collect()
     };
     let (own_alert, excluded) = (codes(&["code=\"", "code=~\""]), codes(&["code!~\""]));

@@ -172,6 +172,13 @@ impl Lab {
         keys::known_hosts()
     }
 
+    /// A directory for the controller's files, which is removed with the lab.
+    pub fn controller_directory(&self) -> Result<PathBuf> {
+        let directory = Path::new(STATE).join("controller");
+        fs::create_dir_all(&directory).map_err(Error::io("creating", &directory))?;
+        Ok(directory)
+    }
+
     /// Each host's state.
     pub fn status(&self) -> Result<Vec<Status>> {
         self.hosts()

@@ -51,7 +51,13 @@ impl Standing {
         documents: &Documents,
         job: Option<JobKind>,
     ) -> Self {
-        let (mut state, role) = state_and_role(&observation.postgres, job);
+        let (mut state, mut role) = state_and_role(&observation.postgres, job);
+        if role == MemberRole::Replica
+            && documents.mode().is_standby()
+            && documents.leader.as_ref() == Some(&settings.me)
+        {
+            role = MemberRole::StandbyLeader;
+        }
         if memory.is_to_be_copied() {
             // From the order on: between the stop and the copy nobody is to take it for done.
             state = MemberState::CreatingReplica;

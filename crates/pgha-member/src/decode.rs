@@ -136,7 +136,8 @@ impl Decoder {
         initialize: Initialize,
     ) -> Document<Option<SiteRecord>> {
         let mut site = self.site.document(garbage, stored, |bytes| SiteRecord::parse(bytes).map(Some));
-        let first = |mode| Arc::new(Some(SiteRecord::new(mode, Generation(0), Parity::Even)));
+        let parity = if self.origin == DataOrigin::Source { Parity::Even } else { Parity::Odd };
+        let first = |mode| Arc::new(Some(SiteRecord::new(mode, Generation(0), parity)));
         if site.is_some() {
             self.last_site = site.content.clone();
         } else if let Some(last) = &*self.last_site {
@@ -227,7 +228,7 @@ impl Decoder {
             failsafe: documents.failsafe.clone(),
             members: views,
             status: documents.status.clone(),
-            history: self.told.history(&documents.history, &documents.timelines),
+            history: self.told.history(&documents),
             restore: documents.restore.clone(),
             site: documents.site.clone(),
         };
@@ -303,6 +304,8 @@ impl Announced {
 fn member_view(member: &wire::Member) -> Member {
     Member {
         is_primary: member.role == MemberRole::Primary,
+        follows_source: member.role == MemberRole::StandbyLeader
+            && member.replication_state.as_deref() == Some("streaming"),
         is_running: member.state == MemberState::Running,
         is_empty: member.role == MemberRole::Uninitialized,
         timeline: member.timeline,
@@ -335,13 +338,14 @@ struct Told {
 }
 
 impl Told {
-    fn history(&mut self, history: &Document<wire::History>, timelines: &Document<Option<Timelines>>) -> Arc<History> {
+    fn history(&mut self, documents: &Documents) -> Arc<History> {
+        let (history, timelines, of_source) = (&documents.history, &documents.timelines, documents.mode().is_standby());
         let is_by = |(known, other): &(Arc<wire::History>, Arc<Option<Timelines>>)| {
             Arc::ptr_eq(known, &history.content) && Arc::ptr_eq(other, &timelines.content)
         };
-        if !self.by.as_ref().is_some_and(is_by) {
+        if !self.by.as_ref().is_some_and(is_by) || self.history.of_source != of_source {
             self.by = Some((history.content.clone(), timelines.content.clone()));
-            self.history = Arc::new(history_view(history, timelines.as_ref()));
+            self.history = Arc::new(History { of_source, ..history_view(history, timelines.as_ref()) });
         }
         self.history.clone()
     }
@@ -366,6 +370,7 @@ fn history_view(history: &wire::History, timelines: Option<&wire::Timelines>) ->
         guessed: timelines.is_some_and(|timelines| timelines.guessed),
         reserved: timelines.and_then(|timelines| timelines.reserved),
         switches: TimelineHistory(switches.collect()),
+        of_source: false,
         begun_by: timelines.map_or_else(guessed, |timelines| timelines.begun_by.clone()),
     }
 }

@@ -83,6 +83,11 @@ pub fn renew(
         status.timeline = Some(*timeline);
     }
     status.retain_slots.clone_from(retain);
+    renewal(version, &status, cluster, documents)
+}
+
+/// The write of `status` that renews the lease.
+pub(crate) fn renewal(version: i32, status: &Status, cluster: &Cluster, documents: &Documents) -> Transaction {
     let data = status.render();
     let write = if documents.status.version.is_some() {
         // It does not matter who has changed it: the epoch is checked.

@@ -9,6 +9,7 @@
 //! | [`snapshot`], [`decode`] | the raw znodes, and their parsing |
 //! | [`transaction`] | a ZooKeeper write as a value |
 //! | `write`, [`leadership`], [`records`], `restore` | the transactions for the leader lock and the cluster state |
+//! | [`site`], `site_report` | the transactions of a cluster with two sites, and what the other site is told |
 //! | [`announcement`] | the member's own znode |
 //! | [`acknowledgement`] | how an acknowledged write extends the lease |
 //! | [`service`] | whether clients may be routed here for writes |
@@ -23,6 +24,8 @@ pub mod announcement;
 pub mod candidacy;
 pub mod deadlines;
 pub mod decode;
+#[cfg(test)]
+mod decode_site_tests;
 pub mod journal;
 pub mod leadership;
 pub mod member;
@@ -31,6 +34,8 @@ pub mod records;
 mod restore;
 pub mod schedule;
 pub mod service;
+pub mod site;
+mod site_report;
 pub mod snapshot;
 mod text;
 pub mod transaction;

@@ -95,8 +95,8 @@ pub struct Begun<'a> {
     pub history: TimelineHistory,
     /// The highest number that this member knows to be taken, in case the record of that was lost.
     pub reserved: Option<Timeline>,
-    /// The primary.
-    pub by: &'a NodeName,
+    /// The primary, if it is a member.
+    pub by: Option<&'a NodeName>,
     /// The time of day.
     pub now: Timestamp,
 }
@@ -109,8 +109,8 @@ pub fn history(version: i32, begun: Begun<'_>, cluster: &Cluster, documents: &Do
     let lines = history.0.into_iter().map(|switch| {
         let line = known.0.iter().find(|line| line.timeline == switch.parent && line.switched_at == switch.switched_at);
         // The newest switch is ours, and of now; of the others only what is on record is known.
-        let ours = Some(switch.parent) == newest;
-        if let Some(line) = line.filter(|line| !ours || line.new_leader.as_deref() == Some(by.as_str())) {
+        let ours = Some(switch.parent) == newest && by.is_some();
+        if let Some(line) = line.filter(|line| !ours || line.new_leader.as_deref() == by.map(NodeName::as_str)) {
             return line.clone();
         }
         HistoryLine {
@@ -118,14 +118,14 @@ pub fn history(version: i32, begun: Begun<'_>, cluster: &Cluster, documents: &Do
             switched_at: switch.switched_at,
             reason: switch.reason,
             at: ours.then(|| IsoTime::utc(now).to_string()),
-            new_leader: ours.then(|| by.to_string()),
+            new_leader: by.filter(|_| ours).map(NodeName::to_string),
         }
     });
     let lines = wire::History(lines.collect());
     let mut timelines = timelines(cluster);
     (timelines.newest, timelines.guessed) = (timeline, false);
     timelines.reserved = timelines.reserved.max(reserved);
-    timelines.begun_by.insert(timeline, by.clone());
+    timelines.begun_by.extend(by.map(|by| (timeline, by.clone())));
     let history = Step::put(Znode::History, lines.render(), documents.history.version);
     under(version, [history, put_timelines(&timelines, documents)])
 }

@@ -55,7 +55,7 @@ impl Service {
             (recorded, seen) = (matches!(cluster.initialize, Initialize::Done(_)), true);
         }
         // A fence ends it at once, whatever was observed before.
-        let is_ending = matches!(reason, Reason::LeaseOver | Reason::Deposed { .. });
+        let is_ending = matches!(reason, Reason::LeaseOver | Reason::Deposed { .. } | Reason::SiteSuperseded);
         // Until the cluster is on record another may still make it. The electorate is known of one that is; and an agent that ZooKeeper
         // has not answered yet goes by what the one before it has seen.
         let may_be_made = !recorded && electorate.is_empty() && (seen || observation.data_dir_history.unrecorded);

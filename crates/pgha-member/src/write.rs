@@ -1,12 +1,12 @@
 //! Translates the writes of a decision into ZooKeeper transactions.
 
-use pgha_core::decide::action::Write;
 use pgha_core::observation::{Cluster, Postgres};
 use pgha_core::types::name::NodeName;
 use pgha_core::wire::ClusterConfig;
+use pgha_core::{decide::action::Write, observation::Observation, types::lsn::Timeline};
 
-use crate::decode::Documents;
 use crate::transaction::Transaction;
+use crate::{decode::Documents, site, transaction::Proof};
 use crate::{leadership, records, restore};
 
 /// What a write is made from: who writes, and the look that the decision was made by.
@@ -18,10 +18,10 @@ pub(crate) struct Writer<'a> {
     pub(crate) cluster: &'a Cluster,
     /// The same, document by document.
     pub(crate) documents: &'a Documents,
-    /// Its Postgres.
-    pub(crate) postgres: &'a Postgres,
-    /// Its data is of a cluster that was never on record.
-    pub(crate) unrecorded: bool,
+    /// All that it saw.
+    pub(crate) observation: &'a Observation,
+    /// The highest timeline ID that it knows to be reserved.
+    pub(crate) reserved: Option<Timeline>,
     /// The settings of a cluster that is new.
     pub(crate) first_settings: &'a ClusterConfig,
 }
@@ -30,13 +30,35 @@ impl Writer<'_> {
     /// The transactions that a write stands for, one after the other. None for the history of timelines: that takes a file of
     /// Postgres' as well ([`records::history`]).
     pub(crate) fn transactions(&self, write: &Write) -> Vec<Transaction> {
-        let Self { me, cluster, documents, postgres, .. } = self;
-        let running = if let Postgres::Running(running) = postgres { Some(&**running) } else { None };
+        let mut transactions = self.translate(write);
+        if self.cluster.mode().is_standby() && !matches!(write, Write::PromoteSite { .. }) {
+            // A standby leader gets no lease.
+            for transaction in &mut transactions {
+                transaction.proves = Proof::None;
+            }
+        }
+        transactions
+    }
+
+    fn translate(&self, write: &Write) -> Vec<Transaction> {
+        let Self { me, cluster, documents, observation, .. } = self;
+        let running = if let Postgres::Running(running) = &observation.postgres { Some(&**running) } else { None };
         vec![match write {
             Write::TakeLeadership { version, epoch, initialize, lapsed, above } => {
                 leadership::take(me, *version, *epoch, *initialize, *lapsed, *above)
             }
             Write::ReownLeadership { version, epoch, above } => leadership::reown(me, *version, *epoch, *above),
+            Write::WriteSite { record } => Transaction::of([site::put(record, documents)]),
+            Write::DemoteSite { version, record } => site::demotion(me, *version, record, cluster, documents),
+            Write::PromoteSite { version, record, reserved } => {
+                site::promotion(me, *version, record, *reserved, cluster, documents)
+            }
+            Write::AdoptHistory { version } => {
+                return site::adoption(*version, self.reserved, observation, cluster, documents).into_iter().collect();
+            }
+            Write::Renew { version, retain } if cluster.mode().is_standby() => {
+                leadership::renewal(*version, &site::status(retain, observation, cluster), cluster, documents)
+            }
             Write::Renew { version, retain } => leadership::renew(me, *version, retain, cluster, documents, running),
             Write::ReleaseLeadership { version } => leadership::release(me, *version, cluster.epoch.epoch),
             Write::WriteSync { version, sync, record } => {
@@ -54,7 +76,12 @@ impl Writer<'_> {
             Write::RecordCluster { version, system_id } => {
                 let timeline = running.map(|running| running.timeline);
                 // The settings first: whoever sees the cluster made must see them too.
-                let settings = records::settings(*version, self.unrecorded, self.first_settings, documents);
+                let settings = records::settings(
+                    *version,
+                    observation.data_dir_history.unrecorded,
+                    self.first_settings,
+                    documents,
+                );
                 let identity = records::identity(*version, *system_id, timeline, cluster, documents);
                 return settings.into_iter().chain(identity).collect();
             }

@@ -350,6 +350,8 @@ pub enum Event {
     Fault(usize),
     /// A planned fault ends.
     FaultEnd(usize),
+    /// WAL and reports cross the link between two sites.
+    SiteLink,
     /// The faults are over.
     FaultsOver,
     /// The history ends.
@@ -417,6 +419,11 @@ impl Queue {
             Some(last) => far.len() + last + 1,
             None => far.partition_point(later),
         }
+    }
+
+    /// When the next event is due.
+    pub fn next_at(&self) -> Option<Time> {
+        self.waiting.last().map(|due| due.at())
     }
 
     /// What is due next, to be taken.

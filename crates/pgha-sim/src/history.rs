@@ -35,8 +35,12 @@ pub struct Outcome {
 
 /// Plays one.
 pub fn play(scenario: Scenario, mutant: Option<Mutant>, trace: bool) -> Outcome {
+    let second = scenario.second_site().map(|second| World::new(second, mutant, false));
     let mut world = World::new(scenario, mutant, trace);
-    world.run();
+    match second {
+        Some(second) => world = world.run_with(second),
+        None => world.run(),
+    }
     Outcome {
         violation: world.violation,
         reached: world.reached,

@@ -28,6 +28,7 @@ pub mod reach;
 pub mod replay;
 pub mod scenario;
 pub mod shrink;
+mod site_mutants;
 pub mod time;
 pub mod violation;
 pub mod world;

@@ -121,6 +121,12 @@ fn one(seed: u64, arguments: &Arguments) -> bool {
     for fault in &scenario.faults {
         println!("{fault}");
     }
+    if let Some((kind, faults)) = &scenario.sites {
+        println!("{kind:?}; at the second site:");
+        for fault in faults {
+            println!("{fault}");
+        }
+    }
     let outcome = play(scenario, arguments.mutant, arguments.trace);
     for line in &outcome.story {
         println!("{line}");

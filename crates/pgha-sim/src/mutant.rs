@@ -22,13 +22,13 @@ use pgha_core::wire::{ClusterSettings, Initialize, RestorePhase, Status, Synchro
 use pgha_member::member::Turn;
 use pgha_member::transaction::{Step, Transaction};
 
-use crate::mistake::Mistake;
 use crate::model::pooler::DRAIN_TIMEOUT;
 use crate::model::zookeeper::Damage;
 use crate::scenario::{
     DISTURBANCE_SEEDS, Edit, FITNESS_SEEDS, Fault, Focus, LEADER, POOLER_SEEDS, Planned, RESTORE_SEEDS,
     SEPARATION_SEEDS, Scenario, ZONE_SEEDS,
 };
+use crate::{mistake::Mistake, scenario::SITE_SEEDS};
 
 /// What is wrong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -275,6 +275,28 @@ pub enum Mutant {
     NameDivergedSuccessor,
     /// The WAL of any crashed primary is taken to end before the fork point.
     AssumeBehindFork,
+    /// A standby cluster whose `pgha/site` is lost has a primary.
+    ForgetMode,
+    /// The token is issued without waiting for the other site's replay.
+    IssueTokenEarly,
+    /// A standby leader is promoted as soon as the other site is demoting.
+    PromoteBeforeToken,
+    /// A token of an older generation counts.
+    ReuseToken,
+    /// A primary site ignores a newer generation.
+    IgnoreGeneration,
+    /// A site that has just booted does not wait for the other site's response.
+    SkipSiteCheck,
+    /// Both sites take the next timeline ID.
+    ShareTimelineIds,
+    /// A fenced site follows the other one by itself.
+    RejoinUnasked,
+    /// A standby cluster is rewound to a restored source by itself.
+    FollowRestoredSource,
+    /// A demoted site keeps its slot for the other site.
+    KeepSiteSlot,
+    /// The standby leader records only the source's first history.
+    IgnoreSourceFailover,
 }
 
 impl Mutant {
@@ -298,6 +320,17 @@ impl Mutant {
             | Self::ServeAbandonedData
             | Self::ReplayAbandonedWal => RESTORE_SEEDS,
             Self::IgnoreZones => ZONE_SEEDS,
+            Self::ForgetMode
+            | Self::IssueTokenEarly
+            | Self::PromoteBeforeToken
+            | Self::ReuseToken
+            | Self::IgnoreGeneration
+            | Self::SkipSiteCheck
+            | Self::ShareTimelineIds
+            | Self::RejoinUnasked
+            | Self::FollowRestoredSource
+            | Self::KeepSiteSlot
+            | Self::IgnoreSourceFailover => SITE_SEEDS,
             Self::KeepZookeeperLeader | Self::StepDownWithoutSpare | Self::StepDownWithShortLease => SEPARATION_SEEDS,
             Self::ForceEveryStop
             | Self::CancelEveryStop

@@ -8,6 +8,7 @@ mod mistakes;
 mod plan;
 mod pooler;
 mod restores;
+mod sites;
 mod zones;
 
 use std::collections::BTreeMap;
@@ -21,11 +22,13 @@ use pgha_core::wire::{ClusterSettings, SynchronousMode};
 pub use disturbances::DISTURBANCE_SEEDS;
 pub use fitness::FITNESS_SEEDS;
 pub use focus::Focus;
-pub use plan::{Defect, Disturbance};
+pub use plan::{Defect, Disturbance, SiteFault};
 pub use plan::{Edit, FAULTS_OVER, Fault, LEADER, Moment, Planned, Replay, Strike};
 pub(crate) use plan::{FIRST_FAULT, HEALING, LAST_FAULT, QUIET};
 pub use pooler::POOLER_SEEDS;
 pub use restores::RESTORE_SEEDS;
+pub(crate) use sites::EPISODES;
+pub use sites::{SITE_SEEDS, Sites};
 pub use zones::{ZONE_SEEDS, Zones};
 
 use crate::mistake::{self, Mistake};
@@ -64,6 +67,8 @@ pub struct Scenario {
     pub nostream: Option<usize>,
     /// The hosts have zones.
     pub zones: Option<Zones>,
+    /// There is a second site, which has these faults and is otherwise the same.
+    pub sites: Option<(Sites, Vec<Planned>)>,
     /// Commits wait until standbys have replayed them.
     pub remote_apply: bool,
     /// A host that is none yet, where one will be started under the name of a member.
@@ -123,6 +128,9 @@ impl Scenario {
         if (ZONE_SEEDS..2 * ZONE_SEEDS).contains(&seed) {
             return drawn.with_zones();
         }
+        if (SITE_SEEDS..2 * SITE_SEEDS).contains(&seed) {
+            return drawn.with_second_site();
+        }
         if seed < RESTORE_SEEDS {
             return drawn;
         }
@@ -160,6 +168,59 @@ impl Scenario {
             faults,
             ..self
         }
+    }
+
+    fn with_second_site(mut self) -> Self {
+        let mut rng = fastrand::Rng::with_seed(!self.seed);
+        let kind = match rng.u8(..12) {
+            0 => Sites::Switchovers,
+            1 => Sites::Restores,
+            2..=5 => Sites::Disasters,
+            _ => Sites::Everything,
+        };
+        let mut faults = if kind == Sites::Restores {
+            [restores::episodes(&mut rng, self.members), Vec::new()]
+        } else {
+            sites::episodes(&mut rng, kind)
+        };
+        for faults in &mut faults {
+            let is_alike = |it: &Self| {
+                (it.members, it.servers) == (self.members, self.servers)
+                    && it.spare.is_none()
+                    && it.allows_more_faults()
+            };
+            if kind == Sites::Everything
+                && let Some(random) = std::iter::repeat_with(|| Self::drawn(rng.u64(..))).find(is_alike)
+            {
+                faults.extend(random.faults.into_iter().filter(|it| sites::allows(it.fault)));
+            }
+            faults.sort_by_key(|planned| planned.at);
+        }
+        let [faults, second] = faults;
+        // A short one would kill a healthy shutdown.
+        self.settings.primary_stop_timeout.take_if(|_| kind == Sites::Switchovers);
+        self.settings.slots.retain(|slot, _| !(0..self.members).filter_map(host_name).any(|name| name.owns(slot)));
+        Self {
+            sites: Some((kind, second)),
+            faults,
+            has_pooler: rng.bool(),
+            relay: None,
+            nostream: None,
+            spare: None,
+            one_link: false,
+            calm: false,
+            focus: None,
+            late_effects: self.late_effects && kind != Sites::Switchovers,
+            slots_overflow: false,
+            released_agent: None,
+            ..self
+        }
+    }
+
+    /// The same history as the second site sees it.
+    pub(crate) fn second_site(&self) -> Option<Self> {
+        let (kind, faults) = self.sites.clone()?;
+        Some(Self { seed: self.seed + SITE_SEEDS, sites: Some((kind, self.faults.clone())), faults, ..self.clone() })
     }
 
     /// Adds zones. Half of these histories keep their faults, and the others lose whole zones.
@@ -523,6 +584,7 @@ impl Scenario {
             clonefrom,
             nostream,
             zones: None,
+            sites: None,
             remote_apply,
             spare,
             one_link,
@@ -546,7 +608,7 @@ impl Scenario {
     /// The replay lag that a handover accepts. Simulated WAL is small, so it is lowered where a fault is meant to exceed it.
     pub fn handover_lag_bytes(&self) -> u64 {
         let delays = self.faults.iter().any(|planned| matches!(planned.fault, Fault::DelayReplay(_)));
-        if delays { 1000 } else { u64::MAX }
+        if delays || self.sites.is_some() { 1000 } else { u64::MAX }
     }
 
     /// Whether some permanent slot is a logical one.
@@ -577,12 +639,17 @@ impl Scenario {
 
     /// When the faults are over; where there are none, when they would be.
     pub fn faults_over(&self) -> Time {
-        self.faults.iter().map(Planned::over).max().unwrap_or(LAST_FAULT)
+        self.faults
+            .iter()
+            .chain(self.sites.iter().flat_map(|(_, faults)| faults))
+            .map(Planned::over)
+            .max()
+            .unwrap_or(LAST_FAULT)
     }
 
     /// Whether nothing is to happen.
     pub fn is_undisturbed(&self) -> bool {
-        self.faults.is_empty()
+        self.faults.is_empty() && self.sites.is_none()
     }
 
     /// Whether its primaries move ZooKeeper's leader off their hosts.

@@ -1,12 +1,14 @@
 //! Inspects a member's ZooKeeper write, for the invariants and the trace.
 
-use pgha_core::types::name::Epoch;
 use pgha_core::wire::Znode;
-use pgha_member::transaction::{Proof, Step, Transaction};
+use pgha_core::{types::name::Epoch, wire::EpochRecord};
+use pgha_member::transaction::{Step, Transaction};
 
 /// The leadership that a member takes, from another or from nobody. One that is its own already it only puts a new session to.
 pub(crate) fn taken(write: &Transaction) -> Option<Epoch> {
-    let Proof::Began(epoch) = write.proves else { return None };
+    write.steps.iter().find(|step| matches!(step, Step::Create { znode: Znode::Leader, .. }))?;
+    let (Step::Create { data, .. } | Step::Set { data, .. }) = write.steps.first()? else { return None };
+    let epoch = EpochRecord::parse(data).ok()?.epoch;
     let deletes = |step: &Step| matches!(step, Step::Delete { znode: Znode::Leader });
     let is_own = write.steps.iter().any(deletes) && !write.steps.iter().any(|step| *step.znode() == Znode::Status);
     (!is_own).then_some(epoch)

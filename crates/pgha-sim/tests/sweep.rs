@@ -4,10 +4,13 @@ use std::collections::BTreeMap;
 
 use clap::ValueEnum;
 use pgha_core::diagnostics::reason::Reason;
-use pgha_sim::history::{play, sweep};
 use pgha_sim::mutant::Mutant;
 use pgha_sim::reach::Reached;
 use pgha_sim::scenario::{DISTURBANCE_SEEDS, FITNESS_SEEDS, POOLER_SEEDS, RESTORE_SEEDS, Scenario};
+use pgha_sim::{
+    history::{play, sweep},
+    scenario::SITE_SEEDS,
+};
 
 /// Histories in which every decision is reached: the rarest one comes about once in 400.
 const ENOUGH: usize = 3000;
@@ -22,6 +25,8 @@ const WITH_POOLER: usize = 60;
 const DISTURBED: usize = 400;
 /// The same for the histories with unfit members.
 const UNFIT: usize = 300;
+/// The same for the histories with two sites.
+const TWO_SITES: usize = 300;
 
 /// Within so many histories every mutant is found: the best hidden one shows about once in 900.
 const FOUND_WITHIN: usize = 20_000;
@@ -61,7 +66,8 @@ fn every_decision_is_reached_and_left() {
             .chain((RESTORE_SEEDS..).take(RESTORES))
             .chain((POOLER_SEEDS..).take(WITH_POOLER))
             .chain((DISTURBANCE_SEEDS..).take(DISTURBED))
-            .chain((FITNESS_SEEDS..).take(UNFIT)),
+            .chain((FITNESS_SEEDS..).take(UNFIT))
+            .chain((SITE_SEEDS..).take(TWO_SITES)),
         threads(),
         None,
         1,

@@ -6,14 +6,15 @@ use std::time::Duration;
 
 use pgha_client::{Answer, Client, ClientError};
 use pgha_core::types::name::{NodeName, SystemId};
-use pgha_core::wire::rest::{MemberView, ViewRole};
-use pgha_core::wire::{ClusterView, PatroniStatus};
+use pgha_core::wire::rest::{MemberView, SiteStatus, ViewRole};
+use pgha_core::wire::{ClusterView, MemberRole, PatroniStatus};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 use crate::failure::{Failure, Unanswered};
 use crate::screen;
 use crate::settings::{Credentials, Settings};
+use crate::site;
 
 /// How long the other agents are awaited after the first response.
 const GRACE: Duration = Duration::from_millis(700);
@@ -36,6 +37,8 @@ impl Snapshot {
         let mut unanswered = Vec::new();
         let mut best: Option<(ClusterView, PatroniStatus)> = None;
         let mut system_id = None;
+        // Each agent reports its own lag behind the source, and the standby leader's stands for the site.
+        let mut leader_site: Option<SiteStatus> = None;
         for (agent, answer) in answers.await {
             match answer {
                 Err(error) => unanswered.push(error),
@@ -45,6 +48,9 @@ impl Snapshot {
                 ))),
                 Ok((view, status)) => {
                     system_id = system_id.or(status.database_system_identifier);
+                    if status.role == MemberRole::StandbyLeader {
+                        leader_site.clone_from(&view.pgha_site);
+                    }
                     let older = best.as_ref().is_some_and(|(_, best)| best.dcs_last_seen >= status.dcs_last_seen);
                     if !older {
                         best = Some((view, status));
@@ -53,7 +59,11 @@ impl Snapshot {
             }
         }
         match best {
-            Some((view, status)) => Ok(Self { view, system_id, unanswered, is_stale: status.dcs_last_seen.is_none() }),
+            Some((mut view, status)) => {
+                view.pgha_site =
+                    view.pgha_site.map(|site| leader_site.filter(|it| it.mode == site.mode).unwrap_or(site));
+                Ok(Self { view, system_id, unanswered, is_stale: status.dcs_last_seen.is_none() })
+            }
             None => Err(Failure::NoAnswer(unanswered)),
         }
     }
@@ -70,6 +80,11 @@ impl Snapshot {
             leader.state = status.code;
         }
         Ok(snapshot)
+    }
+
+    /// What the holder of the leader lock is called.
+    pub(crate) fn leader_title(&self) -> &'static str {
+        site::leader_title(self.view.is_standby_cluster())
     }
 
     /// Says on standard error which agents gave no usable answer.

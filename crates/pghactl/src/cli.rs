@@ -301,7 +301,7 @@ pub(crate) struct Restart {
     pub(crate) pending: bool,
 
     /// Only if the member has this role
-    #[arg(long, value_name = "ROLE", value_parser = ["primary", "replica"])]
+    #[arg(long, value_name = "ROLE", value_parser = ["primary", "replica", "standby_leader"])]
     pub(crate) role: Option<String>,
 
     /// Only if the running PostgreSQL is older than this version, such as 15.8

@@ -10,6 +10,7 @@ mod failure;
 mod members;
 mod screen;
 mod settings;
+mod site;
 mod table;
 
 use std::process::ExitCode;

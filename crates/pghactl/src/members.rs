@@ -7,6 +7,7 @@ use pgha_core::wire::ClusterView;
 use pgha_core::wire::rest::{Lag, MemberView, Position};
 use serde_json::{Value, json};
 
+use crate::site;
 use crate::table::{Column, Format, Table, left, right};
 
 const USUAL_PORT: u16 = 5432;
@@ -40,7 +41,7 @@ pub(crate) fn render(view: &ClusterView, system_id: Option<SystemId>, style: Sty
 }
 
 fn notes(view: &ClusterView) -> Vec<String> {
-    let mut notes = Vec::new();
+    let mut notes: Vec<String> = view.pgha_site.iter().map(site::summary).collect();
     if view.pause {
         notes.push("Maintenance mode: on".to_owned());
     }

@@ -46,6 +46,21 @@ pub(crate) fn requeue(data_dir: &Path, timeline: Timeline, size: SegmentSize) ->
     Ok(again)
 }
 
+/// Queues the history files of earlier timelines that have no status, as after a clone or `restore_command`. They may have come from
+/// the other site, and then are not in this site's archive.
+pub(crate) fn queue_ancestors(data_dir: &Path, timeline: Timeline) -> io::Result<()> {
+    let (wal, name) = (data_dir.join("pg_wal"), |timeline: Timeline| format!("{:08X}.history", timeline.0));
+    let history =
+        TimelineHistory::parse(&std::fs::read_to_string(wal.join(name(timeline)))?).map_err(io::Error::other)?;
+    for name in history.0.iter().map(|switch| name(switch.parent)) {
+        let (file, status) = (wal.join(&name), wal.join("archive_status").join(&name));
+        if file.exists() && !timeline_reservation::is_taken(&file) && !status.with_added_extension("done").exists() {
+            std::fs::write(status.with_added_extension("ready"), "")?;
+        }
+    }
+    Ok(())
+}
+
 /// Marks the last segment of each earlier timeline, and any after it, as archived. Without a status file, as
 /// `pg_rewind` may leave it, the next checkpoint would mark it as ready (`XLogArchiveCheckDone`). If the former primary
 /// has archived its own version, archiving would then be blocked forever.

@@ -19,7 +19,8 @@ const INCOMING: &str = ".incoming";
 /// A temporary file that has not been modified for this long is abandoned.
 const ABANDONED: Duration = Duration::from_secs(3600);
 
-/// Puts `segment` into `archive`. One that is already there with the same content is fine, and a truncated copy is replaced.
+/// Puts `segment` into `archive`. One that is already there with the same content is fine, and a truncated copy or a
+/// placeholder is replaced.
 pub(crate) fn put(archive: &Path, segment: &Path) -> anyhow::Result<()> {
     let name = segment.file_name().ok_or_else(|| anyhow::anyhow!("{} has no file name", segment.display()))?;
     let target = archive.join(name);
@@ -28,7 +29,7 @@ pub(crate) fn put(archive: &Path, segment: &Path) -> anyhow::Result<()> {
         if same(segment, &target)? || timeline_reservation::is_taken(segment) {
             return Ok(());
         }
-        if !begins_with(segment, &target)? {
+        if !begins_with(segment, &target)? && !timeline_reservation::is_taken(&target) {
             anyhow::bail!("{} already exists with different content; refusing to overwrite it", target.display());
         }
         files::remove(&target)?;
@@ -99,6 +100,17 @@ mod tests {
     use std::time::SystemTime;
 
     use super::*;
+
+    #[test]
+    fn a_history_file_replaces_a_placeholder_but_not_the_reverse() {
+        let (wal, archive) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let (file, real) = (wal.path().join("00000002.history"), "1\t0/3000000\tx\n");
+        for text in [timeline_reservation::MARK, real, timeline_reservation::MARK] {
+            std::fs::write(&file, text).unwrap();
+            put(archive.path(), &file).unwrap();
+        }
+        assert_eq!(std::fs::read_to_string(archive.path().join("00000002.history")).unwrap(), real);
+    }
 
     #[test]
     fn a_segment_is_never_replaced() {

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use pgha_core::config::{Archive, Config};
+use pgha_core::types::lsn::Segment;
 use tokio::process::Command;
 
 use crate::system::command;
@@ -28,6 +29,12 @@ pub(crate) enum Fetched {
     Missing,
     /// A file that cannot be decompressed or decrypted, or several versions of it.
     Damaged,
+}
+
+/// Whether it is the name of a segment or a history file, and so is safe in a path, a URL and a command.
+pub(crate) fn is_wal_file(name: &str) -> bool {
+    let is_timeline = |id: &str| id.len() == 8 && id.bytes().all(|byte| byte.is_ascii_hexdigit());
+    Segment::parse(name).is_some() || name.strip_suffix(".history").is_some_and(is_timeline)
 }
 
 /// `target` is an absolute path.
@@ -70,6 +77,19 @@ pub(crate) async fn fetch_from(
                 Some(FILE_READ_ERROR | ARCHIVE_DUPLICATE_ERROR) => Ok(Fetched::Damaged),
                 _ => bail!("pgbackrest archive-get {name}: {}", String::from_utf8_lossy(&output.stderr).trim()),
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_other_file_of_an_archive_can_be_named() {
+        assert!(is_wal_file("0000000C.history") && is_wal_file("0000000C00000001000000FF"));
+        for name in ["", "../../ab.history", "--repo=1", "archive.info", "0000000C00000001000000FF.partial"] {
+            assert!(!is_wal_file(name), "{name}");
         }
     }
 }

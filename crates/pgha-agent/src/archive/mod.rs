@@ -8,5 +8,7 @@ pub(crate) mod gap;
 pub(crate) mod info;
 pub(crate) mod listing;
 pub(crate) mod marker;
+pub(crate) mod other_site;
 pub(crate) mod pgbackrest;
 pub(crate) mod s3;
+pub(crate) mod site_state;

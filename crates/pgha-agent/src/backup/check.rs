@@ -1,7 +1,7 @@
 //! `pgha-agent backup check`: whether each repository has the files of its newest backup, and all WAL since its start.
 //!
 //! If not, it leaves a marker that the primary's agent reports. A new backup starts at the second run that finds the same problem:
-//! WAL can arrive out of order, and the installer starts the first backup itself.
+//! WAL can arrive out of order, and the installer starts the first backup itself. After the site's promotion, it starts at once.
 
 use std::fs;
 use std::path::Path;
@@ -10,12 +10,13 @@ use std::time::Duration;
 use anyhow::Context as _;
 use pgha_core::pgbackrest::{Entry, Stanza};
 use pgha_core::restore::BackupKind;
+use pgha_core::types::lsn::Timeline;
 use pgha_host::files;
 
 use super::report::{Failures, Progress, log, log_failure};
 use super::settings::{Repository, Settings};
-use super::state;
 use super::take::take;
+use super::{site, state};
 use crate::archive::info::Pgbackrest;
 use crate::archive::listing;
 use crate::archive::marker::Marker;
@@ -26,6 +27,9 @@ const REORDERING: Duration = Duration::from_secs(5);
 
 /// A backup that fails, or does not solve the problem, must not cause one backup after another.
 const BETWEEN_BACKUPS: Duration = Duration::from_hours(1);
+
+/// The same after the site's promotion, when nothing since then can be restored.
+const BETWEEN_FIRST_BACKUPS: Duration = Duration::from_mins(5);
 
 struct Problem {
     text: String,
@@ -48,6 +52,9 @@ async fn check(settings: &Settings, repository: &Repository, state_dir: &Path) -
     let previous = fs::read_to_string(&gap).ok();
     let stanza = settings.info(number).await?;
     owner::ensure_no_takeover(pgbackrest, number).await?;
+    if let Some(timeline) = site::awaits_full_backup(settings, number).await {
+        return Box::pin(after_promotion(settings, repository, &stanza, timeline, state_dir)).await;
+    }
     let problem = find_problem(pgbackrest, &stanza, number, previous.is_none()).await?;
     let marker = problem.as_ref().and_then(|problem| problem.marker.as_ref());
     log_failure("update the markers", mark(pgbackrest, number, marker).await);
@@ -61,9 +68,7 @@ async fn check(settings: &Settings, repository: &Repository, state_dir: &Path) -
             .and_then(|()| fs::write(&gap, format!("{text}\n")))
             .with_context(unwritable);
     }
-    // From pgBackRest 2.53 on, its own lock shows no backup into another repository, which this one's may follow.
-    let is_running = stanza.is_backing_up() || state::try_lock(&settings.run_dir.join(state::BACKUP_LOCK))?.is_none();
-    if is_running {
+    if is_running(settings, &stanza)? {
         log(format_args!("repo{number}: {text}; a backup is running"));
     } else if state::age(&answered).is_some_and(|age| age < BETWEEN_BACKUPS) {
         log(format_args!("repo{number}: {text}, although a backup was started for that within the last hour"));
@@ -74,6 +79,41 @@ async fn check(settings: &Settings, repository: &Repository, state_dir: &Path) -
         mark(pgbackrest, number, None).await?;
     }
     Ok(())
+}
+
+/// From pgBackRest 2.53 on, its own lock shows no backup into another repository, which this one's may follow.
+fn is_running(settings: &Settings, stanza: &Stanza) -> anyhow::Result<bool> {
+    Ok(stanza.is_backing_up() || state::try_lock(&settings.run_dir.join(state::BACKUP_LOCK))?.is_none())
+}
+
+/// The gap from the time in which the site followed is expected, so it gets no marker.
+async fn after_promotion(
+    settings: &Settings,
+    repository: &Repository,
+    stanza: &Stanza,
+    timeline: Timeline,
+    state_dir: &Path,
+) -> anyhow::Result<()> {
+    let (number, attempt) = (repository.number, state_dir.join("promotion"));
+    let text = format!("repo{number}: there is no full backup since the site's promotion to timeline {timeline}");
+    let was_tried = fs::read_to_string(&attempt).is_ok_and(|tried| tried == text)
+        && state::age(&attempt).is_some_and(|age| age < BETWEEN_FIRST_BACKUPS);
+    if was_tried || is_running(settings, stanza)? {
+        log(format_args!("{text}; checking again at the next run"));
+        return Ok(());
+    }
+    log(format_args!("{text}: starting one"));
+    fs::create_dir_all(state_dir)
+        .and_then(|()| fs::write(&attempt, &text))
+        .with_context(|| format!("cannot write to {}", state_dir.display()))?;
+    // A stanza that has existed is not recreated, because its disk may not be mounted.
+    let existed = state_dir.join("stanza");
+    if stanza.system_ids().is_empty() && !existed.exists() {
+        settings.pgbackrest().output(&["stanza-create"]).await?;
+    }
+    state::touch(&existed)?;
+    take(settings, repository, BackupKind::Full, &Progress::default()).await?;
+    mark(settings.pgbackrest(), number, None).await
 }
 
 async fn find_problem(

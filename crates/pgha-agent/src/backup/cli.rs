@@ -7,7 +7,7 @@ use clap::Subcommand;
 use nix::unistd::geteuid;
 
 use super::settings::Settings;
-use super::{check, requests, schedule};
+use super::{check, requests, schedule, site};
 use crate::system::runtime;
 
 #[derive(Debug, Subcommand)]
@@ -38,8 +38,14 @@ pub(crate) fn execute(command: &Command) -> anyhow::Result<()> {
     );
     let runtime = runtime::new()?;
     match command {
-        Command::Take => runtime.block_on(schedule::run(&Settings::load()?)),
-        Command::Check { state } => runtime.block_on(check::run(&Settings::load()?, state)),
+        Command::Take => {
+            let settings = Settings::load()?;
+            runtime.block_on(site::unless_standby(&settings, Box::pin(schedule::run(&settings))))
+        }
+        Command::Check { state } => {
+            let settings = Settings::load()?;
+            runtime.block_on(site::unless_standby(&settings, Box::pin(check::run(&settings, state))))
+        }
         Command::Serve { requests: directory } => runtime.block_on(requests::serve(directory)),
         Command::Abandon { requests: directory } => requests::abandon(directory),
     }

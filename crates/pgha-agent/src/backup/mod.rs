@@ -8,6 +8,7 @@ mod report;
 mod requests;
 mod schedule;
 mod settings;
+mod site;
 mod source;
 mod state;
 mod take;

@@ -22,6 +22,8 @@ pub(super) struct Settings {
     pub(super) kind: Option<BackupKind>,
     /// In the order of the `pgN` options.
     pub(super) agents: Vec<Agent>,
+    /// The cluster has another site or a source.
+    pub(super) has_site: bool,
 }
 
 #[derive(Debug)]
@@ -58,6 +60,7 @@ impl Settings {
             repositories,
             full_on: list("FULL_ON", |day| Weekday::from_monday_one_offset(day.parse().ok()?).ok())?,
             kind: list("BACKUP_TYPE", |word| serde_json::from_value::<BackupKind>(word.into()).ok())?.pop(),
+            has_site: env::var("SITE").is_ok_and(|value| value == "yes"),
             agents: list("AGENTS", |word| {
                 word.split_once('=').map(|(name, address)| Agent { name: name.to_owned(), address: address.to_owned() })
             })?,

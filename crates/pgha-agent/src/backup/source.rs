@@ -21,11 +21,16 @@ pub(super) async fn standby(settings: &Settings) -> Option<Source<'_>> {
     first_passing(settings, "/replica?lag=256MB").await
 }
 
-async fn first_passing<'a>(settings: &'a Settings, health_check: &str) -> Option<Source<'a>> {
+/// With the archive host's certificate.
+pub(super) fn encryption(settings: &Settings) -> Option<Encryption> {
     let [ca, certificate, key] =
         ["ca.crt", "host.crt", "host.key"].map(|name| settings.config.with_file_name("tls").join(name));
     let config = tls::client(&ca, Some((certificate.as_path(), key.as_path()))).ok();
-    let encryption = config.map(|config| Encryption { config: Arc::new(config), required: true });
+    config.map(|config| Encryption { config: Arc::new(config), required: true })
+}
+
+async fn first_passing<'a>(settings: &'a Settings, health_check: &str) -> Option<Source<'a>> {
+    let encryption = encryption(settings);
     for (number, agent) in (1..).zip(&settings.agents) {
         let Ok(client) = Client::new(&agent.address) else { continue };
         let mut status = client.clone().encrypted(encryption.clone()).probe(health_check).await;

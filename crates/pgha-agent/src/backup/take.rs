@@ -10,12 +10,12 @@ use super::attempt::{self, Expire};
 use super::report::{Progress, log, log_failure};
 use super::settings::{Repository, Settings};
 use super::source::{self, Source};
-use super::{leftovers, state};
+use super::{leftovers, site, state};
 use crate::archive::info::Pgbackrest;
 use crate::archive::marker::Marker;
 use crate::archive::s3::owner;
 
-/// Waits for a backup that is running.
+/// Waits for a backup that is running. The first one after the site's promotion is a full one.
 pub(super) async fn take(
     settings: &Settings,
     repository: &Repository,
@@ -24,6 +24,7 @@ pub(super) async fn take(
 ) -> anyhow::Result<()> {
     let lock = state::open(&settings.run_dir.join(state::BACKUP_LOCK))?;
     lock.lock().context("cannot wait for the running backup")?;
+    let kind = Box::pin(site::awaits_full_backup(settings, repository.number)).await.map_or(kind, |_| BackupKind::Full);
     let job = Job { settings, repository: repository.number, kind, progress };
     let outcome = Box::pin(job.run()).await;
     match &outcome {

@@ -99,6 +99,12 @@ impl Identity {
     pub(crate) fn is_agent(&self, certificate: &CertificateDer<'_>) -> bool {
         subject(certificate).is_some_and(|subject| subject == self.subject)
     }
+
+    /// The same for an agent of any trusted cluster. Their subjects differ only in the organization, which is the cluster's name.
+    pub(crate) fn is_any_agent(&self, certificate: &CertificateDer<'_>) -> bool {
+        let name = subject(certificate).as_ref().and_then(common_name);
+        name.is_some() && name == common_name(&self.subject)
+    }
 }
 
 /// The certificate that expires first. Unreadable files are reported by the code that uses them.
@@ -113,6 +119,10 @@ fn first_end<'a>(files: impl Iterator<Item = &'a Path>) -> Option<(PathBuf, Time
 
 fn subject(certificate: &CertificateDer<'_>) -> Option<Subject> {
     Some(Certificate::from_der(certificate).ok()?.tbs_certificate.subject)
+}
+
+fn common_name(subject: &Subject) -> Option<String> {
+    subject.0.iter().map(ToString::to_string).find(|part| part.starts_with("CN="))
 }
 
 /// Trusts any certificate from the CA, and presents the member's own.

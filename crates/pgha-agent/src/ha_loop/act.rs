@@ -9,9 +9,11 @@ use anyhow::Context as _;
 use pgha_core::decide::action::{Action, Drain, StartAs};
 use pgha_core::diagnostics::reason::Reason;
 use pgha_core::observation::{Dcs, JobKind, Lineage, Postgres, Role};
-use pgha_core::types::name::{NodeName, SlotName};
+use pgha_core::types::name::SlotName;
+use pgha_core::types::upstream::Upstream;
 use pgha_core::wire::{Initialize, Member};
 use pgha_host::{cgroup, clock};
+use pgha_member::decode::Documents;
 use pgha_member::member::EffectResult;
 
 use super::agent::Agent;
@@ -26,9 +28,9 @@ use crate::postgres::client::connection::Connection;
 use crate::postgres::client::recovery_conflict;
 use crate::postgres::config::application_name;
 use crate::postgres::config::restore_gate::Mark;
-use crate::postgres::config::upstream::Upstream;
+use crate::postgres::config::upstream::UpstreamServer;
 use crate::postgres::datadir::external;
-use crate::quarantine::divergence::DivergencePoint;
+use crate::quarantine::divergence::Divergence;
 use crate::system::io_worker::IoTimeout;
 
 /// Delay before the removal of an obsolete data directory is retried.
@@ -71,7 +73,7 @@ impl Agent {
                 })?;
             }
             Action::Follow(leader) => {
-                let upstream = leader.map(|name| source(input, member(&name)?)).transpose()?;
+                let upstream = leader.map(|name| server(&self.context, &input.documents, &name)).transpose()?;
                 self.write_config(ConfigTask::Follow(upstream)).await?;
             }
             Action::LeaveArchive => {
@@ -85,7 +87,7 @@ impl Agent {
             Action::CreateLogicalSlots(slots) => self.slots.create_logical(&self.context, slots),
             Action::AdvanceSlots(slots) => self.slots.advance(&self.context, slots, input),
             Action::CopySlots(leader, slots) => {
-                let (context, source) = (self.context.clone(), source(input, member(&leader)?)?);
+                let (context, source) = (self.context.clone(), server(&self.context, &input.documents, &leader)?);
                 self.begin(JobKind::CopySlots, false, |_| jobs::copy_slots(context, source, slots))?;
             }
             Action::SetSlotSync(enabled) => {
@@ -109,19 +111,19 @@ impl Agent {
             }
             Action::Checkpoint => self.checkpoint_in_background(),
             Action::Rewind(leader) => {
-                let (context, source) = (self.context.clone(), source(input, member(&leader)?)?);
+                let (context, source) = (self.context.clone(), server(&self.context, &input.documents, &leader)?);
                 let (parted, parameters) =
                     (divergence(&self.context, input), cluster_parameters(&self.context, self.decoder.config()));
-                let agent = self.agent_of(input, member(&leader)?);
+                let agent = self.agent_of(input, &leader);
                 self.begin(JobKind::Rewind, false, |_| jobs::rewind(context, parameters, source, agent, parted))?;
             }
             Action::Clone(leader) => {
-                let (context, source) = (self.context.clone(), source(input, member(&leader)?)?);
+                let (context, source) = (self.context.clone(), server(&self.context, &input.documents, &leader)?);
                 let parted = divergence(&context, input);
-                let tablespaces = input.documents.members.get(member(&leader)?).map(|it| &it.pgha_tablespaces);
-                let tablespaces = tablespaces.into_iter().flatten().map(PathBuf::from).collect();
+                let member = input.documents.members.iter().filter(|(name, _)| leader.is(name));
+                let tablespaces = member.flat_map(|(_, it)| &it.pgha_tablespaces).map(PathBuf::from).collect();
                 let rate = self.decoder.config().and_then(|config| config.settings().copy_rate);
-                let agent = self.agent_of(input, member(&leader)?);
+                let agent = self.agent_of(input, &leader);
                 self.begin(JobKind::Clone, false, |_| jobs::clone(context, source, agent, tablespaces, parted, rate))?;
             }
             Action::PromoteCopy(copy, timeline) => {
@@ -213,24 +215,29 @@ impl Agent {
         let others = input.documents.members.iter().filter(|(name, _)| **name != self.member.settings().me);
         let streams = |member: &Member| member.replication_state.as_deref() == Some("streaming");
         let has_candidates = others.into_iter().any(|(_, member)| streams(member) && !member.tags.nofailover());
+        let awaits_site = matches!(self.reason, Some((Reason::DemotingSite { .. }, _)));
         let last_wal = match &self.reason {
             Some((Reason::StoppingForRestore { .. }, _)) => LastWal::Abandoned,
+            _ if awaits_site => LastWal::ArchivedIfPrompt,
             _ if !has_candidates => LastWal::Archived,
             Some((Reason::HandingOver { .. }, _)) => LastWal::LeftToSuccessor,
             _ => LastWal::LeftToOthers,
         };
-        Stop { prepared, drain, last_wal, timeout }
+        Stop { prepared, drain, last_wal, awaits_site, timeout }
     }
 
     fn start(&mut self, how: StartAs, input: &LoopInput) -> anyhow::Result<()> {
         let is_silent = matches!(input.observation.dcs, Dcs::Silent { .. });
+        let has_primary = !self.site_mode().is_standby();
         let mode = match how {
             StartAs::Primary { epoch, not_after } => jobs::Mode::Primary { epoch, not_after },
             StartAs::Standby(Some(leader)) if is_silent => {
-                jobs::Mode::Standby(upstream(&self.publisher.borrow().documents, member(&leader)?))
+                let upstream = server(&self.context, &self.publisher.borrow().documents, &leader).ok();
+                jobs::Mode::Standby { upstream, has_primary }
             }
             StartAs::Standby(leader) => {
-                jobs::Mode::Standby(leader.map(|name| source(input, member(&name)?)).transpose()?)
+                let upstream = leader.map(|name| server(&self.context, &input.documents, &name)).transpose()?;
+                jobs::Mode::Standby { upstream, has_primary }
             }
         };
         // Without ZooKeeper, a new application_name could not be published.
@@ -244,8 +251,9 @@ impl Agent {
         // Only a rejoin has checked that the data has not diverged.
         let rejoins = matches!(self.reason, Some((Reason::RejoinStart { .. }, _)));
         let restored = if rejoins { until_restore(input) } else { Lineage::new() };
+        let parted = divergence(&context, input).filter(|_| rejoins && context.conf.has_site());
         self.begin(JobKind::Start, writes, |permit| {
-            jobs::start(context, permit, parameters, ceilings, mode, name, restored)
+            jobs::start(context, permit, parameters, ceilings, mode, name, (restored, parted))
         })
     }
 
@@ -346,17 +354,17 @@ impl Agent {
     }
 }
 
-fn member(upstream: &pgha_core::types::upstream::Upstream) -> anyhow::Result<&NodeName> {
-    match upstream {
-        pgha_core::types::upstream::Upstream::Member(name) => Ok(name),
-        pgha_core::types::upstream::Upstream::Source(address) => {
-            anyhow::bail!("{address} is not a member of this cluster")
+fn server(context: &Context, documents: &Documents, wanted: &Upstream) -> anyhow::Result<UpstreamServer> {
+    match wanted {
+        Upstream::Member(name) => {
+            upstream(documents, name).with_context(|| format!("{name} has not published its PostgreSQL address"))
+        }
+        Upstream::Source(address) => {
+            let current = context.reloadable.current();
+            let site = current.settings.site.as_ref().context("agent.toml has no section [site]")?;
+            Ok(UpstreamServer::of_source(address, site))
         }
     }
-}
-
-fn source(input: &LoopInput, name: &NodeName) -> anyhow::Result<Upstream> {
-    upstream(&input.documents, name).ok_or_else(|| anyhow::anyhow!("{name} has not published its PostgreSQL address"))
 }
 
 /// Removes the data directories that a clone has left behind.
@@ -385,8 +393,8 @@ fn until_restore(input: &LoopInput) -> Lineage {
     cluster.lineage().into_iter().flatten().filter(|(timeline, _)| Some(*timeline) <= restored).collect()
 }
 
-/// The point at which the local timeline diverged from the leader's.
-fn divergence(context: &Context, input: &LoopInput) -> Option<DivergencePoint> {
+/// The local timeline and the cluster's; `None` if diverged WAL needs no quarantine.
+fn divergence(context: &Context, input: &LoopInput) -> Option<Divergence> {
     let pgha_core::observation::Postgres::Stopped(control) = &input.observation.postgres else {
         return None;
     };
@@ -400,8 +408,11 @@ fn divergence(context: &Context, input: &LoopInput) -> Option<DivergencePoint> {
     if until_restore(input).values().last().is_some_and(|fork| fork.parent == control.timeline) {
         return None;
     }
-    let at = cluster.history.switches.end_of(control.timeline)?;
-    Some(DivergencePoint { timeline: control.timeline, at, size: context.segment_size()? })
+    let (own, history) = (control.timeline, cluster.history.switches.clone());
+    if history.end_of(own).is_none() && cluster.restored_timeline() > Some(own) {
+        return None;
+    }
+    Some(Divergence { own, current: cluster.history.timeline(), history, size: context.segment_size()? })
 }
 
 /// An SQL array. Slot names are letters, digits and underscores, by construction.

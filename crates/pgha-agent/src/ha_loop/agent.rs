@@ -9,6 +9,7 @@ use pgha_core::diagnostics::finding::Finding;
 use pgha_core::diagnostics::reason::Reason;
 use pgha_core::lease::Lease;
 use pgha_core::types::time::Instant;
+use pgha_core::wire::rest::SiteStatus;
 use pgha_host::clock;
 use pgha_host::lease_file::LeaseFile;
 use pgha_member::decode::Decoder;
@@ -29,6 +30,8 @@ use crate::fencing::watchdog::Watchdog;
 use crate::jobs::Job;
 use crate::journal::Journal;
 use crate::monitors::registry::Monitors;
+use crate::site::lag::LagTracker;
+use crate::site::monitor::SiteMonitor;
 use crate::system::keepalive::Keepalive;
 
 /// The state of the HA loop between two iterations.
@@ -64,6 +67,9 @@ pub(crate) struct Agent {
     pub(super) gaps: ArchiveGaps,
     pub(super) settings_tracker: settings::SettingsTracker,
     pub(super) monitors: Monitors,
+    pub(super) site_monitor: SiteMonitor,
+    pub(super) site_lag: LagTracker,
+    pub(super) site_status: Option<SiteStatus>,
     pub(super) configuration: reload::Configuration,
     /// The next reload is sent even if the agent's files have not changed.
     pub(super) force_reload: bool,
@@ -102,13 +108,16 @@ impl Agent {
         let (publisher, published) = watch::channel(Arc::new(StatusSnapshot::new(config, lease)));
         let settings = member_settings::settings(config, &context.reloadable.current().settings);
         // The saved settings apply if the `config` znode cannot be parsed.
-        let decoder = Decoder::remembering(state_writer::kept_config(&config.state_dir));
+        let mut decoder = Decoder::remembering(state_writer::kept_config(&config.state_dir));
         let memory = Memory {
             leading: LeaderMemory { electorate, ..LeaderMemory::default() },
             held: decoder.config().is_some_and(|config| config.settings().pause),
             known: state_writer::known_cluster(&config.state_dir),
             ..Memory::default()
         };
+        let (origin, has_site) = (config.bootstrap.origin, context.conf.has_site());
+        let site = memory.known.as_ref().and_then(|known| state_writer::known_site(known, origin, has_site));
+        decoder.remember_site(origin, site);
         let member = Member::new(settings, member_settings::first_settings(&context), memory, lease);
         let agent = Self {
             boot: context.promises.boot().mark(),
@@ -117,6 +126,9 @@ impl Agent {
             member,
             zookeeper: ZooKeeper::new(config, context.reloadable.current().certificates.ensemble.clone(), wake.clone()),
             dcs_seen: None,
+            site_monitor: SiteMonitor::new(wake.clone()),
+            site_lag: LagTracker::default(),
+            site_status: None,
             probe: probe::PostgresProbe::new(&context, &wake),
             lease_file,
             watchdog,

@@ -18,7 +18,7 @@ use tokio::sync::Notify;
 use crate::context::Context;
 use crate::postgres::config::bounds::Bounds;
 use crate::postgres::config::restore_gate::{self, Mark};
-use crate::postgres::config::upstream::Upstream;
+use crate::postgres::config::upstream::UpstreamServer;
 use crate::postgres::config::validation::validated::ValidatedSettings;
 use crate::postgres::datadir::{control, own_timeline};
 use crate::system::io_worker::IoWorker;
@@ -27,7 +27,7 @@ use crate::system::io_worker::IoWorker;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum ConfigTask {
     /// Sets or clears the upstream.
-    Follow(Option<Upstream>),
+    Follow(Option<UpstreamServer>),
     /// Cancels `restore_command`, so that recovery switches to streaming.
     SkipArchive,
     /// Set `synchronous_standby_names`.

@@ -19,6 +19,7 @@ use super::agent::Agent;
 use super::config_writer::{ConfigTask, TaskOutput};
 use super::observed::LoopInput;
 use super::{member_settings, settings};
+use crate::archive::site_state::SiteState;
 use crate::dcs::DcsError;
 use crate::postgres::client::heartbeat::ServerRole;
 
@@ -134,7 +135,13 @@ impl Agent {
         if self.reload && self.may_order() {
             self.reload_postgres().await;
         }
+        if let Err(error) = SiteState::update(&self.context.config, &input.observation) {
+            self.warn_once("cannot record the state of the sites for restore_command", &error.into());
+        }
         self.skip_silent_archive(input).await;
+        if self.may_order() {
+            self.free_site_slot(input).await;
+        }
         self.monitors.zookeeper_leader.poll(&self.context, &self.member, &self.zookeeper);
         if !std::mem::take(&mut self.troubled) {
             self.failed.clear();
@@ -148,8 +155,8 @@ impl Agent {
         self.job.is_none() && !self.member.acting().is_over(clock::now())
     }
 
-    /// See [`crate::monitors::archive_timeout`]. A standby without a leader or an upstream depends on the archive, and
-    /// is left alone.
+    /// See [`crate::monitors::archive_timeout`]. A standby without an upstream, or with neither a leader nor a source,
+    /// depends on the archive, and is left alone.
     async fn skip_silent_archive(&mut self, input: &LoopInput) {
         let Some(ServerRole::Standby { standby, conninfo, fetches, .. }) = input.heartbeat.as_ref().map(|it| &it.role)
         else {
@@ -160,7 +167,8 @@ impl Agent {
         }
         let now = input.observation.now;
         let is_led = input.documents.leader.as_ref().is_some_and(|leader| *leader != self.member.settings().me)
-            || input.observation.promise.as_ref().is_some_and(|promise| promise.holds(now));
+            || input.observation.promise.as_ref().is_some_and(|promise| promise.holds(now))
+            || input.observation.other_site.as_ref().is_some_and(|it| it.report.primary.is_some());
         // The wait also counts in iterations that cannot act, which in a network outage are all of them.
         let can_skip = is_led && self.may_order();
         if let Some(waited) = self.monitors.archive_wait.goes_on(standby.replayed, now, can_skip) {

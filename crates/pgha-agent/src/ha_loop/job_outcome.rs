@@ -22,7 +22,9 @@ impl Agent {
         if ended.outcome == Outcome::Done && ended.kind == JobKind::Stop {
             self.probe.connection().close();
         }
-        if ended.outcome == Outcome::Done && matches!(ended.kind, JobKind::Rewind | JobKind::Clone) {
+        let may_discard = matches!(ended.kind, JobKind::Rewind | JobKind::Clone)
+            || ended.kind == JobKind::Start && self.context.conf.has_site();
+        if ended.outcome == Outcome::Done && may_discard {
             self.read_quarantine();
         }
         self.member.job_ended(ended);

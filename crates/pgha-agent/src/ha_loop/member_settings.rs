@@ -33,6 +33,7 @@ pub(super) fn settings(config: &Config, current: &Reloadable) -> Settings {
         torn_tail_bytes: TORN,
         handover_lag_bytes: Settings::default_handover_lag_bytes(),
         drain_timeout: current.pooler.as_ref().map(PoolerDrain::longest),
+        paired: current.is_paired(),
         watchdog_required: config.watchdog.mode == WatchdogMode::Required,
     }
 }

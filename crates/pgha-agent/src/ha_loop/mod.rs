@@ -37,6 +37,7 @@ mod publish;
 mod reload;
 mod run;
 mod settings;
+mod site;
 mod slots;
 mod snapshot;
 mod state_writer;

@@ -87,6 +87,7 @@ impl Agent {
         let data_dir_history =
             DataDirHistory { old_data_kept: self.probe.leftovers, ..self.context.data_dir_history.read() };
         self.keep_schedule(&documents, heartbeat.as_ref(), namesake.is_some());
+        let other_site = self.observe_site(&dcs, &documents, &postgres);
         let now = clock::now();
         let observation = Observation {
             wall_clock: Timestamp::now(),
@@ -105,6 +106,7 @@ impl Agent {
             disk: self.monitors.disk.state(now),
             up_since: self.context.promises.boot().since(),
             namesake,
+            other_site,
             last_renewal: self.zookeeper.last_renewal(),
             settings: heartbeat
                 .as_ref()
@@ -148,8 +150,9 @@ impl Agent {
             self.schedule.take_up(documents.own_member.as_ref());
         }
         let Some(heartbeat) = heartbeat else { return };
+        let is_standby_leader = self.publisher.borrow().status.role == wire::MemberRole::StandbyLeader;
         let member = scheduled_restart::Member {
-            role: heartbeat.role.word(),
+            role: if is_standby_leader { "standby_leader" } else { heartbeat.role.word() },
             version: Some(heartbeat.version),
             pending: heartbeat.pending_restart,
         };
@@ -191,6 +194,10 @@ impl Agent {
     /// Rewrites a standby's settings if its primary's capacity settings differ. The lower bounds are in the control
     /// file, which replay may update later than the primary publishes them.
     fn learn_floors(&mut self, heartbeat: Option<&Heartbeat>, documents: &Documents) {
+        if documents.mode().is_standby() {
+            // The bounds are the source's values, which the standby leader's need not equal. Each start reads them.
+            return;
+        }
         let is_standby = heartbeat.is_some_and(|heartbeat| matches!(heartbeat.role, ServerRole::Standby { .. }));
         let primary = documents.leader.as_ref().and_then(|leader| documents.members.get(leader));
         let Some(primary) = primary.filter(|primary| is_standby && !primary.pgha_capacity.is_empty()) else { return };
@@ -273,9 +280,13 @@ impl Agent {
     ) -> Option<Timeline> {
         self.decoder.learn_system_id(heartbeat.system_id);
         if let (ServerRole::Standby { conninfo, .. }, Role::Standby(standby)) = (&heartbeat.role, &mut running.role) {
-            standby.upstream = documents.members.keys().find_map(|name| {
+            let member = documents.members.keys().find_map(|name| {
                 let upstream = upstream(documents, name)?;
-                (self.context.conf.conninfo(&upstream) == without_timeout(conninfo)).then_some(upstream.name.into())
+                (self.context.conf.conninfo(&upstream) == without_timeout(conninfo)).then_some(upstream.name)
+            });
+            standby.upstream = member.or_else(|| {
+                let slot = heartbeat.settings.iter().find(|setting| setting.name == "primary_slot_name")?;
+                self.context.conf.source_in(conninfo, &slot.value)
             });
             if standby.streaming
                 && let Err(error) = Mark::Streaming.set(&self.context.config)

@@ -13,7 +13,7 @@ use pgha_member::member::Look;
 use pgha_member::snapshot::Snapshot;
 
 use crate::postgres::client::heartbeat::Heartbeat;
-use crate::postgres::config::upstream::Upstream;
+use crate::postgres::config::upstream::UpstreamServer;
 
 /// An observation, and the data from which it was built.
 pub(crate) struct LoopInput {
@@ -58,8 +58,8 @@ pub(crate) fn this_second() -> Timestamp {
 }
 
 /// The address of a member's PostgreSQL, from its znode.
-pub(crate) fn upstream(documents: &Documents, name: &NodeName) -> Option<Upstream> {
+pub(crate) fn upstream(documents: &Documents, name: &NodeName) -> Option<UpstreamServer> {
     let member = documents.members.get(name)?;
     let (host, port) = member.postgres_address()?;
-    Some(Upstream { name: name.clone(), host, port, certified: member.pgha_tls })
+    Some(UpstreamServer { name: name.clone().into(), host, port, certified: member.pgha_tls, foreign: None })
 }

@@ -7,6 +7,7 @@ use pgha_client::Client;
 use pgha_core::observation::{Dcs, PeerAnswers, PeerPosition};
 use pgha_core::types::name::NodeName;
 use pgha_core::types::time::Millis;
+use pgha_core::types::upstream::Upstream;
 use pgha_host::clock;
 
 use super::agent::Agent;
@@ -14,9 +15,12 @@ use super::observed::LoopInput;
 use crate::peer_client::{client, status};
 
 impl Agent {
-    /// A client for another member's agent.
-    pub(super) fn agent_of(&self, input: &LoopInput, name: &NodeName) -> Option<Client> {
-        client(input.documents.members.get(name)?, &self.context.reloadable.current())
+    /// A client for the agent of another member, or of the other site's primary.
+    pub(super) fn agent_of(&self, input: &LoopInput, upstream: &Upstream) -> Option<Client> {
+        match upstream {
+            Upstream::Member(name) => client(input.documents.members.get(name)?, &self.context.reloadable.current()),
+            Upstream::Source(address) => self.site_monitor.agent_of(&self.context, address),
+        }
     }
 
     /// Queries the positions of these members. If the leader is the only one, it is also probed.

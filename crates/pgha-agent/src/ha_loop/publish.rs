@@ -94,6 +94,8 @@ impl Agent {
             wanted_capacity: self.context.conf.wanted_capacity(),
             own_settings: member.pgha_own_settings.clone(),
             zookeeper: self.zookeeper.health(),
+            site: self.site_status.clone(),
+            site_report: self.site_report(),
         };
         self.publisher.send_replace(Arc::new(published));
         if self.job.is_none() {

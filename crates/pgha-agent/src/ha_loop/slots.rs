@@ -10,6 +10,7 @@ use pgha_core::observation::{Dcs, PermanentSlot, Postgres, Role};
 use pgha_core::types::lsn::Lsn;
 use pgha_core::types::name::SlotName;
 use pgha_core::wire::ClusterConfig;
+use pgha_core::wire::site;
 use postgres_protocol::escape::escape_literal;
 use tokio::task::JoinHandle;
 
@@ -124,7 +125,9 @@ impl SlotWork {
     pub(super) fn poll(&mut self, input: &LoopInput, config: Option<&ClusterConfig>) -> Vec<Finding> {
         let Postgres::Running(running) = &input.observation.postgres else { return Vec::new() };
         let settings = config.map(ClusterConfig::settings);
-        let is_permanent = |slot: &SlotName| settings.is_some_and(|settings| settings.slots.contains_key(slot));
+        let is_permanent = |slot: &SlotName| {
+            *slot == site::slot() || settings.is_some_and(|settings| settings.slots.contains_key(slot))
+        };
         self.findings(&running.role, is_permanent)
     }
 }

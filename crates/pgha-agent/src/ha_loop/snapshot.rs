@@ -15,7 +15,7 @@ use pgha_core::lease::timing::Timing;
 use pgha_core::observation::{JobKind, Promise};
 use pgha_core::types::name::{Epoch, NodeName, SlotName};
 use pgha_core::types::time::{Instant, Millis};
-use pgha_core::wire::rest::{PatroniStatus, Takeover};
+use pgha_core::wire::rest::{PatroniStatus, SiteReport, SiteStatus, Takeover};
 use pgha_core::wire::{MemberRole, MemberState};
 use pgha_host::clock;
 use pgha_member::announcement::Position;
@@ -80,6 +80,10 @@ pub(crate) struct StatusSnapshot {
     pub(crate) own_settings: BTreeSet<String>,
     /// The state of the ZooKeeper servers.
     pub(crate) zookeeper: Health,
+    /// The role of its site, if there is another site or a source.
+    pub(crate) site: Option<SiteStatus>,
+    /// What it reports to the other site.
+    pub(crate) site_report: Arc<SiteReport>,
 }
 
 /// A job that failed.
@@ -139,12 +143,19 @@ impl StatusSnapshot {
             wanted_capacity: BTreeMap::new(),
             own_settings: BTreeSet::new(),
             zookeeper: Health::default(),
+            site: None,
+            site_report: Arc::default(),
         }
     }
 
     /// Whether this member may be sent writes, now.
     pub(crate) fn is_primary(&self, now: Instant) -> bool {
         self.service.is_primary(now, &self.timing) && !self.is_stopping()
+    }
+
+    /// Whether its role is that of a standby, which includes a standby leader.
+    pub(crate) fn is_standby(&self) -> bool {
+        matches!(self.status.role, MemberRole::Replica | MemberRole::StandbyLeader)
     }
 
     /// Whether new clients are not to come, because PostgreSQL is about to stop.

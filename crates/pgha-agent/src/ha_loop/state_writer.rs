@@ -4,9 +4,10 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use pgha_core::config::DataOrigin;
 use pgha_core::decide::KnownCluster;
 use pgha_core::types::lsn::Timeline;
-use pgha_core::wire::ClusterConfig;
+use pgha_core::wire::{ClusterConfig, Generation, Mode, Parity, SiteRecord};
 use pgha_host::files;
 use tokio::task::JoinHandle;
 
@@ -37,6 +38,13 @@ pub(super) fn known_cluster(state_dir: &Path) -> Option<KnownCluster> {
         tracing::warn!(path = %path.display(), %error, "cannot read the last known leader; if ZooKeeper has lost its data too, a manual failover is needed");
         KnownCluster::default()
     }))
+}
+
+/// What stands in for a lost `pgha/site`. If the file was unreadable too, the other site may have the primary.
+pub(super) fn known_site(known: &KnownCluster, origin: DataOrigin, has_site: bool) -> Option<SiteRecord> {
+    let parity = if origin == DataOrigin::Source { Parity::Even } else { Parity::Odd };
+    let is_lost = has_site && known.system_id.is_none();
+    known.site.clone().or_else(|| is_lost.then(|| SiteRecord::new(Mode::Fenced, Generation(0), parity)))
 }
 
 /// The pending writes, and the thread that performs them.
@@ -97,5 +105,25 @@ impl StateWriter {
                 keep(CLUSTER, &known, "the list of members and the last leader");
             }
         }));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use pgha_core::types::name::SystemId;
+
+    use super::*;
+
+    #[test]
+    fn an_unreadable_file_does_not_make_a_site_the_primary_site() {
+        let dir = tempfile::tempdir().unwrap();
+        let mode = |content: &[u8], has_site| {
+            std::fs::write(dir.path().join(CLUSTER), content).unwrap();
+            known_site(&known_cluster(dir.path()).unwrap(), DataOrigin::Own, has_site).map(|site| site.mode)
+        };
+        assert_eq!(mode(b"{", true), Some(Mode::Fenced));
+        assert_eq!(mode(b"{", false), None);
+        let newly_paired = KnownCluster { system_id: Some(SystemId(7)), ..KnownCluster::default() };
+        assert_eq!(mode(&serde_json::to_vec(&newly_paired).unwrap(), true), None);
     }
 }

@@ -1,4 +1,4 @@
-//! Clones the leader with `pg_basebackup`. The clone is created next to the old data directory, and replaces it only
+//! Clones the upstream with `pg_basebackup`. The clone is created next to the old data directory, and replaces it only
 //! when it is complete.
 
 use std::path::{Path, PathBuf};
@@ -11,15 +11,15 @@ use pgha_host::{files, version};
 
 use super::error::JobError;
 use super::run::{RunError, run};
-use super::source_version;
 use super::writable::check_writable;
+use super::{foreign_config, source, source_version};
 use crate::context::Context;
 use crate::monitors::readiness::preflight;
-use crate::postgres::config::upstream::{COPY, Upstream};
+use crate::postgres::config::upstream::{COPY, UpstreamServer};
 use crate::postgres::datadir::external::{self, tablespaces};
 use crate::postgres::datadir::{own_files, slots};
 use crate::postgres::process::supervisor;
-use crate::quarantine::divergence::DivergencePoint;
+use crate::quarantine::divergence::Divergence;
 use crate::quarantine::save::save_wal;
 use crate::restore::removal;
 use crate::system::cancellation::step;
@@ -29,10 +29,10 @@ use crate::system::syncfs::FileSystems;
 /// connection, which clients cannot use up. `rate` limits the transfer, in kB/s.
 pub(crate) async fn clone(
     context: Arc<Context>,
-    from: Upstream,
+    from: UpstreamServer,
     its_agent: Option<Client>,
     wanted: Vec<PathBuf>,
-    divergence: Option<DivergencePoint>,
+    divergence: Option<Divergence>,
     rate: Option<u32>,
 ) -> Result<(), JobError> {
     let data_dir = &context.config.postgres.data_dir;
@@ -45,7 +45,9 @@ pub(crate) async fn clone(
     }
     let own = step(|| version::check_data(data_dir, version)).await;
     own.map_err(|mismatch| JobError::environment(mismatch.to_string()))?;
-    source_version::check_member(&context, from.name.as_str(), its_agent.as_ref()).await?;
+    source_version::check_member(&context, &from.name.to_string(), its_agent.as_ref()).await?;
+    let wanted = if from.is_source() { source_tablespaces(&context, &from).await } else { wanted };
+    let inherited = if from.foreign.is_some() { Some(foreign_config::query(&context, &from).await?) } else { None };
     let (new, old) = (context.new_data_dir(), context.old_data_dir());
     step(|| external::remove(&new, &[data_dir, &old], version)).await.map_err(JobError::file(&new))?;
     let places =
@@ -53,7 +55,7 @@ pub(crate) async fn clone(
     let wal_dir = context.config.postgres.wal_dir.as_deref();
     let above = new.parent().map(Path::to_path_buf).into_iter().chain(external::wal::home(wal_dir, &[data_dir, &old]));
     check_writable(wanted.into_iter().chain(above)).await?;
-    preflight::clone(&context, from.name.as_str(), its_agent.as_ref()).await.map_err(JobError::environment)?;
+    preflight::clone(&context, &from.name.to_string(), its_agent.as_ref()).await.map_err(JobError::environment)?;
     let disk = step(|| FileSystems::around(&new)).await.map_err(JobError::file(&new))?;
     let mut args = vec![
         format!("--pgdata={}", new.display()),
@@ -73,21 +75,24 @@ pub(crate) async fn clone(
     if let Err(error) = run(&context.program("pg_basebackup"), &args).await {
         return Err(failed(&context, &from, &error));
     }
-    source_version::check_copy(&context, from.name.as_str(), &new).await?;
+    source_version::check_copy(&context, &from.name.to_string(), &new).await?;
     step(|| own_files::drop_sources(&new, data_dir)).await.map_err(JobError::file(&new))?;
+    if let Some(settings) = &inherited {
+        step(|| foreign_config::replace(&new, settings)).await.map_err(JobError::file(&new))?;
+    }
     // Once more for its parts on other disks, which are known only now.
     let synced = step(|| disk.sync().and_then(|()| FileSystems::of(&new)?.sync())).await;
     synced.map_err(JobError::file(&new))?;
     let bytes = step(|| size(&new)).await;
     if data_dir.join("pg_wal").exists()
-        && let Err(error) = save_wal(&context, divergence).await
+        && let Err(error) = save_wal(&context, divergence.as_ref()).await
     {
         // Unreadable WAL may be the reason for the clone, and the old data is kept until the clone streams.
         tracing::warn!(%error, "cannot save the diverged WAL in quarantine");
     }
     // Each step leaves something that the next start understands: no data, then a whole standby.
     if data_dir.exists() {
-        super::consumers::record(&context, divergence).await;
+        super::consumers::record(&context, divergence.as_ref()).await;
         context.lose_slots(step(|| slots::logical(data_dir)).await);
         step(|| external::remove(&old, &[data_dir, &new], version)).await.map_err(JobError::file(&old))?;
         step(|| own_files::set_aside(data_dir)).await.map_err(JobError::file(data_dir))?;
@@ -110,6 +115,14 @@ pub(crate) async fn clone(
     Ok(())
 }
 
+/// A server outside this cluster has no znode, and may accept only replication connections.
+async fn source_tablespaces(context: &Context, from: &UpstreamServer) -> Vec<PathBuf> {
+    source::tablespaces(context, from).await.unwrap_or_else(|error| {
+        tracing::info!(%error, "assuming that the source has the tablespaces in postgres.tablespaces");
+        context.config.postgres.tablespaces.clone()
+    })
+}
+
 /// Tablespaces are of the host.
 fn unfit(error: &tablespaces::TablespaceError) -> JobError {
     JobError::environment(error.to_string())
@@ -117,7 +130,7 @@ fn unfit(error: &tablespaces::TablespaceError) -> JobError {
 
 /// Adds advice to a failure of `pg_basebackup`. An operator must decide what to delete on a full disk, and how to
 /// repair a corrupt page on the source.
-fn failed(context: &Context, from: &Upstream, error: &RunError) -> JobError {
+fn failed(context: &Context, from: &UpstreamServer, error: &RunError) -> JobError {
     let data_dir = &context.config.postgres.data_dir;
     let Failure { class, why } = error.failure(Class::Other);
     if error.printed().contains("checksum error occurred") {

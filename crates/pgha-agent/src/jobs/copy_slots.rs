@@ -8,6 +8,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use pgha_core::types::lsn::{Lsn, Segment};
 use pgha_core::types::name::SlotName;
 
@@ -17,15 +19,12 @@ use super::source;
 use super::stop::{Stop, stop};
 use crate::context::Context;
 use crate::postgres::client::connection::Connection;
-use crate::postgres::config::upstream::Upstream;
+use crate::postgres::config::upstream::UpstreamServer;
 use crate::postgres::datadir::slots::State;
 use crate::system::cancellation::step;
 
 /// The most bytes that are read of a state file (`ReplicationSlotOnDisk` has about 200).
 const LONGEST: i64 = 65_536;
-
-/// Timeout for reading the slots from the leader.
-const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A slot as the leader has it.
 struct Copied {
@@ -36,18 +35,16 @@ struct Copied {
 /// Leaves PostgreSQL stopped; stops it only for slots that it will start with and can use.
 pub(crate) async fn copy_slots(
     context: Arc<Context>,
-    source: Upstream,
+    source: UpstreamServer,
     slots: BTreeSet<SlotName>,
 ) -> Result<(), JobError> {
     if has_logical_wal(&context).await != Some(true) {
         return Err(JobError::other("wal_level is not logical on this member: set it for the whole cluster"));
     }
     let replayed = replayed(&context).await?;
-    let read = read(&context, &source, &slots);
-    let rows = tokio::time::timeout(TIMEOUT, read)
+    let rows = source::query(&context, &source, &slots_query(&slots))
         .await
-        .map_err(|_| JobError::other(format!("{} did not return its slots within {TIMEOUT:?}", source.name)))?
-        .map_err(JobError::failed(format!("reading the slots of {}", source.name)))?;
+        .map_err(|failure| JobError::other(format!("reading the slots of {}: {}", source.name, failure.why)))?;
     let mut copies = Vec::new();
     for row in &rows {
         match step(|| usable(&context, row, replayed)).await {
@@ -82,30 +79,24 @@ async fn replayed(context: &Context) -> Result<Lsn, JobError> {
 }
 
 /// The slots and their state files, through the rights that `pg_rewind` needs.
-async fn read(
-    context: &Context,
-    source: &Upstream,
-    slots: &BTreeSet<SlotName>,
-) -> Result<Vec<tokio_postgres::Row>, source::SourceError> {
-    let source = source::connect(context, source).await?;
-    let names: Vec<&str> = slots.iter().map(SlotName::as_str).collect();
-    let sql = "SELECT slot_name::text, restart_lsn::text, confirmed_flush_lsn::text, \
-                      pg_catalog.pg_read_binary_file('pg_replslot/' || slot_name || '/state', 0, $2, true) \
-                 FROM pg_catalog.pg_get_replication_slots() \
-                WHERE slot_type = 'logical' AND slot_name = ANY ($1) \
-                  AND restart_lsn IS NOT NULL AND confirmed_flush_lsn IS NOT NULL";
-    Ok(source.client.query(sql, &[&names, &LONGEST]).await?)
+fn slots_query(slots: &BTreeSet<SlotName>) -> String {
+    // Slot names are letters, digits and underscores.
+    let names: Vec<String> = slots.iter().map(|slot| format!("'{slot}'")).collect();
+    format!(
+        "SELECT slot_name, restart_lsn, confirmed_flush_lsn, \
+         encode(pg_catalog.pg_read_binary_file('pg_replslot/' || slot_name || '/state', 0, {LONGEST}, true), 'base64') \
+         FROM pg_catalog.pg_get_replication_slots() \
+         WHERE slot_type = 'logical' AND slot_name = ANY (ARRAY[{}]::text[]) \
+         AND restart_lsn IS NOT NULL AND confirmed_flush_lsn IS NOT NULL",
+        names.join(",")
+    )
 }
 
-fn usable(context: &Context, row: &tokio_postgres::Row, replayed: Lsn) -> Result<Copied, String> {
-    let broken = |error: tokio_postgres::Error| error.to_string();
-    let name: String = row.try_get(0).map_err(broken)?;
-    let lsn = |column: usize| -> Result<Lsn, String> {
-        let text: String = row.try_get(column).map_err(broken)?;
-        text.parse().map_err(|_| format!("{name}: {text} is not a valid LSN"))
-    };
-    let (restart, confirmed) = (lsn(1)?, lsn(2)?);
-    let bytes: Option<Vec<u8>> = row.try_get(3).map_err(broken)?;
+fn usable(context: &Context, row: &[String], replayed: Lsn) -> Result<Copied, String> {
+    let [name, restart, confirmed, encoded] = row else { return Err("its row has unexpected columns".to_owned()) };
+    let lsn = |text: &str| text.parse::<Lsn>().map_err(|_| format!("{name}: {text} is not a valid LSN"));
+    let (restart, confirmed) = (lsn(restart)?, lsn(confirmed)?);
+    let bytes = STANDARD.decode(encoded.replace('\n', "")).ok();
     let state = bytes.and_then(State::parse).ok_or_else(|| format!("{name}: its state file is incomplete"))?;
     if !state.is_logical() || !state.is_persistent() {
         return Err(format!("{name}: it is still being created"));
@@ -118,7 +109,7 @@ fn usable(context: &Context, row: &tokio_postgres::Row, replayed: Lsn) -> Result
     if !has_wal(context, restart) {
         return Err(format!("{name}: it needs WAL from {restart}, which this standby no longer has"));
     }
-    let name = SlotName::parse(&name).ok_or_else(|| format!("{name} is not a valid slot name"))?;
+    let name = SlotName::parse(name).ok_or_else(|| format!("{name} is not a valid slot name"))?;
     Ok(Copied { name, state })
 }
 

@@ -11,6 +11,7 @@ mod clone;
 mod consumers;
 mod copy_slots;
 mod error;
+mod foreign_config;
 mod install_copy;
 mod job;
 mod permit;
@@ -24,6 +25,7 @@ mod source;
 mod source_version;
 mod start;
 mod stop;
+mod unreplayed_wal;
 mod writable;
 
 pub(crate) use bootstrap::bootstrap;

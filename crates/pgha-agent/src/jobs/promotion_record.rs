@@ -4,7 +4,7 @@ use std::io;
 
 use pgha_core::types::lsn::Timeline;
 
-use crate::archive::after_promotion::requeue;
+use crate::archive::after_promotion::{queue_ancestors, requeue};
 use crate::context::Context;
 
 /// Records a promotion once. The WAL is requeued before the record is written, so a crash in between repeats that.
@@ -14,6 +14,11 @@ pub(crate) fn record_promotion(context: &Context, timeline: Timeline) -> io::Res
     }
     if context.config.archive.is_some() {
         let size = context.segment_size().ok_or_else(|| io::Error::other("the WAL segment size is not known yet"))?;
+        if context.conf.has_site()
+            && let Err(error) = queue_ancestors(&context.config.postgres.data_dir, timeline)
+        {
+            tracing::warn!(%error, "cannot queue the history files of earlier timelines for archiving");
+        }
         match requeue(&context.config.postgres.data_dir, timeline, size) {
             Ok(files) => tracing::info!(files, "requeued WAL that the former primary may not have archived"),
             // A gap in the archive is no reason for another failover.

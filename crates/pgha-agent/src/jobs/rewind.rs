@@ -14,13 +14,13 @@ use super::writable::check_writable;
 use crate::context::Context;
 use crate::monitors::readiness::preflight;
 use crate::postgres::config::bounds::Bounds;
-use crate::postgres::config::upstream::Upstream;
+use crate::postgres::config::upstream::UpstreamServer;
 use crate::postgres::config::validation::member::validate;
 use crate::postgres::config::validation::validator::Reader;
 use crate::postgres::datadir::external::{self, tablespaces};
-use crate::postgres::datadir::{own_files, slots, wal_end};
+use crate::postgres::datadir::{abandoned_wal, own_files, slots, wal_end};
 use crate::postgres::process::supervisor;
-use crate::quarantine::divergence::DivergencePoint;
+use crate::quarantine::divergence::Divergence;
 use crate::quarantine::save::save_wal;
 use crate::system::cancellation::step;
 use crate::system::syncfs::FileSystems;
@@ -30,9 +30,9 @@ use crate::system::syncfs::FileSystems;
 pub(crate) async fn rewind(
     context: Arc<Context>,
     parameters: BTreeMap<String, String>,
-    from: Upstream,
+    from: UpstreamServer,
     its_agent: Option<Client>,
-    divergence: Option<DivergencePoint>,
+    divergence: Option<Divergence>,
 ) -> Result<(), JobError> {
     let data_dir = &context.config.postgres.data_dir;
     supervisor::settle(&context.config).await.map_err(|error| JobError::other(error.to_string()))?;
@@ -47,7 +47,7 @@ pub(crate) async fn rewind(
     // A promotion that the control file does not show may have written WAL on another timeline.
     let history = context.data_dir_history.read();
     let begun = history.promoted_to.max(history.promoting_to);
-    if let Some(fork) = divergence.filter(|fork| begun <= Some(fork.timeline))
+    if let Some(fork) = divergence.as_ref().and_then(Divergence::point).filter(|fork| begun <= Some(fork.timeline))
         && wal_end::is_before(&context.config, fork.at).await.map_err(JobError::failed("reading the local WAL"))?
     {
         tracing::info!(fork = %fork.at, "the local WAL ends before the fork point, so no rewind is needed");
@@ -60,15 +60,15 @@ pub(crate) async fn rewind(
     let parts = step(|| external::parts(data_dir)).await.map_err(JobError::file(data_dir))?;
     check_writable(parts.into_iter().chain(wanted)).await?;
     step(|| own_files::put_back(data_dir)).await.map_err(JobError::file(data_dir))?;
-    preflight::rewind(&context, from.name.as_str(), its_agent.as_ref()).await.map_err(|blocked| match blocked {
+    preflight::rewind(&context, &from.name.to_string(), its_agent.as_ref()).await.map_err(|blocked| match blocked {
         preflight::Blocked::UntilFixed(why) => JobError::environment(why),
         preflight::Blocked::NeedsClone(why) => JobError::data(why),
     })?;
     // They are left out of what it brings in line (`excludeDirContents`, filemap.c).
     let slots = step(|| slots::logical(data_dir)).await;
-    super::consumers::record(&context, divergence).await;
+    super::consumers::record(&context, divergence.as_ref()).await;
     let disks = step(|| FileSystems::of(data_dir)).await.map_err(JobError::file(data_dir))?;
-    save_wal(&context, divergence).await.map_err(JobError::failed("saving the diverged WAL in quarantine"))?;
+    save_wal(&context, divergence.as_ref()).await.map_err(JobError::failed("saving the diverged WAL in quarantine"))?;
     step(|| context.data_dir_history.record(|it| it.rewinds(true)))
         .await
         .map_err(JobError::failed("recording the rewind"))?;
@@ -85,7 +85,8 @@ pub(crate) async fn rewind(
         "--no-sync".to_owned(),
     ];
     // Without a restore_command it would refuse to begin (`getRestoreCommand`).
-    args.extend(context.config.archive.as_ref().map(|_| "--restore-target-wal".to_owned()));
+    let has_archive = context.config.archive.is_some() || context.conf.has_site();
+    args.extend(has_archive.then(|| "--restore-target-wal".to_owned()));
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     let all_aside = step(|| own_files::set_aside_for_rewind(data_dir)).await.map_err(JobError::file(data_dir))?;
     let ran = run(&context.program("pg_rewind"), &args).await;
@@ -117,6 +118,14 @@ pub(crate) async fn rewind(
         return Err(JobError::data(
             "pg_rewind cannot detect the divergence because two members used the same timeline ID",
         ));
+    }
+    if from.foreign.is_some() {
+        // pg_rewind has copied that server's configuration, or removed this member's if it has none in its data directory.
+        step(|| context.conf.write_for_start(&validated, &bounds)).await.map_err(JobError::file(data_dir))?;
+    }
+    if let Some(Divergence { history, size, .. }) = divergence.filter(|_| context.conf.has_site()) {
+        // pg_rewind leaves the diverged segments that it has fetched from the archive.
+        step(|| abandoned_wal::discard(data_dir, &history.0, size)).await.map_err(JobError::file(data_dir))?;
     }
     step(|| context.conf.set_standby(true)).await.map_err(JobError::file(data_dir))?;
     step(|| context.data_dir_history.record(DataDirHistory::rebased))

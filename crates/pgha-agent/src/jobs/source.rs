@@ -8,22 +8,23 @@ use pgha_core::diagnostics::failure::{Class, Failure};
 use tokio::task::JoinHandle;
 use tokio_postgres::config::{ChannelBinding, SslMode};
 use tokio_postgres::error::SqlState;
-use tokio_postgres::{Client, NoTls};
+use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::error::JobError;
 use crate::config::tls;
 use crate::context::Context;
+use crate::postgres::client::psql::{self, Rows};
 use crate::postgres::client::session;
-use crate::postgres::config::upstream::Upstream;
+use crate::postgres::config::upstream::UpstreamServer;
 use crate::system::cancellation::step;
 
 /// Timeout of a query, including the connection.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A connection that ends with it.
-pub(super) struct Source {
-    pub(super) client: Client,
+struct Source {
+    client: Client,
     connection: JoinHandle<Result<(), tokio_postgres::Error>>,
 }
 
@@ -35,7 +36,7 @@ impl Drop for Source {
 
 /// Why it has not answered.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum SourceError {
+enum SourceError {
     /// Our own certificates cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
@@ -45,7 +46,7 @@ pub(super) enum SourceError {
 }
 
 /// Connects to its database `postgres`.
-pub(super) async fn connect(context: &Context, source: &Upstream) -> Result<Source, SourceError> {
+async fn connect(context: &Context, source: &UpstreamServer) -> Result<Source, SourceError> {
     let mut config = tokio_postgres::Config::new();
     config
         .host(&source.host)
@@ -65,36 +66,44 @@ pub(super) async fn connect(context: &Context, source: &Upstream) -> Result<Sour
     Ok(Source { client, connection: tokio::spawn(connection) })
 }
 
-/// The directories of its tablespaces. One within its data directory (`allow_in_place_tablespaces`) has none.
-pub(super) async fn tablespaces(context: &Context, source: &Upstream) -> Result<Vec<PathBuf>, JobError> {
+/// Runs statements, and returns their rows.
+pub(super) async fn query(context: &Context, source: &UpstreamServer, sql: &str) -> Result<Rows, Failure> {
+    if source.foreign.is_some() {
+        return psql::run(&context.config, &context.conf.rewind_source(source), &[sql]).await;
+    }
     let asked = async {
         let source = connect(context, source).await?;
-        let sql = "SELECT pg_catalog.pg_tablespace_location(oid) FROM pg_catalog.pg_tablespace";
-        let rows = source.client.query(sql, &[]).await?;
-        Ok(rows.iter().map(|row| row.try_get::<_, String>(0)).collect::<Result<Vec<_>, _>>()?)
+        Ok::<_, SourceError>(source.client.simple_query(sql).await?)
     };
-    let what = format!("querying the tablespaces of {}", source.name);
-    match tokio::time::timeout(TIMEOUT, asked).await {
-        Ok(Ok(paths)) => Ok(paths.into_iter().map(PathBuf::from).filter(|path| path.is_absolute()).collect()),
-        Ok(Err(error)) => Err(Failure::new(class(&error), format!("{what}: {error}")).into()),
-        Err(_) => Err(Failure::new(Class::Unreachable, format!("{what}: no response within {TIMEOUT:?}")).into()),
+    match tokio::time::timeout(TIMEOUT, Box::pin(asked)).await {
+        Ok(Ok(messages)) => Ok(messages.iter().filter_map(values).collect()),
+        Ok(Err(error)) => Err(Failure::new(class(&error), error.to_string())),
+        Err(_) => Err(Failure::new(Class::Unreachable, format!("no response within {TIMEOUT:?}"))),
     }
+}
+
+fn values(message: &SimpleQueryMessage) -> Option<Vec<String>> {
+    let SimpleQueryMessage::Row(row) = message else { return None };
+    Some((0..row.len()).map(|column| row.try_get(column).ok().flatten().unwrap_or_default().to_owned()).collect())
+}
+
+/// The directories of its tablespaces. One within its data directory (`allow_in_place_tablespaces`) has none.
+pub(super) async fn tablespaces(context: &Context, source: &UpstreamServer) -> Result<Vec<PathBuf>, JobError> {
+    let sql = "SELECT pg_catalog.pg_tablespace_location(oid) FROM pg_catalog.pg_tablespace";
+    let rows = query(context, source, sql).await.map_err(|Failure { class, why }| {
+        // A foreign source need not have the rewind role, and then only a clone helps.
+        let class = if class == Class::Refused && source.foreign.is_some() { Class::Data } else { class };
+        Failure::new(class, format!("querying the tablespaces of {}: {why}", source.name))
+    })?;
+    Ok(rows.into_iter().flatten().map(PathBuf::from).filter(|path| path.is_absolute()).collect())
 }
 
 /// Makes the source write a WAL record. A rewound member is consistent at the source's insert position. At the start of a page
 /// that position is behind the page header, which only the next record brings, and an idle primary writes none.
-pub(super) async fn write_wal(context: &Context, source: &Upstream) {
-    let commit = async {
-        let source = connect(context, source).await?;
-        // The rewound member may be the only standby that a synchronous commit could wait for.
-        source.client.batch_execute("SET synchronous_commit = off; SELECT pg_catalog.pg_current_xact_id()").await?;
-        Ok::<(), SourceError>(())
-    };
-    let why = match tokio::time::timeout(TIMEOUT, commit).await {
-        Ok(Ok(())) => return,
-        Ok(Err(error)) => error.to_string(),
-        Err(_) => format!("no response within {TIMEOUT:?}"),
-    };
+pub(super) async fn write_wal(context: &Context, source: &UpstreamServer) {
+    // The rewound member may be the only standby that a synchronous commit could wait for.
+    let commit = "SET synchronous_commit = off; SELECT pg_catalog.pg_current_xact_id()";
+    let Err(Failure { why, .. }) = query(context, source, commit).await else { return };
     tracing::warn!(source = %source.name, why, "cannot commit on the primary; this member may start only after its next write");
 }
 

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant as StdInstant};
 use pgha_core::config::Config;
 use pgha_core::diagnostics::failure::{Class, Failure};
 use pgha_core::observation::Lineage;
+use pgha_core::types::lsn::Lsn;
 use pgha_core::types::name::Epoch;
 use pgha_core::types::time::Instant;
 use pgha_host::clock;
@@ -16,11 +17,12 @@ use super::copy_slots::has_logical_wal;
 use super::error::JobError;
 use super::permit::Permit;
 use super::progress::Progress;
+use super::unreplayed_wal;
 use crate::context::Context;
 use crate::postgres::client::connection::Connection;
 use crate::postgres::config::application_name;
 use crate::postgres::config::bounds::Bounds;
-use crate::postgres::config::upstream::Upstream;
+use crate::postgres::config::upstream::UpstreamServer;
 use crate::postgres::config::validation::member::validate;
 use crate::postgres::config::validation::validator::Reader;
 use crate::postgres::datadir::{
@@ -28,6 +30,7 @@ use crate::postgres::datadir::{
 };
 use crate::postgres::process::log::{self, Log};
 use crate::postgres::process::supervisor::{self, PendingStart};
+use crate::quarantine::divergence::Divergence;
 use crate::system::cancellation::step;
 
 /// How to start.
@@ -35,8 +38,8 @@ use crate::system::cancellation::step;
 pub(crate) enum Mode {
     /// On the same timeline, accepting writes under `epoch`; not begun after `not_after`.
     Primary { epoch: Epoch, not_after: Instant },
-    /// Read-only.
-    Standby(Option<Upstream>),
+    /// Read-only. `has_primary` is false in a standby cluster.
+    Standby { upstream: Option<UpstreamServer>, has_primary: bool },
 }
 
 /// A postmaster that has not appeared by then does not come.
@@ -54,7 +57,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The same until recovery is seen, so that a crash right at its start is not missed.
 const FIRST_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// A standby replays no WAL after the fork points in `restored`.
+/// A standby replays no WAL after the fork points in `restored` and `divergence`.
 pub(crate) async fn start(
     context: Arc<Context>,
     permit: Permit,
@@ -62,7 +65,7 @@ pub(crate) async fn start(
     ceilings: BTreeMap<String, u64>,
     mode: Mode,
     name: application_name::Name,
-    restored: Lineage,
+    (restored, divergence): (Lineage, Option<Divergence>),
 ) -> Result<(), JobError> {
     let conf = &context.conf;
     let data_dir = &context.config.postgres.data_dir;
@@ -76,7 +79,7 @@ pub(crate) async fn start(
     step(|| own_files::put_back(data_dir)).await.map_err(writing())?;
     let bounds = match mode {
         Mode::Primary { .. } => step(|| Bounds::of_primary(ceilings, data_dir)).await,
-        Mode::Standby(_) => {
+        Mode::Standby { .. } => {
             let least = control::floors(&context.config.postgres.bin_dir, data_dir).await.unwrap_or_default();
             step(|| Bounds::of_standby(least, data_dir)).await
         }
@@ -90,7 +93,7 @@ pub(crate) async fn start(
             let recorded = step(|| context.data_dir_history.record(|it| it.leads(*epoch))).await;
             recorded.map_err(JobError::failed("recording the epoch"))?;
         }
-        Mode::Standby(upstream) => {
+        Mode::Standby { upstream, has_primary } => {
             let control = control::read(&context.config.postgres.bin_dir, data_dir, APPEARANCE).await;
             let (control, size) = control.map_err(JobError::failed("reading the control file"))?;
             let state_dir = &context.config.state_dir;
@@ -99,16 +102,30 @@ pub(crate) async fn start(
             if let Err(error) = step(|| context.lineage.flush(state_dir)).await {
                 tracing::warn!(%error, directory = %state_dir.display(), "cannot write the list of timelines");
             }
+            if let Some(divergence) = &divergence {
+                let saved = Box::pin(unreplayed_wal::quarantine(&context, divergence)).await;
+                saved.map_err(JobError::failed("saving the diverged WAL in quarantine"))?;
+            }
             // Without a leader, the last promotion may be missing from the records.
             if let Some(lineage) = context.lineage.known().filter(|_| is_led) {
                 let disowned = step(|| timeline_reservation::disown_strays(data_dir, control.timeline, &lineage)).await;
+                disowned.map_err(writing())?;
+                if conf.has_site() {
+                    step(|| timeline_reservation::forget_above(data_dir, control.timeline)).await.map_err(writing())?;
+                }
+            }
+            if !*has_primary && !control.backup_label {
+                let reached = control.min_recovery_end.max(Lsn(control.checkpoint.0.saturating_add(1)));
+                let disowned =
+                    step(|| timeline_reservation::disown_diverged(data_dir, control.timeline, reached)).await;
                 disowned.map_err(writing())?;
             }
             let hidden = step(|| abandoned_wal::hide(state_dir, &restored, size)).await;
             // Only a standby that has yet to pass a restore depends on that file.
             if restored.keys().any(|timeline| *timeline > control.timeline) {
                 hidden.map_err(JobError::file(state_dir))?;
-                step(|| abandoned_wal::discard(data_dir, &restored, size)).await.map_err(writing())?;
+                let forks: Vec<_> = restored.into_values().collect();
+                step(|| abandoned_wal::discard(data_dir, &forks, size)).await.map_err(writing())?;
             }
             step(|| timeline_reservation::forget_dangling(data_dir, control.timeline)).await.map_err(writing())?;
             timeline_reservation::forget_order(&context.config.run_dir).map_err(writing())?;
@@ -122,30 +139,32 @@ pub(crate) async fn start(
             if !removed.is_empty() {
                 tracing::warn!(slots = ?removed, logical_wal, "removed replication slots that would prevent PostgreSQL from starting");
             }
-            step(|| prepare_failover_slots(&context)).await.map_err(writing())?;
+            step(|| prepare_failover_slots(&context, *has_primary)).await.map_err(writing())?;
         }
     }
     application_name::prepare(&context.config.run_dir, &context.config.name, name)
         .map_err(JobError::file(&context.config.run_dir))?;
     let in_time = match mode {
         Mode::Primary { not_after, .. } => Some(not_after),
-        Mode::Standby(_) => None,
+        Mode::Standby { .. } => None,
     };
     let may_start = || permit.act().is_ok() && in_time.is_none_or(|not_after| clock::now() < not_after);
     let position = log::position(&context.config);
     let ordered = supervisor::start(&context.config, may_start).await;
     let ordered = ordered.map_err(|error| JobError::other(error.to_string()))?;
-    ready(&context, &ordered, position, matches!(mode, Mode::Standby(_))).await
+    ready(&context, &ordered, position, matches!(mode, Mode::Standby { .. })).await
 }
 
 /// Makes a standby start with the slot sync worker if it has slots for it, and without the settings of a primary.
-fn prepare_failover_slots(context: &Context) -> std::io::Result<()> {
+fn prepare_failover_slots(context: &Context, has_primary: bool) -> std::io::Result<()> {
     let postgres = &context.config.postgres;
     if !postgres.version.has_failover_slots() {
         return Ok(());
     }
     let current = context.reloadable.current();
-    let can_synchronize = current.settings.tags.replicatefrom.is_none() && !current.settings.tags.nostream;
+    // Slots are synchronized only from a primary of this cluster.
+    let can_synchronize =
+        has_primary && current.settings.tags.replicatefrom.is_none() && !current.settings.tags.nostream;
     context.conf.write_slot_sync(slots::mark_synced(&postgres.data_dir, can_synchronize)?)
 }
 

@@ -1,5 +1,6 @@
 //! Shuts PostgreSQL down cleanly, so that the standbys receive all of its WAL.
 
+use std::convert::Infallible;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -47,6 +48,12 @@ const FILLING: Duration = Duration::from_secs(1);
 /// for longer than this.
 const DRAIN_NOTICE: Duration = Duration::from_millis(3500);
 
+/// How long the archiver may delay a site switchover after the standbys have all WAL.
+const LAST_PUSH: Duration = Duration::from_secs(5);
+
+/// How long the other site may take to confirm the shutdown checkpoint. Up to two segments can precede that on the link.
+const SITE_GRACE: Duration = Duration::from_secs(5);
+
 /// How PostgreSQL is stopped.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Stop {
@@ -56,6 +63,8 @@ pub(crate) struct Stop {
     /// Whether the poolers are drained first, and whether a long transaction calls the stop off.
     pub(crate) drain: Drain,
     pub(crate) last_wal: LastWal,
+    /// The other site takes over, so it must receive the shutdown checkpoint.
+    pub(crate) awaits_site: bool,
     /// The longest wait for load balancers and the archiver before the shutdown begins. A drain has its own limits.
     pub(crate) timeout: Duration,
 }
@@ -65,6 +74,9 @@ pub(crate) struct Stop {
 pub(crate) enum LastWal {
     /// PostgreSQL archives it before it ends, however long that takes.
     Archived,
+    /// The same within [`LAST_PUSH`], because clients wait. The successor is at the other site, whose repositories have no backup
+    /// that leads to this WAL, and a standby archives nothing.
+    ArchivedIfPrompt,
     /// The standbys have it, and archive it after a promotion ([`super::record_promotion`]), so a broken archive does
     /// not delay the shutdown.
     LeftToOthers,
@@ -79,6 +91,10 @@ impl LastWal {
     fn delays_shutdown(self) -> bool {
         matches!(self, Self::Archived | Self::Abandoned)
     }
+
+    fn is_archived_here(self) -> bool {
+        !matches!(self, Self::LeftToOthers | Self::LeftToSuccessor)
+    }
 }
 
 impl Stop {
@@ -87,6 +103,7 @@ impl Stop {
         prepared: true,
         drain: Drain::BestEffort,
         last_wal: LastWal::LeftToOthers,
+        awaits_site: false,
         timeout: Duration::from_secs(3),
     };
 }
@@ -111,7 +128,7 @@ pub(crate) async fn stop(context: Arc<Context>, how: Stop) -> Result<(), JobErro
     {
         archiver.finish_current_file();
     }
-    if how.last_wal.delays_shutdown()
+    if how.last_wal.is_archived_here()
         && let Err(error) = step(|| synchronous_push::enable_if_idle(data_dir)).await
     {
         tracing::debug!(%error, "cannot switch to synchronous archiving; the shutdown will take longer");
@@ -130,11 +147,15 @@ pub(crate) async fn stop(context: Arc<Context>, how: Stop) -> Result<(), JobErro
         }
     };
     let hurrying = async {
+        let mut grace = how.last_wal.is_archived_here().then_some(LAST_PUSH);
         loop {
             tokio::time::sleep(PAUSE).await;
             if let Some(archiver) = &archiver
                 && waits_only_for(archiver, &context).await
             {
+                if let Some(grace) = grace.take() {
+                    tokio::time::sleep(grace).await;
+                }
                 archiver.abort_command();
             }
         }
@@ -143,7 +164,7 @@ pub(crate) async fn stop(context: Arc<Context>, how: Stop) -> Result<(), JobErro
         tokio::select! {
             () = died => {}
             () = hurrying => {}
-            never = members.terminate_others(postmaster) => match never {},
+            never = Box::pin(terminate_senders(&context, &members, postmaster, how.awaits_site)) => match never {},
         }
     };
     let mut file = None;
@@ -157,7 +178,44 @@ pub(crate) async fn stop(context: Arc<Context>, how: Stop) -> Result<(), JobErro
         let kill = move || postmaster.kill_and_wait(Duration::from_secs(1));
         tokio::task::spawn_blocking(kill).await.map_err(JobError::failed("killing PostgreSQL"))?;
     }
+    if how.last_wal == LastWal::ArchivedIfPrompt
+        && let files @ 1.. = unarchived(data_dir).await
+    {
+        tracing::warn!(
+            files,
+            "the last WAL is not archived; after the site switchover, no restore at this site reaches it"
+        );
+    }
     Ok(())
+}
+
+/// The other site's time counts from the end of the shutdown checkpoint, which can take long.
+async fn terminate_senders(
+    context: &Context,
+    members: &Members,
+    postmaster: Postmaster,
+    awaits_site: bool,
+) -> Infallible {
+    if awaits_site {
+        let grace = async {
+            while !is_shut_down(context).await {
+                tokio::time::sleep(CONTROL_PAUSE).await;
+            }
+            tokio::time::sleep(SITE_GRACE).await;
+        };
+        tokio::select! {
+            () = grace => {}
+            never = members.terminate_others(postmaster, true) => match never {},
+        }
+    }
+    members.terminate_others(postmaster, false).await
+}
+
+/// Whether the control file shows the shutdown checkpoint.
+async fn is_shut_down(context: &Context) -> bool {
+    let postgres = &context.config.postgres;
+    let read = control::read(&postgres.bin_dir, &postgres.data_dir, TIMEOUT).await;
+    read.is_ok_and(|(control, _)| matches!(control.state, ControlState::ShutDown | ControlState::ShutDownInRecovery))
 }
 
 /// Whether the shutdown checkpoint is written and sent to the standbys, so that only the archiver delays the exit.
@@ -169,8 +227,7 @@ async fn waits_only_for(archiver: &Archiver, context: &Context) -> bool {
     if !postgres.version.ends_checkpointer_last() {
         return !archiver.has_checkpointer();
     }
-    let state = control::read(&postgres.bin_dir, &postgres.data_dir, TIMEOUT).await.map(|(control, _)| control.state);
-    let is_written = matches!(state, Ok(ControlState::ShutDown | ControlState::ShutDownInRecovery));
+    let is_written = is_shut_down(context).await;
     if !is_written {
         tokio::time::sleep(CONTROL_PAUSE).await;
     }
@@ -205,8 +262,9 @@ async fn prepare(
     }
     context.stopping.store(true, Ordering::Relaxed);
     context.balancers.turn_away(left(deadline)).await;
+    let filling = if how.awaits_site { 2 * FILLING } else { FILLING };
     if let Some(size) = context.segment_size().filter(|_| prepares_archive)
-        && let Err(error) = last_segment::fill(connection, size, FILLING.min(left(deadline))).await
+        && let Err(error) = last_segment::fill(connection, size, how.awaits_site, filling.min(left(deadline))).await
     {
         tracing::debug!(%error, "cannot fill the last WAL segment; the shutdown will take longer");
     }

@@ -22,6 +22,7 @@ use super::writer::Writer;
 
 fn settings() -> Settings {
     Settings {
+        paired: false,
         me: NodeName::try_from("db1").unwrap(),
         timing: Timing::default(),
         nofailover: false,

@@ -58,6 +58,11 @@ impl Balancers {
         }
     }
 
+    /// Whether a load balancer checks this member for readers, which those of the other site do not.
+    pub(crate) fn routes_readers(&self, balancer: IpAddr) -> bool {
+        self.answers().contains_key(&(balancer, Clients::Readers))
+    }
+
     /// Records which members a load balancer can connect to. An earlier configuration does not say.
     pub(crate) fn reported(&self, balancer: IpAddr, ports: &str) {
         self.ports.lock().unwrap_or_else(PoisonError::into_inner).insert(balancer, (clock::now(), ports.to_owned()));

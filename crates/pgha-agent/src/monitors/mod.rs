@@ -22,6 +22,7 @@ pub(crate) mod restore_tests;
 pub(crate) mod slot_consumers;
 mod slot_sync;
 pub(crate) mod staleness;
+mod standby_site;
 pub(crate) mod stray_timelines;
 pub(crate) mod virtual_ip;
 pub(crate) mod writable_paths;

@@ -22,6 +22,7 @@ use super::readiness::Readiness;
 use super::replication::LogWatcher;
 use super::restore_tests::RestoreTests;
 use super::slot_consumers::ConsumerWatch;
+use super::standby_site::StandbySiteWatch;
 use super::stray_timelines::TimelineWatch;
 use super::virtual_ip::VirtualIpWatch;
 use super::writable_paths::WritablePaths;
@@ -47,6 +48,7 @@ pub(crate) struct Monitors {
     readiness: Readiness,
     restore_tests: RestoreTests,
     slot_consumers: ConsumerWatch,
+    standby_site: StandbySiteWatch,
     virtual_ip: VirtualIpWatch,
     writable_paths: WritablePaths,
 }
@@ -76,6 +78,7 @@ impl Monitors {
             readiness: Readiness::start(context)?,
             restore_tests: RestoreTests::default(),
             slot_consumers: ConsumerWatch::default(),
+            standby_site: StandbySiteWatch::default(),
             virtual_ip: VirtualIpWatch::default(),
             writable_paths: WritablePaths::default(),
         })
@@ -102,8 +105,11 @@ impl Monitors {
         found.extend(self.poolers.poll(context, observation, has_lease));
         found.extend(self.restore_tests.poll(context, observation, documents));
         found.extend(self.slot_consumers.poll(context, observation, heartbeat, config));
+        found.extend(self.standby_site.poll(observation, documents));
         found.extend(self.zookeeper_leader.finding(observation));
-        found.extend(self.virtual_ip.poll(&context.virtual_ip, observation.now, has_lease));
+        let is_standby_leader =
+            documents.mode().is_standby() && documents.leader.as_ref() == Some(&context.config.name);
+        found.extend(self.virtual_ip.poll(&context.virtual_ip, observation.now, has_lease || is_standby_leader));
         found.extend(self.writable_paths.poll(context, observation.now));
         found
     }

@@ -4,7 +4,7 @@
 
 use std::fs;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
@@ -20,6 +20,7 @@ use pgha_member::decode::Documents;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::timeout;
 
+use crate::archive::site_state::SiteState;
 use crate::context::Context;
 use crate::peer_client;
 use crate::restore::store;
@@ -80,7 +81,11 @@ async fn check(context: Arc<Context>, peers: Option<Vec<Arc<Member>>>) -> Vec<Fi
     context
         .restore_test
         .learn(answers.into_iter().filter_map(|answer| answer.ok()?.ok()).flat_map(LastRestoreTest::into_results));
-    judge(context.restore_test.per_repository(), since, limit, Timestamp::now())
+    // After a promotion, the last result may be from before the site followed.
+    let now = Timestamp::now();
+    let limit =
+        limit.filter(|limit| !context.conf.has_site() || since.is_none_or(|since| now.duration_since(since) > *limit));
+    judge(context.restore_test.per_repository(), since, limit, now)
 }
 
 /// The N of each `repoN` option in pgBackRest's configuration. Running pgBackRest would contact the repositories.
@@ -90,9 +95,12 @@ fn repositories(config: &Config) -> Vec<u32> {
     text.lines().filter_map(|line| line.strip_prefix("repo")?.split_once('-')?.0.parse::<u32>().ok()).collect()
 }
 
-/// When this member first expected restore tests.
+/// When this member first expected restore tests. A standby site expects none.
 fn expected_since(config: &Config) -> Option<Timestamp> {
     let file = fs::OpenOptions::new().create(true).append(true).open(config.state_dir.join(EXPECTED_SINCE)).ok()?;
+    if SiteState::Standby.holds(config) {
+        file.set_modified(SystemTime::now()).ok()?;
+    }
     Timestamp::try_from(file.metadata().ok()?.modified().ok()?).ok()
 }
 

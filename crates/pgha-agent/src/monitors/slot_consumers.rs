@@ -6,7 +6,7 @@ use std::time::Duration;
 use pgha_core::diagnostics::finding::Finding;
 use pgha_core::observation::{Observation, PermanentSlot};
 use pgha_core::types::name::SlotName;
-use pgha_core::wire::ClusterConfig;
+use pgha_core::wire::{ClusterConfig, site};
 use tokio::task::JoinHandle;
 
 use super::slot_sync::SlotSyncWaker;
@@ -71,7 +71,9 @@ fn of_primary(
     let declaration = |slot: &SlotName| config?.settings().slots.get(slot);
     let mut found = Vec::new();
     for (slot, details) in &heartbeat.slot_details {
-        if details.at_risk && (primary.slots.logical.contains_key(slot) || declaration(slot).is_some()) {
+        if details.at_risk
+            && (primary.slots.logical.contains_key(slot) || declaration(slot).is_some() || *slot == site::slot())
+        {
             found.push(Finding::SlotAtRisk { slot: slot.clone() });
         }
         if let (Some(plugin), Some(PermanentSlot::Logical { plugin: declared, .. })) =

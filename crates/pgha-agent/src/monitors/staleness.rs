@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 
 use pgha_core::types::lsn::Lsn;
 use pgha_core::types::time::{Instant, Millis};
+use pgha_core::wire::rest::SiteStatus;
 
 const WAL_PAGE: u64 = 8192;
 /// A record of which the primary has flushed only the beginning is assumed to be shorter than this.
@@ -32,6 +33,18 @@ pub(crate) struct Staleness {
     pub(crate) behind: Millis,
     /// For how long newer WAL could have gone unnoticed.
     pub(crate) isolated: Millis,
+}
+
+impl Staleness {
+    /// Includes the lag behind the source. Without a source that responds, newer WAL is possible but not known.
+    pub(crate) fn including_source(self, site: &SiteStatus) -> Self {
+        let lag = site.lag_ms.map_or(UNKNOWN, Millis);
+        if site.source.is_some() {
+            Self { behind: self.behind.max(lag), ..self }
+        } else {
+            Self { isolated: self.isolated.max(lag), ..self }
+        }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -74,7 +87,7 @@ impl StalenessTracker {
 }
 
 /// The WAL writer flushes whole pages, so the position of an idle primary can lie within a record, which no standby can replay.
-fn has_reached(replayed: Lsn, position: Lsn) -> bool {
+pub(crate) fn has_reached(replayed: Lsn, position: Lsn) -> bool {
     replayed >= position || (position.0.is_multiple_of(WAL_PAGE) && position.ahead_of(replayed) < PARTIAL_RECORD)
 }
 

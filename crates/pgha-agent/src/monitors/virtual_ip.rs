@@ -96,9 +96,9 @@ fn judge(reports: &[Report<'_>], now: Instant) -> Vec<Finding> {
 pub(super) struct VirtualIpWatch(BTreeMap<Finding, Instant>);
 
 impl VirtualIpWatch {
-    /// Only the primary reports, because a holder must reach it to be of use.
-    pub(super) fn poll(&mut self, reports: &VirtualIpReports, now: Instant, is_primary: bool) -> Vec<Finding> {
-        let mut problems = if is_primary { reports.problems(now) } else { Vec::new() };
+    /// Only the leader reports, because a holder must reach it to be of use.
+    pub(super) fn poll(&mut self, reports: &VirtualIpReports, now: Instant, is_leader: bool) -> Vec<Finding> {
+        let mut problems = if is_leader { reports.problems(now) } else { Vec::new() };
         self.0.retain(|problem, _| problems.contains(problem));
         problems.retain(|problem| now.since(*self.0.entry(problem.clone()).or_insert(now)) >= GRACE);
         problems

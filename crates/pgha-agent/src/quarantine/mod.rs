@@ -14,3 +14,4 @@ pub(crate) mod save;
 mod table_names;
 #[cfg(test)]
 mod tests;
+pub(crate) mod timelines;

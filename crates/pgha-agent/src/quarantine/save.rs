@@ -4,12 +4,14 @@ use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use pgha_core::types::lsn::Segment;
+use pgha_core::types::lsn::{Lsn, Segment};
 use pgha_host::files;
 
-use super::divergence::DivergencePoint;
-use super::layout::place;
+use super::divergence::{Divergence, DivergencePoint};
+use super::layout::{place, wal_of};
 use super::retention::make_room;
+use super::timelines::{self, DiscardedRange};
+use crate::archive::fetch::{Fetched, fetch};
 use crate::context::Context;
 use crate::system::cancellation::step;
 
@@ -18,7 +20,83 @@ const LEFT_FREE: u64 = 64 << 20;
 
 /// Durably copies the segments from the fork point on, and all unarchived ones. If space is short, the unarchived ones
 /// are skipped; it fails if the diverged ones do not fit.
-pub(crate) async fn save_wal(context: &Context, divergence: Option<DivergencePoint>) -> io::Result<()> {
+pub(crate) async fn save_wal(context: &Context, divergence: Option<&Divergence>) -> io::Result<()> {
+    let Some(divergence) = divergence.filter(|_| context.conf.has_site()) else {
+        return save_local(context, divergence.and_then(Divergence::point), &[]).await;
+    };
+    let ranges = timelines::discarded(&context.config.postgres.data_dir.join("pg_wal"), divergence)?;
+    for range in &ranges {
+        Box::pin(save_range(context, range)).await?;
+    }
+    save_local(context, None, &ranges).await
+}
+
+/// Saves one timeline in a directory of its own, including the segments that only the archive still has.
+async fn save_range(context: &Context, range: &DiscardedRange) -> io::Result<()> {
+    // A failover within the site may have left another fork point in the same segment.
+    let dir = place(&context.config.state_dir).join(format!("{}-{:X}", range.from.segment(), range.from.at.0));
+    std::fs::create_dir_all(&dir)?;
+    let before = wal_of(&dir).len();
+    let mut new: Vec<_> = range.files.iter().map(|(segment, file)| (segment.to_string(), file)).collect();
+    new.retain(|(name, _)| !dir.join(name).exists());
+    let bytes = new.len() as u64 * range.from.size.bytes();
+    make_room(context, &dir, bytes).await;
+    ensure_room(&dir, bytes)?;
+    for (name, file) in new {
+        copy(file, &dir, &name).await?;
+    }
+    let at = add_archived(context, range, &dir).await?;
+    if wal_of(&dir).is_empty() {
+        return Ok(());
+    }
+    if wal_of(&dir).len() != before {
+        // The list from an earlier attempt is incomplete.
+        files::remove(&dir.join("discarded.json"))?;
+        tracing::warn!(timeline = %range.from.timeline, from = %at, dir = %dir.display(), "saved diverged WAL in quarantine");
+    }
+    seal(context, &dir, Some(DivergencePoint { at, ..range.from })).await
+}
+
+/// Fetches the missing segments, the last one first, and returns the position from which there is no gap. They take at most half of
+/// the free space, because `pg_rewind` fetches them again.
+async fn add_archived(context: &Context, range: &DiscardedRange, dir: &Path) -> io::Result<Lsn> {
+    let DivergencePoint { timeline, at, size } = range.from;
+    let (reserve, mut from) = (room(dir)? / 2 + size.bytes(), range.to);
+    while from > at {
+        let segment = Segment::of(timeline, Lsn(from.0 - 1), size);
+        let (name, is_partial) = (segment.to_string(), from < segment.end(size));
+        if !dir.join(&name).exists()
+            && let Err(error) = from_archive(context, dir, &name, reserve).await
+        {
+            tracing::error!(%segment, fork = %at, "cannot fetch diverged WAL, so `pghactl discarded` will be incomplete: {error:#}");
+            files::remove(&dir.join(format!(".{name}")))?;
+            if !is_partial {
+                break;
+            }
+        }
+        from = at.max(Lsn(segment.end(size).0 - size.bytes()));
+    }
+    Ok(from)
+}
+
+async fn from_archive(context: &Context, dir: &Path, name: &str, reserve: u64) -> anyhow::Result<()> {
+    anyhow::ensure!(room(dir)? >= reserve, "there is not enough disk space in {}", dir.display());
+    let fetched = dir.join(format!(".{name}"));
+    for archived in [name.to_owned(), format!("{name}.partial")] {
+        if fetch(&context.config, &archived, &fetched).await? == Fetched::Found {
+            File::open(&fetched)?.sync_all()?;
+            return Ok(std::fs::rename(&fetched, dir.join(name))?);
+        }
+    }
+    anyhow::bail!("it is not in this site's archive")
+}
+
+/// Saves from `pg_wal` into one directory, except for what is `saved` already.
+async fn save_local(
+    context: &Context,
+    divergence: Option<DivergencePoint>,
+    saved: &[DiscardedRange],
+) -> io::Result<()> {
     let wal = context.config.postgres.data_dir.join("pg_wal");
     let first = divergence.map(DivergencePoint::segment);
     let mut segments: Vec<String> = Vec::new();
@@ -29,7 +107,8 @@ pub(crate) async fn save_wal(context: &Context, divergence: Option<DivergencePoi
     for entry in entries {
         let name = entry?.file_name().to_string_lossy().into_owned();
         let Some(segment) = Segment::parse(&name) else { continue };
-        let unarchived = wal.join("archive_status").join(format!("{name}.ready")).exists();
+        let unarchived = wal.join("archive_status").join(format!("{name}.ready")).exists()
+            && !saved.iter().any(|range| range.files.contains_key(&segment));
         if unarchived || first.is_some_and(|first| segment >= first) {
             segments.push(name);
         }
@@ -50,28 +129,43 @@ pub(crate) async fn save_wal(context: &Context, divergence: Option<DivergencePoi
         tracing::warn!(dir = %dir.display(), bytes = bytes(&segments), "not enough disk space to keep the unarchived WAL in quarantine");
         segments.retain(|segment| first.is_some_and(|first| Segment::parse(segment).is_some_and(|it| it >= first)));
     }
-    if bytes(&segments) > room(&dir)? {
-        let (bytes, dir) = (bytes(&segments), dir.display());
-        return Err(io::Error::other(format!("there is no room in {dir} for {bytes} bytes of diverged WAL")));
-    }
+    ensure_room(&dir, bytes(&segments))?;
     for segment in &segments {
-        let partial = dir.join(format!(".{segment}"));
-        let copied = std::fs::copy(wal.join(segment), &partial).and_then(|_| File::open(&partial)?.sync_all());
-        if let Err(error) = copied {
-            files::remove(&partial)?;
-            return Err(error);
-        }
-        step(|| std::fs::rename(&partial, dir.join(segment))).await?;
+        copy(&wal.join(segment), &dir, segment).await?;
     }
+    seal(context, &dir, divergence).await?;
+    if !segments.is_empty() {
+        tracing::warn!(segments = segments.len(), dir = %dir.display(), "saved WAL that the leader may lack in quarantine");
+    }
+    Ok(())
+}
+
+async fn copy(file: &Path, dir: &Path, name: &str) -> io::Result<()> {
+    let partial = dir.join(format!(".{name}"));
+    if let Err(error) = std::fs::copy(file, &partial).and_then(|_| File::open(&partial)?.sync_all()) {
+        files::remove(&partial)?;
+        return Err(error);
+    }
+    step(|| std::fs::rename(&partial, dir.join(name))).await
+}
+
+/// Records where the analysis starts, and syncs the directory, because the originals are about to be deleted.
+async fn seal(context: &Context, dir: &Path, divergence: Option<DivergencePoint>) -> io::Result<()> {
     if let Some(divergence) = divergence {
         files::replace(&dir.join("parting.json"), &serde_json::to_vec(&divergence)?)?;
     }
-    // The originals are about to be deleted.
-    File::open(&dir)?.sync_all()?;
-    files::sync_parent(&dir)?;
+    File::open(dir)?.sync_all()?;
+    files::sync_parent(dir)?;
     step(|| context.quarantined.refresh()).await;
-    if !segments.is_empty() {
-        tracing::warn!(segments = segments.len(), dir = %dir.display(), "saved WAL that the leader may lack in quarantine");
+    Ok(())
+}
+
+fn ensure_room(dir: &Path, bytes: u64) -> io::Result<()> {
+    if bytes > room(dir)? {
+        return Err(io::Error::other(format!(
+            "there is no room in {} for {bytes} bytes of diverged WAL",
+            dir.display()
+        )));
     }
     Ok(())
 }

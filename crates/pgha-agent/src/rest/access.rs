@@ -35,6 +35,11 @@ pub(super) async fn check(
     request: Request,
     next: Next,
 ) -> Response {
+    // The other site may only have this member's files checked before it rewinds or clones.
+    let is_scan = request.uri().path() == "/pgha/source";
+    if peer == PeerIdentity::SiteAgent && is_scan && api.context.reloadable.current().settings.is_paired() {
+        return next.run(request).await;
+    }
     if !peer.may_change(origin, &api.context.config.rest.allowlist) {
         return (StatusCode::FORBIDDEN, format!("{} is not in rest.allowlist", origin.0)).into_response();
     }

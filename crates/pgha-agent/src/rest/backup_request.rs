@@ -18,6 +18,7 @@ use tokio::process::Command;
 use tokio::sync::Mutex;
 
 use super::api::{Answer, Api, Refusal, json};
+use crate::archive::site_state::needs_primary;
 use crate::system::command;
 
 /// The pgBackRest configuration that leads to the directory. The installer puts it beside the main one.
@@ -35,6 +36,9 @@ pub(super) struct Parameters {
 pub(super) async fn request(State(api): State<Api>, body: Bytes) -> Answer {
     let body = if body.is_empty() { BackupBody::default() } else { BackupBody::parse(&body).map_err(Refusal::bad)? };
     let directory = RequestDirectory::of(&api)?;
+    if let Some(why) = needs_primary(&api.context.config, "a backup") {
+        return Err(Refusal(StatusCode::PRECONDITION_FAILED, why));
+    }
     let id = BackupId(jiff::Timestamp::now().as_microsecond().unsigned_abs());
     directory.run(&["repo-put", &format!("{id}.{}.request", if body.full { "full" } else { "diff" })]).await?;
     tracing::info!(%id, full = body.full, "requested a backup from the archive host");

@@ -39,6 +39,7 @@ pub(super) fn cluster_view(context: &Context, published: &StatusSnapshot) -> Clu
         failover: Some(&*documents.failover).filter(|request| !request.is_empty()),
         refusal: documents.refusal.as_ref(),
         settings: &settings,
+        site: published.site.as_ref(),
     })
 }
 

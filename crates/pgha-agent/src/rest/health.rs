@@ -10,8 +10,8 @@ use pgha_core::diagnostics::finding::Finding;
 use pgha_core::diagnostics::reason::Reason;
 use pgha_core::postgres::parameters::value::{Unit, parse_long};
 use pgha_core::types::time::{Instant, Millis};
-use pgha_core::wire::rest::Xlog;
-use pgha_core::wire::{MemberRole, MemberState, SynchronousMode};
+use pgha_core::wire::rest::{SiteStatus, Xlog};
+use pgha_core::wire::{MemberRole, MemberState, Mode, SynchronousMode};
 use pgha_host::clock;
 
 use super::access::tls_required;
@@ -28,6 +28,7 @@ const HOLD: Duration = Duration::from_millis(750);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Check {
     Primary,
+    Leader,
     StandbyLeader,
     Quorum,
     ReadOnlyQuorum,
@@ -45,7 +46,8 @@ impl Check {
     /// The check behind a path, if there is one.
     pub(super) fn at(path: &str) -> Option<Self> {
         Some(match path.trim_end_matches('/') {
-            "" | "/primary" | "/master" | "/read-write" | "/leader" => Self::Primary,
+            "" | "/primary" | "/master" | "/read-write" => Self::Primary,
+            "/leader" => Self::Leader,
             "/standby-leader" | "/standby_leader" => Self::StandbyLeader,
             "/quorum" => Self::Quorum,
             "/read-only-quorum" => Self::ReadOnlyQuorum,
@@ -92,9 +94,15 @@ pub(super) async fn answer<B>(
     }
     let published = api.published.borrow().clone();
     let healthy = passes(&published);
+    // A balancer may find the primary by either path.
+    let check = if check == Check::Leader { Check::Primary } else { check };
     if balancer.is_some() {
         let clients = if check == Check::Primary { Clients::Writers } else { Clients::Readers };
-        let certified = matches!(peer, PeerIdentity::Agent | PeerIdentity::Certified);
+        // A stop waits for the other site's balancers too, but they say nothing about this site's network or virtual IP.
+        let is_remote = clients == Clients::Writers
+            && api.context.reloadable.current().settings.is_paired()
+            && !api.context.balancers.routes_readers(from.to_canonical());
+        let certified = matches!(peer, PeerIdentity::Agent | PeerIdentity::Certified) && !is_remote;
         api.context.balancers.told(from.to_canonical(), clients, healthy, certified);
         if certified && check == Check::Primary {
             let ports = request.headers().get("x-pgha-ports").and_then(|ports| ports.to_str().ok());
@@ -111,11 +119,15 @@ pub(super) async fn answer<B>(
         Some(Balancer::LetsClientsStay) if published.is_stopping() || may_resume => StatusCode::NOT_FOUND,
         _ => StatusCode::SERVICE_UNAVAILABLE,
     };
-    if *request.method() == Method::GET {
+    let mut response = if *request.method() == Method::GET {
         text_of(status, published.status_text.clone())
     } else {
         status.into_response()
+    };
+    if let Some(site) = &published.site {
+        response.headers_mut().insert("x-pgha-generation", site.generation.0.into());
     }
+    response
 }
 
 /// There is nothing under this path, or not by this method.
@@ -150,25 +162,30 @@ type Parameter = (String, String);
 
 fn succeeds(published: &StatusSnapshot, now: Instant, check: Check, query: &[Parameter]) -> bool {
     let primary = || published.is_primary(now);
-    let replica = || is_replica(published, query) && !published.is_stopping();
+    let reads_as = |role: MemberRole| published.status.role == role && serves_reads(published, query);
+    let standby_leader = || reads_as(MemberRole::StandbyLeader);
+    let leader = || primary() || standby_leader();
+    let standby =
+        || reads_as(MemberRole::Replica) || (value(query, "standby_leader") == Some("true") && standby_leader());
+    let replica = || standby() && !published.status.tags.noloadbalance() && tags_match(published, query);
     let settings = published.documents.config.as_ref().map(pgha_core::wire::ClusterConfig::settings);
     let votes = settings.is_some_and(|settings| settings.synchronous_mode == SynchronousMode::Quorum);
     let sync = || !votes && replica() && published.status.sync_standby;
     let quorum = || votes && replica() && published.status.sync_standby;
     match check {
         Check::Primary => primary(),
-        // This cluster follows no other.
-        Check::StandbyLeader => false,
+        Check::Leader => leader(),
+        Check::StandbyLeader => standby_leader(),
         Check::Quorum => quorum(),
-        Check::ReadOnlyQuorum => primary() || quorum(),
+        Check::ReadOnlyQuorum => leader() || quorum(),
         Check::Replica => replica(),
-        Check::ReadOnly => primary() || replica(),
+        Check::ReadOnly => leader() || replica(),
         Check::Sync => sync(),
-        Check::ReadOnlySync => primary() || sync(),
+        Check::ReadOnlySync => leader() || sync(),
         Check::Async => replica() && !published.status.sync_standby,
         Check::Health => published.status.state == MemberState::Running && published.running,
         Check::Liveness => is_alive(published, now),
-        Check::Readiness => primary() || is_ready(published, query),
+        Check::Readiness => leader() || is_ready(published, query),
     }
 }
 
@@ -179,9 +196,19 @@ fn is_alive(published: &StatusSnapshot, now: Instant) -> bool {
     now.since(published.at) < limit
 }
 
-fn is_replica(published: &StatusSnapshot, query: &[Parameter]) -> bool {
+fn standby_site(published: &StatusSnapshot) -> Option<&SiteStatus> {
+    published.site.as_ref().filter(|site| site.mode.is_standby())
+}
+
+/// A fenced site receives no WAL, and may have commits that the promoted site lacks.
+fn is_fenced(published: &StatusSnapshot) -> bool {
+    published.site.as_ref().is_some_and(|site| site.mode == Mode::Fenced)
+}
+
+/// Whether a standby or a standby leader may get readers.
+fn serves_reads(published: &StatusSnapshot, query: &[Parameter]) -> bool {
     let status = &published.status;
-    let runs = status.role == MemberRole::Replica && status.state == MemberState::Running && published.running;
+    let runs = status.state == MemberState::Running && published.running && !published.is_stopping();
     let runs = runs && !published.findings.keys().any(|finding| matches!(finding, Finding::LoginsFail { .. }));
     // A standby that replays nothing shows clients an old state.
     let stale = matches!(&status.xlog, Some(Xlog::Standby { paused: true, .. })) && lag(published) > 0;
@@ -190,7 +217,7 @@ fn is_replica(published: &StatusSnapshot, query: &[Parameter]) -> bool {
     let stream =
         value(query, "replication_state").is_none_or(|state| status.replication_state.as_deref() == Some(state));
     let near = limit(query).is_none_or(|limit| lag(published) <= limit);
-    runs && !stale && stream && near && !status.tags.noloadbalance() && tags_match(published, query)
+    runs && !stale && stream && near && !is_fenced(published)
 }
 
 /// Whether a standby is within `max_staleness` and `max_isolation`; a primary always is. One that the balancer has `excluded` must
@@ -200,8 +227,9 @@ fn is_current(published: &StatusSnapshot, query: &[Parameter], excluded: bool) -
         let limit = value(query, name).and_then(|limit| parse_long(limit, Some(Unit::MILLISECOND)).ok());
         limit.is_none_or(|limit| age <= Millis(u64::try_from(limit).unwrap_or(0) / if excluded { 2 } else { 1 }))
     };
-    let staleness = published.staleness;
-    published.status.role != MemberRole::Replica
+    let staleness =
+        standby_site(published).map_or(published.staleness, |site| published.staleness.including_source(site));
+    !published.is_standby()
         || (within("max_staleness", staleness.behind) && within("max_isolation", staleness.isolated))
 }
 
@@ -213,13 +241,15 @@ fn is_ready(published: &StatusSnapshot, query: &[Parameter]) -> bool {
         && published.status.state == MemberState::Running
         && published.status.replication_state.as_deref() == Some("streaming")
         && lag(published) <= limit
+        && !is_fenced(published)
 }
 
-/// Bytes that the leader has written and this standby has not replayed.
+/// Bytes that the leader or the source has written and this standby has not replayed.
 fn lag(published: &StatusSnapshot) -> u64 {
     let leader = published.documents.status.optime;
+    let behind_source = standby_site(published).and_then(|site| site.lag_bytes).unwrap_or(0);
     match &published.status.xlog {
-        Some(Xlog::Standby { replayed_location: Some(replayed), .. }) => leader.ahead_of(*replayed),
+        Some(Xlog::Standby { replayed_location: Some(replayed), .. }) => leader.ahead_of(*replayed).max(behind_source),
         Some(Xlog::Primary { .. }) => 0,
         _ => u64::MAX,
     }
@@ -252,7 +282,73 @@ pub(super) fn loop_age(published: &StatusSnapshot, now: Instant) -> Millis {
 
 #[cfg(test)]
 mod tests {
+    use pgha_core::config::Config;
+    use pgha_core::types::lsn::Lsn;
+    use pgha_core::wire::PatroniStatus;
+    use serde_json::{Value, json};
+
     use super::*;
+
+    const PATHS: [&str; 8] =
+        ["/primary", "/read-write", "/leader", "/standby-leader", "/replica", "/read-only", "/readiness", "/health"];
+
+    /// The checks that a streaming member passes, if it has replayed all the WAL of its own site.
+    fn passed(role: MemberRole, site: &Value, parameter: Option<(&str, &str)>) -> Vec<&'static str> {
+        let config = "cluster = 'dr'\nname = 'db4'\n[zookeeper]\nhosts = ['z:1']\n[rest]\nadvertise = 'a:1'\n\
+                      [postgres]\nadvertise = 'a:2'\ndata_dir = '/srv/data'\n";
+        let status = PatroniStatus {
+            xlog: Some(Xlog::Standby {
+                received_location: Some(Lsn(1)),
+                replayed_location: Some(Lsn(1)),
+                replayed_timestamp: None,
+                paused: false,
+            }),
+            replication_state: Some("streaming".to_owned()),
+            ..PatroniStatus::bare(MemberState::Running, role)
+        };
+        let published = StatusSnapshot {
+            running: true,
+            status,
+            site: serde_json::from_value(site.clone()).unwrap(),
+            ..StatusSnapshot::new(&Config::parse(config).unwrap(), None)
+        };
+        let query: Vec<Parameter> =
+            parameter.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        let passes = |path: &&str| {
+            succeeds(&published, published.at, Check::at(path).unwrap(), &query)
+                && is_current(&published, &query, false)
+        };
+        PATHS.into_iter().filter(passes).collect()
+    }
+
+    #[test]
+    fn a_standby_site_gets_no_writers_and_a_fenced_site_no_clients() {
+        let [standby, fenced] = ["standby", "fenced"].map(|mode| json!({"mode": mode, "generation": 1}));
+        assert_eq!(
+            passed(MemberRole::StandbyLeader, &standby, None),
+            ["/leader", "/standby-leader", "/read-only", "/readiness", "/health"]
+        );
+        assert_eq!(passed(MemberRole::Replica, &standby, None), ["/replica", "/read-only", "/readiness", "/health"]);
+        let as_replica = Some(("standby_leader", "true"));
+        assert!(passed(MemberRole::StandbyLeader, &standby, as_replica).contains(&"/replica"));
+        assert_eq!(passed(MemberRole::StandbyLeader, &fenced, as_replica), ["/health"]);
+        assert_eq!(passed(MemberRole::Replica, &fenced, None), ["/health"]);
+    }
+
+    #[test]
+    fn limits_count_the_lag_behind_the_source() {
+        for role in [MemberRole::StandbyLeader, MemberRole::Replica] {
+            let serves = |source: Option<&str>, name: &str, limit: &str| {
+                let site =
+                    json!({"mode": "standby", "generation": 1, "source": source, "lag_bytes": 2048, "lag_ms": 9000});
+                passed(role.clone(), &site, Some((name, limit))).contains(&"/read-only")
+            };
+            let source = Some("db1:5432");
+            assert!(serves(source, "lag", "2kB") && !serves(source, "lag", "1kB"));
+            assert!(serves(source, "max_staleness", "9s") && !serves(source, "max_staleness", "8s"));
+            assert!(serves(None, "max_staleness", "8s") && !serves(None, "max_isolation", "8s"));
+        }
+    }
 
     #[test]
     fn a_limit_is_read_as_by_patroni() {

@@ -29,10 +29,12 @@ mod restore;
 mod restore_point;
 mod routes;
 mod server;
+mod site;
 mod source;
 mod switchover;
 mod timeout;
 mod unlogged;
+mod wal;
 mod witness;
 
 pub(crate) use server::serve;

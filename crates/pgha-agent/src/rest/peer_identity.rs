@@ -17,6 +17,8 @@ use crate::config::tls::Identity;
 pub(super) enum PeerIdentity {
     /// With TLS and the certificate of an agent of this cluster.
     Agent,
+    /// With TLS and the certificate of an agent of the other site.
+    SiteAgent,
     /// With TLS and another certificate from the cluster CA, such as a load balancer's.
     Certified,
     /// With TLS and no client certificate.
@@ -68,6 +70,7 @@ pub(super) async fn receive(
     let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
     let peer = match certificate {
         Some(certificate) if identity.is_agent(certificate) => PeerIdentity::Agent,
+        Some(certificate) if identity.is_any_agent(certificate) => PeerIdentity::SiteAgent,
         Some(_) => PeerIdentity::Certified,
         None => PeerIdentity::Encrypted,
     };
@@ -126,7 +129,9 @@ mod tests {
         subjects.map(|subject| {
             let key = KeyPair::generate().unwrap();
             let mut params = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
-            params.distinguished_name.push(DnType::CommonName, subject);
+            let (name, cluster) = subject.split_once('@').unwrap_or((subject, "main"));
+            params.distinguished_name.push(DnType::OrganizationName, cluster);
+            params.distinguished_name.push(DnType::CommonName, name);
             params.not_after = (SystemTime::now() + Duration::from_secs(days * 86_400)).into();
             Tls {
                 authority: ca.clone(),
@@ -180,6 +185,14 @@ mod tests {
         let nobody = Some(Encryption { config: nobody.into(), required: true });
         assert_eq!(comes(&agent, nobody.clone()).await.unwrap(), PeerIdentity::Encrypted);
         assert!(comes(&strict, nobody).await.is_err());
+    }
+
+    #[tokio::test]
+    async fn an_agent_of_the_other_site_is_not_one_of_this_cluster() {
+        let directory = tempfile::tempdir().unwrap();
+        let [own, other] = certificates(directory.path(), ["agent", "agent@dr"], 365)
+            .map(|tls| identity(&tls, VerifyClient::Optional));
+        assert_eq!(comes(&own, Some(other.encryption())).await.unwrap(), PeerIdentity::SiteAgent);
     }
 
     #[test]

@@ -47,7 +47,7 @@ pub(super) fn pgha_status(context: &Context, published: &StatusSnapshot) -> Pgha
         balancers: context.balancers.asking(now, Millis(published.timing.base_ttl().0 / 4)),
         findings: published.findings.iter().map(|(finding, since)| FindingView::new(finding, *since)).collect(),
         zookeeper: Some(published.zookeeper.view(&published.timing)),
-        site: None,
         disturbances: context.disturbances.lock().history.views(),
+        site: published.site.clone(),
     }
 }

@@ -48,7 +48,9 @@ fn standby(dir: &Path) -> Api {
     context.restore_test.learn([serde_json::from_str(test).unwrap()]);
     context.measurements.set_disk_space(DiskSpace { data: Some(Space { size: 2, available: 1 }), wal: None });
     let finding = Finding::LogicalSlotsUndeclared { slots: "app".to_owned() };
+    let site = r#"{"mode":"standby","generation":1,"other_mode":"primary","lag_bytes":0,"lag_ms":0}"#;
     let mut published = StatusSnapshot {
+        site: serde_json::from_str(site).unwrap(),
         running: true,
         staleness: Staleness { behind: Millis(1), isolated: Millis(1) },
         status: PatroniStatus::bare(MemberState::Running, MemberRole::Replica),

@@ -51,12 +51,23 @@ fn keeps_from(request: Request, reason: &Reason) -> bool {
 /// Writes a znode if it still has the version that was `seen`. That condition makes it safe to repeat the write after a
 /// ZooKeeper election, which pgha itself causes when it moves ZooKeeper's leader.
 pub(super) async fn write(api: &Api, znode: Znode, data: Vec<u8>, seen: Option<i32>) -> Result<(), Refusal> {
+    commit(api, Transaction::of([Step::put(znode.clone(), &*data, seen)]), &znode, &data, seen).await
+}
+
+/// The same for a transaction that includes such a write.
+pub(super) async fn commit(
+    api: &Api,
+    transaction: Transaction,
+    znode: &Znode,
+    data: &[u8],
+    seen: Option<i32>,
+) -> Result<(), Refusal> {
     let deadline = Instant::now() + ELECTION_TIMEOUT;
     // The error of an attempt that may have been applied.
     let mut in_doubt = None;
     loop {
         let (answer, answered) = oneshot::channel();
-        file(api, Command::Write(Transaction::of([Step::put(znode.clone(), &*data, seen)]), answer)).await?;
+        file(api, Command::Write(transaction.clone(), answer)).await?;
         let Err(error) = answered.await.map_err(|_| Refusal::unavailable(Stopping))? else { return Ok(()) };
         match error {
             DcsError::Changed(_) if in_doubt.is_none() => return Err(Refusal(StatusCode::CONFLICT, error.to_string())),
@@ -67,10 +78,18 @@ pub(super) async fn write(api: &Api, znode: Znode, data: Vec<u8>, seen: Option<i
         let Ok(Some(znodes)) = timeout_at(deadline, next_read(api)).await else {
             return Err(Refusal::unavailable(in_doubt.unwrap_or(error)));
         };
-        if let (Some(error), Some(stored)) = (&in_doubt, znodes.get(&znode).filter(|it| Some(it.version) != seen)) {
+        if let (Some(error), Some(stored)) = (&in_doubt, znodes.get(znode).filter(|it| Some(it.version) != seen)) {
             return if *stored.data == *data { Ok(()) } else { Err(Refusal::unavailable(error)) };
         }
     }
+}
+
+/// The snapshot once it is as wanted, or else after a few loop iterations.
+pub(super) async fn snapshot_when(api: &Api, is_wanted: impl Fn(&StatusSnapshot) -> bool) -> Arc<StatusSnapshot> {
+    let mut snapshots = api.published.clone();
+    let patience = 2 * snapshots.borrow().timing.heartbeat.duration();
+    let _ = tokio::time::timeout(patience, snapshots.wait_for(|now| is_wanted(now))).await;
+    api.published.borrow().clone()
 }
 
 /// The znodes of the next iteration that reaches ZooKeeper; `None` if the agent stops first.

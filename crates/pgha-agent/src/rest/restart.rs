@@ -12,7 +12,7 @@ use pgha_core::decide::scheduled_restart::{Conditions, Member, Scheduled};
 use pgha_core::diagnostics::reason::Reason;
 use pgha_core::observation::{JobKind, Request};
 use pgha_core::wire::rest::{RestartBody, drain_refusal};
-use pgha_core::wire::{IsoTime, ParseIsoTimeError};
+use pgha_core::wire::{IsoTime, Mode, ParseIsoTimeError};
 use pgha_host::clock;
 use pgha_member::member::Stopping;
 
@@ -115,7 +115,13 @@ pub(super) async fn cancel(State(api): State<Api>, Now(published): Now) -> Answe
 
 pub(super) async fn reinitialize(State(api): State<Api>, Now(published): Now) -> Answer {
     if published.service.leads {
-        return Err(Refusal::unavailable("I am the leader, can not reinitialize"));
+        // A standby leader clones the source.
+        let Some(site) = published.site.as_ref().filter(|site| site.mode == Mode::Standby) else {
+            return Err(Refusal::unavailable("I am the leader, can not reinitialize"));
+        };
+        if site.source.is_none() {
+            return Err(Refusal::unavailable("the source has no reachable primary, can not reinitialize"));
+        }
     }
     if published.documents.leader.is_none() {
         return Err(Refusal::unavailable("Cluster has no leader, can not reinitialize"));

@@ -1,7 +1,5 @@
 //! `/pgha/restore`: requests, shows and cancels the restore of the cluster from a member's restored copy.
 
-use std::sync::Arc;
-
 use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -10,7 +8,7 @@ use pgha_core::types::name::NodeName;
 use pgha_core::wire::{RestoreBody, RestorePhase, RestoreRecord, Znode};
 
 use super::api::{Answer, Api, Now, Refusal, json};
-use super::requests::write;
+use super::requests::{snapshot_when, write};
 use crate::ha_loop::StatusSnapshot;
 
 /// The record, or `null`.
@@ -63,14 +61,6 @@ async fn replace(api: &Api, published: &StatusSnapshot, record: &RestoreRecord) 
     Ok(())
 }
 
-/// The snapshot once it is as wanted, or else after a few loop iterations.
-async fn snapshot_when(api: &Api, is_wanted: impl Fn(&StatusSnapshot) -> bool) -> Arc<StatusSnapshot> {
-    let mut snapshots = api.published.clone();
-    let patience = 2 * snapshots.borrow().timing.heartbeat.duration();
-    let _ = tokio::time::timeout(patience, snapshots.wait_for(|now| is_wanted(now))).await;
-    api.published.borrow().clone()
-}
-
 /// An outdated record could make a caller believe that a restore has not happened.
 fn current(published: &StatusSnapshot) -> Result<Option<&RestoreRecord>, Refusal> {
     match published.epoch {
@@ -84,6 +74,9 @@ fn obstacle(published: &StatusSnapshot, name: &NodeName) -> Option<String> {
     let documents = &published.documents;
     if documents.system_id.is_none() {
         return Some("the cluster is not initialized in ZooKeeper".to_owned());
+    }
+    if documents.mode().is_standby() {
+        return Some("this is a standby cluster; restore the primary site".to_owned());
     }
     if published.status.pause {
         return Some("the cluster is paused; run `pghactl resume`".to_owned());

@@ -15,7 +15,7 @@ use crate::postgres::client::connection::Connection;
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) async fn create(State(api): State<Api>, Now(published): Now) -> Answer {
-    if !published.service.leads {
+    if !published.service.leads || published.documents.mode().is_standby() {
         return Err(Refusal::unavailable("only the primary can make a restore point"));
     }
     let made = make(&api.context.config).await;

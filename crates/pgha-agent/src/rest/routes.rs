@@ -6,7 +6,7 @@ use axum::{Router, middleware};
 use super::api::Api;
 use super::{
     access, backup_request, backups, configuration, documents, failsafe, health, lost_hosts, page, pooler, restart,
-    restore, restore_point, source, switchover, unlogged, witness,
+    restore, restore_point, site, source, switchover, unlogged, wal, witness,
 };
 
 /// All routes except the health checks.
@@ -17,10 +17,12 @@ pub(super) fn router(api: Api) -> Router {
         ("/pgha/backup", get(backup_request::status)),
         ("/pgha/backups", get(backups::backups)),
         ("/pgha/restore-test", get(backups::restore_test)),
+        ("/pgha/wal", get(wal::file)),
         ("/pgha/discarded", get(documents::discarded)),
         ("/pgha/lost-hosts", get(lost_hosts::lost_hosts)),
         ("/pgha/unlogged", get(unlogged::unlogged)),
         ("/pgha/restore", get(restore::status)),
+        ("/pgha/site", get(site::report)),
         ("/cluster", get(documents::cluster)),
         ("/config", get(documents::config)),
         ("/failsafe", get(documents::failsafe)),
@@ -39,6 +41,7 @@ pub(super) fn router(api: Api) -> Router {
         ("/pgha/backup", post(backup_request::request)),
         ("/pgha/pooler/reconnect", post(pooler::reconnect)),
         ("/pgha/restore-point", post(restore_point::create)),
+        ("/pgha/site", post(site::change)),
         ("/pgha/source", post(source::report)),
         ("/pgha/restore", post(restore::request).delete(restore::cancel)),
     ];

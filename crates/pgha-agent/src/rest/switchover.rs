@@ -148,7 +148,10 @@ impl Change<'_> {
         let documents = &now.documents;
         let did = if self.planned { "switched" } else { "failed" };
         if let Some(leader) = documents.leader.as_ref().filter(|leader| Some(*leader) != self.old) {
-            let runs = documents.members.get(leader).is_some_and(|it| it.role == MemberRole::Primary);
+            let runs = documents
+                .members
+                .get(leader)
+                .is_some_and(|it| matches!(it.role, MemberRole::Primary | MemberRole::StandbyLeader));
             let text = match self.candidate {
                 Some(wanted) if wanted != leader => format!("{did} over to \"{leader}\" instead of \"{wanted}\""),
                 _ => format!("Successfully {did} over to \"{leader}\""),

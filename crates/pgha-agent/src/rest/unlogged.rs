@@ -10,7 +10,7 @@ use crate::postgres::client::unlogged::list;
 static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
 
 pub(super) async fn unlogged(State(api): State<Api>, Now(published): Now) -> Answer {
-    if !published.service.leads {
+    if !published.service.leads || published.documents.mode().is_standby() {
         return Err(Refusal::unavailable("only the primary has the contents of unlogged tables"));
     }
     let _turn = ONE_AT_A_TIME.lock().await;

@@ -14,6 +14,7 @@ use serde::Serialize;
 use super::test_turn::{self, Turn};
 use super::{locks, planning, removal, store, verification, worker};
 use crate::archive::listing;
+use crate::archive::site_state::needs_primary;
 use crate::system::runtime;
 
 #[derive(Debug, Subcommand)]
@@ -116,6 +117,10 @@ pub(crate) fn execute(command: Command, mut config: Config) -> anyhow::Result<()
 }
 
 async fn test(config: &Config, scheduled: bool) -> anyhow::Result<Option<TestResult>> {
+    if let Some(why) = needs_primary(config, "a restore test") {
+        ensure!(scheduled, "{why}");
+        return Ok(None);
+    }
     let turn = if scheduled { Box::pin(test_turn::wait(config)).await } else { Ok(Some(Turn::Requested)) };
     let Some(turn) = turn.context("cannot tell which member runs the test")? else { return Ok(None) };
     verification::test(config, turn).await

@@ -11,6 +11,7 @@ use pgha_host::postmaster::Postmaster;
 use super::store::{self, Record};
 use super::{backup, cluster, layout, removal, space};
 use crate::archive::listing;
+use crate::archive::site_state::needs_primary;
 
 /// Parallel archiving closes a gap just below the newest segment within this time.
 const REORDERING: Duration = Duration::from_secs(2);
@@ -26,6 +27,9 @@ pub(super) async fn plan_with(
     request: &Request,
     adjust: impl Fn(&mut Listing),
 ) -> anyhow::Result<Plan> {
+    if let Some(why) = needs_primary(config, "a restore in place").filter(|_| request.in_place) {
+        return Err(Refusal::new(Cause::Failed, why).into());
+    }
     let read = async || {
         let mut listing = listing::read(config).await?;
         adjust(&mut listing);
@@ -46,7 +50,7 @@ pub(super) async fn plan_with(
         }
         _ => {}
     }
-    let (route, fallbacks) = routes?;
+    let (route, fallbacks) = routes.map_err(|refusal| with_site_hint(config, refusal))?;
     let room = space::tightest(config, &route, request.in_place)?;
     room.check(config)?;
     Ok(Plan {
@@ -58,6 +62,15 @@ pub(super) async fn plan_with(
         needed_bytes: room.needed,
         available_bytes: room.available,
     })
+}
+
+fn with_site_hint(config: &Config, mut refusal: Refusal) -> Refusal {
+    let is_uncovered = matches!(refusal.cause, Cause::NoBackup | Cause::BeforeWindow | Cause::AfterWindow | Cause::Gap);
+    if is_uncovered && config.site.is_some() {
+        refusal.message +=
+            "; a standby site archives nothing, so if the other site had the primary at that time, restore there";
+    }
+    refusal
 }
 
 /// Records an operator's request for the worker. The same request again returns the existing copy, unless that has

@@ -14,7 +14,7 @@ use nix::sys::signal::{self, Signal};
 use nix::unistd::Pid;
 use pgha_core::config::Config;
 use pgha_core::restore::{Purpose, Target, format_time};
-use pgha_core::types::lsn::Timeline;
+use pgha_core::types::lsn::{Segment, Timeline};
 use pgha_host::files;
 use pgha_host::postmaster::Postmaster;
 use serde::de::DeserializeOwned;
@@ -117,7 +117,7 @@ pub(super) async fn start(
     ]);
     settings.extend(target(record).filter(|_| has_target));
     let settings: String = settings.iter().map(|(name, value)| format!("{name} = {}\n", line::quote(value))).collect();
-    let fetch = fetch_script(config, record.state.tested_repository())?;
+    let fetch = [stop_at_gap(config, record).await?, fetch_script(config, record.state.tested_repository())?].concat();
     // A user who can reach the socket can also read the data files.
     let files = [("postgresql.conf", &*settings), ("pg_hba.conf", "local all all trust\n"), ("fetch.sh", &fetch)];
     for (name, text) in files.into_iter().chain([("pg_ident.conf", ""), (FETCHED, "")]) {
@@ -167,6 +167,20 @@ pub(super) async fn floors(config: &Config) -> anyhow::Result<BTreeMap<&'static 
         floors.entry(name).and_modify(|floor| *floor = own.max(*floor));
     }
     Ok(floors)
+}
+
+/// The start of the script. If the other site was promoted at the gap, recovery would continue with this site's diverged WAL.
+async fn stop_at_gap(config: &Config, record: &Record) -> anyhow::Result<String> {
+    let route = &record.state.plan.route;
+    if config.site.is_none() || !route.ends_at_gap {
+        return Ok(String::new());
+    }
+    let (_, size) = control::read(&config.postgres.bin_dir, &layout::data(config), ANSWER).await?;
+    let first = Segment::of(Timeline(0), route.wal_end, size);
+    Ok(format!(
+        "[ -e ../{CLOSED} ] || [ ${{#1}} != 24 ] || [ $((0x${{1#????????}})) -lt $((0x{first})) ] || \
+         {{ echo \"$1 1\" >> ../{FETCHED}; exit 1; }}\n"
+    ))
 }
 
 /// Runs in the copy's data directory, with the name of a WAL file and the path to put it at.

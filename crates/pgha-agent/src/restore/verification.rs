@@ -12,12 +12,13 @@ use tokio::process::Command;
 use super::test_turn::{self, Turn};
 use super::{cluster, layout, locks, planning, removal, store, worker};
 use crate::archive::info::Pgbackrest;
+use crate::archive::site_state::SiteState;
 
 /// How many lines of a failed check are kept.
 const LINES: usize = 3;
 
 /// Runs a test and stores its result. A test that cannot start, or that an operator's request cancels, has none.
-/// `None` if it is left to the next member.
+/// `None` if it is left to the next member, or the site was demoted meanwhile.
 pub(super) async fn test(config: &Config, turn: Turn) -> anyhow::Result<Option<TestResult>> {
     let pgbackrest = Pgbackrest::of(config)?;
     let busy = || Refusal::new(Cause::Busy, format!("a restore or a restore test is running on {}", config.name));
@@ -56,6 +57,10 @@ pub(super) async fn test(config: &Config, turn: Turn) -> anyhow::Result<Option<T
         Err(refusal) if refusal.cause == Cause::NoRoom && turn == Turn::Scheduled => {
             tracing::warn!("leaving the restore test to the next member: {refusal}");
             return store::decline_test(config).map(|()| None);
+        }
+        Err(refusal) if SiteState::Standby.holds(config) => {
+            ensure!(turn != Turn::Requested, "the site was demoted during the restore test: {refusal}");
+            return Ok(None);
         }
         outcome => outcome.err().map(|refusal| refusal.message),
     };

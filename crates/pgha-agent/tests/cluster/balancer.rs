@@ -74,10 +74,12 @@ impl Balancer {
         write_for_postgres(&file("clients"), "127.0.0.0/8 allow\n");
         // The members share an address, so each has a check port of its own.
         let servers = world.members.iter().map(
-            |it| json!({"name": it.name, "address": format!("127.0.0.1:{} port {}", it.postgres_port, it.rest_port)}),
+            |it| json!({"name": it.name, "is_remote": false, "address": format!("127.0.0.1:{} port {}", it.postgres_port, it.rest_port)}),
         );
+        let servers: Vec<_> = servers.collect();
         let values = json!({
-            "script": file("pgha.lua"), "clients": file("clients"), "servers": servers.collect::<Vec<_>>(),
+            "script": file("pgha.lua"), "clients": file("clients"), "servers": servers, "writers": servers,
+            "has_site": false, "site_timeout": null,
             "retries": 12, "timeout_connect": "250ms", "timeout_check": "1s", "idle_timeout": null,
             "timeouts": {"primary_wait": 40, "outage_limit": 64, "server_probes": 32, "client_probes": 6},
             "rest_port": 1, "inter": "250ms", "fastinter": "100ms", "downinter": "50ms", "primary_fall": 8, "fall": 2,

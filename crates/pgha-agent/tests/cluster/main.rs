@@ -28,6 +28,7 @@ mod repository;
 mod restore;
 mod server;
 mod settings;
+mod sites;
 mod subscriptions;
 mod takeover;
 mod timelines;

@@ -17,7 +17,7 @@ use crate::place::{self, Place, give_to_postgres, write_for_postgres};
 use crate::server::{postgres_bin, postgres_version};
 use crate::{journals, reaper};
 
-const PASSWORD: &str = "secret-for-tests";
+pub(crate) const PASSWORD: &str = "secret-for-tests";
 const ZOOKEEPER: &str = "/usr/share/java/zookeeper.jar";
 
 /// Whether the real parts are here; says what is missing. `cargo xtask test` passes over nothing.

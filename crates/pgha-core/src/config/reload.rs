@@ -46,6 +46,13 @@ pub struct Changes {
     pub left: Vec<String>,
 }
 
+impl Reloadable {
+    /// Whether there is another site that is a pgha cluster.
+    pub fn is_paired(&self) -> bool {
+        self.site.as_ref().is_some_and(Site::is_paired)
+    }
+}
+
 impl Config {
     /// The values that a reload can apply.
     pub fn reloadable(&self) -> Reloadable {

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
+use super::error::ConfigError;
 use crate::{
     types::{address::Address, name::SlotName},
     wire::site,
@@ -31,6 +32,49 @@ pub struct Site {
     /// Fetches a file from the source's WAL archive, with `%f` and `%p` as in PostgreSQL.
     #[serde(default)]
     pub restore_command: Option<String>,
+}
+
+impl Site {
+    /// Whether the other site is a pgha cluster.
+    pub fn is_paired(&self) -> bool {
+        !self.agents.is_empty()
+    }
+
+    /// `rest` and `postgres` are the addresses that this member advertises.
+    pub(super) fn check(&self, rest: &str, postgres: &str) -> Result<(), ConfigError> {
+        let wrong = |key, value: &str, why: &str| {
+            Err(ConfigError::Value { key, value: format!("{value:?}"), why: why.to_owned() })
+        };
+        if self.agents.is_empty() == self.hosts.is_empty() {
+            return wrong("site", "", "needs either `agents` or `hosts`, but not both");
+        }
+        if let Err(error) = Address::try_from(postgres.to_owned()) {
+            return wrong("postgres.advertise", postgres, &error.to_string());
+        }
+        for (key, addresses, own) in [("site.agents", &self.agents, rest), ("site.hosts", &self.hosts, postgres)] {
+            if addresses.iter().any(|address| address.to_string() == own) {
+                return wrong(key, own, "is this member's own address");
+            }
+        }
+        if self.is_paired() && self.slot != site::slot() {
+            return wrong("site.slot", self.slot.as_str(), "applies only to `hosts`");
+        }
+        if let Some(command) = &self.restore_command
+            && (!command.contains("%f") || !command.contains("%p") || command.contains(['\n', '\0']))
+        {
+            // The command may contain a credential.
+            return wrong("site.restore_command", "...", "must be a single line with %f and %p");
+        }
+        match &self.sslrootcert {
+            Some(path) if !path.is_absolute() => {
+                wrong("site.sslrootcert", &path.display().to_string(), "must be an absolute path")
+            }
+            None if self.sslmode == SslMode::VerifyFull => {
+                wrong("site.sslmode", self.sslmode.as_str(), "needs site.sslrootcert")
+            }
+            _ => Ok(()),
+        }
+    }
 }
 
 /// The values of libpq's `sslmode` that pgha supports.

@@ -30,6 +30,25 @@ fn the_smallest_file_is_enough() {
 }
 
 #[test]
+fn a_site_has_one_kind_of_address_and_usable_options() {
+    let parse = |site: &str| Config::parse(&format!("{SMALLEST}\n[site]\n{site}"));
+    assert!(parse("agents = ['a:8008']").unwrap().reloadable().is_paired());
+    assert!(!parse("hosts = ['[fd00::1]:5432']\nslot = 'dr'").unwrap().reloadable().is_paired());
+    for (site, why) in [
+        ("", "either"),
+        ("agents = ['a:1']\nhosts = ['a:2']", "not both"),
+        ("agents = ['10.0.0.1:8008']", "own address"),
+        ("agents = ['a:1']\nslot = 'dr'", "only to `hosts`"),
+        ("hosts = ['a:1']\nsslmode = 'verify-full'", "needs site.sslrootcert"),
+        ("hosts = ['a:1']\nsslrootcert = 'ca.crt'", "absolute"),
+        ("hosts = ['a:1']\nrestore_command = 'fetch %f'", "%f and %p"),
+    ] {
+        let error = parse(site).unwrap_err().to_string();
+        assert!(error.contains(why), "{error}");
+    }
+}
+
+#[test]
 fn the_default_directories_follow_the_version() {
     let postgres = |more: &str| Config::parse(&format!("{SMALLEST}\n{more}")).map(|config| config.postgres);
     let directories = |more: &str| postgres(more).map(|it| [it.bin_dir, it.data_dir]).unwrap();

@@ -155,6 +155,9 @@ impl Config {
         {
             return wrong("archive.path", &path.display().to_string(), "must be an absolute path");
         }
+        if let Some(site) = &self.site {
+            site.check(&self.rest.advertise, &self.postgres.advertise)?;
+        }
         self.pooler.as_ref().map_or(Ok(()), Pooler::check)
     }
 }

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::restore::CopyId;
 use crate::types::lsn::{Lsn, Timeline};
 use crate::types::name::{Epoch, NodeName, SlotName, SystemId};
 use crate::types::time::Instant;
 use crate::wire::{RestoreRecord, SyncRecord};
 use crate::{observation::PermanentSlot, types::upstream::Upstream};
+use crate::{restore::CopyId, wire::SiteRecord};
 
 /// A lease that was not renewed in time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -119,6 +119,32 @@ pub enum Write {
         version: i32,
         /// The copy's timeline.
         timeline: Timeline,
+    },
+    /// Write `pgha/site`, if it is unchanged.
+    WriteSite {
+        /// Its new content.
+        record: SiteRecord,
+    },
+    /// Write `pgha/site` with its token and release the leader lock, if neither has changed.
+    DemoteSite {
+        /// Version of `pgha/epoch`.
+        version: i32,
+        /// The new content of `pgha/site`.
+        record: SiteRecord,
+    },
+    /// Write `pgha/site`, make no other member eligible and begin a lease, if the epoch still has this version.
+    PromoteSite {
+        /// Version of `pgha/epoch`.
+        version: i32,
+        /// The new content of `pgha/site`.
+        record: SiteRecord,
+        /// The other site may have used timeline IDs up to this one.
+        reserved: Timeline,
+    },
+    /// Make the history of the source's primary the cluster's, if the epoch and `pgha/site` are unchanged.
+    AdoptHistory {
+        /// Version of `pgha/epoch`.
+        version: i32,
     },
     /// Empty `failover`.
     ClearFailover {

@@ -41,10 +41,14 @@ pub(super) fn requested_restart(view: &mut View<'_>, checkpoint: bool) -> Option
     }
     let Outcome::Canceled(why) = &view.obs.ended.as_ref()?.outcome else { return None };
     let reason = Reason::RestartRefused { why: drain_refusal(why) };
-    view.memory.switchover_drain.is_none().then_some(Verdict { reason, actions: vec![], wake: SETTLING })
+    (view.memory.switchover_drain.is_none() && view.memory.site.demotion.is_none()).then_some(Verdict {
+        reason,
+        actions: vec![],
+        wake: SETTLING,
+    })
 }
 
-fn mode(view: &View<'_>, forced: bool) -> Drain {
+pub(super) fn mode(view: &View<'_>, forced: bool) -> Drain {
     match view.settings.drain_timeout {
         None => Drain::Skip,
         Some(_) if forced => Drain::BestEffort,

@@ -12,13 +12,13 @@ use crate::types::name::{NodeName, SlotName, StreamName};
 
 /// Whether PostgreSQL can synchronize slots to this member, which needs a direct connection to the primary. The tags decide rather
 /// than the current upstream, because only a restart turns a synchronized slot into a copy that the agent can advance.
-pub(super) fn can_synchronize(settings: &Settings) -> bool {
-    settings.replicatefrom.is_none() && !settings.nostream
+pub(super) fn can_synchronize(settings: &Settings, cluster: &Cluster) -> bool {
+    !cluster.mode().is_standby() && settings.replicatefrom.is_none() && !settings.nostream
 }
 
 /// Whether this standby leaves the slot to PostgreSQL's slot sync worker.
 pub(super) fn is_synchronized(settings: &Settings, cluster: &Cluster, slot: &SlotName) -> bool {
-    can_synchronize(settings) && cluster.status.failover_slots.contains(slot)
+    can_synchronize(settings, cluster) && cluster.status.failover_slots.contains(slot)
 }
 
 /// Runs the slot sync worker only while it has work, because it needs `hot_standby_feedback`. Nothing else can drop a synchronized
@@ -26,7 +26,7 @@ pub(super) fn is_synchronized(settings: &Settings, cluster: &Cluster, slot: &Slo
 pub(super) fn of_standby(view: &View<'_>, cluster: &Cluster, standby: &Standby) -> Option<Action> {
     let needs_slots = !view.settings.nofailover && !cluster.status.failover_slots.is_empty();
     let has_slots = standby.slots.logical.values().any(|slot| slot.synced);
-    let wanted = can_synchronize(view.settings) && (needs_slots || has_slots);
+    let wanted = can_synchronize(view.settings, cluster) && (needs_slots || has_slots);
     (wanted != standby.slots.sync_enabled).then_some(Action::SetSlotSync(wanted))
 }
 

@@ -29,7 +29,7 @@ pub(super) fn lease_over(view: View<'_>) -> ControlFlow<Verdict, View<'_>> {
 
 /// Kills Postgres and disarms the watchdog. The next observation may have to wait for ZooKeeper, and until then the
 /// watchdog could reset a host that is already fenced. It stays armed if a running job may still start Postgres.
-fn fence(view: &View<'_>) -> Vec<Action> {
+pub(super) fn fence(view: &View<'_>) -> Vec<Action> {
     if view.obs.job.is_some_and(|job| !job.is_spent()) {
         vec![Action::CancelJob, Action::Fence]
     } else {

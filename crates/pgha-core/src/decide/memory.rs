@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::election::last_known_cluster::KnownCluster;
 use super::election::memory::ElectionMemory;
 use super::leader::memory::LeaderMemory;
 use super::login_repair::LoginRepair;
 use super::restore::memory::RestoreMemory;
 use super::standby::memory::StandbyMemory;
 use super::switchover_drain::SwitchoverDrain;
+use super::{election::last_known_cluster::KnownCluster, site::memory::SiteMemory};
 use crate::decide::rejoin_method::RejoinStep;
 use crate::diagnostics::failure::Failure;
 use crate::diagnostics::overrides::OverrideHistory;
@@ -34,6 +34,9 @@ pub struct Memory {
     /// The state of the rules for a restore.
     #[serde(skip_serializing_if = "RestoreMemory::is_empty")]
     pub restore: RestoreMemory,
+    /// The state of the rules for two sites.
+    #[serde(skip_serializing_if = "SiteMemory::is_empty")]
+    pub site: SiteMemory,
     /// The cluster as ZooKeeper last showed it.
     pub known: Option<KnownCluster>,
     /// The job that failed last, and when it may be retried.

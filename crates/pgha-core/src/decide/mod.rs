@@ -4,6 +4,7 @@
 //!
 //! ```text
 //! update_memory ─► fencing ─► shutdown ─► zookeeper_outage ─► running_job ─► restore/ ─┬─► leader/    this member has the leader lock
+//!                                                                                      ├─► standby_leader/  the same in a standby cluster
 //!                                                                                      ├─► standby/   another member has it
 //!                                                                                      └─► election/  it is free, or the leader has failed
 //! ```
@@ -32,10 +33,12 @@ mod running_job;
 pub mod scheduled_restart;
 mod settings;
 mod shutdown;
+mod site;
 mod slot_copies;
 mod slots;
 mod stall;
 mod standby;
+mod standby_leader;
 mod switchover_drain;
 mod topology;
 mod update_memory;
@@ -59,8 +62,10 @@ pub use recent_maximum::RecentMaximum;
 pub use restore::memory::RestoreMemory;
 pub use rules::{Decision, decide, decide_with};
 pub use settings::Settings;
+pub use site::memory::SiteMemory;
 pub use slot_copies::usable_logical_slots;
 pub use stall::Stall;
 pub use standby::memory::StandbyMemory;
+pub use standby_leader::promotion_obstacle;
 pub use switchover_drain::SwitchoverDrain;
 pub(crate) use topology::streaming_from;

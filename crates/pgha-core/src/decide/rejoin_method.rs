@@ -101,9 +101,10 @@ fn is_foreign(control: &Control, me: &NodeName, history: &History) -> bool {
 /// promotion may have completed unobserved or unrecorded, and been replayed since, although the control file shows the
 /// previous timeline.
 fn has_abandoned_timeline(data_dir_history: &DataDirHistory, leader_timeline: Timeline, history: &History) -> bool {
-    [data_dir_history.promoted_to, data_dir_history.promoting_to].into_iter().flatten().any(|begun| {
-        begun <= history.timeline() && begun != leader_timeline && history.switches.end_of(begun).is_none()
-    })
+    [data_dir_history.promoted_to, data_dir_history.promoting_to]
+        .into_iter()
+        .flatten()
+        .any(|begun| history.is_settled(begun) && begun != leader_timeline && history.switches.end_of(begun).is_none())
 }
 
 fn has_diverged(
@@ -143,7 +144,7 @@ pub fn starts_diverged(data_dir_history: &DataDirHistory, leader: &Member, histo
 /// Whether the outcome of this member's promotion is not recorded yet. If the reservations were deleted, its timeline
 /// ID may be reused, and that timeline would be mistaken for this member's own.
 pub fn awaits_record(data_dir_history: &DataDirHistory, history: &History) -> bool {
-    data_dir_history.promoting_to.is_some_and(|begun| history.timeline() < begun)
+    data_dir_history.promoting_to.is_some_and(|begun| !history.is_settled(begun))
 }
 
 /// Whether a *running* standby has replayed WAL that is not in the leader's history; `None` while that is not known.
@@ -188,6 +189,7 @@ mod tests {
     fn history() -> History {
         let switch = |parent, at| Switch { parent: Timeline(parent), switched_at: Lsn(at), reason: String::new() };
         History {
+            of_source: false,
             guessed: false,
             newest: Some(Timeline(3)),
             reserved: None,

@@ -3,10 +3,10 @@
 use std::convert::Infallible;
 use std::ops::ControlFlow::{self, Break, Continue};
 
-use super::early_failover::leader_probe;
 use super::memory::Memory;
 use super::settings::Settings;
 use super::view::{SETTLING, SOON, Verdict, View};
+use super::{early_failover::leader_probe, site, standby_leader};
 use super::{
     election, failsafe, fencing, identity, leader, restore, running_job, shutdown, standby, update_memory,
     zookeeper_outage,
@@ -48,7 +48,7 @@ pub fn decide_with(settings: &Settings, mut memory: Memory, obs: &Observation) -
     };
     for action in &actions {
         match action {
-            Action::Write(Write::ReleaseLeadership { version }) => {
+            Action::Write(Write::ReleaseLeadership { version } | Write::DemoteSite { version, .. }) => {
                 memory.leading.release_ordered = Some(*version);
                 // After a handover, the former primary must run again as a standby.
                 memory.order_running();
@@ -66,6 +66,7 @@ pub fn decide_with(settings: &Settings, mut memory: Memory, obs: &Observation) -
 /// Each group of rules either decides (`Break`, so that `?` returns) or passes the view on. The last one always
 /// decides.
 fn rules(view: View<'_>) -> ControlFlow<Verdict, Infallible> {
+    let view = site::superseded::fence(view)?;
     let view = fencing::lease_over(view)?;
     let view = fencing::stand_down(view)?;
     let view = shutdown::shutdown(view)?;
@@ -75,11 +76,15 @@ fn rules(view: View<'_>) -> ControlFlow<Verdict, Infallible> {
         Dcs::Seen(cluster) => cluster.as_ref(),
     };
     let view = fencing::deposed(view, cluster)?;
+    let view = site::superseded::record(view, cluster)?;
     let view = running_job::busy(view, cluster)?;
     let view = restore::decide(view, cluster)?;
     let restore_step = restore::next_step(&view, cluster);
     let view = identity::wrong_cluster(view, cluster).map_break(|verdict| verdict.and(restore_step.clone()))?;
     let verdict = match &cluster.leader {
+        Some(leader) if leader.name == view.settings.me && cluster.mode().is_standby() => {
+            standby_leader::decide(view, cluster, leader.is_my_session)
+        }
         Some(leader) if leader.name == view.settings.me => leader::decide(view, cluster, leader.is_my_session),
         _ if view.memory.candidate.is_vacant(view.settings, view.obs, cluster) => election::decide(view, cluster),
         Some(leader) => led(view, cluster, &leader.name),

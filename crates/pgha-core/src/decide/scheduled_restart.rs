@@ -30,7 +30,6 @@ impl Conditions {
     pub fn of(body: &RestartBody) -> Result<Self, String> {
         let role = body.role.as_deref().map(|role| match role {
             "primary" | "master" => Ok("primary".to_owned()),
-            // pgha has no standby clusters, so `standby_leader` never matches.
             "replica" | "standby_leader" => Ok(role.to_owned()),
             other => Err(format!("role = {other:?} is not a role: expected primary or replica")),
         });

@@ -42,6 +42,9 @@ pub struct Settings {
     /// of agents that did not ride out disturbances.
     #[serde(default)]
     pub freeze_limit: Millis,
+    /// The cluster has another pgha cluster as its second site.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub paired: bool,
 }
 
 impl Settings {

@@ -51,7 +51,11 @@ pub(super) fn missing<'a>(
 /// The positions of the leader's slots. `None` while `status` is still the previous leader's, which may have had WAL
 /// that the cluster has lost.
 pub(super) fn positions<'a>(cluster: &'a Cluster, leader: &NodeName) -> Option<&'a BTreeMap<SlotName, Lsn>> {
-    let leads_on = cluster.members.get(leader).filter(|member| member.is_primary).and_then(|member| member.timeline);
+    let leads_on = cluster
+        .members
+        .get(leader)
+        .filter(|member| member.is_primary || member.follows_source)
+        .and_then(|member| member.timeline);
     (leads_on.is_some() && leads_on == cluster.status.timeline).then_some(&cluster.status.slots)
 }
 
@@ -102,7 +106,8 @@ pub(super) fn to_copy(
         .filter_map(|slot| {
             let known = known.get(slot).copied().unwrap_or_default();
             // Nothing advances a synchronized slot after the member's tags have changed.
-            let is_stuck = !can_synchronize(settings) && standby.slots.logical.get(slot).is_some_and(|it| it.synced);
+            let is_stuck =
+                !can_synchronize(settings, cluster) && standby.slots.logical.get(slot).is_some_and(|it| it.synced);
             let lacks = (!standby.slots.has(slot) || is_stuck) && position(slot).is_some();
             let missing = lacks.then(|| known.missing.unwrap_or(now));
             let ordered = known.ordered.filter(|ordered| now.since(*ordered) < pause);

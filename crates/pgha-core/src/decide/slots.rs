@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::slot_copies::{is_stale, positions};
 use super::view::View;
 use super::{failover_slots, topology};
-use crate::decide::action::Action;
 use crate::observation::{Cluster, PermanentSlot, Primary, Slot, Slots, Standby};
 use crate::types::lsn::{Lsn, Timeline};
 use crate::types::name::{NodeName, SlotName};
 use crate::types::time::Millis;
+use crate::{decide::action::Action, wire::site};
 
 /// The permanent slots of clients.
 type Permanent<'a> = BTreeMap<&'a SlotName, &'a PermanentSlot>;
@@ -55,7 +55,10 @@ fn unused(
 ) -> BTreeSet<SlotName> {
     // Left over from a time as primary, or of a member that now has another upstream.
     let of_a_member = |slot: &&SlotName| cluster.members.keys().any(|name| name != view.me() && name.owns(slot));
-    let was_permanent = |slot: &&SlotName| view.memory.permanent.contains(*slot) && !permanent.contains_key(*slot);
+    let was_permanent = |slot: &&SlotName| {
+        (view.memory.permanent.contains(*slot) || cluster.site.is_some() && **slot == site::slot())
+            && !permanent.contains_key(*slot)
+    };
     // An entry that was older than its member counts as a client's in the memory; the TTL applies to it all the same.
     let is_obsolete = |slot: &&SlotName| was_permanent(slot) && !view.memory.away.contains_key(*slot);
     let is_own = |slot: &&SlotName| view.me().owns(slot) && cluster.permanent_member_slots().any(|it| it == *slot);

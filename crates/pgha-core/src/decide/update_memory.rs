@@ -31,6 +31,7 @@ pub(super) fn update(memory: &mut Memory, settings: &Settings, obs: &Observation
     let paused = settings.rides_out() && looked.is_none_or(|last| obs.now.since(last) > longest_gap);
     memory.following.learn(settings, obs);
     memory.logins.learn(obs);
+    memory.site.learn(obs);
     memory.candidate.learn(settings, obs, slept, paused);
     let is_unrenewed = obs.last_renewal.is_some_and(|renewal| obs.now.since(renewal.seen) > settings.timing.base_ttl());
     if paused || settings.rides_out() && is_unrenewed {

@@ -215,7 +215,7 @@ reasons! {
     /// Rejoin.
     WaitingForCheckpoint { leader: Upstream } = "waiting_for_checkpoint", Info, "waiting for the first checkpoint after the promotion of {leader}";
     /// Rejoin.
-    WaitingForLeader { leader: Upstream } = "waiting_for_leader", Info, "waiting for {leader} to run as the primary";
+    WaitingForLeader { leader: Upstream } = "waiting_for_leader", Info, "waiting for {leader} to run as the primary or standby leader";
     /// Rejoin.
     DroppingOldData = "dropping_old_data", Notice, "removing a replaced data directory, or the remains of an interrupted clone";
     /// Rejoin.
@@ -316,6 +316,30 @@ reasons! {
     DataUnusable { why: String } = "data_unusable", Warning, "the data directory is unusable: {why}";
     /// Any role.
     Paused = "paused", Info, "automatic failover is paused: taking no action";
+    /// Standby cluster.
+    StandbyLeading { source: Upstream } = "standby_leading", Info, "running as the standby leader: streaming from {source}";
+    /// Standby cluster.
+    AwaitingSource { why: String } = "awaiting_source", Warning, "the standby leader has no source to follow: {why}";
+    /// Standby cluster.
+    SourceDiverged { why: String } = "source_diverged", Warning, "not following the source, because {why}; `pgha-install site rejoin` rewinds this site";
+    /// Standby cluster.
+    SiteFenced = "site_fenced", Warning, "the other site has been promoted, so this one is read-only and keeps its data; `pgha-install site rejoin` makes it a standby cluster";
+    /// Standby cluster.
+    LeavingStandbyLead { why: String } = "leaving_standby_lead", Notice, "releasing the leader lock to another standby: {why}";
+    /// Standby cluster.
+    TakingStandbyLead = "taking_standby_lead", Notice, "taking the leader lock of the standby cluster";
+    /// Standby cluster.
+    PromotingSite = "promoting_site", Notice, "making this site the primary site";
+    /// Either site.
+    RecordingSite = "recording_site", Notice, "recording the state of this site";
+    /// Primary site.
+    DemotingSite { to: NodeName } = "demoting_site", Notice, "site switchover: shutting down, and handing over to {to}";
+    /// Primary site.
+    DemotionCanceled { why: String } = "demotion_canceled", Warning, "the site switchover is canceled: {why}";
+    /// Primary site.
+    CheckingOtherSite = "checking_other_site", Notice, "checking that the other site has not been promoted";
+    /// Primary site.
+    SiteSuperseded = "site_superseded", Warning, "this is no longer the primary site: fencing it";
     /// Any role.
     ShuttingDown = "shutting_down", Notice, "stopping PostgreSQL before the agent exits";
     /// Any role.

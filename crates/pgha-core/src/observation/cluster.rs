@@ -1,7 +1,10 @@
 //! The cluster's state in ZooKeeper: leader, members, settings and replication state.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::LazyLock,
+};
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -9,16 +12,15 @@ use serde::{Deserialize, Serialize};
 use super::history::History;
 use super::primary::{Primary, Sender};
 use super::slots::Slots;
+use crate::types::lsn::{Lsn, Timeline};
 use crate::types::name::{Epoch, NodeName, SlotName, StreamName, ZoneName};
 use crate::types::time::Instant;
+use crate::wire::site;
 use crate::wire::{
     ClusterConfig, ClusterSettings, Document, EpochRecord, FailoverRequest, FailsafeRecord, Initialize, PermanentSlot,
     RestoreRecord, Status, SyncRecord, Unreachable,
 };
-use crate::{
-    types::lsn::{Lsn, Timeline},
-    wire::{Mode, SiteRecord},
-};
+use crate::wire::{Mode, SiteRecord};
 
 /// ZooKeeper, as far as it answers.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -76,6 +78,22 @@ impl Cluster {
         self.config.as_ref().map_or(&UNWRITTEN, ClusterConfig::settings)
     }
 
+    /// Whether `sync` decides elections. In a standby cluster, WAL positions alone do.
+    pub fn is_synchronous(&self) -> bool {
+        self.settings().is_synchronous() && !self.mode().is_standby()
+    }
+
+    /// Whether a pause suspends elections. An operator who promotes a site wants its best member.
+    pub fn is_election_paused(&self) -> bool {
+        self.settings().pause && self.mode() != Mode::Promoting
+    }
+
+    /// [`History::next_timeline`], among the IDs of this site.
+    pub fn next_timeline(&self, timeline: Timeline) -> Timeline {
+        let next = self.history.next_timeline(timeline);
+        self.site.as_ref().map_or(next, |site| site.parity.timeline_from(next))
+    }
+
     /// The change of leader that is due, and the version of its znode. `now`: the time of day.
     pub fn request(&self, now: Timestamp) -> Option<(&FailoverRequest, i32)> {
         let is_due = self.failover.scheduled_at.as_ref().is_none_or(|time| time.at <= now);
@@ -90,10 +108,13 @@ impl Cluster {
     }
 
     /// Permanent slots of clients. A slot with a member's slot name stays that member's: a physical entry makes it one of
-    /// [`Self::permanent_member_slots`], and a logical entry is ignored.
+    /// [`Self::permanent_member_slots`], and a logical entry is ignored. The other site is a client of a primary site.
     pub fn permanent_slots(&self) -> BTreeMap<&SlotName, &PermanentSlot> {
+        static SITE: LazyLock<SlotName> = LazyLock::new(site::slot);
         let is_free = |(slot, _): &(&SlotName, &PermanentSlot)| !self.status.is_of_a_member(slot, self.members.keys());
-        self.settings().slots.iter().filter(is_free).collect()
+        let feeds_site = self.site.as_ref().is_some_and(|site| site.paired && !site.mode.is_standby());
+        let of_site = feeds_site.then(|| (&*SITE, &PermanentSlot::Physical));
+        self.settings().slots.iter().filter(is_free).chain(of_site).collect()
     }
 
     /// Slots of members, present or absent, that the setting `slots` exempts from `member_slots_ttl`.
@@ -187,6 +208,9 @@ pub struct Leader {
 pub struct Member {
     /// It says that it runs as primary.
     pub is_primary: bool,
+    /// It is the standby leader, and streams from the source.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub follows_source: bool,
     /// Its Postgres answers queries.
     pub is_running: bool,
     /// It has no data.
@@ -239,6 +263,7 @@ impl Default for Member {
     fn default() -> Self {
         Self {
             is_primary: false,
+            follows_source: false,
             is_running: false,
             is_empty: false,
             timeline: None,

@@ -23,6 +23,9 @@ pub struct History {
     pub switches: TimelineHistory,
     /// The member that began the timeline.
     pub begun_by: BTreeMap<Timeline, NodeName>,
+    /// It is the history of a standby cluster's source, so no promotion of a member is pending.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub of_source: bool,
 }
 
 /// More attempts than these to promote somebody are not forgotten at once.
@@ -38,6 +41,11 @@ impl History {
             None => known.0.saturating_add(FORGOTTEN),
         };
         Timeline(taken.saturating_add(1))
+    }
+
+    /// Whether a member's promotion to this timeline is either in the history by now, or never will be.
+    pub fn is_settled(&self, begun: Timeline) -> bool {
+        self.of_source || begun <= self.timeline()
     }
 
     /// Whether [`Self::timeline`] only assumes that the last promotion skipped no ID.

@@ -16,6 +16,8 @@ mod lineage;
 mod logins;
 mod obstacles;
 mod other_site;
+#[cfg(test)]
+mod other_site_tests;
 mod peers;
 mod postgres;
 mod primary;

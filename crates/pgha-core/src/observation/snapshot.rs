@@ -3,7 +3,6 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::capacity::Capacity;
 use super::cluster::Dcs;
 use super::data_dir::DataDirHistory;
 use super::disk::Disk;
@@ -18,6 +17,7 @@ use super::postgres::{Postgres, Role};
 use super::request::Request;
 use super::settings::RunningSetting;
 use super::watchdog::Watchdog;
+use super::{capacity::Capacity, other_site::OtherSite};
 use crate::diagnostics::failure::Failure;
 use crate::lease::Lease;
 use crate::lease::renewal::LastRenewal;
@@ -98,6 +98,9 @@ pub struct Observation {
     /// The availability of the ZooKeeper servers.
     #[serde(default)]
     pub ensemble: Ensemble,
+    /// The other site or the source, if one is configured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub other_site: Option<OtherSite>,
 }
 
 impl Observation {

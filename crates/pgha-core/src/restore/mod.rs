@@ -13,6 +13,7 @@ mod history_file;
 mod listing;
 mod plan;
 mod refusal;
+mod site_promotion;
 mod target;
 mod test_result;
 #[cfg(test)]
@@ -27,6 +28,7 @@ pub use history_file::{HistoryFile, RestoreMark};
 pub use listing::{Listing, RepositoryListing};
 pub use plan::{Plan, Route};
 pub use refusal::{Answer, Cause, Refusal};
+pub use site_promotion::promotion_without_backup;
 pub use target::{Request, Target, TargetError};
 pub use test_result::TestResult;
 pub use time::{TimeError, format_time, parse_time};

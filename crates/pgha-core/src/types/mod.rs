@@ -5,3 +5,6 @@ pub mod lsn;
 pub mod name;
 pub mod time;
 pub mod upstream;
+
+#[cfg(test)]
+mod tests;

@@ -59,4 +59,6 @@ pub use timelines::Timelines;
 pub use unreachable::Unreachable;
 
 #[cfg(test)]
+mod site_tests;
+#[cfg(test)]
 mod tests;

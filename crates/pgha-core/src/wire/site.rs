@@ -167,14 +167,14 @@ pub struct SiteRecord {
 
 document!(SiteRecord, "znode `pgha/site`", "a JSON object with `mode`, `generation` and `parity`");
 
-/// The body of `POST /pgha/site`. Its generation makes a request that arrives late harmless.
+/// The body of `POST /pgha/site`. A request that arrives after another promotion is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SiteRequest {
     /// What to do.
     pub action: SiteAction,
     /// The current generation for `demote` and `rejoin`; the new one for `promote` and `yield`.
     pub generation: Generation,
-    /// See [`SiteRecord::force`].
+    /// See [`SiteRecord::force`] and [`SiteAction::Yield`].
     #[serde(default)]
     pub force: bool,
 }
@@ -189,7 +189,7 @@ pub enum SiteAction {
     Demote,
     /// Become the primary site without a token.
     Promote,
-    /// The other site is about to be promoted: use no earlier token, and fence any primary.
+    /// The other site is about to be promoted: use no earlier token. With `force`, a primary site accepts it too, and is fenced.
     Yield,
     /// Follow the source, and rewind if necessary.
     Rejoin,
@@ -227,7 +227,7 @@ impl SiteRecord {
     #[must_use]
     pub fn superseded(&self, generation: Generation) -> Self {
         let mode = if self.mode == Mode::Standby { Mode::Standby } else { Mode::Fenced };
-        Self { rejoin: self.rejoin, ..self.changed(mode, generation) }
+        self.changed(mode, generation)
     }
 
     /// The record after a request, which can be repeated. `epoch` is the cluster's current one.
@@ -248,7 +248,9 @@ impl SiteRecord {
             (SiteAction::Promote, mode) if mode.is_standby() && is_own && is_newer => {
                 Ok(self.changed(Mode::Promoting, generation))
             }
-            (SiteAction::Yield, _) if !is_own && generation >= self.generation => Ok(self.superseded(generation)),
+            (SiteAction::Yield, mode) if !is_own && generation >= self.generation && (force || mode.is_standby()) => {
+                Ok(self.superseded(generation))
+            }
             (SiteAction::Rejoin, Mode::Standby | Mode::Fenced) if is_current => {
                 Ok(Self { mode: Mode::Standby, rejoin: true, ..self.clone() })
             }

@@ -130,6 +130,7 @@ fn the_cluster_is_put_together_as_patroni_does() {
         failover: None,
         refusal: None,
         settings: &settings,
+        site: None,
     });
     assert_eq!(
         String::from_utf8(view.render()).unwrap(),
@@ -169,6 +170,7 @@ fn roles_follow_the_settings() {
             failover: Some(&request),
             refusal: None,
             settings,
+            site: None,
         })
     };
     let roles = |mode| {

@@ -10,6 +10,7 @@ use super::monitoring_args::{self, MonitoringArgs};
 use super::reclaim_args::{self, ReclaimArgs};
 use super::recover_args::{self, RecoverArgs};
 use super::restore_args::RestoreArgs;
+use super::site_args::{self, SiteVerb};
 use crate::inventory::Role;
 
 const AFTER_HELP: &str = "\
@@ -49,6 +50,7 @@ EXAMPLES
   pgha-install replace inventory.toml db1 db4    replace a failed host
   pgha-install recover inventory.toml db1 db2    most hosts are lost
   pgha-install restore inventory.toml --time T   point-in-time recovery
+  pgha-install site switchover dr.toml           make dr the primary site
   pgha-install drill inventory.toml              prove failover
   pgha-install rotate inventory.toml             rotate the CA and certificates
   pgha-install rotate inventory.toml --passwords rotate the internal passwords
@@ -96,6 +98,10 @@ pub(crate) struct Cli {
     /// Become the owner of the S3 repository, after every host of its cluster is permanently lost
     #[arg(long)]
     pub(crate) take_over_repository: bool,
+
+    /// Make this primary site forget the other site, which is destroyed or permanently lost
+    #[arg(long)]
+    pub(crate) unpair: bool,
 
     /// Accept unknown host keys and record them; a changed key is still rejected
     #[arg(long, global = true)]
@@ -245,6 +251,9 @@ pub(crate) enum Verb {
     Recover(RecoverArgs),
     /// Restore the cluster, tables or a side copy to a point in time, or test that the backups restore
     Restore(Box<RestoreArgs>),
+    /// Show two sites, switch over between them, promote one after a disaster, or let one rejoin
+    #[command(subcommand, after_help = site_args::HELP)]
+    Site(SiteVerb),
     /// Prove failover on this cluster: inject faults under a writing client, and report gaps and lost rows
     Drill(DrillArgs),
     /// Write the scrape configuration, alert rules and dashboard for Prometheus and Grafana
@@ -276,6 +285,7 @@ impl Cli {
             (Some(Verb::Reclaim(arguments)), _) => &arguments.inventory,
             (Some(Verb::Recover(arguments)), _) => &arguments.inventory,
             (Some(Verb::Restore(arguments)), _) => &arguments.inventory,
+            (Some(Verb::Site(verb)), _) => verb.inventory(),
             (Some(Verb::Drill(arguments)), _) => &arguments.inventory,
             (Some(Verb::Monitoring(arguments)), _) => &arguments.inventory,
             // clap rejects any other command line without an inventory.
@@ -300,6 +310,7 @@ impl Cli {
             Some(Verb::Reclaim(_)) => "reclaim",
             Some(Verb::Recover(_)) => "recover",
             Some(Verb::Restore(_)) => "restore",
+            Some(Verb::Site(verb)) => verb.name(),
             Some(Verb::Drill(_)) => "drill",
             Some(Verb::Monitoring(_)) => "monitoring",
         }

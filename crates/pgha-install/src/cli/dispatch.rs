@@ -9,12 +9,13 @@ use tokio::runtime::Runtime;
 use super::args::{Cli, Verb};
 use super::exit::ExitStatus;
 use super::local::LocalVerb;
+use super::site_args::SiteVerb;
 use super::{interrupt, prompt};
 use crate::commands::{
     CommandError, Context, Options, check, destroy, install, reboot, remove, replace, restart, restore, rotate, status,
     upgrade,
 };
-use crate::commands::{drill, init, monitoring, reclaim, recover, schema};
+use crate::commands::{drill, init, monitoring, reclaim, recover, schema, site};
 use crate::engine::outcome::Outcome;
 use crate::inventory::edit::Successor;
 
@@ -48,7 +49,8 @@ fn options(cli: &Cli) -> Options {
     Options {
         inventory: cli.inventory().to_owned(),
         verb: cli.verb_name(),
-        read_only: cli.plan || matches!(cli.verb, Some(Verb::Check { .. } | Verb::Status { .. })),
+        read_only: cli.plan
+            || matches!(cli.verb, Some(Verb::Check { .. } | Verb::Status { .. } | Verb::Site(SiteVerb::Status(_)))),
         assume_yes: cli.yes,
         force: cli.force,
         json: cli.json,
@@ -60,7 +62,7 @@ fn options(cli: &Cli) -> Options {
 
 async fn dispatch(context: &Context, cli: &Cli) -> Result<Outcome, CommandError> {
     match &cli.verb {
-        None => install::run(context, cli.take_over_repository).await,
+        None => install::run(context, cli.take_over_repository, cli.unpair).await,
         Some(Verb::Local(verb)) => local(verb, cli),
         Some(Verb::Check { .. }) => check::run(context).await,
         Some(Verb::Status { .. }) => status::run(context).await,
@@ -81,7 +83,13 @@ async fn dispatch(context: &Context, cli: &Cli) -> Result<Outcome, CommandError>
         Some(Verb::Rotate { announce, .. }) => rotate::ca(context, *announce).await,
         Some(Verb::Reclaim(arguments)) => reclaim::run(context, &arguments.request()).await,
         Some(Verb::Recover(arguments)) if arguments.readmit => recover::readmit(context, &arguments.hosts).await,
-        Some(Verb::Recover(arguments)) => recover::run(context, &arguments.hosts, arguments.candidate.as_deref()).await,
+        Some(Verb::Recover(arguments)) => {
+            recover::run(context, &arguments.hosts, arguments.candidate.as_deref(), arguments.unpair).await
+        }
+        Some(Verb::Site(SiteVerb::Status(_))) => site::status(context).await,
+        Some(Verb::Site(SiteVerb::Switchover(_))) => site::switchover(context).await,
+        Some(Verb::Site(SiteVerb::Promote(_))) => site::promote(context).await,
+        Some(Verb::Site(SiteVerb::Rejoin(_))) => site::rejoin(context).await,
         Some(Verb::Drill(arguments)) => drill::run(context, arguments.request(), arguments.report.as_deref()).await,
         Some(Verb::Restore(arguments)) => match (arguments.request(), &arguments.copy, arguments.host.as_deref()) {
             (Some(request), Some(host), _) => restore::side_copy(context, &request, host).await,

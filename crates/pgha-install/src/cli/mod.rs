@@ -13,5 +13,6 @@ mod recover_args;
 #[cfg(test)]
 mod released;
 mod restore_args;
+mod site_args;
 
 pub use dispatch::main;

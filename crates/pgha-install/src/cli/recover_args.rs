@@ -42,4 +42,8 @@ pub(crate) struct RecoverArgs {
     /// After a recovery: reinstall these hosts, which have returned, and add them to the cluster
     #[arg(long, conflicts_with = "candidate")]
     pub(super) readmit: bool,
+
+    /// Make the hosts forget the other site, which is lost with its inventory or PKI directory
+    #[arg(long, conflicts_with = "readmit")]
+    pub(super) unpair: bool,
 }

@@ -17,6 +17,15 @@ pub(crate) async fn run(
     let hosts: Vec<String> = cluster.hosts.iter().map(|host| host.name.to_string()).collect();
     let leaving = Leaving::of(&cluster, &hosts, with_data);
     cluster.hosts.clear();
+    if let Some(other) = cluster.other_inventory() {
+        // Shown by the run, ahead of its plan and its prompt.
+        let remark = format!(
+            "the other site ({}) stays, and is not promoted: switch over to it first if it is to serve, and run it with \
+             --unpair afterwards (see docs/guides/sites.md)",
+            other.display()
+        );
+        cluster.remarks.push(remark);
+    }
     let blueprint = context.blueprint_of(cluster, leaving)?;
     // `--yes` is not enough: the operator must name the cluster.
     let name = blueprint.cluster.name.as_str();

@@ -6,6 +6,7 @@ use super::support::context::Context;
 use super::support::error::CommandError;
 use crate::engine::drill::{Drill, Request};
 use crate::engine::outcome::Outcome;
+use crate::engine::site::require_primary_site;
 use crate::engine::stages;
 use crate::output::drill::{DrillReport, Verdict, html};
 use crate::output::event::{Event, Failure};
@@ -17,6 +18,7 @@ pub(crate) async fn run(context: &Context, request: Request, page: Option<&Path>
     require_writable(&page)?;
     let run = context.with_hosts(&blueprint, async |hosts| {
         let _locks = stages::lock(hosts).await?;
+        require_primary_site(hosts, "a drill").await?;
         let drill = Box::pin(Drill::prepare(hosts, request)).await?;
         hosts.reporter.report(&Event::planned(drill.plan.faults.len(), &drill.plan));
         if hosts.options.read_only {

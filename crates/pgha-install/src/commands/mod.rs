@@ -15,6 +15,7 @@ pub(crate) mod restart;
 pub(crate) mod restore;
 pub(crate) mod rotate;
 pub(crate) mod schema;
+pub(crate) mod site;
 pub(crate) mod status;
 mod support;
 pub(crate) mod upgrade;

@@ -7,8 +7,8 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use super::rotate;
+use super::support::both_sites::converge_sites;
 use super::support::context::Context;
-use super::support::converge::converge;
 use super::support::error::CommandError;
 use super::support::inputs::require_hosts;
 use crate::credentials::pki::{Authority, Rotation};
@@ -117,7 +117,7 @@ async fn renew(context: &Context, reissue: bool, signs_at_once: bool) -> Result<
     let cluster = context.cluster()?;
     let mut pki = context.pki(&cluster)?;
     if pki.lost().is_empty() && pki.rotation() != Rotation::Ending {
-        return converge(context, &context.blueprint()?).await;
+        return converge_sites(context, &context.blueprint()?).await;
     }
     if !context.options.read_only {
         pki.complete_announcement(&cluster).map_err(CommandError::failed)?;

@@ -2,8 +2,8 @@
 
 use futures_util::future::join_all;
 
+use super::support::both_sites::{converge_sites, pass_on};
 use super::support::context::Context;
-use super::support::converge::converge;
 use super::support::error::CommandError;
 use super::support::inputs::require_hosts;
 use super::support::workflow_run::WorkflowRun;
@@ -15,17 +15,28 @@ use crate::inventory::model::{Cluster, Host, Leaving};
 use crate::roles::HealthCheck;
 use crate::ssh::SshError;
 
-pub(crate) async fn run(context: &Context, names: &[String], candidate: Option<&str>) -> Result<Outcome, CommandError> {
+pub(crate) async fn run(
+    context: &Context,
+    names: &[String],
+    candidate: Option<&str>,
+    unpairs: bool,
+) -> Result<Outcome, CommandError> {
     let text = context.inventory_text()?;
     let before = context.parse(&text)?;
     require_hosts(&before, names)?;
-    let remaining = context.parse(&edit::without(&text, names)?).map_err(|error| {
+    let mut remaining = context.parse(&edit::without(&text, names)?).map_err(|error| {
         CommandError::Usage(format!(
             "the inventory is invalid without {}. Move their roles to other hosts in the inventory, and run `recover` again \
              (see docs/guides/recover.md):\n{error}",
             names.join(", ")
         ))
     })?;
+    if unpairs {
+        if remaining.other_inventory().is_none() {
+            return Err(CommandError::usage("the inventory names no other site; omit --unpair"));
+        }
+        remaining.forget_other_site();
+    }
     if let Some(name) = candidate
         && HealthCheck::Member.hosts(&remaining).all(|host| host.name.as_str() != name)
     {
@@ -42,7 +53,16 @@ pub(crate) async fn run(context: &Context, names: &[String], candidate: Option<&
     let outcome = if context.options.read_only { Outcome::Planned(1) } else { Outcome::Done(0) };
     let mut recovery = Recovery { context, original: &text, remaining: &remaining, names, lost, candidate, outcome };
     WorkflowRun::open(context, &remaining, identity, steps).await?.execute(&mut recovery).await?;
-    Ok(recovery.outcome)
+    if unpairs {
+        let next = "if this is a standby site, run `site promote` next. Then remove any [standby_cluster] from the \
+                    inventory, and apply it with --unpair";
+        context.remark(next.to_owned());
+    }
+    if unpairs || remaining.other_inventory().is_none() {
+        return Ok(recovery.outcome);
+    }
+    let blueprint = context.blueprint_of(remaining.clone(), Leaving::default())?;
+    Ok(pass_on(context, &blueprint, recovery.outcome).await)
 }
 
 /// `--readmit`: adds lost hosts that have returned, and that the inventory lists again.
@@ -51,7 +71,7 @@ pub(crate) async fn readmit(context: &Context, names: &[String]) -> Result<Outco
     let (blueprint, confirm) = (context.blueprint()?, |dangers: &[String]| context.confirm(dangers));
     let run = context.with_hosts(&blueprint, async |hosts| uninstall_returned(hosts, names, &confirm).await);
     let outcome = Box::pin(run).await?;
-    if matches!(outcome, Outcome::Done(_)) { converge(context, &blueprint).await } else { Ok(outcome) }
+    if matches!(outcome, Outcome::Done(_)) { converge_sites(context, &blueprint).await } else { Ok(outcome) }
 }
 
 enum Task {
@@ -83,6 +103,10 @@ impl Workflow for Recovery<'_> {
         let outcome = match task {
             Task::Retire => {
                 let (blueprint, answering) = (load()?, answering(context, remaining, lost).await?);
+                if remaining.unpairs {
+                    context
+                        .remark("--unpair: the other site is not fenced if it returns; keep its hosts off".to_owned());
+                }
                 let confirm = |dangers: &[String]| context.confirm(dangers);
                 let run = context
                     .with_hosts(&blueprint, async |hosts| retire_ensemble(hosts, lost, &answering, &confirm).await);

@@ -1,7 +1,7 @@
 //! `pgha-install remove`: removes hosts from the cluster, and then from the inventory.
 
+use super::support::both_sites::converge_sites;
 use super::support::context::Context;
-use super::support::converge::converge;
 use super::support::error::CommandError;
 use super::support::inputs::require_hosts;
 use super::support::workflow_run::WorkflowRun;
@@ -76,7 +76,7 @@ impl Workflow for Removal<'_> {
         match task {
             RemoveFrom::Cluster => {
                 let blueprint = self.context.blueprint_of(self.remaining.clone(), self.leaving.clone())?;
-                self.outcome = converge(self.context, &blueprint).await?;
+                self.outcome = converge_sites(self.context, &blueprint).await?;
                 Ok(())
             }
             RemoveFrom::Inventory => {

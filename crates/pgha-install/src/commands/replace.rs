@@ -5,8 +5,8 @@
 use std::time::Duration;
 
 use super::remove::{Removal, RemoveFrom, require_reachable_hosts_updated};
+use super::support::both_sites::converge_sites;
 use super::support::context::Context;
-use super::support::converge::converge;
 use super::support::error::CommandError;
 use super::support::inputs::find_host;
 use super::support::workflow_run::WorkflowRun;
@@ -95,7 +95,7 @@ impl Replacement<'_> {
         for notice in registry::ALL.iter().filter_map(|role| role.replacement_notice(self.old, &self.new.name)) {
             self.context.remark(notice);
         }
-        converge(self.context, &self.context.blueprint_of(cluster.clone(), leaving)?).await
+        converge_sites(self.context, &self.context.blueprint_of(cluster.clone(), leaving)?).await
     }
 }
 

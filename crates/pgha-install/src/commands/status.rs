@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use futures_util::future::{join_all, join3};
+use futures_util::future::{OptionFuture, join_all, join4};
 use pgha_client::Client;
 use pgha_core::diagnostics::finding::ENDANGER_RECOVERY;
 use pgha_core::restore::TestResult;
@@ -11,6 +11,7 @@ use super::support::context::Context;
 use super::support::error::CommandError;
 use crate::engine::outcome::Outcome;
 use crate::engine::plan::{HostPlan, Plan};
+use crate::engine::site::{Agents, SiteHosts, summarize};
 use crate::engine::{measurements, restore, stages};
 use crate::host::agent::Agent;
 use crate::host::facts::Facts;
@@ -32,13 +33,17 @@ pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
     let blueprint = context.blueprint()?;
     let run = context.with_hosts(&blueprint, async |hosts| {
         let members = || hosts.remotes.iter().filter(|remote| HealthCheck::Member.applies_to(remote.host));
-        let (facts, copies, known) = join3(
+        let (inventory, cluster, secrets) = (&context.options.inventory, &blueprint.cluster, &blueprint.secrets);
+        let mut agents = Agents::new(SiteHosts { inventory, cluster, secrets, remotes: &hosts.remotes });
+        let (facts, copies, known, site) = join4(
             stages::gather_reachable(hosts),
             join_all(members().map(Remote::copies)),
             join_all(members().map(known_tests)),
+            OptionFuture::from(cluster.has_site().then_some(&mut agents).map(Agents::observe)),
         )
         .await;
         let facts = facts?;
+        let site = site.map(|site| summarize(&site, None));
         let copies = || members().zip(&copies).filter_map(|(remote, copies)| Some((remote, copies.as_ref()?)));
         let stored = copies().filter_map(|(_, it)| it.last_test.clone());
         let restore_tests = current_tests(&blueprint.cluster, known.into_iter().flatten().chain(stored));
@@ -52,6 +57,7 @@ pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
         let warnings = preflight::warnings(&blueprint, &facts);
         let is_healthy = statuses.iter().all(HostStatus::is_healthy)
             && warnings.is_empty()
+            && site.as_ref().is_none_or(|site| site.problems.is_empty())
             && restore_tests.iter().all(|test| test.failure.is_none());
         hosts.reporter.report(&Event::Status {
             hosts: statuses,
@@ -64,6 +70,9 @@ pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
             restore_tests,
             copies: copies().filter_map(|(remote, it)| Some(restore::side_copy(remote, it.requested()?))).collect(),
         });
+        if let Some(site) = site {
+            hosts.reporter.report(&Event::SiteStatus { sites: vec![site] });
+        }
         for warning in warnings {
             hosts.remark(warning);
         }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use pgha_core::config::REPLICATION_USER;
 use postgres_protocol::escape::{escape_identifier, escape_literal};
 
 use crate::credentials::secrets::Secrets;
@@ -47,7 +48,11 @@ impl Remote<'_> {
         synchronous: bool,
     ) -> Result<(), Failure> {
         let step = "create roles and databases, set passwords";
-        let sql = sql(plan, synchronous, |owner| {
+        let mut plan = plan.clone();
+        for role in plan.passwords.iter_mut().filter(|role| role.as_str() == REPLICATION_USER) {
+            secrets.replication_user().clone_into(role);
+        }
+        let sql = sql(&plan, synchronous, |owner| {
             postgres_protocol::password::scram_sha_256(secrets.role_password(owner).as_bytes())
         });
         let script = format!(

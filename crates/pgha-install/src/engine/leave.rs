@@ -19,13 +19,13 @@ fn with_power_off_hint(failure: Failure) -> Failure {
 impl Run<'_> {
     /// Stops the members on the leaving hosts: standbys first, and the primary after a switchover.
     pub(crate) async fn stop_leaving(&self) -> Result<(), Outcome> {
-        let is_primary = |host: &str| self.facts.get(host).is_some_and(Facts::is_primary);
+        let is_leader = |host: &str| self.facts.get(host).is_some_and(Facts::is_leader);
         let members: Vec<&Remote<'_>> =
             self.with(HealthCheck::Member).filter(|member| self.runs_member(&member.name())).collect();
         let agents: Vec<String> = members.iter().map(|member| member.host.endpoint(REST_PORT)).collect();
         let paused = self.facts.values().any(|facts| facts.paused);
         let mut leaving = self.work(&self.plan.leaving.iter().collect::<Vec<_>>());
-        leaving.sort_by_key(|(_, plan)| is_primary(&plan.host));
+        leaving.sort_by_key(|(_, plan)| is_leader(&plan.host));
         for (remote, plan) in leaving.into_iter().filter(|(_, plan)| plan.in_phase(Phase::Agents).next().is_some()) {
             self.stage(format!("remove {}", plan.host));
             // The cluster may depend on a member that is in use, unless the remaining ones are healthy.
@@ -34,7 +34,7 @@ impl Run<'_> {
                 let healthy = member.await_healthy(&agents, HEALTH_BEFORE, SETTLE).await;
                 healthy.map_err(|failure| self.fail(failure))?;
             }
-            if let Some(member) = members.first().filter(|_| is_primary(&plan.host)) {
+            if let Some(member) = members.first().filter(|_| is_leader(&plan.host)) {
                 self.hand_over(member, remote).await.map_err(|failure| self.fail(failure))?;
             }
             self.judge(&[self.host(Phase::Agents, remote, plan).await.map_err(with_power_off_hint)])?;

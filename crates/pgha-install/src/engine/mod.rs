@@ -21,6 +21,7 @@ pub(crate) mod restore;
 pub(crate) mod restore_command;
 pub(crate) mod rolling;
 pub mod rollout;
+pub(crate) mod site;
 pub(crate) mod stages;
 pub(crate) mod table_restore;
 pub(crate) mod unlogged;

@@ -7,7 +7,6 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 
 use crate::engine::apply::{HEALTH_AFTER, HEALTH_BEFORE, Run, SETTLE, WithoutBackup};
-use crate::engine::gates::MemberRole;
 use crate::engine::maintenance::{Kind, Maintenance, PACKAGES, REBOOT, SCRIPT, UpdateStatus, managed_unit};
 use crate::engine::outcome::Outcome;
 use crate::engine::plan::{HostPlan, Item, Plan};
@@ -217,7 +216,7 @@ impl<'a> Run<'a> {
         let Target { remote, member, .. } = *target;
         let stops_primary = (item.id == REBOOT || managed_unit(item).is_some())
             && HealthCheck::Member.applies_to(remote.host)
-            && self.member(remote, true).await? == MemberRole::Primary;
+            && self.member(remote, true).await?.is_leader();
         if stops_primary && let Some(member) = member {
             self.hand_over(member, remote).await?;
             self.member(remote, false).await?;

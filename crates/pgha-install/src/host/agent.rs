@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use pgha_client::{Client, ClientError, Deadlines};
 
+use crate::credentials::secrets::Secrets;
 use crate::host::scripts::RELAY;
 use crate::inventory::model::REST_PORT;
 use crate::ssh::{Session, SshError};
@@ -99,6 +100,26 @@ impl<'a> Agent<'a> {
         let client = Client::over(&format!("127.0.0.1:{}", self.port), stream).await;
         let client = client.map_err(|error| SshError::Broken(error.to_string()))?;
         Ok(Reply::Answer(client.with_deadlines(Deadlines { read: self.timeout, ..Deadlines::default() })))
+    }
+}
+
+pub(crate) fn authorized(client: &Client, secrets: &Secrets) -> Client {
+    client.clone().with_credentials(secrets.get("rest_username"), secrets.get("rest_password"))
+}
+
+/// Makes a refusal an answer, because [`Agent::query`] drops the cause of an error.
+pub(crate) fn keep_refusal<T>(result: Result<T, ClientError>) -> Result<Result<T, ClientError>, ClientError> {
+    match result {
+        Err(error) if error.status().is_none() => Err(error),
+        result => Ok(result),
+    }
+}
+
+pub(crate) fn explain(error: ClientError) -> String {
+    match error {
+        ClientError::Status { status: 401, .. } => "the agent rejects the REST password of the secrets file".to_owned(),
+        ClientError::Status { text, .. } => text,
+        error => error.to_string(),
     }
 }
 

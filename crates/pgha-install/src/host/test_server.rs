@@ -23,7 +23,7 @@ pub(crate) async fn connect() -> Session {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     let login = Login { user: "test".to_owned(), port, key: Some(key_file), ..Login::default() };
-    let target = Target { name: "a".try_into().unwrap(), address: "127.0.0.1".to_owned(), login };
+    let target = Target::new("a".try_into().unwrap(), "127.0.0.1".to_owned(), login);
     tokio::spawn(async move {
         let handler = Handler { key: key.clone(), channels: HashMap::new() };
         let config = Arc::new(server::Config { keys: vec![key], ..server::Config::default() });

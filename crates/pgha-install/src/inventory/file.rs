@@ -4,9 +4,12 @@ use std::path::{Path, PathBuf};
 
 use super::backups::CaFile;
 use super::error::{InventoryError, RECLAIM};
-use super::model::{Archive, Cluster};
+use super::model::{Archive, Cluster, Pairing};
+use super::pairing;
+use super::problem::Problem;
 use super::schema::Inventory;
-use super::validate::validate;
+use super::standby_cluster::Source;
+use super::validate::{sites, validate};
 use crate::atomic_file;
 use crate::ssh::Route;
 use crate::ssh::openssh::{self, Lookup};
@@ -34,18 +37,83 @@ pub fn write(path: &Path, before: &str, after: &str) -> std::io::Result<PathBuf>
 
 /// Like [`load`], but with `text` instead of the file's content.
 pub fn load_text(path: &Path, text: &str) -> Result<Cluster, InventoryError> {
-    let mut cluster = load_without_files(path, text)?;
+    read_files(load_without_files(path, text)?)
+}
+
+/// The other site of `cluster`, paired with it as it is in memory. The pairing need not be recorded yet.
+pub fn load_other(cluster: &Cluster) -> Result<Option<Cluster>, InventoryError> {
+    let Some(Pairing { own, other, cluster: site }) = cluster.pairing.clone() else { return Ok(None) };
+    let mut site = *site.map_err(InventoryError::Invalid)?;
+    let back = Box::new(Cluster { pairing: None, ..cluster.clone() });
+    pair(&mut site, Pairing { own: other, other: own, cluster: Ok(back) });
+    read_files(site).map(Some)
+}
+
+fn read_files(mut cluster: Cluster) -> Result<Cluster, InventoryError> {
     if let Some(key) = cluster.repository.as_mut().and_then(|repository| repository.key.as_mut()) {
         key.read().map_err(|why| InventoryError::RepositoryKey { path: key.path.clone(), why })?;
     }
-    for (section, ca) in s3_cas(&mut cluster) {
-        *ca = read_ca(section, ca.path.clone())?;
+    for (key, ca) in ca_files(&mut cluster) {
+        *ca = read_ca(key, ca.path.clone())?;
     }
     Ok(cluster)
 }
 
-/// Like [`load_text`], but does not read the files that the inventory names.
+/// Like [`load_text`], but does not read the keys and certificates that the inventory names.
 pub(crate) fn load_without_files(path: &Path, text: &str) -> Result<Cluster, InventoryError> {
+    let mut cluster = load_alone(path, text)?;
+    if let Some(other) = other_inventory(path, &cluster)? {
+        let site = other_site(path, &cluster, &other).map(Box::new).map_err(|conflicts| {
+            let location = cluster.standby_cluster.as_ref().map(|it| (it.span.clone(), "this source".to_owned()));
+            let problem = |(title, help): (String, &str)| Problem {
+                title,
+                location: location.clone(),
+                other: None,
+                help: help.to_owned(),
+            };
+            let problems: Vec<Problem> = conflicts.into_iter().map(problem).collect();
+            InventoryError::semantic(&path.display().to_string(), text, &problems).to_string()
+        });
+        pair(&mut cluster, Pairing { own: path.to_owned(), other, cluster: site });
+    }
+    Ok(cluster)
+}
+
+fn pair(cluster: &mut Cluster, pairing: Pairing) {
+    if cluster.standby_cluster.as_ref().is_some_and(|section| section.inherits_databases) {
+        cluster.databases = pairing.cluster.as_ref().map(|other| other.databases.clone()).unwrap_or_default();
+    }
+    cluster.pairing = Some(pairing);
+}
+
+fn other_inventory(path: &Path, cluster: &Cluster) -> Result<Option<PathBuf>, InventoryError> {
+    match cluster.standby_cluster.as_ref().map(|section| &section.source) {
+        Some(Source::Inventory(source)) => Ok(Some(source.clone())),
+        _ => pairing::read(path).map_err(|why| InventoryError::Invalid(format!("error: {why}"))),
+    }
+}
+
+/// Loads the inventory at `other`. The errors are problems with their remedies.
+fn other_site(path: &Path, cluster: &Cluster, other: &Path) -> Result<Cluster, Vec<(String, &'static str)>> {
+    let unusable = |error: InventoryError| {
+        let report = error.to_string();
+        let why = report.lines().next().unwrap_or_default().trim_start_matches("error: ");
+        let help = "correct the path or that file; if the site is permanently lost, see `pgha-install --unpair`";
+        vec![(format!("cannot use the other site {}: {why}", other.display()), help)]
+    };
+    let site = read(other).and_then(|text| load_alone(other, &text)).map_err(unusable)?;
+    let mut conflicts = sites::conflicts(cluster, &site);
+    // If the file no longer exists, this may be its new name. The hosts know which cluster they are paired with.
+    let partner = other_inventory(other, &site).map_err(unusable)?.and_then(|file| file.canonicalize().ok());
+    if let Some(third) = partner.filter(|file| path.canonicalize().is_ok_and(|own| own != *file)) {
+        let help = "a cluster has at most one other site: `pgha-install --unpair` ends a pairing";
+        conflicts.push((format!("{} is already paired with {}", site.name, third.display()), help));
+    }
+    if conflicts.is_empty() { Ok(site) } else { Err(conflicts) }
+}
+
+/// One inventory with its paths resolved, without its other site.
+fn load_alone(path: &Path, text: &str) -> Result<Cluster, InventoryError> {
     let mut cluster = parse_with(&path.display().to_string(), text, &openssh::settings)?;
     // Relative paths start at the inventory's directory, not at the working directory.
     let directory = path.parent().unwrap_or(Path::new(""));
@@ -56,7 +124,14 @@ pub(crate) fn load_without_files(path: &Path, text: &str) -> Result<Cluster, Inv
     if let Some(key) = cluster.repository.as_mut().and_then(|repository| repository.key.as_mut()) {
         key.path = directory.join(&key.path);
     }
-    for (_, ca) in s3_cas(&mut cluster) {
+    if let Some(section) = &mut cluster.standby_cluster {
+        let file = match &mut section.source {
+            Source::Inventory(file) => file,
+            Source::External(source) => &mut source.password_file,
+        };
+        *file = directory.join(&file);
+    }
+    for (_, ca) in ca_files(&mut cluster) {
         ca.path = directory.join(&ca.path);
     }
     // The key for the hosts usually works on their jump hosts, too.
@@ -70,22 +145,27 @@ pub(crate) fn load_without_files(path: &Path, text: &str) -> Result<Cluster, Inv
     Ok(cluster)
 }
 
-/// Each with the section that names it.
-fn s3_cas(cluster: &mut Cluster) -> impl Iterator<Item = (&'static str, &mut CaFile)> {
+/// Each with the key that names it.
+fn ca_files(cluster: &mut Cluster) -> impl Iterator<Item = (&'static str, &mut CaFile)> {
     let own = if let Archive::Pgbackrest { backups, .. } = &mut cluster.archive { backups.s3.as_mut() } else { None };
     let source = cluster.clone_source.as_mut().map(|source| &mut source.s3);
-    [("archive", own), ("clone", source)].into_iter().filter_map(|(section, s3)| Some((section, s3?.ca.as_mut()?)))
+    let external = match cluster.standby_cluster.as_mut().map(|section| &mut section.source) {
+        Some(Source::External(source)) => source.ca.as_mut().map(|ca| ("standby_cluster.sslrootcert", ca)),
+        _ => None,
+    };
+    let repositories = [("archive.s3.ca_file", own), ("clone.s3.ca_file", source)];
+    repositories.into_iter().filter_map(|(key, s3)| Some((key, s3?.ca.as_mut()?))).chain(external)
 }
 
 /// The file becomes world-readable on the hosts, so it must not contain a key.
-fn read_ca(section: &str, path: PathBuf) -> Result<CaFile, InventoryError> {
+fn read_ca(key: &str, path: PathBuf) -> Result<CaFile, InventoryError> {
     let why = match std::fs::read_to_string(&path) {
         Err(error) => format!("cannot be read: {error}; {RECLAIM}"),
         Ok(pem) if pem.contains("PRIVATE KEY") => "contains a private key: keep only the certificates".to_owned(),
         Ok(pem) if !pem.contains("BEGIN CERTIFICATE") => "contains no certificate in PEM format".to_owned(),
         Ok(pem) => return Ok(CaFile { path, pem }),
     };
-    Err(InventoryError::Invalid(format!("error: {section}.s3.ca_file {} {why}", path.display())))
+    Err(InventoryError::Invalid(format!("error: {key} {} {why}", path.display())))
 }
 
 /// Parses and validates an inventory without consulting OpenSSH. `name` is the file name for error messages.

@@ -16,6 +16,7 @@ mod file;
 mod legacy_access;
 pub mod model;
 pub(crate) mod network;
+pub mod pairing;
 mod paths;
 mod pooler;
 mod problem;
@@ -23,6 +24,7 @@ mod repository;
 mod role;
 pub mod schedule;
 mod schema;
+mod standby_cluster;
 mod time_limit;
 mod validate;
 mod virtual_ip;
@@ -31,7 +33,7 @@ pub use backup_schema::{RestoreTestSection, S3KeyType, S3Section, UriStyle};
 pub use clone::{CloneSection, CloneSource};
 pub use error::InventoryError;
 pub(crate) use file::load_without_files;
-pub use file::{load, load_text, parse, read, write};
+pub use file::{load, load_other, load_text, parse, read, write};
 pub use legacy_access::LegacyAccess;
 pub(crate) use paths::unsuitable;
 pub use pooler::{Pooler, PoolerSection};
@@ -41,5 +43,6 @@ pub use schema::{
     ArchiveSection, ClusterSection, DatabaseSection, HaproxySection, HostSection, Inventory, PostgresSection,
     ReadBalance, RepositorySection, RestSection, SshSection, Synchronous, Tls, ZookeeperSection, ZookeeperTls,
 };
+pub use standby_cluster::{ExternalSource, Source, StandbyCluster, StandbyClusterSection};
 pub use time_limit::TimeLimit;
 pub use virtual_ip::VirtualIp;

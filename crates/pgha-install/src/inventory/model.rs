@@ -1,7 +1,7 @@
 //! The cluster that an inventory describes, validated and with all defaults filled in.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use pgha_core::config::{Clear, Tags, VerifyClient, WatchdogMode};
 use pgha_core::lease::timing::{Profile, Timing};
@@ -16,6 +16,7 @@ use super::pooler::Pooler;
 use super::repository::Repository;
 use super::role::Role;
 use super::schema::{ReadBalance, Synchronous, Tls};
+use super::standby_cluster::{ExternalSource, Source, StandbyCluster};
 use super::virtual_ip::VirtualIp;
 use crate::ssh::{Login, Target};
 
@@ -61,6 +62,12 @@ pub struct Cluster {
     pub archive: Archive,
     /// Where its first data comes from, if the inventory has `[clone]`.
     pub clone_source: Option<CloneSource>,
+    /// What it follows at first, if the inventory has `[standby_cluster]`.
+    pub standby_cluster: Option<StandbyCluster>,
+    /// The other pgha site, from `[standby_cluster]` or the pairing file.
+    pub pairing: Option<Pairing>,
+    /// `--unpair`: the hosts may forget the other site.
+    pub unpairs: bool,
     /// HAProxy's ports and settings.
     pub haproxy: Haproxy,
     /// The address that follows a healthy balancer.
@@ -105,6 +112,17 @@ pub struct Cluster {
     pub known_hosts: Option<PathBuf>,
     /// Warnings about choices that are valid but risky or ineffective.
     pub remarks: Vec<String>,
+}
+
+/// Two sites, as seen from one of them.
+#[derive(Debug, Clone)]
+pub struct Pairing {
+    /// This site's inventory file.
+    pub own: PathBuf,
+    /// The other site's.
+    pub other: PathBuf,
+    /// The other site, or the report of why its inventory cannot be used. That must not prevent a promotion.
+    pub cluster: Result<Box<Cluster>, String>,
 }
 
 /// Where WAL is archived.
@@ -222,7 +240,7 @@ impl Host {
 
 impl From<&Host> for Target {
     fn from(host: &Host) -> Self {
-        Self { name: host.name.clone(), address: host.address.clone(), login: host.ssh.clone() }
+        Self::new(host.name.clone(), host.address.clone(), host.ssh.clone())
     }
 }
 
@@ -232,6 +250,47 @@ pub fn endpoint(address: &str, port: u16) -> String {
 }
 
 impl Cluster {
+    /// The inventory file of the other pgha site, from either side.
+    pub fn other_inventory(&self) -> Option<&Path> {
+        self.pairing.as_ref().map(|pairing| pairing.other.as_path())
+    }
+
+    /// The other pgha site, if its inventory can be used.
+    pub fn other_site(&self) -> Option<&Self> {
+        self.pairing.as_ref()?.cluster.as_deref().ok()
+    }
+
+    /// Leaves the other site out of the hosts' files. This one still counts as a site, which may have no primary.
+    pub fn forget_other_site(&mut self) {
+        if let Some(pairing) = &mut self.pairing {
+            pairing.cluster = Err("--unpair excludes the other site".to_owned());
+        }
+        self.unpairs = true;
+    }
+
+    /// This site, and then the other one.
+    pub fn sites(&self) -> impl Iterator<Item = &Self> {
+        std::iter::once(self).chain(self.other_site())
+    }
+
+    /// The hosts with a role at this site, and then those at the other one.
+    pub fn at_both_sites(&self, role: Role) -> impl Iterator<Item = &Host> {
+        self.sites().flat_map(move |site| site.with(role))
+    }
+
+    /// The source, if pgha does not manage it.
+    pub fn external_source(&self) -> Option<&ExternalSource> {
+        match &self.standby_cluster.as_ref()?.source {
+            Source::External(source) => Some(source),
+            Source::Inventory(_) => None,
+        }
+    }
+
+    /// Whether it has another site or an external source, and so may be a standby cluster.
+    pub fn has_site(&self) -> bool {
+        self.pairing.is_some() || self.standby_cluster.is_some()
+    }
+
     /// Its S3 repository.
     pub fn s3(&self) -> Option<&S3> {
         self.backups()?.s3.as_ref()

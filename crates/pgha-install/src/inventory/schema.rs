@@ -13,6 +13,7 @@ use super::clone::CloneSection;
 use super::pooler::PoolerSection;
 use super::role::Role;
 use super::schedule::{TimeOfDay, Weekday};
+use super::standby_cluster::StandbyClusterSection;
 use super::time_limit::TimeLimit;
 
 /// The whole file.
@@ -29,6 +30,8 @@ pub struct Inventory {
     pub archive: Option<Spanned<ArchiveSection>>,
     /// Section `[clone]`: another cluster's repository, from which a new cluster gets its data.
     pub clone: Option<CloneSection>,
+    /// Section `[standby_cluster]`: the source that a new cluster follows instead of electing a primary.
+    pub standby_cluster: Option<Spanned<StandbyClusterSection>>,
     /// Section `[haproxy]`: the ports and limits of the load balancer.
     #[serde(default)]
     pub haproxy: HaproxySection,

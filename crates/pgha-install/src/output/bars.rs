@@ -7,7 +7,7 @@ use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 
 use super::event::Event;
 use super::sink::Sink;
-use super::{drill, measurements, restore, status, summary, workflow};
+use super::{drill, measurements, restore, site, status, summary, workflow};
 
 /// The interval between redraws.
 const TICK: Duration = Duration::from_millis(100);
@@ -86,6 +86,12 @@ impl Sink for Bars {
                     restore_tests,
                     copies,
                 ));
+            }
+            Event::SiteStatus { sites } => {
+                for bar in self.hosts.values() {
+                    bar.finish_and_clear();
+                }
+                self.print(&site::render(sites));
             }
             Event::RestorePlanned(plan) => self.print(&plan.render()),
             Event::RestoreProgress(it) => self.set(&it.host, format!("{} {}", it.bar(), it.render())),

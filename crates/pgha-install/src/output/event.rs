@@ -8,6 +8,7 @@ use serde::Serialize;
 use super::drill::{DrillReport, FaultResult};
 use super::measurements::{Measurements, SavedMeasurements};
 use super::restore::{RestoreLoss, RestorePlan, RestoreProgress, RestoredCopy, SideCopy};
+use super::site::SiteSummary;
 use super::status::{HostStatus, RunRecord};
 use super::workflow::WorkflowStep;
 
@@ -64,6 +65,11 @@ pub enum Event {
         restore_tests: Vec<TestResult>,
         /// The copies that `restore` has left on the members.
         copies: Vec<SideCopy>,
+    },
+    /// The report of `site status`, and the part of `status` about the site.
+    SiteStatus {
+        /// The inventory's site first.
+        sites: Vec<SiteSummary>,
     },
     /// `restore` has chosen a member, a backup and a timeline.
     RestorePlanned(RestorePlan),

@@ -9,6 +9,7 @@ mod plain;
 mod reporter;
 pub mod restore;
 mod sink;
+pub mod site;
 pub mod status;
 mod summary;
 pub mod workflow;

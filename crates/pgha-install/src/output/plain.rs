@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::event::Event;
 use super::sink::Sink;
-use super::{drill, measurements, restore, status, summary, workflow};
+use super::{drill, measurements, restore, site, status, summary, workflow};
 
 /// The least time between two lines about the progress of a restore.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
@@ -30,6 +30,7 @@ impl Sink for Plain {
             Event::Status { hosts, measured, last_backup, runs, restore_tests, copies, .. } => {
                 status::render(hosts, measured.as_ref(), last_backup.as_deref(), runs, restore_tests, copies)
             }
+            Event::SiteStatus { sites } => site::render(sites),
             Event::RestorePlanned(plan) => plan.render(),
             Event::RestoreProgress(progress) => {
                 if self.last_progress.is_some_and(|last| last.elapsed() < PROGRESS_INTERVAL) {

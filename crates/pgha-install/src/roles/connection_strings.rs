@@ -6,7 +6,6 @@ use std::fmt::Write as _;
 use super::blueprint::Blueprint;
 use super::client_timeouts::ClientTimeouts;
 use super::postgres::tls::postgres_tls;
-use crate::credentials::pki::Authority;
 use crate::host::facts::Facts;
 use crate::inventory::model::{Cluster, Database, endpoint};
 use crate::inventory::{Role, Tls};
@@ -28,7 +27,7 @@ impl<'a> ConnectionStrings<'a> {
         let cluster = &blueprint.cluster;
         cluster.with(Role::Haproxy).next()?;
         let has_tls = postgres_tls(cluster, all) != Tls::Off;
-        let ca_file = has_tls.then(|| percent_encoded(&blueprint.pki.file(Authority::Cluster).to_string_lossy()));
+        let ca_file = has_tls.then(|| percent_encoded(&blueprint.pki.file_for_clients().to_string_lossy()));
         Some(Self { cluster, database: cluster.databases.first()?, ca_file })
     }
 

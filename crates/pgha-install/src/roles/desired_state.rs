@@ -9,7 +9,7 @@ use super::postgres::tls;
 use super::steps::{Step, StepBuilder};
 use super::template::RenderError;
 use super::tls_migration::TlsStage;
-use super::{base, registry};
+use super::{base, registry, site};
 use crate::host::facts::{Facts, Probes};
 use crate::host::{lost_hosts, manifest, run_log};
 use crate::inventory::model::Host;
@@ -22,6 +22,9 @@ impl Blueprint {
         let facts = all.get(host.name.as_str()).unwrap_or(&unknown);
         let context = HostContext { blueprint: self, cluster: &self.cluster, host, facts, all };
         base::add(&context, &mut steps);
+        if let Some(record) = site::record(self) {
+            steps.file(record);
+        }
         for role in registry::on(&self.cluster, host) {
             steps.packages(&role.packages(&self.cluster));
             role.resources(&context, &mut steps)?;
@@ -43,7 +46,7 @@ impl Blueprint {
             role.probe(self, host, &mut probes);
         }
         probes.files.insert(manifest::PAUSED.to_owned());
-        for path in [manifest::PATH, manifest::BEGUN, lost_hosts::PATH, &run_log::path()] {
+        for path in [manifest::PATH, manifest::BEGUN, lost_hosts::PATH, site::RECORD, &run_log::path()] {
             probes.read(path);
         }
         Ok(probes)

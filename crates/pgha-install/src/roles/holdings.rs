@@ -7,10 +7,10 @@ use super::descriptor::Credential;
 use super::package_sources::repository::{ARMORED_KEY, BINARY_KEY};
 use super::pgbackrest::clone::SOURCE_CA_FILE;
 use super::pgbackrest::names::S3_CA_FILE;
-use super::postgres::names::CONFIG;
+use super::postgres::names::{CONFIG, EXTERNAL_CA_FILE};
 use super::registry;
-use crate::credentials::pki::{Authority, CertificateKind};
-use crate::credentials::secrets::INSTALLATION;
+use crate::credentials::pki::{Authority, CertificateKind, own_cas};
+use crate::credentials::secrets::{INSTALLATION, REPLICATION_USERNAME};
 use crate::host::files::Files;
 use crate::host::manifest::{self, Manifest};
 use crate::inventory::model::{Cluster, Host};
@@ -51,6 +51,8 @@ impl Holdings {
             named_files: named.filter_map(|(own, path)| Some((own, files.get(path)?.clone()))).collect(),
             ..Self::default()
         };
+        let user = config.as_ref().and_then(|config| config.get("postgres")?.get("replication_user")?.as_str());
+        held.secrets.extend(user.map(|user| (REPLICATION_USERNAME, user.to_owned())));
         let mut manifests = [manifest::PATH, manifest::BEGUN].into_iter().filter_map(text);
         if let Some(manifest) = manifests.find_map(|json| serde_json::from_str::<Manifest>(&json).ok()) {
             held.cluster = Some(manifest.cluster);
@@ -69,7 +71,7 @@ impl Holdings {
             // A host that pgha has not set up yet may have the operator's own configuration.
             Credential::Settings(_) if !content.contains(MARK) => {}
             Credential::Passwords(read) | Credential::Settings(read) => self.secrets.extend(read(&content)),
-            Credential::Ca(authority) => self.bundles.push((authority, content)),
+            Credential::Ca(authority) => self.bundles.push((authority, own_cas(&content).to_owned())),
             Credential::Certificate(kind) => match self.certificates.last_mut().filter(|(last, _)| *last == kind) {
                 Some((_, certificate)) => certificate.push_str(&content),
                 None => self.certificates.push((kind, content)),
@@ -91,6 +93,9 @@ fn named_files(cluster: &Cluster) -> Vec<(PathBuf, &'static str)> {
     }
     if let Some(ca) = cluster.clone_source.as_ref().and_then(|source| source.s3.ca.as_ref()) {
         files.push((ca.path.clone(), SOURCE_CA_FILE));
+    }
+    if let Some(ca) = cluster.external_source().and_then(|source| source.ca.as_ref()) {
+        files.push((ca.path.clone(), EXTERNAL_CA_FILE));
     }
     if let Some(key) = cluster.repository.as_ref().and_then(|repository| repository.key.as_ref()) {
         files.extend([ARMORED_KEY, BINARY_KEY].map(|path| (key.path.clone(), path)));

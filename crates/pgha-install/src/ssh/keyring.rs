@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::Mutex;
 
@@ -20,6 +21,25 @@ impl Keyring {
     /// Creates an empty keyring. `sudo` is the password for all users, if it is already known.
     pub fn new(sudo: Option<String>, prompt: impl Fn(&str) -> Option<String> + Send + Sync + 'static) -> Self {
         Self { prompt: Arc::new(prompt), sudo, answers: Arc::default() }
+    }
+
+    /// Runs `login` for at most `limit`, which starts again if the operator was prompted meanwhile.
+    pub(crate) async fn timeout<T>(&self, limit: Duration, login: impl Future<Output = T>) -> Option<T> {
+        let expiry = async {
+            let mut prompts = 0;
+            loop {
+                tokio::time::sleep(limit).await;
+                // An open prompt holds the lock.
+                let answered = self.answers.lock().await.len();
+                if std::mem::replace(&mut prompts, answered) == answered {
+                    break;
+                }
+            }
+        };
+        tokio::select! {
+            result = login => Some(result),
+            () = expiry => None,
+        }
     }
 
     /// The password of a user for `sudo`.
@@ -48,6 +68,17 @@ mod tests {
     use std::sync::atomic::{AtomicU32, Ordering};
 
     use super::*;
+
+    #[tokio::test]
+    async fn a_login_times_out_but_not_at_a_prompt() {
+        let limit = Duration::from_millis(50);
+        let keyring = Keyring::new(None, move |_| {
+            std::thread::sleep(limit * 4);
+            Some("secret".to_owned())
+        });
+        assert_eq!(keyring.timeout(limit, keyring.sudo("ops")).await.flatten().as_deref(), Some("secret"));
+        assert_eq!(keyring.timeout(limit, std::future::pending::<()>()).await, None);
+    }
 
     #[tokio::test]
     async fn each_prompt_appears_once() {

@@ -12,8 +12,6 @@ use super::error::SshError;
 use super::keyring::Keyring;
 use super::target::{Login, Route, Target};
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
-
 /// An authenticated connection, with the proxies that carry it.
 pub(super) struct Connection {
     pub(super) handle: Handle<HostKeyVerifier>,
@@ -35,15 +33,16 @@ struct Proxies {
 }
 
 async fn open(target: &Target, trust: &Trust, keyring: &Keyring) -> Result<(Box<dyn Transport>, Proxies), SshError> {
+    let limit = target.connect_timeout;
     match &target.login.route {
-        Route::Direct => Ok((direct(&target.address, target.login.port).await?, Proxies::default())),
+        Route::Direct => Ok((direct(&target.address, target.login.port, limit).await?, Proxies::default())),
         Route::ProxyJump(hops) => {
             let mut open: Vec<Handle<HostKeyVerifier>> = Vec::new();
             for hop in hops {
-                let stream = next_hop(open.last(), &hop.address, hop.login.port).await?;
+                let stream = next_hop(open.last(), &hop.address, hop.login.port, limit).await?;
                 open.push(establish(stream, &hop.address, None, &hop.login, trust, keyring).await?);
             }
-            let stream = next_hop(open.last(), &target.address, target.login.port).await?;
+            let stream = next_hop(open.last(), &target.address, target.login.port, limit).await?;
             Ok((stream, Proxies { _jump_hosts: open, _command: None }))
         }
         Route::ProxyCommand(command) => {
@@ -57,10 +56,10 @@ fn unreachable(address: &str, port: u16, why: impl Into<String>) -> SshError {
     SshError::Unreachable { address: address.to_owned(), port, why: why.into() }
 }
 
-async fn direct(address: &str, port: u16) -> Result<Box<dyn Transport>, SshError> {
-    let stream = timeout(CONNECT_TIMEOUT, tokio::net::TcpStream::connect((address, port)))
+async fn direct(address: &str, port: u16, limit: Duration) -> Result<Box<dyn Transport>, SshError> {
+    let stream = timeout(limit, tokio::net::TcpStream::connect((address, port)))
         .await
-        .map_err(|_elapsed| unreachable(address, port, format!("timed out after {} s", CONNECT_TIMEOUT.as_secs())))?
+        .map_err(|_elapsed| unreachable(address, port, format!("timed out after {} s", limit.as_secs())))?
         .map_err(|error| unreachable(address, port, error.to_string()))?;
     Ok(Box::new(stream))
 }
@@ -70,10 +69,11 @@ async fn next_hop(
     from: Option<&Handle<HostKeyVerifier>>,
     address: &str,
     port: u16,
+    limit: Duration,
 ) -> Result<Box<dyn Transport>, SshError> {
-    let Some(from) = from else { return direct(address, port).await };
+    let Some(from) = from else { return direct(address, port, limit).await };
     let opened = from.channel_open_direct_tcpip(address, port.into(), "127.0.0.1", 0);
-    let channel = timeout(CONNECT_TIMEOUT, opened)
+    let channel = timeout(limit, opened)
         .await
         .map_err(|_elapsed| unreachable(address, port, "the connection from the jump host timed out"))?
         .map_err(|error| unreachable(address, port, format!("the jump host reports: {error}")))?;

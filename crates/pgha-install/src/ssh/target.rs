@@ -1,6 +1,7 @@
 //! The settings of an SSH connection: address, user, keys, and jump hosts or a proxy command.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use pgha_core::types::name::NodeName;
 
@@ -13,6 +14,15 @@ pub struct Target {
     pub address: String,
     /// How to log in.
     pub login: Login,
+    /// The limit for each TCP connection on the way.
+    pub connect_timeout: Duration,
+}
+
+impl Target {
+    /// A target with the usual timeout.
+    pub fn new(name: NodeName, address: String, login: Login) -> Self {
+        Self { name, address, login, connect_timeout: Duration::from_secs(15) }
+    }
 }
 
 /// How to log in to a host.

@@ -10,8 +10,8 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{Child, Command};
 
 use site::{
-    CLIENT, READ, STATS_PASSWORD, STRANGER, Site, WRITE, admin, await_status, log, outcome, psql, reached, set_role,
-    sh, until,
+    CLIENT, READ, STATS_PASSWORD, STRANGER, Site, WRITE, admin, await_status, log, outcome, psql, reached,
+    set_generation, set_role, sh, until,
 };
 
 /// An open session through the balancer.
@@ -276,5 +276,35 @@ fn sessions_outlast_a_frozen_primary_a_network_outage_and_a_paused_balancer() {
         set_role("db1", "primary");
         assert_eq!(outcome(waiting), "db1");
         assert!(sessions.iter_mut().all(Session::is_alive));
+    });
+}
+
+#[test]
+fn writers_never_reach_the_primary_of_a_superseded_site() {
+    Site::run("writers_never_reach_the_primary_of_a_superseded_site", |site| {
+        site.pair();
+        set_role("db3", "primary");
+        set_role("db1", "absent");
+        await_status("primary/db1", "DOWN");
+        let across_failover = |to: &str| {
+            let waiting = psql(CLIENT, WRITE, "app").args(["-c", "SHOW cluster_name"]).spawn().unwrap();
+            sh("sleep 1");
+            set_generation(to, 2);
+            set_role(to, "primary");
+            assert_eq!(outcome(waiting), to);
+        };
+        across_failover("db2");
+        set_role("db2", "replica");
+        site.reload();
+        across_failover("db1");
+
+        // A site switchover, and then the loss of this site's members.
+        set_role("db1", "replica");
+        set_generation("db3", 3);
+        await_status("primary/db3", "UP");
+        set_role("db1", "absent");
+        set_role("db2", "absent");
+        site.reload();
+        assert_eq!(reached(CLIENT, WRITE, "app"), "db3");
     });
 }

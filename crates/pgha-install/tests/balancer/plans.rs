@@ -11,7 +11,7 @@ use pgha_install::host::content::Content;
 use pgha_install::host::facts::{Device, Facts, FileFact};
 use pgha_install::host::operation::Operation;
 use pgha_install::inventory;
-use pgha_install::inventory::model::Leaving;
+use pgha_install::inventory::model::{Leaving, Pairing};
 use pgha_install::resource::Danger;
 use pgha_install::roles::binaries::Programs;
 use pgha_install::roles::{Blueprint, HAPROXY_DEFAULTS, registry};
@@ -58,6 +58,20 @@ impl Planned {
             cluster,
         };
         Self { blueprint, facts }
+    }
+
+    /// The same hosts, of which `db3` belongs to another site.
+    pub(crate) fn paired(sections: &str) -> Self {
+        let without = |names: &[&str]| {
+            HOSTS.split_inclusive('\n').filter(|line| !names.iter().any(|name| line.contains(name))).collect::<String>()
+        };
+        let other = without(&["db2", "db3"]).replace("db1", "db3").replace(".11", ".13");
+        let other = other.replace("lb1", "lb2").replace(".14", ".15") + "[cluster]\nname = 'other'\n";
+        let cluster = Ok(Box::new(inventory::parse("other.toml", &other).unwrap()));
+        let mut planned = Self::new(&(without(&["db3"]) + sections), tempfile::tempdir().unwrap().path());
+        planned.blueprint.cluster.pairing =
+            Some(Pairing { own: "cluster.toml".into(), other: "other.toml".into(), cluster });
+        planned
     }
 
     fn with(sections: &str) -> Self {

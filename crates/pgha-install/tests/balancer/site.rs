@@ -93,6 +93,11 @@ pub(crate) fn set_role(member: &str, role: &str) {
     assert_eq!(command("/run/site/agents.sock", &format!("set map /run/site/roles {member} {role}")).trim(), "");
 }
 
+pub(crate) fn set_generation(member: &str, generation: u32) {
+    let line = format!("set map /run/site/generations {member} {generation}");
+    assert_eq!(command("/run/site/agents.sock", &line).trim(), "");
+}
+
 pub(crate) fn psql(host: &str, port: u16, user: &str) -> Command {
     let mut psql = Command::new("/usr/lib/postgresql/15/bin/psql");
     psql.arg("-XAtq").arg(format!("host={host} port={port} user={user} dbname=postgres sslmode=require"));
@@ -165,6 +170,7 @@ impl Site {
         write("/run/site/resolve", &files["/usr/local/lib/pgha/resolve"], 0o755);
         write("/run/site/pg_hba.conf", &(planned.hba().join("\n") + "\n"), 0o644);
         write("/run/site/roles", "db1 primary\ndb2 replica\ndb3 replica\n", 0o644);
+        write("/run/site/generations", "db1 2\ndb2 1\ndb3 1\n", 0o644);
         let mut agents = "global\n stats socket /run/site/agents.sock level admin\n maxconn 100\ndefaults\n mode http\n timeout client 1m\n".to_owned();
         for (member, number) in MEMBERS.into_iter().zip(11..) {
             let files = planned.files(member);
@@ -174,6 +180,7 @@ impl Site {
             agents += &format!(
                 "frontend {member}\n bind 10.77.0.{number}:8008 ssl crt /run/site/{member}-agent.pem\n \
                  http-request set-var(txn.role) str({member}),map(/run/site/roles)\n \
+                 http-after-response set-header x-pgha-generation %[str({member}),map(/run/site/generations)]\n \
                  http-request reject if {{ var(txn.role) -m str absent }}\n \
                  http-request return status 200 if {{ path,field(2,/),strcmp(txn.role) eq 0 }}\n \
                  http-request return status 404 if {{ req.fhdr(x-haproxy-server-state) -m beg UP }}\n \
@@ -196,6 +203,16 @@ impl Site {
     pub(crate) fn resolve_name() {
         sh(&format!("echo 10.77.0.13 {NAME} >>/etc/hosts"));
         await_status("replicas/db3", "UP");
+    }
+
+    /// Moves `db3` to another site. Only `db1` knows that this site has superseded that one, in generation 2.
+    pub(crate) fn pair(&mut self) {
+        let files = Planned::paired(SECTIONS).files("lb1");
+        for path in ["/etc/haproxy/haproxy.cfg", "/etc/haproxy/pgha.lua"] {
+            write(path, &files[path], 0o644);
+        }
+        self.reload();
+        await_status("primary/db1", "UP");
     }
 
     /// Shortens the time for which sessions wait for their server.

@@ -19,6 +19,8 @@ pub struct Settings {
     pub retry_pause: Duration,
     /// Between two rows of one client, if they pause at all.
     pub think_time: Option<Duration>,
+    /// Writers use a named prepared statement, which PgBouncer supports only since 1.21.
+    pub prepare: bool,
 }
 
 impl Settings {
@@ -31,6 +33,7 @@ impl Settings {
             statement_timeout: Duration::from_secs(3),
             retry_pause: Duration::from_millis(50),
             think_time: None,
+            prepare: true,
         }
     }
 

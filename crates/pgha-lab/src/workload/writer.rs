@@ -6,7 +6,7 @@ use tokio::{
     sync::watch,
     time::{sleep, timeout},
 };
-use tokio_postgres::{Statement, error::SqlState};
+use tokio_postgres::{Statement, error::SqlState, types::Type};
 
 use super::{clients::told_to_stop, ledger::Ledger, settings::Settings};
 use crate::{Result, sql::Connected};
@@ -21,7 +21,7 @@ pub(super) async fn write(
     ledger: Arc<Ledger>,
     mut stop: watch::Receiver<bool>,
 ) {
-    let mut session: Option<(Connected, Statement)> = None;
+    let mut session: Option<(Connected, Option<Statement>)> = None;
     let mut seq: i64 = 0;
     while !told_to_stop(&mut stop) {
         let Some((connected, insert)) = &session else {
@@ -37,7 +37,17 @@ pub(super) async fn write(
         };
         seq += 1;
         let key = (number, seq);
-        match timeout(settings.statement_timeout, connected.client.execute(insert, &[&run, &number, &seq])).await {
+        let client = &connected.client;
+        let execute = async {
+            match insert {
+                Some(insert) => client.execute(insert, &[&run, &number, &seq]).await,
+                None => {
+                    client.execute_typed(INSERT, &[(&run, Type::TEXT), (&number, Type::INT4), (&seq, Type::INT8)]).await
+                }
+            }
+        };
+        let result = timeout(settings.statement_timeout, execute).await;
+        match result {
             Ok(Ok(_)) => {
                 ledger.acknowledge(key);
                 if let Some(think_time) = settings.think_time {
@@ -60,10 +70,13 @@ pub(super) async fn write(
     }
 }
 
-async fn connect(settings: &Settings) -> Result<(Connected, Statement)> {
+async fn connect(settings: &Settings) -> Result<(Connected, Option<Statement>)> {
     let connected = settings.server.connect().await?;
+    if !settings.prepare {
+        return Ok((connected, None));
+    }
     let insert = connected.client.prepare(INSERT).await.map_err(|error| settings.server.failed(&error))?;
-    Ok((connected, insert))
+    Ok((connected, Some(insert)))
 }
 
 /// Answers that come before anything could be committed. A session that is ended from outside is not one of them: its

@@ -13,9 +13,10 @@ use crate::monitoring::{alerts, dashboard, drill, page, prometheus};
 use crate::repositories::{archiving, backups, former_owner, s3, staging};
 use crate::sections::{Group, Section};
 use crate::site::Site;
+use crate::sites::section::{CLONE, REWIND};
 use crate::{
     addresses, archive, bad_input, control_node, disturbances, ensemble, install, intruder, life, neighbors, package,
-    passwords, pooler, recover, recovery, repository, restore, rollout, rough, tls, upgrade, zones,
+    passwords, pooler, recover, recovery, repository, restore, rollout, rough, sites, tls, upgrade, zones,
 };
 
 const INSTALL: &str = "install";
@@ -328,6 +329,27 @@ pub(crate) fn upgrade() -> Group {
     Group::new(sections)
 }
 
+pub(crate) fn sites() -> Group {
+    let section = sites::section::new;
+    let of_both = [
+        section("site-second-runs", sites::install::second_runs, &[CLONE, REWIND]),
+        section("site-status", sites::install::ports_and_status, &[CLONE, REWIND]),
+        section("site-reversed", sites::switchover::reversed, &[CLONE, REWIND]),
+        section("site-pitr", sites::restore::before_switchover, &[CLONE, REWIND]),
+        section("site-switchovers", sites::switchover::many, &[CLONE, REWIND]),
+        section("site-installer-killed", sites::switchover::installer_killed, &[CLONE, REWIND]),
+        section("source-failover", sites::following::primary_lost, &[CLONE]),
+        section("standby-leader-failover", sites::following::standby_leader_lost, &[CLONE, REWIND]),
+        section("site-link-cut", sites::following::link_cut, &[CLONE, REWIND]),
+        section("site-disaster", sites::disaster::site_lost, &[CLONE]),
+        section("standby-site-restart", sites::following::restart, &[CLONE, REWIND]),
+    ];
+    let mut sections = vec![section(INSTALL, sites::install::both, &[])];
+    sections.extend(of_both.map(|section| section.after(INSTALL).undone_by(sites::section::repair)));
+    sections.push(section("foreign-source", sites::foreign::follow_and_promote, &[]));
+    Group::new(sections).on_hosts(&sites::layout::HOSTS)
+}
+
 /// What differs between Debian releases and PostgreSQL versions. The cluster's PostgreSQL comes from a signed repository.
 pub(crate) fn versions() -> Group {
     let mut sections = vec![
@@ -399,6 +421,7 @@ fn each_section_can_be_selected() {
         repositories,
         applications,
         pooler,
+        sites,
         monitoring,
         upgrade,
         versions,

@@ -30,6 +30,7 @@ mod rollout;
 mod rough;
 mod sections;
 mod site;
+mod sites;
 mod tls;
 mod upgrade;
 mod zones;
@@ -124,6 +125,12 @@ fn group_applications() -> Result<()> {
 #[ignore = "needs root: cargo xtask test --long pooler"]
 fn group_pooler() -> Result<()> {
     groups::pooler().run()
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test --long sites"]
+fn group_sites() -> Result<()> {
+    groups::sites().run()
 }
 
 #[test]

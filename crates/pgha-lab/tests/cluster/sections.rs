@@ -1,7 +1,8 @@
 //! Runs a group of named sections on hosts of its own, and prints a table of the results.
 //!
 //! `PGHA_SECTION=NAME,...` runs these sections and their prerequisites. `PGHA_LIST=1` prints the names and runs nothing.
-//! `PGHA_DEBIAN=13` selects the hosts' release.
+//! `PGHA_DEBIAN=13` selects the hosts' release. `PGHA_KEEP=1` leaves the hosts running, as they were at the first failure.
+//! `PGHA_ATTACH=1` does the same on such hosts: it repairs them, and runs no prerequisites.
 
 use std::{
     collections::BTreeSet,
@@ -76,6 +77,11 @@ impl Group {
         self
     }
 
+    /// Other hosts than the inventory has.
+    pub(crate) fn on_hosts(self, hosts: &[&'static str]) -> Self {
+        Self { hosts: hosts.to_vec(), ..self }
+    }
+
     pub(crate) fn fail_fast(self) -> Self {
         Self { fail_fast: true, ..self }
     }
@@ -104,22 +110,39 @@ impl Group {
             let names: String = self.names().map(|name| format!("\n{name}: section")).collect();
             return Ok(writeln!(std::io::stdout(), "{names}")?);
         }
-        let sections = self.select(env::var("PGHA_SECTION").ok().as_deref())?;
+        let attach = env::var_os("PGHA_ATTACH").is_some();
+        let keep = attach || env::var_os("PGHA_KEEP").is_some();
+        let names = env::var("PGHA_SECTION").ok();
+        let mut sections = self.select(names.as_deref())?;
+        if let Some(names) = names.filter(|_| attach) {
+            sections.retain(|section| names.split(',').any(|name| name == section.name));
+        }
         if let Ok(number) = env::var("PGHA_DEBIAN") {
             release::select(Debian::from_str(&number, false).map_err(anyhow::Error::msg).context("PGHA_DEBIAN")?);
         }
-        let lab = Lab::up(&self.hosts).context("starting the lab")?;
-        let site = Site::new(&lab)?;
+        let mut lab = if attach { Lab::attach()? } else { Lab::up(&self.hosts).context("starting the lab")? };
+        if keep && !attach {
+            // Now, so that the hosts also outlive an interrupted run.
+            lab.keep()?;
+            lab = Lab::attach()?;
+        }
+        let site = Site::new(&lab, keep)?;
+        if attach
+            && let Some(undo) = sections.iter().find_map(|section| section.undo)
+            && let Err(error) = undo(&site)
+        {
+            print(&format!("the repair failed: {error:#}"));
+        }
         let (mut rows, mut stopped) = (Vec::<Row>::new(), false);
         for section in sections {
             let passed = |name: &&str| rows.iter().any(|row| row.name == *name && row.passed());
-            let row = if !stopped && section.prerequisites.iter().all(passed) {
+            let row = if !stopped && (attach || section.prerequisites.iter().all(passed)) {
                 run(section, &site)
             } else {
                 Row { name: section.name, took: Duration::ZERO, verdict: Verdict::Skipped }
             };
             if matches!(row.verdict, Verdict::Failed(_)) {
-                stopped = self.fail_fast || section.undo.is_some_and(|undo| undo(&site).is_err());
+                stopped = keep || self.fail_fast || section.undo.is_some_and(|undo| undo(&site).is_err());
             }
             print(&row.to_string());
             rows.push(row);
@@ -176,6 +199,6 @@ impl std::fmt::Display for Row {
 }
 
 /// Bypasses the test harness, which captures the output of a passing test.
-fn print(text: &str) {
+pub(crate) fn print(text: &str) {
     let _closed = writeln!(std::io::stderr(), "{text}");
 }

@@ -16,7 +16,9 @@ const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
 pub(crate) struct Site<'a> {
     pub(crate) lab: &'a Lab,
-    directory: TempDir,
+    directory: PathBuf,
+    /// Removes the directory, unless that is the lab's own.
+    _temporary: Option<TempDir>,
     text: String,
 }
 
@@ -28,13 +30,21 @@ pub(crate) struct Said {
 }
 
 impl<'a> Site<'a> {
-    /// Copies the inventory, so that the secrets of a test do not become those of a demonstration.
-    pub(crate) fn new(lab: &'a Lab) -> Result<Self> {
+    /// Copies the inventory, so that the secrets of a test do not become those of a demonstration. With `keep`, the
+    /// files last as long as the lab.
+    pub(crate) fn new(lab: &'a Lab, keep: bool) -> Result<Self> {
         let original = Path::new(REPOSITORY).join(release::current().inventory());
         let text = fs::read_to_string(&original).with_context(|| format!("reading {}", original.display()))?;
-        let directory = tempfile::tempdir()?;
-        fs::write(directory.path().join("lab.toml"), &text)?;
-        Ok(Self { lab, directory, text })
+        let temporary = (!keep).then(tempfile::tempdir).transpose()?;
+        let directory = match &temporary {
+            Some(temporary) => temporary.path().to_owned(),
+            None => lab.controller_directory()?,
+        };
+        let site = Self { lab, directory, _temporary: temporary, text };
+        if !site.inventory().exists() {
+            fs::write(site.inventory(), &site.text)?;
+        }
+        Ok(site)
     }
 
     /// The installed cluster, with its current passwords.
@@ -56,7 +66,7 @@ impl<'a> Site<'a> {
     }
 
     pub(crate) fn file(&self, name: &str) -> PathBuf {
-        self.directory.path().join(name)
+        self.directory.join(name)
     }
 
     /// The inventory with one place changed, under another name.
@@ -84,7 +94,7 @@ impl<'a> Site<'a> {
     /// Every file of the inventory's directory.
     pub(crate) fn files(&self) -> Result<Vec<String>> {
         let mut names = Vec::new();
-        for entry in fs::read_dir(self.directory.path())? {
+        for entry in fs::read_dir(&self.directory)? {
             names.push(entry?.file_name().to_string_lossy().into_owned());
         }
         names.sort();
@@ -139,7 +149,7 @@ impl<'a> Site<'a> {
         found.with_context(|| format!("the installer exited without the event {event}:\n{seen}"))
     }
 
-    fn installer(&self, inventory: &Path, options: &[&str]) -> Result<Command> {
+    pub(crate) fn installer(&self, inventory: &Path, options: &[&str]) -> Result<Command> {
         let program = Self::programs().join("pgha-install");
         ensure!(
             program.exists(),

@@ -64,6 +64,16 @@ impl Turn {
         }
         seen.last_renewal = seen.last_renewal.map(|_| LastRenewal { version: None, seen: Instant(0) });
         seen.ensemble.slowest = Millis(0);
+        if let Some(other) = &mut seen.other_site {
+            other.checked = other.checked.map(|_| Instant(0));
+            if let Some(primary) = &mut other.report.primary {
+                primary.position = Lsn::INVALID;
+                primary.logical_slots.clear();
+            }
+            if let Some(leader) = &mut other.report.standby_leader {
+                leader.replayed = Lsn::INVALID;
+            }
+        }
         if let Dcs::Seen(cluster) = &mut seen.dcs {
             let cluster = Arc::make_mut(cluster);
             cluster.status.optime = Lsn::INVALID;

@@ -49,6 +49,7 @@ fn at(millis: i64) -> Timestamp {
 
 fn head() -> Head {
     let settings = Settings {
+        paired: false,
         me: name("db-1"),
         timing: Timing::default(),
         nofailover: false,
@@ -107,6 +108,7 @@ fn cluster() -> Cluster {
             6,
         ),
         history: Arc::new(History {
+            of_source: false,
             guessed: false,
             newest: Some(Timeline(2)),
             reserved: Some(Timeline(3)),
@@ -132,6 +134,7 @@ fn observation(role: Role) -> Observation {
         no_place: true,
     };
     Observation {
+        other_site: None,
         now: Instant(1_000_000),
         wall_clock: at(250),
         dcs: Dcs::Seen(Arc::new(cluster())),

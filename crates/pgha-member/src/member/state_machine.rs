@@ -4,7 +4,6 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use pgha_core::decide::action::{Action, Write};
 use pgha_core::decide::{Decision, Memory, Settings, decide_with};
 use pgha_core::diagnostics::reason::Reason;
 use pgha_core::lease::Lease;
@@ -16,10 +15,14 @@ use pgha_core::types::lsn::TimelineHistory;
 use pgha_core::types::name::Epoch;
 use pgha_core::types::time::{Instant, Millis};
 use pgha_core::wire::{self, ClusterConfig};
+use pgha_core::{
+    decide::action::{Action, Write},
+    types::address::Address,
+    wire::rest::SiteReport,
+};
 
 use super::effect::{Effect, EffectResult, Look, Rest};
 use super::iteration::Turn;
-use crate::acknowledgement::Acknowledgement;
 use crate::announcement::{Announcement, Standing};
 use crate::deadlines::{ActionDeadline, is_instant, look_within, read_within};
 use crate::promise::Promises;
@@ -27,6 +30,7 @@ use crate::records::{self, Begun};
 use crate::restore;
 use crate::service::Service;
 use crate::write::Writer;
+use crate::{acknowledgement::Acknowledgement, site_report};
 
 /// The effect whose result the member is waiting for.
 #[derive(Debug, Clone, Copy)]
@@ -127,6 +131,7 @@ impl Member {
             settings: Vec::new(),
             places: None,
             ensemble: Ensemble::default(),
+            other_site: None,
         }
     }
 
@@ -263,8 +268,8 @@ impl Member {
             me: &self.settings.me,
             cluster,
             documents: &turn.documents,
-            postgres: &turn.observation.postgres,
-            unrecorded: turn.observation.data_dir_history.unrecorded,
+            observation: &turn.observation,
+            reserved: self.memory.reserved,
             first_settings: &self.first_settings,
         };
         turn.writes = writer.transactions(write).into();
@@ -273,6 +278,7 @@ impl Member {
             return Effect::Record(lease);
         }
         let reowns = if let Write::ReownLeadership { epoch, .. } = write { Some(*epoch) } else { None };
+        let reowns = reowns.filter(|_| !cluster.mode().is_standby());
         match turn.writes.pop_front() {
             Some(transaction) => {
                 self.awaited = Awaited::Write { bids, reowns };
@@ -285,7 +291,7 @@ impl Member {
     fn write_history(&mut self, version: i32, history: TimelineHistory) {
         let Some(turn) = &mut self.turn else { return };
         let Dcs::Seen(cluster) = &turn.observation.dcs else { return };
-        let (reserved, by, now) = (self.memory.reserved, &self.settings.me, turn.observation.wall_clock);
+        let (reserved, by, now) = (self.memory.reserved, Some(&self.settings.me), turn.observation.wall_clock);
         let begun = |timeline| Begun { timeline, history, reserved, by, now };
         let write = match &turn.observation.postgres {
             Postgres::Running(running) => {
@@ -444,6 +450,19 @@ impl Member {
     /// Whether clients may be routed here for writes.
     pub fn service(&self) -> Service {
         self.service
+    }
+
+    /// What the other site is told. While ZooKeeper is unreachable, a primary keeps the history of its `previous` report.
+    pub fn site_report(&self, now: Instant, own_postgres: &Address, previous: &SiteReport) -> SiteReport {
+        let known = self.memory.known.as_ref();
+        let observation = self.turn.as_ref().map(|turn| &*turn.observation);
+        let serving = observation.filter(|_| self.service.is_primary(now, &self.settings.timing));
+        SiteReport {
+            system_id: known.and_then(|known| known.system_id),
+            record: known.and_then(|known| known.site.clone()),
+            primary: serving.and_then(|it| site_report::primary(it, own_postgres, previous.primary.as_ref())),
+            standby_leader: observation.and_then(|it| site_report::standby_leader(&self.settings, &self.memory, it)),
+        }
     }
 
     /// The state to announce while this job runs; `None` before the first iteration.

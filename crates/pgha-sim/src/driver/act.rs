@@ -110,7 +110,7 @@ impl World {
     fn place(&self, upstream: &Upstream) -> Option<usize> {
         match upstream {
             Upstream::Member(name) => self.number(name),
-            Upstream::Source(_) => None,
+            Upstream::Source(address) => Some(address.port().into()),
         }
     }
 

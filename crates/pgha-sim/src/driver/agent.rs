@@ -25,8 +25,8 @@ use pgha_member::announcement::{Position, Standing};
 use pgha_member::member::{Effect, Member};
 use pgha_member::promise::Promises;
 
-use crate::model::slots::Slot;
 use crate::model::zookeeper::{SessionId, Tree};
+use crate::model::{site::Watch, slots::Slot};
 use crate::time::{Span, Time};
 
 /// The write under way.
@@ -132,6 +132,10 @@ pub struct Agent {
     pub(super) announced: Option<(Standing, Arc<wire::Member>)>,
     /// When something about itself last kept it from leading, or from saying how far it is.
     pub(super) barred: Time,
+    /// What it tells the other site.
+    pub(crate) report: Rc<wire::rest::SiteReport>,
+    /// One for each member of the other site.
+    pub(crate) watches: Vec<Watch>,
 }
 
 impl Agent {

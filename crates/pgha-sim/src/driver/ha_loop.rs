@@ -1,6 +1,6 @@
 //! The simulated agent's loop: observe, call [`Member::step`], perform the effect, and report its result.
 
-use std::sync::Arc;
+use std::{rc::Rc, sync::Arc};
 
 use pgha_core::config::Tags;
 use pgha_core::decide::action::Action;
@@ -19,7 +19,6 @@ use pgha_member::promise::Promises;
 use pgha_member::transaction::Transaction;
 
 use super::agent::{Agent, Connection, Phase, PostgresProbe, Read};
-use crate::event::{Event, Who};
 use crate::invariant;
 use crate::model::pooler::DRAIN_TIMEOUT;
 use crate::mutant::Mutant;
@@ -27,6 +26,10 @@ use crate::scenario::{Defect, Moment};
 use crate::time::{Span, Time};
 use crate::world::{LeaseRecord, World};
 use crate::write;
+use crate::{
+    event::{Event, Who},
+    model::site::Watch,
+};
 
 impl World {
     /// systemd starts the agent.
@@ -45,6 +48,7 @@ impl World {
             stall_timeout: Millis::from_secs(20) + self.timing.failover_delay,
             freeze_limit: self.freeze_limit(host),
             torn_tail_bytes: 0,
+            paired: self.other.is_some(),
             handover_lag_bytes: self.scenario.handover_lag_bytes(),
             drain_timeout: self.scenario.has_pooler.then_some(DRAIN_TIMEOUT),
             watchdog_required: self.scenario.without_watchdog.is_some(),
@@ -108,6 +112,8 @@ impl World {
             barred: self.now,
             waits: None,
             put_off: None,
+            report: Rc::default(),
+            watches: vec![Watch::default(); if self.other.is_some() { self.scenario.members } else { 0 }],
         }));
         self.say(|world| format!("{}: the agent starts", world.names[host]));
         let who = Who { host, start };
@@ -278,6 +284,7 @@ impl World {
             }
             Effect::Announce => {
                 self.take_acknowledgements(who);
+                self.publish_report(who);
                 self.announcement(who).map(EffectResult::Announcing)
             }
             // Done where the turn goes on.
@@ -292,6 +299,7 @@ impl World {
         let agent = at.agent.as_deref_mut()?;
         if let Some(mutant) = self.mutant {
             agent.member.distort(|turn, memory| mutant.distort(turn, memory));
+            agent.member.distort(|turn, _| mutant.distort_sites(turn));
         }
         let known = &agent.member.memory().known;
         if *known != at.known {
@@ -314,6 +322,7 @@ impl World {
         invariant::caught_up::check(self, host, &reason);
         invariant::slot_handover::check_candidate(self, host, &reason);
         invariant::sync_lag::check(self, host);
+        invariant::sites::check_decision(self, host);
         invariant::paused_votes::check(self, host);
         invariant::drain::check_decision(self, who);
         self.reset_pooler(host);
@@ -389,8 +398,13 @@ impl World {
         if !standing.can_lead || agent.position().is_none() {
             agent.barred = agent.turn_began;
         }
-        let same =
-            |known: &&(Standing, Arc<wire::Member>)| once || known.0 == standing && known.1.pgha_stream == stream;
+        let streams = standing.role == wire::MemberRole::StandbyLeader
+            && agent.postgres()?.standby().is_some_and(|it| it.streaming);
+        let same = |known: &&(Standing, Arc<wire::Member>)| {
+            once || known.0 == standing
+                && known.1.pgha_stream == stream
+                && known.1.replication_state.is_some() == streams
+        };
         if let Some((_, known)) = agent.announced.as_ref().filter(same) {
             return Some(known.clone());
         }
@@ -408,6 +422,7 @@ impl World {
             tags: standing.tags(&tags.in_zone(settings.zone.as_ref())),
             pgha_stream: stream,
             pgha_knows_restore: true,
+            replication_state: streams.then(|| "streaming".to_owned()),
             ..wire::Member::at("postgres://host/", "http://host/")
         };
         standing.tell(&mut member);

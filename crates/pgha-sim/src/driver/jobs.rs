@@ -329,10 +329,10 @@ impl World {
 
     /// Whether `source` runs where `host` can reach it.
     fn is_source(&self, host: usize, source: usize, primary: bool) -> bool {
-        let at = &self.hosts[source];
+        let at = self.host_at(source);
         at.on
             && at.frozen_until <= self.now
-            && self.network.talks(host, source)
+            && self.reaches(host, source)
             && !self.has_defect(source, Defect::PortClosed)
             && at.pg.server.as_ref().is_some_and(|server| {
                 server.life == Life::Running && (server.primary || !primary) && server.stuck_until <= self.now
@@ -358,7 +358,7 @@ impl World {
         if step == 0 {
             invariant::rejoin::check_whole(self, host, "rewinds");
         }
-        let (Some(target), Some(theirs)) = (self.hosts[host].pg.data.clone(), self.hosts[source].pg.data.clone())
+        let (Some(target), Some(theirs)) = (self.hosts[host].pg.data.clone(), self.host_at(source).pg.data.clone())
         else {
             return failed(Class::Other, "there is no data");
         };
@@ -426,7 +426,9 @@ impl World {
             self.spring(Moment::Copy, host);
             return Step::Again(self.between(1000, 10_000), 1);
         }
-        let Some(theirs) = self.hosts[source].pg.data.clone() else { return failed(Class::Other, "there is no data") };
+        let Some(theirs) = self.host_at(source).pg.data.clone() else {
+            return failed(Class::Other, "there is no data");
+        };
         let old = self.hosts[host].pg.data.take();
         self.hosts[host].pg.old = old;
         self.hosts[host].pg.data = Some(Data {
@@ -452,7 +454,7 @@ impl World {
             return failed(Class::Unreachable, "the source cannot be reached");
         }
         let pg = &self.hosts[host].pg;
-        let (Some(theirs), Some(mine), Some(server)) = (&self.hosts[source].pg.data, &pg.data, &pg.server) else {
+        let (Some(theirs), Some(mine), Some(server)) = (&self.host_at(source).pg.data, &pg.data, &pg.server) else {
             return failed(Class::Other, "there is no data");
         };
         let replayed = server.replayed(mine, now);

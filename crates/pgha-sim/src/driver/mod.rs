@@ -9,4 +9,5 @@ mod ha_loop;
 mod jobs;
 mod observe;
 mod orders;
+mod other_site;
 mod restore;

@@ -19,13 +19,16 @@ use pgha_member::member::Look;
 
 use super::agent::{Phase, PostgresProbe, Read};
 use super::connection::BRIEF;
-use crate::event::{Event, Who};
 use crate::model::postgres::{Breakage, Life};
 use crate::model::zookeeper::Tree;
 use crate::mutant::Mutant;
 use crate::time::Span;
 use crate::world::World;
 use crate::world::postgres::MISSING;
+use crate::{
+    event::{Event, Who},
+    model::site::{self, REMOTE},
+};
 
 impl World {
     /// Asks both.
@@ -190,10 +193,12 @@ impl World {
             up_since: at.up_since,
             namesake,
             last_renewal: agent.renewals.last_renewal(),
+            other_site: agent.other_site(),
             ..agent.member.observation(now, dcs, postgres, &agent.promises)
         };
         if let Some(mutant) = mutant {
             mutant.blind(&mut observation);
+            mutant.blind_to_sites(&mut observation);
         }
         let snapshot = read.filter(|_| self.journals.is_some()).map(|(tree, session)| Arc::new(tree.seen_by(session)));
         agent.seen = seen;
@@ -232,7 +237,12 @@ impl World {
         let asks =
             server.replays_until <= self.now && matches!(postgres, Postgres::Running(_) | Postgres::Starting { .. });
         let upstream = server.follows.filter(|upstream| asks && *upstream != host)?;
-        self.walsender(host, upstream).err().map(Failing::Streaming)
+        let failure = if upstream >= REMOTE {
+            self.source_sender(host, upstream).err()
+        } else {
+            self.walsender(host, upstream).err()
+        };
+        failure.map(Failing::Streaming)
     }
 
     /// The local Postgres, as `pgha-agent`'s `PostgresProbe` sees it.
@@ -243,14 +253,13 @@ impl World {
             if self.scenario.remote_apply { SynchronousCommit::RemoteApply } else { SynchronousCommit::On };
         let silence = self.is(Mutant::TakeRefusalForSilence);
         // By its address; a member that is elsewhere by now is nobody that it knows.
-        let named = |host: usize| Some(&self.names[host]).filter(|name| self.number(name) == Some(host)).cloned();
-        let upstream = self.hosts[who.host]
-            .pg
-            .server
-            .as_ref()
-            .and_then(|server| server.upstream)
-            .and_then(named)
-            .map(Upstream::Member);
+        let named = |host: usize| match host.checked_sub(REMOTE) {
+            Some(remote) => site::address(remote).map(Upstream::Source),
+            None => {
+                Some(&self.names[host]).filter(|name| self.number(name) == Some(host)).cloned().map(Upstream::Member)
+            }
+        };
+        let upstream = self.hosts[who.host].pg.server.as_ref().and_then(|server| server.upstream).and_then(named);
         let may_attach = self.may_attach(who);
         let host = &mut self.hosts[who.host];
         let Some(agent) = host.agent.as_deref_mut() else { return Postgres::NoData };
@@ -325,17 +334,20 @@ impl World {
         agent.probe.was_primary = server.primary;
         let role = if server.primary {
             let senders = (0..members).filter_map(|member| server.senders[member].as_ref());
-            let senders = senders.chain(&server.foreign).map(|sender| Sender {
-                name: sender.name.clone(),
-                borrowed: false,
-                client: None,
-                connected: sender.connected,
-                streaming: sender.streaming,
-                named: sender.names.form_for(&sender.name),
-                flushed: Lsn(sender.flushed),
-                written: Lsn(sender.flushed),
-                replayed: Lsn(sender.replayed),
-            });
+            let senders = senders
+                .chain(&server.foreign)
+                .chain(server.site_sender.iter().map(|(sender, _)| sender))
+                .map(|sender| Sender {
+                    name: sender.name.clone(),
+                    borrowed: false,
+                    client: None,
+                    connected: sender.connected,
+                    streaming: sender.streaming,
+                    named: sender.names.form_for(&sender.name),
+                    flushed: Lsn(sender.flushed),
+                    written: Lsn(sender.flushed),
+                    replayed: Lsn(sender.replayed),
+                });
             Role::Primary(Primary {
                 flushed: Lsn(data.at.lsn),
                 sync_names: server.shown.text.clone(),

@@ -34,6 +34,7 @@ pub fn check_decision(world: &mut World, agent: Who) {
             let request = &cluster.failover;
             request.version.filter(|_| request.leader.is_some() && !request.force).map(UnforcedRequest::Switchover)
         }
+        (Reason::DemotingSite { .. }, Dcs::Seen(cluster)) => cluster.site.version.map(UnforcedRequest::Demotion),
         (Reason::Restarting, _) if obs.request == Some(Request::Restart) => {
             world.pooler.requests.get(&host).copied().map(UnforcedRequest::Restart)
         }

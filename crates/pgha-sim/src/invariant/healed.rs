@@ -2,15 +2,15 @@
 //!
 //! Source: README, "A lost host comes back by itself". A history ends when the cluster has healed.
 
-use pgha_core::wire::SynchronousMode;
+use pgha_core::wire::{Mode, SynchronousMode};
 
-use super::{archiving, drain, member_slots, permanent_slots, restore, zones, zookeeper_leader};
-use crate::event::Event;
+use super::{archiving, drain, member_slots, permanent_slots, restore, sites, zones, zookeeper_leader};
 use crate::model::postgres::{Life, Server};
 use crate::scenario::HEALING;
 use crate::time::Span;
 use crate::violation::Violation;
 use crate::world::World;
+use crate::{event::Event, scenario::SiteFault};
 
 /// What is written in the time that segments take to the archive and from there.
 const LATELY: u64 = 5000;
@@ -27,6 +27,25 @@ impl World {
             None => self.ended = true,
             Some(_) if self.now < end => self.later(Span::secs(5), Event::End),
             Some(text) => self.violate(Violation::new("healed", text)),
+        }
+    }
+
+    /// The same for two sites, where an operator does what the agents must leave to one.
+    pub(crate) fn check_sites_healed(&mut self) {
+        (0..self.consumers.len()).for_each(|consumer| self.recreate_lost_slot(consumer));
+        let problem = sites::problem(self).or_else(|| if self.is_standby_site() { None } else { self.unhealed() });
+        let Some(other) = &self.other else { return };
+        self.site.is_healed = problem.is_none();
+        self.ended = self.site.is_healed && other.site.is_healed;
+        let is_promoting = other.zk.committed.cluster.mode() == Mode::Promoting;
+        let end = self.scenario.faults_over() + HEALING;
+        if other.is_standby_site() && !is_promoting && self.now > end {
+            self.site_fault(SiteFault::Promote, self.now);
+        }
+        self.site_fault(SiteFault::Rejoin, self.now);
+        match problem {
+            Some(text) if self.now > end + HEALING + HEALING => self.violate(Violation::new("healed", text)),
+            _ => self.later(Span::secs(5), Event::End),
         }
     }
 

@@ -25,6 +25,7 @@ pub mod promotion;
 pub mod rejoin;
 pub mod restore;
 pub mod ridden_out;
+pub mod sites;
 pub mod slot_handover;
 pub mod stray;
 pub mod strict;

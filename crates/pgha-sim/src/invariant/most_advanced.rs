@@ -54,7 +54,7 @@ pub fn check(world: &mut World, winner: usize) {
             && world.scenario.nofailover != Some(host)
             && world.scenario.without_watchdog != Some(host);
         // One that gets WAL from another standby, or from the archive, has more a moment after it was asked.
-        let is_standby = |host: usize| world.hosts[host].pg.server.as_ref().is_some_and(|server| !server.primary);
+        let is_standby = |host: usize| world.host_at(host).pg.server.as_ref().is_some_and(|server| !server.primary);
         // And a primary that no client reaches any more goes on writing WAL until its lease ends.
         let at_rest = server.receiver.is_none_or(|(from, _)| !is_standby(from))
             && world.now.since(server.restored) > steady

@@ -8,6 +8,9 @@ use crate::world::World;
 
 /// `host` rewinds to, or copies from, `source`.
 pub fn check(world: &mut World, host: usize, source: usize) {
+    if world.is_standby_site() {
+        return;
+    }
     if world.zk.committed.leader.is_some_and(|(leader, _)| leader == host) {
         let text = format!("{} throws its data away and holds the leadership", world.names[host]);
         world.violate(Violation::new("safe rejoin", text));
@@ -18,7 +21,7 @@ pub fn check(world: &mut World, host: usize, source: usize) {
     }
     // A copy may come from a standby, which has it from the leader, or will.
     let leader = world.zk.committed.leader.map_or(source, |(leader, _)| leader);
-    let (Some(mine), Some(theirs)) = (&world.hosts[host].pg.data, &world.hosts[leader].pg.data) else { return };
+    let (Some(mine), Some(theirs)) = (&world.hosts[host].pg.data, &world.host_at(leader).pg.data) else { return };
     if mine.system != theirs.system {
         return;
     }
@@ -30,7 +33,7 @@ pub fn check(world: &mut World, host: usize, source: usize) {
         record.unreadable || record.leader.as_ref() == Some(name) || record.standbys.contains(name)
     };
     let has = |host: usize, promised: Position| {
-        world.hosts[host].pg.data.as_ref().is_some_and(|data| world.wal.contains(data.at, promised))
+        world.host_at(host).pg.data.as_ref().is_some_and(|data| world.wal.contains(data.at, promised))
     };
     let kept = |it: Position| {
         has(leader, it) || !may_lead(&host) && (0..world.scenario.members).filter(may_lead).any(|host| has(host, it))
@@ -47,7 +50,7 @@ pub fn check(world: &mut World, host: usize, source: usize) {
             world.names[host],
             promised.lsn,
             world.wal.timeline(promised.branch),
-            world.names[leader]
+            world.names.get(leader).map_or("the source", |name| name.as_str())
         );
         world.violate(Violation::new("safe rejoin", text));
     }
@@ -72,7 +75,7 @@ pub fn check_whole(world: &mut World, host: usize, what: &str) {
 
 /// `host` skips its rewind from `source`, because its WAL seems to end before the fork point.
 pub fn check_behind(world: &mut World, host: usize, source: usize) {
-    let (Some(mine), Some(theirs)) = (&world.hosts[host].pg.data, &world.hosts[source].pg.data) else { return };
+    let (Some(mine), Some(theirs)) = (&world.hosts[host].pg.data, &world.host_at(source).pg.data) else { return };
     let is_current = world.wal.timeline(theirs.at.branch) == world.zk.committed.cluster.history.timeline();
     if is_current && !world.wal.contains(theirs.at, mine.at) {
         let text = format!("{} skips its rewind although it has diverged", world.names[host]);

@@ -5,6 +5,7 @@ pub mod consumer;
 pub mod network;
 pub mod pooler;
 pub mod postgres;
+pub mod site;
 pub mod slots;
 pub mod wal;
 pub mod zookeeper;

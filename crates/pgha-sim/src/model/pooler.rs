@@ -41,6 +41,8 @@ pub struct PlannedStop {
 pub enum UnforcedRequest {
     /// By the version of `failover`.
     Switchover(i32),
+    /// By the version of `pgha/site`.
+    Demotion(i32),
     /// By its number in [`Pooler::requests`].
     Restart(u32),
 }

@@ -226,6 +226,8 @@ pub struct Server {
     pub senders: Vec<Option<Sender>>,
     /// The walsender of a receiver of WAL that is no member's standby.
     pub foreign: Option<Sender>,
+    /// The walsender of the other site's standby leader, and when that was last heard.
+    pub site_sender: Option<(Sender, Time)>,
     /// When each last confirmed something.
     pub confirmed: Vec<Time>,
     /// When the last walsender of each ended, and what was confirmed to it.
@@ -293,6 +295,7 @@ impl Server {
             heard: since,
             senders: vec![None; members],
             foreign: None,
+            site_sender: None,
             confirmed: vec![since; members],
             left: vec![None; members],
             shown: SyncNames::default(),

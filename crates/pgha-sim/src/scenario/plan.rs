@@ -57,6 +57,8 @@ pub enum Moment {
     InstallCopy,
     /// An agent has begun to drain the pooler.
     Drain,
+    /// A leader has demoted or promoted its site.
+    ModeChange,
 }
 
 /// What an ambush does to its host.
@@ -74,6 +76,10 @@ pub enum Strike {
     LoseZooKeeper,
     /// The other members hear nothing more of ZooKeeper.
     BlindOthers,
+    /// The link between the sites is cut.
+    CutLink,
+    /// Its whole site loses power.
+    SitePower,
 }
 
 /// Something that happens to the cluster, for a while.
@@ -189,6 +195,25 @@ pub enum Fault {
     Edit(Edit),
     /// Somebody makes a mistake, and puts it right at the end.
     Mistake(Mistake),
+    /// Something that needs two sites.
+    Site(SiteFault),
+}
+
+/// What happens to one of two sites, or between them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SiteFault {
+    /// The link between the sites is cut.
+    CutLink,
+    /// All hosts of this site lose power.
+    PowerLoss,
+    /// If this is the primary site, an operator requests a site switchover.
+    Switchover,
+    /// If this is a standby site and the other one's primary does not answer, an operator promotes it.
+    Promote,
+    /// An operator lets this site rejoin, if it waits for that.
+    Rejoin,
+    /// An operator deletes `pgha/site`.
+    DeleteRecord,
 }
 
 /// What is wrong with a member that streams as usual.

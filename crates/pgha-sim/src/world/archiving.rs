@@ -66,7 +66,7 @@ impl World {
     pub(crate) fn restore(&mut self, host: usize) {
         // In the other histories the filter would only delay a standby, and change what their seeds are known for.
         let has_stray = self.scenario.faults.iter().any(|planned| planned.fault == Fault::StrayTimeline);
-        let is_filtered = has_stray && !self.is(Mutant::FollowStrayTimeline);
+        let is_filtered = (has_stray || self.other.is_some()) && !self.is(Mutant::FollowStrayTimeline);
         let pg = &mut self.hosts[host].pg;
         let (Some(server), Some(data)) = (&mut pg.server, &mut pg.data) else { return };
         let at = self.archive.replayed(&self.wal, data.at, pg.lineage.as_ref().filter(|_| is_filtered));

@@ -228,7 +228,7 @@ impl World {
         }
         let before = std::mem::replace(&mut self.zk.servers[server].applied, tree.clone());
         let watched = before.leader != tree.leader
-            || [Znode::Failover, Znode::Config, Znode::Initialize, Znode::Restore]
+            || [Znode::Failover, Znode::Config, Znode::Initialize, Znode::Restore, Znode::Site]
                 .iter()
                 .any(|znode| before.version(znode) != tree.version(znode));
         let renewed = tree.renewal().filter(|renewal| before.renewal() != Some(*renewal));
@@ -368,7 +368,7 @@ impl World {
                 self.spring(Moment::SyncRecord, who.host);
             }
             self.say(|world| format!("{} writes {}", world.names[who.host], told(&write)));
-            if let Some(epoch) = taken.filter(|_| !self.takes_lock_for_copy(who.host)) {
+            if let Some(epoch) = taken.filter(|_| !self.takes_lock_for_copy(who.host) && !self.is_standby_site()) {
                 invariant::most_advanced::check(self, who.host);
                 invariant::preferred::check(self, who.host);
                 invariant::slot_handover::check_winner(self, who.host);
@@ -386,6 +386,7 @@ impl World {
             if write.steps.iter().any(|step| *step.znode() == Znode::Restore) {
                 self.restore_written(who.host);
             }
+            invariant::sites::check_write(self, who.host, &previous.cluster);
             invariant::ridden_out::check_write(self, &previous.cluster);
             invariant::former_leader::check(self, who.host, session, &write, before);
             if taken.is_some() {

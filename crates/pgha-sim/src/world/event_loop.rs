@@ -9,12 +9,19 @@ impl World {
     /// Lets everything happen, or everything up to the first violation.
     pub fn run(&mut self) {
         while !self.ended && self.violation.is_none() {
-            let Some(due) = self.queue.pop() else { break };
-            debug_assert!(due.at() >= self.now, "time went backwards");
-            self.now = self.now.max(due.at());
-            let event = self.queue.take(due);
-            self.happen(event);
+            self.next_event();
         }
+    }
+
+    pub(super) fn next_event(&mut self) {
+        let Some(due) = self.queue.pop() else {
+            self.ended = true;
+            return;
+        };
+        debug_assert!(due.at() >= self.now, "time went backwards");
+        self.now = self.now.max(due.at());
+        let event = self.queue.take(due);
+        self.happen(event);
     }
 
     /// Until when the process stands still that has to act for this to happen.
@@ -74,6 +81,7 @@ impl World {
             | Event::Fault(_)
             | Event::FaultEnd(_)
             | Event::FaultsOver
+            | Event::SiteLink
             | Event::End => Time(0),
         }
     }
@@ -155,6 +163,8 @@ impl World {
                 self.say(|_| "the faults are over".to_owned());
                 self.faults_over = true;
             }
+            Event::SiteLink => self.cross_link(),
+            Event::End if self.other.is_some() => self.check_sites_healed(),
             Event::End => self.check_healed(),
         }
     }

@@ -7,7 +7,6 @@ use pgha_core::types::name::NodeName;
 use pgha_core::wire::{ClusterConfig, ClusterSettings, FailoverRequest, IsoTime, SynchronousMode, Znode};
 use pgha_member::transaction::{Step, Transaction};
 
-use crate::event::{Event, Who};
 use crate::model::network::CLIENTS;
 use crate::model::postgres::Life;
 use crate::model::postgres::Server;
@@ -15,6 +14,10 @@ use crate::model::zookeeper::SessionId;
 use crate::scenario::{Edit, Fault, LEADER, Moment, Planned, Strike};
 use crate::time::Span;
 use crate::world::{Host, World};
+use crate::{
+    event::{Event, Who},
+    scenario::SiteFault,
+};
 
 impl Fault {
     /// With the leader's host for whoever leads.
@@ -75,6 +78,7 @@ impl Fault {
             | Self::Failover(_)
             | Self::Scheduled(_)
             | Self::Edit(_)
+            | Self::Site(_)
             | Self::Ambush(..) => self,
         }
     }
@@ -119,7 +123,14 @@ impl World {
         }
         self.begun.insert(index, planned.fault);
         let until = self.now + planned.lasts;
-        self.say(|_| format!("FAULT  {:?} for {} ms", planned.fault, planned.lasts.as_millis()));
+        self.say(|world| {
+            format!(
+                "FAULT  {:?} for {} ms in the cluster of {}",
+                planned.fault,
+                planned.lasts.as_millis(),
+                world.names[0]
+            )
+        });
         match planned.fault {
             Fault::Power(host) => self.power_off(host),
             Fault::Freeze(host) => {
@@ -251,6 +262,7 @@ impl World {
             Fault::StrayTimeline => self.rehearse_restore(leader),
             Fault::Restore(member) => self.request_restore(member, leader),
             Fault::CancelRestore => self.cancel_restore(),
+            Fault::Site(fault) => self.site_fault(fault, until),
             Fault::ThrottleWal(host) => self.hosts[host].throttled_until = until,
             Fault::SlowPromotion(replay) => self.slow_promotion = Some((replay, until)),
             Fault::BlockArchiver(obstacle) => self.archive.block(obstacle),
@@ -397,6 +409,7 @@ impl World {
             Moment::Bid => "struck while reaching for the leadership",
             Moment::Restore(_) | Moment::InstallCopy => "struck in a restore",
             Moment::Drain => "struck in a drain",
+            Moment::ModeChange => "struck at a change of the mode",
         });
         // A process that is killed at the very moment leaves other things behind than one that has a moment more.
         match strike {
@@ -405,6 +418,8 @@ impl World {
             Strike::Isolate => self.strike(Fault::Isolate(host), 400),
             Strike::KillAgent => self.strike(Fault::KillAgent(host), 4),
             Strike::LoseZooKeeper => self.strike(Fault::LoseZooKeeper(host), 0),
+            Strike::CutLink => self.strike(Fault::Site(SiteFault::CutLink), 50),
+            Strike::SitePower => self.strike(Fault::Site(SiteFault::PowerLoss), 400),
             Strike::BlindOthers => {
                 for other in (0..self.scenario.members).filter(|other| *other != host) {
                     self.strike(Fault::LoseZooKeeper(other), 0);

@@ -14,7 +14,7 @@ const DETECTION: Span = Span::secs(5);
 impl World {
     /// Since when the host has this defect.
     pub(crate) fn defect_since(&self, host: usize, wanted: Defect) -> Option<Time> {
-        let (defect, time) = self.hosts[host].defect.as_ref()?;
+        let (defect, time) = self.host_at(host).defect.as_ref()?;
         (*defect == wanted && time.contains(&self.now)).then_some(time.start)
     }
 

@@ -26,9 +26,12 @@ pub(crate) mod postgres;
 mod replication;
 mod restore;
 mod settings;
+mod site_link;
+mod site_operator;
 mod slot_sync;
 mod slot_work;
 mod state;
+mod two_sites;
 mod zookeeper_leader;
 
 pub use host::{Host, LeaseRecord};

@@ -151,7 +151,8 @@ impl World {
             data.checkpoint_timeline = self.wal.timeline(data.at.branch);
         }
         let end = data.at.lsn;
-        let mut waits = Span(0);
+        let feeds_site = self.hosts[host].pg.server.as_ref().is_some_and(|server| server.site_sender.is_some());
+        let mut waits = Span::millis(if feeds_site { 300 } else { 0 });
         if clean && primary {
             for member in 0..self.scenario.members {
                 let streams = self.hosts[host].pg.server.as_ref().is_some_and(|s| s.senders[member].is_some());

@@ -3,7 +3,6 @@
 use pgha_core::diagnostics::failure::{Class, Failure};
 use pgha_core::types::name::StreamName;
 
-use crate::event::{Event, Who};
 use crate::model::postgres::{Life, Sender, SyncNames};
 use crate::model::slots::Kind;
 use crate::model::wal::Position;
@@ -12,6 +11,10 @@ use crate::scenario::Defect;
 use crate::time::Span;
 use crate::violation::Violation;
 use crate::world::World;
+use crate::{
+    event::{Event, Who},
+    model::site::REMOTE,
+};
 
 /// `wal_sender_timeout` and `wal_receiver_timeout`.
 pub(super) const SILENCE: Span = Span::secs(5);
@@ -38,6 +41,7 @@ impl World {
         }
         let (receiver, heard, upstream) = (server.receiver, server.heard, server.follows);
         match receiver {
+            Some((from, _)) if from >= REMOTE => {}
             Some((from, number)) => {
                 let alive = self.hosts[from]
                     .pg
@@ -65,7 +69,8 @@ impl World {
             None if server.replays_until > now => {}
             None => {
                 self.restore(member);
-                if let Some(upstream) = upstream {
+                self.restore_from_other_site(member);
+                if let Some(upstream) = upstream.filter(|it| *it < REMOTE) {
                     self.connect_stream(member, upstream);
                 }
             }

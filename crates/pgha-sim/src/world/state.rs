@@ -7,7 +7,6 @@ use pgha_core::types::name::NodeName;
 use pgha_core::types::time::Instant;
 
 use super::host::Host;
-use crate::driver::agent::Agent;
 use crate::event::{Event, Queue, Who};
 use crate::journal::Journals;
 use crate::mistake::Aside;
@@ -24,6 +23,13 @@ use crate::reach::Reached;
 use crate::scenario::{self, Fault, Moment, Replay, Scenario, Strike};
 use crate::time::{Clock, Span, Time};
 use crate::violation::Violation;
+use crate::{
+    driver::agent::Agent,
+    model::{
+        network::CLIENTS,
+        site::{REMOTE, Site},
+    },
+};
 
 /// Everything.
 pub struct World {
@@ -101,6 +107,10 @@ pub struct World {
     pub story: Option<Vec<String>>,
     /// The agents' journals, where they are wanted.
     pub journals: Option<Journals>,
+    /// Its state as one of two sites.
+    pub site: Site,
+    /// The other site, while this one has its turn.
+    pub other: Option<Box<World>>,
     /// It is over.
     pub(crate) ended: bool,
 }
@@ -156,6 +166,8 @@ impl World {
             story: trace.then(Vec::new),
             journals: None,
             ended: false,
+            site: Site::default(),
+            other: None,
             scenario,
         };
         world.begin();
@@ -224,6 +236,34 @@ impl World {
     /// The host that a session belongs to.
     pub fn host_of(&self, session: SessionId) -> Option<usize> {
         Some(self.zk.sessions.get(session as usize)?.owner)
+    }
+
+    /// The host of an upstream at either site.
+    pub fn host_at(&self, place: usize) -> &Host {
+        match &self.other {
+            Some(other) if place >= REMOTE => &other.hosts[place - REMOTE],
+            _ => &self.hosts[place],
+        }
+    }
+
+    /// Whether a host can talk to an upstream at either site. An isolated host is cut off from the other site as from the clients.
+    pub fn reaches(&self, host: usize, place: usize) -> bool {
+        match &self.other {
+            Some(other) if place >= REMOTE => {
+                self.is_linked() && self.network.talks(host, CLIENTS) && other.network.talks(place - REMOTE, CLIENTS)
+            }
+            _ => self.network.talks(host, place),
+        }
+    }
+
+    /// Whether the link to the other site is up.
+    pub fn is_linked(&self) -> bool {
+        self.other.as_ref().is_some_and(|other| self.site.cut_until.max(other.site.cut_until) <= self.now)
+    }
+
+    /// Whether this is a standby cluster.
+    pub fn is_standby_site(&self) -> bool {
+        self.zk.committed.cluster.mode().is_standby()
     }
 
     /// What a host's clock shows.

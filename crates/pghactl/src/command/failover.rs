@@ -23,20 +23,24 @@ pub(super) async fn failover(settings: &Settings, arguments: &Failover) -> Resul
     show_members(&before)?;
     warn_of_unlogged(settings, &before).await?;
     let warning = match candidate.role {
+        _ if before.view.is_standby_cluster() => "The site stays read-only; `pgha-install site promote` changes that. ",
         ViewRole::SyncStandby => "",
         ViewRole::QuorumStandby => {
             "It is one of a quorum: commits that only other standbys have received will be lost. "
         }
         _ => "It is not a synchronous standby: commits that it has not received will be lost. ",
     };
-    let unheard = if before.unanswered.is_empty() || before.view.leader().is_some() {
+    let unheard = if before.unanswered.is_empty() || before.view.leader().is_some() || before.view.is_standby_cluster()
+    {
         ""
     } else {
         "An unreachable member could be a primary in failsafe mode: make sure that those hosts are powered off. "
     };
     let question = format!(
-        "Promote {} to primary of cluster {}? {warning}{unheard}Continue?",
-        arguments.candidate, before.view.scope
+        "Promote {} to {} of cluster {}? {warning}{unheard}Continue?",
+        arguments.candidate,
+        before.leader_title(),
+        before.view.scope
     );
     screen::confirm(&question, arguments.yes)?;
 

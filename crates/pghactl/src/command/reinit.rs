@@ -16,8 +16,9 @@ pub(super) async fn reinit(settings: &Settings, arguments: &Reinit) -> Result<()
     let member = snapshot.member(arguments.member.as_str())?;
     if member.role.is_leader() {
         return Err(Failure::Refused(format!(
-            "{} is the primary and cannot be reinitialized; run `pghactl switchover` first",
-            member.name
+            "{} is the {} and cannot be reinitialized; run `pghactl switchover` first",
+            member.name,
+            snapshot.leader_title()
         )));
     }
     let agent = credentials.give_to(agent_of(settings, member)?);

@@ -1,7 +1,7 @@
 //! `restart MEMBER`.
 
 use pgha_core::types::name::NodeName;
-use pgha_core::wire::rest::RestartBody;
+use pgha_core::wire::rest::{RestartBody, ViewRole};
 
 use super::long_transaction;
 use super::members::show_members;
@@ -26,8 +26,11 @@ pub(super) async fn restart(settings: &Settings, member: &NodeName, arguments: &
     }
     show_members(&snapshot)?;
     warn_of_blocked_commits(&snapshot, member, &agent).await?;
-    let warning =
-        if member.role.is_leader() { " It is the primary: writes are unavailable during the restart." } else { "" };
+    let warning = match member.role {
+        ViewRole::Leader => " It is the primary: writes are unavailable during the restart.",
+        ViewRole::StandbyLeader => " It is the standby leader: the site receives no WAL during the restart.",
+        _ => "",
+    };
     let when = arguments.at.as_ref().map(|at| format!(" at {at}")).unwrap_or_default();
     let question = format!("Restart PostgreSQL on {}{when}?{warning}", member.name);
     screen::confirm(&question, arguments.yes || arguments.force)?;

@@ -60,10 +60,9 @@ pub(super) async fn restart_cluster(settings: &Settings, arguments: &Restart) ->
     }
     let which = if arguments.pending { "the members with a pending restart" } else { "all members" };
     let scope = &snapshot.view.scope;
-    let question = format!(
-        "Restart PostgreSQL on {which} in cluster {scope}, one at a time? If possible, a switchover precedes the \
-         restart of the primary."
-    );
+    let how =
+        if view.is_standby_cluster { "" } else { " If possible, a switchover precedes the restart of the primary." };
+    let question = format!("Restart PostgreSQL on {which} in cluster {scope}, one at a time?{how}");
     screen::confirm(&question, arguments.yes || arguments.force)?;
     run.plan.begin(&view);
     run.clock = Instant::now();
@@ -203,6 +202,7 @@ impl Run<'_> {
     async fn restart(&mut self, member: &str, role: Role, snapshot: &Snapshot, view: &View) -> Result<(), Failure> {
         let agent = self.credentials.give_to(agent_of(self.settings, snapshot.member(member)?)?);
         let (kind, sign, condition) = match role {
+            Role::Primary if view.is_standby_cluster => ("standby leader", "streaming", "standby_leader"),
             Role::Primary => ("primary", "accepting writes", "primary"),
             Role::Synchronous => ("synchronous standby", "streaming", "replica"),
             Role::Asynchronous => ("standby", "streaming", "replica"),

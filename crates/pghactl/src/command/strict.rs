@@ -17,7 +17,7 @@ pub(super) async fn warn_of_blocked_commits(
     let is_strict = || async {
         agent.config().await.is_ok_and(|it| it.settings().is_synchronous() && it.settings().synchronous_mode_strict)
     };
-    if is_last && is_strict().await {
+    if is_last && !snapshot.view.is_standby_cluster() && is_strict().await {
         screen::warn(&format!(
             "{} is the only standby that can confirm commits, and synchronous_mode_strict is on: every commit blocks until it streams again",
             member.name

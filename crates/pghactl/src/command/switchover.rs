@@ -26,7 +26,7 @@ pub(super) async fn switchover(settings: &Settings, arguments: &Switchover) -> R
     let credentials = settings.credentials()?;
     let before = Snapshot::take(settings).await?;
     before.warn_of_unanswered()?;
-    let scope = &before.view.scope;
+    let (scope, title) = (&before.view.scope, before.leader_title());
     if arguments.cancel {
         // What was scheduled is known to the leader first.
         let first = before.view.leader().and_then(|leader| agent_of(settings, leader).ok());
@@ -37,7 +37,7 @@ pub(super) async fn switchover(settings: &Settings, arguments: &Switchover) -> R
     }
     let leader = before.view.leader().ok_or_else(|| {
         Failure::Refused(format!(
-            "cluster {scope} has no primary; see `pghactl why`. If it does not fail over automatically, use `pghactl \
+            "cluster {scope} has no {title}; see `pghactl why`. If it does not fail over automatically, use `pghactl \
              failover --candidate MEMBER`"
         ))
     })?;
@@ -102,7 +102,7 @@ async fn show_catch_up(settings: &Settings, leader: &MemberView) -> Infallible {
 pub(super) fn follower<'a>(snapshot: &'a Snapshot, name: &NodeName) -> Result<&'a MemberView, Failure> {
     let member = snapshot.member(name.as_str())?;
     if member.role.is_leader() {
-        return Err(Failure::Refused(format!("{name} is already the primary")));
+        return Err(Failure::Refused(format!("{name} is already the {}", snapshot.leader_title())));
     }
     Ok(member)
 }

@@ -9,6 +9,9 @@ use crate::settings::Settings;
 
 /// Names them on standard error, whether or not a prompt follows.
 pub(super) async fn warn_of_unlogged(settings: &Settings, snapshot: &Snapshot) -> Result<(), Failure> {
+    if snapshot.view.is_standby_cluster() {
+        return Ok(());
+    }
     let Some(agent) = snapshot.view.leader().and_then(|leader| agent_of(settings, leader).ok()) else { return Ok(()) };
     // A failover must not wait for an unreachable primary a second time.
     let prefix = format!("{}:", agent.address());

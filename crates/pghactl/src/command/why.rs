@@ -56,7 +56,12 @@ pub(super) async fn why(settings: &Settings, arguments: &Why) -> Result<(), Fail
             let members: Vec<State<'_>> = members.collect();
             let missing = answers.len() - members.len();
             let report = Report { members, missing, now: Timestamp::now(), verbose: arguments.verbose };
-            let cluster = view.as_ref().map(|it| Cluster { name: &it.scope, paused: it.pause, members: &it.members });
+            let cluster = view.as_ref().map(|it| Cluster {
+                name: &it.scope,
+                paused: it.pause,
+                members: &it.members,
+                site: it.pgha_site.as_ref(),
+            });
             let has_verdict = arguments.member.is_none() && !report.members.is_empty();
             let verdict = has_verdict.then(|| report.verdict(cluster.as_ref()));
             let paragraphs: Vec<String> = verdict.into_iter().chain(report.paragraphs()).collect();

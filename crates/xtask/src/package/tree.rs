@@ -16,13 +16,14 @@ pub(super) const LIBRARY: &str = "lib/pgha";
 const COMMANDS: [&str; 2] = ["pgha-install", "pghactl"];
 
 /// They keep their paths, so that the links between them work.
-const DOCUMENTS: [&str; 9] = [
+const DOCUMENTS: [&str; 10] = [
     "README.md",
     "ARCHITECTURE.md",
     "CHANGELOG.md",
     "LICENSE-APACHE",
     "LICENSE-MIT",
     "docs",
+    "inventory/second-site.toml",
     "inventory/three-node.toml",
     "inventory/two-node.toml",
     "vagrant/README.md",

@@ -56,6 +56,8 @@ pub(super) enum Group {
     Applications,
     /// PgBouncer and the virtual IP on Debian 13: maintenance without client errors
     Pooler,
+    /// Two sites 30 ms apart: switchovers between them, a cut link, the loss of a site, a foreign source
+    Sites,
     /// Prometheus with the generated alerts and dashboard, the status page in Chromium, and the drill
     Monitoring,
     /// From each release to this version, under load
@@ -175,6 +177,7 @@ impl Group {
             | Self::Repositories
             | Self::ControlNode
             | Self::Pooler
+            | Self::Sites
             | Self::Monitoring
             | Self::Applications => suites.cluster()?.sections(&self.name()),
         }
@@ -202,6 +205,10 @@ impl Group {
             Self::Pooler => stage(&|| {
                 packages::ensure(&["libpostgresql-jdbc-java"])?;
                 shell::test(run.on_hosts(&name, Debian::Trixie)?)
+            }),
+            Self::Sites => stage(&|| {
+                packages::ensure(&["iptables"])?;
+                shell::test(run.on_hosts(&name, release::current())?)
             }),
             Self::Monitoring => stage(&|| {
                 packages::ensure(&["chromium", "fonts-dejavu-core"])?;
@@ -273,15 +280,25 @@ fn simulate(suites: &Suites) -> Result<()> {
     const DISTURBANCE_SEEDS: u64 = 1 << 58;
     /// As in its `scenario/fitness.rs`.
     const FITNESS_SEEDS: u64 = 1 << 57;
+    /// As in its `scenario/zones.rs`.
+    const ZONE_SEEDS: u64 = 1 << 54;
+    /// As in its `scenario/sites.rs`.
+    const SITE_SEEDS: u64 = 1 << 52;
     let commit = shell::read(shell::git().args(["rev-parse", "HEAD"]))?;
     let from = commit.get(..12).and_then(|hex| u64::from_str_radix(hex, 16).ok()).context("reading the commit hash")?;
     let threads = thread::available_parallelism().map_or(1, usize::from);
-    [(HISTORIES * 7 / 10, from), (HISTORIES / 10, FITNESS_SEEDS + from), (HISTORIES / 5, DISTURBANCE_SEEDS + from)]
-        .into_iter()
-        .try_for_each(|(seeds, from)| {
-            let arguments = [format!("--seeds={seeds}"), format!("--from={from}"), format!("--threads={threads}")];
-            shell::run(shell::command(suites.binaries.join("pgha-sim")).args(arguments))
-        })
+    [
+        (HISTORIES / 2, from),
+        (HISTORIES / 20, ZONE_SEEDS + from),
+        (HISTORIES * 3 / 20, SITE_SEEDS + from),
+        (HISTORIES / 10, FITNESS_SEEDS + from),
+        (HISTORIES / 5, DISTURBANCE_SEEDS + from),
+    ]
+    .into_iter()
+    .try_for_each(|(seeds, from)| {
+        let arguments = [format!("--seeds={seeds}"), format!("--from={from}"), format!("--threads={threads}")];
+        shell::run(shell::command(suites.binaries.join("pgha-sim")).args(arguments))
+    })
 }
 
 /// The lab's own tests, which a plain `cargo test` ignores, by suite.

@@ -39,7 +39,8 @@ impl DisturbanceWatch {
             wall_clock: observation.wall_clock,
             reach: self.isolation.poll(&self.context, &observation.dcs, documents),
             leader: documents.leader.clone(),
-            primary_down: leader.is_some_and(|member| member.role != MemberRole::Primary),
+            primary_down: leader
+                .is_some_and(|member| !matches!(member.role, MemberRole::Primary | MemberRole::StandbyLeader)),
             renewal: observation.last_renewal,
             // Only promises start a lease after its last renewal was sent.
             failsafe: observation.lease.is_some_and(|lease| lease.counted_from > lease.sent),

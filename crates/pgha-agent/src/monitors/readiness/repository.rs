@@ -18,6 +18,7 @@ use crate::archive::info::Pgbackrest;
 use crate::archive::marker::Marker;
 use crate::archive::pgbackrest::{self, Contents};
 use crate::archive::s3::owner;
+use crate::archive::site_state::SiteState;
 use crate::context::Context;
 
 /// Between two checks.
@@ -31,6 +32,9 @@ const BRIEF: Duration = Duration::from_secs(10);
 
 /// The installer creates the stanza and starts the first backup after the members have started.
 const INSTALLATION: Duration = Duration::from_secs(120);
+
+/// The archive host notices a site's promotion within two minutes, and then takes its first backup.
+const PROMOTION: Duration = Duration::from_secs(600);
 
 /// A finding, and how long it must last before it is reported.
 type Problem = (Finding, Duration);
@@ -73,8 +77,10 @@ async fn check_repositories(context: &Context, stanza: &str, config: &Path, is_p
         Some((Finding::RepositoryUnusable { why: why.lines().next().unwrap_or_default().to_owned() }, grace))
     };
     let empty = format!("with {}, pgBackRest finds neither WAL nor backups of the stanza {stanza}", config.display());
+    // A site that has never had the primary has nothing in its repositories.
+    let may_be_empty = SiteState::Standby.holds(&context.config);
     let mut repositories = match pgbackrest::look_each(stanza, config).await {
-        Ok(repositories) if repositories.is_empty() => return unusable(empty, INSTALLATION),
+        Ok(repositories) if repositories.is_empty() && !may_be_empty => return unusable(empty, INSTALLATION),
         Ok(repositories) => repositories,
         Err(error) => return unusable(format!("{error:#}"), BRIEF),
     };
@@ -87,7 +93,9 @@ async fn check_repositories(context: &Context, stanza: &str, config: &Path, is_p
         let name = if is_alone { String::new() } else { format!("repo{number}: ") };
         let problem = match contents {
             Err(error) => unusable(format!("{name}{error:#}"), BRIEF),
-            Ok(contents) if contents == Contents::default() => unusable(format!("{name}{empty}"), INSTALLATION),
+            Ok(contents) if contents == Contents::default() && !may_be_empty => {
+                unusable(format!("{name}{empty}"), INSTALLATION)
+            }
             Ok(contents) if is_primary => {
                 if let Ok(Some(why)) = owner::takeover(Pgbackrest { stanza, config }, number).await {
                     return unusable(format!("{name}{why}"), BRIEF);
@@ -99,7 +107,8 @@ async fn check_repositories(context: &Context, stanza: &str, config: &Path, is_p
                 if markers.contains(&Marker::Unexpired) {
                     unexpired = Some((Finding::ExpireFailed { repository: number }, Duration::ZERO));
                 }
-                judge(&contents, &markers)
+                let is_first = contents.backups.is_empty() && context.conf.has_site();
+                judge(&contents, &markers).map(|(finding, grace)| (finding, if is_first { PROMOTION } else { grace }))
             }
             Ok(_) => None,
         };

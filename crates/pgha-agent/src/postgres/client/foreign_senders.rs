@@ -9,6 +9,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use pgha_core::types::name::StreamName;
+use pgha_core::wire::site;
 use pgha_host::postmaster::{Postmaster, Walsender};
 
 use super::connection::Connection;
@@ -34,8 +35,8 @@ SELECT string_agg(concat(pid, '/', slot_name, '/', application_name), E'\\n')
 /// The walsenders that a shutdown waits for, so that the members get the shutdown checkpoint.
 #[derive(Debug)]
 pub(crate) enum Members {
-    /// By process ID.
-    Known(BTreeSet<i32>),
+    /// By process ID. `site` serves the other site's standby leader.
+    Known { members: BTreeSet<i32>, site: Option<i32> },
     /// PostgreSQL did not answer: any walsender of the members' role may be a member's.
     WithRole(String),
 }
@@ -50,23 +51,32 @@ impl Members {
             tracing::warn!(role, "cannot query the walsenders; the shutdown waits for all that have this role");
             return Self::WithRole(role.to_owned());
         };
-        Self::Known(senders.unwrap_or_default().lines().filter_map(of_member).collect())
+        let senders = senders.unwrap_or_default();
+        Self::Known {
+            members: senders.lines().filter_map(of_member).collect(),
+            site: senders.lines().find_map(of_site),
+        }
     }
 
     fn include(&self, sender: &Walsender) -> bool {
         match self {
-            Self::Known(pids) => pids.contains(&sender.pid()),
+            Self::Known { members, .. } => members.contains(&sender.pid()),
             Self::WithRole(role) => sender.has_role(role),
         }
     }
 
-    /// Terminates all other walsenders of a server that is shutting down, for as long as it is polled.
-    pub(crate) async fn terminate_others(&self, postmaster: Postmaster) -> Infallible {
+    /// Terminates all other walsenders of a server that is shutting down, for as long as it is polled. With `spares_site`, the
+    /// other site's stays.
+    pub(crate) async fn terminate_others(&self, postmaster: Postmaster, spares_site: bool) -> Infallible {
         tokio::time::sleep(GRACE).await;
         let mut logged = BTreeSet::new();
         loop {
             let mut others = postmaster.walsenders();
-            others.retain(|sender| !self.include(sender));
+            let spared = match self {
+                Self::Known { site, .. } if spares_site => *site,
+                _ => None,
+            };
+            others.retain(|sender| !self.include(sender) && Some(sender.pid()) != spared);
             for pid in others.iter().map(Walsender::pid).filter(|pid| logged.insert(*pid)) {
                 tracing::info!(pid, "terminating a walsender that serves no member, because the shutdown waits for it");
             }
@@ -86,9 +96,23 @@ fn of_member(line: &str) -> Option<i32> {
     pid.parse().ok().filter(|_| slot.is_empty() || slot == stream.member().slot().as_str())
 }
 
+/// The same for the other site's standby leader.
+fn of_site(line: &str) -> Option<i32> {
+    let (pid, rest) = line.split_once('/')?;
+    let (slot, name) = rest.split_once('/')?;
+    pid.parse().ok().filter(|_| slot == site::slot().as_str() && name.starts_with(site::STREAM_PREFIX))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_other_site_has_its_name_and_its_slot() {
+        let lines = ["7/_pgha_site/_pgha_site_dr1", "8//_pgha_site_dr2", "9/_pgha_site/pg_receivewal"];
+        assert_eq!(lines.map(of_site), [Some(7), None, None]);
+        assert_eq!(lines.map(of_member), [None; 3]);
+    }
 
     #[test]
     fn a_member_has_a_stream_name_and_no_other_slot() {

@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use pgha_core::types::lsn::SegmentSize;
+use pgha_core::wire::site;
 
 use super::connection::Connection;
 use super::error::QueryError;
@@ -21,8 +22,13 @@ const PIECE: u64 = 2 << 20;
 const USED: &str = "SELECT CASE WHEN NOT pg_is_in_recovery() \
                     THEN (pg_walfile_name_offset(pg_current_wal_insert_lsn())).file_offset::text END";
 
-/// Ends within `timeout`; what is left then goes with the stop.
-pub(crate) async fn fill(connection: &mut Connection, size: SegmentSize, timeout: Duration) -> Result<(), QueryError> {
+/// Ends within `timeout`; what is left then goes with the stop. `awaits_site`: the stop also waits for the other site.
+pub(crate) async fn fill(
+    connection: &mut Connection,
+    size: SegmentSize,
+    awaits_site: bool,
+    timeout: Duration,
+) -> Result<(), QueryError> {
     let filling = async {
         let mut before = 0;
         while let Some(used) = connection.text(USED).await? {
@@ -30,10 +36,22 @@ pub(crate) async fn fill(connection: &mut Connection, size: SegmentSize, timeout
             let Some(bytes) = next_piece(size, before, used) else { break };
             connection.execute(&padding(bytes), timeout).await?;
             before = used;
+            while awaits_site && connection.text(&site_lags()).await?.is_some() {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
         }
         Ok(())
     };
     tokio::time::timeout(timeout, filling).await.unwrap_or(Err(QueryError::Timeout(timeout)))
+}
+
+/// Returns a row if the other site lacks more than one piece. No commit waits for it, so the padding would queue up on the link.
+fn site_lags() -> String {
+    format!(
+        "SELECT 'yes' FROM pg_get_replication_slots() \
+         WHERE slot_name = '{}' AND active AND pg_current_wal_flush_lsn() - restart_lsn > {PIECE}",
+        site::slot()
+    )
 }
 
 /// How much to write where `used` bytes of the segment are, and `before` were at the last piece. Clients that have begun the next

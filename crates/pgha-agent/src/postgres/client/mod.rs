@@ -12,6 +12,7 @@ pub(crate) mod heartbeat_sql;
 pub(crate) mod last_segment;
 pub(crate) mod locales;
 pub(crate) mod login;
+pub(crate) mod psql;
 pub(crate) mod recovery_conflict;
 pub(crate) mod row;
 pub(crate) mod session;

@@ -3,9 +3,11 @@
 use std::path::Path;
 
 use pgha_core::config::Archive;
+use pgha_core::types::lsn::SegmentSize;
 
 use super::files::ConfigFiles;
 use super::restore_gate;
+use crate::archive::other_site::SUBCOMMAND;
 use crate::postgres::datadir::synchronous_push;
 
 impl ConfigFiles {
@@ -28,6 +30,20 @@ impl ConfigFiles {
     }
 
     pub(super) fn restore_command(&self) -> String {
+        self.restore_command_for(self.has_site())
+    }
+
+    /// A server has this `restore_command` for a moment after a reload has added or removed `[site]`.
+    pub(super) fn is_former_restore_command(&self, command: &str) -> bool {
+        command == self.restore_command_for(!self.has_site())
+    }
+
+    fn restore_command_for(&self, has_site: bool) -> String {
+        if has_site {
+            // The script replaces this function. A copy of the data on another host has no script.
+            let (own, gate) = (self.fetch_function(), restore_gate::command(&self.config));
+            return format!("fetch() {{ {own}; }}; {gate} fetch %f \"%p\" || exit 1");
+        }
         let Some(fetch) = self.fetch("%f", "%p") else { return String::new() };
         // A program that is missing or was killed has not found it: of its own status, above 125, PostgreSQL would end
         // (`RestoreArchivedFile`), on every member in which it is broken.
@@ -37,8 +53,18 @@ impl ConfigFiles {
     /// The script with which `restore_command` begins.
     pub(super) fn restore_gate(&self) -> String {
         // PostgreSQL does not expand the script's text.
-        let fetch = self.fetch("$1", "$2").map(|command| command.replace("%%", "%"));
-        restore_gate::script(&self.config, fetch.as_deref().unwrap_or("false"))
+        let literal = |command: &str| command.replace("%%", "%");
+        let other = self.has_site().then(|| {
+            let (binary, config) = (word(&self.own_binary), word(&self.own_config));
+            literal(&format!(r#"{binary} archive {SUBCOMMAND} --config={config} "$1" "$2""#))
+        });
+        let size = self.segment_size().unwrap_or(SegmentSize::USUAL);
+        restore_gate::script(&self.config, &literal(&self.fetch_function()), other.as_deref(), size)
+    }
+
+    /// The body of a shell function that fetches from the cluster's own archive.
+    fn fetch_function(&self) -> String {
+        self.fetch("$1", "$2").unwrap_or_else(|| "false".to_owned())
     }
 
     /// Fetches the file `name` to the path `target`; `None` without an archive.

@@ -19,6 +19,8 @@ pub(crate) struct ConfigFiles {
     pub(super) config: Config,
     pub(super) reloadable: ReloadableConfig,
     pub(super) own_binary: PathBuf,
+    /// The absolute path of `agent.toml`.
+    pub(super) own_config: PathBuf,
     state: Mutex<WriteState>,
 }
 
@@ -68,8 +70,14 @@ pub(super) const UPSTREAM_SETTINGS: [&str; 2] = ["primary_conninfo", "primary_sl
 pub(super) const HEADER: &str = "# Written by pgha-agent; what is changed here is lost.\n";
 
 impl ConfigFiles {
-    pub(crate) fn new(config: Config, reloadable: ReloadableConfig) -> io::Result<Self> {
-        Ok(Self { config, reloadable, own_binary: std::env::current_exe()?, state: Mutex::default() })
+    pub(crate) fn new(config: Config, file: &Path, reloadable: ReloadableConfig) -> io::Result<Self> {
+        let (own_binary, own_config) = (std::env::current_exe()?, std::path::absolute(file)?);
+        Ok(Self { config, reloadable, own_binary, own_config, state: Mutex::default() })
+    }
+
+    /// Whether the cluster has another site or a source, which a reload can change.
+    pub(crate) fn has_site(&self) -> bool {
+        self.reloadable.current().settings.site.is_some()
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, WriteState> {

@@ -5,6 +5,7 @@
 //! when no subscription runs. If an operator sets either parameter, that value applies to members too.
 
 use pgha_core::postgres::parameters::defaults::MEMBER_TIMEOUT;
+use pgha_core::wire::site::STREAM_PREFIX;
 
 use super::auto_conf;
 use super::files::{BASE, ConfigFiles};
@@ -13,25 +14,36 @@ use super::line::{quote, setting_in};
 const SENDER: &str = "wal_sender_timeout";
 pub(super) const RECEIVER: &str = "wal_receiver_timeout";
 
-fn sender_option() -> String {
-    format!(" options='-c {SENDER}={MEMBER_TIMEOUT}'")
+/// For a standby leader's connection to the source.
+const SITE_TIMEOUT: &str = "15s";
+
+fn timeout(conninfo: &str) -> &'static str {
+    if conninfo.contains(&format!(" application_name={STREAM_PREFIX}")) { SITE_TIMEOUT } else { MEMBER_TIMEOUT }
+}
+
+fn sender_option(conninfo: &str) -> String {
+    format!(" options='-c {SENDER}={}'", timeout(conninfo))
 }
 
 /// The part of a `primary_conninfo` that identifies the upstream.
 pub(crate) fn without_timeout(conninfo: &str) -> &str {
-    conninfo.strip_suffix(&sender_option()).unwrap_or(conninfo)
+    conninfo.strip_suffix(&sender_option(conninfo)).unwrap_or(conninfo)
 }
 
 impl ConfigFiles {
     /// A `primary_conninfo` with the sender's timeout.
     pub(super) fn with_sender_timeout(&self, conninfo: &str) -> String {
-        let option = if self.is_overridden(SENDER) { String::new() } else { sender_option() };
+        let option = if self.is_overridden(SENDER) { String::new() } else { sender_option(conninfo) };
         format!("{}{option}", without_timeout(conninfo))
     }
 
     /// The line with the receiver's timeout; empty if the operator's value applies.
-    pub(super) fn receiver_timeout(&self) -> String {
-        if self.is_overridden(RECEIVER) { String::new() } else { format!("{RECEIVER} = {}\n", quote(MEMBER_TIMEOUT)) }
+    pub(super) fn receiver_timeout(&self, conninfo: &str) -> String {
+        if self.is_overridden(RECEIVER) {
+            String::new()
+        } else {
+            format!("{RECEIVER} = {}\n", quote(timeout(conninfo)))
+        }
     }
 
     /// Releases stored [`MEMBER_TIMEOUT`] for the whole server. That does not count, so standbys reconnect one at a time when

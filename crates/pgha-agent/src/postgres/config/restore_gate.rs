@@ -14,10 +14,13 @@ use std::io;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
-use pgha_core::config::{Archive, Config};
+use pgha_core::config::Config;
+use pgha_core::types::lsn::SegmentSize;
 use pgha_host::files;
 use pgha_host::postmaster::Postmaster;
 
+use crate::archive::other_site;
+use crate::archive::site_state::SiteState;
 use crate::postgres::datadir::{abandoned_wal, lineage, own_timeline, timeline_reservation};
 
 const FRESH: Duration = Duration::from_secs(5);
@@ -65,11 +68,8 @@ impl Mark {
 /// Sets the marker, and kills a `restore_command` that is still running. May block on the disk.
 pub(crate) fn close(config: &Config, mark: Mark) -> io::Result<()> {
     mark.set(config)?;
-    if let (Some(archive), Some(postmaster)) = (&config.archive, Postmaster::find(&config.postgres.data_dir)) {
-        postmaster.end_restore_command(match archive {
-            Archive::Pgbackrest { .. } => "archive-get",
-            Archive::Directory { .. } => "get",
-        });
+    if let Some(postmaster) = Postmaster::find(&config.postgres.data_dir) {
+        postmaster.end_restore_command(&["archive-get", "get", other_site::SUBCOMMAND]);
     }
     Ok(())
 }
@@ -84,8 +84,8 @@ pub(crate) fn command(config: &Config) -> String {
     format!(r#"wanted="%f"; [ ! -e "{0}" ] || . "{0}";"#, file(config).display())
 }
 
-/// The content of [`file`]. `fetch` is a command that fetches the file `$1` to the path `$2`.
-pub(crate) fn script(config: &Config, fetch: &str) -> String {
+/// The content of [`file`]. The commands fetch the file `$1` to the path `$2`, from the `own` archive and the `other` site's.
+pub(crate) fn script(config: &Config, own: &str, other: Option<&str>, size: SegmentSize) -> String {
     let files = [
         ("leaving", Mark::Leaving.file(config)),
         ("redirected", Mark::Redirected.file(config)),
@@ -100,5 +100,14 @@ pub(crate) fn script(config: &Config, fetch: &str) -> String {
     ];
     let files = files.map(|(name, path)| format!("{name}=\"{}\"\n", path.display())).concat();
     let (fresh, mark) = (FRESH.as_secs(), timeline_reservation::MARK);
-    format!("{files}fresh={fresh}\nmark='{mark}'\nfetch() {{ {fetch}; }}\n{}", include_str!("restore_gate.sh"))
+    let fetch = match other {
+        None => format!("fetch() {{ {own}; }}\n"),
+        Some(other) => format!(
+            "standby_site=\"{}\"\nsegment_size={}\nfrom_own() {{ {own}; }}\nfrom_other() {{ {other}; }}\n{}",
+            SiteState::Standby.file(config).display(),
+            size.bytes(),
+            include_str!("restore_gate_sites.sh")
+        ),
+    };
+    format!("{files}fresh={fresh}\nmark='{mark}'\n{fetch}{}", include_str!("restore_gate.sh"))
 }

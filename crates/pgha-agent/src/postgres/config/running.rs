@@ -27,6 +27,9 @@ impl ConfigFiles {
                     Some(("archive_command", _)) if self.is_former_archive_command(&setting.value) => {
                         Expected::FromAgent
                     }
+                    Some(("restore_command", _)) if self.is_former_restore_command(&setting.value) => {
+                        Expected::FromAgent
+                    }
                     Some((_, value)) => Expected::Value(value.clone()),
                     None if is_owned => Expected::FromAgent,
                     None => Expected::Anything,

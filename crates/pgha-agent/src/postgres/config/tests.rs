@@ -15,9 +15,10 @@ use super::line::quote;
 use super::render::Rendered;
 use super::restore_gate::Mark;
 use super::running::origin;
-use super::upstream::Upstream;
+use super::upstream::UpstreamServer;
 use super::validation::validated::{InvalidOverride, ValidatedSettings};
 use super::{auto_conf, restore_gate};
+use crate::archive::site_state::SiteState;
 use crate::config::reloadable::{LoadedConfig, ReloadableConfig};
 use crate::postgres::client::heartbeat::Setting;
 use crate::postgres::datadir::{own_timeline, timeline_reservation};
@@ -30,7 +31,7 @@ fn of(config: Config) -> ConfigFiles {
         secrets: Secrets::parse(secrets).unwrap(),
         certificates: crate::config::tls::Certificates::default(),
     };
-    ConfigFiles::new(config, ReloadableConfig::new(current)).unwrap()
+    ConfigFiles::new(config, Path::new("agent.toml"), ReloadableConfig::new(current)).unwrap()
 }
 
 fn conf(data_dir: &Path) -> ConfigFiles {
@@ -40,6 +41,28 @@ fn conf(data_dir: &Path) -> ConfigFiles {
          [archive]\nkind = \"directory\"\npath = \"/wal\"\n"
     );
     of(Config::parse(&text).unwrap())
+}
+
+#[test]
+fn the_source_is_recognized_in_the_settings_until_the_site_changes() {
+    let dir = tempfile::tempdir().unwrap();
+    let with = |sslmode: &str| {
+        let site = serde_json::json!({"hosts": ["[fd00::1]:5432"], "slot": "dr", "sslmode": sslmode});
+        of(Config { site: serde_json::from_value(site).unwrap(), ..conf(dir.path()).config })
+    };
+    let files = with("require");
+    let site = files.config.site.as_ref().unwrap();
+    let source = UpstreamServer::of_source(&site.hosts[0], site);
+    files.set_standby(true).unwrap();
+    files.write_upstream(Some(&source)).unwrap();
+    assert!(!files.refresh_upstream().unwrap(), "a reload would interrupt the stream");
+    let written = auto_conf::settings(&std::fs::read_to_string(dir.path().join(UPSTREAM)).unwrap());
+    let (conninfo, slot) = (&written["primary_conninfo"], &written["primary_slot_name"]);
+    assert!(conninfo.contains(" application_name=_pgha_site_db1 ") && !conninfo.contains("service="), "{conninfo}");
+    assert_eq!([slot.as_str(), written["wal_receiver_timeout"].as_str()], ["dr", "15s"]);
+    assert_eq!(files.source_in(conninfo, slot), Some(source.name));
+    assert_eq!(files.source_in(conninfo, "other"), None);
+    assert_eq!(with("disable").source_in(conninfo, slot), None);
 }
 
 #[test]
@@ -258,6 +281,44 @@ fn what_is_at_hand_is_not_fetched() {
     assert!(fetches("000000040000000000000004"));
 }
 
+/// Timeline 1 has ended in the middle of its segment 1/05, and the other site has begun timeline 12.
+#[test]
+fn with_two_sites_each_file_comes_from_the_archive_that_may_have_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let site = Some(serde_json::from_str(r#"{"agents":["b:1"]}"#).unwrap());
+    let conf = of(Config { site, ..conf(dir.path()).config });
+    let write = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).unwrap();
+    for name in ["pg_wal", "own", "other"] {
+        std::fs::create_dir(dir.path().join(name)).unwrap();
+    }
+    let [own, other] = ["own", "other"].map(|it| format!("printf '{it} '; cp {it}/$1 $2"));
+    write("restore-gate.sh", &restore_gate::script(&conf.config, &own, Some(&other), SegmentSize::USUAL));
+    write("timelines", "0000000C.history 1 1/5000098\n");
+    let tried = |name: &str| {
+        write("lacked", "");
+        let command = conf.restore_command().replace("%f", name).replace("%p", "fetched");
+        let ended = std::process::Command::new("sh").args(["-c", &command]).current_dir(dir.path()).output().unwrap();
+        format!("{}{}", String::from_utf8_lossy(&ended.stdout), ended.status.code().unwrap())
+    };
+    let segments = ["000000010000000100000004", "000000010000000100000005", "0000000C0000000100000005"];
+    write("other/000000010000000100000004", "common");
+    write("own/000000010000000100000005", "diverged");
+    SiteState::Standby.set(&conf.config, true).unwrap();
+    assert_eq!(segments.map(tried), ["own other 0", "own 0", "own other 1"], "pg_rewind");
+    write("standby.signal", "");
+    assert_eq!(segments.map(tried), ["other 0", "1", "other own 1"], "a standby site");
+
+    let real = "1\t1/5000098\tno recovery target specified\n";
+    write("pg_wal/0000000C.history", timeline_reservation::MARK);
+    write("other/0000000C.history", timeline_reservation::MARK);
+    write("own/0000000C.history", real);
+    assert_eq!(tried("00000002.history"), "other own 1");
+    assert_eq!(std::fs::read_to_string(dir.path().join("pg_wal/0000000C.history")).unwrap(), real);
+
+    SiteState::Standby.set(&conf.config, false).unwrap();
+    assert_eq!(segments.map(tried), ["own other 0", "1", "own 1"], "a primary site");
+}
+
 #[test]
 fn what_the_archive_lacks_is_not_asked_for_again_at_once() {
     let dir = tempfile::tempdir().unwrap();
@@ -359,7 +420,13 @@ fn members_with_certificates_know_each_other_by_them() {
         of(config)
     };
     let name = pgha_core::types::name::NodeName::try_from("db2").unwrap();
-    let upstream = |certified| Upstream { name: name.clone(), host: "b".to_owned(), port: 1, certified };
+    let upstream = |certified| UpstreamServer {
+        name: name.clone().into(),
+        host: "b".to_owned(),
+        port: 1,
+        certified,
+        foreign: None,
+    };
     let verifies = "sslmode=verify-full sslrootcert=/tls/ca sslcert=/tls/crt sslkey=/tls/key channel_binding=require";
     for source in [ConfigFiles::conninfo, ConfigFiles::copy_source, ConfigFiles::rewind_source] {
         assert!(source(&with(true), &upstream(true)).contains(verifies));

@@ -3,24 +3,45 @@
 use std::io;
 use std::path::PathBuf;
 
-use pgha_core::config::{Secrets, Tls};
-use pgha_core::types::name::NodeName;
+use pgha_core::config::{Secrets, Site, Tls, join_host_port};
+use pgha_core::types::address::Address;
+use pgha_core::types::name::SlotName;
+use pgha_core::types::upstream::Upstream;
+use pgha_core::wire::site;
 use pgha_host::files;
 
 use super::files::{ConfigFiles, UPSTREAM, UPSTREAM_SETTINGS, write_if_changed};
 use super::line::{quote, setting_in};
-use super::member_timeouts::RECEIVER;
+use super::member_timeouts::{RECEIVER, without_timeout};
 use super::{application_name, auto_conf};
 use crate::postgres::client::session;
 
-/// The address of another member's PostgreSQL.
+/// How to reach the PostgreSQL of another member or of the source.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Upstream {
-    pub(crate) name: NodeName,
+pub(crate) struct UpstreamServer {
+    pub(crate) name: Upstream,
     pub(crate) host: String,
     pub(crate) port: u16,
-    /// It has a certificate from the cluster CA.
+    /// It has a certificate from the CA of this cluster or of the other site.
     pub(crate) certified: bool,
+    /// The settings for a server that pgha does not manage.
+    pub(crate) foreign: Option<Box<Site>>,
+}
+
+impl UpstreamServer {
+    pub(crate) fn of_source(address: &Address, site: &Site) -> Self {
+        Self {
+            name: Upstream::Source(address.clone()),
+            host: address.host().to_owned(),
+            port: address.port(),
+            certified: site.is_paired(),
+            foreign: (!site.is_paired()).then(|| Box::new(site.clone())),
+        }
+    }
+
+    pub(crate) fn is_source(&self) -> bool {
+        matches!(self.name, Upstream::Source(_))
+    }
 }
 
 /// The `application_name` and the backup label of a clone. No standby has this name.
@@ -29,19 +50,21 @@ pub(crate) const COPY: &str = "_pgha_copy_";
 /// A standby notices a lost upstream within seconds.
 const STREAM_TCP: &str = "keepalives_idle=2 keepalives_interval=1 keepalives_count=3 tcp_user_timeout=5000";
 
+/// The link between sites may stall for longer, and no commit waits for it.
+const SITE_TCP: &str = "keepalives_idle=5 keepalives_interval=2 keepalives_count=5 tcp_user_timeout=15000";
 /// An interrupted clone starts over, and an interrupted rewind needs a clone, so both outlast a short network outage.
 const TRANSFER_TCP: &str = "keepalives_idle=10 keepalives_interval=5 keepalives_count=4 tcp_user_timeout=30000";
 
 impl ConfigFiles {
     /// Sets from whom to stream.
-    pub(crate) fn write_upstream(&self, upstream: Option<&Upstream>) -> io::Result<()> {
+    pub(crate) fn write_upstream(&self, upstream: Option<&UpstreamServer>) -> io::Result<()> {
         let text = match upstream {
             None => String::from("primary_conninfo = ''\nprimary_slot_name = ''\n"),
             Some(upstream) => format!(
                 "primary_conninfo = {}\nprimary_slot_name = {}\n{}",
                 quote(&self.with_sender_timeout(&self.conninfo(upstream))),
-                quote(self.config.name.slot().as_str()),
-                self.receiver_timeout(),
+                quote(self.slot_on(upstream).as_str()),
+                self.receiver_timeout(&self.conninfo(upstream)),
             ),
         };
         // `ALTER SYSTEM` would override the file.
@@ -67,14 +90,39 @@ impl ConfigFiles {
         let lines = [with_timeout.as_deref().or(conninfo), slot];
         let mut text: String = lines.into_iter().flatten().flat_map(|line| [line, "\n"]).collect();
         // A promotion leaves `primary_conninfo` in place.
-        if with_timeout.is_some() && self.data("standby.signal").exists() {
-            text.push_str(&self.receiver_timeout());
+        if let Some(line) = &with_timeout
+            && self.data("standby.signal").exists()
+        {
+            text.push_str(&self.receiver_timeout(line));
         }
         write_if_changed(&path, &text)
     }
 
+    /// The replication slot that this member uses on `upstream`.
+    fn slot_on(&self, upstream: &UpstreamServer) -> SlotName {
+        match &upstream.foreign {
+            Some(foreign) => foreign.slot.clone(),
+            None if upstream.is_source() => site::slot(),
+            None => self.config.name.slot(),
+        }
+    }
+
+    /// The source that a standby with this `primary_conninfo` and `primary_slot_name` follows, whether or not that responds.
+    /// `None` also if `[site]` has changed since, so that the standby is redirected.
+    pub(crate) fn source_in(&self, conninfo: &str, slot: &str) -> Option<Upstream> {
+        let value = |key: &str| conninfo.split(' ').find_map(|pair| pair.strip_prefix(key));
+        let address = Address::try_from(join_host_port(value("host=")?, value("port=")?.parse().ok()?)).ok()?;
+        let source = UpstreamServer::of_source(&address, self.reloadable.current().settings.site.as_ref()?);
+        let is_current = self.conninfo(&source) == without_timeout(conninfo) && self.slot_on(&source).as_str() == slot;
+        is_current.then_some(source.name)
+    }
+
     /// The `primary_conninfo` that streams from `upstream`, without the sender's timeout.
-    pub(crate) fn conninfo(&self, upstream: &Upstream) -> String {
+    pub(crate) fn conninfo(&self, upstream: &UpstreamServer) -> String {
+        if upstream.is_source() {
+            let name = site::stream_name(&self.config.name);
+            return self.replication(upstream, &format!("application_name={name}"), SITE_TCP);
+        }
         // See [`application_name`]: the name under which it streams is not in the data directory.
         let service = application_name::SERVICE;
         // The slot sync worker needs a database. The walreceiver ignores it.
@@ -83,11 +131,16 @@ impl ConfigFiles {
     }
 
     /// Connection string for `pg_basebackup`. It streams too, and no commit may wait for it.
-    pub(crate) fn copy_source(&self, upstream: &Upstream) -> String {
+    pub(crate) fn copy_source(&self, upstream: &UpstreamServer) -> String {
         self.replication(upstream, &format!("application_name={COPY}"), TRANSFER_TCP)
     }
 
-    fn replication(&self, upstream: &Upstream, named: &str, tcp: &str) -> String {
+    /// Connection string for commands of the replication protocol.
+    pub(crate) fn command_source(&self, upstream: &UpstreamServer) -> String {
+        self.replication(upstream, "application_name=pgha replication=true", SITE_TCP)
+    }
+
+    fn replication(&self, upstream: &UpstreamServer, named: &str, tcp: &str) -> String {
         let timeout = self.config.timing().base_ttl().0.div_ceil(1000);
         format!(
             "user={user} passfile={passfile} host={host} port={port} {named} \
@@ -101,7 +154,7 @@ impl ConfigFiles {
     }
 
     /// Connection string for `pg_rewind`.
-    pub(crate) fn rewind_source(&self, upstream: &Upstream) -> String {
+    pub(crate) fn rewind_source(&self, upstream: &UpstreamServer) -> String {
         format!(
             "user={user} passfile={passfile} host={host} port={port} dbname=postgres connect_timeout=5 \
              target_session_attrs=primary options='{options}' {TRANSFER_TCP}{tls}",
@@ -115,8 +168,13 @@ impl ConfigFiles {
         )
     }
 
-    /// The libpq options that verify the upstream's identity, if both members have certificates.
-    fn verified(&self, upstream: &Upstream) -> String {
+    /// The libpq options that verify the upstream's identity: those of `[site]`, or the members' certificates.
+    fn verified(&self, upstream: &UpstreamServer) -> String {
+        if let Some(foreign) = &upstream.foreign {
+            let escaped = |path: &PathBuf| path.display().to_string().replace('\\', "\\\\").replace('\'', "\\'");
+            let authority = foreign.sslrootcert.as_ref().map(|path| format!(" sslrootcert='{}'", escaped(path)));
+            return format!(" sslmode={}{}", foreign.sslmode.as_str(), authority.unwrap_or_default());
+        }
         let Some(tls) = self.certificates(upstream) else { return String::new() };
         format!(
             " sslmode=verify-full sslrootcert={} sslcert={} sslkey={} channel_binding=require",
@@ -127,7 +185,7 @@ impl ConfigFiles {
     }
 
     /// The certificates for connecting to `upstream`, if both members have some.
-    pub(crate) fn certificates(&self, upstream: &Upstream) -> Option<&Tls> {
+    pub(crate) fn certificates(&self, upstream: &UpstreamServer) -> Option<&Tls> {
         self.config.postgres.tls.as_ref().filter(|_| upstream.certified)
     }
 

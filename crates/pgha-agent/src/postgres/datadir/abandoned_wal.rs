@@ -2,7 +2,7 @@
 //!
 //! If PostgreSQL finds no segment of the new timeline, it reads the parent's segment of the same number to its end, past the fork
 //! point (`XLogFileReadAnyTLI`, xlogrecovery.c). After a failover that segment ends there; after a restore it is complete, in the
-//! archive and perhaps in `pg_wal`.
+//! archive and perhaps in `pg_wal`. The same holds after the other site was promoted; `restore_gate_sites.sh` hides that WAL.
 
 use std::fs::File;
 use std::io;
@@ -33,11 +33,11 @@ pub(crate) fn hide(state_dir: &Path, lineage: &Lineage, size: SegmentSize) -> io
 }
 
 /// Removes the WAL after the fork points from `pg_wal`. The standby must not have replayed any of it.
-pub(crate) fn discard(data_dir: &Path, lineage: &Lineage, size: SegmentSize) -> io::Result<()> {
+pub(crate) fn discard(data_dir: &Path, forks: &[Switch], size: SegmentSize) -> io::Result<()> {
     for entry in std::fs::read_dir(data_dir.join("pg_wal"))? {
         let entry = entry?;
         let Some(segment) = entry.file_name().to_str().and_then(Segment::parse) else { continue };
-        let Some(switch) = lineage.values().find(|switch| switch.parent == segment.timeline) else { continue };
+        let Some(switch) = forks.iter().find(|switch| switch.parent == segment.timeline) else { continue };
         let last = last_segment(switch, size);
         if segment > last {
             files::remove(&entry.path())?;
@@ -74,7 +74,7 @@ mod tests {
             std::fs::write(path(name), vec![1; 16 << 20]).unwrap();
         }
         let fork = Switch { parent: Timeline(1), switched_at: Lsn((3 << 24) + 1000), reason: String::new() };
-        discard(dir.path(), &Lineage::from([(Timeline(3), fork)]), SegmentSize::USUAL).unwrap();
+        discard(dir.path(), &[fork], SegmentSize::USUAL).unwrap();
         let used = |name| std::fs::read(path(name)).ok().map(|it| (it.len(), it.partition_point(|byte| *byte == 1)));
         let whole = Some((16 << 20, 16 << 20));
         assert_eq!(names.map(used), [whole, Some((16 << 20, 1000)), None, whole]);

@@ -12,7 +12,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use pgha_core::observation::Lineage;
-use pgha_core::types::lsn::Timeline;
+use pgha_core::types::lsn::{Lsn, Timeline, TimelineHistory};
 use pgha_host::files;
 
 /// Comments are allowed in history files (`readTimeLineHistory`).
@@ -23,6 +23,10 @@ const MANY: u32 = 100;
 
 fn file(data_dir: &Path, number: u32) -> PathBuf {
     data_dir.join(format!("pg_wal/{number:08X}.history"))
+}
+
+fn timeline_of(path: &Path) -> Option<Timeline> {
+    u32::from_str_radix(path.file_name()?.to_str()?.strip_suffix(".history")?, 16).ok().map(Timeline)
 }
 
 fn is_mark(path: &Path) -> bool {
@@ -82,11 +86,38 @@ pub(crate) fn archive(data_dir: &Path, own: Timeline, next: Timeline) -> io::Res
 pub(crate) fn disown_strays(data_dir: &Path, own: Timeline, lineage: &Lineage) -> io::Result<()> {
     for entry in std::fs::read_dir(data_dir.join("pg_wal"))? {
         let path = entry?.path();
-        let number = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".history"));
-        let timeline = number.and_then(|number| u32::from_str_radix(number, 16).ok()).map(Timeline);
-        if timeline.is_some_and(|it| it > own && !lineage.contains_key(&it)) && !is_mark(&path) {
+        if timeline_of(&path).is_some_and(|it| it > own && !lineage.contains_key(&it)) && !is_mark(&path) {
             tracing::warn!(path = %path.display(), "discarding the history file of a timeline that is not the cluster's");
             files::replace(&path, MARK.as_bytes())?;
+        }
+    }
+    Ok(())
+}
+
+/// The same for timelines that lack the WAL up to `reached` on `own`. A walreceiver fetches the history of a source that has
+/// diverged, and PostgreSQL then fails to start with "requested timeline is not a child of this server's history".
+pub(crate) fn disown_diverged(data_dir: &Path, own: Timeline, reached: Lsn) -> io::Result<()> {
+    for entry in std::fs::read_dir(data_dir.join("pg_wal"))? {
+        let path = entry?.path();
+        if timeline_of(&path) <= Some(own) || is_mark(&path) {
+            continue;
+        }
+        let history = TimelineHistory::parse(&String::from_utf8_lossy(&std::fs::read(&path)?));
+        if history.is_ok_and(|history| history.end_of(own).is_none_or(|end| end < reached)) {
+            tracing::warn!(path = %path.display(), "discarding the history file of a timeline that this data cannot follow");
+            files::replace(&path, MARK.as_bytes())?;
+        }
+    }
+    Ok(())
+}
+
+/// Removes all placeholders above `own`. The other site may have used such an ID, and a walreceiver fetches only the history files
+/// that are missing. It brings back the placeholders that are needed, and so does `restore_command`.
+pub(crate) fn forget_above(data_dir: &Path, own: Timeline) -> io::Result<()> {
+    for entry in std::fs::read_dir(data_dir.join("pg_wal"))? {
+        let path = entry?.path();
+        if timeline_of(&path) > Some(own) && is_mark(&path) {
+            files::remove(&path)?;
         }
     }
     Ok(())
@@ -112,6 +143,18 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_standby_keeps_only_the_timelines_that_it_can_follow() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::create_dir(dir.path().join("pg_wal")).unwrap();
+        for (number, rest) in [(2, ""), (3, "2\t0/50\tfailover\n"), (4, "2\t0/48\trestore\n"), (5, "")] {
+            std::fs::write(file(dir.path(), number), format!("1\t0/10\tfailover\n{rest}")).unwrap();
+        }
+        disown_diverged(dir.path(), Timeline(2), Lsn(0x50)).unwrap();
+        forget_dangling(dir.path(), Timeline(2)).unwrap();
+        assert_eq!([2, 3, 4, 5].map(|number| file(dir.path(), number).exists()), [true, true, false, false]);
+    }
+
+    #[test]
     fn what_a_promotion_did_not_use_is_forgotten() {
         let dir = tempfile::tempdir().unwrap();
         let wal = dir.path().join("pg_wal");
@@ -132,6 +175,9 @@ mod tests {
         take(dir.path(), Timeline(5), Timeline(7)).unwrap();
         std::fs::write(wal.join("00000008.history"), "2\t0/3000000\tno recovery target specified\n").unwrap();
         forget_dangling(dir.path(), Timeline(5)).unwrap();
+        assert_eq!(files(), ["00000003.history", "00000004.history", "00000008.history"]);
+        take(dir.path(), Timeline(4), Timeline(8)).unwrap();
+        forget_above(dir.path(), Timeline(4)).unwrap();
         assert_eq!(files(), ["00000003.history", "00000004.history", "00000008.history"]);
     }
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use pgha_core::config::Config;
 use pgha_core::observation::ControlState;
-use pgha_core::types::lsn::{Lsn, Segment};
+use pgha_core::types::lsn::{Lsn, Segment, Timeline};
 use pgha_host::files;
 use tokio::process::Command;
 
@@ -31,20 +31,26 @@ pub(crate) async fn is_before(config: &Config, fork: Lsn) -> io::Result<bool> {
     if !has_crashed || control.checkpoint >= fork {
         return Ok(false);
     }
-    let links = config.run_dir.join("written-wal");
-    link_written_segments(&postgres.data_dir.join("pg_wal"), &links)?;
-    let dump = |start: Lsn, limit: String| {
-        let mut dump = Command::new(postgres.bin_dir.join("pg_waldump"));
-        dump.arg("--path").arg(&links).env("LC_ALL", "C").current_dir("/");
-        dump.args([format!("--timeline={}", control.timeline), format!("--start={start}"), limit]).arg("--quiet");
-        command::output(dump, TIMEOUT)
-    };
-    if dump(fork, "--limit=1".to_owned()).await?.status.success() {
+    if has_record(config, control.timeline, fork).await? {
         return Ok(false);
     }
-    let output = dump(control.checkpoint, format!("--end={fork}")).await?;
+    let output = dump(config, control.timeline, control.checkpoint, &format!("--end={fork}")).await?;
     let error = String::from_utf8_lossy(&output.stderr);
     Ok(!output.status.success() && END_OF_WAL.iter().any(|words| error.contains(words)))
+}
+
+/// Whether `pg_wal` has a record of this timeline that starts at `from` or right after it.
+pub(crate) async fn has_record(config: &Config, timeline: Timeline, from: Lsn) -> io::Result<bool> {
+    Ok(dump(config, timeline, from, "--limit=1").await?.status.success())
+}
+
+async fn dump(config: &Config, timeline: Timeline, start: Lsn, limit: &str) -> io::Result<std::process::Output> {
+    let links = config.run_dir.join("written-wal");
+    link_written_segments(&config.postgres.data_dir.join("pg_wal"), &links)?;
+    let mut dump = Command::new(config.postgres.bin_dir.join("pg_waldump"));
+    dump.arg("--path").arg(&links).env("LC_ALL", "C").current_dir("/");
+    dump.args([format!("--timeline={timeline}"), format!("--start={start}")]).args([limit, "--quiet"]);
+    command::output(dump, TIMEOUT).await
 }
 
 /// `pg_waldump` reads the segment size from any file of the directory, and fails if that is a preallocated one.

@@ -26,7 +26,7 @@ pub(super) fn render(out: &mut Exposition, context: &Context, published: &Status
         None => (0, 0, 0, None, false),
     };
     let streams = status.replication_state.as_deref() == Some("streaming");
-    let replays = published.running && status.role == MemberRole::Replica && !streams;
+    let replays = published.running && published.is_standby() && !streams;
     let documents = &published.documents;
     let settings = documents.config.as_ref().map(pgha_core::wire::ClusterConfig::settings);
     let failsafe = settings.is_some_and(|settings| settings.failsafe_mode);
@@ -41,6 +41,7 @@ pub(super) fn render(out: &mut Exposition, context: &Context, published: &Status
             unix_time(status.postmaster_start_time.as_deref()),
         ),
         ("patroni_primary", "1 if PostgreSQL runs as a primary.", is(MemberRole::Primary)),
+        ("patroni_standby_leader", "1 if this member leads a standby cluster.", is(MemberRole::StandbyLeader)),
         ("patroni_replica", "1 if PostgreSQL runs as a standby.", is(MemberRole::Replica)),
         ("patroni_sync_standby", "1 if this member is a synchronous standby.", flag(!quorum && status.sync_standby)),
         ("patroni_xlog_location", "WAL position of the primary, in bytes.", location),

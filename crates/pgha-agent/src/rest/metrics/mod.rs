@@ -7,6 +7,7 @@ mod exposition;
 mod host;
 mod member;
 mod replication;
+mod site;
 mod slots;
 mod zookeeper;
 
@@ -19,6 +20,7 @@ pub(super) fn render(context: &Context, published: &StatusSnapshot) -> String {
     let mut out = Exposition::new(&context.config);
     member::render(&mut out, context, published);
     replication::render(&mut out, context, published);
+    site::render(&mut out, published);
     host::render(&mut out, context, published);
     zookeeper::render(&mut out, published);
     slots::render(&mut out, published);

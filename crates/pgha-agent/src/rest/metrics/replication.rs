@@ -1,7 +1,7 @@
 //! The metrics of replication and failover: lag, synchronous standbys, tags and the number of failovers.
 
 use pgha_core::types::time::Millis;
-use pgha_core::wire::{ClusterConfig, MemberRole};
+use pgha_core::wire::ClusterConfig;
 
 use super::exposition::Exposition;
 use crate::context::Context;
@@ -9,7 +9,7 @@ use crate::ha_loop::StatusSnapshot;
 
 pub(super) fn render(out: &mut Exposition, context: &Context, published: &StatusSnapshot) {
     let status = &published.status;
-    let is_standby = published.running && status.role == MemberRole::Replica;
+    let is_standby = published.running && published.is_standby();
     out.gauge(
         "pgha_replay_lag_milliseconds",
         "Age of the oldest WAL that this standby has not replayed; +Inf if that WAL predates the agent's start.",

@@ -7,7 +7,7 @@ use pgha_core::config::join_host_port;
 use pgha_core::diagnostics::reason::{Reason, Severity};
 use pgha_core::types::lsn::{Lsn, Timeline};
 use pgha_core::types::name::NodeName;
-use pgha_core::wire::rest::{ClusterView, DisturbanceView, FindingView, Lag, MemberView, ViewRole};
+use pgha_core::wire::rest::{ClusterView, DisturbanceView, FindingView, Lag, MemberView, SiteStatus, ViewRole};
 use pgha_core::wire::{IsoTime, MemberRole, MemberState, MemberTags};
 use pgha_member::decode::Documents;
 use serde::Serialize;
@@ -33,6 +33,8 @@ pub(super) enum Role {
     Primary,
     /// It holds the leader lock, and is still a standby.
     Promoting,
+    /// It holds the leader lock of a standby cluster.
+    StandbyLeader,
     Sync,
     Quorum,
     Async,
@@ -80,6 +82,7 @@ pub(super) enum Agent {
         disturbances: Vec<DisturbanceView>,
         frozen: bool,
         balancers: BTreeSet<IpAddr>,
+        site: Option<Box<SiteStatus>>,
     },
 }
 
@@ -104,6 +107,7 @@ impl Agent {
             disturbances: status.disturbances.clone(),
             frozen: status.is_frozen(),
             balancers: status.balancers.clone(),
+            site: status.site.clone().map(Box::new),
         }
     }
 
@@ -141,15 +145,18 @@ impl Member {
     pub(super) fn is_serving(&self) -> bool {
         match self.role {
             Role::Primary => self.state == MemberState::Running.as_str(),
-            Role::Sync | Role::Quorum | Role::Async => self.state == "streaming",
+            Role::StandbyLeader | Role::Sync | Role::Quorum | Role::Async => self.state == "streaming",
             Role::Promoting | Role::FormerPrimary | Role::Absent => false,
         }
     }
 
     fn present(view: &MemberView, znode_role: &MemberRole, position: Lsn, agent: Agent) -> Self {
         let role = match view.role {
-            ViewRole::Leader if *znode_role == MemberRole::Replica => Role::Promoting,
+            ViewRole::Leader if matches!(znode_role, MemberRole::Replica | MemberRole::StandbyLeader) => {
+                Role::Promoting
+            }
             ViewRole::Leader => Role::Primary,
+            ViewRole::StandbyLeader => Role::StandbyLeader,
             _ if *znode_role == MemberRole::Primary => Role::FormerPrimary,
             ViewRole::SyncStandby => Role::Sync,
             ViewRole::QuorumStandby => Role::Quorum,

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use pgha_core::types::lsn::{Lsn, Timeline};
 use pgha_core::types::name::{ClusterName, NodeName};
 use pgha_core::types::time::{Instant, Millis};
-use pgha_core::wire::rest::{ScheduledSwitchover, ServerView};
+use pgha_core::wire::rest::{ScheduledSwitchover, ServerView, SiteStatus};
 use pgha_core::wire::{RestoreRecord, SynchronousMode};
 use pgha_member::decode::Documents;
 use serde::Serialize;
@@ -40,6 +40,8 @@ pub(super) struct Overview {
     /// A switchover or failover has been requested for now.
     pub(super) switching: bool,
     pub(super) restoring: bool,
+    /// As the member that serves the page sees it.
+    pub(super) site: Option<SiteStatus>,
     scheduled_switchover: Option<ScheduledSwitchover>,
     pub(super) members: Vec<Member>,
     pub(super) balancers: Vec<Balancer>,
@@ -94,10 +96,12 @@ impl Overview {
             postgres_version: published.status.server_version,
             stale: stale(published, now),
             paused: view.pause,
-            synchronous: (documents.config.as_ref())
-                .is_some_and(|config| config.settings().synchronous_mode != SynchronousMode::Off),
+            synchronous: !view.is_standby_cluster()
+                && (documents.config.as_ref())
+                    .is_some_and(|config| config.settings().synchronous_mode != SynchronousMode::Off),
             switching: !documents.failover.is_empty() && documents.failover.scheduled_at.is_none(),
             restoring: documents.restore.as_ref().is_some_and(is_restoring),
+            site: view.pgha_site,
             scheduled_switchover: view.scheduled_switchover,
             balancers: balancers(
                 &members,

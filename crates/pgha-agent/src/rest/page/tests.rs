@@ -143,6 +143,28 @@ fn the_verdict_follows_a_failover() {
 }
 
 #[test]
+fn a_standby_site_needs_its_source_but_no_primary_or_synchronous_standby() {
+    let in_mode = |mode: &str, change: fn(&mut Cluster)| {
+        verdict_after(|it| {
+            it.published.site = serde_json::from_value(json!({ "mode": mode, "generation": 1 })).unwrap();
+            it.documents().sync.standbys.clear();
+            it.znode("db1").role = MemberRole::StandbyLeader;
+            it.znode("db1").replication_state = Some("streaming".to_owned());
+            change(it);
+        })
+    };
+    assert_eq!(
+        in_mode("standby", |_| ()),
+        "Ok Healthy: db1 is the standby leader; 2 asynchronous standbys are streaming."
+    );
+    assert!(in_mode("standby", |it| it.znode("db1").replication_state = None).starts_with("Critical Not following"));
+    assert!(in_mode("standby", |it| it.disconnect("db1")).starts_with("Critical Standby leader unreachable"));
+    assert!(in_mode("standby", |it| it.documents().leader = None).starts_with("Critical No standby leader"));
+    assert!(in_mode("fenced", |_| ()).starts_with("Critical Site fenced"));
+    assert!(in_mode("primary", |_| ()).starts_with("Busy Promotion in progress"));
+}
+
+#[test]
 fn a_frozen_primary_is_the_verdict_until_it_is_replaced() {
     let with_leader = |leader: Option<&str>| {
         verdict_after(|it| {

@@ -1,6 +1,7 @@
 //! Summarizes the cluster in one line for the top of the status page. The first matching rule wins.
 
-use pgha_core::wire::rest::ServerHealth;
+use pgha_core::wire::Mode;
+use pgha_core::wire::rest::{ServerHealth, SiteStatus};
 use serde::Serialize;
 
 use super::members::{Agent, Level, Member, Role};
@@ -20,7 +21,10 @@ pub(super) fn verdict(overview: &Overview) -> Verdict {
 
 fn judge(overview: &Overview) -> (Level, &'static str, String) {
     let me = &overview.served_by;
-    let leader = overview.members.iter().find(|member| matches!(member.role, Role::Primary | Role::Promoting));
+    let leader = overview
+        .members
+        .iter()
+        .find(|member| matches!(member.role, Role::Primary | Role::Promoting | Role::StandbyLeader));
     // Its agent reports this directly, so it is current even without ZooKeeper.
     let is_frozen = |member: &&Member| member.agent.is_frozen() && leader.is_none_or(|it| it.name == member.name);
     if let Some(Member { name, .. }) = overview.members.iter().find(is_frozen) {
@@ -39,28 +43,32 @@ fn judge(overview: &Overview) -> (Level, &'static str, String) {
     if overview.restoring {
         return (Level::Busy, "Restore in progress", "A restored copy is about to become the primary.".to_owned());
     }
-    let Some(primary) = leader else {
+    if let Some(verdict) = overview.site.as_ref().and_then(|site| judge_site(site, leader, overview.switching)) {
+        return verdict;
+    }
+    let Some(leader) = leader else {
         return match (overview.paused, overview.switching) {
             (_, true) => (Level::Busy, "Switchover in progress", "A standby is about to take over.".to_owned()),
             (true, _) => (Level::Critical, "No primary", "Automatic failover is paused.".to_owned()),
             _ => (Level::Critical, "No primary", "No member holds the leader lock, so writes fail.".to_owned()),
         };
     };
-    let name = &primary.name;
-    if primary.role == Role::Promoting {
+    let name = &leader.name;
+    if leader.role == Role::Promoting {
         return (Level::Busy, "Promotion in progress", format!("{name} holds the leader lock and is being promoted."));
     }
     if overview.switching {
         return (Level::Busy, "Switchover in progress", format!("{name} has been asked to hand over to a standby."));
     }
-    if matches!(primary.agent, Agent::Unreachable { .. }) {
+    if matches!(leader.agent, Agent::Unreachable { .. }) {
         return (Level::Critical, "Primary unreachable", format!("The agent on {name} does not respond to {me}."));
     }
-    if !primary.is_serving() {
-        return (Level::Critical, "Primary not running", format!("PostgreSQL on {name}: {}.", primary.state));
+    if !leader.is_serving() {
+        return (Level::Critical, "Primary not running", format!("PostgreSQL on {name}: {}.", leader.state));
     }
     let (degraded, attention) = (lost_redundancy(overview), needs_attention(overview));
-    let summary = |problems: &[String]| format!("{name} is the primary; {}.", problems.join("; "));
+    let role = if leader.role == Role::StandbyLeader { "standby leader" } else { "primary" };
+    let summary = |problems: &[String]| format!("{name} is the {role}; {}.", problems.join("; "));
     if !degraded.is_empty() {
         return (Level::Warning, "Degraded", summary(&[degraded, attention].concat()));
     }
@@ -78,6 +86,32 @@ fn judge(overview: &Overview) -> (Level, &'static str, String) {
         (all, synchronous) => format!("{all} standbys are streaming, {synchronous} of them synchronously"),
     };
     (Level::Ok, "Healthy", summary(&[standbys]))
+}
+
+/// `None` for a primary site, and for a standby site that follows its source.
+fn judge_site(site: &SiteStatus, leader: Option<&Member>, switching: bool) -> Option<(Level, &'static str, String)> {
+    let (level, title, detail) = match (site.mode, leader) {
+        (Mode::Primary, _) => return None,
+        (Mode::Demoting, _) => (Level::Busy, "Site switchover in progress", "The other site is about to take over."),
+        (Mode::Promoting, _) => (Level::Busy, "Promotion in progress", "This site is becoming the primary site."),
+        (Mode::Fenced, _) => {
+            (Level::Critical, "Site fenced", "It serves no clients until `pgha-install site rejoin` is run.")
+        }
+        (Mode::Standby, _) if switching => return None,
+        (Mode::Standby, None) => (Level::Critical, "No standby leader", "No member follows the source."),
+        (Mode::Standby, Some(leader)) => return judge_standby_leader(leader),
+    };
+    Some((level, title, detail.to_owned()))
+}
+
+fn judge_standby_leader(leader: &Member) -> Option<(Level, &'static str, String)> {
+    let (title, why) = match &leader.agent {
+        Agent::Unreachable { error } => ("Standby leader unreachable", error),
+        _ if leader.is_serving() => return None,
+        Agent::Reachable { reason, .. } => ("Not following the source", reason),
+        Agent::Pending | Agent::Unknown => ("Not following the source", &leader.state),
+    };
+    Some((Level::Critical, title, format!("{}: {why}.", leader.name)))
 }
 
 fn synchronous_standbys(overview: &Overview) -> usize {

@@ -43,7 +43,8 @@ pub(super) fn decide(view: View<'_>, cluster: &Cluster) -> Verdict {
 
 /// The first job of a bootstrap on this member; `None` if its data is a standby's.
 fn begins_with(obs: &Observation) -> Option<JobKind> {
-    let unrecorded = obs.data_dir_history.unrecorded;
+    let is_standby_cluster = matches!(&obs.dcs, Dcs::Seen(cluster) if cluster.mode().is_standby());
+    let unrecorded = obs.data_dir_history.unrecorded || is_standby_cluster;
     match &obs.postgres {
         Postgres::NoData => Some(JobKind::Bootstrap),
         // A primary's data without a cluster: an interrupted bootstrap, or an existing database.
@@ -60,7 +61,9 @@ pub fn makes_cluster(settings: &Settings, memory: &Memory, obs: &Observation) ->
     let Dcs::Seen(cluster) = &obs.dcs else { return false };
     let has_data = match obs.job {
         Some(job) if job.abandoned => false,
-        Some(job) if job.kind == JobKind::Bootstrap => true,
+        Some(job) if job.kind == JobKind::Bootstrap || job.kind == JobKind::Clone && cluster.mode().is_standby() => {
+            true
+        }
         _ => begins_with(obs) == Some(JobKind::Start) && memory.backs_off(JobKind::Start, obs.now).is_none(),
     };
     let is_made = matches!(cluster.initialize, Initialize::Done(_)) || memory.known.is_some();

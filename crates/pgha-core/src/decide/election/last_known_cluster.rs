@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::observation::Cluster;
 use crate::types::name::{Epoch, NodeName, SystemId};
 use crate::wire::Initialize;
+use crate::{observation::Cluster, wire::SiteRecord};
 
 /// Stands for a previous leader whose name is unknown.
 pub(super) const UNKNOWN: &str = "the last leader";
@@ -23,6 +23,9 @@ pub struct KnownCluster {
     pub epoch: Epoch,
     /// The leader of that epoch.
     pub leader: Option<NodeName>,
+    /// Its mode, if it has had another site.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub site: Option<SiteRecord>,
 }
 
 impl KnownCluster {
@@ -33,6 +36,9 @@ impl KnownCluster {
 
     /// Records an initialized cluster, or the leader that has resumed after its znodes were lost.
     pub(in crate::decide) fn learn(known: &mut Option<Self>, cluster: &Cluster) {
+        if let Some(known) = known.as_mut().filter(|known| cluster.site.is_some() && known.site != *cluster.site) {
+            known.site.clone_from(&cluster.site);
+        }
         let (Some(_), leader @ Some(_)) = (cluster.epoch.version, &cluster.epoch.leader) else { return };
         let epoch = cluster.epoch.epoch;
         let Initialize::Done(system_id) = cluster.initialize else {
@@ -52,7 +58,13 @@ impl KnownCluster {
         if !is_known {
             let before = known.take().map(|known| known.members).unwrap_or_default();
             let members = before.iter().filter(belongs).chain(cluster.members.keys()).cloned().collect();
-            *known = Some(Self { system_id: Some(system_id), members, epoch, leader: leader.clone() });
+            *known = Some(Self {
+                system_id: Some(system_id),
+                members,
+                epoch,
+                leader: leader.clone(),
+                site: Option::clone(&cluster.site),
+            });
         }
     }
 }

@@ -137,7 +137,7 @@ impl ElectionMemory {
         let (sync, config) = (&cluster.sync, cluster.settings());
         let is_on_record = sync.leader.as_ref() == Some(&leader.name) && sync.standbys.contains(&settings.me);
         let is_bound = obs.promise.as_ref().is_some_and(|promise| promise.holds(obs.now));
-        config.is_synchronous() && config.early_failover && is_on_record && !sync.unreadable && !is_bound
+        cluster.is_synchronous() && config.early_failover && is_on_record && !sync.unreadable && !is_bound
     }
 
     /// Whether this standby considers the leader failed, although its lease may still be valid.

@@ -71,7 +71,7 @@ pub(super) fn vote<'v>(view: View<'v>, cluster: &Cluster) -> CheckResult<'v> {
 }
 
 fn is_voter(view: &View<'_>, cluster: &Cluster) -> bool {
-    cluster.settings().is_synchronous() && cluster.sync.quorum > 0 && cluster.sync.standbys.contains(view.me())
+    cluster.is_synchronous() && cluster.sync.quorum > 0 && cluster.sync.standbys.contains(view.me())
 }
 
 impl<'a> Race<'a> {
@@ -89,8 +89,7 @@ impl<'a> Race<'a> {
             led_last: cluster.epoch.leader.as_ref() == Some(view.me())
                 && !cluster.restore.as_ref().is_some_and(|it| it.explains_lock(view.me(), cluster.epoch.epoch)),
             patience: vacant_since.is_some_and(|since| view.now().since(since) < view.timing().base_ttl()),
-            synchronous: cluster.settings().is_synchronous()
-                && (cluster.sync.leader.is_some() || cluster.sync.unreadable),
+            synchronous: cluster.is_synchronous() && (cluster.sync.leader.is_some() || cluster.sync.unreadable),
         }
     }
 
@@ -176,6 +175,11 @@ impl<'a> Race<'a> {
     }
 
     fn no_other_candidate<'v>(&self, view: View<'v>) -> CheckResult<'v> {
+        // A standby leader keeps running through its switchover, and would win again.
+        let has_left = self.request.is_some_and(|request| request.leader.as_ref() == Some(view.me()));
+        if has_left && self.patience && self.cluster.mode().is_standby() {
+            return Break(view.verdict(Reason::AwaitingSuccessor, vec![]));
+        }
         let chosen = self.request.and_then(|request| request.member.as_ref());
         let runs = |name: &&NodeName| self.cluster.members.get(*name).is_some_and(|member| member.is_running);
         // A candidate that has released the lock has had its turn.
@@ -189,7 +193,8 @@ impl<'a> Race<'a> {
 
     /// Whether this member lacks no WAL, according to ZooKeeper.
     fn has_all_wal<'v>(&self, mut view: View<'v>) -> CheckResult<'v> {
-        if self.forced {
+        // A standby leader gets what it lacks from the source.
+        if self.forced || self.cluster.mode().is_standby() {
             return Continue(view);
         }
         let Self { cluster, timeline, standby, led_last, synchronous, .. } = *self;
@@ -207,7 +212,10 @@ impl<'a> Race<'a> {
         let newest = cluster.history.timeline();
         let begun_by_other = cluster.history.begun_by.get(&newest).is_some_and(|beginner| beginner != view.me());
         let overruled = synchronous && led_last && leads_record && begun_by_other && !self.patience;
-        if timeline < newest && !overruled {
+        // Likewise, an operator can promote a site before it has reached its source's newest timeline.
+        let is_of_source =
+            cluster.site.is_some() && !cluster.history.is_guess() && !cluster.history.begun_by.contains_key(&newest);
+        if timeline < newest && !overruled && (self.patience || !is_of_source) {
             // A standby that was restarted shows the timeline of its last restartpoint, not the one it has replayed.
             let actions = view.checkpoint(newest).into_iter().collect();
             return Break(view.verdict(Reason::StaleTimeline, actions).within(Millis(500)));

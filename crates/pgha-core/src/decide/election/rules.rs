@@ -7,12 +7,12 @@ use super::race::{race, vote};
 use super::readiness::standby;
 use super::votes::OTHERS_TURN;
 use super::{bootstrap, lost_znodes};
-use crate::decide::memory::PendingOperation;
 use crate::decide::view::{Verdict, View};
 use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, Postgres};
 use crate::types::time::Millis;
 use crate::wire::Initialize;
+use crate::{decide::memory::PendingOperation, wire::Mode};
 
 pub(in crate::decide) fn decide(view: View<'_>, cluster: &Cluster) -> Verdict {
     if view.obs.may_accept_writes() {
@@ -36,13 +36,12 @@ fn retake(view: View<'_>, cluster: &Cluster) -> Verdict {
 }
 
 fn made(view: View<'_>, cluster: &Cluster) -> Verdict {
-    let settings = cluster.settings();
     let asked_for = cluster.request(view.obs.wall_clock).and_then(|(request, _)| request.member.as_ref());
     // Even in a pause, the leader from before a ZooKeeper outage may resume, because that changes nothing.
     let led_last = cluster.epoch.leader.as_ref() == Some(view.me());
     // A member that was stopped for a requested operation may start again.
     let ordered = view.memory.order == Some(PendingOperation::Run) && matches!(view.obs.postgres, Postgres::Stopped(_));
-    if settings.pause && !led_last && asked_for != Some(view.me()) && !ordered {
+    if cluster.is_election_paused() && !led_last && asked_for != Some(view.me()) && !ordered {
         let voted = if asked_for.is_some() { vote(view, cluster) } else { Continue(view) };
         return match voted {
             Continue(view) => view.verdict(Reason::Paused, vec![]),
@@ -51,6 +50,10 @@ fn made(view: View<'_>, cluster: &Cluster) -> Verdict {
     }
     if let Some(left) = successors_turn(&view, cluster) {
         return view.verdict(Reason::AwaitingSuccessor, vec![]).within(left);
+    }
+    if needs_source(&view, cluster) {
+        let acquire = acquire_lock(&view, cluster, false);
+        return view.verdict(Reason::TakingStandbyLead, vec![acquire]);
     }
     match standby(view) {
         Continue((view, running, standby)) => race(view, cluster, running, standby),
@@ -66,4 +69,15 @@ fn successors_turn(view: &View<'_>, cluster: &Cluster) -> Option<Millis> {
     let left = (view.memory.candidate.vacant_since? + OTHERS_TURN).since(view.now());
     let others_run = || cluster.members.iter().any(|(name, member)| name != view.me() && member.is_running);
     (gave_back && at_rest && left > Millis(0) && others_run()).then_some(left)
+}
+
+/// Whether no member of a standby cluster can run without the source, which only a standby leader connects to.
+fn needs_source(view: &View<'_>, cluster: &Cluster) -> bool {
+    let ttl = view.timing().ttl;
+    cluster.mode() == Mode::Standby
+        && !view.settings.nofailover
+        && view.obs.postgres.standby().is_none()
+        && view.memory.candidate.vacant_since.is_some_and(|since| view.now().since(since) >= ttl + ttl)
+        && view.obs.promise.as_ref().is_none_or(|promise| !promise.holds(view.now()))
+        && cluster.members.values().all(|member| !(member.is_running && member.can_lead))
 }

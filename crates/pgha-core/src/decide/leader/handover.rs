@@ -115,7 +115,7 @@ fn failing_disk<'a>(view: View<'a>, cluster: &Cluster) -> ControlFlow<Verdict, V
 }
 
 /// The version of `failover`, if its request is due and concerns this leader.
-pub(super) fn due_request(view: &View<'_>, cluster: &Cluster) -> Option<i32> {
+pub(in crate::decide) fn due_request(view: &View<'_>, cluster: &Cluster) -> Option<i32> {
     let (request, seen) = cluster.request(view.obs.wall_clock)?;
     let for_me = request.leader.as_ref().is_none_or(|leader| leader == view.me());
     (for_me && request.member.as_ref() != Some(view.me())).then_some(seen)

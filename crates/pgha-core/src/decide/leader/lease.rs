@@ -19,9 +19,10 @@ pub(in crate::decide) fn renewal(view: &View<'_>) -> Vec<Action> {
             let known = cluster.members.keys().map(NodeName::slot).chain(cluster.status.retain_slots.iter().cloned());
             // A slot stays listed until it is dropped, so that the next leader knows that it was a member's.
             let exists = |slot: &SlotName| match &view.obs.postgres {
-                Postgres::Running(running) => {
-                    matches!(&running.role, Role::Primary(it) if it.slots.physical.contains_key(slot))
-                }
+                Postgres::Running(running) => match &running.role {
+                    Role::Primary(it) => it.slots.physical.contains_key(slot),
+                    Role::Standby(it) => cluster.mode().is_standby() && it.slots.physical.contains_key(slot),
+                },
                 _ => true,
             };
             // The standbys drop their slots by this list too, and by their own clocks.
@@ -44,7 +45,10 @@ pub(in crate::decide) fn next_wakeup(view: &View<'_>) -> Millis {
 
 /// Time until the next renewal is due.
 fn until_renewal(view: &View<'_>) -> Millis {
-    view.obs.lease.map_or(Millis(0), |lease| (lease.sent + view.timing().heartbeat).since(view.now()))
+    // A standby leader's renewals keep its lock, and give it no lease.
+    let is_standby = matches!(&view.obs.dcs, Dcs::Seen(cluster) if cluster.mode().is_standby());
+    let last = if is_standby { view.memory.leading.renewal_ordered } else { view.obs.lease.map(|lease| lease.sent) };
+    last.map_or(Millis(0), |last| (last + view.timing().heartbeat).since(view.now()))
 }
 
 /// Releases the leader lock. A Postgres that might accept writes is killed first.

@@ -1,6 +1,7 @@
 //! Rules for the member that holds the leader lock. `rules` chooses among the others by the state of PostgreSQL.
 
 mod catch_up;
+mod demotion;
 pub(super) mod failsafe_members;
 mod handover;
 mod housekeeping;
@@ -13,7 +14,7 @@ mod succession;
 mod succession_memory;
 mod switchover_readiness;
 
-pub(super) use handover::overdue;
+pub(super) use handover::{due_request, overdue};
 pub(super) use lease::{arming, leaving, next_wakeup, renewal};
 pub(super) use rules::{decide, stale_lock};
 pub(super) use serving::before_shutdown;

@@ -5,9 +5,13 @@ use std::ops::ControlFlow::{Break, Continue};
 use super::handover::{due_request, failing_host, recovery_is_overdue, start_is_overdue};
 use super::lease::{arming, leave, next_wakeup, renewal};
 use super::{serving, start, succession};
-use crate::decide::action::{Action, Write};
 use crate::decide::drain;
 use crate::decide::view::{Verdict, View};
+use crate::decide::{
+    action::{Action, Write},
+    site,
+    view::SETTLING,
+};
 use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, JobKind, Postgres, Refusal, Role};
 use crate::wire::Initialize;
@@ -89,6 +93,9 @@ fn holding(mut view: View<'_>, cluster: &Cluster, version: i32) -> Verdict {
         // The renewal that precedes these actions decides.
         return view.verdict(Reason::AwaitingRenewal, vec![]);
     };
+    if !view.obs.may_accept_writes() && site::record::is_unchecked(&view) {
+        return view.verdict(Reason::CheckingOtherSite, vec![]).within(SETTLING);
+    }
     let give_up = |view: View<'_>, why: &str| {
         let reason = Reason::CannotLead { why: why.to_owned() };
         leave(view, version, reason)

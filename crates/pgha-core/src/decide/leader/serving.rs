@@ -3,15 +3,18 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow::{self, Break, Continue};
 
-use super::catch_up::CatchUp;
 use super::handover::{failing_host, fit_members, requested};
 use super::housekeeping::housekeeping;
 use super::lease::{next_wakeup, renewal};
 use super::switchover_readiness::{self, Readiness};
-use crate::decide::action::{Action, Write};
+use super::{catch_up::CatchUp, demotion};
 use crate::decide::drain;
 use crate::decide::memory::Backoff;
 use crate::decide::view::{SETTLING, Verdict, View};
+use crate::decide::{
+    action::{Action, Write},
+    site,
+};
 use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, Dcs, JobKind, Postgres, Primary, Role, Running};
 use crate::types::lsn::Timeline;
@@ -49,6 +52,12 @@ pub(super) fn serving(
         }
         let record = Action::Write(Write::RecordCluster { version, system_id: running.system_id });
         return view.verdict(Reason::RecordingCluster, vec![record]);
+    }
+    if let Some(record) = site::record::outdated(&view, cluster) {
+        return view.verdict(Reason::RecordingSite, vec![Action::Write(Write::WriteSite { record })]);
+    }
+    if let Some(verdict) = demotion::requested(&mut view, cluster, running.timeline, primary) {
+        return verdict;
     }
     if let Some(verdict) = drain::requested_restart(&mut view, true) {
         return verdict;

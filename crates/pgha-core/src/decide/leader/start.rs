@@ -2,9 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use super::handover::{due_request, has_failover_candidate, start_is_overdue};
 use super::lease::{arming, killing_and_leaving, leaving};
 use super::succession;
+use super::{
+    demotion,
+    handover::{due_request, has_failover_candidate, start_is_overdue},
+};
 use crate::decide::action::{Action, Drain, StartAs, Write};
 use crate::decide::slots;
 use crate::decide::view::{SETTLING, Verdict, View};
@@ -26,6 +29,9 @@ pub(super) fn stopped(mut view: View<'_>, cluster: &Cluster, version: i32, contr
     let not_after = lease.fence_at(view.timing());
     let start = Action::Start(StartAs::Primary { epoch: lease.epoch, not_after });
     let start = || arming(&view).into_iter().chain([start.clone()]);
+    if served && let Some(verdict) = demotion::after_stop(&view, cluster, version, control, start()) {
+        return verdict;
+    }
     if let Some(failover) = due_request(&view, cluster).filter(|_| served) {
         if cluster.settings().is_synchronous() || control.state == ControlState::ShutDown {
             return view.verdict(Reason::HandedOver, release);
@@ -131,7 +137,7 @@ pub(super) fn promote(
     }
     actions.push(Action::SetSyncNames(StandbyNames::without_standbys(settings).render()));
     let taken = view.memory.reserved.max(view.obs.archived_timeline);
-    let timeline = cluster.history.next_timeline(timeline.max(taken.unwrap_or(timeline)));
+    let timeline = cluster.next_timeline(timeline.max(taken.unwrap_or(timeline)));
     actions.push(Action::Write(Write::ReserveTimeline { version, timeline }));
     actions.push(Action::Promote { epoch: lease.epoch, not_after: lease.fence_at(view.timing()), timeline });
     // Last, because the promotion does not depend on it. The standbys connect at once, and one that finds no slot

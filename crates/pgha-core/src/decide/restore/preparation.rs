@@ -26,6 +26,9 @@ pub(in crate::decide) fn next_step(view: &View<'_>, cluster: &Cluster) -> Option
 /// Why the restore must be canceled.
 pub(super) fn obstacle(view: &View<'_>, cluster: &Cluster, restore: Pending<'_>) -> Option<String> {
     let (record, member) = (restore.record, &restore.record.member);
+    if cluster.mode().is_standby() {
+        return Some("this is not the primary site".to_owned());
+    }
     if matches!(record.phase, RestorePhase::HandingOver | RestorePhase::Installing) {
         let leader = cluster.leader.as_ref().filter(|_| Some(cluster.epoch.epoch) >= record.epoch);
         let installs = record.phase == RestorePhase::Installing && record.epoch == Some(cluster.epoch.epoch);
@@ -55,7 +58,7 @@ fn promote_copy(view: &View<'_>, cluster: &Cluster, restore: Pending<'_>) -> Opt
     }
     let Some(timeline) = restore.timeline else {
         let taken = view.memory.reserved.max(view.obs.archived_timeline).max(restore.record.timeline);
-        return Some(restore.reserve(cluster.history.next_timeline(taken.unwrap_or(cluster.history.timeline()))));
+        return Some(restore.reserve(cluster.next_timeline(taken.unwrap_or(cluster.history.timeline()))));
     };
     if restore.record.phase != RestorePhase::Promoting {
         return None;

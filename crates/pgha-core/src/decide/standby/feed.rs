@@ -3,9 +3,10 @@
 use std::borrow::Cow;
 
 use crate::{
-    decide::{topology, view::View},
+    decide::{site::source, topology, view::View},
     observation::{Cluster, Member},
     types::{name::NodeName, upstream::Upstream},
+    wire::Mode,
 };
 
 /// What the rules of a standby know of the servers above it.
@@ -28,8 +29,40 @@ impl<'a> Feed<'a> {
     pub(super) fn of(view: &View<'_>, cluster: &'a Cluster, leader: &'a NodeName) -> Self {
         let (head, state) = (Upstream::from(leader.clone()), cluster.members.get(leader));
         let upstream = upstream(view, cluster, leader).map(Upstream::from);
+        if cluster.mode().is_standby() {
+            let runs = state.is_some_and(|member| member.is_running && !member.is_primary);
+            return Self { leader, head, runs, upstream, primary: None, state: None }.with_source(view, cluster);
+        }
         let runs = state.is_some_and(|member| member.is_primary && member.is_running);
         Self { leader, primary: runs.then(|| head.clone()), head, runs, upstream, state: state.map(Cow::Borrowed) }
+    }
+
+    /// In a standby cluster the primary is the source's. The standby leader rewinds first, so that a source which is lost meanwhile
+    /// leaves the other members whole.
+    fn with_source(mut self, view: &View<'_>, cluster: &Cluster) -> Self {
+        let standby = view.obs.postgres.standby();
+        let mut accepted = source::accepted(view, cluster);
+        if self.leader == view.me() {
+            // The source's PostgreSQL may serve although its agents do not respond.
+            let current = standby
+                .and_then(|it| it.upstream.clone())
+                .filter(|it| matches!(it, Upstream::Source(_)) && cluster.mode() == Mode::Standby);
+            self.upstream = accepted.map(|it| Upstream::Source(it.address.clone())).or(current);
+            (self.head, self.runs) = (self.upstream.clone().unwrap_or(self.head), accepted.is_some());
+        } else {
+            let leader = cluster.members.get(self.leader).filter(|it| it.follows_source);
+            accepted = accepted.filter(|it| leader.is_some_and(|leader| leader.timeline == Some(it.timeline)));
+        }
+        if let Some(source) = accepted {
+            let state = Member {
+                is_running: true,
+                timeline: Some(source.timeline),
+                checkpoint_pending: source.checkpoint_pending,
+                ..Member::default()
+            };
+            (self.primary, self.state) = (Some(Upstream::Source(source.address.clone())), Some(Cow::Owned(state)));
+        }
+        self
     }
 }
 

@@ -102,11 +102,17 @@ pub(super) fn following(
     let settings = cluster.settings();
     // A pause keeps the old data directory, unless an operator requested the clone.
     let ordered = view.memory.order.take().is_some();
-    let drops_old_data = view.obs.data_dir_history.old_data_kept && (ordered || !settings.pause);
-    let missing = slot_copies::to_copy(&mut view, cluster, leader, standby);
-    if !missing.is_empty() {
-        let reason = Reason::CopyingSlots { leader: feed.head.clone() };
-        return view.verdict(reason, vec![Action::CopySlots(feed.head.clone(), missing)]);
+    let drops_old_data = view.obs.data_dir_history.old_data_kept
+        && (standby.streaming || leader != view.me())
+        && (ordered || !settings.pause);
+    if let Some(primary) = if cluster.mode().is_standby() { feed.primary.as_ref() } else { Some(&feed.head) } {
+        let missing = slot_copies::to_copy(&mut view, cluster, leader, standby);
+        if !missing.is_empty() {
+            return view.verdict(
+                Reason::CopyingSlots { leader: primary.clone() },
+                vec![Action::CopySlots(primary.clone(), missing)],
+            );
+        }
     }
     let mut actions = slots::of_standby(&mut view, cluster, leader, standby);
     if standby.checkpoint_pending {

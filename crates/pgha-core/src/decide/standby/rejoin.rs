@@ -101,7 +101,12 @@ pub(super) fn reclone(view: View<'_>, cluster: &Cluster, feed: &Feed<'_>) -> Ver
     let recorded = cluster.sync.standbys.contains(view.me()) || cluster.sync.unreadable;
     let never = view.settings.nostream || cluster.members.get(view.me()).is_some_and(|it| it.nosync);
     let confirms = cluster.settings().is_synchronous() && !never;
-    let source = if failed || recorded || confirms || view.memory.following.attempted == RejoinStep::Clone {
+    let source = if failed
+        || feed.leader == view.me()
+        || recorded
+        || confirms
+        || view.memory.following.attempted == RejoinStep::Clone
+    {
         feed.head.clone()
     } else {
         topology::copy_source(cluster, feed.leader, view.me()).into()
@@ -119,6 +124,9 @@ pub(super) enum LeaderReachability {
 
 pub(super) fn leader_reachability(view: &View<'_>, feed: &Feed<'_>) -> LeaderReachability {
     let leader = feed.leader;
+    if leader == view.me() {
+        return if feed.primary.is_some() { LeaderReachability::Yes } else { LeaderReachability::No };
+    }
     let lately = view.obs.peers.as_ref().filter(|peers| view.now().since(peers.asked) < view.timing().base_ttl());
     match lately.filter(|peers| peers.covers(leader)) {
         None => LeaderReachability::Unknown(Action::AskPeers([leader.clone()].into())),

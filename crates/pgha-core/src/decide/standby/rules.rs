@@ -6,11 +6,11 @@ use super::rejoin::{MAX_RECOVERY_FAILURES, diverged, reclone, rejoin};
 use super::stalled_replication::{StalledStandby, stalled_replication, unresponsive};
 use super::upstream::{is_unsure_of_upstream, redirected};
 use super::{feed::Feed, following::following};
-use crate::decide::drain;
 use crate::decide::logins;
 use crate::decide::rejoin_method::RejoinStep;
 use crate::decide::view::{SOON, Verdict, View};
 use crate::decide::{action::Action, rejoin_method};
+use crate::decide::{action::StartAs, drain, memory::Backoff};
 use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, JobKind, Postgres, Role};
 use crate::types::name::NodeName;
@@ -29,7 +29,7 @@ pub(in crate::decide) fn decide(view: View<'_>, cluster: &Cluster, leader: &Node
         view.memory.following.escalate_to(RejoinStep::Start);
         view.memory.following.recovery_failures = ends;
     }
-    if !matches!(cluster.initialize, Initialize::Done(_)) {
+    if !matches!(cluster.initialize, Initialize::Done(_)) && leader != view.me() {
         return view.verdict(Reason::WaitingForCluster, vec![]);
     }
     if cluster.settings().pause {
@@ -98,7 +98,19 @@ pub(in crate::decide) fn decide(view: View<'_>, cluster: &Cluster, leader: &Node
         (Postgres::Refusing { refusal, .. }, _) => drain::requested_restart(&mut view, false)
             .unwrap_or_else(|| view.verdict(Reason::PostgresRefuses { refusal: refusal.clone() }, vec![])),
         (Postgres::Stopped(control), Some(source)) => rejoin(view, cluster, &feed, source, control),
+        (Postgres::Stopped(_), None) if cluster.mode().is_standby() && !obs.data_dir_history.rewind_unfinished => {
+            start_unjudged(view)
+        }
         (Postgres::NoData | Postgres::Unusable(_), _) if feed.runs => reclone(view, cluster, &feed),
         _ => view.verdict(Reason::WaitingForLeader { leader: feed.head.clone() }, vec![]).within(SOON),
     }
+}
+
+/// A standby cluster serves reads without its source. The data may have diverged, so it gets its upstream only after the start.
+fn start_unjudged(view: View<'_>) -> Verdict {
+    if let Some(reason) = view.backing_off(JobKind::Start).map(Backoff::reason) {
+        return view.verdict(reason, vec![]);
+    }
+    view.memory.following.followed = None;
+    view.verdict(Reason::Starting, vec![Action::Start(StartAs::Standby(None))])
 }

@@ -4,9 +4,12 @@ use super::{
     feed::Feed,
     rejoin::{LeaderReachability, leader_reachability},
 };
-use crate::decide::action::{Action, Drain};
 use crate::decide::stall::Stall;
 use crate::decide::view::{SOON, Verdict, View};
+use crate::decide::{
+    action::{Action, Drain},
+    rejoin_method::RejoinStep,
+};
 use crate::diagnostics::failure::{Class, Failure};
 use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, Failing, Observation};
@@ -77,7 +80,11 @@ fn give_up(view: View<'_>, feed: &Feed<'_>, waiting: Reason, reason: Reason) -> 
         LeaderReachability::No => view.verdict(waiting, vec![]),
         LeaderReachability::Yes => {
             view.memory.following.stall = None;
-            if is_declined(view.obs) || !view.can_start() {
+            // A source that pgha does not manage may have been reverted to a snapshot, on the same timeline.
+            let may_have_only_copy = feed.leader == view.me()
+                && !view.settings.paired
+                && view.memory.following.attempted >= RejoinStep::Restart;
+            if is_declined(view.obs) || !view.can_start() || may_have_only_copy {
                 return view.verdict(waiting, vec![]);
             }
             view.memory.following.escalate_to(view.memory.following.attempted.next());

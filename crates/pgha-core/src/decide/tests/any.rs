@@ -1,6 +1,7 @@
 //! Property tests that hold for every observation.
 
 use super::*;
+use crate::wire::{Generation, Mode, Parity, SiteRecord};
 
 // What must hold whatever is observed.
 
@@ -66,8 +67,11 @@ prop_compose! {
         members in proptest::collection::btree_map(
             any_name(), (any::<bool>(), any::<bool>(), 1..4_u32, any::<bool>(), any::<bool>()), 0..4),
         switches in 0..3_u32,
+        mode in proptest::option::weighted(0.3, proptest::sample::select(
+            &[Mode::Primary, Mode::Demoting, Mode::Standby, Mode::Promoting, Mode::Fenced][..])),
     ) -> Cluster {
-        Cluster { site: Document::default(),
+        Cluster {
+            site: mode.map(|mode| Document::new(Some(SiteRecord::new(mode, Generation(1), Parity::Odd)), 0)).unwrap_or_default(),
             epoch: Document {
                 version,
                 ..Document::new(EpochRecord { epoch: Epoch(3), leader: epoch_leader, released }, 0)
@@ -87,6 +91,7 @@ prop_compose! {
             status: Document::new(Status { optime: Lsn(1000), ..Status::default() }, 7),
             history: Arc::new(History {
                 guessed: false,
+                of_source: false,
                 newest: None,
                 reserved: None,
                 switches: TimelineHistory((1..=switches).map(|parent| Switch {
@@ -171,6 +176,7 @@ prop_compose! {
             settings: Vec::new(),
             places: None,
             ensemble: Ensemble::default(),
+            other_site: None,
         }
     }
 }
@@ -253,6 +259,7 @@ proptest! {
             match action {
                 Action::Promote { epoch, not_after, .. } | Action::Start(StartAs::Primary { epoch, not_after }) => {
                     let lease = lease.expect("a lease");
+                    prop_assert!(!matches!(&obs.dcs, Dcs::Seen(it) if it.mode().is_standby()), "{action:?} in a standby cluster");
                     let again = matches!(obs.dcs, Dcs::Silent { .. }) && obs.data_dir_history.last_leader_epoch == Some(lease.epoch);
                     prop_assert!((mine || again) && *epoch == lease.epoch, "{action:?} without leading");
                     prop_assert_eq!(*not_after, lease.fence_at(&settings.timing));

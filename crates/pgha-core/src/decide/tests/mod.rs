@@ -14,6 +14,7 @@ mod logins;
 mod pause;
 mod preference;
 mod restore;
+mod sites;
 mod slots;
 mod standby;
 mod switchover_readiness;
@@ -87,6 +88,7 @@ fn settings() -> Settings {
         torn_tail_bytes: 16,
         handover_lag_bytes: Settings::default_handover_lag_bytes(),
         drain_timeout: None,
+        paired: false,
     }
 }
 
@@ -248,6 +250,7 @@ fn observe(cluster: Cluster, postgres: Postgres) -> Observation {
         last_death: None,
         failing: None,
         ensemble: Ensemble::default(),
+        other_site: None,
     }
 }
 

@@ -18,7 +18,7 @@ pub struct Sample<P> {
     pub reach: Reach,
     /// The holder of the leader lock, if ZooKeeper shows one.
     pub leader: Option<NodeName>,
-    /// The leader has announced that its PostgreSQL is not running as a primary.
+    /// The leader has announced that its PostgreSQL is not running as a primary or standby leader.
     pub primary_down: bool,
     /// The latest renewal that the member has seen.
     pub renewal: Option<LastRenewal>,

@@ -199,7 +199,7 @@ findings! {
     VirtualIpDegraded { balancer: String, why: String } = "virtual_ip_degraded", "{balancer} cannot serve the virtual IP: {why}", "check pgha-keepalived, HAProxy, PgBouncer and the network on that host; `pgha-install` starts its services";
     /// Clients.
     PoolerUnreachable { balancer: NodeName, address: String, why: String } = "pooler_unreachable", "the pooler on {balancer} does not answer at {address}: {why}; its clients may get errors in a switchover or restart", "check pgha-pgbouncer@write, pgha-pgbouncer@read and HAProxy on that host, and that members can reach these ports; `pgha-install` repairs their configuration";
-    PoolerLoginsFail { balancer: NodeName, address: String, why: String } = "pooler_logins_fail", "clients cannot log in to the pooler on {balancer} at {address}: {why}", "read the journal of pgha-pgbouncer@write and pgha-pgbouncer@read on that host; `pgha-install install` repairs the role, privileges and function for its password lookups";
+    PoolerLoginsFail { balancer: NodeName, address: String, why: String } = "pooler_logins_fail", "clients cannot log in to the pooler on {balancer} at {address}: {why}", "read the journal of pgha-pgbouncer@write and pgha-pgbouncer@read on that host; `pgha-install INVENTORY` repairs the role, privileges and function for its password lookups";
     PoolerStarved { balancer: NodeName, address: String, role: String, database: String } = "pooler_starved", "role {role} gets no connection to database {database} from the pooler on {balancer} at {address}", "if other roles use all connections, raise pooler.busy_roles or the pool sizes in the inventory; otherwise look for refused logins in the server log";
     /// Configuration.
     ConfigurationWaits { keys: String } = "configuration_waits", "changes of {keys} in agent.toml need a restart of the agent", "run `systemctl restart pgha-agent`; PostgreSQL keeps running";
@@ -209,6 +209,10 @@ findings! {
     CommitsInOneZone { zone: ZoneName } = "commits_in_one_zone", "commits wait for no standby outside the primary's zone, {zone}: the loss of that zone could lose commits, and would need a manual failover", "check with `pghactl list` and `pghactl why` that a standby in another zone streams from the primary, does not lag, can be promoted and is not tagged nosync";
     /// Replication.
     ConfirmsNothing { member: NodeName } = "confirms_nothing", "commits are waiting for {member}, which is connected but does not confirm WAL", "check that member's disk and network; with synchronous_commit = remote_apply, check whether its replay is paused (`SELECT pg_wal_replay_resume()`)";
+    /// Second site.
+    OtherSiteUnreachable = "other_site_unreachable", "no agent of the other site responds: this primary would not learn of a promotion there", "`pghactl why` shows the error; check the other site, and that this host can reach its agents";
+    /// Second site.
+    OtherSiteNotStreaming = "other_site_not_streaming", "the other site does not stream from this primary: it falls behind, and its slot retains WAL", "run `pghactl why` at the other site; no action is needed while it takes its first base backup";
 
     /// ZooKeeper, as this host sees it.
     ZooKeeperReduced { serving: usize, servers: usize, missing: String, spare: usize } = "zookeeper_reduced", "{serving} of {servers} ZooKeeper servers are available to this host (unavailable: {missing}); it tolerates {spare} more failures", "check that pgha-zookeeper runs there, and that this host can reach it";

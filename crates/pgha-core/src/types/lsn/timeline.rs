@@ -75,6 +75,16 @@ impl TimelineHistory {
         }
     }
 
+    /// The last timeline that `own`, which has this history, shares with `theirs`, and where they diverge; `None` if they do not.
+    pub fn fork_point(&self, own: Timeline, other: &Self, theirs: Timeline) -> Option<(Timeline, Lsn)> {
+        const OPEN: Lsn = Lsn(u64::MAX);
+        let end =
+            |history: &Self, newest, timeline| if timeline == newest { Some(OPEN) } else { history.end_of(timeline) };
+        let mut newest_first = [own].into_iter().chain(self.0.iter().rev().map(|switch| switch.parent));
+        let shared = newest_first.find_map(|it| Some((it, end(self, own, it)?.min(end(other, theirs, it)?))));
+        Some(shared.unwrap_or((Timeline(1), Lsn::INVALID))).filter(|(_, at)| *at != OPEN)
+    }
+
     /// The entries from the end of `timeline` onward.
     fn from(&self, timeline: Timeline) -> Option<&[Switch]> {
         let index = self.0.iter().position(|switch| switch.parent == timeline)?;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value};
 
+use super::site::SiteStatus;
 use crate::types::lsn::{Lsn, Timeline};
 use crate::types::name::{ClusterName, NodeName};
 use crate::wire::cluster_config::{ClusterSettings, SynchronousMode};
@@ -36,6 +37,9 @@ pub struct ClusterView {
     /// The last switchover at a set time, where the leader refused it then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pgha_refused_switchover: Option<RefusedSwitchover>,
+    /// The role of the site and the lag of the responding member, if there is another site or a source.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pgha_site: Option<SiteStatus>,
     /// Keys that pgha does not know.
     #[serde(flatten)]
     pub other: Map<String, Value>,
@@ -136,6 +140,8 @@ pub struct ScheduledSwitchover {
 pub enum ViewRole {
     /// It takes writes.
     Leader,
+    /// It leads a standby cluster, and follows the source.
+    StandbyLeader,
     /// Commits wait for it.
     SyncStandby,
     /// Commits wait for some, and it is one of them.
@@ -151,6 +157,7 @@ impl ViewRole {
     pub fn as_str(&self) -> &str {
         match self {
             Self::Leader => "leader",
+            Self::StandbyLeader => "standby_leader",
             Self::SyncStandby => "sync_standby",
             Self::QuorumStandby => "quorum_standby",
             Self::Replica => "replica",
@@ -158,9 +165,9 @@ impl ViewRole {
         }
     }
 
-    /// Whether it leads.
+    /// Whether it holds the leader lock.
     pub fn is_leader(&self) -> bool {
-        matches!(self, Self::Leader)
+        matches!(self, Self::Leader | Self::StandbyLeader)
     }
 }
 
@@ -168,6 +175,7 @@ impl From<String> for ViewRole {
     fn from(word: String) -> Self {
         match word.as_str() {
             "leader" => Self::Leader,
+            "standby_leader" => Self::StandbyLeader,
             "sync_standby" => Self::SyncStandby,
             "quorum_standby" => Self::QuorumStandby,
             "replica" => Self::Replica,
@@ -267,6 +275,8 @@ pub struct ClusterDocs<'a> {
     pub refusal: Option<&'a Refusal>,
     /// The cluster's settings.
     pub settings: &'a ClusterSettings,
+    /// The role of the site.
+    pub site: Option<&'a SiteStatus>,
 }
 
 impl ClusterView {
@@ -289,8 +299,14 @@ impl ClusterView {
             pgha_refused_switchover: docs.refusal.and_then(|refusal| {
                 Some(RefusedSwitchover { at: refusal.scheduled_at.clone()?, why: refusal.why.clone() })
             }),
+            pgha_site: docs.site.cloned(),
             other: Map::new(),
         }
+    }
+
+    /// Whether its leader is a standby leader, or would be.
+    pub fn is_standby_cluster(&self) -> bool {
+        self.pgha_site.as_ref().is_some_and(|site| site.mode.is_standby())
     }
 
     /// The member that leads.
@@ -351,6 +367,7 @@ fn view(docs: &ClusterDocs<'_>, name: &NodeName, member: &Member) -> MemberView 
 
 fn role(docs: &ClusterDocs<'_>, name: &NodeName, leads: bool) -> ViewRole {
     match docs.settings.synchronous_mode {
+        _ if leads && docs.site.is_some_and(|site| site.mode.is_standby()) => ViewRole::StandbyLeader,
         _ if leads => ViewRole::Leader,
         _ if !docs.sync.has_standby(name) => ViewRole::Replica,
         SynchronousMode::Off => ViewRole::Replica,

@@ -49,7 +49,7 @@ pub struct SitePrimary {
     /// The timeline that the last restore of its cluster began.
     #[serde(default)]
     pub restored: Option<Timeline>,
-    /// `confirmed_flush_lsn` of its usable logical slots.
+    /// `confirmed_flush_lsn` of its logical slots; [`Lsn::INVALID`] for one that is lost.
     #[serde(default)]
     pub logical_slots: BTreeMap<SlotName, Lsn>,
 }
@@ -66,6 +66,9 @@ pub struct StandbyLeader {
     /// Why it cannot be promoted.
     #[serde(default)]
     pub obstacle: Option<String>,
+    /// It does not reach the other site's agents, so it would not see their token.
+    #[serde(default)]
+    pub is_cut_off: bool,
     /// The permanent logical slots of which it has a usable copy.
     #[serde(default)]
     pub logical_slots: BTreeSet<SlotName>,

@@ -11,6 +11,7 @@ use crate::commands::support::error::CommandError;
 use crate::engine::gates::{CopyProgress, await_restored_primary};
 use crate::engine::outcome::Outcome;
 use crate::engine::restore::{self, Intent, Member, Service};
+use crate::engine::site::require_primary_site;
 use crate::engine::stages::Hosts;
 use crate::engine::workflow::{self, Evidence, Identity, Step, Store, Workflow};
 use crate::host::remote::Remote;
@@ -48,6 +49,7 @@ struct Restore<'a> {
 
 pub(crate) async fn run(context: &Context, request: &Request, host: Option<&str>) -> Result<Outcome, CommandError> {
     with_members(context, host, async |hosts, members, archive_host| {
+        require_primary_site(hosts, "a restore of the cluster").await?;
         let mut restore = Restore {
             context,
             hosts,
@@ -154,7 +156,7 @@ impl<'a> Restore<'a> {
         if self.copy.is_none() {
             let member = self.plan().await.map_err(|failure| self.hosts.fail(failure))?;
             let in_place = self.request.in_place.then(|| self.cost_in_place(member));
-            for text in in_place.into_iter().flatten().chain(consequences(member)) {
+            for text in in_place.into_iter().flatten().chain(consequences(self.hosts, member)) {
                 self.hosts.remark(text);
             }
         }
@@ -213,7 +215,7 @@ impl<'a> Restore<'a> {
     async fn request_takeover(&self, member: &Member<'_>, copy: &CopyState) -> Result<(), Outcome> {
         let (hosts, remote) = (self.hosts, member.remote);
         let primary = restore::current_primary(self.members).await;
-        let mut dangers = consequences(member);
+        let mut dangers = consequences(hosts, member);
         let missing = restore::check_databases(remote, copy, &hosts.blueprint.cluster.databases).await;
         dangers.extend(missing.map_err(|failure| hosts.fail(failure))?);
         if let Some(primary) = primary {
@@ -296,8 +298,8 @@ impl<'a> Restore<'a> {
     }
 }
 
-fn consequences(member: &Member<'_>) -> Vec<String> {
-    vec![
+fn consequences(hosts: &Hosts<'_>, member: &Member<'_>) -> Vec<String> {
+    let mut consequences = vec![
         format!(
             "{}: the copy becomes the primary; all sessions end, and all commits after the target are discarded",
             member.remote.name()
@@ -305,7 +307,14 @@ fn consequences(member: &Member<'_>) -> Vec<String> {
         "the other members are rewound or cloned; in strict synchronous mode, commits wait for the first of them"
             .to_owned(),
         "logical replication slots are lost, and their consumers must resynchronize".to_owned(),
-    ]
+    ];
+    consequences.extend(hosts.blueprint.cluster.other_inventory().map(|other| {
+        format!(
+            "the other site keeps the current data, and follows only after `pgha-install site rejoin {}`",
+            other.display()
+        )
+    }));
+    consequences
 }
 
 impl Workflow for Restore<'_> {

@@ -5,10 +5,12 @@ use crate::commands::support::context::Context;
 use crate::commands::support::error::CommandError;
 use crate::engine::outcome::Outcome;
 use crate::engine::restore::{self, Intent};
+use crate::engine::site::require_primary_site;
 use crate::output::event::Event;
 
 pub(crate) async fn run(context: &Context, host: Option<&str>) -> Result<Outcome, CommandError> {
     with_members(context, host, async |hosts, members, _archive_host| {
+        require_primary_site(hosts, "a restore test").await?;
         let fail = |failure| hosts.fail(failure);
         let candidates = restore::candidates(members, Intent::Test, host).map_err(fail)?;
         let mut member = candidates.first().ok_or(Outcome::Failed)?;

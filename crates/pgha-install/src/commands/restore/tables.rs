@@ -11,6 +11,7 @@ use crate::commands::support::context::Context;
 use crate::commands::support::error::CommandError;
 use crate::engine::outcome::Outcome;
 use crate::engine::restore::{self, Intent, Member};
+use crate::engine::site::require_primary_site;
 use crate::engine::stages::Hosts;
 use crate::engine::table_restore::{Mode, Plan, Progress, Server, TableRestore, check_names};
 use crate::host::remote::Remote;
@@ -41,6 +42,7 @@ pub(crate) async fn run(
         None => only_database(context)?,
     };
     with_members(context, host, async |hosts, members, _archive_host| {
+        require_primary_site(hosts, "a restore of tables").await?;
         let fail = |failure| hosts.fail(failure);
         let candidates = restore::candidates(members, Intent::SideCopy(request), host).map_err(fail)?;
         // Before the copy is restored, which can take hours.

@@ -1,7 +1,7 @@
 //! `pgha-install rotate`: replaces the CAs and all certificates, with one run for each stage of [`Rotation`].
 
+use crate::commands::support::both_sites::converge_sites;
 use crate::commands::support::context::Context;
-use crate::commands::support::converge::converge;
 use crate::commands::support::error::CommandError;
 use crate::commands::support::workflow_run::WorkflowRun;
 use crate::credentials::pki::{Authority, Pki, PkiError, Rotation};
@@ -98,7 +98,7 @@ impl Workflow for CaRotation<'_> {
 
     async fn action(&mut self, stage: &Rotation) -> Result<(), CommandError> {
         self.advance_to(*stage)?;
-        self.outcome = converge(self.context, &self.context.blueprint()?).await?;
+        self.outcome = converge_sites(self.context, &self.context.blueprint()?).await?;
         if *stage == Rotation::Ending && matches!(self.outcome, Outcome::Done(_)) {
             self.advance_to(Rotation::Settled)?;
         }

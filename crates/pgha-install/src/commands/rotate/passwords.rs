@@ -1,7 +1,7 @@
 //! `pgha-install rotate --passwords` and `--role`: generates new passwords, with one run for each group of them.
 
+use crate::commands::support::both_sites::converge_sites;
 use crate::commands::support::context::Context;
-use crate::commands::support::converge::converge;
 use crate::commands::support::error::CommandError;
 use crate::commands::support::workflow_run::WorkflowRun;
 use crate::credentials::secrets::Renewal;
@@ -57,7 +57,7 @@ impl Workflow for PasswordRotation<'_> {
         if let Some(renewal) = renewal {
             blueprint.secrets = blueprint.secrets.renewed(renewal);
         }
-        self.outcome = converge(self.context, &blueprint).await?;
+        self.outcome = converge_sites(self.context, &blueprint).await?;
         Ok(())
     }
 

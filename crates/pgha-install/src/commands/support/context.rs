@@ -2,7 +2,7 @@
 
 use std::cell::{Cell, OnceCell};
 use std::io::Write as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use super::error::CommandError;
@@ -17,6 +17,7 @@ use crate::roles::Blueprint;
 use crate::ssh::{Keyring, Session, SshError, Trust, known_hosts};
 
 /// The options that all verbs have.
+#[derive(Clone)]
 pub(crate) struct Options {
     pub(crate) inventory: PathBuf,
     /// The verb's name in the hosts' run log.
@@ -60,6 +61,16 @@ impl Context {
         }
     }
 
+    /// The same invocation for the inventory of the other site.
+    pub(crate) fn for_inventory(&self, inventory: &Path) -> Result<Self, CommandError> {
+        let options = Options { inventory: inventory.to_owned(), ..self.options.clone() };
+        Ok(Self {
+            keyring: OnceCell::from(self.keyring()?.clone()),
+            current: Arc::clone(&self.current),
+            ..Self::new(options, self.prompts, self.interrupt.clone())
+        })
+    }
+
     /// Connects to the hosts of `blueprint`, runs `body` and disconnects. An `Err` of `body` is an early end of the run.
     pub(crate) async fn with_hosts(
         &self,
@@ -69,17 +80,8 @@ impl Context {
         self.check_interrupt()?;
         let trust = self.trust(&blueprint.cluster)?;
         let hosts = blueprint.cluster.hosts.iter().chain(&blueprint.leaving.hosts);
-        let reporter = self.reporter(&hosts.map(|host| host.name.to_string()).collect::<Vec<_>>())?;
-        self.report_start(&reporter);
-        let keyring = self.keyring()?;
-        let options = RunOptions {
-            verb: self.options.verb,
-            operator: &self.operator,
-            read_only: self.options.read_only,
-            force: self.options.force,
-            interrupt: &self.interrupt,
-        };
-        self.set_current(Some(reporter.clone()));
+        let reporter = self.begin_run(&hosts.map(|host| host.name.to_string()).collect::<Vec<_>>())?;
+        let (keyring, options) = (self.keyring()?, self.run_options());
         let outcome = match stages::connect(blueprint, options, &reporter, &trust, keyring).await {
             Ok(hosts) => {
                 let (Ok(outcome) | Err(outcome)) = Box::pin(body(&hosts)).await;
@@ -88,8 +90,30 @@ impl Context {
             }
             Err(outcome) => outcome,
         };
-        self.set_current(None);
+        self.end_run();
         Ok(outcome)
+    }
+
+    /// Reports the start of a run on these hosts.
+    pub(crate) fn begin_run(&self, hosts: &[String]) -> Result<Reporter, CommandError> {
+        let reporter = self.reporter(hosts)?;
+        self.report_start(&reporter);
+        self.set_current(Some(reporter.clone()));
+        Ok(reporter)
+    }
+
+    pub(crate) fn end_run(&self) {
+        self.set_current(None);
+    }
+
+    pub(crate) fn run_options(&self) -> RunOptions<'_> {
+        RunOptions {
+            verb: self.options.verb,
+            operator: &self.operator,
+            read_only: self.options.read_only,
+            force: self.options.force,
+            interrupt: &self.interrupt,
+        }
     }
 
     /// Connects to one host outside of a run. The outer error concerns the local configuration.
@@ -168,7 +192,7 @@ impl Context {
         *self.current.lock().unwrap_or_else(PoisonError::into_inner) = reporter;
     }
 
-    fn keyring(&self) -> Result<&Keyring, CommandError> {
+    pub(crate) fn keyring(&self) -> Result<&Keyring, CommandError> {
         if let Some(keyring) = self.keyring.get() {
             return Ok(keyring);
         }

@@ -1,9 +1,11 @@
 //! What several verbs share.
 
+pub(super) mod both_sites;
 pub(super) mod context;
 pub(super) mod converge;
 pub(super) mod error;
 pub(super) mod inputs;
+pub(super) mod other_site;
 pub(super) mod prompts;
 pub(super) mod rolling;
 pub(super) mod workflow_run;

@@ -12,7 +12,7 @@ use super::request::{Signed, valid_pair};
 use super::rotation::Rotation;
 use super::store::Pki;
 use super::subject::{RENEW, Subject};
-use super::{collision, lifetime, x509};
+use super::{collision, lifetime, sites, x509};
 use crate::inventory::model::{Cluster, Host};
 
 impl Pki {
@@ -57,6 +57,7 @@ impl Pki {
             directory: directory.clone(),
             pairs: BTreeMap::new(),
             trusted: BTreeMap::new(),
+            other_site: cluster.other_inventory().map(sites::read).transpose()?.unwrap_or_default(),
             rotation,
             unsaved: false,
             created: Vec::new(),

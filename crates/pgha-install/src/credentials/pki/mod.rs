@@ -9,6 +9,7 @@ mod pair;
 mod reclaim;
 mod request;
 mod rotation;
+mod sites;
 mod store;
 mod subject;
 #[cfg(test)]
@@ -23,5 +24,6 @@ pub use pair::Pair;
 pub(crate) use pair::make_private;
 pub(crate) use reclaim::ReclaimedCa;
 pub use rotation::Rotation;
+pub(crate) use sites::own_cas;
 pub use store::Pki;
 pub use subject::{AddressNames, CertificateKind, CommonName, Subject};

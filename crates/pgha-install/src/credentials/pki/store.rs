@@ -8,7 +8,9 @@ use super::authority::Authority;
 use super::error::PkiError;
 use super::pair::{Pair, make_private};
 use super::rotation::Rotation;
+use super::sites;
 use super::subject::{CertificateKind, Subject};
+use crate::atomic_file;
 use crate::inventory::model::{Cluster, Host};
 
 /// The hosts' certificates, and the CAs that signed them.
@@ -19,6 +21,8 @@ pub struct Pki {
     pub(super) pairs: BTreeMap<String, Pair>,
     /// The CA certificates that hosts trust.
     pub(super) trusted: BTreeMap<Authority, String>,
+    /// The cluster CAs of the other site.
+    pub(super) other_site: String,
     pub(super) rotation: Rotation,
     pub(super) unsaved: bool,
     pub(super) created: Vec<Authority>,
@@ -39,10 +43,16 @@ impl std::fmt::Debug for Pki {
 impl Pki {
     /// Writes the certificates and keys if any were issued.
     pub fn save(&self) -> Result<(), PkiError> {
+        let io = |source| PkiError::Io { path: self.directory.clone(), source };
+        let bundle = sites::bundle_file(&self.directory);
+        // Clients may still use the bundle after the sites were unpaired.
+        if !self.other_site.is_empty() || bundle.exists() {
+            make_private(&self.directory).map_err(io)?;
+            atomic_file::private(&bundle, self.both_sites().as_bytes()).map_err(io)?;
+        }
         if !self.unsaved {
             return Ok(());
         }
-        let io = |source| PkiError::Io { path: self.directory.clone(), source };
         for file in self.pairs.keys().map(|name| self.directory.join(name)) {
             make_private(file.parent().unwrap_or(&self.directory)).map_err(io)?;
         }
@@ -130,6 +140,28 @@ impl Pki {
     /// The trusted CA certificate; two during a rotation.
     pub fn authority(&self, authority: Authority) -> &str {
         self.trusted.get(&authority).map_or("", String::as_str)
+    }
+
+    /// The cluster CAs of this site, followed by those of the other one.
+    pub fn both_sites(&self) -> String {
+        sites::bundle(self.authority(Authority::Cluster), &self.other_site)
+    }
+
+    /// The cluster CAs of the other site; empty if there is none, or if its files are missing.
+    pub(crate) fn other_site(&self) -> &str {
+        &self.other_site
+    }
+
+    /// Trusts the CA of a new site, which may not have been saved yet.
+    pub fn trust_new_site(&mut self, other: &Self) {
+        if other.is_new_ca(Authority::Cluster) {
+            other.authority(Authority::Cluster).clone_into(&mut self.other_site);
+        }
+    }
+
+    /// The file with which clients verify PostgreSQL, whichever site has the primary.
+    pub(crate) fn file_for_clients(&self) -> PathBuf {
+        if self.other_site.is_empty() { self.file(Authority::Cluster) } else { sites::bundle_file(&self.directory) }
     }
 
     /// Certificate and key of one of the loaded subjects.

@@ -33,8 +33,7 @@ pub(super) fn read(path: &Path) -> Result<BTreeMap<String, String>, SecretsError
 
 /// Omits the placeholders of unknown secrets.
 pub(super) fn write(path: &Path, values: &BTreeMap<String, String>) -> Result<(), SecretsError> {
-    let (mut known, placeholders) = (values.clone(), unknown::listed(values));
-    known.retain(|key, _| !placeholders.contains(key));
+    let known = unknown::without_placeholders(values);
     let text = format!("{HEADER}{}", toml::to_string(&known).unwrap_or_default());
     atomic_file::private(path, text.as_bytes()).map_err(|source| SecretsError::Io { path: path.to_owned(), source })
 }

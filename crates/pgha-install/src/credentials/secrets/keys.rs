@@ -23,6 +23,11 @@ pub(crate) const S3_SECRET_KEY: &str = "s3_secret_key";
 pub(crate) const POOLER_AUTH: &str = "pooler_auth_secret";
 /// The password with which agents log in to PgBouncer's console.
 pub(crate) const POOLER_CONSOLE: &str = "pooler_console_secret";
+/// The name of the replication role, if it was taken from an external source.
+pub(crate) const REPLICATION_USERNAME: &str = "replication_username";
+/// The installation ID from which both sites derive the name of the poolers' login role.
+pub(super) const FIRST_INSTALLATION: &str = "first_installation";
+
 /// pgha's own database roles, and the keys of their passwords.
 pub(crate) const ROLES: [(&str, &str); 3] =
     [(SUPERUSER, "superuser_password"), (REPLICATION_USER, "replication_password"), (REWIND_USER, "rewind_password")];

@@ -5,6 +5,7 @@ mod file;
 mod keys;
 mod reclaim;
 mod renewal;
+mod sites;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -12,7 +13,8 @@ mod unknown;
 
 pub use error::SecretsError;
 pub(crate) use keys::{
-    INSTALLATION, POOLER_AUTH, POOLER_CONSOLE, REPOSITORY, ROLES, S3_ACCESS_KEY, S3_SECRET_KEY, owner_key,
+    INSTALLATION, POOLER_AUTH, POOLER_CONSOLE, REPLICATION_USERNAME, REPOSITORY, ROLES, S3_ACCESS_KEY, S3_SECRET_KEY,
+    owner_key,
 };
 pub(crate) use reclaim::ReclaimedSecrets;
 pub use renewal::Renewal;

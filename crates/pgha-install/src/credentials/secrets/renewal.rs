@@ -47,6 +47,11 @@ impl Secrets {
         Self { values, unsaved: true, replaces: true, ..self.clone() }
     }
 
+    /// Whether this is a renewal that has to write to the database.
+    pub(crate) fn renews_roles(&self) -> bool {
+        self.replaces && self.to_set().next().is_some()
+    }
+
     fn to_set(&self) -> impl Iterator<Item = &str> {
         self.get(TO_SET).split_whitespace()
     }

@@ -3,11 +3,15 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use pgha_core::config::REPLICATION_USER;
 use rand::RngExt as _;
 use rand::distr::Alphanumeric;
 
 use super::error::SecretsError;
-use super::keys::{INSTALLATION, REPOSITORY, is_owner_key, keys, role_key, unusable};
+use super::keys::{
+    FIRST_INSTALLATION, INSTALLATION, REPLICATION_USERNAME, REPOSITORY, is_owner_key, keys, role_key, unusable,
+};
+use super::sites::{OtherFile, import_external};
 use super::{file, unknown};
 use crate::inventory::model::Cluster;
 
@@ -23,6 +27,7 @@ pub struct Secrets {
     /// Whether the file has previous passwords, which stay in use until the hosts have these.
     pub(super) replaces: bool,
     pub(super) is_new: bool,
+    pub(super) other_site: Option<OtherFile>,
 }
 
 impl std::fmt::Debug for Secrets {
@@ -35,20 +40,26 @@ impl Secrets {
     /// Reads the file next to `inventory` and generates what is missing. Nothing is written before [`Secrets::save`].
     pub fn load(inventory: &Path, cluster: &Cluster) -> Result<Self, SecretsError> {
         let path = file::beside(inventory);
-        let mut values = file::read(&path)?;
+        let stored = file::read(&path)?;
+        let (mut values, other_site) = (stored.clone(), OtherFile::of(cluster));
+        if let Some(other) = &other_site {
+            other.import(&mut values)?;
+        }
+        import_external(cluster, &mut values)?;
+        let has_imported = values != stored;
         let mut missing = unknown::listed(&values);
         missing.retain(|key| !values.contains_key(key));
         unknown::set(&mut values, &missing);
         // Random placeholders, so that a role that has to be created never gets an empty password.
         values.extend(missing.into_iter().map(|key| (key, generate())));
         let before = values.len();
-        let is_new = values.is_empty();
+        let is_new = stored.is_empty();
         for key in keys(cluster) {
             values.entry(key).or_insert_with(generate);
         }
         values.entry(INSTALLATION.to_owned()).or_insert_with(generate);
         values.entry("rest_username".to_owned()).or_insert_with(|| "pgha".to_owned());
-        Ok(Self { unsaved: values.len() != before, replaces: false, is_new, path, values })
+        Ok(Self { unsaved: has_imported || values.len() != before, replaces: false, is_new, path, values, other_site })
     }
 
     /// One sentence for each password that not every program can use.
@@ -70,7 +81,7 @@ impl Secrets {
         (!open.is_empty()).then(|| format!("{} still lacks {}", self.path.display(), open.join(", ")))
     }
 
-    /// Writes the file if anything was generated.
+    /// Writes the file if anything was generated, and the shared passwords into that of the other site.
     pub fn save(&self) -> Result<(), SecretsError> {
         if !self.unsaved {
             return Ok(());
@@ -79,6 +90,9 @@ impl Secrets {
         // The passwords that an interrupted run saved there may still be in use.
         if self.replaces && !old.exists() {
             std::fs::copy(&self.path, &old).map_err(|source| SecretsError::Io { path: old, source })?;
+        }
+        if let Some(other) = &self.other_site {
+            other.export(&unknown::without_placeholders(&self.values))?;
         }
         file::write(&self.path, &self.values)
     }
@@ -103,6 +117,16 @@ impl Secrets {
         self.get(INSTALLATION)
     }
 
+    /// The installation ID of the site that has created the catalog.
+    pub(crate) fn first_installation(&self) -> &str {
+        self.values.get(FIRST_INSTALLATION).map_or(self.installation(), String::as_str)
+    }
+
+    /// The name of the replication role.
+    pub fn replication_user(&self) -> &str {
+        self.values.get(REPLICATION_USERNAME).map_or(REPLICATION_USER, String::as_str)
+    }
+
     /// The value of a key; empty if the file lacks it and the cluster does not need it.
     pub fn get(&self, key: &str) -> &str {
         self.values.get(key).map_or("", String::as_str)
@@ -115,7 +139,7 @@ impl Secrets {
 
     /// The password of a database role.
     pub fn role_password(&self, role: &str) -> &str {
-        self.get(&role_key(role))
+        self.get(&role_key(if role == self.replication_user() { REPLICATION_USER } else { role }))
     }
 }
 

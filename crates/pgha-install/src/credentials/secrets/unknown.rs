@@ -16,3 +16,9 @@ pub(super) fn set(values: &mut BTreeMap<String, String>, keys: &[String]) {
         values.insert(UNKNOWN.to_owned(), keys.join(" "));
     }
 }
+
+pub(super) fn without_placeholders(values: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+    let (mut known, placeholders) = (values.clone(), listed(values));
+    known.retain(|key, _| !placeholders.contains(key));
+    known
+}

@@ -8,7 +8,7 @@ use crate::engine::outcome::Outcome;
 use crate::engine::plan::HostPlan;
 use crate::host::remote::Remote;
 use crate::output::event::{Event, Failure};
-use crate::roles::{HealthCheck, Phase};
+use crate::roles::{HealthCheck, Phase, site};
 
 /// How long the cluster may take to be healthy before a host is changed.
 pub(crate) const HEALTH_BEFORE: Duration = Duration::from_secs(30);
@@ -25,8 +25,10 @@ impl<'a> Run<'a> {
         };
         let changed = self.plan.hosts.iter().any(disturbs);
         if changed {
+            let leader =
+                if site::is_standby(&self.blueprint.cluster, self.facts) { "standby leader" } else { "primary" };
             self.reporter
-                .report(&Event::Waiting { what: "one primary, with the other members as its standbys".to_owned() });
+                .report(&Event::Waiting { what: format!("one {leader}, with the other members as its standbys") });
         }
         let members: Vec<&'a Remote<'a>> = self.with(HealthCheck::Member).collect();
         let delay = self.blueprint.cluster.failover_delay.duration();

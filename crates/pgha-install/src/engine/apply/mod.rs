@@ -1,6 +1,7 @@
 //! Applies a plan to the hosts.
 
 mod context;
+mod external_source;
 mod health;
 mod rolling_change;
 mod sequence;

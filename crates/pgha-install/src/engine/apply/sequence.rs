@@ -3,6 +3,7 @@
 use futures_util::future::{join_all, try_join_all};
 
 use super::context::{Run, Work};
+use super::external_source;
 use super::rolling_change::HOST_PHASES;
 use super::steps::{INTERRUPTED, mark_restarts, write_manifest};
 use crate::engine::outcome::Outcome;
@@ -25,6 +26,7 @@ impl<'a> Run<'a> {
         if self.blueprint.cluster.hosts.is_empty() {
             return self.clean_leaving().await;
         }
+        Box::pin(external_source::check(self)).await.map_err(|failure| self.fail(failure))?;
         let rollout = Rollout::of(self.plan, &self.blueprint.cluster, self.facts);
         if self.blueprint.changes_port(self.facts) {
             let runs = |server: &&Remote<'_>| {

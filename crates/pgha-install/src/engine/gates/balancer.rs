@@ -72,6 +72,18 @@ impl Remote<'_> {
         }
     }
 
+    /// Checks without a login that a server accepts connections on a balancer's read port.
+    pub(crate) async fn check_read_port(&self, balancer: &Host, cluster: &Cluster) -> Result<(), Failure> {
+        let port = cluster.haproxy.read_port;
+        let step = format!("connect through {} port {port}", balancer.name);
+        let command = format!("{}/pg_isready -h {} -p {port}", cluster.bin_dir(), quote(&balancer.cluster_address));
+        let check = async || {
+            let output = self.run(&step, &command, &[], Duration::from_secs(30)).await?;
+            Ok(if output.ok() { Verdict::Passed(()) } else { Verdict::Pending(output.stdout.trim().to_owned()) })
+        };
+        poll(ROUTING, check).await?.map_err(|unmet| self.failure(&step, unmet.why))
+    }
+
     /// Opens the statistics page of the balancer on this host.
     pub(crate) async fn check_statistics(
         &self,

@@ -59,6 +59,12 @@ impl Remote<'_> {
         Ok(shows_copy(&self.run(step, command, &[], Duration::from_secs(60)).await?.stdout))
     }
 
+    /// How much the running `pg_basebackup` has written.
+    pub(super) async fn cloned_bytes(&self, step: &str) -> Result<Option<u64>, Failure> {
+        let command = "sed -n 's/^wchar: //p' \"/proc/$(pgrep -u postgres -o -x pg_basebackup)/io\"";
+        Ok(self.run(step, command, &[], Duration::from_secs(60)).await?.stdout.trim().parse().ok())
+    }
+
     /// The WAL segment that recovery is replaying, from the title of the startup process. Every standby has such a title, so
     /// it counts only while PostgreSQL rejects connections (status 1 of `pg_isready`).
     pub(super) async fn recovering_segment(&self, step: &str, port: u16) -> Result<Option<Segment>, Failure> {

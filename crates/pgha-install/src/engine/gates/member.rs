@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use pgha_client::Client;
 use pgha_core::diagnostics::reason::Reason;
-use pgha_core::wire::{PatroniStatus, PghaStatus};
+use pgha_core::wire::{self, MemberState, PatroniStatus, PghaStatus};
 
 use super::copy_progress::{CopyProgress, Recovery};
 use super::poll::{Schedule, Verdict, poll};
@@ -26,7 +26,14 @@ const ROUND: Schedule = Schedule::timeout(Duration::from_secs(3), Duration::from
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum MemberRole {
     Primary,
+    StandbyLeader,
     Replica,
+}
+
+impl MemberRole {
+    pub(crate) fn is_leader(self) -> bool {
+        self != Self::Replica
+    }
 }
 
 /// The agent's responses to `GET /primary`, `/replica` and `/patroni`.
@@ -50,8 +57,13 @@ impl RoleStatus {
     fn verdict(&self) -> Verdict<MemberRole, ()> {
         // A standby that takes no read-only clients fails `/replica`.
         let streams = self.status.as_ref().is_some_and(|it| it.replication_state.as_deref() == Some("streaming"));
+        // On a fenced site, `/standby-leader` fails.
+        let leads_standbys =
+            |it: &PatroniStatus| it.role == wire::MemberRole::StandbyLeader && it.state == MemberState::Running;
         if self.primary == Some(200) {
             Verdict::Passed(MemberRole::Primary)
+        } else if self.status.as_ref().is_some_and(leads_standbys) {
+            Verdict::Passed(MemberRole::StandbyLeader)
         } else if self.replica == Some(200) || streams {
             Verdict::Passed(MemberRole::Replica)
         } else {
@@ -87,23 +99,31 @@ impl Remote<'_> {
     ) -> Result<MemberRole, Failure> {
         let lost = |error| self.broken(STEP, &error);
         let (mut agent, mut recovery) = (Agent::new(&self.session, Duration::from_secs(2)), Recovery::default());
+        let mut has_copied = false;
         let check = async || {
             let role = poll(ROUND, async || Ok(RoleStatus::query(&mut agent).await.map_err(lost)?.verdict())).await?;
             if let Ok(role) = role {
                 return Ok(Verdict::Passed(role));
             }
+            let decision = agent.query(Client::pgha).await.map_err(lost)?.answer();
+            let is_standby_site =
+                decision.as_ref().and_then(|it| it.site.as_ref()).is_some_and(|it| it.mode.is_standby());
             if self.is_copying(STEP).await? {
                 progress.copy.note();
-                report("cloning or rewinding");
+                has_copied = true;
+                let written = if is_standby_site { self.cloned_bytes(STEP).await? } else { None };
+                let amount = written.map(|bytes| format!(": {} MiB so far", bytes >> 20)).unwrap_or_default();
+                report(&format!("cloning or rewinding{amount}"));
                 return Ok(Verdict::Suspended);
             }
-            let decision = agent.query(Client::pgha).await.map_err(lost)?.answer();
             let reason = match &decision {
                 Some(decision) => decision.reason.clone(),
                 None => self.agent_unit_status().await?,
             };
             report(&reason);
-            if decision.is_some_and(|decision| is_part_of_copy(&decision, progress)) {
+            // The others wait for the standby leader's clone. A member whose own clone has failed runs out of time.
+            let awaits_leader = is_standby_site && !has_copied && progress.copy.is_recent();
+            if decision.is_some_and(|decision| is_part_of_copy(&decision, progress)) || awaits_leader {
                 return Ok(Verdict::Suspended);
             }
             if recovery.advances(self.recovering_segment(STEP, postgres_port).await?) {
@@ -189,6 +209,11 @@ mod tests {
         assert_eq!(
             RoleStatus { replica: Some(200), ..RoleStatus::default() }.verdict(),
             Verdict::Passed(MemberRole::Replica)
+        );
+        let status = Some(PatroniStatus::bare(MemberState::Running, wire::MemberRole::StandbyLeader));
+        assert_eq!(
+            RoleStatus { status, ..RoleStatus::default() }.verdict(),
+            Verdict::Passed(MemberRole::StandbyLeader)
         );
         assert_eq!(RoleStatus::default().verdict(), Verdict::Pending(()));
     }

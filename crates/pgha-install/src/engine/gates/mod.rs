@@ -16,6 +16,7 @@ mod primary;
 mod recorded;
 mod restore;
 mod settings;
+mod source;
 mod virtual_ip;
 mod zookeeper;
 
@@ -25,4 +26,5 @@ pub(crate) use poll::{Schedule, Verdict, poll};
 pub(crate) use primary::await_primary;
 pub(crate) use restore::await_restored_primary;
 pub(crate) use settings::Warnings;
+pub(crate) use source::await_streaming;
 pub(crate) use virtual_ip::{TAKEOVER, await_backup, await_holder, await_reachable};

@@ -1,4 +1,4 @@
-//! The gate for all members together: exactly one of them is the primary.
+//! The gate for all members together: exactly one of them is the primary, or in a standby cluster the standby leader.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ pub(crate) async fn await_primary<'a>(
     let outcome = poll(schedule, async || {
         attempt += 1;
         let roles = try_join_all(members.iter().map(|member| role_of(member))).await?;
-        let primaries = members.iter().zip(roles).filter(|(_, role)| *role == MemberRole::Primary);
+        let primaries = members.iter().zip(roles).filter(|(_, role)| role.is_leader());
         Ok(judge(&primaries.map(|(member, _)| (member.name(), *member)).collect::<Vec<_>>(), attempt))
     });
     outcome.await?.map_err(|unmet| Failure {

@@ -9,10 +9,10 @@ use crate::credentials::secrets::ROLES;
 use crate::host::facts::Facts;
 use crate::inventory::model::Database;
 use crate::resource::ChangeKind;
-use crate::roles::Blueprint;
 use crate::roles::pgbouncer::lookup::{self, LookupChange};
 use crate::roles::postgres::has_current_passwords;
 use crate::roles::postgres::names::SECRETS;
+use crate::roles::{Blueprint, site};
 
 /// The changes inside PostgreSQL.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -34,6 +34,10 @@ impl DatabasePlan {
     /// Compares the inventory's databases with those that the primary, if there is one, has.
     pub fn make(blueprint: &Blueprint, all: &BTreeMap<String, Facts>, hosts: &[HostPlan]) -> Self {
         let cluster = &blueprint.cluster;
+        // The catalog is the source's. The first run after a promotion creates what is missing.
+        if site::is_standby(cluster, all) {
+            return Self::default();
+        }
         let (mut passwords, mut other_passwords) = (blueprint.secrets.changed_roles(cluster), false);
         // If the members' secrets change, it is unknown which passwords PostgreSQL has.
         let secrets = format!("file {SECRETS}");

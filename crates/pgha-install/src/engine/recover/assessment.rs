@@ -31,10 +31,20 @@ impl fmt::Display for Survivor {
     }
 }
 
+/// Whether the newest site record that a survivor remembers has no primary.
+pub(super) fn are_standby_site(survivors: &[Survivor]) -> bool {
+    let records = survivors.iter().filter_map(|it| Some(it.known.site.as_ref()?.after_loss()));
+    records.map(|record| (record.generation, record.mode.is_standby())).max().is_some_and(|(_, is_standby)| is_standby)
+}
+
 /// Says whether commits may be lost. `archived` is the archive's highest timeline.
 pub(super) fn loss(survivors: &[Survivor], archived: Option<Timeline>) -> String {
     if let Some(primary) = survivors.iter().find(|it| it.serves) {
         return format!("no acknowledged commit is lost: {} is still the primary", primary.name);
+    }
+    if are_standby_site(survivors) {
+        return "this site stays a standby site: WAL that only the lost hosts have must come from its source"
+            .to_owned();
     }
     let own = survivors.iter().filter_map(|it| Some(it.position?.0)).max();
     if let Some((archived, own)) = archived.zip(own).filter(|(archived, own)| archived > own) {

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use futures_util::future::try_join_all;
+use futures_util::future::{join_all, try_join_all};
 use pgha_client::Client;
 use pgha_core::diagnostics::reason::Reason;
 use pgha_core::types::lsn::{Lsn, Timeline};
@@ -81,6 +81,14 @@ pub(super) async fn await_ensemble(member: &Remote<'_>) -> Result<(), Failure> {
     Err(member.failure(step, format!("the agent does not reach ZooKeeper{}", member.journal(AGENT_UNIT).await)))
 }
 
+/// A standby leader holds the lock without a lease.
+async fn has_standby_leader(members: &[&Remote<'_>]) -> bool {
+    let queries = members.iter().map(|member| async move {
+        Agent::new(&member.session, Duration::from_secs(3)).query(Client::site).await.ok()?.answer()?.standby_leader
+    });
+    join_all(queries).await.iter().any(Option::is_some)
+}
+
 /// Returns once a member holds the leader lock.
 pub(super) async fn ensure_primary(
     hosts: &Hosts<'_>,
@@ -93,7 +101,8 @@ pub(super) async fn ensure_primary(
         let answers = try_join_all(members.iter().map(|member| survey::status(member))).await?;
         let mut now: Vec<Standing> =
             answers.iter().map(|it| it.as_ref().map(Standing::of).unwrap_or_default()).collect();
-        if now.iter().any(|it| it.leads) {
+        let is_standby = answers.iter().flatten().filter_map(|it| it.site.as_ref()).any(|site| site.mode.is_standby());
+        if now.iter().any(|it| it.leads) || (is_standby && has_standby_leader(members).await) {
             return Ok(Verdict::Passed(None));
         }
         let mut reasons = Vec::new();

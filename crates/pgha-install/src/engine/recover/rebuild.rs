@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
 
+use super::assessment::are_standby_site;
 use super::promotion;
 use super::survey::{self, STEP, UNDERWAY};
 use crate::engine::outcome::Outcome;
@@ -64,7 +65,9 @@ pub(crate) async fn rebuild(hosts: &Hosts<'_>, candidate: Option<&str>) -> Resul
 
     let primary = run.await_members().await?;
     Box::pin(run.complete(primary)).await?;
-    if let Archive::Pgbackrest { host, .. } = &hosts.blueprint.cluster.archive {
+    if let Archive::Pgbackrest { host, .. } = &hosts.blueprint.cluster.archive
+        && !are_standby_site(&survivors)
+    {
         hosts.start_full_backup(host).await.map_err(fail)?;
     }
     let command = format!("rm -f {UNDERWAY}");

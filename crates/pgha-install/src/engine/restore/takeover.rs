@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
-use pgha_client::{Client, ClientError};
 use pgha_core::restore::CopyState;
 use pgha_core::wire::RestoreBody;
 
 use crate::credentials::secrets::Secrets;
 use crate::engine::gates::{Schedule, Verdict, poll};
-use crate::host::agent::{Agent, Reply};
+use crate::host::agent::{Agent, Reply, authorized, explain, keep_refusal};
 use crate::host::remote::Remote;
 use crate::output::event::Failure;
 
@@ -53,25 +52,5 @@ impl Remote<'_> {
             Reply::Answer(Err(error)) => Err(self.failure(step, explain(error))),
             Reply::NotListening | Reply::Failed => Err(self.failure(step, "the agent did not answer")),
         }
-    }
-}
-
-fn authorized(client: &Client, secrets: &Secrets) -> Client {
-    client.clone().with_credentials(secrets.get("rest_username"), secrets.get("rest_password"))
-}
-
-/// Makes a refusal an answer, because [`Agent::query`] drops the cause of an error.
-fn keep_refusal<T>(result: Result<T, ClientError>) -> Result<Result<T, ClientError>, ClientError> {
-    match result {
-        Err(error) if error.status().is_none() => Err(error),
-        result => Ok(result),
-    }
-}
-
-fn explain(error: ClientError) -> String {
-    match error {
-        ClientError::Status { status: 401, .. } => "the agent rejects the REST password of the secrets file".to_owned(),
-        ClientError::Status { text, .. } => text,
-        error => error.to_string(),
     }
 }

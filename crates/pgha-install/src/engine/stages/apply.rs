@@ -12,6 +12,7 @@ use crate::engine::plan::{HostPlan, Plan};
 use crate::host::facts::Facts;
 use crate::host::remote::Remote;
 use crate::host::run_log;
+use crate::inventory::pairing;
 use crate::output::event::Failure;
 use crate::output::status::RunRecord;
 use crate::roles::Blueprint;
@@ -45,6 +46,7 @@ pub(crate) async fn begin_apply<'a>(
 fn save_credentials(blueprint: &Blueprint, plan: &Plan) -> Result<(), String> {
     let saved = blueprint.secrets.save().and_then(|()| blueprint.secrets.mark_pending(&plan.database.passwords));
     saved.map_err(|error| error.to_string())?;
+    pairing::record(&blueprint.cluster)?;
     blueprint.pki.save().map_err(|error| error.to_string())
 }
 

@@ -3,19 +3,33 @@
 mod archive;
 mod balancer;
 mod pooler;
+mod standby_cluster;
 mod virtual_ip;
 
 use futures_util::future::join_all;
 
 use crate::engine::apply::Run;
-use crate::engine::gates::Warnings;
+use crate::engine::gates::{MemberRole, Warnings};
 use crate::engine::outcome::Outcome;
 use crate::host::remote::Remote;
-use crate::roles::HealthCheck;
+use crate::roles::{HealthCheck, site};
 
 impl Run<'_> {
     /// Runs all checks concurrently.
     pub(crate) async fn verify(&self, primary: &Remote<'_>) -> Result<(), Outcome> {
+        if self.blueprint.cluster.has_site() {
+            if self.member(primary, true).await.map_err(|failure| self.fail(failure))? != MemberRole::Primary {
+                let mut results = Box::pin(self.verify_standby_cluster(primary)).await;
+                for member in self.with(HealthCheck::Member) {
+                    let warnings = member.warnings(self.plan.changes() > 0).await;
+                    results.push(warnings.map(|warnings| self.report_warnings(member, &warnings, false)));
+                }
+                return self.judge(&results);
+            }
+            if site::is_standby(&self.blueprint.cluster, self.facts) {
+                self.remark("the run began without a primary: run again to apply roles and databases".to_owned());
+            }
+        }
         let standbys = self.with(HealthCheck::Member).count() - 1;
         let plural = if standbys == 1 { "" } else { "s" };
         self.verified(format!("{} is the primary, with {standbys} standby{plural}", primary.name()));

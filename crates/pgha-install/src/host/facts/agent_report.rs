@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use pgha_client::Client;
 use pgha_core::wire::rest::{MemberView, ViewRole};
-use pgha_core::wire::{ClusterConfig, ClusterView, PatroniStatus, PghaStatus};
+use pgha_core::wire::{ClusterConfig, ClusterView, MemberRole, MemberState, PatroniStatus, PghaStatus};
 
 use super::model::Facts;
 use crate::host::agent::{Agent, Reply};
@@ -21,7 +21,7 @@ pub(super) struct AgentReport {
     status: Option<PatroniStatus>,
     pgha: Option<PghaStatus>,
     cluster: Option<ClusterView>,
-    /// Read only on the primary.
+    /// Read only on the leader.
     config: Option<ClusterConfig>,
 }
 
@@ -38,7 +38,7 @@ impl AgentReport {
         report.status = agent.query(Client::status).await?.answer();
         report.pgha = agent.query(Client::pgha).await?.answer();
         report.cluster = agent.query(Client::cluster).await?.answer();
-        if report.is_primary() {
+        if report.is_primary() || report.running_as() == Some(MemberRole::StandbyLeader) {
             report.config = agent.query(Client::config).await?.answer();
         }
         Ok(report)
@@ -48,10 +48,15 @@ impl AgentReport {
         self.checks.get("primary") == Some(&200)
     }
 
+    fn running_as(&self) -> Option<MemberRole> {
+        self.status.as_ref().filter(|it| it.state == MemberState::Running).map(|it| it.role.clone())
+    }
+
     pub(super) fn add_to(self, facts: &mut Facts) {
+        facts.running_as = self.running_as();
         facts.agent = self.checks;
         facts.paused = self.status.is_some_and(|status| status.pause);
-        facts.findings = self.pgha.map(|status| status.findings).unwrap_or_default();
+        (facts.findings, facts.site) = self.pgha.map(|status| (status.findings, status.site)).unwrap_or_default();
         facts.settings = self.config;
         let Some(view) = self.cluster else { return };
         facts.leader = view.leader().map(|leader| leader.name.clone());

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use pgha_core::wire::ClusterConfig;
-use pgha_core::wire::rest::FindingView;
+use pgha_core::wire::rest::{FindingView, SiteStatus};
+use pgha_core::wire::{ClusterConfig, MemberRole};
 
 use super::network::{Device, VirtualIpFacts};
 use super::sources::Sources;
@@ -86,6 +86,10 @@ pub struct Facts {
     pub agent: BTreeMap<String, u16>,
     /// What the agent reports.
     pub findings: Vec<FindingView>,
+    /// The mode of its site, if the agent has another site or a source.
+    pub site: Option<SiteStatus>,
+    /// The member's role, if its PostgreSQL runs. On a fenced site, no health check shows it.
+    pub running_as: Option<MemberRole>,
     /// The units of running PostgreSQL clusters that pgha does not manage.
     pub clusters: BTreeSet<String>,
     /// The number of synced followers, if this host's ZooKeeper server is the leader.
@@ -108,7 +112,7 @@ pub struct Facts {
     pub synchronous: BTreeSet<String>,
     /// Whether PostgreSQL runs with `ssl = on`; known on the primary.
     pub postgres_ssl: bool,
-    /// The cluster's settings, on the primary.
+    /// The cluster's settings, on the leader.
     pub settings: Option<ClusterConfig>,
     /// PostgreSQL roles, on the primary.
     pub roles: BTreeSet<String>,
@@ -124,10 +128,20 @@ impl Facts {
         self.agent.get("primary") == Some(&200)
     }
 
+    /// Whether this host's member leads a standby cluster.
+    pub fn is_standby_leader(&self) -> bool {
+        self.running_as == Some(MemberRole::StandbyLeader)
+    }
+
+    /// Whether this host's member is the primary or the standby leader.
+    pub fn is_leader(&self) -> bool {
+        self.is_primary() || self.is_standby_leader()
+    }
+
     /// Whether this host's member is the primary or a working standby, so that clients may be using the cluster.
     pub fn is_in_use(&self) -> bool {
         // A standby that accepts no readers fails `/replica`, but passes `/readiness`.
-        self.is_primary() || ["replica", "readiness"].iter().any(|path| self.agent.get(*path) == Some(&200))
+        self.is_leader() || ["replica", "readiness"].iter().any(|path| self.agent.get(*path) == Some(&200))
     }
 
     /// Whether a unit runs.

@@ -3,6 +3,7 @@
 use crate::ssh::quote;
 
 pub(crate) const CHECK_PARAMETERS: ScriptFile = ScriptFile(include_str!("check-parameters.sh"));
+pub(crate) const CHECK_SOURCE: ScriptFile = ScriptFile(include_str!("check-source.sh"));
 pub(crate) const DELETE_DATA: ScriptFile = ScriptFile(include_str!("delete-data.sh"));
 pub(crate) const EACH_DATABASE: ScriptFile = ScriptFile(include_str!("each-database.sh"));
 pub(crate) const ISOLATE: ScriptFile = ScriptFile(include_str!("isolate.sh"));

@@ -14,7 +14,9 @@ mod ports;
 mod postgres;
 mod repository;
 mod rest;
+pub(super) mod sites;
 mod ssh;
+mod standby_cluster;
 mod topology;
 mod values;
 mod virtual_ip;
@@ -53,6 +55,7 @@ pub(super) fn validate(inventory: &Inventory, ssh_config: Lookup<'_>) -> Result<
     let (tablespaces, wal_dir) = postgres::directories(&inventory.postgres, version, &mut problems);
     let locales = postgres::locales(&inventory.postgres, &mut problems);
     let databases = databases::databases(inventory, &mut problems);
+    let standby_cluster = standby_cluster::standby_cluster(inventory, &databases, &mut problems);
     let rest = rest::rest(&inventory.rest, &mut problems);
     let firewall = cluster::firewall(&inventory.cluster, &hosts, &mut problems);
     let superuser = postgres::superuser(&inventory.postgres, &mut problems);
@@ -72,6 +75,9 @@ pub(super) fn validate(inventory: &Inventory, ssh_config: Lookup<'_>) -> Result<
             watchdog_device,
             archive,
             clone_source,
+            standby_cluster,
+            pairing: None,
+            unpairs: false,
             haproxy,
             virtual_ip,
             pooler,

@@ -45,7 +45,8 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) {
 /// The addresses and networks that may connect to a port.
 fn sources<'a>(cluster: &'a Cluster, port: &'a Port) -> BTreeSet<&'a String> {
     let hosts = port.allowed_roles.iter().flat_map(|role| cluster.with(*role));
-    hosts.map(|host| &host.cluster_address).chain(&port.allowed_networks).collect()
+    let peers = port.required_by.iter().filter(|_| port.spans_sites).flat_map(|role| cluster.at_both_sites(*role));
+    hosts.chain(peers).map(|host| &host.cluster_address).chain(&port.allowed_networks).collect()
 }
 
 /// A script that replaces the whole table atomically.

@@ -17,13 +17,15 @@ pub struct Port {
     pub required_by: Vec<Role>,
     /// Only upgraded clusters listen on it, so it need not be free.
     pub is_legacy: bool,
+    /// The hosts of the other site that have a role of `required_by` may connect, too.
+    pub spans_sites: bool,
 }
 
 impl Port {
     /// A port that is closed to other hosts.
     pub fn new(number: u16, unit: &'static str) -> Self {
         let (allowed_roles, allowed_networks, required_by) = (Vec::new(), Vec::new(), Vec::new());
-        Self { number, unit, allowed_roles, allowed_networks, required_by, is_legacy: false }
+        Self { number, unit, allowed_roles, allowed_networks, required_by, is_legacy: false, spans_sites: false }
     }
 
     /// Opens it to hosts with these roles.
@@ -31,6 +33,12 @@ impl Port {
     pub fn allow(mut self, roles: &[Role]) -> Self {
         self.allowed_roles.extend(roles);
         self
+    }
+
+    /// Extends [`Self::required_by`] to the other site.
+    #[must_use]
+    pub fn across_sites(self) -> Self {
+        Self { spans_sites: true, ..self }
     }
 
     /// Opens it to these networks.

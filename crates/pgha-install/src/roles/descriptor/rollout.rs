@@ -22,6 +22,6 @@ pub enum Importance {
     Member,
     /// Its restart causes an election.
     QuorumLeader,
-    /// It is the primary.
+    /// It is the primary or the standby leader.
     Primary,
 }

@@ -34,6 +34,8 @@ struct Values<'a> {
     script: &'a str,
     port: u16,
     read_port: u16,
+    /// The leader may be a standby leader, which then gets readers like any standby.
+    has_site: bool,
     stats_port: u16,
     rest_port: u16,
     stats_networks: Vec<String>,
@@ -60,7 +62,12 @@ struct Values<'a> {
     stats_tls: bool,
     virtual_ip: Option<VirtualIpReport>,
     relay_port: u16,
-    servers: Vec<Server>,
+    /// The members of this site.
+    servers: Vec<&'a Server>,
+    /// The members of both sites, any of which may be the primary.
+    writers: &'a [Server],
+    /// Replaces `timeout_check` where a check crosses to the other site.
+    site_timeout: Option<&'a str>,
     pooled: Option<Pooled>,
 }
 
@@ -79,6 +86,7 @@ struct Server {
     agent: String,
     /// The loopback address on which the balancer relays connections to that agent.
     relay: String,
+    is_remote: bool,
 }
 
 /// Escapes a string as one word of `haproxy.cfg`.
@@ -129,10 +137,12 @@ pub(super) fn render(context: &HostContext<'_>, encrypted: bool) -> Result<Strin
     let seconds = |seconds: u32| format!("{seconds}s");
     // HAProxy would match IPv4 clients against an IPv6 network such as `::/0`.
     let stats_networks = ports.stats_networks.iter().filter_map(|network| Network::parse(network));
+    let writers = servers(context.cluster);
     HAPROXY_CFG.render(&Values {
         script: SCRIPT,
         port: ports.port,
         read_port: ports.read_port,
+        has_site: context.cluster.has_site(),
         stats_port: ports.stats_port,
         rest_port: REST_PORT,
         stats_networks: stats_networks.map(|network| network.to_string()).collect(),
@@ -162,18 +172,25 @@ pub(super) fn render(context: &HostContext<'_>, encrypted: bool) -> Result<Strin
         }),
         relay_port: RELAY_PORT,
         pooled: context.cluster.pooler.as_ref().map(|pooler| Pooled::of(pooler, timeouts.pooled_wait)),
-        servers: context
+        servers: writers.iter().filter(|server| !server.is_remote).collect(),
+        writers: &writers,
+        site_timeout: context
             .cluster
-            .with(Role::Postgres)
-            .zip(1..)
-            .map(|(host, number)| Server {
-                name: host.name.to_string(),
-                address: host.endpoint(context.cluster.port),
-                agent: host.endpoint(REST_PORT),
-                relay: format!("127.0.8.{number}"),
-            })
-            .collect(),
+            .other_site()
+            .map(|_| if context.cluster.profile == Profile::Wide { "4s" } else { "2s" }),
     })
+}
+
+fn servers(cluster: &Cluster) -> Vec<Server> {
+    let members = cluster.sites().flat_map(|site| site.with(Role::Postgres).map(move |host| (site, host)));
+    let servers = members.zip(1..).map(|((site, host), number)| Server {
+        name: host.name.to_string(),
+        address: host.endpoint(site.port),
+        agent: host.endpoint(REST_PORT),
+        relay: format!("127.0.8.{number}"),
+        is_remote: site.name != cluster.name,
+    });
+    servers.collect()
 }
 
 /// Whether the statistics page is served over HTTPS after this pass. A balancer gets its certificate with the last stage.

@@ -59,7 +59,7 @@ impl Descriptor for Haproxy {
         let stats = Port::new(haproxy.stats_port, UNIT).allow_networks(&haproxy.stats_networks);
         let mut ports = vec![for_clients(haproxy.port), for_clients(haproxy.read_port), stats];
         if let Some(pooler) = &cluster.pooler {
-            ports.push(Port::new(pooler.drain_port, UNIT).required_by(&[Role::Postgres]));
+            ports.push(Port::new(pooler.drain_port, UNIT).required_by(&[Role::Postgres]).across_sites());
             ports.extend([POOLER_RELAY_PORTS.0, POOLER_RELAY_PORTS.1].map(|number| Port::new(number, UNIT)));
         }
         ports

@@ -2,7 +2,7 @@
 
 use super::names::{CA_FILE, CERTIFICATE, CERTIFICATE_FILE, CONFIG, PACKAGE, SCRIPT, UNIT};
 use super::{clients, config};
-use crate::credentials::pki::{Authority, Pair};
+use crate::credentials::pki::Pair;
 use crate::inventory::Role;
 use crate::inventory::network::Network;
 use crate::resource::{File, Unit};
@@ -32,10 +32,11 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         let pki = &context.blueprint.pki;
         let certificate = pki.of(CERTIFICATE, context.host).map(Pair::joined).unwrap_or_default();
         steps.file(File::public(CERTIFICATE_FILE, certificate).without_diff().owned(0o640, "root", "haproxy"));
-        steps.file(File::public(CA_FILE, pki.authority(Authority::Cluster)).without_diff());
+        steps.file(File::public(CA_FILE, pki.both_sites()).without_diff());
     }
     steps.file(clients::file(context, context.facts.files.contains_key(DROP_IN)));
-    steps.file(File::public(SCRIPT, include_str!("../../../../../units/haproxy/pgha.lua")));
+    let sites = context.cluster.other_site().map_or("", |_| include_str!("../../../../../units/haproxy/sites.lua"));
+    steps.file(File::public(SCRIPT, [include_str!("../../../../../units/haproxy/pgha.lua"), sites].concat()));
     steps.file(
         File::public(CONFIG, config)
             .without_diff()

@@ -12,6 +12,7 @@ use crate::inventory::backups::Backups;
 use crate::inventory::model::REST_PORT;
 use crate::resource::{Command, File, Unit};
 use crate::roles::blueprint::HostContext;
+use crate::roles::site;
 use crate::roles::steps::{Phase, StepBuilder};
 use crate::roles::template::{RenderError, Template};
 
@@ -46,7 +47,7 @@ pub(super) fn add(context: &HostContext<'_>, backups: &Backups, steps: &mut Step
     for unit in [BACKUP_TIMER, CHECK_TIMER, REQUEST_PATH] {
         steps.add(Phase::Cluster, Unit::new(unit));
     }
-    first_backup(context.cluster.name.as_str(), backups, steps);
+    first_backup(context, backups, steps);
     Ok(())
 }
 
@@ -62,6 +63,7 @@ fn environment(context: &HostContext<'_>, backups: &Backups) -> Result<String, R
         "repositories": repositories.join(" "),
         "full_on": full_on.join(" "),
         "agents": agents.join(" "),
+        "site": context.cluster.has_site(),
         "session": session::environment(context.cluster.version),
     }))
 }
@@ -74,7 +76,10 @@ fn timer(backups: &Backups) -> Result<String, RenderError> {
     TIMER.render(&json!({ "times": times, "is_default": backups.schedule.is_none() }))
 }
 
-fn first_backup(stanza: &str, backups: &Backups, steps: &mut StepBuilder) {
+fn first_backup(context: &HostContext<'_>, backups: &Backups, steps: &mut StepBuilder) {
+    let (stanza, is_standby) = (context.cluster.name.as_str(), site::is_standby(context.cluster, context.all));
+    // The archive check takes a full backup after a promotion.
+    let is_promoted = site::is_promoted(context.cluster, context.all);
     let newest = backups.local.map(|_| newest_backup(stanza));
     let looked_at = newest.clone();
     steps.add(
@@ -87,7 +92,7 @@ fn first_backup(stanza: &str, backups: &Backups, steps: &mut StepBuilder) {
                 let running = facts.units.get(BACKUP).is_some_and(|unit| unit.active == "activating");
                 let has_new_repository = before.changed.contains(&format!("command {STANZA_COMMAND}"));
                 let lacks_local = newest.as_ref().is_some_and(|newest| !facts.files.contains_key(newest));
-                has_new_repository || (lacks_local && !running)
+                !is_standby && (has_new_repository || (lacks_local && !running && !is_promoted))
             },
         )
         .reads_files(looked_at)

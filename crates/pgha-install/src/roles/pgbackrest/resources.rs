@@ -14,6 +14,7 @@ use crate::inventory::model::Archive;
 use crate::resource::{Command, File, Mask, Unit};
 use crate::roles::blueprint::HostContext;
 use crate::roles::postgres::names::AGENT_BINARY;
+use crate::roles::site;
 use crate::roles::steps::{Phase, StepBuilder};
 use crate::roles::template::RenderError;
 
@@ -74,16 +75,21 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     }
     if context.host.has(Role::Archive) {
         steps.directory(REPOSITORY, 0o750, "postgres", "postgres");
-        create_stanza(context.cluster.name.as_str(), backups, steps);
+        create_stanza(context, backups, steps);
         backup_schedule::add(context, backups, steps)?;
     }
     Ok(())
 }
 
-fn create_stanza(stanza: &str, backups: &Backups, steps: &mut StepBuilder) {
+fn create_stanza(context: &HostContext<'_>, backups: &Backups, steps: &mut StepBuilder) {
+    let stanza = context.cluster.name.as_str();
     let mut script = format!(
         "runuser -u postgres -- pgbackrest --config={CONFIG} --stanza={stanza} --log-level-stderr=warn stanza-create"
     );
+    // Otherwise pgBackRest looks for a primary.
+    if site::is_standby(context.cluster, context.all) {
+        script.push_str(" --no-online");
+    }
     let record = backups.s3.as_ref().map(owner::stanza_record);
     if let Some(record) = &record {
         script = format!("{script} && install -D --mode=600 /dev/null {record}");

@@ -60,6 +60,7 @@ impl Descriptor for Pgbouncer {
         let port = |instance: Instance| {
             Port::new(instance.port(pooler), instance.unit())
                 .required_by(&[Role::Postgres])
+                .across_sites()
                 .allow_networks(&cluster.clients)
         };
         Instance::ALL.map(port).into()

@@ -43,7 +43,8 @@ pub(super) struct Limits {
 pub(super) fn text(addresses: Addresses<'_>, host: &Host, login_role: &str) -> String {
     let cluster = addresses.cluster;
     let rules = Lines::of(cluster, addresses.all);
-    let members: BTreeSet<Network> = cluster.with(Role::Postgres).flat_map(|host| addresses.of(host)).collect();
+    let members: BTreeSet<Network> =
+        cluster.at_both_sites(Role::Postgres).flat_map(|host| addresses.of(host)).collect();
     let translated = |lines: &[String]| -> Vec<String> {
         let lines = parsed(lines).filter_map(|rule| match translate(addresses, &rule) {
             Translation::Lines(lines) => Some(lines),

@@ -93,7 +93,7 @@ pub(crate) fn changes(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> V
 
 /// The role as which PgBouncer runs its `auth_query`.
 pub(super) fn login_role(secrets: &Secrets) -> String {
-    let digest = Content::new(format!("{}{}", secrets.installation(), secrets.get(POOLER_AUTH)).into_bytes());
+    let digest = Content::new(format!("{}{}", secrets.first_installation(), secrets.get(POOLER_AUTH)).into_bytes());
     format!("{POOLER_ROLE}_{:.SUFFIX$}", digest.sum())
 }
 

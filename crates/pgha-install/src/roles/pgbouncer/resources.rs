@@ -4,7 +4,7 @@ use super::lookup::login_role;
 use super::names::{CA_FILE, CERTIFICATE, CERTIFICATE_FILE, DIRECTORY, HBA_FILE, Instance, USER, USERS_FILE};
 use super::version::is_modern;
 use super::{config, hba};
-use crate::credentials::pki::{Authority, Pair};
+use crate::credentials::pki::Pair;
 use crate::inventory::Pooler;
 use crate::resource::{File, Mask, SystemUser, Unit};
 use crate::roles::addresses::Addresses;
@@ -25,7 +25,7 @@ pub(super) fn add(context: &HostContext<'_>, pooler: &Pooler, steps: &mut StepBu
     let own = |path: &str, text: String| File::public(path, text).owned(0o640, "root", USER);
     let certificate = pki.of(CERTIFICATE, context.host).map(Pair::joined).unwrap_or_default();
     steps.file(own(CERTIFICATE_FILE, certificate).without_diff());
-    steps.file(File::public(CA_FILE, pki.authority(Authority::Cluster)).without_diff());
+    steps.file(File::public(CA_FILE, pki.both_sites()).without_diff());
     steps.file(own(USERS_FILE, config::users(secrets)).without_diff());
     let addresses = Addresses { cluster: context.cluster, all: context.all };
     steps.file(own(HBA_FILE, hba::text(addresses, context.host, &login_role(secrets))));

@@ -61,8 +61,9 @@ pub(super) fn max_connections(cluster: &Cluster, all: &BTreeMap<String, Facts>) 
     value.and_then(|(_, text)| text.trim().parse().ok()).unwrap_or(MAX_CONNECTIONS)
 }
 
+/// Those of both sites connect to the one primary.
 fn balancers(cluster: &Cluster) -> u32 {
-    count(cluster.with(Role::Haproxy).count())
+    count(cluster.at_both_sites(Role::Haproxy).count())
 }
 
 /// A count to divide by.

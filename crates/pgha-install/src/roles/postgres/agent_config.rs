@@ -3,15 +3,16 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use pgha_core::config::{Clear, PoolerHost, Restore, VerifyClient, WatchdogMode};
+use pgha_core::config::{Clear, DataOrigin, PoolerHost, REPLICATION_USER, Restore, VerifyClient, WatchdogMode};
 use pgha_core::lease::timing::Profile;
 use pgha_core::postgres::version::PgVersion;
+use pgha_core::types::address::Address;
 use pgha_core::types::time::Millis;
 use pgha_core::wire::MemberTags;
 use serde::Serialize;
 
-use super::installed::installed_config;
-use super::names::{AGENT_CERTIFICATE, ZOOKEEPER_CLIENT_CERTIFICATE};
+use super::installed::{installed_config, installed_configs};
+use super::names::{AGENT_CERTIFICATE, EXTERNAL_CA_FILE, ZOOKEEPER_CLIENT_CERTIFICATE};
 use super::tls::{TlsFiles, accepts_plaintext, agent_files, postgres_files};
 use super::{hba, memory};
 use crate::inventory::model::{Archive, Cluster, REST_PORT, ZOOKEEPER_PORT, ZOOKEEPER_TLS_PORT};
@@ -45,6 +46,8 @@ struct Values<'a> {
     listen: &'a str,
     port: u16,
     advertise: String,
+    /// Omitted for the default.
+    replication_user: Option<&'a str>,
     replication_networks: Vec<String>,
     hba: Vec<String>,
     /// For the agent's REST API.
@@ -60,6 +63,9 @@ struct Values<'a> {
     restore: Option<Restore>,
     /// Omitted without a pooler, because earlier agents reject the section.
     pooler: Option<Pooler>,
+    site: Option<Site<'a>>,
+    /// Omitted for the default, because earlier agents reject the key.
+    origin: Option<DataOrigin>,
     watchdog: WatchdogMode,
     watchdog_device: &'a str,
     tags: Vec<Setting>,
@@ -80,6 +86,21 @@ struct Bootstrap {
 struct Pooler {
     drain_timeout_ms: Option<u64>,
     balancers: Vec<PoolerHost>,
+}
+
+#[derive(Serialize)]
+struct Site<'a> {
+    agents: Vec<String>,
+    external: Option<External<'a>>,
+    restore_command: Option<&'a str>,
+}
+
+#[derive(Serialize)]
+struct External<'a> {
+    hosts: &'a [Address],
+    slot: String,
+    sslmode: &'a str,
+    sslrootcert: Option<&'a str>,
 }
 
 #[derive(Serialize)]
@@ -128,6 +149,7 @@ fn values<'a>(context: &'a HostContext<'_>) -> Values<'a> {
         listen: "0.0.0.0",
         port: cluster.port,
         advertise: host.endpoint(cluster.port),
+        replication_user: Some(context.blueprint.secrets.replication_user()).filter(|user| *user != REPLICATION_USER),
         replication_networks: replication_networks(cluster),
         hba: hba::lines(context),
         tls: postgres_files(context),
@@ -137,6 +159,8 @@ fn values<'a>(context: &'a HostContext<'_>) -> Values<'a> {
         archive_path,
         restore: restore(cluster),
         pooler: pooler(cluster),
+        site: site(cluster),
+        origin: began_as_standby(context).then_some(DataOrigin::Source),
         watchdog: cluster.watchdog,
         watchdog_device: &cluster.watchdog_device,
         // JSON is also TOML here, except that it leaves DEL unescaped.
@@ -149,9 +173,34 @@ fn values<'a>(context: &'a HostContext<'_>) -> Values<'a> {
     }
 }
 
+fn site(cluster: &Cluster) -> Option<Site<'_>> {
+    let members = cluster.other_site().into_iter().flat_map(|other| other.with(Role::Postgres));
+    let is_known = cluster.other_site().is_some() || cluster.external_source().is_some();
+    is_known.then(|| Site {
+        agents: members.map(|host| host.endpoint(REST_PORT)).collect(),
+        external: cluster.external_source().map(|source| External {
+            hosts: &source.hosts,
+            slot: source.slot.to_string(),
+            sslmode: source.sslmode.as_str(),
+            sslrootcert: source.ca.as_ref().map(|_| EXTERNAL_CA_FILE),
+        }),
+        restore_command: cluster.standby_cluster.as_ref().and_then(|section| section.restore_command.as_deref()),
+    })
+}
+
+/// The inventory decides that only for a new cluster. It is forgotten with the source.
+fn began_as_standby(context: &HostContext<'_>) -> bool {
+    let cluster = context.cluster;
+    let installed = installed_configs(cluster, context.all).map(|it| it.bootstrap.origin == DataOrigin::Source).max();
+    cluster.has_site() && installed.unwrap_or(cluster.standby_cluster.is_some())
+}
+
+/// The poolers of both sites connect to the one primary.
 fn pooler(cluster: &Cluster) -> Option<Pooler> {
     let pooler = cluster.pooler.as_ref()?;
-    let balancers = cluster.with(Role::Haproxy).map(|host| PoolerHost {
+    let sites = cluster.sites().filter_map(|site| Some((site, site.pooler.as_ref()?)));
+    let hosts = sites.flat_map(|(site, pooler)| site.with(Role::Haproxy).map(move |host| (host, pooler)));
+    let balancers = hosts.map(|(host, pooler)| PoolerHost {
         name: host.name.clone(),
         write: host.endpoint(pooler.port),
         read: host.endpoint(pooler.read_port),
@@ -177,7 +226,8 @@ fn restore(cluster: &Cluster) -> Option<Restore> {
 fn allowlist(cluster: &Cluster) -> Vec<String> {
     let mut list = cluster.rest.allowlist.clone();
     if !list.is_empty() {
-        let addresses = cluster.with(Role::Postgres).filter_map(|host| host.cluster_address.parse::<IpAddr>().ok());
+        let addresses =
+            cluster.at_both_sites(Role::Postgres).filter_map(|host| host.cluster_address.parse::<IpAddr>().ok());
         list.extend(addresses.map(|address| format!("{address}/{}", if address.is_ipv4() { 32 } else { 128 })));
     }
     list
@@ -231,7 +281,7 @@ fn settings(map: BTreeMap<String, String>) -> Vec<Setting> {
 /// The networks from which members replicate: their exact addresses, or `samenet` if any has a host name.
 fn replication_networks(cluster: &Cluster) -> Vec<String> {
     let exact: Option<Vec<String>> = cluster
-        .with(Role::Postgres)
+        .at_both_sites(Role::Postgres)
         .map(|host| {
             let address: IpAddr = host.cluster_address.parse().ok()?;
             Some(format!("{address}/{}", if address.is_ipv4() { 32 } else { 128 }))

@@ -80,7 +80,7 @@ impl Descriptor for Postgres {
     }
 
     fn ports(&self, cluster: &Cluster, _host: &Host) -> Vec<Port> {
-        let port = |number, unit| Port::new(number, unit).required_by(&[Role::Postgres, Role::Haproxy]);
+        let port = |number, unit| Port::new(number, unit).required_by(&[Role::Postgres, Role::Haproxy]).across_sites();
         vec![
             port(cluster.port, POSTGRES_UNIT).allow_networks(&cluster.clients).allow_networks(&cluster.superuser),
             // The archive host asks the agents which standby is healthy enough for a backup.
@@ -93,9 +93,10 @@ impl Descriptor for Postgres {
 
     fn certificates(&self, cluster: &Cluster) -> Vec<Subject> {
         let on_members = |kind| cluster.with(Role::Postgres).map(move |host| Subject::new(kind, cluster, host));
-        // Clients also reach PostgreSQL under the name of a balancer.
-        let postgres = on_members(POSTGRES_CERTIFICATE)
-            .map(|subject| subject.also_for(cluster.with(Role::Haproxy)).also_for_virtual_ip(cluster));
+        // Clients also reach PostgreSQL under the name of a balancer of either site.
+        let postgres = on_members(POSTGRES_CERTIFICATE).map(|subject| {
+            cluster.sites().fold(subject.also_for(cluster.at_both_sites(Role::Haproxy)), Subject::also_for_virtual_ip)
+        });
         postgres.chain(on_members(AGENT_CERTIFICATE)).chain(on_members(ZOOKEEPER_CLIENT_CERTIFICATE)).collect()
     }
 
@@ -139,7 +140,7 @@ impl Descriptor for Postgres {
 
     fn importance(&self, host: &Host, facts: &Facts) -> Vec<Importance> {
         let reasons = [
-            (facts.is_primary(), Importance::Primary),
+            (facts.is_leader(), Importance::Primary),
             (host.has(Role::Postgres), Importance::Member),
             (facts.is_in_use(), Importance::Serving),
         ];
@@ -210,6 +211,8 @@ impl Descriptor for Postgres {
 fn state(host: &Host, facts: &Facts) -> State {
     if facts.is_primary() {
         State::Healthy("primary")
+    } else if facts.is_standby_leader() {
+        State::Healthy("standby leader")
     } else if facts.agent.get("replica") == Some(&200) {
         State::Healthy("standby")
     } else if host.tags.noloadbalance {

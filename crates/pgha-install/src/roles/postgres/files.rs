@@ -6,8 +6,8 @@ use serde::Serialize;
 use super::agent_config;
 use super::installed::member_has_moved;
 use super::names::{
-    AGENT_BINARY, AGENT_CERTIFICATE, CA_FILE, CONFIG, GUARD_BINARY, PGHACTL, POSTGRES_CERTIFICATE, SECRETS, TLS,
-    ZOOKEEPER_CA_FILE, ZOOKEEPER_CLIENT_CERTIFICATE,
+    AGENT_BINARY, AGENT_CERTIFICATE, CA_FILE, CONFIG, EXTERNAL_CA_FILE, GUARD_BINARY, PGHACTL, POSTGRES_CERTIFICATE,
+    SECRETS, TLS, ZOOKEEPER_CA_FILE, ZOOKEEPER_CLIENT_CERTIFICATE,
 };
 use super::tls::{TlsFiles, agent_files, postgres_files};
 use crate::credentials::pki::{Authority, Pair};
@@ -96,8 +96,11 @@ fn configuration(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(
     }))?;
     let pki = &context.blueprint.pki;
     steps.directory(TLS, 0o755, "root", "root");
-    steps.file(File::public(CA_FILE, pki.authority(Authority::Cluster)).without_diff());
+    steps.file(File::public(CA_FILE, pki.both_sites()).without_diff());
     steps.file(File::public(ZOOKEEPER_CA_FILE, pki.authority(Authority::Ensemble)).without_diff());
+    if let Some(ca) = context.cluster.external_source().and_then(|source| source.ca.as_ref()) {
+        steps.file(File::public(EXTERNAL_CA_FILE, &ca.pem).without_diff());
+    }
     let postgres = postgres_files(context).map(|_| POSTGRES_CERTIFICATE);
     for kind in [AGENT_CERTIFICATE, ZOOKEEPER_CLIENT_CERTIFICATE].into_iter().chain(postgres) {
         let file = TlsFiles::of(kind, false).file;
@@ -108,7 +111,7 @@ fn configuration(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<(
     steps.file(File::public(SECRETS, secrets).without_diff().owned(0o640, "root", "postgres"));
     // The old address stays in the file until the other members admit the new one, so that an interrupted run resumes in order.
     let phase = if member_has_moved(context.host, context.facts) { Phase::Services } else { Phase::Prepare };
-    steps.add(phase, File::public(CONFIG, config).owned(0o640, "root", "postgres"));
+    steps.add(phase, File::public(CONFIG, config).redacts("restore_command = ").owned(0o640, "root", "postgres"));
     steps.file(File::public("/etc/pgha/pghactl.toml", pghactl));
     Ok(())
 }

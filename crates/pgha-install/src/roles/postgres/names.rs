@@ -23,6 +23,8 @@ pub(super) const POSTGRES_HOME: &str = "/var/lib/postgresql";
 pub(super) const TLS: &str = "/etc/pgha/tls";
 pub(crate) const CA_FILE: &str = "/etc/pgha/tls/ca.crt";
 pub(super) const ZOOKEEPER_CA_FILE: &str = "/etc/pgha/tls/zookeeper-ca.crt";
+/// The CA of a source that pgha does not manage.
+pub(in crate::roles) const EXTERNAL_CA_FILE: &str = "/etc/pgha/tls/source-ca.crt";
 pub(crate) const AGENT_PEM: &str = "/etc/pgha/tls/agent.pem";
 pub(super) const POSTGRES_PEM: &str = "/etc/pgha/tls/postgres.pem";
 pub(super) const ZOOKEEPER_PEM: &str = "/etc/pgha/tls/zookeeper.pem";

@@ -97,6 +97,9 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         };
         unit = unit.restart_impact(format!("it is the primary: {how}{}", hba::changes(context)));
     }
+    if context.facts.is_standby_leader() && !awaiting_restart(context)?.is_empty() {
+        unit = unit.restart_impact("PostgreSQL is restarted on every member, which closes its read-only sessions");
+    }
     if is_format_1(context.facts) && !context.facts.is_primary() && context.facts.runs(POSTGRES_UNIT) {
         unit = restart_standby(unit, steps);
     }

@@ -25,6 +25,10 @@ pub(crate) fn every_query_has_data(site: &Site<'_>) -> Result<String> {
     for panel in list(&dashboard["panels"]) {
         for target in list(&panel["targets"]) {
             let query = target["expr"].as_str().unwrap_or_default();
+            // This cluster has no second site.
+            if query.contains("pgha_site_") {
+                continue;
+            }
             let query = query.replace("$cluster", "main").replace("$__rate_interval", "15s").replace("$__range", "10m");
             let series =
                 if target["instant"] == true { prometheus.query(&query)? } else { prometheus.query_range(&query)? };

@@ -42,7 +42,8 @@ pub(super) async fn look(settings: &Settings) -> Result<(Snapshot, View), Failur
     });
     let view = View {
         paused: snapshot.view.pause,
-        synchronous_mode: is_synchronous(members, &answers_of_members),
+        is_standby_cluster: snapshot.view.is_standby_cluster(),
+        synchronous_mode: !snapshot.view.is_standby_cluster() && is_synchronous(members, &answers_of_members),
         away: away.collect(),
         members: members.iter().zip(&answers_of_members).map(|(member, answer)| described(member, answer)).collect(),
     };
@@ -68,6 +69,11 @@ fn numbers(config: &ClusterConfig) -> BTreeMap<String, u64> {
     parameters.filter_map(|(name, value)| Some((name.to_ascii_lowercase(), number(value)?))).collect()
 }
 
+/// Such a standby leader cannot stream, which must not block the maintenance of its site.
+fn lacks_source(status: &PghaStatus) -> bool {
+    matches!(status.code.as_str(), "awaiting_source" | "source_diverged" | "site_fenced")
+}
+
 fn described(member: &MemberView, answer: &Result<Answer, String>) -> Member {
     let bytes = |lag: Option<Lag>| match lag {
         Some(Lag::Bytes(bytes)) => Some(bytes),
@@ -77,13 +83,14 @@ fn described(member: &MemberView, answer: &Result<Answer, String>) -> Member {
     Member {
         name: member.name.clone(),
         role: match member.role {
-            ViewRole::Leader => Role::Primary,
+            ViewRole::Leader | ViewRole::StandbyLeader => Role::Primary,
             ViewRole::SyncStandby | ViewRole::QuorumStandby => Role::Synchronous,
             ViewRole::Replica | ViewRole::Other(_) => Role::Asynchronous,
         },
         state: member.state.clone(),
-        is_streamed_to: !member.tags.nostream(),
+        is_streamed_to: !member.tags.nostream() && !answer.as_ref().is_ok_and(|(_, pgha, _)| lacks_source(pgha)),
         may_be_synchronous: !member.tags.nosync() && !member.tags.nostream(),
+        cascades: member.tags.replicatefrom().is_some(),
         zone: member.tags.zone(),
         lag: received.zip(replayed).map(|(received, replayed)| received.max(replayed)),
         failover_priority: (!member.tags.nofailover()).then(|| member.tags.failover_priority()),

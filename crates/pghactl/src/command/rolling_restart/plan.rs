@@ -18,6 +18,8 @@ const NEAR: u64 = 16 << 20;
 pub(super) struct View {
     /// Nobody takes over meanwhile.
     pub(super) paused: bool,
+    /// The leader streams from a source.
+    pub(super) is_standby_cluster: bool,
     /// Commits wait for standbys.
     pub(super) synchronous_mode: bool,
     /// Agents of the configuration that no member of the cluster has, each with what is wrong.
@@ -36,6 +38,8 @@ pub(super) struct Member {
     pub(super) is_streamed_to: bool,
     /// Commits may wait for it.
     pub(super) may_be_synchronous: bool,
+    /// It has the tag `replicatefrom`.
+    pub(super) cascades: bool,
     pub(super) zone: Option<ZoneName>,
     /// How far a standby is behind, in bytes, in what it has received or replayed.
     pub(super) lag: Option<u64>,
@@ -48,7 +52,7 @@ pub(super) struct Member {
 /// What a member is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Role {
-    /// It takes writes.
+    /// It takes writes, or is the standby leader.
     Primary,
     /// Commits do not wait for it.
     Asynchronous,
@@ -170,6 +174,10 @@ impl Member {
         pairs.filter(|(_, runs, wanted)| runs != wanted)
     }
 
+    fn is_fit_for_sync(&self) -> bool {
+        !self.cascades && self.failover_priority.is_some() && self.report.as_ref().is_ok_and(|report| report.can_lead)
+    }
+
     fn started(&self) -> Option<String> {
         self.report.as_ref().ok()?.started.clone()
     }
@@ -255,7 +263,8 @@ impl Plan {
         let (_, lowers) = directions(primary);
         let again = self.done.iter().any(|done| matches!(done, Done::SwitchedOver { .. }));
         // A standby keeps as much as its primary has: one that takes over has the higher number still, and needs a restart.
-        let successor = if lowers || again { None } else { successor(view) };
+        // A switchover does not restart a standby leader.
+        let successor = if lowers || again || view.is_standby_cluster { None } else { successor(view) };
         match successor {
             Some(to) => Step::SwitchOver { from: primary.name.clone(), to: to.name.clone() },
             None => Step::Restart { member: primary.name.clone(), role: Role::Primary },
@@ -280,6 +289,7 @@ impl Plan {
             troubles.push(Trouble::Paused);
         }
         match (view.primary(), self.expected_primary()) {
+            (None, _) if view.is_standby_cluster => troubles.push(Trouble::NoStandbyLeader),
             (None, _) => troubles.push(Trouble::NoPrimary),
             (Some(primary), Some(expected)) if primary.name != expected => {
                 troubles.push(Trouble::OtherPrimary { name: primary.name.clone(), expected: expected.to_owned() });
@@ -287,14 +297,17 @@ impl Plan {
             _ => {}
         }
         troubles.extend(view.away.iter().map(|why| Trouble::Away { why: why.clone() }));
-        troubles.extend(view.members.iter().filter_map(|member| self.trouble_of(member)));
+        troubles.extend(view.members.iter().filter_map(|member| self.trouble_of(view, member)));
         if view.synchronous_mode {
             // After a switchover commits may wait for fewer: the tags of the former primary count as well.
             let eligible = || view.standbys().filter(|standby| standby.may_be_synchronous);
             // So does the new primary's zone, whose standbys quorum mode leaves out.
             let outside = eligible().filter(|it| view.is_outside(it) && it.failover_priority.is_some()).count();
             let possible = if outside > 0 { outside } else { eligible().count() };
-            if outside > 0 && !view.spans_zones() && self.began_with.as_ref().is_some_and(|it| it.spanned_zones) {
+            // `wait`, the installer's gate between two hosts, knows no earlier state.
+            let can_span = || eligible().any(|it| view.is_outside(it) && it.is_fit_for_sync());
+            let must_span = self.began_with.as_ref().map_or_else(can_span, |it| it.spanned_zones);
+            if outside > 0 && must_span && !view.spans_zones() {
                 troubles.push(Trouble::OneZone);
             }
             let needed = self.began_with.as_ref().map_or(1, |begin| begin.synchronous_standbys).min(possible);
@@ -322,7 +335,7 @@ impl Plan {
             && self.done.iter().all(|done| done.restarted() != member.name)
     }
 
-    fn trouble_of(&self, member: &Member) -> Option<Trouble> {
+    fn trouble_of(&self, view: &View, member: &Member) -> Option<Trouble> {
         let name = member.name.clone();
         let report = match &member.report {
             Ok(report) => report,
@@ -341,14 +354,15 @@ impl Plan {
         {
             return Some(Trouble::NotRestarted { member: name, since: report.started.clone() });
         }
-        if member.role != Role::Primary && member.is_streamed_to {
+        let follows_leader = member.role != Role::Primary;
+        if (follows_leader || view.is_standby_cluster) && member.is_streamed_to {
             if report.is_replay_paused {
                 return Some(Trouble::ReplayPaused { member: name });
             }
             if !report.is_streaming || member.state != "streaming" {
                 return Some(Trouble::NotStreaming { member: name, state: member.state.clone(), reason });
             }
-            if member.lag.is_none_or(|lag| lag > NEAR) {
+            if follows_leader && member.lag.is_none_or(|lag| lag > NEAR) {
                 return Some(Trouble::FarBehind { member: name, bytes: member.lag });
             }
         }

@@ -11,6 +11,8 @@ pub(super) enum Trouble {
     Paused,
     /// Nobody takes writes.
     NoPrimary,
+    /// No member of a standby cluster follows the source.
+    NoStandbyLeader,
     /// The lead has moved, and this run has not moved it.
     OtherPrimary { name: String, expected: String },
     /// An agent of the configuration is silent, or its member is not in the cluster.
@@ -52,6 +54,7 @@ impl fmt::Display for Trouble {
             Self::Blind { why } => write!(f, "the cluster's state is unknown: {why}"),
             Self::Paused => f.write_str("the cluster is paused: run `pghactl resume`"),
             Self::NoPrimary => f.write_str("the cluster has no primary: see `pghactl why`"),
+            Self::NoStandbyLeader => f.write_str("the cluster has no standby leader: see `pghactl why`"),
             Self::OtherPrimary { name, expected } => {
                 write!(f, "the cluster has failed over from {expected} to {name}: see `pghactl history`")
             }

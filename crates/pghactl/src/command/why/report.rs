@@ -6,8 +6,10 @@ use std::collections::BTreeMap;
 use jiff::{SignedDuration, Timestamp};
 use pgha_core::diagnostics::reason::{Reason, Severity};
 use pgha_core::types::time::Millis;
-use pgha_core::wire::PghaStatus;
-use pgha_core::wire::rest::{EnsembleView, FindingView, Lag, MemberView, ServerHealth, ServerView, ViewRole};
+use pgha_core::wire::rest::{EnsembleView, FindingView, Lag, MemberView, ServerHealth, ServerView, SiteStatus};
+use pgha_core::wire::{Mode, PghaStatus};
+
+use crate::site;
 
 /// Without `--verbose`, only this many disturbances are listed,
 const LISTED_DISTURBANCES: usize = 6;
@@ -26,6 +28,7 @@ pub(super) struct Cluster<'a> {
     pub(super) name: &'a str,
     pub(super) paused: bool,
     pub(super) members: &'a [MemberView],
+    pub(super) site: Option<&'a SiteStatus>,
 }
 
 pub(super) struct Report<'a> {
@@ -37,8 +40,16 @@ pub(super) struct Report<'a> {
 }
 
 impl Report<'_> {
-    /// The first line. `cluster` is `None` if no agent could describe the cluster.
+    /// The first line, and a second one if there is another site. `cluster` is `None` if no agent could describe the cluster.
     pub(super) fn verdict(&self, cluster: Option<&Cluster<'_>>) -> String {
+        let health = self.health(cluster);
+        match cluster.and_then(|it| it.site) {
+            Some(status) => format!("{health}\n{}", one_line(&site::summary(status))),
+            None => health,
+        }
+    }
+
+    fn health(&self, cluster: Option<&Cluster<'_>>) -> String {
         let leased = || self.answers().filter(|it| it.lease_ms.is_some_and(|left| left > 0) && !it.is_frozen());
         if let Some(frozen) = self.answers().find(|it| it.is_frozen() && leased().next().is_none()) {
             return format!(
@@ -51,15 +62,23 @@ impl Report<'_> {
         };
         let name = cluster.name;
         let paused = if cluster.paused { " Automatic failover is paused." } else { "" };
-        let has_lease = |name: &str| leased().any(|it| it.name.as_str() == name);
-        let Some(leader) = cluster.members.iter().find(|member| member.role == ViewRole::Leader) else {
-            return format!("Cluster {name} has no primary.{paused}");
-        };
-        let primary = &leader.name;
-        if !has_lease(primary) || leader.state != "running" {
-            return format!("Cluster {name} has no working primary: {primary} holds the leader lock.{paused}");
+        let mode = cluster.site.map_or(Mode::Primary, |site| site.mode);
+        if mode == Mode::Fenced {
+            return format!("Cluster {name} is fenced: it serves no clients until `pgha-install site rejoin` is run.");
         }
-        let is_streaming = |member: &&MemberView| member.state == "streaming";
+        let title = site::leader_title(mode.is_standby());
+        let has_lease = |name: &str| leased().any(|it| it.name.as_str() == name);
+        let Some(leader) = cluster.members.iter().find(|member| member.role.is_leader()) else {
+            return format!("Cluster {name} has no {title}.{paused}");
+        };
+        let holder = &leader.name;
+        if mode == Mode::Standby && leader.state != "streaming" {
+            return format!("Cluster {name} does not stream from its source: {holder} is the {title}.{paused}");
+        }
+        if mode != Mode::Standby && (!has_lease(holder) || leader.state != "running") {
+            return format!("Cluster {name} has no working primary: {holder} holds the leader lock.{paused}");
+        }
+        let is_streaming = |member: &&MemberView| *member != leader && member.state == "streaming";
         let standbys = counted(cluster.members.iter().filter(is_streaming).count(), "streaming standby");
         let is_replicating = |member: &MemberView| {
             member == leader || matches!(member.state.as_str(), "streaming" | "in archive recovery")
@@ -68,7 +87,7 @@ impl Report<'_> {
             && cluster.members.iter().all(is_replicating)
             && self.members.iter().all(|member| matches!(member, State::Answered(it) if !needs_attention(it)));
         let state = if is_healthy { "is healthy" } else { "needs attention" };
-        format!("Cluster {name} {state}: {primary} is the primary, with {standbys}.{paused}")
+        format!("Cluster {name} {state}: {holder} is the {title}, with {standbys}.{paused}")
     }
 
     /// Everything after the verdict, as paragraphs.
@@ -250,7 +269,7 @@ mod tests {
 
     fn text(states: Vec<State<'_>>, members: &[MemberView], verbose: bool) -> String {
         let report = Report { members: states, missing: 0, now: "2026-01-01T10:03:20Z".parse().unwrap(), verbose };
-        let verdict = report.verdict(Some(&Cluster { name: "main", paused: false, members }));
+        let verdict = report.verdict(Some(&Cluster { name: "main", paused: false, members, site: None }));
         [vec![verdict], report.paragraphs()].concat().join("\n\n")
     }
 
@@ -324,5 +343,30 @@ mod tests {
         let at = |now: &str| age(SINCE.parse().unwrap(), now.parse().unwrap());
         assert_eq!(at("2026-01-03T11:00:00Z").as_deref(), Some("2 d 1 h"));
         assert_eq!(at("2026-01-01T08:00:00Z"), None);
+    }
+
+    #[test]
+    fn a_standby_cluster_is_healthy_without_a_lease_while_it_streams() {
+        let verdict = |mode: &str, state: &str| {
+            let all = [status("db1", "standby_leading", &Value::Null), status("db2", "following", &Value::Null)];
+            let mut members = members();
+            (members[0].role, members[0].state) = ("standby_leader".to_owned().into(), state.to_owned());
+            let site = json!({"mode": mode, "generation": 3, "source": "a:5432", "lag_bytes": 2 << 20, "lag_ms": 1500});
+            let site: SiteStatus = serde_json::from_value(site).unwrap();
+            let report = Report {
+                members: all.iter().map(State::Answered).collect(),
+                missing: 0,
+                now: Timestamp::UNIX_EPOCH,
+                verbose: false,
+            };
+            report.verdict(Some(&Cluster { name: "dr", paused: false, members: &members, site: Some(&site) }))
+        };
+        assert_eq!(
+            verdict("standby", "streaming"),
+            "Cluster dr is healthy: db1 is the standby leader, with 1 streaming standby.\n\
+             Site: standby, generation 3; source: primary at a:5432; lag: 2 MiB, 1 s"
+        );
+        assert!(verdict("standby", "running").starts_with("Cluster dr does not stream from its source"));
+        assert!(verdict("fenced", "running").starts_with("Cluster dr is fenced"));
     }
 }

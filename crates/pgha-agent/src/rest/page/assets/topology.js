@@ -1,11 +1,12 @@
 // The picture of the cluster: load balancers, the primary, its standbys, and ZooKeeper.
 
 import { el, icon, sentence, show, withData } from "./dom.js";
-import { bytes, lsn, plural } from "./format.js";
+import { bytes, duration, lsn, plural } from "./format.js";
 
 const ROLES = {
   primary: "Primary",
   promoting: "Being promoted",
+  standby_leader: "Standby leader",
   sync: "Synchronous standby",
   quorum: "Quorum standby",
   async: "Asynchronous standby",
@@ -28,6 +29,11 @@ function tags(member) {
   return labels.length > 0 && el("p.tags", labels.map((label) => el("span.tag", label)));
 }
 
+function sourceFacts({ source, lag_bytes: lag, lag_ms: age }) {
+  const behind = [lag != null && bytes(lag), age != null && duration(age)].filter(Boolean).join(" · ");
+  return [fact("Source", source ?? "unavailable"), fact("Behind the source", behind || "unknown")];
+}
+
 function card(member) {
   const { name, role, level, address, lag_bytes: lag } = member;
   // The znode of a host that has just failed still has its last state.
@@ -43,6 +49,7 @@ function card(member) {
       fact("Timeline", member.timeline),
       fact("WAL position", member.lsn == null ? null : lsn(member.lsn)),
       fact("Replay lag", lag == null ? null : bytes(lag)),
+      role === "standby_leader" && member.agent.site && sourceFacts(member.agent.site),
     ),
     el("p.note", note(member)),
     tags(member),
@@ -69,30 +76,32 @@ function zookeeperServer({ address, state, mode, latency_ms: latency }) {
 }
 
 /** The style of the line that leads to a standby. */
-function link({ role, state, agent }, hasPrimary) {
-  if (!hasPrimary || state !== "streaming" || agent.state === "unreachable") return "broken";
+function link({ role, state, agent }, hasLeader) {
+  if (!hasLeader || state !== "streaming" || agent.state === "unreachable") return "broken";
   return role === "async" ? "async" : "sync";
 }
 
-export function showTopology({ members, balancers, zookeeper }) {
-  const primary = members.find(({ role }) => role === "primary" || role === "promoting");
-  const standbys = members.filter((member) => member !== primary);
-  const hasPrimary = primary?.role === "primary" && primary.agent.state !== "unreachable";
+export function showTopology({ members, balancers, zookeeper, site }) {
+  const isStandbySite = ["standby", "promoting", "fenced"].includes(site?.mode);
+  const leader = members.find(({ role }) => ["primary", "promoting", "standby_leader"].includes(role));
+  const standbys = members.filter((member) => member !== leader);
+  const hasLeader = leader != null && leader.role !== "promoting" && leader.agent.state !== "unreachable";
+  const missing = isStandbySite ? "No standby leader" : "No primary";
   const vacancy = withData(
-    el("article.member", el("div.name", el("h3", "No primary"), icon("critical")), el("p.note", "The leader lock is free")),
+    el("article.member", el("div.name", el("h3", missing), icon("critical")), el("p.note", "The leader lock is free")),
     { level: "critical", role: "vacant" },
   );
   const tier = (name, label, content) => el(`div.tier.${name}`, el("p.label", label), content);
   const picture = el(
     "div.picture",
     balancers.length > 0 && tier("balancers", "Load balancers", el("ul", balancers.map(balancer))),
-    tier("leader", "Writes", primary ? card(primary) : vacancy),
+    tier("leader", isStandbySite ? "Read-only" : "Writes", leader ? card(leader) : vacancy),
     standbys.length > 0 &&
-      tier("standbys", "Standbys", el("ul", standbys.map((it) => withData(el("li", card(it)), { link: link(it, hasPrimary) })))),
+      tier("standbys", "Standbys", el("ul", standbys.map((it) => withData(el("li", card(it)), { link: link(it, hasLeader) })))),
   );
   show(
     "topology",
-    withData(picture, { many: standbys.length > 3, writable: hasPrimary }),
+    withData(picture, { many: standbys.length > 3, writable: hasLeader }),
     el("div.zookeeper", el("p.label", "ZooKeeper"), el("ul", zookeeper.map(zookeeperServer))),
   );
 }

@@ -14,6 +14,7 @@ export function showVerdict(status) {
   const { postgres_version: version, scheduled_switchover: scheduled } = status;
   const about = [
     version && `PostgreSQL ${Math.floor(version / 10000)}.${version % 10000}`,
+    status.site && `${status.site.mode} site, generation ${status.site.generation}`,
     status.synchronous ? "synchronous replication" : "asynchronous replication",
     status.paused ? "automatic failover paused" : "automatic failover on",
     scheduled && `switchover scheduled for ${time(scheduled.at)}`,

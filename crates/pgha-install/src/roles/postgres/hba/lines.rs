@@ -38,7 +38,7 @@ impl Lines {
         let allow = |user: &str, network: &str| format!("{kind} all {user} {network} scram-sha-256");
         let is_closed = !legacy::kept(cluster, all).contains(&LegacyAccess::RemoteSuperuser);
         let superuser = cluster.superuser.iter().map(|network| allow("postgres", network));
-        let balancers = cluster.with(Role::Haproxy).filter_map(|host| Network::parse(&host.cluster_address));
+        let balancers = cluster.at_both_sites(Role::Haproxy).filter_map(|host| Network::parse(&host.cluster_address));
         let clients = cluster.clients.iter().cloned().chain(balancers.map(|address| address.to_string()));
         let comes_first = |line: &String| is_closed && Rule::parse(line).is_some_and(|it| it.rejects_only_superuser());
         let (superuser_rejections, others): (_, Vec<String>) = cluster.hba.iter().cloned().partition(comes_first);
@@ -68,7 +68,7 @@ fn pooler(cluster: &Cluster, kind: &str) -> Vec<String> {
     if cluster.pooler.is_none() {
         return Vec::new();
     }
-    let networks = cluster.with(Role::Haproxy).flat_map(|host| {
+    let networks = cluster.at_both_sites(Role::Haproxy).flat_map(|host| {
         Network::parse(&host.cluster_address).map_or_else(|| cluster.clients.clone(), |it| vec![it.to_string()])
     });
     let networks: BTreeSet<String> = networks.collect();
@@ -83,7 +83,7 @@ fn may_cover_balancer(cluster: &Cluster, rule: &Rule) -> bool {
         // A keyword or a host name; pgha does not use IPv6.
         (None, _) => !rule.is_local() && !rule.address.contains(':') && rule.address != "localhost",
     };
-    cluster.with(Role::Haproxy).any(|host| covers(Network::parse(&host.cluster_address)))
+    cluster.at_both_sites(Role::Haproxy).any(|host| covers(Network::parse(&host.cluster_address)))
 }
 
 /// `hba` of `agent.toml`.
@@ -129,7 +129,7 @@ pub(crate) fn changes(context: &HostContext<'_>) -> String {
 pub(crate) fn obstacle(cluster: &Cluster, all: &BTreeMap<String, Facts>, database: &Database) -> Option<String> {
     let tls = postgres_tls(cluster, all) != Tls::Off;
     let may_be_balancer = |network: Network| {
-        let mut addresses = cluster.with(Role::Haproxy).map(|host| Network::parse(&host.cluster_address));
+        let mut addresses = cluster.at_both_sites(Role::Haproxy).map(|host| Network::parse(&host.cluster_address));
         addresses.any(|address| address.is_none_or(|address| network.contains(address)))
     };
     let obstructs = |rule: &Rule| {

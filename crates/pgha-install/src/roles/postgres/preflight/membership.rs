@@ -30,10 +30,11 @@ pub(super) fn check_leaving(blueprint: &Blueprint, all: &BTreeMap<String, Facts>
     let others = cluster.with(Role::Postgres).any(|host| facts(host).is_some_and(Facts::is_in_use));
     let known = blueprint.leaving.hosts.iter().filter_map(|host| Some((host, facts(host)?)));
     for (host, facts) in known {
-        if facts.is_primary() && !others && !cluster.hosts.is_empty() {
+        if facts.is_leader() && !others && !cluster.hosts.is_empty() {
+            let role = if facts.is_primary() { "primary" } else { "standby leader" };
             findings.refuse(
                 host,
-                "it is the primary, and no other member could take over",
+                format!("it is the {role}, and no other member could take over"),
                 "add a host with the role `postgres` to the inventory first, and run `pgha-install`",
             );
         }

@@ -5,6 +5,7 @@ mod identity;
 mod membership;
 mod parameters;
 mod platform;
+mod sites;
 mod watchdog;
 
 use std::collections::BTreeMap;
@@ -26,6 +27,7 @@ pub(super) fn check_cluster(blueprint: &Blueprint, all: &BTreeMap<String, Facts>
     let reachable = blueprint.reachable(all);
     platform::check_glibc(&blueprint.cluster, &reachable, findings);
     directories::check(&blueprint.cluster, &reachable, findings);
+    sites::check(blueprint, all, findings);
     membership::check_roles(&reachable, findings);
     membership::check_leaving(blueprint, all, findings);
     membership::check_unlisted(blueprint, all, findings);

@@ -72,6 +72,7 @@ impl Cluster {
             state: if at == self.primary { "running" } else { "streaming" }.to_owned(),
             is_streamed_to: true,
             may_be_synchronous: true,
+            cascades: false,
             zone: None,
             lag: Some(0),
             failover_priority: host.priority,
@@ -89,6 +90,7 @@ impl Cluster {
         };
         View {
             paused: false,
+            is_standby_cluster: false,
             synchronous_mode: self.synchronous_mode,
             away: Vec::new(),
             members: self.hosts.iter().enumerate().map(member).collect(),
@@ -315,6 +317,11 @@ fn with_zones_the_run_waits_for_a_synchronous_standby_in_another_zone() {
     assert_eq!(successor(&both).unwrap().name, "2");
     assert_eq!(plan.troubles(&view([Role::Primary, Role::Synchronous, Role::Asynchronous])), [Trouble::OneZone]);
     assert_eq!(plan.troubles(&view([Role::Primary, Role::Asynchronous, Role::Synchronous])), []);
+
+    let (wait, mut one_zone) = (Plan::new(true), view([Role::Primary, Role::Synchronous, Role::Asynchronous]));
+    assert_eq!(wait.troubles(&one_zone), [Trouble::OneZone]);
+    one_zone.members[2].cascades = true;
+    assert_eq!(wait.troubles(&one_zone), [], "it would never be chosen");
 }
 
 #[test]
@@ -365,4 +372,18 @@ fn numbers_that_differ_are_told_at_the_end() {
         differences,
         [Difference { member: "1".to_owned(), setting: BOUND.to_owned(), runs_with: 8, wanted: 5 }]
     );
+}
+
+#[test]
+fn a_standby_leader_must_stream_and_restarts_in_place() {
+    let mut view = View { is_standby_cluster: true, synchronous_mode: false, ..cluster(3, [5, 5], [5, 5]).view() };
+    let plan = Plan::new(true);
+    assert!(
+        matches!(plan.next_step(&view), Step::Wait(troubles) if matches!(troubles[..], [Trouble::NotStreaming { .. }]))
+    );
+    let leader = &mut view.members[0];
+    (leader.state, leader.lag) = ("streaming".to_owned(), None);
+    let report = leader.report.as_mut().unwrap();
+    (report.is_streaming, report.is_pending) = (true, true);
+    assert_eq!(plan.next_step(&view), Step::Restart { member: "0".to_owned(), role: Role::Primary });
 }

@@ -1,0 +1,15 @@
+//! Watches the other site, or the source of a standby cluster, in the background.
+//!
+//! | file | job |
+//! |---|---|
+//! | [`monitor`] | runs one task for each address in `[site]` |
+//! | [`agents`] | the task for an agent of another pgha cluster |
+//! | [`servers`] | the task for a server that pgha does not manage |
+//! | [`responses`] | their latest results, and which of them wake the HA loop |
+//! | [`lag`] | how far this member is behind the source |
+
+mod agents;
+pub(crate) mod lag;
+pub(crate) mod monitor;
+mod responses;
+mod servers;

@@ -1,0 +1,170 @@
+//! Polls one server of a source that pgha does not manage. The replication role is enough to follow it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use pgha_core::config::Site;
+use pgha_core::diagnostics::failure::Class;
+use pgha_core::postgres::version::major_of_number;
+use pgha_core::types::address::Address;
+use pgha_core::types::lsn::{Lsn, Timeline, TimelineHistory};
+use pgha_core::types::name::{SlotName, SystemId};
+use pgha_core::types::time::{Instant, Millis};
+use pgha_core::wire::rest::{SitePrimary, SiteReport};
+use pgha_host::clock;
+
+use super::responses::Responses;
+use crate::context::Context;
+use crate::postgres::client::psql::{self, Rows};
+use crate::postgres::config::upstream::UpstreamServer;
+
+const INTERVAL: Duration = Duration::from_secs(2);
+/// The pause after a refused login of the rewind role, which the source logs each time.
+const REFUSED_INTERVAL: Millis = Millis::from_secs(60);
+
+const IDENTIFY: [&str; 3] = ["SHOW server_version_num", "SHOW in_hot_standby", "IDENTIFY_SYSTEM"];
+const DETAILS: [&str; 2] = [
+    "SELECT timeline_id FROM pg_control_checkpoint()",
+    "SELECT slot_name, confirmed_flush_lsn FROM pg_get_replication_slots() \
+     WHERE slot_type = 'logical' AND NOT temporary AND wal_status <> 'lost' AND confirmed_flush_lsn IS NOT NULL",
+];
+
+/// The results of [`IDENTIFY`].
+#[derive(Debug)]
+struct Identity {
+    major: u32,
+    is_standby: bool,
+    system_id: SystemId,
+    timeline: Timeline,
+    position: Lsn,
+}
+
+impl Identity {
+    fn parse(rows: &[Vec<String>]) -> Option<Self> {
+        let [version, standby, system] = rows else { return None };
+        let [system_id, timeline, position, ..] = system.as_slice() else { return None };
+        Some(Self {
+            major: major_of_number(version.first()?.parse().ok()?),
+            is_standby: standby.first()? == "on",
+            system_id: SystemId(system_id.parse().ok()?),
+            timeline: Timeline(timeline.parse().ok()?),
+            position: position.parse().ok()?,
+        })
+    }
+}
+
+struct Poller {
+    context: Arc<Context>,
+    address: Address,
+    server: UpstreamServer,
+    details_due: Instant,
+}
+
+/// Runs until it is aborted.
+pub(super) async fn watch(context: Arc<Context>, site: Site, address: Address, responses: Arc<Responses>) {
+    let server = UpstreamServer::of_source(&address, &site);
+    let mut poller = Poller { context, address, server, details_due: Instant(0) };
+    let (mut last, mut slot_failure) = (SiteReport::default(), None);
+    loop {
+        let sent = clock::now();
+        let outcome = poller.report(&last).await.map_err(|why| format!("{}: {why}", poller.address));
+        last = outcome.clone().unwrap_or_default();
+        // Before the report, so that a new primary has the slot when it is followed.
+        if last.primary.is_some() && responses.needs().slot {
+            let failure = poller.keep_slot(&site.slot).await.err();
+            if let Some(why) = failure.as_ref().filter(|_| slot_failure.is_none()) {
+                tracing::warn!(source = %poller.address, slot = %site.slot, %why, "cannot create the replication slot");
+            }
+            slot_failure = failure;
+        }
+        responses.record(&poller.address, sent, outcome);
+        tokio::time::sleep(INTERVAL).await;
+    }
+}
+
+impl Poller {
+    async fn run(&self, commands: &[&str]) -> Result<Rows, String> {
+        let conninfo = self.context.conf.command_source(&self.server);
+        psql::run(&self.context.config, &conninfo, commands).await.map_err(|failure| failure.why)
+    }
+
+    async fn report(&mut self, last: &SiteReport) -> Result<SiteReport, String> {
+        let identity = Identity::parse(&self.run(&IDENTIFY).await?).ok_or("unexpected result of IDENTIFY_SYSTEM")?;
+        let Identity { major, is_standby, system_id, timeline, position } = identity;
+        let own = self.context.config.postgres.version;
+        if major != u32::from(own.major()) {
+            return Err(format!(
+                "it has PostgreSQL {major}, but this cluster has {own}; set `postgres` in [cluster] of the inventory"
+            ));
+        }
+        let report = SiteReport { system_id: Some(system_id), ..SiteReport::default() };
+        if is_standby {
+            return Ok(report);
+        }
+        let known = last.primary.as_ref().filter(|it| it.timeline == timeline && last.system_id == report.system_id);
+        let mut primary = match known {
+            Some(known) => SitePrimary { position, ..known.clone() },
+            None => SitePrimary {
+                address: self.address.clone(),
+                timeline,
+                history: self.history(timeline).await?,
+                position,
+                checkpoint_pending: true,
+                restored: None,
+                logical_slots: BTreeMap::new(),
+            },
+        };
+        if known.is_none() || clock::now() >= self.details_due {
+            self.add_details(&mut primary).await;
+        }
+        Ok(SiteReport { primary: Some(primary), ..report })
+    }
+
+    async fn history(&self, timeline: Timeline) -> Result<TimelineHistory, String> {
+        if timeline == Timeline(1) {
+            return Ok(TimelineHistory::default());
+        }
+        let command = format!("TIMELINE_HISTORY {}", timeline.0);
+        let rows = self.run(&[command.as_str()]).await?;
+        let content = rows.first().and_then(|row| row.get(1)).ok_or("unexpected result of TIMELINE_HISTORY")?;
+        TimelineHistory::parse(content).map_err(|error| error.to_string())
+    }
+
+    /// What a rewind and a slot copy need. After a transient failure, the last values stay.
+    async fn add_details(&mut self, primary: &mut SitePrimary) {
+        let conninfo = self.context.conf.rewind_source(&self.server);
+        match psql::run(&self.context.config, &conninfo, &DETAILS).await {
+            Ok(rows) => {
+                let checkpoint = rows.first().and_then(|row| row.first()?.parse().ok()).map(Timeline);
+                primary.checkpoint_pending = checkpoint < Some(primary.timeline);
+                let slot = |row: &Vec<String>| Some((SlotName::parse(row.first()?)?, row.get(1)?.parse::<Lsn>().ok()?));
+                primary.logical_slots = rows.iter().skip(1).filter_map(slot).collect();
+            }
+            Err(failure) => {
+                tracing::debug!(source = %self.address, why = failure.why, "cannot query the source as the rewind role");
+                if failure.class == Class::Refused {
+                    // A clone then replaces the rewind, and needs no earlier checkpoint.
+                    primary.checkpoint_pending = false;
+                    self.details_due = clock::now() + REFUSED_INTERVAL;
+                }
+            }
+        }
+    }
+
+    /// Creates the slot if it is missing, or if it retains no WAL, as after its invalidation.
+    async fn keep_slot(&self, slot: &SlotName) -> Result<(), String> {
+        let read = format!("READ_REPLICATION_SLOT \"{slot}\"");
+        let remove = format!("DROP_REPLICATION_SLOT \"{slot}\"");
+        let create = format!("CREATE_REPLICATION_SLOT \"{slot}\" PHYSICAL RESERVE_WAL");
+        let rows = self.run(&[read.as_str()]).await?;
+        let commands = match rows.first().map(Vec::as_slice) {
+            Some([kind, ..]) if kind.is_empty() => vec![create.as_str()],
+            Some([_, restart, ..]) if restart.is_empty() => vec![remove.as_str(), create.as_str()],
+            _ => return Ok(()),
+        };
+        self.run(&commands).await?;
+        tracing::info!(source = %self.address, %slot, "created the replication slot on the source");
+        Ok(())
+    }
+}

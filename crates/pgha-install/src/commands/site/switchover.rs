@@ -1,0 +1,119 @@
+//! `pgha-install site switchover`: the workflow that reverses the roles of two sites.
+//!
+//! The modes of the sites show which steps are done, so stale progress neither skips nor blocks one.
+
+use std::time::Instant;
+
+use pgha_client::Client;
+
+use super::connect::with_sites;
+use crate::commands::support::context::Context;
+use crate::commands::support::error::CommandError;
+use crate::engine::outcome::Outcome;
+use crate::engine::site::switchover::{self, Circumstances};
+use crate::engine::site::{Course, SiteRun, Sites};
+use crate::engine::workflow::{self, Evidence, Identity, Step, Store, Workflow};
+
+const DEMOTE: &str = "demote the primary site";
+const PROMOTE: &str = "wait for the new primary";
+const FOLLOW: &str = "wait for the other site to follow";
+
+pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
+    Box::pin(with_sites(context, switch_over)).await
+}
+
+async fn switch_over(mut run: SiteRun<'_>) -> Result<Outcome, Outcome> {
+    let _locks = run.lock().await?;
+    let circumstances = circumstances(&mut run).await;
+    let judge = |sites: &Sites| switchover::judge(sites, &circumstances);
+    let (course, sites) = run.judge(&judge).await?;
+    let (reporter, options) = (run.reporter, run.options);
+    let (identity, store) =
+        (Identity::new(options.verb, Vec::new()), Store::new(run.own.hosts.remotes, options.read_only));
+    if course == Course::Done && store.resumable(&identity).await.is_none() {
+        return Ok(run.finish_unchanged(sites.result()));
+    }
+    let mut schedule = workflow::schedule(&store, reporter, identity, options.operator, steps(&course)).await;
+    run.confirm(&course, &judge).await?;
+    workflow::checkpoint(&mut schedule, &store, reporter).await;
+    let mut switch = Switchover { run, course, before: sites.clone(), sites, has_leftovers: false };
+    Box::pin(workflow::execute(schedule, &mut switch, &store, reporter)).await?;
+    let Switchover { run, sites, has_leftovers, .. } = switch;
+    let outcome = run.finish(&sites, run.after_promotion(&sites)).await;
+    Ok(if has_leftovers { Outcome::SomeFailed } else { outcome })
+}
+
+async fn circumstances(run: &mut SiteRun<'_>) -> Circumstances {
+    run.observe().await;
+    let config = run.own.ask(Client::config).await;
+    let is_strict = config.is_some_and(|it| it.settings().is_synchronous() && it.settings().synchronous_mode_strict);
+    let (unlogged, restore) = match &mut run.other {
+        Some(other) => (other.ask(Client::unlogged).await, other.ask(Client::restore_status).await.flatten()),
+        None => (None, None),
+    };
+    Circumstances { force: run.options.force, unlogged, restore, is_strict }
+}
+
+enum Task {
+    Demote,
+    Promote,
+    Follow,
+    Verify,
+}
+
+fn steps(course: &Course) -> Vec<Step<Task>> {
+    let done_if = |is_done: bool| if is_done { Evidence::Complete } else { Evidence::Incomplete };
+    vec![
+        Step::new(DEMOTE, Task::Demote, done_if(!matches!(course, Course::Request(..)))),
+        Step::new(PROMOTE, Task::Promote, done_if(*course == Course::Done)),
+        Step::new(FOLLOW, Task::Follow, Evidence::Incomplete),
+        Step::new("connect through the balancers", Task::Verify, Evidence::Incomplete),
+    ]
+}
+
+struct Switchover<'a> {
+    run: SiteRun<'a>,
+    course: Course,
+    before: Sites,
+    /// The state at the end of the latest wait.
+    sites: Sites,
+    /// The other site does not follow, or a balancer does not lead to the primary.
+    has_leftovers: bool,
+}
+
+impl Workflow for Switchover<'_> {
+    type Task = Task;
+    type Error = Outcome;
+
+    /// After the one request, the agents go on without the installer.
+    async fn action(&mut self, task: &Task) -> Result<(), Outcome> {
+        let (Task::Demote, Course::Request(request, _), Some(other)) = (task, &self.course, &mut self.run.other) else {
+            return Ok(());
+        };
+        let sent = other.request(*request).await;
+        sent.map_err(|it| self.run.rejected(DEMOTE, it.cause))
+    }
+
+    async fn postcondition(&mut self, task: &Task) -> Result<(), Outcome> {
+        match task {
+            Task::Demote => {}
+            Task::Promote => {
+                let hint = "run the same command again to wait. If one site is lost, run `pgha-install site promote` \
+                            with the inventory of the other";
+                let started = Instant::now();
+                self.sites =
+                    self.run.wait(PROMOTE, hint, |sites| switchover::handover(sites, started.elapsed())).await?;
+            }
+            Task::Follow => {
+                let (hint, before) = ("its agents keep trying: see `pghactl why` on these members", &self.before);
+                match self.run.wait(FOLLOW, hint, |sites| switchover::reversal(sites, before)).await {
+                    Ok(sites) => self.sites = sites,
+                    Err(_) if self.run.options.interrupt.is_requested() => return Err(Outcome::SomeFailed),
+                    Err(_) => self.has_leftovers = true,
+                }
+            }
+            Task::Verify => self.has_leftovers |= !self.run.verify_balancers(true).await,
+        }
+        Ok(())
+    }
+}

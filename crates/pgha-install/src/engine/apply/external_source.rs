@@ -1,0 +1,94 @@
+//! Checks a source that pgha does not manage from the first member, which gets nothing but its packages for that.
+
+use std::time::Duration;
+
+use pgha_core::postgres::version::PgVersion;
+use pgha_core::types::address::Address;
+
+use super::context::Run;
+use crate::host::scripts::CHECK_SOURCE;
+use crate::output::event::Failure;
+use crate::roles::{HealthCheck, site};
+
+const STEP: &str = "check the source";
+
+/// Does nothing for an installed cluster, which must be maintainable while its source is down.
+pub(super) async fn check(run: &Run<'_>) -> Result<(), Failure> {
+    let cluster = &run.blueprint.cluster;
+    let source = cluster.external_source().filter(|_| site::is_new(run.facts));
+    let Some((source, member)) = source.zip(run.with(HealthCheck::Member).next()) else { return Ok(()) };
+    run.stage(STEP);
+    if let Some(plan) = run.plan.hosts.iter().find(|plan| plan.host == member.name()) {
+        let count = plan.items.iter().position(|item| item.id == "packages").map_or(0, |index| index + 1);
+        for item in plan.items.iter().take(count) {
+            run.step(member, &item.change).await?;
+        }
+    }
+    let hosts = source.hosts.iter().map(Address::host).collect::<Vec<_>>().join(",");
+    let ports = source.hosts.iter().map(|address| address.port().to_string()).collect::<Vec<_>>().join(",");
+    let user = source.user.as_str();
+    let conninfo = format!("host={hosts} port={ports} user={user} sslmode={}", source.sslmode.as_str());
+    let script = CHECK_SOURCE.command([format!("{}/psql", cluster.bin_dir()), conninfo]);
+    let ca = source.ca.as_ref().map_or("", |ca| ca.pem.as_str());
+    let input = format!("{}\n{ca}", run.blueprint.secrets.role_password(user));
+    let output = member.run(STEP, &script, input.as_bytes(), Duration::from_secs(300)).await?;
+    if !output.ok() {
+        let hint = format!(
+            "check [standby_cluster]. {user} needs LOGIN and REPLICATION, and the source's pg_hba.conf a line for each \
+             member, as in `host replication {user} {}/32 scram-sha-256`",
+            member.host.cluster_address
+        );
+        return Err(Failure { hint: Some(hint), ..member.failure(STEP, output.error_summary()) });
+    }
+    for remark in judge(&output.stdout, cluster.version, user).map_err(|cause| member.failure(STEP, cause))? {
+        run.remark(remark);
+    }
+    run.verified(format!("{} can replicate from the source as {user}", member.name()));
+    Ok(())
+}
+
+/// Returns what the script could not find out.
+fn judge(output: &str, wanted: PgVersion, user: &str) -> Result<Vec<String>, String> {
+    let value = |key: &str| output.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix(' '));
+    let number = value("version").and_then(|text| text.parse::<u32>().ok());
+    let major = number.ok_or("the source does not report its version")? / 10_000;
+    if major.to_string() != wanted.to_string() {
+        return Err(format!(
+            "the source runs PostgreSQL {major}, but cluster.postgres is {wanted}: they must be equal"
+        ));
+    }
+    let mut remarks = Vec::new();
+    match value("scram") {
+        Some("f") => {
+            return Err(format!(
+                "the source does not authenticate {user} with SCRAM, which members require of each other: set the password \
+                 again with password_encryption = 'scram-sha-256', and use that method in pg_hba.conf"
+            ));
+        }
+        None => remarks.push(format!("the source asks {user} for no password: make sure that it has a SCRAM password")),
+        Some(_) => {}
+    }
+    match value("superuser") {
+        Some("f") => return Err("the agent needs a superuser on the source: CREATE ROLE postgres SUPERUSER LOGIN".to_owned()),
+        None => remarks.push(format!(
+            "{user} cannot connect to the source's database postgres: make sure that it exists, with a superuser postgres"
+        )),
+        Some(_) => {}
+    }
+    Ok(remarks)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_certain_mismatch_stops_the_installation() {
+        let of = |output: &str| judge(output, PgVersion::DEFAULT, "copier");
+        assert_eq!(of("version 150008\nscram t\nsuperuser t\n"), Ok(Vec::new()));
+        assert_eq!(of("version 150008\n").unwrap().len(), 2);
+        assert!(of("version 170002\nscram t\n").unwrap_err().contains("PostgreSQL 17"));
+        assert!(of("version 150008\nscram f\n").unwrap_err().contains("SCRAM"));
+        assert!(of("version 150008\nscram t\nsuperuser f\n").unwrap_err().contains("CREATE ROLE"));
+    }
+}
