@@ -28,6 +28,7 @@ use crate::postgres::config::files::ConfigFiles;
 use crate::postgres::datadir::history::HistoryFile;
 use crate::postgres::datadir::lineage::LineageFile;
 use crate::quarantine::index::QuarantineIndex;
+use crate::site::source_primary::SourcePrimary;
 
 /// The shared state of one agent.
 #[derive(Debug)]
@@ -50,6 +51,7 @@ pub(crate) struct Context {
     /// PostgreSQL is stopping or about to stop, so health checks must turn new clients away at once.
     pub(crate) stopping: Arc<AtomicBool>,
     pub(crate) balancers: Balancers,
+    pub(crate) source_primary: tokio::sync::watch::Sender<SourcePrimary>,
     pub(crate) virtual_ip: VirtualIpReports,
     pub(crate) disturbances: Arc<DisturbanceStore>,
     pub(crate) fitness: Arc<LocalChecks>,
@@ -99,6 +101,7 @@ impl Context {
             promises,
             stopping: Arc::default(),
             balancers: Balancers::default(),
+            source_primary: tokio::sync::watch::Sender::default(),
             virtual_ip: VirtualIpReports::default(),
             disturbances,
             fitness: Arc::default(),

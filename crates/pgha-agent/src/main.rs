@@ -66,6 +66,9 @@ enum Command {
     Forget {
         /// Name of the cluster, as confirmation.
         cluster: String,
+        /// Succeed if ZooKeeper has no state of the cluster.
+        #[arg(long)]
+        if_exists: bool,
         /// Configuration file.
         #[arg(long, default_value = "/etc/pgha/agent.toml")]
         config: PathBuf,
@@ -145,7 +148,9 @@ fn main() -> ExitCode {
     match Cli::parse().command {
         Command::Run { config: path } => program::with_matching_config(&path, |config| run(config, &path)),
         Command::CheckConfig { config } => program::check_config(&config),
-        Command::Forget { cluster, config } => program::with_config(&config, |config| forget(&config, &cluster)),
+        Command::Forget { cluster, if_exists, config } => {
+            program::with_config(&config, |config| forget(&config, &cluster, if_exists))
+        }
         Command::RecordSlots { config } => program::with_config(&config, |config| record_slots(&config)),
         Command::Clone { request, config } => {
             program::with_config(&config, |config| restore::clone::command::execute(config, &request))
@@ -165,11 +170,11 @@ fn main() -> ExitCode {
     }
 }
 
-fn forget(config: &Config, cluster: &str) -> anyhow::Result<()> {
+fn forget(config: &Config, cluster: &str, if_exists: bool) -> anyhow::Result<()> {
     if config.cluster.as_str() != cluster {
         anyhow::bail!("this host belongs to the cluster {}, not to {cluster}", config.cluster);
     }
-    runtime::new()?.block_on(dcs::forget(config))
+    runtime::new()?.block_on(dcs::forget(config, if_exists))
 }
 
 fn record_slots(config: &Config) -> anyhow::Result<()> {

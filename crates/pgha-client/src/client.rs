@@ -13,7 +13,7 @@ use hyper::{Method, Request};
 use pgha_core::config::split_host_port;
 use pgha_core::types::name::NodeName;
 use pgha_core::wire::rest::{
-    BackupBody, BackupId, BackupStatus, Backups, DiscardedList, FailsafeBody, LastRestoreTest, ReconnectBody,
+    BackupBody, BackupId, BackupStatus, Backups, DiscardedList, FailsafeBody, HoldBody, LastRestoreTest, ReconnectBody,
     RestartBody, RestorePoint, SiteReport, SourceReport, SwitchoverBody, Unlogged, WitnessBody,
 };
 use pgha_core::wire::{
@@ -260,6 +260,16 @@ impl Client {
     pub async fn change_site(&self, request: &SiteRequest) -> Result<SiteRecord, ClientError> {
         let response = self.call(Method::POST, "/pgha/site", request.render().into(), self.deadlines.change).await?;
         self.parsed(&response, SiteRecord::parse)
+    }
+
+    /// `POST /pgha/site/hold`: drains the source of an adoption and holds its clients. The status is 409 if that is refused.
+    pub async fn hold_source(&self, body: HoldBody) -> Result<(), ClientError> {
+        self.post("/pgha/site/hold", body.render(), self.deadlines.complete).await.map(drop)
+    }
+
+    /// `DELETE /pgha/site/hold`: releases those clients.
+    pub async fn release_source(&self) -> Result<(), ClientError> {
+        self.call(Method::DELETE, "/pgha/site/hold", Bytes::new(), self.deadlines.change).await.map(drop)
     }
 
     /// `GET /config`: the settings of the cluster.

@@ -9,6 +9,7 @@
 //!  preflight    checks that can refuse a run
 //!  roles        what each role needs on a host
 //!  resource     files, packages and units: desired state, difference, operation
+//!  source       the servers that an adoption takes over
 //!  host         facts, manifest, run log, remote execution
 //!  credentials  passwords and certificates
 //!  inventory    the inventory file
@@ -29,4 +30,5 @@ pub mod output;
 pub mod preflight;
 pub mod resource;
 pub mod roles;
+mod source;
 pub mod ssh;

@@ -9,13 +9,14 @@ use pgha_install::inventory::{self, Role};
 use pgha_install::roles::registry;
 
 /// Each folder may import only those after it.
-const LAYERS: [&str; 11] = [
+const LAYERS: [&str; 12] = [
     "cli",
     "commands",
     "engine",
     "preflight",
     "roles",
     "resource",
+    "source",
     "host",
     "credentials",
     "inventory",
@@ -29,11 +30,15 @@ const DEFINITIONS: [&str; 3] = ["roles/", "inventory/role.rs", "inventory/valida
 /// Files whose subject is one role, with the reason. All others must read descriptors.
 const SUBJECTS: &[(&str, &str)] = &[
     ("commands/init/layout.rs", "decides which host of a new inventory gets which role"),
+    ("commands/init/from/differences.rs", "names the services that an adoption in place would replace"),
+    ("source/blockers.rs", "compares the members with the source of an adoption"),
     ("commands/monitoring/scrape.rs", "has a scrape job for each role that exports metrics"),
     ("engine/drill/", "injects faults into the members, and writes through HAProxy"),
     ("engine/recover/", "replaces the ZooKeeper ensemble, and promotes a member"),
+    ("engine/in_place/", "passes the data directories between the source's manager and the agents"),
     ("engine/gates/", "each gate implements the health check of one role"),
     ("engine/verify/balancer.rs", "logs in through HAProxy"),
+    ("engine/site/adoption/preparation.rs", "admits the members and the poolers to the source"),
     ("engine/site/balancers.rs", "logs in through HAProxy and PgBouncer"),
     ("engine/verify/virtual_ip.rs", "verifies the address that keepalived holds"),
     ("engine/apply/virtual_ip.rs", "restarts keepalived to move the address"),

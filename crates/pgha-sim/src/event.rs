@@ -352,6 +352,8 @@ pub enum Event {
     FaultEnd(usize),
     /// WAL and reports cross the link between two sites.
     SiteLink,
+    /// The next step of an adoption.
+    Adoption,
     /// The faults are over.
     FaultsOver,
     /// The history ends.

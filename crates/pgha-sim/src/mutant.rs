@@ -28,7 +28,10 @@ use crate::scenario::{
     DISTURBANCE_SEEDS, Edit, FITNESS_SEEDS, Fault, Focus, LEADER, POOLER_SEEDS, Planned, RESTORE_SEEDS,
     SEPARATION_SEEDS, Scenario, ZONE_SEEDS,
 };
-use crate::{mistake::Mistake, scenario::SITE_SEEDS};
+use crate::{
+    mistake::Mistake,
+    scenario::{ADOPTION_SEEDS, SITE_SEEDS, Sites},
+};
 
 /// What is wrong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -297,6 +300,20 @@ pub enum Mutant {
     KeepSiteSlot,
     /// The standby leader records only the source's first history.
     IgnoreSourceFailover,
+    /// A member without data may begin an adopted cluster.
+    BootstrapEmptyMember,
+    /// The expected system identifier is ignored.
+    AdoptAnyData,
+    /// `keep_data` is ignored.
+    RecloneAdoptedData,
+    /// The standby leader does not wait for the source's shutdown checkpoint.
+    CutOverEarly,
+    /// The source is started again while a request to promote the cluster is still valid.
+    SkipWithdrawal,
+    /// The primary does not wait until the source has replayed its shutdown checkpoint.
+    GoBackEarly,
+    /// The token stays after the source was promoted.
+    KeepToken,
 }
 
 impl Mutant {
@@ -331,6 +348,13 @@ impl Mutant {
             | Self::FollowRestoredSource
             | Self::KeepSiteSlot
             | Self::IgnoreSourceFailover => SITE_SEEDS,
+            Self::BootstrapEmptyMember
+            | Self::AdoptAnyData
+            | Self::RecloneAdoptedData
+            | Self::CutOverEarly
+            | Self::SkipWithdrawal
+            | Self::GoBackEarly
+            | Self::KeepToken => ADOPTION_SEEDS,
             Self::KeepZookeeperLeader | Self::StepDownWithoutSpare | Self::StepDownWithShortLease => SEPARATION_SEEDS,
             Self::ForceEveryStop
             | Self::CancelEveryStop
@@ -388,6 +412,7 @@ impl Mutant {
             Self::IgnoreReplayLag => has(|fault| matches!(fault, Fault::DelayReplay(_))),
             Self::TrustStandbyLogins | Self::OutrunPreferred => scenario.calm,
             Self::IgnoreZones => scenario.zones.is_some(),
+            Self::FollowRestoredSource => matches!(scenario.sites, Some((Sites::Restores, _))),
             Self::PreferLaggingStandby => matches!(scenario.focus, Some(Focus::LaggingStandby(_))),
             Self::FixedPromotionDeadline | Self::NoPromotionDeadline => scenario.focus == Some(Focus::SlowPromotion),
             Self::IgnoreArchiveConflicts | Self::DiscardConflictingWal | Self::SkipUnarchivedWal => {

@@ -1,5 +1,6 @@
 //! Generates a scenario from a seed: the cluster, its settings, and the schedule of faults.
 
+mod adoption;
 mod candidates;
 mod disturbances;
 mod fitness;
@@ -19,6 +20,7 @@ use pgha_core::types::name::{NodeName, SlotName};
 use pgha_core::types::time::Millis;
 use pgha_core::wire::{ClusterSettings, SynchronousMode};
 
+pub use adoption::{ADOPTION_SEEDS, AdoptionPath};
 pub use disturbances::DISTURBANCE_SEEDS;
 pub use fitness::FITNESS_SEEDS;
 pub use focus::Focus;
@@ -69,6 +71,8 @@ pub struct Scenario {
     pub zones: Option<Zones>,
     /// There is a second site, which has these faults and is otherwise the same.
     pub sites: Option<(Sites, Vec<Planned>)>,
+    /// The cluster takes over an existing database.
+    pub adoption: Option<AdoptionPath>,
     /// Commits wait until standbys have replayed them.
     pub remote_apply: bool,
     /// A host that is none yet, where one will be started under the name of a member.
@@ -131,6 +135,9 @@ impl Scenario {
         if (SITE_SEEDS..2 * SITE_SEEDS).contains(&seed) {
             return drawn.with_second_site();
         }
+        if (ADOPTION_SEEDS..2 * ADOPTION_SEEDS).contains(&seed) {
+            return drawn.with_adoption();
+        }
         if seed < RESTORE_SEEDS {
             return drawn;
         }
@@ -166,6 +173,27 @@ impl Scenario {
             late_effects: false,
             has_fit_successor: true,
             faults,
+            ..self
+        }
+    }
+
+    fn with_adoption(self) -> Self {
+        let path = if self.seed.is_multiple_of(2) { AdoptionPath::InPlace } else { AdoptionPath::NewHosts };
+        let ClusterSettings { synchronous_mode, early_failover, failsafe_mode, .. } = self.settings;
+        Self {
+            adoption: Some(path),
+            faults: adoption::episodes(&mut fastrand::Rng::with_seed(!self.seed), path, self.members),
+            settings: ClusterSettings { synchronous_mode, failsafe_mode, early_failover, ..ClusterSettings::default() },
+            without_watchdog: None,
+            nofailover: None,
+            relay: None,
+            nostream: None,
+            spare: None,
+            one_link: false,
+            calm: false,
+            focus: None,
+            late_effects: false,
+            released_agent: None,
             ..self
         }
     }
@@ -585,6 +613,7 @@ impl Scenario {
             nostream,
             zones: None,
             sites: None,
+            adoption: None,
             remote_apply,
             spare,
             one_link,
@@ -608,7 +637,7 @@ impl Scenario {
     /// The replay lag that a handover accepts. Simulated WAL is small, so it is lowered where a fault is meant to exceed it.
     pub fn handover_lag_bytes(&self) -> u64 {
         let delays = self.faults.iter().any(|planned| matches!(planned.fault, Fault::DelayReplay(_)));
-        if delays || self.sites.is_some() { 1000 } else { u64::MAX }
+        if delays || self.sites.as_ref().is_some_and(|(kind, _)| *kind != Sites::Restores) { 1000 } else { u64::MAX }
     }
 
     /// Whether some permanent slot is a logical one.

@@ -24,7 +24,18 @@ impl Mutant {
                 *cluster.site = None;
                 report.record = None;
             }
-            (Self::IssueTokenEarly, _, Postgres::Stopped(_)) => {
+            (Self::CutOverEarly, ..) => {
+                if let Some(token) = cluster.site.iter_mut().find_map(|it| it.awaited.as_mut())
+                    && let Some(standby) = observation.postgres.standby()
+                {
+                    token.checkpoint = Lsn(standby.replayed.0.saturating_sub(1));
+                }
+            }
+            (Self::KeepToken, ..) => cluster
+                .site
+                .iter_mut()
+                .for_each(|it| it.token.iter_mut().for_each(|token| token.timeline = Timeline(u32::MAX))),
+            (Self::IssueTokenEarly | Self::GoBackEarly, _, Postgres::Stopped(_)) => {
                 report.standby_leader.iter_mut().for_each(|it| it.replayed = Lsn(u64::MAX));
             }
             (Self::PromoteBeforeToken, Some(theirs), Postgres::Running(running)) if theirs.mode == Mode::Demoting => {

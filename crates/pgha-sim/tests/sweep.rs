@@ -6,7 +6,7 @@ use clap::ValueEnum;
 use pgha_core::diagnostics::reason::Reason;
 use pgha_sim::mutant::Mutant;
 use pgha_sim::reach::Reached;
-use pgha_sim::scenario::{DISTURBANCE_SEEDS, FITNESS_SEEDS, POOLER_SEEDS, RESTORE_SEEDS, Scenario};
+use pgha_sim::scenario::{ADOPTION_SEEDS, DISTURBANCE_SEEDS, FITNESS_SEEDS, POOLER_SEEDS, RESTORE_SEEDS, Scenario};
 use pgha_sim::{
     history::{play, sweep},
     scenario::SITE_SEEDS,
@@ -27,6 +27,8 @@ const DISTURBED: usize = 400;
 const UNFIT: usize = 300;
 /// The same for the histories with two sites.
 const TWO_SITES: usize = 300;
+/// The same for the histories with an adoption.
+const ADOPTIONS: usize = 100;
 
 /// Within so many histories every mutant is found: the best hidden one shows about once in 900.
 const FOUND_WITHIN: usize = 20_000;
@@ -67,7 +69,8 @@ fn every_decision_is_reached_and_left() {
             .chain((POOLER_SEEDS..).take(WITH_POOLER))
             .chain((DISTURBANCE_SEEDS..).take(DISTURBED))
             .chain((FITNESS_SEEDS..).take(UNFIT))
-            .chain((SITE_SEEDS..).take(TWO_SITES)),
+            .chain((SITE_SEEDS..).take(TWO_SITES))
+            .chain((ADOPTION_SEEDS..).take(ADOPTIONS)),
         threads(),
         None,
         1,

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::bail;
+use anyhow::{bail, ensure};
 use pgha_core::config::Config;
 use pgha_core::wire::{Paths, Znode};
 use pgha_zookeeper::{Answer, Link, Query, Refusal, Step};
@@ -13,7 +13,7 @@ use super::one_off::{TIMEOUT, connect};
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Deletes the znodes of the configured cluster. Its agents have to be stopped: their sessions are waited for.
-pub(crate) async fn forget(config: &Config) -> anyhow::Result<()> {
+pub(crate) async fn forget(config: &Config, if_exists: bool) -> anyhow::Result<()> {
     let session = config.timing().session().duration();
     let (_client, link) = connect(config).await?;
     let paths = Paths::new(&config.namespace, &config.cluster);
@@ -34,7 +34,8 @@ pub(crate) async fn forget(config: &Config) -> anyhow::Result<()> {
     let steps: Vec<Step> = tree.into_iter().rev().map(|path| Step::Delete { path }).collect();
     match link.write(&steps).await {
         Err(pgha_zookeeper::Error::RefusedStep { refusal: Refusal::NoNode, .. }) => {
-            bail!("the cluster {} does not exist in ZooKeeper", config.cluster)
+            ensure!(if_exists && steps.len() == 1, "the cluster {} does not exist in ZooKeeper", config.cluster);
+            Ok(())
         }
         done => Ok(done?),
     }

@@ -1,7 +1,7 @@
 //! Derives the settings of the member's state machine, and the first `config` znode, from `agent.toml`.
 
-use pgha_core::config::{Config, Reloadable, WatchdogMode};
-use pgha_core::decide::Settings;
+use pgha_core::config::{Config, DataOrigin, Reloadable, WatchdogMode};
+use pgha_core::decide::{Adoption, Settings};
 use pgha_core::lease::timing::FREEZE_LIMIT;
 use pgha_core::types::time::Millis;
 use pgha_core::wire::{ClusterConfig, MemberTags};
@@ -34,6 +34,12 @@ pub(super) fn settings(config: &Config, current: &Reloadable) -> Settings {
         handover_lag_bytes: Settings::default_handover_lag_bytes(),
         drain_timeout: current.pooler.as_ref().map(PoolerDrain::longest),
         paired: current.is_paired(),
+        adoption: Adoption {
+            in_place: current.bootstrap.origin == DataOrigin::Existing,
+            system_id: current.bootstrap.system_id(),
+            keeps_data: current.keep_data,
+            source_follows: current.site.as_ref().is_some_and(|site| site.follows),
+        },
         watchdog_required: config.watchdog.mode == WatchdogMode::Required,
     }
 }
@@ -44,7 +50,7 @@ pub(super) fn first_settings(context: &Context) -> ClusterConfig {
     let bootstrap = &current.settings.bootstrap;
     let seconds = |millis: u64| millis.div_ceil(1000).max(1);
     let timing = context.config.timing();
-    let value = serde_json::json!({
+    let mut value = serde_json::json!({
         "ttl": seconds(timing.ttl.0),
         "loop_wait": seconds(timing.heartbeat.0),
         "retry_timeout": seconds(timing.heartbeat.0),
@@ -55,6 +61,9 @@ pub(super) fn first_settings(context: &Context) -> ClusterConfig {
         "failsafe_mode": bootstrap.failsafe_mode,
         "postgresql": { "parameters": bootstrap.parameters },
     });
+    if !bootstrap.slots.is_empty() {
+        value["slots"] = bootstrap.slots.iter().map(|(name, kind)| (name.to_string(), kind.entry())).collect();
+    }
     match value {
         serde_json::Value::Object(object) => ClusterConfig::new(object),
         _ => ClusterConfig::new(serde_json::Map::new()),

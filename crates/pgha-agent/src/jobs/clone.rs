@@ -95,6 +95,7 @@ pub(crate) async fn clone(
         super::consumers::record(&context, divergence.as_ref()).await;
         context.lose_slots(step(|| slots::logical(data_dir)).await);
         step(|| external::remove(&old, &[data_dir, &new], version)).await.map_err(JobError::file(&old))?;
+        foreign_config::adopt(&context).await?;
         step(|| own_files::set_aside(data_dir)).await.map_err(JobError::file(data_dir))?;
         step(|| std::fs::rename(data_dir, &old)).await.map_err(JobError::file(data_dir))?;
         // Before what is recorded of it is forgotten.

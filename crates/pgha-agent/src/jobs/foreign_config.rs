@@ -1,18 +1,20 @@
-//! Gives a clone of a server that pgha does not manage the configuration files that `initdb` would have left.
+//! Takes the configuration files of a server that pgha does not manage out of effect, in its clone or adopted data directory.
 //!
 //! The source's own files are either outside its data directory, or name paths and libraries of its host.
 
 use std::io;
 use std::path::Path;
 
+use pgha_core::config::DataOrigin;
 use pgha_host::files;
 
 use super::error::JobError;
 use crate::context::Context;
 use crate::postgres::client::psql;
-use crate::postgres::config::files::BASE;
+use crate::postgres::config::files::{BASE, HEADER};
 use crate::postgres::config::line::quote;
 use crate::postgres::config::upstream::UpstreamServer;
+use crate::system::cancellation::step;
 
 /// The results of queries depend on these, and they need no locale or library on this host.
 const INHERITED: [&str; 4] = ["timezone", "datestyle", "intervalstyle", "default_text_search_config"];
@@ -40,9 +42,53 @@ pub(super) fn replace(clone: &Path, settings: &str) -> io::Result<()> {
     files::replace(&clone.join("postgresql.conf"), settings.as_bytes())
 }
 
+/// Runs before any job uses a data directory that may be adopted.
+pub(super) async fn adopt(context: &Context) -> Result<(), JobError> {
+    if context.reloadable.current().settings.bootstrap.origin != DataOrigin::Existing {
+        return Ok(());
+    }
+    let data_dir = &context.config.postgres.data_dir;
+    step(|| set_aside(data_dir)).await.map_err(JobError::file(data_dir))
+}
+
+/// It can be repeated after a crash, and does nothing once the agent has written `postgresql.conf`.
+fn set_aside(data_dir: &Path) -> io::Result<()> {
+    let is_own = |path: &Path| std::fs::read(path).is_ok_and(|text| text.starts_with(HEADER.as_bytes()));
+    if !data_dir.join("PG_VERSION").exists() || is_own(&data_dir.join("postgresql.conf")) {
+        return Ok(());
+    }
+    for path in ["postgresql.conf", BASE, "pg_hba.conf"].map(|name| data_dir.join(name)) {
+        if path.exists() && !is_own(&path) {
+            std::fs::rename(&path, path.with_added_extension("source"))?;
+        }
+    }
+    let ident = data_dir.join("pg_ident.conf");
+    if ident.exists() { files::sync_parent(&ident) } else { files::replace(&ident, b"") }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn adopted_files_are_set_aside_once() {
+        let data = tempfile::tempdir().unwrap();
+        let read = |name: &str| std::fs::read_to_string(data.path().join(name)).ok();
+        let write = |name: &str, text: &str| std::fs::write(data.path().join(name), text).unwrap();
+        for name in ["PG_VERSION", "postgresql.conf", BASE, "pg_ident.conf"] {
+            write(name, "original");
+        }
+        for _ in 0..2 {
+            set_aside(data.path()).unwrap();
+        }
+        assert_eq!(read(BASE), None);
+        write("postgresql.conf", HEADER);
+        write(BASE, "later");
+        set_aside(data.path()).unwrap();
+        for name in ["postgresql.conf.source", "postgresql.base.conf.source", "pg_ident.conf"] {
+            assert_eq!(read(name).unwrap(), "original");
+        }
+    }
 
     #[test]
     fn no_file_of_the_source_stays_in_effect() {

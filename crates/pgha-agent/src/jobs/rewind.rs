@@ -8,6 +8,7 @@ use pgha_core::diagnostics::failure::Class;
 use pgha_core::observation::DataDirHistory;
 
 use super::error::JobError;
+use super::foreign_config;
 use super::run::run;
 use super::source;
 use super::writable::check_writable;
@@ -44,6 +45,7 @@ pub(crate) async fn rewind(
     if let Some(why) = step(|| external::missing(data_dir, context.config.postgres.version)).await {
         return Err(JobError::environment(why));
     }
+    foreign_config::adopt(&context).await?;
     // A promotion that the control file does not show may have written WAL on another timeline.
     let history = context.data_dir_history.read();
     let begun = history.promoted_to.max(history.promoting_to);

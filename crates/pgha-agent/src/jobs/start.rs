@@ -17,7 +17,7 @@ use super::copy_slots::has_logical_wal;
 use super::error::JobError;
 use super::permit::Permit;
 use super::progress::Progress;
-use super::unreplayed_wal;
+use super::{foreign_config, unreplayed_wal};
 use crate::context::Context;
 use crate::postgres::client::connection::Connection;
 use crate::postgres::config::application_name;
@@ -77,6 +77,7 @@ pub(crate) async fn start(
     }
     let writing = || JobError::file(data_dir);
     step(|| own_files::put_back(data_dir)).await.map_err(writing())?;
+    foreign_config::adopt(&context).await?;
     let bounds = match mode {
         Mode::Primary { .. } => step(|| Bounds::of_primary(ceilings, data_dir)).await,
         Mode::Standby { .. } => {

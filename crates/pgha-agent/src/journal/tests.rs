@@ -23,6 +23,7 @@ use super::writer::Writer;
 fn settings() -> Settings {
     Settings {
         paired: false,
+        adoption: pgha_core::decide::Adoption::default(),
         me: NodeName::try_from("db1").unwrap(),
         timing: Timing::default(),
         nofailover: false,

@@ -91,7 +91,7 @@ impl Poolers {
         for host in loaded.settings.pooler.iter().flat_map(|pooler| &pooler.balancers) {
             let consoles = Console::all_of(host, &loaded)
                 .map(|console| Client::Console { console: Box::new(console), was_expiring: false });
-            let service = Client::Service(DrainService::of(host, &context.config, &loaded));
+            let service = Client::Service(DrainService::of(host, context.config.name.as_str(), &loaded));
             let endpoint = |client| Endpoint { balancer: host.name.clone(), client, failure: None };
             endpoints.extend(consoles.into_iter().chain([service]).map(endpoint));
         }

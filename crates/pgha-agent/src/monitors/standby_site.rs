@@ -1,4 +1,4 @@
-//! Reports on the primary that the other site is unreachable or does not stream.
+//! Reports on the primary that the other site is unreachable or does not stream, or that a former source accepts writes.
 
 use pgha_core::diagnostics::finding::Finding;
 use pgha_core::observation::Observation;
@@ -17,13 +17,22 @@ pub(super) struct StandbySiteWatch {
 impl StandbySiteWatch {
     pub(super) fn poll(&mut self, observation: &Observation, documents: &Documents) -> Option<Finding> {
         let is_paired = documents.site.as_ref().is_some_and(|site| site.paired);
-        self.if_lasting(problem(observation).filter(|_| is_paired), observation.now)
+        let lasting = self.if_lasting(problem(observation).filter(|_| is_paired), observation.now);
+        second_primary(observation).or(lasting)
     }
 
     fn if_lasting(&mut self, problem: Option<Finding>, now: Instant) -> Option<Finding> {
         self.failing_since = problem.is_some().then_some(self.failing_since.unwrap_or(now));
         problem.filter(|_| self.failing_since.is_some_and(|since| now.since(since) >= GRACE))
     }
+}
+
+/// Nothing can fence a server without an agent. Only agents report a record.
+fn second_primary(observation: &Observation) -> Option<Finding> {
+    observation.postgres.primary()?;
+    let report = &observation.other_site.as_ref()?.report;
+    let is_source = report.record.is_none() && report.system_id == observation.postgres.system_id();
+    report.primary.as_ref().filter(|_| is_source).map(|it| Finding::SourceIsPrimary { address: it.address.to_string() })
 }
 
 fn problem(observation: &Observation) -> Option<Finding> {

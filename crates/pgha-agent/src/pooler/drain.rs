@@ -6,15 +6,18 @@ use std::time::{Duration, Instant};
 use futures_util::future::join_all;
 use pgha_core::config::Pooler;
 use pgha_core::decide::action::Drain;
+use pgha_core::types::address::Address;
 use pgha_core::types::name::NodeName;
 use pgha_core::types::time::Millis;
+use pgha_core::wire::rest::source_server_name;
 use tokio::time::sleep;
 
 use super::console::{Console, ServerConnection};
 use super::drain_service::{DrainService, Logins};
-use super::sessions::{self, Session};
+use super::sessions::{self, Server, Session};
 use crate::context::Context;
 use crate::postgres::client::connection::Connection;
+use crate::postgres::client::psql::PsqlSession;
 
 /// Between two polls while clients are slowed down or held.
 const PAUSE: Duration = Duration::from_millis(5);
@@ -36,7 +39,7 @@ pub(crate) struct CalledOff(pub(crate) String);
 /// One drain of all poolers.
 pub(crate) struct PoolerDrain {
     balancers: Vec<Balancer>,
-    postgres: Connection,
+    postgres: Server,
     /// This member's pooled sessions at the last poll that PostgreSQL answered.
     sessions: Vec<Session>,
     timeout: Duration,
@@ -72,7 +75,24 @@ impl PoolerDrain {
 
     /// Connects to the poolers; `None` if there is nothing to drain.
     pub(crate) async fn open(context: &Context, drain: Drain) -> Option<Self> {
-        let (config, loaded) = (&context.config, context.reloadable.current());
+        let postgres = Server::Local(Box::new(Connection::new(&context.config, Duration::from_secs(1))));
+        Self::connect(context, drain, context.config.name.as_str(), postgres, Logins::Hold).await
+    }
+
+    /// The same for the primary of an adoption's source. HAProxy holds its logins on request, without a failing health check.
+    pub(crate) async fn open_source(
+        context: &Context,
+        drain: Drain,
+        address: &Address,
+        session: PsqlSession,
+    ) -> Option<Self> {
+        Self::connect(context, drain, &source_server_name(address), Server::Source(Box::new(session)), Logins::Admit)
+            .await
+    }
+
+    /// `usual` is the request that changes nothing for this server.
+    async fn connect(context: &Context, drain: Drain, name: &str, postgres: Server, usual: Logins) -> Option<Self> {
+        let loaded = context.reloadable.current();
         let pooler = loaded.settings.pooler.as_ref().filter(|_| drain != Drain::Skip)?;
         let pool = |console| Pool {
             console,
@@ -83,15 +103,15 @@ impl PoolerDrain {
         };
         let balancers = pooler.balancers.iter().map(|host| Balancer {
             name: host.name.clone(),
-            service: Some(DrainService::of(host, config, &loaded)),
+            service: Some(DrainService::of(host, name, &loaded)),
             pools: Console::all_of(host, &loaded).map(pool).into(),
             is_busy: false,
         });
         let mut balancers: Vec<Balancer> = balancers.collect();
-        join_all(balancers.iter_mut().map(Balancer::connect)).await;
+        join_all(balancers.iter_mut().map(|balancer| balancer.connect(usual))).await;
         Some(Self {
             balancers,
-            postgres: Connection::new(config, Duration::from_secs(1)),
+            postgres,
             sessions: Vec::new(),
             timeout: pooler.drain_timeout(),
             may_call_off: drain == Drain::Required,
@@ -251,9 +271,9 @@ impl Balancer {
     }
 
     /// All at once, so that a lost host costs one timeout.
-    async fn connect(&mut self) {
+    async fn connect(&mut self, logins: Logins) {
         let pools = join_all(self.pools.iter_mut().map(|pool| pool.connect(&self.name)));
-        tokio::join!(pools, request(&mut self.service, &self.name, Logins::Hold));
+        tokio::join!(pools, request(&mut self.service, &self.name, logins));
     }
 
     async fn request(&mut self, logins: Logins) {

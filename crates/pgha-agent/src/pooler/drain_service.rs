@@ -5,8 +5,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use pgha_core::config::{Config, PoolerHost, split_host_port};
-use pgha_core::types::name::NodeName;
+use pgha_core::config::{PoolerHost, split_host_port};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader};
@@ -38,15 +37,16 @@ type Stream = BufReader<Box<dyn Transport>>;
 /// Connects on first use, and again after an error.
 pub(crate) struct DrainService {
     pub(crate) address: String,
-    member: NodeName,
+    /// The name of the server in HAProxy.
+    server: String,
     tls: Option<Arc<ClientConfig>>,
     stream: Option<Stream>,
 }
 
 impl DrainService {
-    pub(crate) fn of(host: &PoolerHost, config: &Config, loaded: &LoadedConfig) -> Self {
+    pub(crate) fn of(host: &PoolerHost, server: &str, loaded: &LoadedConfig) -> Self {
         let tls = loaded.encryption().map(|encryption| encryption.config);
-        Self { address: host.drain.clone(), member: config.name.clone(), tls, stream: None }
+        Self { address: host.drain.clone(), server: server.to_owned(), tls, stream: None }
     }
 
     /// Returns whether HAProxy has pooled connections to this member, or may still open one.
@@ -55,7 +55,7 @@ impl DrainService {
             Logins::Admit => "admit",
             Logins::Hold => "hold",
         };
-        let line = format!("{verb} {}\n", self.member);
+        let line = format!("{verb} {}\n", self.server);
         let request = async {
             // After a reload of HAProxy, its old process closes the connection.
             if let Some(mut stream) = self.stream.take()

@@ -1,4 +1,4 @@
-//! The client sessions of the local PostgreSQL, and the message that names those with long transactions.
+//! The client sessions of the server that is drained, and the message that names those with long transactions.
 
 use std::fmt;
 use std::time::Duration;
@@ -7,13 +7,31 @@ use pgha_core::types::time::Millis;
 use serde::Deserialize;
 
 use crate::postgres::client::connection::Connection;
-use crate::postgres::client::error::QueryError;
+use crate::postgres::client::psql::PsqlSession;
 
 /// How many transactions a message names.
 const NAMED: usize = 3;
 
 /// The start of a session's transaction. `xact_start` is null in one that has failed but is still open.
 const BEGIN: &str = "CASE WHEN state <> 'idle' THEN coalesce(xact_start, state_change) END";
+
+/// The connection to the server that is drained.
+pub(super) enum Server {
+    Local(Box<Connection>),
+    Source(Box<PsqlSession>),
+}
+
+impl Server {
+    /// `sql` must return exactly one value.
+    async fn text(&mut self, sql: &str) -> Result<String, String> {
+        match self {
+            Self::Local(local) => {
+                local.text(sql).await.map(Option::unwrap_or_default).map_err(|error| error.to_string())
+            }
+            Self::Source(source) => source.text(sql).await,
+        }
+    }
+}
 
 /// A row of `pg_stat_activity`, without the query: it may contain secrets, and messages are published.
 #[derive(Debug, Clone, Deserialize)]
@@ -43,7 +61,7 @@ impl fmt::Display for Session {
 }
 
 /// The sessions over TCP, the oldest transaction first.
-pub(super) async fn list(connection: &mut Connection) -> Result<Vec<Session>, QueryError> {
+pub(super) async fn list(server: &mut Server) -> Result<Vec<Session>, String> {
     let sql = format!(
         "SELECT coalesce(json_agg(s ORDER BY began), '[]')::text FROM ( \
            SELECT pid, usename AS \"user\", datname AS database, application_name AS application, \
@@ -51,26 +69,26 @@ pub(super) async fn list(connection: &mut Connection) -> Result<Vec<Session>, Qu
              FROM pg_stat_activity, LATERAL (SELECT {BEGIN}) AS t (began) \
             WHERE client_addr IS NOT NULL AND usename IS NOT NULL AND datname IS NOT NULL) AS s"
     );
-    let json = connection.text(&sql).await?.unwrap_or_default();
-    serde_json::from_str(&json).map_err(|_| QueryError::Unexpected("pg_stat_activity"))
+    let json = server.text(&sql).await?;
+    serde_json::from_str(&json).map_err(|error| format!("unexpected rows in pg_stat_activity: {error}"))
 }
 
 /// Terminates a session, unless it has ended its long transaction and may be serving another client by now.
-pub(super) async fn terminate(connection: &mut Connection, pid: i32, limit: Duration) -> Result<(), QueryError> {
+pub(super) async fn terminate(server: &mut Server, pid: i32, limit: Duration) -> Result<(), String> {
     let sql = format!(
-        "SELECT pg_terminate_backend(pid) FROM pg_stat_activity \
+        "SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity \
           WHERE pid = {pid} AND {BEGIN} <= clock_timestamp() - interval '{} ms'",
         limit.as_millis()
     );
-    connection.text(&sql).await.map(drop)
+    server.text(&sql).await.map(drop)
 }
 
 /// Terminates these sessions, whatever they are doing.
-pub(super) async fn terminate_all(connection: &mut Connection, sessions: &[Session]) -> Result<(), QueryError> {
+pub(super) async fn terminate_all(server: &mut Server, sessions: &[Session]) -> Result<(), String> {
     let pids: Vec<String> = sessions.iter().map(|session| session.pid.to_string()).collect();
     let sql =
         format!("SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity WHERE pid IN ({})", pids.join(", "));
-    connection.text(&sql).await.map(drop)
+    server.text(&sql).await.map(drop)
 }
 
 /// Says, in one line, that these transactions have outlasted a wait.

@@ -22,7 +22,7 @@ use crate::monitors::balancers::Clients;
 
 /// How long a failing check is held in case it starts to pass, or the agent's first iteration completes. It is below
 /// the `timeout check` of every `haproxy.cfg` that pgha-install writes.
-const HOLD: Duration = Duration::from_millis(750);
+pub(super) const HOLD: Duration = Duration::from_millis(750);
 
 /// The condition that a health check tests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -137,7 +137,7 @@ pub(super) async fn nowhere() -> Response {
 
 /// How the requesting load balancer currently treats this member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Balancer {
+pub(super) enum Balancer {
     SendsClients,
     /// It sends no new clients, but existing sessions continue.
     LetsClientsStay,
@@ -147,7 +147,7 @@ enum Balancer {
 impl Balancer {
     /// Parses the header of `http-check send-state`: `DOWN`, `DOWN 1/2`, `UP 2/3`, `NOLB` and others, before a
     /// semicolon (HAProxy configuration manual, section 4.2).
-    fn of(headers: &HeaderMap) -> Option<Self> {
+    pub(super) fn of(headers: &HeaderMap) -> Option<Self> {
         let state = headers.get("x-haproxy-server-state")?.to_str().ok()?;
         Some(match state.split([' ', ';']).next() {
             Some("UP") => Self::SendsClients,

@@ -5,6 +5,7 @@
 //! I/O.
 
 mod access;
+mod adoption;
 mod api;
 mod backup_request;
 mod backups;

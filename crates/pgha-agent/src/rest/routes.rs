@@ -5,8 +5,8 @@ use axum::{Router, middleware};
 
 use super::api::Api;
 use super::{
-    access, backup_request, backups, configuration, documents, failsafe, health, lost_hosts, page, pooler, restart,
-    restore, restore_point, site, source, switchover, unlogged, wal, witness,
+    access, adoption, backup_request, backups, configuration, documents, failsafe, health, lost_hosts, page, pooler,
+    restart, restore, restore_point, site, source, switchover, unlogged, wal, witness,
 };
 
 /// All routes except the health checks.
@@ -23,6 +23,7 @@ pub(super) fn router(api: Api) -> Router {
         ("/pgha/unlogged", get(unlogged::unlogged)),
         ("/pgha/restore", get(restore::status)),
         ("/pgha/site", get(site::report)),
+        ("/pgha/site/primary", get(adoption::check).options(adoption::check)),
         ("/cluster", get(documents::cluster)),
         ("/config", get(documents::config)),
         ("/failsafe", get(documents::failsafe)),
@@ -42,6 +43,7 @@ pub(super) fn router(api: Api) -> Router {
         ("/pgha/pooler/reconnect", post(pooler::reconnect)),
         ("/pgha/restore-point", post(restore_point::create)),
         ("/pgha/site", post(site::change)),
+        ("/pgha/site/hold", post(adoption::hold).delete(adoption::release)),
         ("/pgha/source", post(source::report)),
         ("/pgha/restore", post(restore::request).delete(restore::cancel)),
     ];

@@ -21,7 +21,7 @@ use super::connection_limiter::ConnectionLimiter;
 use super::health::{self, Check};
 use super::peer_identity::{Origin, receive};
 use super::routes::router;
-use super::{cut_off, listener};
+use super::{adoption, cut_off, listener};
 use crate::context::Context;
 use crate::ha_loop::{Command, StatusSnapshot};
 use crate::system::runtime;
@@ -42,6 +42,7 @@ pub(crate) fn serve(
     let listener = listening(kept).with_context(|| format!("rest.listen = {address:?}: cannot listen"))?;
     let api = Api { context: context.clone(), published, commands };
     let router = router(api.clone());
+    runtime.spawn(adoption::watch(api.clone()));
     runtime.spawn(cut_off::watch(api.clone()));
     threads::spawn("rest", move || runtime.block_on(answer(listener, router, api)))?;
     Ok(())

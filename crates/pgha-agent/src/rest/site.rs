@@ -55,6 +55,10 @@ fn body(published: &StatusSnapshot) -> Option<Vec<u8>> {
 /// Returns when this agent has read the new record, so that the client's next `GET` does not show the previous one.
 pub(super) async fn change(State(api): State<Api>, Now(mut published): Now, body: Bytes) -> Answer {
     let request = SiteRequest::parse(&body).map_err(Refusal::bad)?;
+    if request.token.is_some() && api.context.reloadable.current().settings.is_paired() {
+        let why = "the other site is a pgha cluster, which issues its own token: send `demote` there";
+        return Err(Refusal(StatusCode::CONFLICT, why.to_owned()));
+    }
     let mut retries = 0;
     loop {
         let Some(epoch) = published.epoch else {

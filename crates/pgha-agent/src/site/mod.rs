@@ -6,10 +6,13 @@
 //! | [`agents`] | the task for an agent of another pgha cluster |
 //! | [`servers`] | the task for a server that pgha does not manage |
 //! | [`responses`] | their latest results, and which of them wake the HA loop |
+//! | [`routing`], [`source_primary`] | where the balancers send writers during an adoption |
 //! | [`lag`] | how far this member is behind the source |
 
 mod agents;
 pub(crate) mod lag;
 pub(crate) mod monitor;
 mod responses;
+pub(crate) mod routing;
 mod servers;
+pub(crate) mod source_primary;

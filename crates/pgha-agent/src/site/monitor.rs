@@ -34,8 +34,8 @@ impl SiteMonitor {
     pub(crate) fn poll(&mut self, context: &Arc<Context>, mode: Mode, documents: &Documents) -> Option<OtherSite> {
         let current = context.reloadable.current();
         let site = current.settings.site.as_ref();
-        // A promoted cluster leaves a foreign source alone.
-        let wanted = site.filter(|site| site.is_paired() || mode.is_standby());
+        // A promoted cluster leaves a foreign source alone, unless that follows it.
+        let wanted = site.filter(|site| site.is_paired() || site.follows || mode.is_standby());
         if wanted != self.watched.as_ref() {
             self.restart(context, wanted);
         }
@@ -45,9 +45,13 @@ impl SiteMonitor {
         }
         let leads = documents.leader.as_ref() == Some(&context.config.name);
         // A slot that nothing can stream from would fill the source's disk.
-        let is_related = documents.system_id.is_none() || documents.system_id == other.report.system_id;
-        self.responses
-            .set_needs(Needs { replay: mode == Mode::Demoting, slot: mode == Mode::Standby && leads && is_related });
+        let own = documents.system_id.or(current.settings.bootstrap.system_id());
+        let is_related = own.is_none() || own == other.report.system_id;
+        self.responses.set_needs(Needs {
+            replay: mode == Mode::Demoting && leads,
+            shutdown: leads && documents.site.as_ref().is_some_and(|it| it.awaited.is_some()),
+            slot: mode == Mode::Standby && leads && is_related,
+        });
         Some(other)
     }
 

@@ -10,10 +10,12 @@ use pgha_core::wire::rest::SiteReport;
 use tokio::sync::Notify;
 
 /// What the loop asks of the tasks.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct Needs {
     /// A demotion waits for the other site's standby leader.
     pub(super) replay: bool,
+    /// A promotion waits until a foreign source has no primary.
+    pub(super) shutdown: bool,
     /// This member keeps the replication slot on a foreign source.
     pub(super) slot: bool,
 }
@@ -44,11 +46,12 @@ impl State {
 pub(super) struct Responses {
     state: Mutex<State>,
     wake: Arc<Notify>,
+    pub(super) needs_changed: Notify,
 }
 
 impl Responses {
     pub(super) fn new(wake: Arc<Notify>) -> Self {
-        Self { state: Mutex::default(), wake }
+        Self { state: Mutex::default(), wake, needs_changed: Notify::new() }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -67,7 +70,10 @@ impl Responses {
     }
 
     pub(super) fn set_needs(&self, needs: Needs) {
-        self.state().needs = needs;
+        let before = std::mem::replace(&mut self.state().needs, needs);
+        if before != needs {
+            self.needs_changed.notify_waiters();
+        }
     }
 
     pub(super) fn merged(&self) -> OtherSite {
@@ -153,7 +159,7 @@ mod tests {
         };
         assert_eq!([primary(1, 1), primary(1, 2), primary(3, 2)].map(wakes), [true, false, true]);
         assert_eq!([standby_leader(1), standby_leader(2)].map(wakes), [true, false]);
-        responses.set_needs(Needs { replay: true, slot: false });
+        responses.set_needs(Needs { replay: true, ..Needs::default() });
         assert_eq!([standby_leader(3), primary(3, 3), primary(3, 4)].map(wakes), [true, true, false]);
     }
 }

@@ -1,6 +1,6 @@
 //! Polls one server of a source that pgha does not manage. The replication role is enough to follow it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +11,8 @@ use pgha_core::types::address::Address;
 use pgha_core::types::lsn::{Lsn, Timeline, TimelineHistory};
 use pgha_core::types::name::{SlotName, SystemId};
 use pgha_core::types::time::{Instant, Millis};
-use pgha_core::wire::rest::{SitePrimary, SiteReport};
+use pgha_core::wire::rest::{SitePrimary, SiteReport, StandbyLeader};
+use pgha_core::wire::site;
 use pgha_host::clock;
 
 use super::responses::Responses;
@@ -20,6 +21,8 @@ use crate::postgres::client::psql::{self, Rows};
 use crate::postgres::config::upstream::UpstreamServer;
 
 const INTERVAL: Duration = Duration::from_secs(2);
+/// The interval while clients wait for a change of this server.
+const SWITCHING: Duration = Duration::from_millis(30);
 /// The pause after a refused login of the rewind role, which the source logs each time.
 const REFUSED_INTERVAL: Millis = Millis::from_secs(60);
 
@@ -29,6 +32,10 @@ const DETAILS: [&str; 2] = [
     "SELECT slot_name, confirmed_flush_lsn FROM pg_get_replication_slots() \
      WHERE slot_type = 'logical' AND NOT temporary AND wal_status <> 'lost' AND confirmed_flush_lsn IS NOT NULL",
 ];
+
+/// The position in `IDENTIFY_SYSTEM` would not do, because it can end within a record.
+const REPLAYED: &str =
+    "SELECT current_setting('primary_slot_name'), pg_last_wal_replay_lsn() WHERE pg_is_in_recovery()";
 
 /// The results of [`IDENTIFY`].
 #[derive(Debug)]
@@ -67,8 +74,9 @@ pub(super) async fn watch(context: Arc<Context>, site: Site, address: Address, r
     let mut poller = Poller { context, address, server, details_due: Instant(0) };
     let (mut last, mut slot_failure) = (SiteReport::default(), None);
     loop {
-        let sent = clock::now();
-        let outcome = poller.report(&last).await.map_err(|why| format!("{}: {why}", poller.address));
+        let changed = responses.needs_changed.notified();
+        let (sent, needs) = (clock::now(), responses.needs());
+        let outcome = poller.report(&last, needs.replay).await.map_err(|why| format!("{}: {why}", poller.address));
         last = outcome.clone().unwrap_or_default();
         // Before the report, so that a new primary has the slot when it is followed.
         if last.primary.is_some() && responses.needs().slot {
@@ -79,7 +87,12 @@ pub(super) async fn watch(context: Arc<Context>, site: Site, address: Address, r
             slot_failure = failure;
         }
         responses.record(&poller.address, sent, outcome);
-        tokio::time::sleep(INTERVAL).await;
+        let is_awaited = last.standby_leader.as_ref().is_some_and(|it| it.obstacle.is_none())
+            || needs.shutdown && last.primary.is_some();
+        tokio::select! {
+            () = tokio::time::sleep(if is_awaited { SWITCHING } else { INTERVAL }) => {}
+            () = changed => {}
+        }
     }
 }
 
@@ -89,7 +102,7 @@ impl Poller {
         psql::run(&self.context.config, &conninfo, commands).await.map_err(|failure| failure.why)
     }
 
-    async fn report(&mut self, last: &SiteReport) -> Result<SiteReport, String> {
+    async fn report(&mut self, last: &SiteReport, is_demoting: bool) -> Result<SiteReport, String> {
         let identity = Identity::parse(&self.run(&IDENTIFY).await?).ok_or("unexpected result of IDENTIFY_SYSTEM")?;
         let Identity { major, is_standby, system_id, timeline, position } = identity;
         let own = self.context.config.postgres.version;
@@ -100,7 +113,8 @@ impl Poller {
         }
         let report = SiteReport { system_id: Some(system_id), ..SiteReport::default() };
         if is_standby {
-            return Ok(report);
+            let standby_leader = if is_demoting { self.follower(timeline).await } else { None };
+            return Ok(SiteReport { standby_leader, ..report });
         }
         let known = last.primary.as_ref().filter(|it| it.timeline == timeline && last.system_id == report.system_id);
         let mut primary = match known {
@@ -119,6 +133,29 @@ impl Poller {
             self.add_details(&mut primary).await;
         }
         Ok(SiteReport { primary: Some(primary), ..report })
+    }
+
+    /// This standby as the successor in a demotion, unless it streams from another server of the source.
+    async fn follower(&self, timeline: Timeline) -> Option<StandbyLeader> {
+        // libpq uses the last value of a keyword.
+        let conninfo = format!("{} target_session_attrs=any", self.context.conf.rewind_source(&self.server));
+        let (replayed, obstacle) = match psql::run(&self.context.config, &conninfo, &[REPLAYED]).await {
+            Ok(rows) => match rows.first()?.as_slice() {
+                [slot, replayed] if slot == site::slot().as_str() => (replayed.parse::<Lsn>().ok()?, None),
+                _ => return None,
+            },
+            Err(failure) => {
+                (Lsn::INVALID, Some(format!("the rewind role cannot query {}: {}", self.address, failure.why)))
+            }
+        };
+        Some(StandbyLeader {
+            name: site::follower(),
+            timeline,
+            replayed,
+            obstacle,
+            is_cut_off: false,
+            logical_slots: BTreeSet::new(),
+        })
     }
 
     async fn history(&self, timeline: Timeline) -> Result<TimelineHistory, String> {

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, clippy::expect_used, clippy::print_stderr, reason = "a test that cannot go on fails")]
 
 mod access;
+mod adoption;
 mod alone;
 mod archive;
 mod balancer;

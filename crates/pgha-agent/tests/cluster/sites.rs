@@ -15,9 +15,9 @@ use crate::topology::{ask, await_answer};
 use crate::world::{self, MemberProcess, PASSWORD, World};
 
 /// The members of the first site, and of the second.
-const EAST: &[&str] = &["east1", "east2"];
-const WEST: &[&str] = &["west1", "west2"];
-const PAUSE: Duration = Duration::from_millis(50);
+pub(super) const EAST: &[&str] = &["east1", "east2"];
+pub(super) const WEST: &[&str] = &["west1", "west2"];
+pub(super) const PAUSE: Duration = Duration::from_millis(50);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_site_switchover_loses_nothing_and_needs_no_rewind() {
@@ -35,7 +35,7 @@ async fn a_site_switchover_loses_nothing_and_needs_no_rewind() {
         let timeline = world.member(&primary).why().await.unwrap().timeline.unwrap();
         assert_eq!(after.parity.timeline_from(timeline), timeline, "the timeline ID is one of the other site's");
 
-        let late = SiteRequest { action: SiteAction::Demote, generation: before.generation, force: false };
+        let late = SiteRequest { action: SiteAction::Demote, generation: before.generation, force: false, token: None };
         let answer = world.member(&primary).client().change_site(&late).await;
         assert!(answer.is_err(), "a request for a past generation was accepted: {answer:?}");
     }
@@ -203,7 +203,7 @@ async fn two_sites(east: &[&'static str], west: &[&'static str]) -> World {
 }
 
 /// Adds members with their own cluster name and archive.
-fn add_standby_cluster(world: &mut World, members: &[&str]) {
+pub(super) fn add_standby_cluster(world: &mut World, members: &[&str]) {
     let archive = world.archive().with_file_name("archive-west");
     fs::create_dir(&archive).unwrap();
     give_to_postgres(&archive);
@@ -215,11 +215,11 @@ fn add_standby_cluster(world: &mut World, members: &[&str]) {
     }
 }
 
-fn addresses(world: &mut World, members: &[&str], port: fn(&MemberProcess) -> u16) -> Vec<String> {
+pub(super) fn addresses(world: &mut World, members: &[&str], port: fn(&MemberProcess) -> u16) -> Vec<String> {
     members.iter().map(|name| format!("127.0.0.1:{}", port(world.member(name)))).collect()
 }
 
-fn start_with_site(world: &mut World, members: &[&str], keys: &str) {
+pub(super) fn start_with_site(world: &mut World, members: &[&str], keys: &str) {
     for name in members {
         world.member(name).edit(|text| format!("{text}\n[site]\n{keys}\n"));
         world.member(name).start();
@@ -227,18 +227,13 @@ fn start_with_site(world: &mut World, members: &[&str], keys: &str) {
 }
 
 /// A primary and its standby without agents, in the directories of [`EAST`].
-async fn start_foreign_servers(world: &mut World) {
-    let start = |server: &MemberProcess| {
-        let dir = server.dir.display();
-        let options = format!("-h 127.0.0.1 -p {} -k {dir}/run -N 40 -c wal_keep_size=256MB", server.postgres_port);
-        run(server, "pg_ctl", &["start", "--log", &format!("{dir}/state/postgres.log"), "--options", &options]);
-    };
+pub(super) async fn start_foreign_servers(world: &mut World) {
     for name in EAST {
         world.add(name);
     }
     let primary = world.member("east1");
     run(primary, "initdb", &["--auth=trust", "--data-checksums", "--locale=C.UTF-8", "--no-sync"]);
-    start(primary);
+    start_server(primary);
     let roles = format!(
         r"ALTER ROLE postgres PASSWORD '{PASSWORD}';
           CREATE ROLE replicator LOGIN REPLICATION PASSWORD 'r:e\p';
@@ -250,23 +245,30 @@ async fn start_foreign_servers(world: &mut World) {
     let source = format!("--dbname=host=127.0.0.1 port={}", primary.postgres_port);
     let standby = world.member("east2");
     run(standby, "pg_basebackup", &[&source, "--checkpoint=fast", "--write-recovery-conf", "--no-sync"]);
-    start(standby);
+    start_server(standby);
+}
+
+pub(super) fn start_server(server: &MemberProcess) {
+    let dir = server.dir.display();
+    let options = format!("-h 127.0.0.1 -p {} -k {dir}/run -N 40 -c wal_keep_size=256MB", server.postgres_port);
+    run(server, "pg_ctl", &["start", "--log", &format!("{dir}/state/postgres.log"), "--options", &options]);
 }
 
 /// Runs a program of PostgreSQL on the server's data directory.
-fn run(server: &MemberProcess, program: &str, arguments: &[&str]) {
+pub(super) fn run(server: &MemberProcess, program: &str, arguments: &[&str]) {
     let mut command = as_postgres(&postgres_bin().join(program));
     let output = command.arg("--pgdata").arg(server.dir.join("data")).args(arguments).output().unwrap();
     assert!(output.status.success(), "{program} on {}: {output:?}", server.name);
 }
 
-async fn record(world: &mut World, name: &str) -> SiteRecord {
+pub(super) async fn record(world: &mut World, name: &str) -> SiteRecord {
     let report = world.member(name).client().site().await.unwrap();
     report.record.unwrap_or_else(|| panic!("{name} has no site record\n{}", world.logs()))
 }
 
-async fn request(world: &mut World, name: &str, action: SiteAction, generation: Generation) {
-    let answer = world.member(name).client().change_site(&SiteRequest { action, generation, force: false }).await;
+pub(super) async fn request(world: &mut World, name: &str, action: SiteAction, generation: Generation) {
+    let answer =
+        world.member(name).client().change_site(&SiteRequest { action, generation, force: false, token: None }).await;
     assert!(answer.is_ok(), "{action:?} on {name}: {answer:?}\n{}", world.logs());
 }
 
@@ -309,7 +311,7 @@ async fn await_leader(world: &mut World, site: &[&'static str], code: &str) -> &
 }
 
 /// Waits for a healthy standby leader, from which the other members stream.
-async fn await_following(world: &mut World, site: &[&'static str]) -> &'static str {
+pub(super) async fn await_following(world: &mut World, site: &[&'static str]) -> &'static str {
     let leader = await_leader(world, site, "standby_leading").await;
     let port = world.member(leader).postgres_port.to_string();
     for name in site.iter().copied().filter(|name| *name != leader) {
@@ -323,7 +325,7 @@ async fn await_following(world: &mut World, site: &[&'static str]) -> &'static s
     leader
 }
 
-async fn await_rows(world: &mut World, members: &[&str], rows: i64) {
+pub(super) async fn await_rows(world: &mut World, members: &[&str], rows: i64) {
     for name in members {
         await_answer(world, name, "SELECT count(*)::text FROM worms", &rows.to_string()).await;
     }
@@ -342,6 +344,6 @@ async fn await_discarded(world: &mut World, name: &str, rows: u64) {
 }
 
 /// How often the agents have logged a text.
-fn logged(world: &World, text: &str) -> usize {
+pub(super) fn logged(world: &World, text: &str) -> usize {
     world.members.iter().map(|member| member.log().matches(text).count()).sum()
 }

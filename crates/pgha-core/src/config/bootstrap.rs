@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::wire::SynchronousMode;
+use crate::types::name::{SlotName, SystemId};
+use crate::wire::{PermanentSlot, SynchronousMode};
 
 /// Section `[bootstrap]`: the initial cluster settings.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -13,6 +14,9 @@ pub struct Bootstrap {
     /// Where the first data comes from.
     #[serde(default)]
     pub origin: DataOrigin,
+    /// The system identifier that the data must have. It is text, because TOML's integers are signed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub system_identifier: Option<String>,
     /// Commits wait for standbys: `true`, `false` or `"quorum"`.
     #[serde(default = "default_synchronous_mode")]
     pub synchronous_mode: SynchronousMode,
@@ -31,6 +35,16 @@ pub struct Bootstrap {
     /// PostgreSQL parameters for all members.
     #[serde(default)]
     pub parameters: BTreeMap<String, String>,
+    /// Permanent replication slots.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub slots: BTreeMap<SlotName, PermanentSlot>,
+}
+
+impl Bootstrap {
+    /// The value of `system_identifier`.
+    pub fn system_id(&self) -> Option<SystemId> {
+        self.system_identifier.as_ref()?.parse().ok().map(SystemId)
+    }
 }
 
 /// Where a new cluster gets its data. That also sets its first mode; later changes of the mode are recorded in ZooKeeper.
@@ -42,18 +56,22 @@ pub enum DataOrigin {
     Own,
     /// A base backup of the source. The cluster is a standby cluster.
     Source,
+    /// The data directory of a stopped primary, never a backup or `initdb`. The cluster has a primary.
+    Existing,
 }
 
 impl Default for Bootstrap {
     fn default() -> Self {
         Self {
             origin: DataOrigin::Own,
+            system_identifier: None,
             synchronous_mode: default_synchronous_mode(),
             synchronous_mode_strict: false,
             synchronous_node_count: 1,
             maximum_lag_on_failover: default_maximum_lag(),
             failsafe_mode: default_failsafe_mode(),
             parameters: BTreeMap::new(),
+            slots: BTreeMap::new(),
         }
     }
 }

@@ -31,7 +31,9 @@ pub use bootstrap::{Bootstrap, DataOrigin};
 pub use error::ConfigError;
 pub use journal::Journal;
 pub use pooler::{Pooler, PoolerHost};
-pub use postgres::{Postgres, REPLICATION_USER, REWIND_USER, SUPERUSER, Supervisor};
+pub use postgres::{
+    Postgres, REPLICATION_USER, REWIND_FUNCTIONS, REWIND_USER, SLOT_SYNC_DEFAULTS, SUPERUSER, Supervisor,
+};
 pub use quarantine::Quarantine;
 pub use reload::{Changes, Reloadable};
 pub use rest::{Clear, Rest, VerifyClient};

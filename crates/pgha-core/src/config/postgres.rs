@@ -17,6 +17,21 @@ pub const REPLICATION_USER: &str = "replicator";
 /// The default name of the role that `pg_rewind` connects as.
 pub const REWIND_USER: &str = "pgha_rewind";
 
+/// What `pg_rewind` calls on the source. Everybody may call the last three, unless an operator has revoked that.
+pub const REWIND_FUNCTIONS: [&str; 7] = [
+    "pg_ls_dir(text, boolean, boolean)",
+    "pg_stat_file(text, boolean)",
+    "pg_read_binary_file(text)",
+    "pg_read_binary_file(text, bigint, bigint, boolean)",
+    "pg_current_wal_insert_lsn()",
+    "pg_tablespace_location(oid)",
+    "set_config(text, text, boolean)",
+];
+
+/// The settings of the replication role, as `pg_db_role_setting` has them. A standby's slot sync worker opens an ordinary
+/// session with it. They cannot be options in `primary_conninfo`, because a WAL sender cannot check the privilege.
+pub const SLOT_SYNC_DEFAULTS: [&str; 2] = ["event_triggers=off", "transaction_timeout=0"];
+
 /// Section `[postgres]`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -30,6 +45,9 @@ pub struct Postgres {
     /// `PGDATA`; the default depends on the version.
     #[serde(default)]
     pub data_dir: PathBuf,
+    /// Only `pghactl reinit` replaces an existing data directory with a clone.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keep_data: bool,
     /// A directory for `pg_wal` on a separate disk; by default it is in `data_dir`. Applies at the next clone or
     /// `initdb`.
     #[serde(default)]
@@ -60,6 +78,9 @@ pub struct Postgres {
     /// Name of the superuser that `initdb` creates.
     #[serde(default = "default_superuser")]
     pub superuser: String,
+    /// The agent neither checks nor sets the superuser's password.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keep_superuser_password: bool,
     /// Name of the role that standbys connect as.
     #[serde(default = "default_replicator")]
     pub replication_user: String,

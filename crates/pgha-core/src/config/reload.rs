@@ -17,6 +17,8 @@ use super::{bootstrap::Bootstrap, site::Site};
 pub struct Reloadable {
     /// See [`Config::tags`].
     pub tags: Tags,
+    /// See [`Postgres::keep_data`].
+    pub keep_data: bool,
     /// See [`Postgres::defaults`].
     pub defaults: BTreeMap<String, String>,
     /// See [`Postgres::parameters`].
@@ -58,6 +60,7 @@ impl Config {
     pub fn reloadable(&self) -> Reloadable {
         Reloadable {
             tags: self.tags.clone(),
+            keep_data: self.postgres.keep_data,
             defaults: self.postgres.defaults.clone(),
             parameters: self.postgres.parameters.clone(),
             hba: self.postgres.hba.clone(),
@@ -75,6 +78,7 @@ impl Config {
     pub fn with(self, reloadable: Reloadable) -> Self {
         let Reloadable {
             tags,
+            keep_data,
             defaults,
             parameters,
             hba,
@@ -85,7 +89,7 @@ impl Config {
             site,
             bootstrap,
         } = reloadable;
-        let postgres = Postgres { defaults, parameters, hba, replication_networks, ..self.postgres };
+        let postgres = Postgres { keep_data, defaults, parameters, hba, replication_networks, ..self.postgres };
         Self { postgres, restore, pooler, site, tags, quarantine, bootstrap, ..self }
     }
 

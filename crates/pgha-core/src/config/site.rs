@@ -20,6 +20,9 @@ pub struct Site {
     /// The servers of a source that pgha does not manage. The primary among them is followed.
     #[serde(default)]
     pub hosts: Vec<Address>,
+    /// After a promotion, `hosts` are standbys of this cluster: it keeps a slot for them, and can hand over to them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub follows: bool,
     /// The physical replication slot on `hosts`.
     #[serde(default = "site::slot")]
     pub slot: SlotName,
@@ -58,6 +61,9 @@ impl Site {
         }
         if self.is_paired() && self.slot != site::slot() {
             return wrong("site.slot", self.slot.as_str(), "applies only to `hosts`");
+        }
+        if self.is_paired() && self.follows {
+            return wrong("site.follows", "true", "applies only to `hosts`");
         }
         if let Some(command) = &self.restore_command
             && (!command.contains("%f") || !command.contains("%p") || command.contains(['\n', '\0']))

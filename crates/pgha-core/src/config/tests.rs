@@ -30,6 +30,14 @@ fn the_smallest_file_is_enough() {
 }
 
 #[test]
+fn existing_data_needs_its_system_identifier() {
+    let parse = |more: &str| Config::parse(&format!("{SMALLEST}\n[bootstrap]\norigin = 'existing'\n{more}"));
+    assert!(parse("").is_err() && parse("system_identifier = '7x'").is_err());
+    let config = parse(&format!("system_identifier = '{}'", u64::MAX)).unwrap();
+    assert_eq!(config.bootstrap.system_id().map(|id| id.0), Some(u64::MAX));
+}
+
+#[test]
 fn a_site_has_one_kind_of_address_and_usable_options() {
     let parse = |site: &str| Config::parse(&format!("{SMALLEST}\n[site]\n{site}"));
     assert!(parse("agents = ['a:8008']").unwrap().reloadable().is_paired());

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::archive::Archive;
+use super::bootstrap::DataOrigin;
 use super::error::ConfigError;
 use super::pooler::Pooler;
 use super::schema::Config;
@@ -21,6 +22,7 @@ impl Config {
             toml::from_str(text).map_err(|error| ConfigError::Syntax(error.to_string().trim_end().to_owned()))?;
         config.postgres.apply_version_defaults();
         config.check()?;
+        config.check_origin()?;
         Ok(config)
     }
 
@@ -47,6 +49,18 @@ impl Config {
             ("postgres.parameters", &self.postgres.parameters),
             ("bootstrap.parameters", &self.bootstrap.parameters),
         ]
+    }
+
+    fn check_origin(&self) -> Result<(), ConfigError> {
+        let text = self.bootstrap.system_identifier.as_deref();
+        if self.bootstrap.system_id().is_none() && (text.is_some() || self.bootstrap.origin == DataOrigin::Existing) {
+            return Err(ConfigError::Value {
+                key: "bootstrap.system_identifier",
+                value: format!("{:?}", text.unwrap_or_default()),
+                why: "must be the database system identifier that pg_controldata prints".to_owned(),
+            });
+        }
+        Ok(())
     }
 
     fn check(&self) -> Result<(), ConfigError> {

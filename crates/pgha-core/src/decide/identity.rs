@@ -30,10 +30,17 @@ pub(super) fn wrong_cluster<'a>(view: View<'a>, cluster: &Cluster) -> ControlFlo
         None if view.obs.may_accept_writes() => vec![Action::Fence],
         None => Vec::new(),
     };
-    if let (Some(mine), Initialize::Done(theirs)) = (mine, cluster.initialize)
+    let adoption = view.settings.adoption;
+    let expected = match cluster.initialize {
+        Initialize::Done(id) => Some(id),
+        Initialize::Absent | Initialize::Begun => adoption.system_id,
+    };
+    if let (Some(mine), Some(theirs)) = (mine, expected)
         && mine != theirs
     {
-        if !view.obs.data_dir_history.unrecorded && !view.memory.is_to_be_copied() {
+        // In an adoption, the mark can only be left over from an earlier installation.
+        let is_disposable = view.obs.data_dir_history.unrecorded && !adoption.in_place && !adoption.keeps_data;
+        if !is_disposable && !view.memory.is_to_be_copied() {
             return Break(view.verdict(Reason::SystemIdMismatch { mine, cluster: theirs }, release));
         }
         // Two members started a bootstrap and the other one finished, or an operator has requested a reinitialization.

@@ -61,7 +61,7 @@ pub use memory::{Backoff, CheckpointOrder, DiskFault, Memory, PendingOperation, 
 pub use recent_maximum::RecentMaximum;
 pub use restore::memory::RestoreMemory;
 pub use rules::{Decision, decide, decide_with};
-pub use settings::Settings;
+pub use settings::{Adoption, Settings};
 pub use site::memory::SiteMemory;
 pub use slot_copies::usable_logical_slots;
 pub use stall::Stall;

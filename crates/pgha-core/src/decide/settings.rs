@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::lease::timing::Timing;
-use crate::types::name::{NodeName, ZoneName};
+use crate::types::name::{NodeName, SystemId, ZoneName};
 use crate::types::time::Millis;
 
 /// A member's name, tags and timeouts.
@@ -45,9 +45,37 @@ pub struct Settings {
     /// The cluster has another pgha cluster as its second site.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub paired: bool,
+    /// What applies to a database that pgha has not created.
+    #[serde(default, skip_serializing_if = "Adoption::is_default")]
+    pub adoption: Adoption,
+}
+
+/// The keys of `agent.toml` for an adoption (docs/internals/safety.md, M1 to M4).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Adoption {
+    /// The cluster begins with an existing primary's data directory.
+    pub in_place: bool,
+    /// The only system identifier with which the cluster may begin.
+    pub system_id: Option<SystemId>,
+    /// Only an operator may have a data directory replaced by a clone.
+    pub keeps_data: bool,
+    /// The source has no agents, and follows this cluster's primary.
+    pub source_follows: bool,
+}
+
+impl Adoption {
+    fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 impl Settings {
+    /// Whether another site or a former source follows this cluster's primary.
+    pub(super) fn is_followed(&self) -> bool {
+        self.paired || self.adoption.source_follows
+    }
+
     /// Whether the rules for disturbances apply.
     pub(super) fn rides_out(&self) -> bool {
         self.freeze_limit > Millis(0)

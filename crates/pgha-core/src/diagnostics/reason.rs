@@ -211,6 +211,8 @@ reasons! {
     /// Rejoin.
     RejoinClone { leader: Upstream } = "rejoin_clone", Notice, "cloning from {leader}";
     /// Rejoin.
+    DataKept = "data_kept", Warning, "this member needs a new base backup, but its data directory is protected until the adoption is finished: run `pghactl reinit` to replace it";
+    /// Rejoin.
     WaitingForHistory { leader: Upstream } = "waiting_for_history", Info, "waiting for {leader} to record its timeline";
     /// Rejoin.
     WaitingForCheckpoint { leader: Upstream } = "waiting_for_checkpoint", Info, "waiting for the first checkpoint after the promotion of {leader}";
@@ -281,6 +283,8 @@ reasons! {
     StartingUnled = "starting_unled", Notice, "no leader: starting PostgreSQL read-only to become a failover candidate";
     /// No leader.
     WaitingForCluster = "waiting_for_cluster", Info, "waiting for another member to bootstrap the cluster";
+    /// No leader.
+    AwaitingAdoptedData = "awaiting_adopted_data", Info, "waiting for the member that has the data directory of the adopted primary";
 
     /// Restore.
     StoppingForRestore { member: NodeName } = "stopping_for_restore", Notice, "stopping PostgreSQL and releasing the leader lock, so that the restored copy on {member} becomes the primary";

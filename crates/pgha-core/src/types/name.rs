@@ -89,6 +89,11 @@ name!(
 );
 
 impl NodeName {
+    /// For a name that pgha chooses itself.
+    pub(crate) fn constant(name: &'static str) -> Self {
+        Self(name.into())
+    }
+
     /// The replication slot that this member uses on the node it streams from.
     ///
     /// Patroni's rule (`slot_name_from_member_name`): lower case, `-` and `.` become `_`; what else remains is legal.

@@ -31,6 +31,11 @@ pub fn stream_name(standby_leader: &NodeName) -> String {
     format!("{STREAM_PREFIX}{standby_leader}")
 }
 
+/// The name of the server among `site.hosts` that streams from this cluster's primary; see [`stream_name`].
+pub fn follower() -> NodeName {
+    NodeName::constant("source")
+}
+
 /// What the leader of a cluster is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -145,12 +150,15 @@ pub struct SiteRecord {
     pub generation: Generation,
     /// Which generations are its own.
     pub parity: Parity,
-    /// The other site is a pgha cluster, for which a primary keeps a slot.
+    /// The other site follows a primary of this one, which keeps a slot for it.
     #[serde(default)]
     pub paired: bool,
     /// From a demotion until the other site is known to be promoted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<Token>,
+    /// The token of a source without agents. The standby leader is promoted once it has replayed it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub awaited: Option<Token>,
     /// The epoch of the primary that is asked to hand over. A later one cancels the request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub epoch: Option<Epoch>,
@@ -160,7 +168,7 @@ pub struct SiteRecord {
     /// An operator has allowed a rewind to the source's current history, whatever that discards.
     #[serde(default, skip_serializing_if = "codec::is_false")]
     pub rejoin: bool,
-    /// Why the last demotion was canceled.
+    /// Why the last demotion was canceled, or the awaited token was discarded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub why: Option<String>,
 }
@@ -177,6 +185,9 @@ pub struct SiteRequest {
     /// See [`SiteRecord::force`] and [`SiteAction::Yield`].
     #[serde(default)]
     pub force: bool,
+    /// With `promote`: the end of the stopped source's WAL. The mode stays `standby` until that is replayed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub token: Option<Token>,
 }
 
 document!(SiteRequest, "the site request", "a JSON object with `action` and `generation`");
@@ -187,7 +198,7 @@ document!(SiteRequest, "the site request", "a JSON object with `action` and `gen
 pub enum SiteAction {
     /// Hand over to the other site. The agents of both sites complete or cancel that by themselves.
     Demote,
-    /// Become the primary site without a token.
+    /// Become the primary site, at once or after the request's token.
     Promote,
     /// The other site is about to be promoted: use no earlier token. With `force`, a primary site accepts it too, and is fenced.
     Yield,
@@ -204,6 +215,7 @@ impl SiteRecord {
             parity,
             paired: false,
             token: None,
+            awaited: None,
             epoch: None,
             force: false,
             rejoin: false,
@@ -230,9 +242,22 @@ impl SiteRecord {
         self.changed(mode, generation)
     }
 
+    /// The request that promotes this standby cluster after the source's shutdown checkpoint. It can be repeated.
+    pub fn promotion(&self, token: Token) -> SiteRequest {
+        let generation = self.parity.generation_after(self.generation);
+        SiteRequest { action: SiteAction::Promote, generation, force: false, token: Some(token) }
+    }
+
+    /// The request that voids every earlier [`Self::promotion`], even one that has yet to arrive, and this site's own token. The
+    /// source may accept writes again only after it has succeeded. A promoted cluster refuses it.
+    pub fn withdrawal(&self) -> SiteRequest {
+        let generation = self.parity.opposite().generation_after(self.parity.generation_after(self.generation));
+        SiteRequest { action: SiteAction::Yield, generation, force: false, token: None }
+    }
+
     /// The record after a request, which can be repeated. `epoch` is the cluster's current one.
     pub fn apply(&self, request: SiteRequest, epoch: Epoch) -> Result<Self, String> {
-        let SiteRequest { action, generation, force } = request;
+        let SiteRequest { action, generation, force, token } = request;
         let (is_current, is_newer) = (generation == self.generation, generation > self.generation);
         let is_own = self.parity.owns(generation);
         match (action, self.mode) {
@@ -245,7 +270,12 @@ impl SiteRecord {
             {
                 Ok(self.clone())
             }
-            (SiteAction::Promote, mode) if mode.is_standby() && is_own && is_newer => {
+            (SiteAction::Promote, Mode::Standby)
+                if token.is_some() && generation == self.parity.generation_after(self.generation) =>
+            {
+                Ok(Self { awaited: token, why: None, ..self.clone() })
+            }
+            (SiteAction::Promote, mode) if mode.is_standby() && token.is_none() && is_own && is_newer => {
                 Ok(self.changed(Mode::Promoting, generation))
             }
             (SiteAction::Yield, mode) if !is_own && generation >= self.generation && (force || mode.is_standby()) => {

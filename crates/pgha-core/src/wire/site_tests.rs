@@ -13,7 +13,7 @@ fn site(mode: Mode) -> SiteRecord {
 }
 
 fn apply(record: &SiteRecord, action: SiteAction, generation: u32, force: bool) -> Option<SiteRecord> {
-    record.apply(SiteRequest { action, generation: Generation(generation), force }, Epoch(7)).ok()
+    record.apply(SiteRequest { action, generation: Generation(generation), force, token: None }, Epoch(7)).ok()
 }
 
 #[test]
@@ -53,7 +53,7 @@ fn a_demotion_needs_another_site_and_keeps_its_first_epoch() {
     assert_eq!(apply(&SiteRecord { paired: false, ..site(Primary) }, Demote, 3, true), None);
     let demoting = apply(&SiteRecord { why: Some("lag".to_owned()), ..site(Primary) }, Demote, 3, true).unwrap();
     assert_eq!(demoting, SiteRecord { epoch: Some(Epoch(7)), force: true, ..site(Demoting) });
-    let again = SiteRequest { action: Demote, generation: Generation(3), force: false };
+    let again = SiteRequest { action: Demote, generation: Generation(3), force: false, token: None };
     assert_eq!(demoting.apply(again, Epoch(8)), Ok(demoting));
 }
 

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Parser, Subcommand};
 
+use super::adopt_args::{self, AdoptArgs};
 use super::drill_args::DrillArgs;
 use super::local::LocalVerb;
 use super::monitoring_args::{self, MonitoringArgs};
@@ -51,6 +52,7 @@ EXAMPLES
   pgha-install recover inventory.toml db1 db2    most hosts are lost
   pgha-install restore inventory.toml --time T   point-in-time recovery
   pgha-install site switchover dr.toml           make dr the primary site
+  pgha-install adopt inventory.toml              take over a running database
   pgha-install drill inventory.toml              prove failover
   pgha-install rotate inventory.toml             rotate the CA and certificates
   pgha-install rotate inventory.toml --passwords rotate the internal passwords
@@ -254,6 +256,9 @@ pub(crate) enum Verb {
     /// Show two sites, switch over between them, promote one after a disaster, or let one rejoin
     #[command(subcommand, after_help = site_args::HELP)]
     Site(SiteVerb),
+    /// Take over a running PostgreSQL server or Patroni cluster, with a way back
+    #[command(after_help = adopt_args::HELP)]
+    Adopt(AdoptArgs),
     /// Prove failover on this cluster: inject faults under a writing client, and report gaps and lost rows
     Drill(DrillArgs),
     /// Write the scrape configuration, alert rules and dashboard for Prometheus and Grafana
@@ -286,6 +291,7 @@ impl Cli {
             (Some(Verb::Recover(arguments)), _) => &arguments.inventory,
             (Some(Verb::Restore(arguments)), _) => &arguments.inventory,
             (Some(Verb::Site(verb)), _) => verb.inventory(),
+            (Some(Verb::Adopt(arguments)), _) => &arguments.inventory,
             (Some(Verb::Drill(arguments)), _) => &arguments.inventory,
             (Some(Verb::Monitoring(arguments)), _) => &arguments.inventory,
             // clap rejects any other command line without an inventory.
@@ -311,6 +317,7 @@ impl Cli {
             Some(Verb::Recover(_)) => "recover",
             Some(Verb::Restore(_)) => "restore",
             Some(Verb::Site(verb)) => verb.name(),
+            Some(Verb::Adopt(arguments)) => arguments.goal().verb(),
             Some(Verb::Drill(_)) => "drill",
             Some(Verb::Monitoring(_)) => "monitoring",
         }

@@ -15,7 +15,7 @@ use crate::commands::{
     CommandError, Context, Options, check, destroy, install, reboot, remove, replace, restart, restore, rotate, status,
     upgrade,
 };
-use crate::commands::{drill, init, monitoring, reclaim, recover, schema, site};
+use crate::commands::{adopt, drill, init, monitoring, reclaim, recover, schema, site};
 use crate::engine::outcome::Outcome;
 use crate::inventory::edit::Successor;
 
@@ -63,6 +63,10 @@ fn options(cli: &Cli) -> Options {
 async fn dispatch(context: &Context, cli: &Cli) -> Result<Outcome, CommandError> {
     match &cli.verb {
         None => install::run(context, cli.take_over_repository, cli.unpair).await,
+        Some(Verb::Local(LocalVerb::Init(arguments))) if !arguments.from.is_empty() && !cli.json => {
+            init::from::run(context, &arguments.request(), &arguments.from, arguments.from_port, &arguments.output)
+                .await
+        }
         Some(Verb::Local(verb)) => local(verb, cli),
         Some(Verb::Check { .. }) => check::run(context).await,
         Some(Verb::Status { .. }) => status::run(context).await,
@@ -90,6 +94,7 @@ async fn dispatch(context: &Context, cli: &Cli) -> Result<Outcome, CommandError>
         Some(Verb::Site(SiteVerb::Switchover(_))) => site::switchover(context).await,
         Some(Verb::Site(SiteVerb::Promote(_))) => site::promote(context).await,
         Some(Verb::Site(SiteVerb::Rejoin(_))) => site::rejoin(context).await,
+        Some(Verb::Adopt(arguments)) => adopt::run(context, arguments.goal()).await,
         Some(Verb::Drill(arguments)) => drill::run(context, arguments.request(), arguments.report.as_deref()).await,
         Some(Verb::Restore(arguments)) => match (arguments.request(), &arguments.copy, arguments.host.as_deref()) {
             (Some(request), Some(host), _) => restore::side_copy(context, &request, host).await,

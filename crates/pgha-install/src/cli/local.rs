@@ -1,4 +1,4 @@
-//! The verbs that read no inventory and connect to no host: `init`, `schema`, `completions` and `man`.
+//! The verbs that read no inventory: `init`, `schema`, `completions` and `man`.
 
 use std::path::PathBuf;
 
@@ -22,11 +22,13 @@ LAYOUTS (roles are assigned in the order of the arguments)
 EXAMPLES
   pgha-install init --postgres 17 192.0.2.11 192.0.2.12 192.0.2.13
   pgha-install init --ssh-user admin pg1.example.org pg2.example.org pg3.example.org
-  pgha-install init --plan a=root@192.0.2.11 b=192.0.2.12:2222    only print it";
+  pgha-install init --plan a=root@192.0.2.11 b=192.0.2.12:2222    only print it
+  pgha-install init --from 192.0.2.1                              adopt it in place
+  pgha-install init --from 192.0.2.1 --pooler HOST...             move it to new hosts";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LocalVerb {
-    /// Write a commented inventory with a sound layout for the given hosts; connects to none of them
+    /// Write a commented inventory with a sound layout for the given hosts, or for adopting a running server
     #[command(after_help = INIT_HELP)]
     Init(Init),
     /// Print the JSON Schema of the inventory, for editors
@@ -37,9 +39,17 @@ pub(crate) enum LocalVerb {
 
 #[derive(Debug, Args)]
 pub(crate) struct Init {
-    #[arg(value_name = "HOST", required = true, value_hint = ValueHint::Hostname)]
+    #[arg(value_name = "HOST", required_unless_present = "from", value_hint = ValueHint::Hostname)]
     #[arg(help = "[NAME=][USER@]ADDRESS[:PORT], with an IPv4 address or a DNS name, and the user and port for SSH")]
     hosts: Vec<HostArgument>,
+
+    /// Adopt the PostgreSQL or Patroni on this host: read it over SSH, and translate its configuration. Without HOST, in place
+    #[arg(long, value_name = "SOURCE", value_hint = ValueHint::Hostname, conflicts_with = "database")]
+    pub(super) from: Vec<HostArgument>,
+
+    /// The PostgreSQL port of the server to adopt, if its host runs several
+    #[arg(long, value_name = "PORT", requires = "from")]
+    pub(super) from_port: Option<u16>,
 
     /// Major version of PostgreSQL, 15 to 18. Debian 12 ships 15; for Debian 13 pass 17 [default: 15]
     #[arg(long, value_name = "VERSION")]
@@ -49,9 +59,9 @@ pub(crate) struct Init {
     #[arg(long, short, value_name = "FILE", default_value = "inventory.toml")]
     pub(super) output: PathBuf,
 
-    /// Name of the cluster
-    #[arg(long, value_name = "CLUSTER", default_value = "main")]
-    name: String,
+    /// Name of the cluster [default: main, or the scope of an adopted Patroni]
+    #[arg(long, value_name = "CLUSTER")]
+    name: Option<String>,
 
     /// Name of the first database and of its owner
     #[arg(long, value_name = "NAME", default_value = "app")]
@@ -61,6 +71,10 @@ pub(crate) struct Init {
     #[arg(long, value_name = "NETWORK")]
     clients: Vec<String>,
 
+    /// Install the connection pooler, whose clients wait during a switchover or cutover
+    #[arg(long)]
+    pooler: bool,
+
     /// SSH user: root, or one with sudo [default: as for ssh]
     #[arg(long, value_name = "USER")]
     ssh_user: Option<String>,
@@ -68,6 +82,10 @@ pub(crate) struct Init {
     /// SSH private key [default: as for ssh]
     #[arg(long, value_name = "FILE")]
     ssh_key: Option<PathBuf>,
+
+    /// File with the SSH host keys [default: as for ssh]
+    #[arg(long, value_name = "FILE")]
+    ssh_known_hosts: Option<PathBuf>,
 }
 
 impl Init {
@@ -79,10 +97,12 @@ impl Init {
         };
         Request {
             hosts: &self.hosts,
-            name: &self.name,
+            name: self.name.as_deref(),
             postgres: self.postgres,
             ssh_user: self.ssh_user.as_deref(),
             ssh_key: self.ssh_key.as_ref().map(anchored),
+            known_hosts: self.ssh_known_hosts.as_ref().map(anchored),
+            pooler: self.pooler,
             database: &self.database,
             clients: &self.clients,
         }

@@ -1,5 +1,6 @@
 //! The command line: arguments, prompts, Ctrl-C and exit codes.
 
+mod adopt_args;
 mod args;
 mod dispatch;
 mod drill_args;

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use pgha_core::lease::timing::{Profile, Timing};
 
+use super::support::adoption;
 use super::support::context::Context;
 use super::support::error::CommandError;
 use crate::engine::measurements::{self, Verdict};
@@ -15,7 +16,8 @@ use crate::output::event::{Event, Failure};
 use crate::output::measurements::SavedMeasurements;
 
 pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
-    let blueprint = context.blueprint()?;
+    // With `[adopt]`, the checks are those of `adopt`.
+    let blueprint = adoption::blueprint(context)?;
     let run = context.with_hosts(&blueprint, async |hosts| {
         let mut facts = stages::gather_reachable(hosts).await?;
         stages::query_sources(hosts, &mut facts).await?;

@@ -5,7 +5,11 @@ use super::support::converge::converge_with;
 use super::support::error::CommandError;
 use super::support::prompts::Answer;
 use crate::engine::outcome::Outcome;
-use crate::inventory::model::Leaving;
+use crate::engine::stages;
+use crate::host::remote::Remote;
+use crate::inventory::model::{Cluster, Leaving};
+use crate::source::control::Control;
+use crate::ssh::SshError;
 
 /// `confirmed_name` is the value of `--name`.
 pub(crate) async fn run(
@@ -14,6 +18,7 @@ pub(crate) async fn run(
     with_data: bool,
 ) -> Result<Outcome, CommandError> {
     let mut cluster = context.cluster()?;
+    Box::pin(require_attached_source(context, &cluster)).await?;
     let hosts: Vec<String> = cluster.hosts.iter().map(|host| host.name.to_string()).collect();
     let leaving = Leaving::of(&cluster, &hosts, with_data);
     cluster.hosts.clear();
@@ -33,4 +38,30 @@ pub(crate) async fn run(
         confirmed_name == Some(name) || (context.prompts.confirm)(dangers, Answer::ClusterName(name))
     };
     converge_with(context, &blueprint, &confirm).await
+}
+
+/// Without the agents, `adopt --back` cannot prove that a fenced source may accept writes again.
+async fn require_attached_source(context: &Context, cluster: &Cluster) -> Result<(), CommandError> {
+    for server in cluster.adopt.iter().flat_map(|adoption| &adoption.hosts) {
+        let name = &server.host.name;
+        let remote = match context.log_in(cluster, &server.host).await? {
+            Ok(session) => Remote { host: &server.host, session },
+            Err(SshError::Unreachable { .. }) if context.options.force => continue,
+            Err(error) => {
+                let hint = error.hint().filter(|_| !matches!(error, SshError::Unreachable { .. }));
+                let hint = hint.unwrap_or("restore access to it, or add --force if it is permanently lost");
+                return Err(CommandError::failed(format!("cannot inspect the source's host {name}: {error}; {hint}")));
+            }
+        };
+        let control = Control { remote: &remote, server, cluster };
+        let is_detached = control.is_detached().await;
+        stages::disconnect(std::slice::from_ref(&remote)).await;
+        if is_detached.map_err(CommandError::failed)? {
+            return Err(CommandError::failed(format!(
+                "a cutover has taken {name} from the source's manager: run `pgha-install adopt INVENTORY --back` first, \
+                 or end the adoption with --cutover and --finish"
+            )));
+        }
+    }
+    Ok(())
 }

@@ -1,5 +1,6 @@
 //! One file per verb of `pgha-install`. Each composes the stages of `engine::stages`, or runs a workflow.
 
+pub(crate) mod adopt;
 pub(crate) mod check;
 pub(crate) mod destroy;
 pub(crate) mod drill;

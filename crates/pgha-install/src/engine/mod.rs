@@ -5,6 +5,7 @@ pub(crate) mod control;
 pub(crate) mod databases;
 pub(crate) mod drill;
 pub(crate) mod gates;
+pub(crate) mod in_place;
 pub(crate) mod interrupt;
 pub(crate) mod leave;
 pub(crate) mod maintenance;

@@ -26,7 +26,7 @@ fn retry_period(status: u32) -> Option<Duration> {
 }
 
 impl Remote<'_> {
-    /// Takes the host's lock, which is released when the connection ends. Waits for a step that an interrupted run has left.
+    /// Takes the host's lock, which is released when dropped or disconnected. Waits for a step that an interrupted run has left.
     pub(crate) async fn lock(&self, owner: &str, report: impl Fn(&str)) -> Result<HostLock, Failure> {
         let step = "take the lock";
         let command = LOCK.command([RUN_LOCK, STEP_LOCK, owner]);
@@ -74,9 +74,15 @@ mod tests {
         let [run, step] = ["run", "step"].map(|name| directory.path().join(name).display().to_string());
         let take = async |owner| session.hold(&LOCK.command([&run, &step, owner]), Duration::from_secs(60)).await;
         let owners = ["ada@desk", "bob@desk"].map(str::to_owned);
-        let _lock = take(&owners[0]).await.unwrap().unwrap();
+        let lock = take(&owners[0]).await.unwrap().unwrap();
         let refused = take(&owners[1]).await.unwrap().err().unwrap();
         assert_eq!(retry_period(refused.status), Some(Duration::from_secs(3)));
         assert!(std::fs::read_to_string(&run).unwrap().ends_with(" ada@desk\n"));
+
+        // A later step of the same command takes the lock over another connection.
+        drop(lock);
+        let mut flock = std::process::Command::new("flock");
+        flock.args(["--timeout=30", &run, "true"]);
+        assert!(tokio::task::spawn_blocking(move || flock.status()).await.unwrap().unwrap().success());
     }
 }

@@ -1,4 +1,4 @@
-//! Edits an inventory's text to remove or replace hosts, preserving comments and order.
+//! Edits an inventory's text, preserving comments and order.
 
 use toml_edit::{Array, DocumentMut, Item, Table, TableLike, TomlError, Value};
 
@@ -30,6 +30,15 @@ pub fn without(text: &str, names: &[String]) -> Result<String, TomlError> {
         for name in names {
             redirect(hosts, name, None);
         }
+    }
+    Ok(document.to_string())
+}
+
+/// Sets `adopt.finished`.
+pub fn finish_adoption(text: &str) -> Result<String, TomlError> {
+    let mut document: DocumentMut = text.parse()?;
+    if let Some(section) = document.get_mut("adopt").and_then(Item::as_table_like_mut) {
+        section.insert("finished", toml_edit::value(true));
     }
     Ok(document.to_string())
 }

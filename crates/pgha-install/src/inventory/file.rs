@@ -117,25 +117,28 @@ fn load_alone(path: &Path, text: &str) -> Result<Cluster, InventoryError> {
     let mut cluster = parse_with(&path.display().to_string(), text, &openssh::settings)?;
     // Relative paths start at the inventory's directory, not at the working directory.
     let directory = path.parent().unwrap_or(Path::new(""));
-    let keys = cluster.hosts.iter_mut().filter_map(|host| host.ssh.key.as_mut());
-    for file in keys.chain(cluster.known_hosts.as_mut()) {
+    if let Some(file) = &mut cluster.known_hosts {
         *file = directory.join(&file);
     }
     if let Some(key) = cluster.repository.as_mut().and_then(|repository| repository.key.as_mut()) {
         key.path = directory.join(&key.path);
     }
-    if let Some(section) = &mut cluster.standby_cluster {
-        let file = match &mut section.source {
-            Source::Inventory(file) => file,
-            Source::External(source) => &mut source.password_file,
-        };
+    let source_file = cluster.standby_cluster.as_mut().and_then(|section| match &mut section.source {
+        Source::Inventory(file) => Some(file),
+        Source::External(source) => source.password_file.as_mut(),
+    });
+    if let Some(file) = source_file {
         *file = directory.join(&file);
     }
     for (_, ca) in ca_files(&mut cluster) {
         ca.path = directory.join(&ca.path);
     }
-    // The key for the hosts usually works on their jump hosts, too.
-    for login in cluster.hosts.iter_mut().map(|host| &mut host.ssh) {
+    let sources = cluster.adopt.iter_mut().flat_map(|adoption| &mut adoption.hosts).map(|source| &mut source.host);
+    for login in cluster.hosts.iter_mut().chain(sources).map(|host| &mut host.ssh) {
+        if let Some(key) = &mut login.key {
+            *key = directory.join(&key);
+        }
+        // The key for the hosts usually works on their jump hosts, too.
         if let (Some(key), Route::ProxyJump(jump_hosts)) = (&login.key, &mut login.route) {
             for jump_host in jump_hosts {
                 jump_host.login.default_keys.insert(0, key.clone());

@@ -7,12 +7,14 @@
 //! A new key is a field in `schema.rs`, its check and default in the file of its section in `validate/`, and a field in
 //! `model.rs`.
 
+mod adoption;
 mod backup_schema;
 pub mod backups;
 mod clone;
 pub mod edit;
 mod error;
 mod file;
+mod host;
 mod legacy_access;
 pub mod model;
 pub(crate) mod network;
@@ -29,6 +31,7 @@ mod time_limit;
 mod validate;
 mod virtual_ip;
 
+pub use adoption::{ADOPTED_REPLICATION_USER, Adoption, AdoptionIntent, SourceHost};
 pub use backup_schema::{RestoreTestSection, S3KeyType, S3Section, UriStyle};
 pub use clone::{CloneSection, CloneSource};
 pub use error::InventoryError;
@@ -40,8 +43,9 @@ pub use pooler::{Pooler, PoolerSection};
 pub use repository::{Repository, RepositoryKey};
 pub use role::Role;
 pub use schema::{
-    ArchiveSection, ClusterSection, DatabaseSection, HaproxySection, HostSection, Inventory, PostgresSection,
-    ReadBalance, RepositorySection, RestSection, SshSection, Synchronous, Tls, ZookeeperSection, ZookeeperTls,
+    AdoptSection, ArchiveSection, ClusterSection, DatabaseSection, HaproxySection, HostSection, Inventory, Manager,
+    PostgresSection, ReadBalance, RepositorySection, RestSection, SlotSection, SlotType, SourceHostSection, SshSection,
+    Synchronous, Tls, ZookeeperSection, ZookeeperTls,
 };
 pub use standby_cluster::{ExternalSource, Source, StandbyCluster, StandbyClusterSection};
 pub use time_limit::TimeLimit;

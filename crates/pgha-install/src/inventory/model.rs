@@ -3,14 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use pgha_core::config::{Clear, Tags, VerifyClient, WatchdogMode};
+use pgha_core::config::{Clear, SUPERUSER, VerifyClient, WatchdogMode};
 use pgha_core::lease::timing::{Profile, Timing};
 use pgha_core::postgres::version::PgVersion;
-use pgha_core::types::name::{ClusterName, NodeName, ZoneName};
+use pgha_core::types::name::{ClusterName, SlotName};
 use pgha_core::types::time::Millis;
+use pgha_core::wire::PermanentSlot;
 
+use super::adoption::{Adoption, AdoptionIntent};
 use super::backups::{Backups, S3};
 use super::clone::CloneSource;
+pub use super::host::{Host, endpoint};
 use super::legacy_access::LegacyAccess;
 use super::pooler::Pooler;
 use super::repository::Repository;
@@ -18,7 +21,6 @@ use super::role::Role;
 use super::schema::{ReadBalance, Synchronous, Tls};
 use super::standby_cluster::{ExternalSource, Source, StandbyCluster};
 use super::virtual_ip::VirtualIp;
-use crate::ssh::{Login, Target};
 
 /// Port of the agent's REST API.
 pub const REST_PORT: u16 = 8008;
@@ -62,8 +64,16 @@ pub struct Cluster {
     pub archive: Archive,
     /// Where its first data comes from, if the inventory has `[clone]`.
     pub clone_source: Option<CloneSource>,
-    /// What it follows at first, if the inventory has `[standby_cluster]`.
+    /// What it follows at first, with `[standby_cluster]` or an adoption to new hosts.
     pub standby_cluster: Option<StandbyCluster>,
+    /// The source whose data it takes over, until the adoption is finished.
+    pub adopt: Option<Adoption>,
+    /// What this run may do about an adoption.
+    pub adoption_intent: AdoptionIntent,
+    /// Roles and passwords that existed before the cluster.
+    pub logins: Logins,
+    /// Permanent replication slots.
+    pub slots: BTreeMap<SlotName, PermanentSlot>,
     /// The other pgha site, from `[standby_cluster]` or the pairing file.
     pub pairing: Option<Pairing>,
     /// `--unpair`: the hosts may forget the other site.
@@ -185,23 +195,22 @@ pub struct Database {
     pub owner: String,
 }
 
-/// One host.
+/// How pgha treats roles and passwords that existed before the cluster.
 #[derive(Debug, Clone)]
-pub struct Host {
-    /// Name of the host and of its member.
-    pub name: NodeName,
-    /// Address for SSH.
-    pub address: String,
-    /// Address under which the hosts reach each other.
-    pub cluster_address: String,
-    /// What runs on it.
-    pub roles: BTreeSet<Role>,
-    /// Its zone. Either all hosts have one, or none.
-    pub zone: Option<ZoneName>,
-    /// How to log in.
-    pub ssh: Login,
-    /// The member's tags, such as `nofailover`.
-    pub tags: Tags,
+pub struct Logins {
+    /// The name of the replication role. `Secrets::replication_user` has the name in effect.
+    pub replication_user: Option<String>,
+    /// Whether pgha leaves the password of `postgres` alone.
+    pub keep_superuser_password: Option<bool>,
+    /// Whether roles with an MD5 password can log in.
+    pub md5_passwords: bool,
+}
+
+impl Logins {
+    /// The method of `pg_hba.conf` for clients. With `md5`, a role that has a SCRAM password still uses SCRAM.
+    pub fn method(&self) -> &'static str {
+        if self.md5_passwords { "md5" } else { "scram-sha-256" }
+    }
 }
 
 /// Hosts that leave the cluster.
@@ -224,29 +233,6 @@ impl Leaving {
     pub fn has(&self, host: &Host) -> bool {
         self.hosts.iter().any(|leaving| leaving.name == host.name)
     }
-}
-
-impl Host {
-    /// Whether `role` runs here.
-    pub fn has(&self, role: Role) -> bool {
-        self.roles.contains(&role)
-    }
-
-    /// The cluster address with a port; an IPv6 address gets its brackets.
-    pub fn endpoint(&self, port: u16) -> String {
-        endpoint(&self.cluster_address, port)
-    }
-}
-
-impl From<&Host> for Target {
-    fn from(host: &Host) -> Self {
-        Self::new(host.name.clone(), host.address.clone(), host.ssh.clone())
-    }
-}
-
-/// `address:port`; an IPv6 address gets its brackets.
-pub fn endpoint(address: &str, port: u16) -> String {
-    if address.contains(':') { format!("[{address}]:{port}") } else { format!("{address}:{port}") }
 }
 
 impl Cluster {
@@ -284,6 +270,32 @@ impl Cluster {
             Source::External(source) => Some(source),
             Source::Inventory(_) => None,
         }
+    }
+
+    /// The adoption, if the cluster's hosts are not those of the source.
+    pub fn adoption_to_new_hosts(&self) -> Option<&Adoption> {
+        self.adopt.as_ref().filter(|adoption| !adoption.in_place)
+    }
+
+    /// The addresses of the source's hosts that stream from the members after a cutover to new hosts.
+    pub fn following_sources(&self) -> Vec<String> {
+        let hosts = self.adoption_to_new_hosts().into_iter().flat_map(|adoption| &adoption.hosts);
+        hosts.map(|source| source.host.cluster_address.clone()).collect()
+    }
+
+    /// The adoption, if the source's hosts are members.
+    pub fn adoption_in_place(&self) -> Option<&Adoption> {
+        self.adopt.as_ref().filter(|adoption| adoption.in_place)
+    }
+
+    /// Whether pgha neither knows nor sets the password of `postgres`.
+    pub fn keeps_superuser_password(&self) -> bool {
+        self.logins.keep_superuser_password == Some(true)
+    }
+
+    /// Whether pgha sets the password of one of its roles or of a database owner.
+    pub fn sets_password_of(&self, role: &str) -> bool {
+        role != SUPERUSER || !self.keeps_superuser_password()
     }
 
     /// Whether it has another site or an external source, and so may be a standby cluster.

@@ -32,6 +32,8 @@ pub struct Inventory {
     pub clone: Option<CloneSection>,
     /// Section `[standby_cluster]`: the source that a new cluster follows instead of electing a primary.
     pub standby_cluster: Option<Spanned<StandbyClusterSection>>,
+    /// Section `[adopt]`: the running servers whose data the cluster takes over.
+    pub adopt: Option<AdoptSection>,
     /// Section `[haproxy]`: the ports and limits of the load balancer.
     #[serde(default)]
     pub haproxy: HaproxySection,
@@ -153,6 +155,57 @@ pub enum ArchiveSection {
     },
 }
 
+/// Section `[adopt]`.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct AdoptSection {
+    /// The system identifier of the source, as text.
+    pub system_identifier: Spanned<String>,
+    /// What starts and stops the source's servers.
+    pub manager: Manager,
+    /// Whether the source accepts TLS. Defaults to `true`.
+    pub tls: Option<bool>,
+    /// Set by `adopt --finish`. The section then has no effect.
+    #[serde(default)]
+    pub finished: bool,
+    /// Entries `[[adopt.hosts]]`: all servers of the source.
+    #[serde(default)]
+    pub hosts: Vec<SourceHostSection>,
+}
+
+/// What starts and stops the servers of a source.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Manager {
+    /// Patroni.
+    Patroni,
+    /// Debian's `pg_ctlcluster`.
+    Debian,
+}
+
+/// An entry of `[[adopt.hosts]]`.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SourceHostSection {
+    /// Address for SSH, and the default of `cluster_address`.
+    pub address: Spanned<String>,
+    /// The IPv4 address under which the cluster's hosts reach it.
+    pub cluster_address: Option<Spanned<String>>,
+    /// TCP port of PostgreSQL. Defaults to 5432.
+    pub port: Option<Spanned<u16>>,
+    /// The data directory.
+    pub data_dir: Spanned<String>,
+    /// The path of `postgresql.conf`.
+    pub config_file: Spanned<String>,
+    /// The systemd unit of the manager.
+    pub unit: Spanned<String>,
+    /// The path of Patroni's configuration file.
+    pub patroni_config: Option<Spanned<String>>,
+    /// SSH settings of this host alone. In place, those of the member apply.
+    #[serde(default)]
+    pub ssh: SshSection,
+}
+
 /// Section `[haproxy]`.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -259,6 +312,39 @@ pub struct PostgresSection {
     pub mixed_glibc: bool,
     /// An apt repository with PostgreSQL packages, for versions that the hosts' distribution lacks.
     pub repository: Option<Spanned<RepositorySection>>,
+    /// The name of pgha's replication role. Defaults to `replicator`.
+    pub replication_user: Option<Spanned<String>>,
+    /// Whether pgha leaves the password of the role `postgres` alone.
+    pub keep_superuser_password: Option<bool>,
+    /// Whether roles with an MD5 password can log in.
+    #[serde(default)]
+    pub md5_passwords: bool,
+    /// Permanent replication slots, by name.
+    #[serde(default)]
+    pub slots: BTreeMap<Spanned<String>, SlotSection>,
+}
+
+/// An entry of `[postgres.slots]`, as in the cluster setting `slots`.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SlotSection {
+    /// Defaults to `logical` if there is a `database`, and else to `physical`.
+    #[serde(rename = "type")]
+    pub kind: Option<SlotType>,
+    /// The database of a logical slot.
+    pub database: Option<String>,
+    /// The output plugin of a logical slot.
+    pub plugin: Option<String>,
+}
+
+/// The type of a replication slot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum SlotType {
+    /// For a WAL receiver.
+    Physical,
+    /// For a consumer of changes.
+    Logical,
 }
 
 /// Section `[postgres.repository]`: apt.postgresql.org, or a mirror of it.

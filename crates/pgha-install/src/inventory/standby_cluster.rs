@@ -62,8 +62,8 @@ pub struct ExternalSource {
     pub hosts: Vec<Address>,
     /// Its replication role, which becomes this cluster's.
     pub user: String,
-    /// The file with that role's password.
-    pub password_file: PathBuf,
+    /// The file with that role's password. An adoption has none: it creates the role.
+    pub password_file: Option<PathBuf>,
     /// The physical replication slot there.
     pub slot: SlotName,
     /// libpq's `sslmode`.

@@ -1,5 +1,6 @@
 //! Sends each event to the terminal or pipe, and to the log file.
 
+use std::collections::BTreeSet;
 use std::io::{self, IsTerminal as _};
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -8,6 +9,9 @@ use std::time::Instant;
 use super::event::Event;
 use super::sink::Sink;
 use super::{bars, json, plain};
+
+/// A command can check the inventory several times, each with a reporter of its own.
+static PRINTED_REMARKS: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
 /// The destination of a run's events. Clones share it.
 #[derive(Clone)]
@@ -46,10 +50,14 @@ impl Reporter {
         answer
     }
 
-    /// Reports an event.
+    /// Reports an event. A remark is printed only once.
     pub fn report(&self, event: &Event) {
         let mut sinks = self.sinks();
-        sinks.console.event(event);
+        let is_new =
+            |text: &str| PRINTED_REMARKS.lock().unwrap_or_else(PoisonError::into_inner).insert(text.to_owned());
+        if !matches!(event, Event::Remark { text } if !is_new(text)) {
+            sinks.console.event(event);
+        }
         if let Some(log) = &mut sinks.log {
             log.event(event);
         }

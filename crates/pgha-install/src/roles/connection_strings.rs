@@ -16,7 +16,7 @@ const JDBC_TIMEOUTS: &str = "connectTimeout=2&tcpKeepAlive=true";
 /// Connection strings for the first database of the inventory.
 pub(crate) struct ConnectionStrings<'a> {
     cluster: &'a Cluster,
-    database: &'a Database,
+    database: Database,
     /// The CA that clients can verify the server with, unless pgha does not manage PostgreSQL's TLS.
     ca_file: Option<String>,
 }
@@ -26,9 +26,10 @@ impl<'a> ConnectionStrings<'a> {
     pub(crate) fn of(blueprint: &'a Blueprint, all: &BTreeMap<String, Facts>) -> Option<Self> {
         let cluster = &blueprint.cluster;
         cluster.with(Role::Haproxy).next()?;
-        let has_tls = postgres_tls(cluster, all) != Tls::Off;
+        // Until an adoption is finished, the source may answer, which has no certificate of the cluster.
+        let has_tls = postgres_tls(cluster, all) != Tls::Off && cluster.adopt.is_none();
         let ca_file = has_tls.then(|| percent_encoded(&blueprint.pki.file_for_clients().to_string_lossy()));
-        Some(Self { cluster, database: cluster.databases.first()?, ca_file })
+        Some(Self { cluster, database: example_database(cluster)?, ca_file })
     }
 
     /// The labelled strings for HAProxy's own ports.
@@ -46,7 +47,7 @@ impl<'a> ConnectionStrings<'a> {
 
     /// A URI for `psql` and all drivers that are based on libpq.
     pub(crate) fn libpq(&self, port: u16) -> String {
-        let Database { name, owner } = self.database;
+        let Database { name, owner } = &self.database;
         let uri = format!("postgresql://{owner}@{}/{name}", endpoints(self.cluster, port));
         if !self.has_failover() {
             return uri;
@@ -62,7 +63,7 @@ impl<'a> ConnectionStrings<'a> {
 
     /// A URL for the JDBC driver, with further `options` such as `prepareThreshold=0`.
     pub(crate) fn jdbc(&self, port: u16, options: &[&str]) -> String {
-        let Database { name, owner } = self.database;
+        let Database { name, owner } = &self.database;
         let hosts = endpoints(self.cluster, port);
         let url = format!("jdbc:postgresql://{hosts}/{name}?user={owner}&{JDBC_TIMEOUTS}{}", self.tls());
         options.iter().fold(url, |url, option| format!("{url}&{option}"))
@@ -71,6 +72,12 @@ impl<'a> ConnectionStrings<'a> {
     fn tls(&self) -> String {
         self.ca_file.as_ref().map(|file| format!("&sslmode=verify-full&sslrootcert={file}")).unwrap_or_default()
     }
+}
+
+/// The first database of the inventory, or placeholders for those that an adopted cluster already has.
+pub(crate) fn example_database(cluster: &Cluster) -> Option<Database> {
+    let placeholders = Database { name: "DATABASE".to_owned(), owner: "USER".to_owned() };
+    cluster.databases.first().cloned().or(cluster.keeps_superuser_password().then_some(placeholders))
 }
 
 /// Where clients reach a port of the balancers: at the virtual IP, or else at each balancer in turn.
@@ -104,8 +111,7 @@ mod tests {
         let hosts: Vec<String> = (1..=balancers).map(balancer).chain([member]).collect();
         let cluster = crate::inventory::parse("t", &format!("hosts = [{}]\n{keys}", hosts.join(", "))).unwrap();
         let database = Database { name: "shop".to_owned(), owner: "app".to_owned() };
-        let strings =
-            ConnectionStrings { cluster: &cluster, database: &database, ca_file: ca_file.map(percent_encoded) };
+        let strings = ConnectionStrings { cluster: &cluster, database, ca_file: ca_file.map(percent_encoded) };
         [strings.libpq(6432), strings.jdbc(6432, &["prepareThreshold=0"])]
     }
 

@@ -9,7 +9,7 @@ use super::postgres::tls;
 use super::steps::{Step, StepBuilder};
 use super::template::RenderError;
 use super::tls_migration::TlsStage;
-use super::{base, registry, site};
+use super::{adoption, base, registry, site};
 use crate::host::facts::{Facts, Probes};
 use crate::host::{lost_hosts, manifest, run_log};
 use crate::inventory::model::Host;
@@ -24,6 +24,9 @@ impl Blueprint {
         base::add(&context, &mut steps);
         if let Some(record) = site::record(self) {
             steps.file(record);
+        }
+        if let Some(unfinished) = &self.cluster.adopt {
+            steps.file(adoption::record(unfinished));
         }
         for role in registry::on(&self.cluster, host) {
             steps.packages(&role.packages(&self.cluster));
@@ -46,7 +49,9 @@ impl Blueprint {
             role.probe(self, host, &mut probes);
         }
         probes.files.insert(manifest::PAUSED.to_owned());
-        for path in [manifest::PATH, manifest::BEGUN, lost_hosts::PATH, site::RECORD, &run_log::path()] {
+        for path in
+            [manifest::PATH, manifest::BEGUN, lost_hosts::PATH, site::RECORD, adoption::RECORD, &run_log::path()]
+        {
             probes.read(path);
         }
         Ok(probes)

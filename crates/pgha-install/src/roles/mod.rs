@@ -3,6 +3,7 @@
 //! To add a role, create a module that implements [`Descriptor`] and list it in `registry.rs`.
 
 mod addresses;
+pub(crate) mod adoption;
 mod architecture;
 pub(crate) mod base;
 pub mod binaries;

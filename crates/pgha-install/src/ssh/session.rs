@@ -29,7 +29,8 @@ pub struct Session {
 
 /// A command that runs until this is dropped.
 pub struct HostLock {
-    _channel: Channel<client::Msg>,
+    /// A bare channel would stay open until the connection ends.
+    _stream: CommandStream,
 }
 
 /// The standard input and output of a running command. Dropping it closes the channel, which ends the command's input.
@@ -143,7 +144,10 @@ impl Session {
     ///
     /// It ends with the [`HostLock`] or with the connection. The inner error is the output of a script that exited instead.
     pub async fn hold(&self, script: &str, timeout: Duration) -> Result<Result<HostLock, Output>, SshError> {
-        Ok(self.start_until(script, b"held\n", timeout).await?.map(|channel| HostLock { _channel: channel }))
+        Ok(self
+            .start_until(script, b"held\n", timeout)
+            .await?
+            .map(|channel| HostLock { _stream: channel.into_stream() }))
     }
 
     /// Runs a shell script as root that prints the line `ready`, and after that only responses to its input.

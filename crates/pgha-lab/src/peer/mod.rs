@@ -5,7 +5,7 @@ mod model;
 mod patroni;
 mod profile;
 mod programs;
-mod provision;
+pub mod provision;
 
 pub use self::{
     model::Model,

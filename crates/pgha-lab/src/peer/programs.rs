@@ -63,7 +63,7 @@ impl Programs {
     }
 
     /// Copies it to a container. It names no place but that of Debian's Python, if it is run by its own `python3`.
-    pub(super) fn copy(&self, host: &Host) -> Result<()> {
+    pub fn copy(&self, host: &Host) -> Result<()> {
         let to = host.disk()?.join(PLACE.trim_start_matches('/'));
         command::run(Command::new("cp").args(["--archive", "--no-preserve=ownership"]).args([&self.dir, &to]))?;
         host.run(&format!("chmod --recursive a+rX {PLACE}")).map(drop)

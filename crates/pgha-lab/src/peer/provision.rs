@@ -3,12 +3,12 @@
 use crate::{Host, Result, command};
 
 /// Replaces each `@NAME@` of a template.
-pub(super) fn fill(template: &str, values: &[(&str, &str)]) -> String {
+pub fn fill(template: &str, values: &[(&str, &str)]) -> String {
     values.iter().fold(template.to_owned(), |text, (name, value)| text.replace(&format!("@{name}@"), value))
 }
 
 /// Writes a file of a running host; its directory is made where it is missing.
-pub(super) fn put(host: &Host, path: &str, text: &str, (owner, mode): (&str, &str)) -> Result<()> {
+pub fn put(host: &Host, path: &str, text: &str, (owner, mode): (&str, &str)) -> Result<()> {
     // Closed first: it may hold passwords.
     let script = format!(
         "set -eu; umask 077; install --directory --mode=0755 \"$(dirname {path})\"; cat > {path}; \
@@ -18,7 +18,7 @@ pub(super) fn put(host: &Host, path: &str, text: &str, (owner, mode): (&str, &st
 }
 
 /// Installs Debian packages as the installer does.
-pub(super) fn packages(host: &Host, names: &[&str]) -> Result<()> {
+pub fn packages(host: &Host, names: &[&str]) -> Result<()> {
     let script = format!(
         "set -eu; export DEBIAN_FRONTEND=noninteractive LC_ALL=C; apt-get -q update; \
          apt-get -q -y -o Dpkg::Use-Pty=0 --no-install-recommends install {}",

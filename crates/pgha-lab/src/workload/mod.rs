@@ -86,7 +86,10 @@ impl Workload {
         self.clients.end()?;
         // To read millions of rows takes a while, in which nobody wants to write.
         let end = Instant::now();
-        let rows = table::read_back(&self.settings.server, &self.run)?;
+        // The function fails on a standby.
+        let mut others = self.settings.alternatives.iter();
+        let primary = others.find(|it| it.query("select pg_current_wal_lsn()", table::STATEMENT).is_ok());
+        let rows = table::read_back(primary.unwrap_or(&self.settings.server), &self.run)?;
         Ok(self.ledger.settle(&rows, end))
     }
 }

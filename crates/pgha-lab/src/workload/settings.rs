@@ -9,6 +9,8 @@ use crate::sql::Server;
 pub struct Settings {
     /// The balancer's read-write port.
     pub server: Server,
+    /// Without a balancer: the other servers, which the writers of a `Workload` try in turn after a failure.
+    pub alternatives: Vec<Server>,
     /// How many clients write at once.
     pub writers: u32,
     /// A client gives up connecting after this time.
@@ -28,6 +30,7 @@ impl Settings {
     pub fn new(server: Server) -> Self {
         Self {
             server,
+            alternatives: Vec::new(),
             writers: 4,
             connect_timeout: Duration::from_secs(2),
             statement_timeout: Duration::from_secs(3),
@@ -41,6 +44,13 @@ impl Settings {
     /// hosts share, and slow the installer down.
     pub fn paced(server: Server) -> Self {
         Self { think_time: Some(Duration::from_millis(20)), ..Self::new(server) }
+    }
+
+    /// Goes on to the next of the alternatives, if there are any.
+    pub(super) fn rotate(&mut self) {
+        for other in self.alternatives.iter_mut().rev() {
+            std::mem::swap(&mut self.server, other);
+        }
     }
 
     /// For an emulated host, where a login takes a second of CPU time. Clients that gave up on it and retried would starve each

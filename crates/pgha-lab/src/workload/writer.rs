@@ -15,7 +15,7 @@ const INSERT: &str = "insert into pgha_workload (run, writer, seq) values ($1, $
 
 /// Writes until told to stop; every attempt ends in the ledger.
 pub(super) async fn write(
-    settings: Settings,
+    mut settings: Settings,
     run: String,
     number: i32,
     ledger: Arc<Ledger>,
@@ -25,10 +25,12 @@ pub(super) async fn write(
     let mut seq: i64 = 0;
     while !told_to_stop(&mut stop) {
         let Some((connected, insert)) = &session else {
-            match settings.server.deadline(settings.connect_timeout, connect(&settings)).await {
+            let attempt = settings.server.deadline(settings.connect_timeout, connect(&settings)).await;
+            match attempt {
                 Ok(fresh) => session = Some(fresh),
                 Err(error) => {
                     ledger.unconnected(error.to_string());
+                    settings.rotate();
                     // Ends early when told to stop.
                     let _ = timeout(settings.retry_pause, stop.changed()).await;
                 }
@@ -67,6 +69,7 @@ pub(super) async fn write(
         }
         // After any failure a new connection may reach another server.
         session = None;
+        settings.rotate();
     }
 }
 

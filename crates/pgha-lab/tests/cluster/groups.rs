@@ -3,6 +3,9 @@
 use pgha_lab::disturbances::{ALL, Expectation};
 use pgha_lab::faults::{self, Fault};
 
+use crate::adoption::case::{self, Case};
+use crate::adoption::section::Check;
+use crate::adoption::{self, afterwards, cutover, interruptions, preparation};
 use crate::applications::{
     access, balancer, cdc, client, cron, dump, dumpall, jdbc, listen, prepared, replay, settings, stalls, subscription,
 };
@@ -350,6 +353,47 @@ pub(crate) fn sites() -> Group {
     Group::new(sections).on_hosts(&sites::layout::HOSTS)
 }
 
+pub(crate) fn adoption(case: &'static Case) -> Group {
+    let section = |name: &'static str, check: Check, forbidden: &'static [&'static str]| {
+        adoption::section::new(case, name, check, forbidden)
+    };
+    let repaired = |section: Section| section.undone_by(adoption::section::repair);
+    let reversible = |name: &'static str, check: Check| repaired(section(name, check, &[CLONE, REWIND]).after("adopt"));
+    // A power cut can cause a failover, after which the former primary rewinds.
+    let with_power_cuts = |name: &'static str, check: Check| repaired(section(name, check, &[CLONE]).after("adopt"));
+    let finished = |name: &'static str, check: Check| repaired(section(name, check, &[CLONE]).after("finish"));
+    let has_standby = case.members.len() > 1;
+    let sections = [
+        Some(section("source", adoption::source::install, &[])),
+        Some(section("init", preparation::init, &[]).after("source")),
+        Some(section("refusals", preparation::refusals, &[]).after("init")),
+        Some(section("adopt", preparation::adopt, &[]).after("init")),
+        Some(reversible("plain-apply", preparation::plain_apply)),
+        Some(reversible("cutover", cutover::first)),
+        Some(reversible("back", cutover::back)),
+        Some(reversible("second-cutover", cutover::second)),
+        has_standby.then(|| reversible("back-after-switchover", cutover::back_after_switchover)),
+        Some(reversible("killed-and-resumed", interruptions::killed_and_resumed)),
+        Some(reversible("killed-and-reversed", interruptions::killed_and_reversed)),
+        Some(with_power_cuts("all-powered-off", interruptions::all_powered_off)),
+        Some(with_power_cuts("primary-powered-off", interruptions::primary_powered_off)),
+        has_standby.then(|| with_power_cuts("standby-powered-off", interruptions::standby_powered_off)),
+        (case == case::DEBIAN).then(|| reversible("large", cutover::large)),
+        Some(with_power_cuts("finish", afterwards::finish)),
+        has_standby.then(|| finished("gaps", cutover::gaps)),
+        has_standby.then(|| finished("failover", afterwards::failover_and_rewind)),
+        Some(finished("pitr", afterwards::point_in_time)),
+        case.dcs.map(|_| finished("patronictl", afterwards::patronictl)),
+    ];
+    Group::new(sections.into_iter().flatten().collect()).on_hosts(&case.hosts())
+}
+
+pub(crate) fn logical_migration() -> Group {
+    let install = adoption::section::new(case::LOGICAL, INSTALL, adoption::logical::install, &[]);
+    let guide = adoption::section::new(case::LOGICAL, "guide", adoption::logical::guide, &[]);
+    Group::new(vec![install, guide.after(INSTALL)]).on_hosts(&case::LOGICAL.hosts())
+}
+
 /// What differs between Debian releases and PostgreSQL versions. The cluster's PostgreSQL comes from a signed repository.
 pub(crate) fn versions() -> Group {
     let mut sections = vec![
@@ -422,12 +466,13 @@ fn each_section_can_be_selected() {
         applications,
         pooler,
         sites,
+        logical_migration,
         monitoring,
         upgrade,
         versions,
         package,
     ];
-    for group in groups.map(|group| group()) {
+    for group in groups.map(|group| group()).into_iter().chain([case::DEBIAN, case::PATRONI].map(adoption)) {
         for name in group.names() {
             let selected: Vec<_> = group.select(Some(name)).unwrap().iter().map(|section| section.name).collect();
             assert_eq!(selected.last(), Some(&name), "{selected:?}: a duplicate, or a later prerequisite");

@@ -5,6 +5,7 @@
 //! plain `cargo test` ignores them.
 
 mod addresses;
+mod adoption;
 mod applications;
 mod archive;
 mod bad_input;
@@ -131,6 +132,42 @@ fn group_pooler() -> Result<()> {
 #[ignore = "needs root: cargo xtask test --long sites"]
 fn group_sites() -> Result<()> {
     groups::sites().run()
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test --long adoption"]
+fn group_adoption_debian() -> Result<()> {
+    groups::adoption(adoption::case::DEBIAN).run()
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test --long adoption"]
+fn group_adoption_patroni() -> Result<()> {
+    groups::adoption(adoption::case::PATRONI).run()
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test --long adoption"]
+fn group_adoption_single_in_place() -> Result<()> {
+    groups::adoption(adoption::case::SINGLE_IN_PLACE).run()
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test --long adoption"]
+fn group_adoption_pair_in_place() -> Result<()> {
+    groups::adoption(adoption::case::PAIR_IN_PLACE).run()
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test --long adoption"]
+fn group_adoption_patroni_in_place() -> Result<()> {
+    groups::adoption(adoption::case::PATRONI_IN_PLACE).run()
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test --long adoption"]
+fn group_adoption_logical() -> Result<()> {
+    groups::logical_migration().run()
 }
 
 #[test]

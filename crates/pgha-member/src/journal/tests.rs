@@ -50,6 +50,7 @@ fn at(millis: i64) -> Timestamp {
 fn head() -> Head {
     let settings = Settings {
         paired: false,
+        adoption: pgha_core::decide::Adoption::default(),
         me: name("db-1"),
         timing: Timing::default(),
         nofailover: false,

@@ -48,7 +48,8 @@ impl World {
             stall_timeout: Millis::from_secs(20) + self.timing.failover_delay,
             freeze_limit: self.freeze_limit(host),
             torn_tail_bytes: 0,
-            paired: self.other.is_some(),
+            paired: self.other.is_some() && self.scenario.adoption.is_none(),
+            adoption: self.adoption_settings(),
             handover_lag_bytes: self.scenario.handover_lag_bytes(),
             drain_timeout: self.scenario.has_pooler.then_some(DRAIN_TIMEOUT),
             watchdog_required: self.scenario.without_watchdog.is_some(),
@@ -323,6 +324,7 @@ impl World {
         invariant::slot_handover::check_candidate(self, host, &reason);
         invariant::sync_lag::check(self, host);
         invariant::sites::check_decision(self, host);
+        invariant::adoption::check_decision(self, host);
         invariant::paused_votes::check(self, host);
         invariant::drain::check_decision(self, who);
         self.reset_pooler(host);

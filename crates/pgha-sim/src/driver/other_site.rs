@@ -22,6 +22,7 @@ impl World {
         for peer in 0..self.scenario.members {
             let other = self.other.as_ref().filter(|it| it.has_live_agent(peer) && self.reaches(host, REMOTE + peer));
             let report = other.and_then(|it| it.hosts[peer].agent.as_deref()).map(|agent| agent.report.clone());
+            let report = report.or_else(|| self.source_report(host).map(Rc::new));
             let Some(watch) = self.hosts[host].agent.as_deref_mut().map(|agent| &mut agent.watches[peer]) else {
                 return;
             };

@@ -1,5 +1,6 @@
 //! The properties that must hold in every simulated history, one in each file.
 
+pub mod adoption;
 pub mod archiving;
 pub mod caught_up;
 pub mod consumer;

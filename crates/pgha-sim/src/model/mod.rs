@@ -1,5 +1,6 @@
 //! Small models of an agent's environment, each with the failure modes that the rules must survive.
 
+pub mod adoption;
 pub mod archive;
 pub mod consumer;
 pub mod network;

@@ -80,6 +80,8 @@ pub enum Strike {
     CutLink,
     /// Its whole site loses power.
     SitePower,
+    /// An operator begins to promote its site, and is interrupted.
+    AbortedPromotion,
 }
 
 /// Something that happens to the cluster, for a while.
@@ -210,6 +212,8 @@ pub enum SiteFault {
     Switchover,
     /// If this is a standby site and the other one's primary does not answer, an operator promotes it.
     Promote,
+    /// If this site has just issued a token, `site promote` is killed after the other site has yielded.
+    AbortedPromotion,
     /// An operator lets this site rejoin, if it waits for that.
     Rejoin,
     /// An operator deletes `pgha/site`.

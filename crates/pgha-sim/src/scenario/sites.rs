@@ -57,6 +57,7 @@ pub(super) fn episodes(rng: &mut fastrand::Rng, sites: Sites) -> [Vec<Planned>; 
                 Strike::LoseZooKeeper,
                 Strike::CutLink,
                 Strike::SitePower,
+                Strike::AbortedPromotion,
             ];
             plan(rng.usize(..2), 0, 1, Fault::Ambush(moment, strikes[rng.usize(..strikes.len())]));
         }

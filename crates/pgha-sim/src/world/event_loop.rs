@@ -8,6 +8,7 @@ use crate::time::Time;
 impl World {
     /// Lets everything happen, or everything up to the first violation.
     pub fn run(&mut self) {
+        self.begin_adoption();
         while !self.ended && self.violation.is_none() {
             self.next_event();
         }
@@ -82,6 +83,7 @@ impl World {
             | Event::FaultEnd(_)
             | Event::FaultsOver
             | Event::SiteLink
+            | Event::Adoption
             | Event::End => Time(0),
         }
     }
@@ -164,7 +166,8 @@ impl World {
                 self.faults_over = true;
             }
             Event::SiteLink => self.cross_link(),
-            Event::End if self.other.is_some() => self.check_sites_healed(),
+            Event::Adoption => self.advance_adoption(),
+            Event::End if self.other.is_some() && self.scenario.adoption.is_none() => self.check_sites_healed(),
             Event::End => self.check_healed(),
         }
     }

@@ -420,6 +420,7 @@ impl World {
             Strike::LoseZooKeeper => self.strike(Fault::LoseZooKeeper(host), 0),
             Strike::CutLink => self.strike(Fault::Site(SiteFault::CutLink), 50),
             Strike::SitePower => self.strike(Fault::Site(SiteFault::PowerLoss), 400),
+            Strike::AbortedPromotion => self.strike(Fault::Site(SiteFault::AbortedPromotion), 0),
             Strike::BlindOthers => {
                 for other in (0..self.scenario.members).filter(|other| *other != host) {
                     self.strike(Fault::LoseZooKeeper(other), 0);

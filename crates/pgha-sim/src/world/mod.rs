@@ -8,6 +8,7 @@
 //!                        └──► invariants, after every event that could violate them
 //! ```
 
+mod adoption;
 mod archiving;
 mod clients;
 mod commits;
@@ -30,6 +31,7 @@ mod site_link;
 mod site_operator;
 mod slot_sync;
 mod slot_work;
+mod source;
 mod state;
 mod two_sites;
 mod zookeeper_leader;

@@ -26,6 +26,11 @@ impl World {
             (SiteFault::DeleteRecord, _) => _ = self.operate(&Transaction::of([Step::Delete { znode: Znode::Site }])),
             (SiteFault::Switchover, Some(record)) => self.ask_site(SiteAction::Demote, record.generation),
             (SiteFault::Promote, Some(record)) => self.promote_site(&record),
+            (SiteFault::AbortedPromotion, Some(record)) => {
+                if let Some(other) = self.other.as_mut().filter(|other| record.token.is_some() && other.commits()) {
+                    other.ask_site(SiteAction::Yield, record.parity.generation_after(record.generation));
+                }
+            }
             (SiteFault::Rejoin, Some(record)) => {
                 let mut turns = self.hosts.iter().filter_map(|host| host.agent.as_deref()?.member.turn());
                 let waits = turns.any(|turn| matches!(turn.reason, Reason::SourceDiverged { .. }))
@@ -60,15 +65,20 @@ impl World {
         self.ask_site(SiteAction::Promote, generation);
     }
 
-    fn ask_site(&mut self, action: SiteAction, generation: Generation) {
-        let (request, tree) =
-            (SiteRequest { action, generation, force: action == SiteAction::Yield }, &self.zk.committed);
-        if let Ok((_, transaction)) = site::request(request, tree.cluster.epoch.epoch, &tree.documents)
-            && self.operate(&transaction)
-        {
+    pub(super) fn ask_site(&mut self, action: SiteAction, generation: Generation) {
+        self.send_site_request(SiteRequest { action, generation, force: action == SiteAction::Yield, token: None });
+    }
+
+    /// Returns whether it was accepted.
+    pub(super) fn send_site_request(&mut self, request: SiteRequest) -> bool {
+        let (SiteRequest { action, generation, .. }, tree) = (request, &self.zk.committed);
+        let applied = site::request(request, tree.cluster.epoch.epoch, &tree.documents);
+        let is_accepted = applied.is_ok_and(|(_, transaction)| self.operate(&transaction));
+        if is_accepted {
             self.say(|world| {
                 format!("an operator requests {action:?} of the site of {} in generation {generation}", world.names[0])
             });
         }
+        is_accepted
     }
 }

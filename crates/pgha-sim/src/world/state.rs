@@ -10,6 +10,7 @@ use super::host::Host;
 use crate::event::{Event, Queue, Who};
 use crate::journal::Journals;
 use crate::mistake::Aside;
+use crate::model::adoption::Installer;
 use crate::model::archive::Archive;
 use crate::model::consumer::Consumer;
 use crate::model::network::Network;
@@ -109,6 +110,8 @@ pub struct World {
     pub journals: Option<Journals>,
     /// Its state as one of two sites.
     pub site: Site,
+    /// The adoption, if the scenario has one.
+    pub installer: Installer,
     /// The other site, while this one has its turn.
     pub other: Option<Box<World>>,
     /// It is over.
@@ -167,6 +170,7 @@ impl World {
             journals: None,
             ended: false,
             site: Site::default(),
+            installer: Installer::default(),
             other: None,
             scenario,
         };

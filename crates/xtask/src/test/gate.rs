@@ -22,6 +22,7 @@ const AGENT_TESTS: &[&str] = &[
     "a_lost_primary_is_replaced_and_comes_back",
     "a_switchover_loses_nothing_and_needs_no_rewind",
     "access::a_query_on_a_standby_holds_no_failover_up",
+    "adoption::existing_servers_become_a_cluster_without_a_clone",
     "alone::a_former_primary_keeps_to_its_own_timeline_until_it_knows_the_leader",
     "archive::an_archive_that_hangs_keeps_no_standby_from_taking_over",
     "candidates::a_primary_without_its_shared_memory_is_replaced",

@@ -8,6 +8,7 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
+use pgha_lab::peer::Programs;
 use pgha_lab::release::{self, Debian};
 
 use super::{
@@ -22,6 +23,8 @@ use crate::{package, packages, shell, stage};
 /// The sections of the group `package`.
 const DEB: &str = "deb";
 const CARGO_INSTALL: &str = "cargo-install";
+/// The cases of the group `adoption`, each on hosts of its own.
+const ADOPTIONS: [&str; 6] = ["debian", "patroni", "single-in-place", "pair-in-place", "patroni-in-place", "logical"];
 
 /// A long group.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -58,6 +61,8 @@ pub(super) enum Group {
     Pooler,
     /// Two sites 30 ms apart: switchovers between them, a cut link, the loss of a site, a foreign source
     Sites,
+    /// Debian's PostgreSQL and Patroni, adopted in place and to new hosts: cutover, way back, interruptions
+    Adoption,
     /// Prometheus with the generated alerts and dashboard, the status page in Chromium, and the drill
     Monitoring,
     /// From each release to this version, under load
@@ -161,6 +166,15 @@ impl Group {
                 sections.extend(POSTGRES.map(|postgres| postgres.name()));
                 Ok(sections)
             }
+            Self::Adoption => {
+                let mut sections = Vec::new();
+                for case in ADOPTIONS {
+                    let steps = suites.cluster()?.sections(&format!("adoption-{case}"))?;
+                    sections.push(case.to_owned());
+                    sections.extend(steps.iter().map(|step| format!("{case}/{step}")));
+                }
+                Ok(sections)
+            }
             Self::Package => Ok([DEB, CARGO_INSTALL].map(str::to_owned).into()),
             Self::Simulation => Ok(Vec::new()),
             Self::Lab => Ok(lab_tests(suites)?.into_iter().flat_map(|(_, tests)| tests).collect()),
@@ -214,6 +228,7 @@ impl Group {
                 packages::ensure(&["chromium", "fonts-dejavu-core"])?;
                 shell::test(run.on_hosts(&name, release::current())?)
             }),
+            Self::Adoption => adoption(run),
             Self::Versions => versions(run),
             Self::Package => packages(run),
             Self::Simulation => stage(&|| simulate(run.suites)),
@@ -233,6 +248,20 @@ impl Group {
                 stage(&|| shell::test(run.on_hosts(&name, release::current())?));
             }
         }
+    }
+}
+
+/// A section is `CASE` or `CASE/STEP`. Patroni's virtual environment needs hosts with this machine's Python.
+fn adoption(run: &Run<'_>) {
+    let (only, step) = run.section.and_then(|section| section.split_once('/')).unzip();
+    for case in ADOPTIONS.into_iter().filter(|case| run.includes(case) || only == Some(*case)) {
+        let name = format!("adoption-{case}");
+        run.stages.run(&name, || {
+            packages::ensure(&[Programs::PACKAGE])?;
+            let mut test = run.suites.cluster()?.group(&name, Debian::default(), run.binaries);
+            test.envs(step.map(|step| ("PGHA_SECTION", step)));
+            shell::test(test)
+        });
     }
 }
 
@@ -284,11 +313,14 @@ fn simulate(suites: &Suites) -> Result<()> {
     const ZONE_SEEDS: u64 = 1 << 54;
     /// As in its `scenario/sites.rs`.
     const SITE_SEEDS: u64 = 1 << 52;
+    /// As in its `scenario/adoption.rs`.
+    const ADOPTION_SEEDS: u64 = 1 << 50;
     let commit = shell::read(shell::git().args(["rev-parse", "HEAD"]))?;
     let from = commit.get(..12).and_then(|hex| u64::from_str_radix(hex, 16).ok()).context("reading the commit hash")?;
     let threads = thread::available_parallelism().map_or(1, usize::from);
     [
-        (HISTORIES / 2, from),
+        (HISTORIES * 9 / 20, from),
+        (HISTORIES / 20, ADOPTION_SEEDS + from),
         (HISTORIES / 20, ZONE_SEEDS + from),
         (HISTORIES * 3 / 20, SITE_SEEDS + from),
         (HISTORIES / 10, FITNESS_SEEDS + from),

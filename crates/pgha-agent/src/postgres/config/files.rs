@@ -67,7 +67,7 @@ pub(super) const UPSTREAM: &str = "pgha.upstream.conf";
 pub(super) const UPSTREAM_SETTINGS: [&str; 2] = ["primary_conninfo", "primary_slot_name"];
 
 /// The first line of the files that the agent owns, by which it recognizes them.
-pub(super) const HEADER: &str = "# Written by pgha-agent; what is changed here is lost.\n";
+pub(crate) const HEADER: &str = "# Written by pgha-agent; what is changed here is lost.\n";
 
 impl ConfigFiles {
     pub(crate) fn new(config: Config, file: &Path, reloadable: ReloadableConfig) -> io::Result<Self> {

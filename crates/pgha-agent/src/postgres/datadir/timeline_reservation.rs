@@ -15,7 +15,7 @@ use pgha_core::observation::Lineage;
 use pgha_core::types::lsn::{Lsn, Timeline, TimelineHistory};
 use pgha_host::files;
 
-/// Comments are allowed in history files (`readTimeLineHistory`).
+/// Comments are allowed in history files (`readTimeLineHistory`). The installer's `control-source.sh` has the same text.
 pub(crate) const MARK: &str = "# taken by a promotion that came to nothing here\n";
 
 /// The most IDs that are skipped. A larger gap means that ZooKeeper has an implausible value.

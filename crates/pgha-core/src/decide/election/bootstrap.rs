@@ -6,7 +6,7 @@ use crate::decide::memory::{Backoff, Memory};
 use crate::decide::settings::Settings;
 use crate::decide::view::{SETTLING, Verdict, View};
 use crate::diagnostics::reason::Reason;
-use crate::observation::{Cluster, Dcs, JobKind, Member, Observation, Postgres, Role};
+use crate::observation::{Cluster, ControlState, Dcs, JobKind, Member, Observation, Postgres, Role};
 use crate::types::time::Millis;
 use crate::wire::Initialize;
 
@@ -21,8 +21,10 @@ pub(super) fn decide(view: View<'_>, cluster: &Cluster) -> Verdict {
     if let Some(disk) = view.failing_disk() {
         return view.verdict(Reason::DiskFailing { disk }, vec![]);
     }
-    let Some(begins_with) = begins_with(view.obs) else {
-        return view.verdict(Reason::WaitingForCluster, vec![]);
+    let Some(begins_with) = begins_with(view.settings, view.obs) else {
+        let reason =
+            if view.settings.adoption.in_place { Reason::AwaitingAdoptedData } else { Reason::WaitingForCluster };
+        return view.verdict(reason, vec![]);
     };
     if let Some(reason) = view.backing_off(begins_with).map(Backoff::reason) {
         return view.verdict(reason, vec![]);
@@ -30,7 +32,9 @@ pub(super) fn decide(view: View<'_>, cluster: &Cluster) -> Verdict {
     // The znodes of an existing cluster may have just been deleted. Its members report that at once, and one of them
     // resumes as leader.
     let answered = view.memory.candidate.answered_since.map_or(Millis(0), |since| view.now().since(since));
-    let left = Millis(view.timing().heartbeat.0.saturating_sub(answered.0));
+    // Clients wait for an adopted primary, and no cluster can have begun without it.
+    let is_first = view.settings.adoption.in_place && view.obs.data_dir_history.last_leader_epoch.is_none();
+    let left = Millis(if is_first { 0 } else { view.timing().heartbeat.0.saturating_sub(answered.0) });
     let knows = |member: &Member| !member.is_empty && member.epoch.is_some();
     // A member with data goes first: it may have replayed an archive for hours.
     let has_data = |member: &Member| member.makes_cluster && begins_with == JobKind::Bootstrap;
@@ -42,7 +46,12 @@ pub(super) fn decide(view: View<'_>, cluster: &Cluster) -> Verdict {
 }
 
 /// The first job of a bootstrap on this member; `None` if its data is a standby's.
-fn begins_with(obs: &Observation) -> Option<JobKind> {
+fn begins_with(settings: &Settings, obs: &Observation) -> Option<JobKind> {
+    if settings.adoption.in_place {
+        let Postgres::Stopped(control) = &obs.postgres else { return None };
+        let was_standby = matches!(control.state, ControlState::ShutDownInRecovery | ControlState::InArchiveRecovery);
+        return (!was_standby && !control.standby_signal && !control.backup_label).then_some(JobKind::Start);
+    }
     let is_standby_cluster = matches!(&obs.dcs, Dcs::Seen(cluster) if cluster.mode().is_standby());
     let unrecorded = obs.data_dir_history.unrecorded || is_standby_cluster;
     match &obs.postgres {
@@ -64,8 +73,10 @@ pub fn makes_cluster(settings: &Settings, memory: &Memory, obs: &Observation) ->
         Some(job) if job.kind == JobKind::Bootstrap || job.kind == JobKind::Clone && cluster.mode().is_standby() => {
             true
         }
-        _ => begins_with(obs) == Some(JobKind::Start) && memory.backs_off(JobKind::Start, obs.now).is_none(),
+        _ => begins_with(settings, obs) == Some(JobKind::Start) && memory.backs_off(JobKind::Start, obs.now).is_none(),
     };
     let is_made = matches!(cluster.initialize, Initialize::Done(_)) || memory.known.is_some();
-    has_data && !is_made && can_lead(settings, memory, obs)
+    let is_expected =
+        settings.adoption.system_id.zip(obs.postgres.system_id()).is_none_or(|(wanted, own)| wanted == own);
+    has_data && is_expected && !is_made && can_lead(settings, memory, obs)
 }

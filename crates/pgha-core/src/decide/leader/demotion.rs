@@ -124,8 +124,11 @@ fn successor<'a>(view: &View<'a>, cluster: &Cluster) -> Result<&'a StandbyLeader
     let accepts_token = report.record.as_ref().zip(cluster.site.as_ref()).is_some_and(|(theirs, ours)| {
         theirs.mode == Mode::Standby && theirs.generation <= ours.generation && theirs.parity != ours.parity
     });
+    let is_source = view.settings.adoption.source_follows;
     match &report.standby_leader {
-        _ if !accepts_token => Err("the other site does not follow this one".to_owned()),
+        _ if is_source && report.primary.is_some() => Err("a server of the source is a primary".to_owned()),
+        None if is_source => Err(format!("no server of the source is a standby on the slot {}", site::slot())),
+        _ if !accepts_token && !is_source => Err("the other site does not follow this one".to_owned()),
         None => Err("the other site has no running standby leader".to_owned()),
         Some(StandbyLeader { name, obstacle: Some(why), .. }) => Err(format!("{name} cannot be promoted: {why}")),
         Some(StandbyLeader { name, is_cut_off: true, .. }) => {
@@ -153,7 +156,8 @@ fn ready_successor<'a>(
     let is_usable =
         |slot| primary.slots.logical.get(slot).is_some_and(|it| !it.invalidated && it.position != Lsn::INVALID);
     match cluster.settings().logical_slots().find(|slot| is_usable(*slot) && !leader.logical_slots.contains(*slot)) {
-        Some(slot) if !record.force => Err(format!(
+        // The installer copies the slots to a source without agents.
+        Some(slot) if !record.force && !view.settings.adoption.source_follows => Err(format!(
             "{name} has no copy of the logical slot {slot}; declare it at both sites, or give it up with `--force`"
         )),
         _ => Ok(leader),

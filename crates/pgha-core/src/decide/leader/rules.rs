@@ -120,7 +120,7 @@ fn holding(mut view: View<'_>, cluster: &Cluster, version: i32) -> Verdict {
         }
         Postgres::Refusing { refusal, .. } => refusing(view, cluster, version, refusal),
         Postgres::Stopped(control) => start::stopped(view, cluster, version, control, lease),
-        Postgres::NoData if cluster.initialize == Initialize::Begun => {
+        Postgres::NoData if cluster.initialize == Initialize::Begun && !view.settings.adoption.in_place => {
             if let Some(failed) = view.backing_off(JobKind::Bootstrap) {
                 let why = format!("the bootstrap failed: {}", failed.failure.why);
                 return give_up(view, &why);

@@ -11,7 +11,7 @@ pub(in crate::decide) fn other_site<'a>(view: &View<'a>, cluster: &Cluster) -> R
     let other = view.obs.other_site.as_ref().ok_or("agent.toml has no section [site]")?;
     let own = match cluster.initialize {
         Initialize::Done(id) => Some(id),
-        Initialize::Absent | Initialize::Begun => view.obs.postgres.system_id(),
+        Initialize::Absent | Initialize::Begun => view.settings.adoption.system_id.or(view.obs.postgres.system_id()),
     };
     match (other.report.system_id, own) {
         (None, _) => {
@@ -35,12 +35,14 @@ pub(super) fn current(view: &View<'_>, cluster: &Cluster) -> Option<SiteRecord> 
         Some(Parity::Odd) => SiteRecord::new(Mode::Primary, Generation(0), Parity::Even),
         Some(Parity::Even) | None => SiteRecord::new(Mode::Primary, Generation(1), Parity::Odd),
     };
-    Option::clone(&cluster.site).or_else(|| view.settings.paired.then(first))
+    Option::clone(&cluster.site).or_else(|| view.settings.is_followed().then(first))
 }
 
 /// What the leader must write to the znode, if anything.
 pub(in crate::decide) fn outdated(view: &View<'_>, cluster: &Cluster) -> Option<SiteRecord> {
-    let mut record = SiteRecord { paired: view.settings.paired, ..current(view, cluster)? };
+    let mut record = SiteRecord { paired: view.settings.is_followed(), ..current(view, cluster)? };
+    // A source without agents has no generation. Its new timeline shows that it was promoted.
+    record.token.take_if(|token| !view.settings.paired && cluster.history.timeline() > token.timeline);
     if let Some(theirs) = other_site(view, cluster).ok().and_then(|it| it.record.as_ref()) {
         let (is_newer, is_theirs) = (theirs.generation > record.generation, theirs.parity.owns(theirs.generation));
         let follows = matches!(record.mode, Mode::Standby | Mode::Fenced) && is_theirs;

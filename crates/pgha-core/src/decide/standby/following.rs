@@ -103,6 +103,7 @@ pub(super) fn following(
     // A pause keeps the old data directory, unless an operator requested the clone.
     let ordered = view.memory.order.take().is_some();
     let drops_old_data = view.obs.data_dir_history.old_data_kept
+        && !view.settings.adoption.keeps_data
         && (standby.streaming || leader != view.me())
         && (ordered || !settings.pause);
     if let Some(primary) = if cluster.mode().is_standby() { feed.primary.as_ref() } else { Some(&feed.head) } {

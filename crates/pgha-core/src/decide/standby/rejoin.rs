@@ -7,7 +7,7 @@ use crate::decide::topology;
 use crate::decide::view::{SOON, Verdict, View};
 use crate::diagnostics::failure::Class;
 use crate::diagnostics::reason::Reason;
-use crate::observation::{Cluster, Control, JobKind, Member};
+use crate::observation::{Cluster, Control, JobKind, Member, Postgres};
 use crate::{
     decide::action::{Action, Drain, StartAs},
     types::upstream::Upstream,
@@ -91,6 +91,9 @@ pub(super) fn rejoin(
 }
 
 pub(super) fn reclone(view: View<'_>, cluster: &Cluster, feed: &Feed<'_>) -> Verdict {
+    if view.settings.adoption.keeps_data && view.obs.postgres != Postgres::NoData && !view.memory.is_to_be_copied() {
+        return view.verdict(Reason::DataKept, vec![]);
+    }
     if let Some(reason) = view.backing_off(JobKind::Clone).map(Backoff::reason) {
         return view.verdict(reason, vec![]);
     }

@@ -15,11 +15,14 @@ use crate::{
     diagnostics::reason::Reason,
     observation::{Cluster, Observation, Postgres},
     types::lsn::{Lsn, Timeline},
-    wire::{Initialize, Mode},
+    wire::{Initialize, Mode, SiteRecord},
 };
 
 /// The timeline IDs that a site may have used since it was last reached. Skipping them keeps the new timeline the highest.
 const UNSEEN_TIMELINES: u32 = 8;
+
+/// An upper bound for a checkpoint record, including a page header within it.
+const CHECKPOINT_BYTES: u64 = 256;
 
 /// Why the other site should not hand over to this standby leader.
 pub fn promotion_obstacle(settings: &Settings, memory: &Memory, obs: &Observation) -> Option<String> {
@@ -59,9 +62,25 @@ pub(super) fn decide(view: &mut View<'_>, cluster: &Cluster, version: i32) -> Op
     };
     match site.mode {
         Mode::Standby => {
-            let theirs = other_site(view, cluster).ok()?.record.as_ref()?;
-            let token =
-                theirs.token.filter(|_| theirs.generation >= site.generation && theirs.parity != site.parity)?;
+            let report = other_site(view, cluster).ok();
+            let (token, generation) = if view.settings.paired {
+                let theirs = report?
+                    .record
+                    .as_ref()
+                    .filter(|it| it.generation >= site.generation && it.parity != site.parity)?;
+                (theirs.token?, theirs.generation)
+            } else {
+                let token = site.awaited?;
+                if cluster.history.timeline() > token.timeline
+                    || standby.replayed.ahead_of(token.checkpoint) > CHECKPOINT_BYTES
+                {
+                    return Some(discard_token(site, token.checkpoint));
+                }
+                if report.is_some_and(|it| it.primary.is_some()) {
+                    return None;
+                }
+                (token, site.generation)
+            };
             if !token.is_reached(running.timeline, standby.replayed) {
                 // After a restart it shows the timeline of its last restartpoint.
                 let is_hidden = running.timeline < token.timeline && standby.replayed > token.checkpoint;
@@ -69,7 +88,7 @@ pub(super) fn decide(view: &mut View<'_>, cluster: &Cluster, version: i32) -> Op
             }
             Some(promoting(vec![
                 Action::LeaveArchive,
-                promote(site.parity.generation_after(theirs.generation), token.reserved),
+                promote(site.parity.generation_after(generation), token.reserved),
             ]))
         }
         Mode::Promoting if standby.complete => {
@@ -80,6 +99,13 @@ pub(super) fn decide(view: &mut View<'_>, cluster: &Cluster, version: i32) -> Op
         }
         _ => None,
     }
+}
+
+/// The source was started again without a withdrawal, so the token is not the end of its WAL.
+fn discard_token(site: &SiteRecord, checkpoint: Lsn) -> Verdict {
+    let why = format!("the source has written WAL after its shutdown checkpoint at {checkpoint}");
+    let record = SiteRecord { awaited: None, why: Some(why), ..site.clone() };
+    Verdict { reason: Reason::RecordingSite, actions: vec![Action::Write(Write::WriteSite { record })], wake: SETTLING }
 }
 
 /// A former primary or standby leader that has returned since the election can have more WAL.

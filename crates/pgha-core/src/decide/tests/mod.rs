@@ -1,5 +1,6 @@
 //! Unit tests of the rules, with one file for each group of rules. This file has the shared fixtures.
 
+mod adoption;
 mod any;
 mod bootstrap;
 mod disturbances;
@@ -89,6 +90,7 @@ fn settings() -> Settings {
         handover_lag_bytes: Settings::default_handover_lag_bytes(),
         drain_timeout: None,
         paired: false,
+        adoption: crate::decide::Adoption::default(),
     }
 }
 

@@ -210,9 +210,11 @@ findings! {
     /// Replication.
     ConfirmsNothing { member: NodeName } = "confirms_nothing", "commits are waiting for {member}, which is connected but does not confirm WAL", "check that member's disk and network; with synchronous_commit = remote_apply, check whether its replay is paused (`SELECT pg_wal_replay_resume()`)";
     /// Second site.
-    OtherSiteUnreachable = "other_site_unreachable", "no agent of the other site responds: this primary would not learn of a promotion there", "`pghactl why` shows the error; check the other site, and that this host can reach its agents";
+    OtherSiteUnreachable = "other_site_unreachable", "no host of the other site or former source responds: this primary would not learn of a promotion there", "`pghactl why` shows the error; check the other site, and that this host can reach it";
     /// Second site.
-    OtherSiteNotStreaming = "other_site_not_streaming", "the other site does not stream from this primary: it falls behind, and its slot retains WAL", "run `pghactl why` at the other site; no action is needed while it takes its first base backup";
+    OtherSiteNotStreaming = "other_site_not_streaming", "the other site does not stream from this primary: it falls behind, and its slot retains WAL", "run `pghactl why` at the other site, or read the PostgreSQL log of a former source; no action is needed while it takes its first base backup";
+    /// Adoption.
+    SourceIsPrimary { address: String } = "source_is_primary", "the former source {address} accepts writes, and so does this primary: their data diverges", "stop PostgreSQL and its manager there at once, and check whether clients have written to it";
 
     /// ZooKeeper, as this host sees it.
     ZooKeeperReduced { serving: usize, servers: usize, missing: String, spare: usize } = "zookeeper_reduced", "{serving} of {servers} ZooKeeper servers are available to this host (unavailable: {missing}); it tolerates {spare} more failures", "check that pgha-zookeeper runs there, and that this host can reach it";

@@ -3,7 +3,6 @@
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value, json};
 
-use super::permanent_slot::PermanentSlot;
 use super::reader;
 use super::refused::Refused;
 use super::settings::ClusterSettings;
@@ -78,14 +77,8 @@ impl ClusterConfig {
 impl From<ClusterSettings> for ClusterConfig {
     fn from(settings: ClusterSettings) -> Self {
         let seconds = |length: Millis| Value::from(length.0 / 1000);
-        let slot = |kind: &PermanentSlot| match kind {
-            PermanentSlot::Physical => json!({"type": "physical"}),
-            PermanentSlot::Logical { database, plugin } => {
-                json!({"type": "logical", "database": database, "plugin": plugin})
-            }
-        };
         let slots: Map<String, Value> =
-            settings.slots.iter().map(|(name, kind)| (name.to_string(), slot(kind))).collect();
+            settings.slots.iter().map(|(name, kind)| (name.to_string(), kind.entry())).collect();
         let parameters = (!settings.parameters.is_empty()).then(|| json!(settings.parameters));
         let copying = settings.copy_rate.map(|rate| json!({"max-rate": rate}));
         let postgresql = [("parameters", parameters), ("basebackup", copying)];

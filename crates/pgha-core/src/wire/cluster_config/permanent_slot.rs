@@ -1,6 +1,7 @@
 //! An entry of the cluster setting `slots`.
 
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 /// A replication slot that survives a failover.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,4 +16,14 @@ pub enum PermanentSlot {
         /// The output plugin.
         plugin: String,
     },
+}
+
+impl PermanentSlot {
+    /// Its entry in the `config` znode, in Patroni's format.
+    pub fn entry(&self) -> Value {
+        match self {
+            Self::Physical => json!({"type": "physical"}),
+            Self::Logical { database, plugin } => json!({"type": "logical", "database": database, "plugin": plugin}),
+        }
+    }
 }

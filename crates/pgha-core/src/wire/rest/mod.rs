@@ -8,6 +8,7 @@
 /// several.
 pub const REMARK_HEADER: &str = "pgha-remark";
 
+mod adoption;
 mod backup_request;
 mod backups;
 mod cluster;
@@ -23,6 +24,7 @@ mod source;
 mod status;
 mod unlogged;
 
+pub use adoption::{HoldBody, source_server_name};
 pub use backup_request::{BackupAttempt, BackupBody, BackupId, BackupState, BackupStatus};
 pub use backups::{Backups, LastRestoreTest};
 pub use cluster::{

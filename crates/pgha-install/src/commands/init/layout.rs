@@ -19,10 +19,20 @@ pub(super) struct PlacedHost<'a> {
 
 impl<'a> Layout<'a> {
     pub(super) fn of(arguments: &'a [HostArgument]) -> Self {
+        let hosts = arguments.len();
+        Self::with_members(arguments, if hosts <= 3 { hosts } else { (hosts - 3).max(3) })
+    }
+
+    /// Every host is a member.
+    pub(super) fn of_members(arguments: &'a [HostArgument]) -> Self {
+        Self::with_members(arguments, arguments.len())
+    }
+
+    fn with_members(arguments: &'a [HostArgument], members: usize) -> Self {
         let wanted: Vec<Option<&str>> = arguments.iter().map(|host| own_name(host, arguments)).collect();
         let mut taken: BTreeSet<String> = wanted.iter().flatten().map(|name| name.to_ascii_lowercase()).collect();
         let place = |(index, argument): (usize, _)| {
-            let roles = roles(index, arguments.len());
+            let roles = roles(index, members, arguments.len());
             let name = wanted[index].map_or_else(|| numbered_name(&roles, &mut taken), str::to_owned);
             PlacedHost { name, argument, roles }
         };
@@ -32,6 +42,21 @@ impl<'a> Layout<'a> {
     /// Whether HAProxy needs other ports than its defaults, one of which is PostgreSQL's.
     pub(super) fn has_haproxy_on_members(&self) -> bool {
         self.member_with(Role::Haproxy).is_some()
+    }
+
+    pub(super) fn balancers(&self) -> impl Iterator<Item = &PlacedHost<'a>> {
+        self.hosts.iter().filter(|host| host.roles.contains(&Role::Haproxy))
+    }
+
+    /// One line for each host.
+    pub(super) fn table(&self) -> String {
+        let names = self.hosts.iter().map(|host| host.name.len()).max().unwrap_or(0);
+        let addresses = self.hosts.iter().map(|host| host.argument.address.len()).max().unwrap_or(0);
+        let line = |host: &PlacedHost<'_>| {
+            let roles: Vec<&str> = host.roles.iter().map(|role| role.as_str()).collect();
+            format!("  {:names$}  {:addresses$}  {}\n", host.name, host.argument.address, roles.join(", "))
+        };
+        self.hosts.iter().map(line).collect()
     }
 
     /// The failures that this layout does not survive.
@@ -60,8 +85,7 @@ impl<'a> Layout<'a> {
 }
 
 /// Redundancy comes first: three members with ZooKeeper, then an archive apart from them, then two HAProxy hosts.
-fn roles(index: usize, hosts: usize) -> Vec<Role> {
-    let members = if hosts <= 3 { hosts } else { (hosts - 3).max(3) };
+fn roles(index: usize, members: usize, hosts: usize) -> Vec<Role> {
     let zookeeper = match members {
         // A second server would tolerate no failure either. The first host becomes the primary, so it gets none.
         ..=2 => members - 1..members,

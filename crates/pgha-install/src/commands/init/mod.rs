@@ -1,5 +1,6 @@
 //! `init`: writes a first inventory for the hosts on the command line.
 
+pub(crate) mod from;
 mod host;
 mod layout;
 mod run;

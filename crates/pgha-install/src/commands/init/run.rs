@@ -18,19 +18,26 @@ pub(crate) fn run(request: &Request<'_>, path: &Path, is_plan: bool) -> Result<O
     inventory::parse(&path.display().to_string(), &text).map_err(|report| {
         CommandError::Usage(format!("the arguments do not give a valid inventory; nothing was written\n\n{report}"))
     })?;
+    let outcome = write(path, &text, is_plan)?;
+    if !is_plan {
+        // The file is written, whether or not anyone reads this.
+        let _closed = io::stdout().write_all(summary(request, &layout, path).as_bytes());
+    }
+    Ok(outcome)
+}
+
+pub(super) fn write(path: &Path, text: &str, is_plan: bool) -> Result<Outcome, CommandError> {
     if is_plan {
         io::stdout().write_all(text.as_bytes()).map_err(CommandError::failed)?;
         return Ok(Outcome::Planned(1));
     }
-    create(path, &text).map_err(|error| match error.kind() {
+    create(path, text).map_err(|error| match error.kind() {
         io::ErrorKind::AlreadyExists => CommandError::Failed(format!(
             "{} already exists; edit it, or name another file with --output",
             path.display()
         )),
         _ => CommandError::Failed(format!("cannot write {}: {error}", path.display())),
     })?;
-    // The file is written, whether or not anyone reads this.
-    let _closed = io::stdout().write_all(summary(request, &layout, path).as_bytes());
     Ok(Outcome::Done(1))
 }
 
@@ -44,20 +51,23 @@ fn create(path: &Path, text: &str) -> io::Result<()> {
 }
 
 /// The package and the tarball have this program in `lib/pgha`, and the JSON Schema in `share/pgha`.
-fn installed_schema() -> Option<String> {
+pub(super) fn installed_schema() -> Option<String> {
     let schema = std::env::current_exe().ok()?.ancestors().nth(3)?.join("share/pgha/inventory.schema.json");
     schema.to_str().filter(|_| schema.is_file()).map(str::to_owned)
 }
 
+/// The inventory in a command that the operator can paste.
+pub(super) fn as_argument(path: &Path) -> String {
+    let file = path.to_string_lossy();
+    // Without a dot or a slash, the name could be taken for a command.
+    let argument = if file.contains(['.', '/']) && !file.starts_with('-') { file } else { format!("./{file}").into() };
+    shlex::try_quote(&argument).unwrap_or_default().into_owned()
+}
+
 fn summary(request: &Request<'_>, layout: &Layout<'_>, path: &Path) -> String {
     let (file, version) = (path.to_string_lossy(), request.postgres.unwrap_or_default());
-    let mut text = format!("Wrote {file}: cluster {}, PostgreSQL {version}\n\n", request.name);
-    let names = layout.hosts.iter().map(|host| host.name.len()).max().unwrap_or(0);
-    let addresses = request.hosts.iter().map(|host| host.address.len()).max().unwrap_or(0);
-    for host in &layout.hosts {
-        let roles: Vec<&str> = host.roles.iter().map(|role| role.as_str()).collect();
-        text.push_str(&format!("  {:names$}  {:addresses$}  {}\n", host.name, host.argument.address, roles.join(", ")));
-    }
+    let mut text = format!("Wrote {file}: cluster {}, PostgreSQL {version}\n\n", request.name());
+    text.push_str(&layout.table());
     let mut notes: Vec<String> = layout.warnings().iter().map(|warning| format!("warning: {warning}\n")).collect();
     if request.postgres.is_none() {
         notes.push(format!("note: {SHIPPED_VERSIONS}; set `postgres` in the file to match the hosts (--postgres)\n"));
@@ -65,9 +75,7 @@ fn summary(request: &Request<'_>, layout: &Layout<'_>, path: &Path) -> String {
     if !notes.is_empty() {
         text.push_str(&format!("\n{}", notes.concat()));
     }
-    // Without a dot or a slash, the name could be taken for a command.
-    let argument = if file.contains(['.', '/']) && !file.starts_with('-') { file } else { format!("./{file}").into() };
-    let argument = shlex::try_quote(&argument).unwrap_or_default();
+    let argument = as_argument(path);
     text.push_str(&format!(
         "\nReview the file, then install the cluster (add --plan to preview):\n\n  pgha-install {argument} --accept-host-key\n"
     ));

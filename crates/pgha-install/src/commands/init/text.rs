@@ -10,12 +10,20 @@ use super::layout::{Layout, PlacedHost};
 /// What the operator asked for.
 pub(crate) struct Request<'a> {
     pub(crate) hosts: &'a [HostArgument],
-    pub(crate) name: &'a str,
+    pub(crate) name: Option<&'a str>,
     pub(crate) postgres: Option<PgVersion>,
     pub(crate) ssh_user: Option<&'a str>,
     pub(crate) ssh_key: Option<PathBuf>,
+    pub(crate) known_hosts: Option<PathBuf>,
+    pub(crate) pooler: bool,
     pub(crate) database: &'a str,
     pub(crate) clients: &'a [String],
+}
+
+impl Request<'_> {
+    pub(super) fn name(&self) -> &str {
+        self.name.unwrap_or("main")
+    }
 }
 
 /// Which version needs no additional package source.
@@ -37,10 +45,8 @@ pub(super) fn render(request: &Request<'_>, layout: &Layout<'_>, schema: Option<
     let warnings: String =
         layout.warnings().iter().map(|text| format!("# Warning: {}.\n", text.escape_debug())).collect();
     let (name, postgres, database) =
-        (quote(request.name), request.postgres.unwrap_or_default(), quote(request.database));
-    let user = setting("user", request.ssh_user.map(quote), r#""admin""#);
-    let key = request.ssh_key.as_ref().map(|key| quote(&key.to_string_lossy()));
-    let key = setting("key", key, r#""~/.ssh/id_ed25519""#);
+        (quote(request.name()), request.postgres.unwrap_or_default(), quote(request.database));
+    let (ssh, pooler) = (ssh(request), if request.pooler { "[pooler]" } else { "# [pooler]" });
     let haproxy = if layout.has_haproxy_on_members() { HAPROXY_PORTS } else { "" };
     let clients = (!request.clients.is_empty()).then(|| list(request.clients.iter().map(String::as_str)));
     let clients = setting("clients", clients, r#"["192.0.2.0/24"]"#);
@@ -61,13 +67,9 @@ postgres = {postgres}
 # ("quorum"), or none ("off").
 # synchronous = "on"
 
-# The user must be root or have sudo. The defaults come from ~/.ssh/config, ssh-agent and your OpenSSH keys.
-[ssh]
-{user}
-{key}
-{haproxy}
+{ssh}{haproxy}
 # PgBouncer beside each HAProxy, on ports 6432 (writes) and 6433 (reads). Its clients wait during a switchover.
-# [pooler]
+{pooler}
 
 [postgres]
 # Networks that may connect, directly or through HAProxy. Without this key, HAProxy accepts every network.
@@ -86,6 +88,22 @@ name = {database}
 
 # Keep the number of ZooKeeper hosts odd. The host with the role `archive` stores the backups and the WAL archive.
 # Add `cluster_address` if the hosts reach each other at another address than the one for SSH.{hosts}"#
+    )
+}
+
+/// The section `[ssh]`.
+pub(super) fn ssh(request: &Request<'_>) -> String {
+    let user = setting("user", request.ssh_user.map(quote), r#""admin""#);
+    let key = request.ssh_key.as_ref().map(|key| quote(&key.to_string_lossy()));
+    let key = setting("key", key, r#""~/.ssh/id_ed25519""#);
+    let known_hosts = request.known_hosts.as_ref().map(|file| quote(&file.to_string_lossy()));
+    let known_hosts = known_hosts.map(|file| format!("known_hosts = {file}\n")).unwrap_or_default();
+    format!(
+        "# The user must be root or have sudo. The defaults come from ~/.ssh/config, ssh-agent and your OpenSSH keys.
+[ssh]
+{user}
+{key}
+{known_hosts}"
     )
 }
 

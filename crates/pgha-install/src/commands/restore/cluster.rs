@@ -8,6 +8,7 @@ use pgha_core::wire::{RestorePhase, RestoreRecord};
 use super::members::with_members;
 use crate::commands::support::context::Context;
 use crate::commands::support::error::CommandError;
+use crate::commands::support::unfinished_adoption::require_finished;
 use crate::engine::gates::{CopyProgress, await_restored_primary};
 use crate::engine::outcome::Outcome;
 use crate::engine::restore::{self, Intent, Member, Service};
@@ -49,7 +50,9 @@ struct Restore<'a> {
 
 pub(crate) async fn run(context: &Context, request: &Request, host: Option<&str>) -> Result<Outcome, CommandError> {
     with_members(context, host, async |hosts, members, archive_host| {
-        require_primary_site(hosts, "a restore of the cluster").await?;
+        let what = "a restore of the cluster";
+        require_finished(&hosts.blueprint.cluster, &hosts.remotes, what).await.map_err(|it| hosts.fail(it))?;
+        require_primary_site(hosts, what).await?;
         let mut restore = Restore {
             context,
             hosts,

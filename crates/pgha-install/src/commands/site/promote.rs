@@ -5,14 +5,20 @@
 use super::connect::with_sites;
 use crate::commands::support::context::Context;
 use crate::commands::support::error::CommandError;
+use crate::commands::support::unfinished_adoption::{require_finished, require_lost_source};
 use crate::engine::outcome::Outcome;
 use crate::engine::site::{Course, SiteRun, promotion};
 
 pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
+    require_lost_source(context, &context.cluster()?).await?;
     Box::pin(with_sites(context, promote)).await
 }
 
 async fn promote(mut run: SiteRun<'_>) -> Result<Outcome, Outcome> {
+    let cluster = run.own.hosts.cluster;
+    if cluster.adoption_to_new_hosts().is_none() && cluster.pairing.is_none() {
+        require_finished(cluster, run.own.hosts.remotes, "a promotion").await.map_err(|it| run.fail(it))?;
+    }
     let (course, before) = run.judge(&promotion::judge).await?;
     if course == Course::Done {
         return Ok(run.finish_unchanged(before.result()));

@@ -9,6 +9,7 @@ use pgha_client::Client;
 use super::connect::with_sites;
 use crate::commands::support::context::Context;
 use crate::commands::support::error::CommandError;
+use crate::commands::support::unfinished_adoption::require_finished;
 use crate::engine::outcome::Outcome;
 use crate::engine::site::switchover::{self, Circumstances};
 use crate::engine::site::{Course, SiteRun, Sites};
@@ -23,6 +24,9 @@ pub(crate) async fn run(context: &Context) -> Result<Outcome, CommandError> {
 }
 
 async fn switch_over(mut run: SiteRun<'_>) -> Result<Outcome, Outcome> {
+    require_finished(run.own.hosts.cluster, run.own.hosts.remotes, "a site switchover")
+        .await
+        .map_err(|it| run.fail(it))?;
     let _locks = run.lock().await?;
     let circumstances = circumstances(&mut run).await;
     let judge = |sites: &Sites| switchover::judge(sites, &circumstances);

@@ -38,3 +38,18 @@ pub(crate) async fn converge_with(
     });
     Box::pin(run).await
 }
+
+/// Runs the preflight checks and makes the plan, without showing or applying it.
+pub(super) async fn check(context: &Context, blueprint: &Blueprint) -> Result<(), CommandError> {
+    let run = context.with_hosts(blueprint, async |hosts| {
+        let mut facts = stages::inspect(hosts).await?;
+        stages::query_sources(hosts, &mut facts).await?;
+        stages::preflight(hosts, &facts)?;
+        stages::plan(hosts, &facts)?;
+        Ok(Outcome::Done(0))
+    });
+    match Box::pin(run).await? {
+        Outcome::Done(_) => Ok(()),
+        outcome => Err(CommandError::Stopped(outcome)),
+    }
+}

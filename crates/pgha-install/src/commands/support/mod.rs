@@ -1,5 +1,6 @@
 //! What several verbs share.
 
+pub(super) mod adoption;
 pub(super) mod both_sites;
 pub(super) mod context;
 pub(super) mod converge;
@@ -8,4 +9,5 @@ pub(super) mod inputs;
 pub(super) mod other_site;
 pub(super) mod prompts;
 pub(super) mod rolling;
+pub(super) mod unfinished_adoption;
 pub(super) mod workflow_run;

@@ -7,10 +7,9 @@ use std::collections::BTreeMap;
 use futures_util::future::join_all;
 
 use super::context::Context;
-use super::converge::converge;
+use super::converge::{check, converge};
 use super::error::CommandError;
 use crate::engine::outcome::Outcome;
-use crate::engine::stages;
 use crate::host::facts::{self, Facts};
 use crate::inventory::model::Leaving;
 use crate::inventory::{self, pairing};
@@ -36,6 +35,7 @@ pub(crate) async fn prepare(context: &Context, blueprint: &Blueprint) -> Result<
     if !other.site().is_outdated() {
         return other.update().await;
     }
+    // The other site must not change for a run that is then refused.
     check(context, blueprint).await?;
     if !context.options.read_only {
         blueprint.secrets.save().map_err(CommandError::failed)?;
@@ -53,21 +53,6 @@ pub(crate) async fn prepare(context: &Context, blueprint: &Blueprint) -> Result<
     }
     context.remark(format!("changes at this site, {}:", blueprint.cluster.name));
     Ok(outcome)
-}
-
-/// The other site must not change for a run that is then refused.
-async fn check(context: &Context, blueprint: &Blueprint) -> Result<(), CommandError> {
-    let run = context.with_hosts(blueprint, async |hosts| {
-        let mut facts = stages::inspect(hosts).await?;
-        stages::query_sources(hosts, &mut facts).await?;
-        stages::preflight(hosts, &facts)?;
-        stages::plan(hosts, &facts)?;
-        Ok(Outcome::Done(0))
-    });
-    match Box::pin(run).await? {
-        Outcome::Done(_) => Ok(()),
-        outcome => Err(CommandError::Stopped(outcome)),
-    }
 }
 
 fn unchanged(context: &Context) -> Outcome {

@@ -10,6 +10,7 @@ use super::keys::{
     FIRST_INSTALLATION, INSTALLATION, POOLER_AUTH, POOLER_CONSOLE, REPLICATION_USERNAME, ROLES, owner_key,
 };
 use super::{file, unknown};
+use crate::inventory::ExternalSource;
 use crate::inventory::model::Cluster;
 
 type Values = BTreeMap<String, String>;
@@ -77,24 +78,16 @@ impl OtherFile {
     }
 }
 
-/// Takes the replication role from an external source, whose database owners have passwords that pgha does not know.
+/// Takes the replication role from the inventory. pgha does not know the passwords of a source's database owners.
 pub(super) fn import_external(cluster: &Cluster, values: &mut Values) -> Result<(), SecretsError> {
-    let Some(source) = cluster.external_source() else { return Ok(()) };
-    match std::fs::read_to_string(&source.password_file) {
-        Ok(text) => {
-            let password = text.lines().next().unwrap_or_default();
-            if password.is_empty() {
-                let why = format!("expected the password of {} on the first line", source.user);
-                return Err(SecretsError::Text { path: source.password_file.clone(), why });
-            }
-            if values.get(IMPORTED).is_none_or(|known| known != password) {
-                values.extend([IMPORTED, REPLICATION].map(|key| (key.to_owned(), password.to_owned())));
-            }
-        }
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound && values.contains_key(REPLICATION_USERNAME) => {}
-        Err(error) => return Err(SecretsError::Io { path: source.password_file.clone(), source: error }),
+    if let Some(user) = &cluster.logins.replication_user {
+        values.insert(REPLICATION_USERNAME.to_owned(), user.clone());
     }
-    values.insert(REPLICATION_USERNAME.to_owned(), source.user.clone());
+    if let Some(source) = cluster.external_source() {
+        import_replication_role(source, values)?;
+    } else if cluster.adopt.is_none() {
+        return Ok(());
+    }
     let mut missing = unknown::listed(values);
     for key in cluster.owners().into_iter().map(owner_key) {
         if !values.contains_key(&key) && !missing.contains(&key) {
@@ -102,5 +95,25 @@ pub(super) fn import_external(cluster: &Cluster, values: &mut Values) -> Result<
         }
     }
     unknown::set(values, &missing);
+    Ok(())
+}
+
+fn import_replication_role(source: &ExternalSource, values: &mut Values) -> Result<(), SecretsError> {
+    let Some(file) = &source.password_file else { return Ok(()) };
+    match std::fs::read_to_string(file) {
+        Ok(text) => {
+            let password = text.lines().next().unwrap_or_default();
+            if password.is_empty() {
+                let why = format!("expected the password of {} on the first line", source.user);
+                return Err(SecretsError::Text { path: file.clone(), why });
+            }
+            if values.get(IMPORTED).is_none_or(|known| known != password) {
+                values.extend([IMPORTED, REPLICATION].map(|key| (key.to_owned(), password.to_owned())));
+            }
+        }
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound && values.contains_key(REPLICATION_USERNAME) => {}
+        Err(error) => return Err(SecretsError::Io { path: file.clone(), source: error }),
+    }
+    values.insert(REPLICATION_USERNAME.to_owned(), source.user.clone());
     Ok(())
 }

@@ -127,6 +127,11 @@ impl Secrets {
         self.values.get(REPLICATION_USERNAME).map_or(REPLICATION_USER, String::as_str)
     }
 
+    /// The name that one of pgha's roles has in the database.
+    pub(crate) fn actual_role<'a>(&'a self, role: &'a str) -> &'a str {
+        if role == REPLICATION_USER { self.replication_user() } else { role }
+    }
+
     /// The value of a key; empty if the file lacks it and the cluster does not need it.
     pub fn get(&self, key: &str) -> &str {
         self.values.get(key).map_or("", String::as_str)

@@ -34,7 +34,7 @@ pub(super) async fn check(run: &Run<'_>) -> Result<(), Failure> {
     let output = member.run(STEP, &script, input.as_bytes(), Duration::from_secs(300)).await?;
     if !output.ok() {
         let hint = format!(
-            "check [standby_cluster]. {user} needs LOGIN and REPLICATION, and the source's pg_hba.conf a line for each \
+            "check [standby_cluster] or [adopt]. {user} needs LOGIN and REPLICATION, and the source's pg_hba.conf a line for each \
              member, as in `host replication {user} {}/32 scram-sha-256`",
             member.host.cluster_address
         );

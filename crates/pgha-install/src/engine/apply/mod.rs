@@ -10,4 +10,5 @@ mod virtual_ip;
 
 pub(crate) use context::Run;
 pub(crate) use health::{HEALTH_AFTER, HEALTH_BEFORE, SETTLE};
+pub(crate) use steps::write_manifest;
 pub(crate) use virtual_ip::WithoutBackup;

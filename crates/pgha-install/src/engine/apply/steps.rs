@@ -52,7 +52,7 @@ impl Run<'_> {
 }
 
 /// Records on a host what is now installed there.
-pub(super) async fn write_manifest((remote, plan): Work<'_>) -> Result<(), Failure> {
+pub(crate) async fn write_manifest((remote, plan): Work<'_>) -> Result<(), Failure> {
     let Some(manifest) = &plan.manifest else { return Ok(()) };
     remote.apply(manifest, |_| {}).await?;
     remote.run_checked("clear the unfinished-run marker", &format!("rm -f {BEGUN}")).await

@@ -49,6 +49,7 @@ impl DatabasePlan {
             other_passwords = !missing.is_empty();
             passwords.extend(missing);
         }
+        passwords.retain(|role| cluster.sets_password_of(role));
         let primary = all.values().find(|facts| facts.is_primary());
         let has_role = |name: &str| primary.is_some_and(|facts| facts.roles.contains(name));
         let has_database = |name: &str| primary.is_some_and(|facts| facts.databases.contains(name));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use futures_util::future::join_all;
 use jiff::Timestamp;
 
-use super::assessment::{loss, needless};
+use super::assessment::{are_standby_site, loss, needless};
 use super::rebuild::checked_plan;
 use super::survey::{self, STEP, UNDERWAY};
 use crate::engine::outcome::Outcome;
@@ -115,6 +115,11 @@ async fn consequences(hosts: &Hosts<'_>, all: &BTreeMap<String, Facts>, lost: &s
         format!("{lost} must be powered off: lost hosts that run and cannot reach a survivor elect a second primary"),
         "ZooKeeper gets a new, empty ensemble and a new CA, which pgha generates; this cannot be undone".to_owned(),
     ];
+    if hosts.blueprint.cluster.adoption_to_new_hosts().is_some() && !are_standby_site(&survivors) {
+        dangers.push(
+            "the source must have no primary: survivors that missed `adopt --back` start a second one".to_owned(),
+        );
+    }
     if matches!(survivors.as_slice(), [only] if only.is_strict) {
         dangers.push("strict mode stays on: commits wait until you add a standby or turn it off".to_owned());
     }

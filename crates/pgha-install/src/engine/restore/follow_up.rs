@@ -22,11 +22,14 @@ impl Remote<'_> {
         let owners: Vec<String> = cluster.owners().into_iter().map(str::to_owned).collect();
         // An interrupted rotation has not distributed these yet.
         let pending = secrets.changed_roles(cluster);
-        let roles = ROLES.iter().map(|(role, _)| (*role).to_owned()).chain(owners.iter().cloned());
+        let own = ROLES.iter().map(|(role, _)| *role).filter(|role| cluster.sets_password_of(role));
+        let roles = own.map(str::to_owned).chain(owners.iter().cloned());
         let verifiers: BTreeMap<String, String> =
             self.query_json(Path::new("/var/run/postgresql"), cluster.port, VERIFIERS).await.unwrap_or_default();
         // Setting the same password again changes its salt, which invalidates the SCRAM keys that poolers hold.
-        let is_set = |role: &str| verifiers.get(role).is_some_and(|it| scram::matches(it, secrets.role_password(role)));
+        let is_set = |role: &str| {
+            verifiers.get(secrets.actual_role(role)).is_some_and(|it| scram::matches(it, secrets.role_password(role)))
+        };
         let passwords =
             roles.filter(|role| !pending.contains(role) && secrets.knows_password(role) && !is_set(role)).collect();
         let plan = DatabasePlan { owners, passwords, databases: cluster.databases.clone(), ..DatabasePlan::default() };

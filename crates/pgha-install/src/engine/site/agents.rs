@@ -19,7 +19,7 @@ use crate::ssh::quote;
 /// Also covers SSH, which takes a minute to notice that a host has lost power.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// For requests that the agent does not answer from memory.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A site's files on the control node, and its reachable hosts.
 #[derive(Clone, Copy)]
@@ -82,7 +82,8 @@ impl<'a> Agents<'a> {
 
     /// Checks that an agent accepts the REST password and reaches ZooKeeper, with a request that applies to no site.
     pub(crate) async fn check_access(&mut self) -> Result<(), Rejection> {
-        let request = SiteRequest { action: SiteAction::Demote, generation: Generation(u32::MAX), force: false };
+        let request =
+            SiteRequest { action: SiteAction::Demote, generation: Generation(u32::MAX), force: false, token: None };
         match self.request(request).await {
             Err(rejection) if rejection.is_conflict => Ok(()),
             result => result,

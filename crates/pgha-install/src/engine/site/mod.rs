@@ -2,8 +2,10 @@
 //!
 //! `switchover`, `promotion`, `rejoin` and `summary` judge a `state` without I/O. `agents` reads it, and `run` polls it.
 
+pub(crate) mod adoption;
 mod agents;
 mod balancers;
+pub(crate) mod clients;
 mod primary_only;
 pub(crate) mod promotion;
 pub(crate) mod rejoin;

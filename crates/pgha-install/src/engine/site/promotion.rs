@@ -30,7 +30,10 @@ pub(crate) fn judge(sites: &Sites) -> Result<Course, Failure> {
                 details: details(candidate),
                 warnings: warnings(sites, record),
             };
-            Ok(Course::Request(SiteRequest { action: SiteAction::Promote, generation, force: false }, plan))
+            Ok(Course::Request(
+                SiteRequest { action: SiteAction::Promote, generation, force: false, token: None },
+                plan,
+            ))
         }
     }
 }

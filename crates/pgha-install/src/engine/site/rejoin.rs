@@ -45,7 +45,10 @@ pub(crate) fn judge(sites: &Sites, history: Option<&History>) -> Result<Course, 
             "read-only sessions end while the members are rewound or cloned".to_owned(),
         ],
     };
-    Ok(Course::Request(SiteRequest { action: SiteAction::Rejoin, generation: record.generation, force: false }, plan))
+    Ok(Course::Request(
+        SiteRequest { action: SiteAction::Rejoin, generation: record.generation, force: false, token: None },
+        plan,
+    ))
 }
 
 /// `None` if the member's position is unknown.

@@ -71,8 +71,12 @@ pub(crate) fn judge(sites: &Sites, circumstances: &Circumstances) -> Result<Cour
     let is_current = theirs.generation >= record.generation;
     match theirs.mode {
         Mode::Primary if is_current => {
-            let request =
-                SiteRequest { action: SiteAction::Demote, generation: theirs.generation, force: circumstances.force };
+            let request = SiteRequest {
+                action: SiteAction::Demote,
+                generation: theirs.generation,
+                force: circumstances.force,
+                token: None,
+            };
             Ok(Course::Request(request, plan(own, other, circumstances)?))
         }
         Mode::Demoting if is_current => Ok(Course::Underway),

@@ -13,9 +13,9 @@ use super::{promotion, rejoin, switchover};
 use crate::output::event::Failure;
 
 /// `None` is an unreachable site.
-const MODES: [Option<Mode>; 6] =
+pub(super) const MODES: [Option<Mode>; 6] =
     [Some(Mode::Primary), Some(Mode::Demoting), Some(Mode::Standby), Some(Mode::Promoting), Some(Mode::Fenced), None];
-const END: Lsn = Lsn(0x500_0000);
+pub(super) const END: Lsn = Lsn(0x500_0000);
 const TOKEN: Token = Token { timeline: Timeline(1), checkpoint: END, reserved: Timeline(1) };
 
 fn member(name: &str, record: &SiteRecord, leads: bool, has_source: bool) -> Member {
@@ -45,7 +45,7 @@ fn member(name: &str, record: &SiteRecord, leads: bool, has_source: bool) -> Mem
 }
 
 /// The command names `dr`. Each site has a leader and a standby, in generation 1.
-fn sites(own: Option<Mode>, other: Option<Mode>) -> Sites {
+pub(super) fn sites(own: Option<Mode>, other: Option<Mode>) -> Sites {
     let site = |name: &str, parity, mode: Option<Mode>, opposite: Option<Mode>| {
         let has_source = opposite.is_some_and(|mode| !mode.is_standby());
         let members = mode.into_iter().flat_map(|mode| {

@@ -6,7 +6,7 @@ use super::hosts::Hosts;
 use crate::credentials::secrets::owner_key;
 use crate::engine::outcome::Outcome;
 use crate::host::facts::Facts;
-use crate::roles::connection_strings::ConnectionStrings;
+use crate::roles::connection_strings::{ConnectionStrings, example_database};
 use crate::roles::{Blueprint, registry};
 
 /// Reports the end of a run that has made `changes` in all its passes.
@@ -29,11 +29,11 @@ fn next_steps(blueprint: &Blueprint, facts: &BTreeMap<String, Facts>) -> Vec<Str
     }
     let roles = registry::in_start_order();
     let mut lines = Vec::new();
-    if let Some(database) = cluster.databases.first() {
+    if let Some(database) = example_database(cluster) {
         let mut uris = roles.iter().map(|role| role.connection_uris(cluster, &database.owner, &database.name));
         let through_balancers = ConnectionStrings::of(blueprint, facts).map(|strings| strings.direct());
         lines.extend(through_balancers.or_else(|| uris.find(|uris| !uris.is_empty())).unwrap_or_default());
-        if blueprint.secrets.knows_password(&database.owner) {
+        if !cluster.databases.is_empty() && blueprint.secrets.knows_password(&database.owner) {
             let file = blueprint.secrets.path().display();
             lines.push(("Password", format!("{} in {file}", owner_key(&database.owner))));
         }

@@ -33,6 +33,10 @@ impl Run<'_> {
                 ports.read_port,
                 if has_standbys { "the standbys" } else { "the primary" }
             ));
+        } else if cluster.keeps_superuser_password() {
+            // An adopted cluster has no role for a test login.
+            primary.check_read_port(balancer.host, cluster).await?;
+            self.verified(format!("{} routes reads (port {})", balancer.name(), ports.read_port));
         }
         Ok(())
     }

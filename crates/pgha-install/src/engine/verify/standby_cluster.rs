@@ -41,7 +41,7 @@ impl Run<'_> {
                 ));
             }
         }
-        if self.blueprint.cluster.external_source().is_some() {
+        if self.blueprint.cluster.external_source().is_some() && self.blueprint.cluster.adopt.is_none() {
             let text = "the write port, any pooled ports and pg_rewind are unavailable until a promotion; apply the \
                         inventory again after it";
             self.remark(text.to_owned());

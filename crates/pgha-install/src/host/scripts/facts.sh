@@ -131,7 +131,8 @@ ss -Hltnp 2>/dev/null | while read -r _ _ _ local _ process; do
 done
 
 # It listens only where it runs: others refuse at once. A last line has no end of its own.
-ask() { echo "$1" | zookeeper 2; echo; }
+# A ZooKeeper on a host without the unit is not pgha's.
+ask() { [ -e /etc/systemd/system/pgha-zookeeper.service ] && echo "$1" | zookeeper 2; echo; }
 ask mntr | while read -r key value; do
     [ "$key" = zk_synced_followers ] && say followers "${value%.*}"
 done

@@ -16,7 +16,8 @@ const RESERVED_DATABASES: &[&str] = &["postgres", "template0", "template1"];
 pub(super) fn databases(inventory: &Inventory, problems: &mut Problems) -> Vec<Database> {
     let Some(sections) = &inventory.databases else {
         // An existing database does not need one to start with.
-        if inventory.standby_cluster.as_ref().is_some_and(|section| section.get_ref().hosts.is_some()) {
+        let is_adopted = inventory.postgres.keep_superuser_password.is_some();
+        if is_adopted || inventory.standby_cluster.as_ref().is_some_and(|section| section.get_ref().hosts.is_some()) {
             return Vec::new();
         }
         return vec![Database { name: "app".to_owned(), owner: "app".to_owned() }];

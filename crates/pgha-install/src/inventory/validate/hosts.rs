@@ -189,7 +189,7 @@ fn roles(section: &HostSection, problems: &mut Problems) -> BTreeSet<Role> {
     roles.into_keys().collect()
 }
 
-fn is_plain_address(address: &str) -> bool {
+pub(super) fn is_plain_address(address: &str) -> bool {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-' | b'_');
     !address.is_empty() && address.bytes().all(plain) && !address.starts_with('-')
 }

@@ -1,5 +1,6 @@
 //! Validates a parsed inventory and fills in the defaults, with one file per section.
 
+mod adoption;
 mod archive;
 mod backups;
 mod clone;
@@ -8,6 +9,7 @@ mod databases;
 mod haproxy;
 mod hosts;
 mod legacy;
+mod logins;
 mod parameters;
 mod pooler;
 mod ports;
@@ -15,6 +17,7 @@ mod postgres;
 mod repository;
 mod rest;
 pub(super) mod sites;
+mod slots;
 mod ssh;
 mod standby_cluster;
 mod topology;
@@ -56,6 +59,9 @@ pub(super) fn validate(inventory: &Inventory, ssh_config: Lookup<'_>) -> Result<
     let locales = postgres::locales(&inventory.postgres, &mut problems);
     let databases = databases::databases(inventory, &mut problems);
     let standby_cluster = standby_cluster::standby_cluster(inventory, &databases, &mut problems);
+    let adopt = adoption::adoption(inventory, &hosts, ssh_config, &mut problems);
+    let logins = logins::logins(inventory, &databases, &mut problems);
+    let slots = slots::slots(&inventory.postgres, &hosts, &mut problems);
     let rest = rest::rest(&inventory.rest, &mut problems);
     let firewall = cluster::firewall(&inventory.cluster, &hosts, &mut problems);
     let superuser = postgres::superuser(&inventory.postgres, &mut problems);
@@ -75,7 +81,11 @@ pub(super) fn validate(inventory: &Inventory, ssh_config: Lookup<'_>) -> Result<
             watchdog_device,
             archive,
             clone_source,
-            standby_cluster,
+            standby_cluster: standby_cluster.or_else(|| adoption::standby_cluster(inventory, adopt.as_ref())),
+            adopt,
+            adoption_intent: adoption::intent(inventory),
+            logins,
+            slots,
             pairing: None,
             unpairs: false,
             haproxy,

@@ -20,6 +20,8 @@ pub(in crate::inventory) fn conflicts(own: &Cluster, other: &Cluster) -> Vec<(St
     for (key, differs) in [
         ("cluster.postgres", own.version != other.version),
         ("postgres.tls", (own.tls == Tls::Off) != (other.tls == Tls::Off)),
+        ("postgres.keep_superuser_password", own.keeps_superuser_password() != other.keeps_superuser_password()),
+        ("postgres.md5_passwords", own.logins.md5_passwords != other.logins.md5_passwords),
         ("postgres.packages", differ(&own.packages, &other.packages)),
         ("postgres.tablespaces", differ(&own.tablespaces, &other.tablespaces)),
         ("postgres.locales", differ(&own.locales, &other.locales)),
@@ -54,7 +56,10 @@ pub(in crate::inventory) fn conflicts(own: &Cluster, other: &Cluster) -> Vec<(St
         }
     }
     for site in [own, other] {
-        if site.external_source().is_some() {
+        if site.adopt.is_some() {
+            found
+                .push((format!("{} has an unfinished adoption", site.name), "run `pgha-install adopt --finish` first"));
+        } else if site.external_source().is_some() {
             let help = "promote that cluster and remove its [standby_cluster] before you add a second site";
             found.push((format!("{} has a source that pgha does not manage", site.name), help));
         }

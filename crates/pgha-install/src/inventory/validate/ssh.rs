@@ -41,7 +41,8 @@ pub(super) fn login(
 
 /// Checks the port and the user of every SSH section.
 pub(super) fn sections(inventory: &Inventory, problems: &mut Problems) {
-    for section in inventory.hosts.iter().map(|host| &host.ssh).chain([&inventory.ssh]) {
+    let sources = inventory.adopt.iter().flat_map(|section| &section.hosts).map(|host| &host.ssh);
+    for section in inventory.hosts.iter().map(|host| &host.ssh).chain(sources).chain([&inventory.ssh]) {
         values::port(section.port.as_ref(), 22, "ssh.port", problems);
         if let Some(user) = section.user.as_ref().filter(|user| !is_login(user.get_ref())) {
             let expected = "expected a user name, without host or password";

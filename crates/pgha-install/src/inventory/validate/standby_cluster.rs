@@ -1,11 +1,12 @@
 //! Section `[standby_cluster]`.
 
-use pgha_core::config::{REPLICATION_USER, REWIND_USER, SUPERUSER, SslMode};
+use pgha_core::config::{REPLICATION_USER, SslMode};
 use pgha_core::types::address::Address;
 use pgha_core::types::name::SlotName;
 use pgha_core::wire::site;
 use toml::Spanned;
 
+use super::logins::replication_user;
 use crate::inventory::backups::CaFile;
 use crate::inventory::model::Database;
 use crate::inventory::problem::Problems;
@@ -83,7 +84,10 @@ fn external(
             Err(error) => problems.at(host.span(), "invalid standby_cluster.hosts", "this entry", error.to_string()),
         }
     }
-    let user = user(section, databases, problems);
+    let user = section.user.as_ref().map_or_else(
+        || REPLICATION_USER.to_owned(),
+        |user| replication_user(user, "standby_cluster.user", databases, problems),
+    );
     let sslmode = sslmode(section, problems);
     let slot = match &section.slot {
         Some(name) => SlotName::parse(name.get_ref()).or_else(|| {
@@ -99,20 +103,7 @@ fn external(
         return None;
     };
     let ca = section.sslrootcert.as_ref().map(|path| CaFile { path: path.get_ref().clone(), pem: String::new() });
-    Some(ExternalSource { hosts: addresses, user, password_file, slot: slot?, sslmode, ca })
-}
-
-/// The name appears unquoted in `pg_hba.conf`, and the agent manages the role after a promotion.
-fn user(section: &StandbyClusterSection, databases: &[Database], problems: &mut Problems) -> String {
-    let Some(user) = &section.user else { return REPLICATION_USER.to_owned() };
-    let name = user.get_ref().as_str();
-    let is_plain =
-        (1..=63).contains(&name.len()) && name.bytes().all(|it| it.is_ascii_alphanumeric() || b"_-".contains(&it));
-    if !is_plain || [SUPERUSER, REWIND_USER, "all"].contains(&name) || databases.iter().any(|it| it.owner == name) {
-        let help = "expected a role that is used only for replication, with a name of letters, digits, `_` and `-`";
-        problems.at(user.span(), "invalid standby_cluster.user", "this role", help);
-    }
-    name.to_owned()
+    Some(ExternalSource { hosts: addresses, user, password_file: Some(password_file), slot: slot?, sslmode, ca })
 }
 
 fn sslmode(section: &StandbyClusterSection, problems: &mut Problems) -> SslMode {

@@ -1,6 +1,6 @@
 //! Compares the inventory with the cluster settings, which are stored in ZooKeeper and not in files on the hosts.
 
-use pgha_core::wire::ClusterConfig;
+use pgha_core::wire::{ClusterConfig, ClusterSettings};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
@@ -37,6 +37,9 @@ pub fn changes(cluster: &Cluster, config: &ClusterConfig) -> Vec<SettingChange> 
     if let Some(failsafe) = cluster.failsafe {
         wanted.push(("failsafe_mode", json!(failsafe)));
     }
+    // A patch merges, so the operator's other slots stay.
+    let declared = ClusterConfig::from(ClusterSettings { slots: cluster.slots.clone(), ..config.settings().clone() });
+    wanted.extend(declared.raw().get("slots").map(|slots| ("slots", slots.clone())));
     // Patroni accepts several spellings of a value, so the parsed settings are compared.
     let differs = |(name, after): &(&'static str, Value)| {
         let patch = Map::from_iter([((*name).to_owned(), after.clone())]);
@@ -57,6 +60,17 @@ pub fn changes(cluster: &Cluster, config: &ClusterConfig) -> Vec<SettingChange> 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn declared_slots_join_those_of_the_operator() {
+        let text = "postgres.slots.cdc = { database = 'shop', plugin = 'pgoutput' }\n\
+                    hosts = [{ name = 'a', roles = ['postgres', 'zookeeper', 'archive'] }]";
+        let cluster = crate::inventory::parse("t", text).unwrap();
+        let before = ClusterConfig::parse(br#"{"slots":{"other":{"type":"physical"}}}"#).unwrap();
+        let after = before.patched(&changes(&cluster, &before).into_iter().map(|it| (it.name, it.after)).collect());
+        assert_eq!((after.settings().slots.len(), after.settings().logical_slots().count()), (2, 1));
+        assert!(changes(&cluster, &after).is_empty());
+    }
 
     #[test]
     fn only_what_the_inventory_names_is_compared() {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use pgha_core::lease::timing::Profile;
+use pgha_core::wire::rest::source_server_name;
 use serde::Serialize;
 
 use super::clients;
@@ -68,7 +69,15 @@ struct Values<'a> {
     writers: &'a [Server],
     /// Replaces `timeout_check` where a check crosses to the other site.
     site_timeout: Option<&'a str>,
+    sources: Vec<Source>,
     pooled: Option<Pooled>,
+}
+
+/// A server of the source, during an adoption to new hosts.
+#[derive(Serialize)]
+struct Source {
+    name: String,
+    address: String,
 }
 
 /// The fixed fields of the header `X-Pgha-Virtual-Ip`.
@@ -174,6 +183,7 @@ pub(super) fn render(context: &HostContext<'_>, encrypted: bool) -> Result<Strin
         pooled: context.cluster.pooler.as_ref().map(|pooler| Pooled::of(pooler, timeouts.pooled_wait)),
         servers: writers.iter().filter(|server| !server.is_remote).collect(),
         writers: &writers,
+        sources: sources(context.cluster),
         site_timeout: context
             .cluster
             .other_site()
@@ -191,6 +201,11 @@ fn servers(cluster: &Cluster) -> Vec<Server> {
         is_remote: site.name != cluster.name,
     });
     servers.collect()
+}
+
+fn sources(cluster: &Cluster) -> Vec<Source> {
+    let hosts = cluster.adoption_to_new_hosts().into_iter().flat_map(|adoption| &adoption.hosts);
+    hosts.map(|host| Source { name: source_server_name(&host.endpoint), address: host.endpoint.to_string() }).collect()
 }
 
 /// Whether the statistics page is served over HTTPS after this pass. A balancer gets its certificate with the last stage.

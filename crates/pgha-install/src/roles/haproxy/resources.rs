@@ -36,7 +36,11 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     }
     steps.file(clients::file(context, context.facts.files.contains_key(DROP_IN)));
     let sites = context.cluster.other_site().map_or("", |_| include_str!("../../../../../units/haproxy/sites.lua"));
-    steps.file(File::public(SCRIPT, [include_str!("../../../../../units/haproxy/pgha.lua"), sites].concat()));
+    let adoption = context
+        .cluster
+        .adoption_to_new_hosts()
+        .map_or("", |_| include_str!("../../../../../units/haproxy/adoption.lua"));
+    steps.file(File::public(SCRIPT, [include_str!("../../../../../units/haproxy/pgha.lua"), sites, adoption].concat()));
     steps.file(
         File::public(CONFIG, config)
             .without_diff()

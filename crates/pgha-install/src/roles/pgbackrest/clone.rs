@@ -51,7 +51,7 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         steps.packages(&["ca-certificates"]);
     }
     let mut roles = cluster.owners().into_iter().collect::<Vec<&str>>();
-    roles.extend(ROLES.map(|(role, _)| role));
+    roles.extend(ROLES.map(|(role, _)| secrets.actual_role(role)));
     let verifier = |role: &str| (role.to_owned(), scram_sha_256(secrets.role_password(role).as_bytes()));
     let request = CloneRequest {
         config: SOURCE_CONFIG.into(),

@@ -7,7 +7,7 @@ use super::names::{
     REPOSITORY, UNIT,
 };
 use super::version_skew::version_skew;
-use super::{clone, config, minimum_version, preflight, repository, resources, s3, stanza_version};
+use super::{adoption, clone, config, minimum_version, preflight, repository, resources, s3, stanza_version};
 use crate::credentials::pki::{Authority, Subject};
 use crate::host::facts::{Facts, Probes};
 use crate::inventory::Role;
@@ -85,6 +85,7 @@ impl Descriptor for Pgbackrest {
 
     fn probe(&self, blueprint: &Blueprint, _host: &Host, probes: &mut Probes) {
         probes.files.extend(stanza_version::wal_directories(&blueprint.cluster).map(|(_, path)| path));
+        adoption::probe(&blueprint.cluster, probes);
         clone::probe(&blueprint.cluster, probes);
         probes.read(OWNER_FILE);
         probes.disks.insert(REPOSITORY.to_owned());
@@ -95,6 +96,7 @@ impl Descriptor for Pgbackrest {
         if !host.has(Role::Postgres) {
             architecture::check_archive_host(host, facts, &blueprint.programs, findings);
         }
+        adoption::check(blueprint, host, facts, findings);
         minimum_version::check(&blueprint.cluster, host, facts, findings);
     }
 

@@ -1,5 +1,6 @@
 //! The role `archive`: pgBackRest repositories for WAL and backups, and a TLS server on its host and on every member.
 
+mod adoption;
 mod backup_schedule;
 pub(super) mod clone;
 mod config;

@@ -48,7 +48,7 @@ pub(super) fn announce_restore(cluster: &Cluster, known: &[(&Host, &Facts)], fin
     let mut members = known.iter().filter(|(host, _)| host.has(Role::Postgres));
     let newest = newest_backup(cluster.name.as_str());
     let has_backups = known.iter().any(|(host, facts)| host.name.as_str() == repository_host && has(facts, &newest));
-    if cluster.has_site() || members.any(|(_, facts)| has(facts, SECRETS)) {
+    if cluster.has_site() || cluster.adopt.is_some() || members.any(|(_, facts)| has(facts, SECRETS)) {
         return;
     }
     if !has_backups {

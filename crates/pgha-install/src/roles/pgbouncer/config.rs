@@ -77,7 +77,10 @@ pub(super) fn render(context: &HostContext<'_>, pooler: &Pooler, instance: Insta
         certificate: CERTIFICATE_FILE,
         authority: CA_FILE,
         client_tls: if tls == Tls::Require { "require" } else { "allow" },
-        verifies_server: tls != Tls::Off && all_have_certificates(cluster, all),
+        // The source of an adoption has no certificate from the cluster CA, and may have no TLS.
+        verifies_server: tls != Tls::Off
+            && cluster.adoption_to_new_hosts().is_none()
+            && all_have_certificates(cluster, all),
         max_client_conn: pooler.max_client_conn,
         pool_size: sizes.pool,
         size_entry: config::Pooler::SIZE_ENTRY,

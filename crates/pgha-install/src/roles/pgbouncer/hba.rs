@@ -69,9 +69,13 @@ pub(super) fn text(addresses: Addresses<'_>, host: &Host, login_role: &str) -> S
     lines.extend(members.iter().map(|member| format!("hostssl pgbouncer {CONSOLE_USER} {member} {SCRAM}")));
     lines.push(format!("host pgbouncer,{AUTH_DATABASE} all {} {REJECT}", Network::ALL));
     lines.push(format!("host all {CONSOLE_USER},{login_role} {} {REJECT}", Network::ALL));
+    // The password lookup leaves out only the default name.
+    lines.extend(
+        cluster.logins.replication_user.iter().map(|user| format!("host all {user} {} {REJECT}", Network::ALL)),
+    );
     lines.push("# postgres.hba and postgres.clients. Whether TLS is required is set in the .ini files.".to_owned());
     lines.extend(translated(&rules.operator));
-    lines.extend(clients.iter().map(|network| format!("host all all {network} {SCRAM}")));
+    lines.extend(clients.iter().map(|network| format!("host all all {network} {}", cluster.logins.method())));
     lines.extend(translated(&rules.last));
     lines.join("\n") + "\n"
 }
@@ -135,7 +139,11 @@ fn translate(addresses: Addresses<'_>, rule: &Rule) -> Translation {
     }
     match (names(databases, &["all", "sameuser"]), names(&rule.users, &["all"])) {
         (Ok(databases), Ok(users)) => {
-            let line = |network| format!("{kind} {databases} {users} {network} {}", method(rule));
+            let check = match method(rule) {
+                SCRAM if rule.method == "trust" => addresses.cluster.logins.method(),
+                other => other,
+            };
+            let line = |network| format!("{kind} {databases} {users} {network} {check}");
             Translation::Lines(networks.iter().map(line).collect())
         }
         (Err(part), _) | (_, Err(part)) => Translation::Unsupported(part),

@@ -122,6 +122,20 @@ fn an_empty_section_configures_balancers_and_agents() {
 }
 
 #[test]
+fn the_pooler_reaches_the_source_of_an_adoption() {
+    let keys = "[pooler]\n[postgres]\nreplication_user = 'pgha_replicator'\nkeep_superuser_password = true\n\
+                [adopt]\nsystem_identifier = '7312'\nmanager = 'debian'\n\
+                [[adopt.hosts]]\naddress = '192.0.2.1'\nport = 5433\ndata_dir = '/srv/main'\n\
+                config_file = '/etc/postgresql/15/main/postgresql.conf'\nunit = 'postgresql@15-main.service'";
+    let files = files(&blueprint(keys), 1, DEBIAN_12);
+    let config = &files["/etc/haproxy/haproxy.cfg"];
+    assert_eq!(config.matches("server source:192.0.2.1:5433 192.0.2.1:5433 ").count(), 2, "direct and pooled");
+    assert!(config.contains("\nbackend source:192.0.2.1:5433\n"));
+    assert!(files["/etc/haproxy/pgha.lua"].contains("\"^source:\""));
+    assert!(!files.values().any(|text| text.contains("server_tls_sslmode = verify-ca")));
+}
+
+#[test]
 fn an_old_version_gets_no_newer_settings_and_the_plan_names_its_limit() {
     let keys = "[pooler.parameters]\nmax_prepared_statements = 50\nignore_startup_parameters = 'options'";
     let ini = |version| files(&blueprint(keys), 1, version).remove(&Instance::Write.config_file()).unwrap();

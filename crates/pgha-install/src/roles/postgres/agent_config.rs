@@ -7,10 +7,12 @@ use pgha_core::config::{Clear, DataOrigin, PoolerHost, REPLICATION_USER, Restore
 use pgha_core::lease::timing::Profile;
 use pgha_core::postgres::version::PgVersion;
 use pgha_core::types::address::Address;
+use pgha_core::types::name::SlotName;
 use pgha_core::types::time::Millis;
-use pgha_core::wire::MemberTags;
+use pgha_core::wire::{MemberTags, PermanentSlot};
 use serde::Serialize;
 
+use super::in_place;
 use super::installed::{installed_config, installed_configs};
 use super::names::{AGENT_CERTIFICATE, EXTERNAL_CA_FILE, ZOOKEEPER_CLIENT_CERTIFICATE};
 use super::tls::{TlsFiles, accepts_plaintext, agent_files, postgres_files};
@@ -49,6 +51,8 @@ struct Values<'a> {
     /// Omitted for the default.
     replication_user: Option<&'a str>,
     replication_networks: Vec<String>,
+    keep_superuser_password: bool,
+    keep_data: bool,
     hba: Vec<String>,
     /// For the agent's REST API.
     own_tls: Option<TlsFiles>,
@@ -66,6 +70,8 @@ struct Values<'a> {
     site: Option<Site<'a>>,
     /// Omitted for the default, because earlier agents reject the key.
     origin: Option<DataOrigin>,
+    system_identifier: Option<String>,
+    slots: Vec<Setting>,
     watchdog: WatchdogMode,
     watchdog_device: &'a str,
     tags: Vec<Setting>,
@@ -98,6 +104,7 @@ struct Site<'a> {
 #[derive(Serialize)]
 struct External<'a> {
     hosts: &'a [Address],
+    follows: bool,
     slot: String,
     sslmode: &'a str,
     sslrootcert: Option<&'a str>,
@@ -151,6 +158,8 @@ fn values<'a>(context: &'a HostContext<'_>) -> Values<'a> {
         advertise: host.endpoint(cluster.port),
         replication_user: Some(context.blueprint.secrets.replication_user()).filter(|user| *user != REPLICATION_USER),
         replication_networks: replication_networks(cluster),
+        keep_superuser_password: cluster.keeps_superuser_password(),
+        keep_data: in_place::is_source(context),
         hba: hba::lines(context),
         tls: postgres_files(context),
         defaults: settings(host_defaults(context)),
@@ -160,7 +169,9 @@ fn values<'a>(context: &'a HostContext<'_>) -> Values<'a> {
         restore: restore(cluster),
         pooler: pooler(cluster),
         site: site(cluster),
-        origin: began_as_standby(context).then_some(DataOrigin::Source),
+        origin: origin(context),
+        system_identifier: cluster.adopt.as_ref().map(|adoption| adoption.system_identifier.to_string()),
+        slots: slots(context),
         watchdog: cluster.watchdog,
         watchdog_device: &cluster.watchdog_device,
         // JSON is also TOML here, except that it leaves DEL unescaped.
@@ -180,12 +191,37 @@ fn site(cluster: &Cluster) -> Option<Site<'_>> {
         agents: members.map(|host| host.endpoint(REST_PORT)).collect(),
         external: cluster.external_source().map(|source| External {
             hosts: &source.hosts,
+            follows: cluster.adopt.is_some(),
             slot: source.slot.to_string(),
             sslmode: source.sslmode.as_str(),
             sslrootcert: source.ca.as_ref().map(|_| EXTERNAL_CA_FILE),
         }),
         restore_command: cluster.standby_cluster.as_ref().and_then(|section| section.restore_command.as_deref()),
     })
+}
+
+/// After an adoption it is the default again, so that new hosts can restore the cluster from its backups.
+fn origin(context: &HostContext<'_>) -> Option<DataOrigin> {
+    if context.cluster.adoption_in_place().is_some() {
+        return Some(DataOrigin::Existing);
+    }
+    began_as_standby(context).then_some(DataOrigin::Source)
+}
+
+/// Kept like the rest of [`Bootstrap`], except in place, where the first start can be long after the installation.
+fn slots(context: &HostContext<'_>) -> Vec<Setting> {
+    let installed = installed_config(context.facts).filter(|_| context.cluster.adoption_in_place().is_none());
+    let setting = |(name, slot): (SlotName, PermanentSlot)| Setting {
+        name: name.to_string(),
+        value: match slot {
+            PermanentSlot::Physical => "\"physical\"".to_owned(),
+            PermanentSlot::Logical { database, plugin } => {
+                let [database, plugin] = [database, plugin].map(toml::Value::String);
+                format!("{{ logical = {{ database = {database}, plugin = {plugin} }} }}")
+            }
+        },
+    };
+    installed.map_or_else(|| context.cluster.slots.clone(), |it| it.bootstrap.slots).into_iter().map(setting).collect()
 }
 
 /// The inventory decides that only for a new cluster. It is forgotten with the source.

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use super::installed_version::InstalledVersion;
 use super::names::{
-    AGENT_CERTIFICATE, AGENT_PEM, AGENT_UNIT, CA_FILE, GUARD_UNIT, PGHACTL, POSTGRES_CERTIFICATE, POSTGRES_HOME,
-    POSTGRES_PEM, POSTGRES_UNIT, RUN, SECRETS, STATE, ZOOKEEPER_CA_FILE, ZOOKEEPER_CLIENT_CERTIFICATE, ZOOKEEPER_PEM,
+    AGENT_CERTIFICATE, AGENT_PEM, AGENT_UNIT, CA_FILE, CONFIG, GUARD_UNIT, PGHACTL, POSTGRES_CERTIFICATE,
+    POSTGRES_HOME, POSTGRES_PEM, POSTGRES_UNIT, RUN, SECRETS, STATE, ZOOKEEPER_CA_FILE, ZOOKEEPER_CLIENT_CERTIFICATE,
+    ZOOKEEPER_PEM,
 };
 use super::{directories, files, packages, parameters, preflight, services, tls, watchdog};
 use crate::credentials::pki::{Authority, Subject};
@@ -82,7 +83,10 @@ impl Descriptor for Postgres {
     fn ports(&self, cluster: &Cluster, _host: &Host) -> Vec<Port> {
         let port = |number, unit| Port::new(number, unit).required_by(&[Role::Postgres, Role::Haproxy]).across_sites();
         vec![
-            port(cluster.port, POSTGRES_UNIT).allow_networks(&cluster.clients).allow_networks(&cluster.superuser),
+            port(cluster.port, POSTGRES_UNIT)
+                .allow_networks(&cluster.clients)
+                .allow_networks(&cluster.superuser)
+                .allow_networks(&cluster.following_sources()),
             // The archive host asks the agents which standby is healthy enough for a backup.
             port(REST_PORT, AGENT_UNIT)
                 .allow(&[Role::Archive])
@@ -110,12 +114,18 @@ impl Descriptor for Postgres {
             (probes.port, probes.data_dir) = (Some(cluster.port), Some(cluster.data_dir()));
             probes.bin_dir = Some(cluster.bin_dir());
             InstalledVersion::probe(probes);
+            // A leaving host has no resources that would read it.
+            if cluster.adopt.is_some() {
+                probes.read(CONFIG);
+            }
         }
         if host.has(Role::Postgres) {
             // A name with a dot belongs to an extension.
             probes.parameters.extend(cluster.parameters.keys().filter(|name| !name.contains('.')).cloned());
         }
         probes.units.extend([AGENT_UNIT, POSTGRES_UNIT].map(str::to_owned));
+        let sources = cluster.adoption_in_place().into_iter().flat_map(|adoption| &adoption.hosts);
+        probes.units.extend(sources.map(|source| source.unit.clone()));
         probes.disks.insert(POSTGRES_HOME.to_owned());
         let file = |kind| tls::TlsFiles::of(kind, false).file;
         probes.peer_certificates.extend([ZOOKEEPER_CLIENT_CERTIFICATE, POSTGRES_CERTIFICATE].map(file));

@@ -1,5 +1,6 @@
 //! Prepares the installation of PostgreSQL's packages, and generates locales.
 
+use super::in_place;
 use crate::resource::{Command, Directory, File, Mask};
 use crate::roles::blueprint::HostContext;
 use crate::roles::steps::StepBuilder;
@@ -11,15 +12,17 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) {
         "/etc/postgresql-common/createcluster.d/pgha.conf",
         include_str!("../../../../../units/postgresql-common/createcluster.d/pgha.conf"),
     ));
-    // An unrelated cluster on another port keeps running.
-    if context.facts.clusters.is_empty() {
+    // An unrelated cluster on another port keeps running, and so does the source of an adoption.
+    let is_source = in_place::is_source(context);
+    if context.facts.clusters.is_empty() && !is_source {
         steps.first(Mask("postgresql.service"));
         steps.first(Mask("postgresql@.service"));
     }
-    locales(&context.cluster.locales, steps);
+    // locale-gen first removes all locales, and the source's new sessions would fail meanwhile.
+    locales(&context.cluster.locales, if is_source { "--keep-existing " } else { "" }, steps);
 }
 
-fn locales(wanted: &[String], steps: &mut StepBuilder) {
+fn locales(wanted: &[String], option: &str, steps: &mut StepBuilder) {
     // A modifier follows the character set in the locale's name, but not in the second column: `de_DE.ISO-8859-15@euro`.
     // `locale -a` prints `utf8`, which is not the name of a character map.
     let set = |locale: &str| {
@@ -34,7 +37,7 @@ fn locales(wanted: &[String], steps: &mut StepBuilder) {
         format!("generate the locales {}", wanted.join(", ")),
         format!(
             "set -eu; for line in {}; do grep -qxF \"$line\" /etc/locale.gen 2>/dev/null || echo \"$line\" >>/etc/locale.gen; \
-             done; locale-gen {}",
+             done; locale-gen {option}{}",
             lines.join(" "),
             wanted.join(" ")
         ),

@@ -10,12 +10,14 @@ use super::names::{
 };
 use super::restarts::{FIXED, awaiting_restart, fixed_part};
 use super::tls::{TlsFiles, agent_files, postgres_files};
-use super::{agent_config, hba};
+use super::{agent_config, hba, in_place};
+use crate::host::scripts::EMPTY_ARCHIVE;
 use crate::inventory::model::{Archive, REST_PORT};
 use crate::resource::{Command, File, Unit};
 use crate::roles::base::logging;
 use crate::roles::blueprint::HostContext;
 use crate::roles::legacy::is_format_1;
+use crate::roles::site;
 use crate::roles::steps::{Phase, StepBuilder};
 use crate::roles::template::{RenderError, Template};
 
@@ -54,6 +56,10 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         let path = path.display().to_string();
         steps.directory("/etc/systemd/system/pgha-agent.service.d", 0o755, "root", "root");
         steps.file(File::public(DROP_IN, AGENT_ARCHIVE_CONF.render(&serde_json::json!({ "archive_path": path }))?));
+        if cluster.adopt.is_some() {
+            let (script, is_new) = (EMPTY_ARCHIVE.command([&path]), site::is_new(context.all));
+            steps.user(Command::new("empty-archive", "check that the archive has no WAL", script, move |_, _| is_new));
+        }
         steps.directory(&path, 0o700, "postgres", "postgres");
         inputs.push(DROP_IN);
     }
@@ -68,6 +74,7 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         steps.file(File::public(format!("/etc/systemd/system/{unit}.d/places.conf"), text.clone()));
     }
     inputs.push(PLACES);
+    in_place::add(context, steps);
     let fixed = fixed_part(&agent_config::render(context)?);
     // An operator has edited the file, and may have restarted the units with it.
     let has = context.facts.files.get(CONFIG).and_then(|file| file.text.as_ref()).map(|text| fixed_part(text));

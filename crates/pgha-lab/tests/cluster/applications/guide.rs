@@ -7,7 +7,7 @@ const GUIDE: &str = include_str!("../../../../../docs/guides/applications.md");
 pub(super) const CDC: &str = "Change data capture (CDC)";
 
 /// The code blocks of one language in a text.
-fn blocks(text: &'static str, language: &'static str) -> impl Iterator<Item = &'static str> {
+pub(crate) fn blocks(text: &'static str, language: &'static str) -> impl Iterator<Item = &'static str> {
     text.split("```").skip(1).step_by(2).filter_map(move |block| block.strip_prefix(language)?.strip_prefix('\n'))
 }
 

@@ -10,7 +10,7 @@ mod copy;
 pub(crate) mod cron;
 pub(crate) mod dump;
 pub(crate) mod dumpall;
-mod guide;
+pub(crate) mod guide;
 pub(crate) mod jdbc;
 mod job;
 pub(crate) mod listen;

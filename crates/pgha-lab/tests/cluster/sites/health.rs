@@ -23,7 +23,7 @@ pub(super) struct Roles {
 }
 
 /// Repeats a check until it passes.
-pub(super) fn wait<T>(what: &str, check: impl Fn() -> Result<T>) -> Result<T> {
+pub(crate) fn wait<T>(what: &str, check: impl Fn() -> Result<T>) -> Result<T> {
     let started = Instant::now();
     let (mut seen, mut since) = (String::new(), started);
     loop {
@@ -40,7 +40,7 @@ pub(super) fn wait<T>(what: &str, check: impl Fn() -> Result<T>) -> Result<T> {
     }
 }
 
-pub(super) fn await_result(server: &Server, statements: &str, expected: &str) -> Result<()> {
+pub(crate) fn await_result(server: &Server, statements: &str, expected: &str) -> Result<()> {
     wait(&format!("`{expected}` from `{statements}` on {server:?}"), || {
         let result = query(server, statements)?;
         ensure!(result == expected, "the result is `{result}`");

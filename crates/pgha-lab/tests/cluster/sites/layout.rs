@@ -147,7 +147,7 @@ impl<'a> Sites<'a> {
 }
 
 /// Returns the values of the result, one on each line.
-pub(super) fn query(server: &Server, statements: &str) -> Result<String> {
+pub(crate) fn query(server: &Server, statements: &str) -> Result<String> {
     let rows = server.query(statements, STATEMENT).with_context(|| format!("running `{statements:.200}`"))?;
     Ok(rows.into_iter().flatten().flatten().collect::<Vec<_>>().join("\n"))
 }

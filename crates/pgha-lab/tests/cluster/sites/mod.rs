@@ -1,11 +1,11 @@
 //! Two clusters, 30 ms apart. Each section begins and ends with both sites healthy, whichever of them has the primary.
 
 mod clients;
-mod consumer;
+pub(crate) mod consumer;
 pub(crate) mod disaster;
 pub(crate) mod following;
 pub(crate) mod foreign;
-mod health;
+pub(crate) mod health;
 pub(crate) mod install;
 pub(crate) mod layout;
 pub(crate) mod restore;

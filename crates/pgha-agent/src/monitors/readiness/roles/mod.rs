@@ -19,7 +19,7 @@ use crate::context::Context;
 use crate::postgres::client::connection::Connection;
 use crate::postgres::client::error::QueryError;
 
-pub(crate) use self::repairs::{REWIND_FUNCTIONS, grant_event_triggers, set_slot_sync_defaults};
+pub(crate) use self::repairs::{grant_event_triggers, set_slot_sync_defaults};
 
 /// What this member is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -125,7 +125,8 @@ impl RoleChecker<'_> {
             }
             let verifier = catalog.verifier(name);
             let is_rotation = self.verified.get(&role).is_some_and(|known| known.verifier == verifier);
-            let password = (!self.accepts(role, verifier, &live.secrets)).then(|| role.password(&live.secrets));
+            let password = (role.has_managed_password(names) && !self.accepts(role, verifier, &live.secrets))
+                .then(|| role.password(&live.secrets));
             let Some(Repair { what, sql }) = catalog.repair(role, names, password) else { continue };
             match session.execute(&sql, DEADLINE).await {
                 Ok(()) if is_rotation && what == repairs::PASSWORD => {

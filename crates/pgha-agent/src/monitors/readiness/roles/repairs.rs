@@ -1,23 +1,12 @@
 //! What pgha's roles must be like, and the statements that make them so.
 
-use pgha_core::config::{Postgres, Secrets};
+use pgha_core::config::{Postgres, REWIND_FUNCTIONS, SLOT_SYNC_DEFAULTS, Secrets};
 use pgha_core::diagnostics::finding::Finding;
 use postgres_protocol::escape::{escape_identifier, escape_literal};
 use postgres_protocol::password::scram_sha_256;
 use serde::Deserialize;
 
 use crate::postgres::client::session::EVENT_TRIGGERS;
-
-/// What `pg_rewind` calls on the source. Everybody may call the last three, unless an operator has revoked that.
-pub(crate) const REWIND_FUNCTIONS: [&str; 7] = [
-    "pg_ls_dir(text, boolean, boolean)",
-    "pg_stat_file(text, boolean)",
-    "pg_read_binary_file(text)",
-    "pg_read_binary_file(text, bigint, bigint, boolean)",
-    "pg_current_wal_insert_lsn()",
-    "pg_tablespace_location(oid)",
-    "set_config(text, text, boolean)",
-];
 
 /// The statement that lets the rewind role turn login triggers off; empty if the server has none.
 pub(crate) fn grant_event_triggers(names: &Postgres) -> String {
@@ -26,10 +15,6 @@ pub(crate) fn grant_event_triggers(names: &Postgres) -> String {
     }
     format!("GRANT SET ON PARAMETER {EVENT_TRIGGERS} TO {};", escape_identifier(&names.rewind_user))
 }
-
-/// The settings of the replication role, as `pg_db_role_setting` has them. A standby's slot sync worker opens an ordinary
-/// session with it. They cannot be options in `primary_conninfo`, because a WAL sender cannot check the privilege.
-const SLOT_SYNC_DEFAULTS: [&str; 2] = ["event_triggers=off", "transaction_timeout=0"];
 
 /// The statements that set [`SLOT_SYNC_DEFAULTS`]; empty if the server has no slot sync worker.
 pub(crate) fn set_slot_sync_defaults(names: &Postgres) -> String {
@@ -61,6 +46,10 @@ impl Role {
             Self::Rewind => &names.rewind_user,
             Self::Superuser => &names.superuser,
         }
+    }
+
+    pub(super) fn has_managed_password(self, names: &Postgres) -> bool {
+        self != Self::Superuser || !names.keep_superuser_password
     }
 
     pub(super) fn password(self, secrets: &Secrets) -> &str {
@@ -189,7 +178,7 @@ impl Catalog {
             (PASSWORD, set_password),
             ("LOGIN", (!row.login).then(|| alter("LOGIN"))),
             ("REPLICATION", (role == Role::Replication && !row.replication).then(|| alter("REPLICATION"))),
-            ("VALID UNTIL", row.expires.then(|| alter("VALID UNTIL 'infinity'"))),
+            ("VALID UNTIL", (row.expires && role.has_managed_password(names)).then(|| alter("VALID UNTIL 'infinity'"))),
             ("CONNECTION LIMIT", (is_exclusive && row.limited).then(|| alter("CONNECTION LIMIT -1"))),
             ("settings", (is_exclusive && !has_own_settings).then(|| reset.collect::<String>() + &defaults)),
             ("CONNECT privilege", ((role == Role::Rewind || !defaults.is_empty()) && !row.connects).then_some(connect)),

@@ -24,10 +24,10 @@ pub(crate) struct Lines {
     pub(crate) superuser_rejections: Vec<String>,
     pub(crate) superuser: Vec<String>,
     /// The poolers' password lookups, which no rule of the operator may block.
-    pooler: Vec<String>,
+    pub(super) pooler: Vec<String>,
     pub(crate) operator: Vec<String>,
     /// Every role with a password, from `clients` and from the balancers.
-    clients: Vec<String>,
+    pub(super) clients: Vec<String>,
     /// The operator's rules that would open the balancers to clients without a password, or close them to all clients.
     pub(crate) last: Vec<String>,
 }
@@ -35,7 +35,7 @@ pub(crate) struct Lines {
 impl Lines {
     pub(crate) fn of(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Self {
         let kind = if postgres_tls(cluster, all) == Tls::Require { "hostssl" } else { "host" };
-        let allow = |user: &str, network: &str| format!("{kind} all {user} {network} scram-sha-256");
+        let allow = |user: &str, network: &str| format!("{kind} all {user} {network} {}", cluster.logins.method());
         let is_closed = !legacy::kept(cluster, all).contains(&LegacyAccess::RemoteSuperuser);
         let superuser = cluster.superuser.iter().map(|network| allow("postgres", network));
         let balancers = cluster.at_both_sites(Role::Haproxy).filter_map(|host| Network::parse(&host.cluster_address));
@@ -90,7 +90,15 @@ fn may_cover_balancer(cluster: &Cluster, rule: &Rule) -> bool {
 pub(crate) fn lines(context: &HostContext<'_>) -> Vec<String> {
     let Lines { superuser_rejections, superuser, pooler, operator, clients, last } =
         Lines::of(context.cluster, context.all);
-    [superuser_rejections, superuser, pooler, operator, clients, last].concat()
+    [following_sources(context), superuser_rejections, superuser, pooler, operator, clients, last].concat()
+}
+
+/// The source's hosts have a password, but no certificate of the cluster. They query the positions of the logical slots.
+fn following_sources(context: &HostContext<'_>) -> Vec<String> {
+    let kind = if postgres_tls(context.cluster, context.all) == Tls::Off { "host" } else { "hostssl" };
+    let user = context.blueprint.secrets.replication_user();
+    let allow = |address: &String| format!("{kind} replication,postgres {user} {address}/32 scram-sha-256");
+    context.cluster.following_sources().iter().map(allow).collect()
 }
 
 /// The operator's rules, in the order of the inventory.
@@ -109,6 +117,10 @@ pub(crate) fn changes(context: &HostContext<'_>) -> String {
     }
     if !context.keeps(LegacyAccess::RemoteSuperuser) && before.iter().all(|line| line != NO_SUPERUSER) {
         text += "; the role postgres can no longer connect remotely (postgres.superuser lists the networks to allow)";
+    }
+    let allowed_md5 = |line: &String| line.ends_with(" md5") && !after.contains(line);
+    if !context.cluster.logins.md5_passwords && before.iter().any(allowed_md5) {
+        text += "; roles with an MD5 password may be rejected (postgres.md5_passwords accepts them)";
     }
     let catch_all =
         |lines: &[String]| lines.iter().position(|it| it.contains(" all all ") && !context.cluster.hba.contains(it));

@@ -2,7 +2,9 @@
 
 mod lines;
 mod rule;
+mod source;
 mod warnings;
 
 pub(crate) use lines::{Lines, admitted, blocked, changes, lines, obstacle};
 pub(crate) use rule::Rule;
+pub(crate) use source::for_source;

@@ -1,7 +1,9 @@
 //! The preflight checks of the role `postgres`.
 
+mod adoption;
 mod directories;
 mod identity;
+mod logins;
 mod membership;
 mod parameters;
 mod platform;
@@ -27,7 +29,10 @@ pub(super) fn check_cluster(blueprint: &Blueprint, all: &BTreeMap<String, Facts>
     let reachable = blueprint.reachable(all);
     platform::check_glibc(&blueprint.cluster, &reachable, findings);
     directories::check(&blueprint.cluster, &reachable, findings);
-    sites::check(blueprint, all, findings);
+    if adoption::check(blueprint, all, findings) {
+        sites::check(blueprint, all, findings);
+    }
+    logins::check(&blueprint.cluster, all, findings);
     membership::check_roles(&reachable, findings);
     membership::check_leaving(blueprint, all, findings);
     membership::check_unlisted(blueprint, all, findings);

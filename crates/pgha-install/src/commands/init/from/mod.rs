@@ -1,0 +1,14 @@
+//! `init --from`: reads a running source, and writes the inventory that adopts it.
+
+mod access;
+mod differences;
+mod discover;
+mod draft;
+mod parameters;
+mod patroni;
+mod run;
+#[cfg(test)]
+mod tests;
+mod translate;
+
+pub(crate) use run::run;

@@ -1,0 +1,204 @@
+//! `recorded/` has output of the scripts and queries for a server of `pg_createcluster` and for two members of Patroni 4.1.
+//! Paths and units are those of a usual host, and the platform is abridged.
+
+use pgha_core::config::Clear;
+use pgha_core::postgres::hba::fields;
+use pgha_core::wire::PermanentSlot;
+
+use super::discover::{Found, choose};
+use super::draft::Kind;
+use super::translate::{Translation, translate};
+use crate::commands::init::host::HostArgument;
+use crate::commands::init::text::Request;
+use crate::inventory::model::Cluster;
+use crate::inventory::{self, Manager, Synchronous};
+use crate::source::{Platform, Postmaster, ServerFacts, Survey, blockers};
+
+const HSTORE: &str = "/usr/lib/postgresql/15/lib/hstore.so";
+
+fn server(postgres: &str, patroni: Option<&str>) -> ServerFacts {
+    let platform = Platform::parse(include_str!("recorded/platform.tsv")).unwrap();
+    let mut server = ServerFacts {
+        name: "old".to_owned(),
+        postmaster: platform.postmasters[0].clone(),
+        platform,
+        postgres: serde_json::from_str(postgres).unwrap(),
+        contents: [("app".to_owned(), serde_json::from_str(include_str!("recorded/database.json")).unwrap())].into(),
+        patroni: patroni.map(|text| serde_json::from_str(text).unwrap()),
+    };
+    set(&mut server, "listen_addresses", "*");
+    server
+}
+
+fn debian() -> ServerFacts {
+    server(include_str!("recorded/server.json"), None)
+}
+
+fn set(server: &mut ServerFacts, name: &str, value: &str) {
+    server.postgres.settings.insert(name.to_owned(), value.to_owned());
+}
+
+/// A host of the same release without PostgreSQL.
+fn new_host() -> Platform {
+    let Platform { release, machine, glibc, .. } = debian().platform;
+    Platform { release, machine, glibc, ..Platform::default() }
+}
+
+fn init(servers: Vec<ServerFacts>, new_host: Option<Platform>) -> (Cluster, Translation) {
+    let hosts: Vec<HostArgument> = new_host.iter().map(|_| "192.0.2.11".parse().unwrap()).collect();
+    let request = Request {
+        hosts: &hosts,
+        name: None,
+        postgres: None,
+        ssh_user: None,
+        ssh_key: None,
+        known_hosts: None,
+        pooler: true,
+        database: "app",
+        clients: &[],
+    };
+    let found = Found {
+        servers: (1..9).map(|it| format!("admin@192.0.2.{it}").parse::<HostArgument>().unwrap()).zip(servers).collect(),
+        platforms: hosts.iter().map(|it| it.address.clone()).zip(new_host).collect(),
+        ..Found::default()
+    };
+    let translation = translate(&request, found).unwrap();
+    (inventory::parse("test", &translation.text).unwrap(), translation)
+}
+
+fn notes(translation: &Translation, kind: Kind) -> String {
+    translation.notes.0.get(&kind).into_iter().flatten().map(|it| format!("{}\n", it.what)).collect()
+}
+
+#[test]
+fn a_debian_server_is_translated_for_new_hosts() {
+    let mut source = debian();
+    source.platform.files.insert(HSTORE.to_owned(), Some("postgresql-15-hstore".to_owned()));
+    source.postgres.locales.push("de_DE.utf8".to_owned());
+    let (cluster, translation) = init(vec![source], Some(new_host()));
+    assert_eq!(notes(&translation, Kind::Blocker), "");
+    assert_eq!(cluster.adoption_to_new_hosts().unwrap().hosts[0].host.ssh.user, "admin");
+    for (name, value) in [("work_mem", "12MB"), ("statement_timeout", "1h"), ("app.motto", r#"it's "a" \ ]# $(x)"#)] {
+        assert_eq!(cluster.parameters[name], value);
+    }
+    assert!(["ssl", "ident_file", "app.jwt_secret"].iter().all(|name| !cluster.parameters.contains_key(*name)));
+    assert_eq!(cluster.packages, ["postgresql-15-hstore"]);
+    assert_eq!(cluster.locales, ["en_US.UTF-8", "de_DE.utf8"]);
+    assert_eq!(cluster.tablespaces, ["/srv/ts"]);
+    assert!(cluster.logins.md5_passwords && cluster.databases.is_empty());
+    let slot = PermanentSlot::Logical { database: "dbname=a'b".to_owned(), plugin: "pgoutput".to_owned() };
+    assert_eq!(cluster.slots.into_values().collect::<Vec<_>>(), [slot]);
+    for omitted in ["app.jwt_secret", "max_files_per_process", "slots: old", "pg_hba.conf:107", "pg_hba.conf:108"] {
+        assert!(notes(&translation, Kind::Untranslated).contains(omitted), "{omitted}");
+        assert!(translation.text.contains(omitted), "{omitted}");
+    }
+}
+
+#[test]
+fn rules_keep_their_names_and_untranslated_ones_admit_no_client() {
+    let (cluster, _) = init(vec![debian()], None);
+    let [.., odd, plain, ldap] = &cluster.hba[..] else { panic!("{:?}", cluster.hba) };
+    assert_eq!(fields(odd)[1][0].text, "a b#\"c");
+    assert!(odd.ends_with(" ann,bob,+ops 198.51.100.0/24 md5"), "{odd}");
+    assert_eq!(plain, "host all all 192.0.2.0/24 md5");
+    assert_eq!(ldap, "host all all 10.0.0.0/8 reject");
+    assert_eq!(cluster.clients, ["192.0.2.0/24", "198.51.100.0/24"]);
+    assert_eq!(cluster.superuser, ["127.0.0.1/32", "192.0.2.0/24"]);
+
+    let mut source = debian();
+    source.postgres.hba.reverse();
+    assert!(init(vec![source], None).0.superuser.is_empty(), "the LDAP rule comes first");
+}
+
+#[test]
+fn patroni_is_translated_in_place() {
+    let leader = server(include_str!("recorded/server1.json"), Some(include_str!("recorded/patroni1.json")));
+    let mut standby = server(include_str!("recorded/server2.json"), Some(include_str!("recorded/patroni2.json")));
+    standby.platform.ports.extend([5000, 6432]);
+    let (cluster, translation) = init(vec![standby, leader.clone()], None);
+    assert_eq!(notes(&translation, Kind::Blocker), "");
+    assert_eq!(cluster.adoption_in_place().unwrap().manager, Manager::Patroni);
+    assert_eq!((cluster.name.as_str(), cluster.synchronous), ("shop", Some(Synchronous::On)));
+    let first = &cluster.hosts[0];
+    assert_eq!((first.name.as_str(), first.address.as_str()), ("pg-1", "192.0.2.2"));
+    assert!(first.tags.noloadbalance && first.tags.own.keys().eq(["region"]));
+    assert_eq!(cluster.parameters["max_connections"], "50");
+    assert_eq!(cluster.slots.keys().map(ToString::to_string).collect::<Vec<_>>(), ["barman"]);
+    assert_eq!((cluster.haproxy.port, cluster.haproxy.read_port, cluster.pooler.unwrap().port), (5001, 5002, 6433));
+    for omitted in ["maximum_lag_on_failover=5000", "postgresql.callbacks", "bad\\nname"] {
+        assert!(notes(&translation, Kind::Untranslated).contains(omitted), "{omitted}");
+    }
+    assert!(notes(&init(vec![leader], None).1, Kind::Blocker).contains("member pg-2"));
+}
+
+#[test]
+fn plain_health_checks_stay_only_where_patroni_answered_them() {
+    for (plain_http, host, expected) in
+        [(true, None, Clear::Checks), (false, None, Clear::Nothing), (true, Some(new_host()), Clear::Nothing)]
+    {
+        let mut leader = server(include_str!("recorded/server1.json"), Some(include_str!("recorded/patroni1.json")));
+        leader.patroni.as_mut().unwrap().plain_http = plain_http;
+        assert_eq!(init(vec![leader], host).0.rest.clear, expected);
+    }
+}
+
+#[test]
+fn hostile_text_stays_text() {
+    let text = "x\"'''\n[clone]\r\u{1b}[2J\u{7f}\\";
+    let mut source = debian();
+    source.postgres.parameters.insert(text.to_owned(), Some("1".to_owned()));
+    source.postgres.parameters.insert("app.lines".to_owned(), Some(text.to_owned()));
+    source.postgres.locales.push(text.to_owned());
+    source.postgres.tablespaces.push(format!("/srv/{text}"));
+    source.postgres.hba[2].users = vec![text.to_owned()];
+    source.postgres.slots[0].database = Some(text.to_owned());
+    let (cluster, translation) = init(vec![source], None);
+    assert!(!translation.text.contains(['\r', '\u{1b}']));
+    assert!(cluster.slots.values().any(|it| matches!(it, PermanentSlot::Logical { database, .. } if database == text)));
+}
+
+#[test]
+fn each_obstacle_is_one_blocker() {
+    type Change = fn(&mut ServerFacts, &mut Platform);
+    let cases: [(&str, Change); 19] = [
+        ("PostgreSQL 16", |it, _| it.postmaster.major = "16".into()),
+        ("system_identifier", |it, _| it.postmaster.system_identifier.0 += 1),
+        ("its unit", |it, _| it.postmaster.unit = "postgresql@15-other.service".into()),
+        ("systemd service", |it, _| it.postmaster.unit.clear()),
+        ("one primary", |it, _| it.postgres.in_recovery = true),
+        ("repmgrd", |it, _| _ = it.platform.processes.insert("repmgrd".into())),
+        ("not postgres", |it, _| it.postgres.bootstrap_superuser = "admin".into()),
+        ("wal_level", |it, _| set(it, "wal_level", "minimal")),
+        ("wal_log_hints", |it, _| set(it, "wal_log_hints", "off")),
+        ("max_replication_slots", |it, _| set(it, "max_replication_slots", "3")),
+        ("max_connections", |it, _| set(it, "max_connections", "50")),
+        ("synchronous_standby_names", |it, _| set(it, "synchronous_standby_names", "ANY 1 (*)")),
+        ("slot new", |it, _| it.postgres.slots[0].name = "new".into()),
+        ("/srv/new", |it, _| it.postgres.tablespaces.push("/srv/new".into())),
+        ("sv_SE", |it, _| it.postgres.locales.push("sv_SE.UTF-8".into())),
+        ("hstore.so", |it, _| _ = it.platform.files.insert(HSTORE.into(), None)),
+        ("aarch64", |_, host| host.machine = "aarch64".into()),
+        ("glibc 2.41", |_, host| host.glibc = "glibc 2.41".into()),
+        ("ICU", |_, host| host.release = "debian 13".into()),
+    ];
+    let (cluster, _) = init(vec![debian()], Some(new_host()));
+    for (expected, change) in cases {
+        let (mut source, mut host) = (debian(), new_host());
+        change(&mut source, &mut host);
+        let found = blockers(&cluster, &Survey { servers: vec![source] }, &[("db1".to_owned(), host)].into());
+        assert!(found.len() == 1 && found[0].what.contains(expected), "{expected}: {found:?}");
+    }
+}
+
+#[test]
+fn one_of_several_servers_is_chosen_by_port_or_system_identifier() {
+    let main = debian().postmaster;
+    let mut old = Postmaster { port: 5433, major: "13".to_owned(), ..main.clone() };
+    old.system_identifier.0 += 1;
+    let running = [old, main.clone()];
+    assert!(choose(&running, None, None).unwrap_err().contains("--from-port"));
+    assert!(choose(&running, None, Some(5433)).unwrap_err().contains("logical replication"));
+    assert_eq!(choose(&running, None, Some(5432)).unwrap().port, 5432);
+    assert_eq!(choose(&running, Some(&main), Some(5433)).unwrap().port, 5432);
+    assert!(choose(&running[..1], Some(&main), None).is_err());
+}

@@ -1,0 +1,102 @@
+//! Gives the data directories back to the source's manager.
+
+use super::judgment;
+use super::member::Member;
+use super::members::{INTERVAL, Members, TIMEOUT, all_of, is_primary, refusal};
+use super::state::{Flag, State};
+use crate::engine::apply::SETTLE;
+use crate::engine::gates::{Schedule, Verdict, poll};
+use crate::host::force;
+use crate::inventory::model::REST_PORT;
+use crate::output::event::Failure;
+use crate::roles::postgres::names::PGHACTL;
+use crate::source::control;
+
+/// Makes the head the primary of a healthy cluster.
+pub(super) async fn switch_to_head(members: &Members<'_>) -> Result<(), Failure> {
+    let states = members.states().await?;
+    let (head, _) = members.head(&states)?;
+    start_agents(members, &states).await?;
+    let agents: Vec<String> = managed(members, &states).iter().map(|it| it.remote.host.endpoint(REST_PORT)).collect();
+    let command = format!("{PGHACTL} switchover --candidate {} --yes", head.remote.name());
+    let command = force::script(&command, members.hosts.options.force);
+    // It is refused until the head has usable copies of the logical slots.
+    let attempt = async || {
+        head.remote.await_healthy(&agents, TIMEOUT, SETTLE).await?;
+        if is_primary(head).await {
+            return Ok(Verdict::Passed(()));
+        }
+        Ok(match head.remote.run_checked("switch over", &command).await {
+            Ok(()) => Verdict::Advanced,
+            Err(failure) if force::is_refusal(&failure.cause) => Verdict::Failed(failure),
+            Err(failure) => Verdict::Pending(failure),
+        })
+    };
+    Box::pin(poll(Schedule::timeout(TIMEOUT, INTERVAL), attempt)).await?.map_err(|unmet| unmet.why)
+}
+
+/// Stops the head while the standbys stream, and then them. pgha serves again unless the head has every commit.
+pub(super) async fn halt(members: &Members<'_>) -> Result<(), Failure> {
+    let (step, states) = ("stop the agent", members.states().await?);
+    let (head, _) = members.head(&states)?;
+    let halted = async {
+        head.act("pause the cluster", "pause").await?;
+        head.act(step, "halt").await?;
+        all_of(members.all.iter().map(|member| member.act(step, "halt"))).await?;
+        judgment::may_return(&members.states().await?).map_err(refusal)
+    };
+    if let Err(failure) = Box::pin(halted).await {
+        members.hosts.report(start_agents(members, &states).await.err());
+        return Err(failure);
+    }
+    head.act("record the way back", "mark returning").await
+}
+
+/// The head comes first, so that no failure of a standby keeps it down.
+pub(super) async fn restore(members: &Members<'_>) -> Result<(), Failure> {
+    let (files, slots) = ("restore the source's configuration", "restore the source's replication slots");
+    let action = &format!("restore-slots {}", members.slots());
+    let (head, control) = members.head(&members.states().await?)?;
+    head.act(files, "release").await?;
+    members.hosts.timed_step(head.remote, "start the source's primary", control.promote()).await?;
+    head.act(slots, action).await?;
+    let others = members.all.iter().filter(|member| member.remote.name() != head.remote.name());
+    all_of(others.map(|member| async move {
+        member.act(files, "release").await?;
+        match member.control {
+            // The next step reports one that does not start.
+            Some(control) if control.start().await.is_ok() => member.act(slots, action).await,
+            _ => Ok(()),
+        }
+    }))
+    .await?;
+    // Once the manager can fail over, the head must not be promoted again.
+    head.act("record the way back", "unmark returning").await
+}
+
+/// Starts the servers that are stopped, and resumes their manager.
+pub(super) async fn attach(members: &Members<'_>) -> Result<(), Failure> {
+    let controls = members.controls();
+    if members.states().await?.iter().any(|state| state.is_source && !state.has(Flag::Running)) {
+        // A Patroni that is not paused could promote another server meanwhile.
+        control::detach(&controls).await?;
+        let states = members.states().await?;
+        members.source(&judgment::source_primary(&states).map_err(refusal)?.name)?.1.start().await?;
+        if let Err(failure) = all_of(controls.iter().map(control::Control::start)).await {
+            members.hosts.remark(failure.to_string());
+        }
+    }
+    control::attach(&controls).await?;
+    members.await_source().await
+}
+
+async fn start_agents(members: &Members<'_>, states: &[State]) -> Result<(), Failure> {
+    let started = all_of(managed(members, states).into_iter().map(|it| it.act("start the agent", "start"))).await;
+    // Without one of the hosts, the others may have no quorum.
+    let timeout = if started.is_ok() { TIMEOUT } else { TIMEOUT / 6 };
+    started.and(members.await_primary(members.head(states)?.0, timeout).await)
+}
+
+fn managed<'a>(members: &'a Members<'a>, states: &[State]) -> Vec<&'a Member<'a>> {
+    members.all.iter().zip(states).filter(|(_, state)| state.is_managed()).map(|(member, _)| member).collect()
+}

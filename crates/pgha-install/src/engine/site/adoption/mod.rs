@@ -1,0 +1,17 @@
+//! An adoption to new hosts: site switchovers in which the installer acts for the source, which has no agents.
+//!
+//! Two rules keep a second primary out. The cluster gets a token only when every server of the source has `standby.signal` and
+//! no manager that would promote it. The source accepts writes again only after the cluster has voided all tokens.
+//!
+//! `situation` and `course` judge without I/O.
+
+pub(crate) mod aftercare;
+pub(crate) mod course;
+pub(crate) mod handover;
+pub(crate) mod preparation;
+mod run;
+mod situation;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use run::Move;

@@ -1,0 +1,38 @@
+# Arguments: /proc/PID DATA_DIR. Describes that Patroni without its secrets, or exits with 3 if it has another DATA_DIR.
+# Follows patroni-client.py.
+def main(process, data_dir):
+    arguments = read(process, "cmdline")
+    if "-c" in arguments:
+        sys.exit(3)
+    has_file = any(os.path.basename(word) in ("patroni", "patroni.py") for word in arguments[:-1])
+    path = arguments[-1] if has_file else ""
+    config, request = connect(process, path)
+    postgresql = config.get("postgresql", {})
+    if os.path.realpath(postgresql.get("data_dir", "/")) != os.path.realpath(data_dir):
+        sys.exit(3)
+    dynamic = request("GET", "/config")
+    sections = (postgresql, dynamic.pop("postgresql", None) or {})
+    hooks = ("callbacks", "pre_promote", "before_stop", "create_replica_methods", "basebackup")
+    features = [f"postgresql.{key}" for key in hooks if any(section.get(key) for section in sections)]
+    features += ["citus"] if config.get("citus") else []
+    features += ["standby_cluster"] if dynamic.pop("standby_cluster", None) else []
+    units = [part for part in read(process, "cgroup")[0].replace("\n", "/").split("/") if part.endswith(".service")]
+    watchdog = config.get("watchdog", {}).get("mode", "automatic")
+    return json.dumps({
+        "config": path and os.path.abspath(path),
+        "unit": units[-1] if units else "",
+        "scope": str(config["scope"]),
+        "name": str(config["name"]),
+        "tags": config.get("tags") or {},
+        "watchdog": str(watchdog or "off"),
+        "plain_http": not config["restapi"].get("certfile"),
+        "features": features,
+        "dynamic": dynamic,
+        "members": request("GET", "/cluster")["members"],
+    }, default=str)
+
+
+try:
+    print(main(*sys.argv[1:]))
+except OSError as error:
+    sys.exit(str(error))

@@ -1,0 +1,51 @@
+//! A host of the cluster, or of a source that it adopts.
+
+use std::collections::BTreeSet;
+
+use pgha_core::config::Tags;
+use pgha_core::types::name::{NodeName, ZoneName};
+
+use super::role::Role;
+use crate::ssh::{Login, Target};
+
+/// One host.
+#[derive(Debug, Clone)]
+pub struct Host {
+    /// Name of the host and of its member.
+    pub name: NodeName,
+    /// Address for SSH.
+    pub address: String,
+    /// Address under which the hosts reach each other.
+    pub cluster_address: String,
+    /// What runs on it.
+    pub roles: BTreeSet<Role>,
+    /// Its zone. Either all hosts have one, or none.
+    pub zone: Option<ZoneName>,
+    /// How to log in.
+    pub ssh: Login,
+    /// The member's tags, such as `nofailover`.
+    pub tags: Tags,
+}
+
+impl Host {
+    /// Whether `role` runs here.
+    pub fn has(&self, role: Role) -> bool {
+        self.roles.contains(&role)
+    }
+
+    /// The cluster address with a port; an IPv6 address gets its brackets.
+    pub fn endpoint(&self, port: u16) -> String {
+        endpoint(&self.cluster_address, port)
+    }
+}
+
+impl From<&Host> for Target {
+    fn from(host: &Host) -> Self {
+        Self::new(host.name.clone(), host.address.clone(), host.ssh.clone())
+    }
+}
+
+/// `address:port`; an IPv6 address gets its brackets.
+pub fn endpoint(address: &str, port: u16) -> String {
+    if address.contains(':') { format!("[{address}]:{port}") } else { format!("{address}:{port}") }
+}

@@ -1,0 +1,55 @@
+//! Replication between a source and new hosts, in both directions.
+
+use pgha_core::wire::site;
+
+use super::manager::PATRONI_PROGRAM;
+use super::server::Control;
+use crate::credentials::secrets::Secrets;
+use crate::inventory::Tls;
+use crate::output::event::Failure;
+
+const ADVANCE_SLOTS: &str = include_str!("../../host/scripts/advance-slots.sh");
+
+/// Replaces pgha's lines at the top of `pg_hba.conf`, also in Patroni's configuration, where the slot becomes permanent.
+pub(crate) async fn admit(server: &Control<'_>, lines: &[String]) -> Result<(), Failure> {
+    let slot = site::slot();
+    let action: Vec<&str> = ["admit", slot.as_str()].into_iter().chain(lines.iter().map(String::as_str)).collect();
+    server.act("admit the new hosts", &action, PATRONI_PROGRAM).await.map(drop)
+}
+
+/// Creates the slot from which the standby leader streams.
+pub(crate) async fn reserve(server: &Control<'_>) -> Result<(), Failure> {
+    server.act("create the replication slot", &["reserve", site::slot().as_str()], "").await.map(drop)
+}
+
+/// Stores how to reach the primary among `members`, and tries to log in to one of them.
+pub(crate) async fn introduce(server: &Control<'_>, members: &[&str], secrets: &Secrets) -> Result<(), Failure> {
+    let user = secrets.replication_user();
+    // Channel binding authenticates the member without a copy of the CA, which a rotation would outdate.
+    let tls = if server.cluster.tls == Tls::Off { "" } else { " sslmode=require channel_binding=require" };
+    let conninfo = format!(
+        "host={} port={} user={user} dbname=postgres target_session_attrs=primary connect_timeout=3 \
+         keepalives_idle=5 keepalives_interval=2 keepalives_count=5 tcp_user_timeout=15000{tls}",
+        members.join(","),
+        server.cluster.port,
+    );
+    let password = secrets.role_password(user).replace('\\', "\\\\").replace(':', "\\:");
+    let step = "connect from the source to the cluster";
+    server.act(step, &["introduce", &conninfo], &format!("*:*:*:{user}:{password}\n")).await.map(drop)
+}
+
+/// Runs the server as a standby that starts at boot and archives nothing. The former primary streams from the cluster.
+pub(crate) async fn follow(server: &Control<'_>) -> Result<(), Failure> {
+    let (slot, name) = (site::slot(), site::stream_name(&site::follower()));
+    server.act("make the source a standby", &["follow", slot.as_str(), &name], ADVANCE_SLOTS).await.map(drop)
+}
+
+/// Advances the logical slots now, so that their consumers receive few changes twice after the way back.
+pub(crate) async fn advance_slots(server: &Control<'_>) -> Result<(), Failure> {
+    server.act("advance the source's slots", &["advance"], "").await.map(drop)
+}
+
+/// Stops the server and masks its manager. Its data stays.
+pub(crate) async fn retire(server: &Control<'_>) -> Result<(), Failure> {
+    server.act("stop the source permanently", &["retire"], "").await.map(drop)
+}

@@ -1,0 +1,156 @@
+//! The facts of a source's servers.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use serde_json::{Map, Value};
+
+use super::platform::{Platform, Postmaster};
+
+/// All servers of a source, in the order of `adopt.hosts`.
+#[derive(Debug, Clone)]
+pub(crate) struct Survey {
+    pub(crate) servers: Vec<ServerFacts>,
+}
+
+impl Survey {
+    /// `None` unless exactly one server is writable.
+    pub(crate) fn primary(&self) -> Option<&ServerFacts> {
+        let mut primaries = self.servers.iter().filter(|server| !server.postgres.in_recovery);
+        primaries.next().filter(|_| primaries.next().is_none())
+    }
+}
+
+/// One running server.
+#[derive(Debug, Clone)]
+pub(crate) struct ServerFacts {
+    /// The host's name in messages.
+    pub(crate) name: String,
+    pub(crate) platform: Platform,
+    pub(crate) postmaster: Postmaster,
+    pub(crate) postgres: Postgres,
+    /// By database; empty on a standby.
+    pub(crate) contents: BTreeMap<String, Contents>,
+    pub(crate) patroni: Option<Patroni>,
+}
+
+impl ServerFacts {
+    /// The running value of a setting that `server.sql` lists.
+    pub(crate) fn setting(&self, name: &str) -> &str {
+        self.postgres.settings.get(name).map_or("", String::as_str)
+    }
+
+    /// The unit in which its manager runs; `None` unless that is Patroni or `pg_ctlcluster`.
+    pub(crate) fn unit(&self) -> Option<&str> {
+        match &self.patroni {
+            Some(patroni) => {
+                // A process that was started by hand can be in the unit of the login.
+                let is_login = ["ssh.", "cron.", "user@"].iter().any(|login| patroni.unit.starts_with(login));
+                (!patroni.unit.is_empty() && !patroni.config.is_empty() && !is_login).then_some(patroni.unit.as_str())
+            }
+            None => Some(self.postmaster.unit.as_str()).filter(|unit| unit.starts_with("postgresql@")),
+        }
+    }
+}
+
+/// The result of `server.sql`.
+#[derive(Debug, Clone, Deserialize)]
+pub(crate) struct Postgres {
+    /// The postmaster's start time, which identifies a server that has several addresses.
+    pub(crate) started: String,
+    pub(crate) in_recovery: bool,
+    /// The host that it streams from.
+    pub(crate) upstream: Option<String>,
+    /// The size of all databases.
+    pub(crate) bytes: u64,
+    pub(crate) settings: BTreeMap<String, String>,
+    /// What the files, `ALTER SYSTEM` and the command line set, by lower-case name; `None` may be a secret.
+    pub(crate) parameters: BTreeMap<String, Option<String>>,
+    /// Entries of the files that are invalid or wait for a restart.
+    pub(crate) unapplied: Vec<String>,
+    pub(crate) hba: Vec<HbaRule>,
+    pub(crate) bootstrap_superuser: String,
+    pub(crate) md5_roles: Vec<String>,
+    /// Those that accept connections.
+    pub(crate) databases: Vec<String>,
+    pub(crate) locales: Vec<String>,
+    pub(crate) tablespaces: Vec<String>,
+    pub(crate) slots: Vec<Slot>,
+    pub(crate) senders: Vec<Sender>,
+    pub(crate) subscriptions: Vec<String>,
+}
+
+/// A row of `pg_hba_file_rules`.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct HbaRule {
+    /// `FILE:LINE`.
+    pub(crate) place: String,
+    pub(crate) kind: String,
+    pub(crate) databases: Vec<String>,
+    pub(crate) users: Vec<String>,
+    pub(crate) address: Option<String>,
+    pub(crate) netmask: Option<String>,
+    pub(crate) method: String,
+    pub(crate) has_options: bool,
+    pub(crate) is_invalid: bool,
+    /// It has a name such as `"all"`, which the view shows like the keyword.
+    pub(crate) quotes_keyword: bool,
+}
+
+/// A replication slot; a logical one has a database and a plugin.
+#[derive(Debug, Clone, Deserialize)]
+pub(crate) struct Slot {
+    pub(crate) name: String,
+    pub(crate) database: Option<String>,
+    pub(crate) plugin: Option<String>,
+    pub(crate) active: bool,
+}
+
+/// A row of `pg_stat_replication`.
+#[derive(Debug, Clone, Deserialize)]
+pub(crate) struct Sender {
+    pub(crate) user: String,
+    pub(crate) address: Option<String>,
+    /// Not a logical consumer, a base backup or `pg_receivewal`.
+    pub(crate) is_standby: bool,
+}
+
+/// The result of `database.sql`.
+#[derive(Debug, Clone, Deserialize)]
+pub(crate) struct Contents {
+    pub(crate) extensions: Vec<String>,
+    /// Those of C functions.
+    pub(crate) libraries: Vec<String>,
+    /// Those of libc collations.
+    pub(crate) locales: Vec<String>,
+    pub(crate) uses_icu: bool,
+    pub(crate) unlogged_tables: u64,
+}
+
+/// The output of `source-patroni.py`.
+#[derive(Debug, Clone, Deserialize)]
+pub(crate) struct Patroni {
+    /// Its file or directory; empty if it has only the environment.
+    pub(crate) config: String,
+    pub(crate) unit: String,
+    pub(crate) scope: String,
+    pub(crate) name: String,
+    pub(crate) tags: Map<String, Value>,
+    /// `watchdog.mode`.
+    pub(crate) watchdog: String,
+    /// Its REST API has no TLS.
+    pub(crate) plain_http: bool,
+    /// The configured keys that have no translation, such as `postgresql.callbacks`.
+    pub(crate) features: Vec<String>,
+    /// The dynamic configuration without `postgresql` and `standby_cluster`, which may contain secrets.
+    pub(crate) dynamic: Map<String, Value>,
+    pub(crate) members: Vec<PatroniMember>,
+}
+
+/// A member in Patroni's `GET /cluster`.
+#[derive(Debug, Clone, Deserialize)]
+pub(crate) struct PatroniMember {
+    pub(crate) name: String,
+    pub(crate) host: Option<String>,
+}

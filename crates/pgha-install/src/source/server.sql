@@ -1,0 +1,49 @@
+-- One JSON document: `Postgres` in model.rs. to_jsonb() reads the columns that only some versions have.
+WITH parameters AS (
+    SELECT DISTINCT ON (lower(name)) lower(name) AS name, value FROM (
+        -- Only the files show the parameters of unloaded modules, and those that this session overrides.
+        SELECT name, setting, 2 FROM pg_file_settings WHERE applied
+        UNION ALL
+        SELECT name, current_setting(name), CASE source WHEN 'command line' THEN 1 ELSE 3 END
+        FROM pg_settings WHERE source IN ('command line', 'configuration file')
+    ) AS found (name, value, rank) ORDER BY lower(name), rank
+)
+SELECT jsonb_build_object(
+    'started', extract(epoch FROM pg_postmaster_start_time())::text,
+    'in_recovery', pg_is_in_recovery(),
+    'upstream', (SELECT sender_host FROM pg_stat_wal_receiver),
+    'bytes', (SELECT sum(pg_database_size(oid))::bigint FROM pg_database),
+    'settings', (SELECT jsonb_object_agg(name, setting) FROM pg_settings WHERE name IN (
+        'config_file', 'hba_file', 'listen_addresses', 'ssl', 'wal_level', 'wal_log_hints', 'data_checksums',
+        'full_page_writes', 'archive_mode', 'synchronous_standby_names', 'primary_slot_name', 'recovery_min_apply_delay',
+        'max_connections', 'max_wal_senders', 'max_replication_slots', 'max_worker_processes', 'password_encryption',
+        'max_prepared_transactions', 'max_locks_per_transaction', 'unix_socket_directories')),
+    -- A value that may be a secret stays on the host.
+    'parameters', (SELECT coalesce(jsonb_object_agg(name, CASE
+        WHEN name !~ '_command$|conninfo|\..*(pass|pwd|secret|key|token|salt|credential|auth|dsn|url|uri$)'
+            AND value !~* 'password\s*=|://.*@' THEN value END), '{}') FROM parameters),
+    'unapplied', ARRAY(SELECT DISTINCT coalesce(name, concat(sourcefile, ':', sourceline))
+        FROM pg_file_settings WHERE error IS NOT NULL),
+    -- So do the options of a rule.
+    'hba', ARRAY(SELECT jsonb_strip_nulls(jsonb_build_object(
+            'place', concat(file, ':', line_number), 'kind', type, 'databases', database, 'users', user_name,
+            'address', address, 'netmask', netmask, 'method', auth_method, 'has_options', options IS NOT NULL,
+            'is_invalid', error IS NOT NULL OR type IS NULL,
+            'quotes_keyword', split_part(encode(pg_read_binary_file(file), 'escape'), E'\n', line_number)
+                ~ '^[^#]*"(all|sameuser|samerole|samegroup|replication|\+[^"]*)"'))
+        FROM pg_hba_file_rules AS r, coalesce(to_jsonb(r) ->> 'file_name', current_setting('hba_file')) AS file
+        ORDER BY (to_jsonb(r) ->> 'rule_number')::int, line_number),
+    'bootstrap_superuser', (SELECT rolname FROM pg_authid WHERE oid = 10),
+    'md5_roles', ARRAY(SELECT rolname FROM pg_authid WHERE rolpassword LIKE 'md5%' ORDER BY 1),
+    'databases', ARRAY(SELECT datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2 ORDER BY 1),
+    'locales', ARRAY(SELECT unnest(ARRAY[datcollate, datctype]::text[]) FROM pg_database
+        UNION SELECT split_part(entry, '=', 2) FROM pg_db_role_setting, unnest(setconfig) AS entry WHERE entry ~ '^lc_'
+        UNION SELECT value FROM parameters WHERE name IN ('lc_monetary', 'lc_numeric', 'lc_time')),
+    'tablespaces', ARRAY(SELECT path FROM pg_tablespace, pg_tablespace_location(oid) AS path WHERE path LIKE '/%' ORDER BY 1),
+    'slots', ARRAY(SELECT jsonb_build_object('name', slot_name, 'database', database, 'plugin', plugin, 'active', active)
+        FROM pg_replication_slots WHERE NOT temporary ORDER BY slot_name),
+    'senders', ARRAY(SELECT jsonb_build_object('user', coalesce(usename, ''), 'address', host(client_addr),
+            'is_standby', replay_lsn IS NOT NULL AND pid IN (SELECT pid FROM pg_stat_activity WHERE datid IS NULL))
+        FROM pg_stat_replication ORDER BY client_addr),
+    'subscriptions', ARRAY(SELECT subname FROM pg_subscription ORDER BY 1)
+);

@@ -1,0 +1,72 @@
+//! Collects the facts of a source. It changes nothing.
+
+use std::collections::BTreeMap;
+
+use futures_util::future::try_join_all;
+use serde::de::DeserializeOwned;
+
+use super::blockers::{Issue, LOGICAL, blockers};
+use super::model::{Postgres, ServerFacts, Survey};
+use super::platform::{Platform, Postmaster};
+use super::server::{Server, patroni, sql, stdout};
+use crate::host::remote::Remote;
+use crate::inventory::model::Cluster;
+use crate::output::event::Failure;
+
+const STEP: &str = "inspect the source";
+/// The exit status of `source-patroni.sh` for a server without Patroni.
+const NO_PATRONI: u32 = 3;
+
+/// Surveys the source, and fails with everything that blocks its adoption. All `servers` must run under their own manager.
+/// `remotes` are the cluster's hosts.
+pub(crate) async fn check(
+    cluster: &Cluster,
+    servers: &[Server<'_>],
+    remotes: &[Remote<'_>],
+) -> Result<Survey, Vec<Failure>> {
+    let survey = Survey { servers: try_join_all(servers.iter().map(facts)).await.map_err(|failure| vec![failure])? };
+    let platforms = try_join_all(remotes.iter().map(Platform::of)).await.map_err(|failure| vec![failure])?;
+    let blockers = blockers(cluster, &survey, &remotes.iter().map(Remote::name).zip(platforms).collect());
+    let failure =
+        |Issue { what, remedy }| Failure { host: None, step: STEP.to_owned(), cause: what, hint: Some(remedy) };
+    if blockers.is_empty() { Ok(survey) } else { Err(blockers.into_iter().map(failure).collect()) }
+}
+
+async fn facts(server: &Server<'_>) -> Result<ServerFacts, Failure> {
+    let (platform, data_dir) = (Platform::of(&server.remote).await?, &server.source.data_dir);
+    let Some(postmaster) = platform.postmasters.iter().find(|it| it.data_dir == *data_dir).cloned() else {
+        let hint = Some(format!("start {}, or correct data_dir in [[adopt.hosts]]", server.source.unit));
+        return Err(Failure { hint, ..server.remote.failure(STEP, format!("no PostgreSQL runs on {data_dir}")) });
+    };
+    inspect(&server.remote, platform, postmaster).await
+}
+
+/// The facts of one of the servers on a host.
+pub(crate) async fn inspect(
+    remote: &Remote<'_>,
+    platform: Platform,
+    postmaster: Postmaster,
+) -> Result<ServerFacts, Failure> {
+    let data_dir = postmaster.data_dir.as_str();
+    let text = sql(remote, data_dir, STEP, "postgres", include_str!("server.sql")).await.map_err(|failure| {
+        let hint = format!(
+            "pgha needs a superuser and a database named postgres, and `local all postgres peer` in pg_hba.conf; \
+             otherwise {LOGICAL}"
+        );
+        Failure { hint: Some(hint), ..failure }
+    })?;
+    let postgres: Postgres = parse(remote, &text)?;
+    let mut contents = BTreeMap::new();
+    for database in postgres.databases.iter().filter(|_| !postgres.in_recovery) {
+        let text = sql(remote, data_dir, STEP, database, include_str!("database.sql")).await?;
+        contents.insert(database.clone(), parse(remote, &text)?);
+    }
+    let output = patroni(remote, STEP, data_dir).await?;
+    let patroni =
+        if output.status == NO_PATRONI { None } else { Some(parse(remote, &stdout(remote, STEP, &output)?)?) };
+    Ok(ServerFacts { name: remote.name(), platform, postmaster, postgres, contents, patroni })
+}
+
+fn parse<T: DeserializeOwned>(remote: &Remote<'_>, text: &str) -> Result<T, Failure> {
+    serde_json::from_str(text).map_err(|error| remote.failure(STEP, format!("unexpected output: {error}")))
+}

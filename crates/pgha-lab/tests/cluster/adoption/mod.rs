@@ -1,0 +1,13 @@
+//! The adoption of servers that pgha did not install. Sections between `adopt` and `finish` begin with either side serving.
+
+pub(crate) mod afterwards;
+pub(crate) mod case;
+mod clients;
+pub(crate) mod cutover;
+mod health;
+mod installer;
+pub(crate) mod interruptions;
+pub(crate) mod logical;
+pub(crate) mod preparation;
+pub(crate) mod section;
+pub(crate) mod source;

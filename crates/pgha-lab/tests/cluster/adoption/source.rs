@@ -1,0 +1,136 @@
+//! Installs the sources as their manuals describe: Debian's own cluster, or Patroni with a ZooKeeper server.
+
+use std::path::Path;
+
+use anyhow::Result;
+use pgha_lab::Host;
+use pgha_lab::peer::Programs;
+use pgha_lab::peer::provision::{fill, packages, put};
+
+use super::case::Scene;
+use super::health::{Side, await_side, get, save_contents};
+use crate::sites::health::wait;
+
+/// pgbench's scale for 200 MB.
+pub(super) const SCALE: u32 = 13;
+const CACHE: &str = "/var/cache/pgha-test";
+
+/// Also removes the server of an earlier run.
+const EMPTY: &str = "set -e; systemctl stop patroni || true
+    if [ -d /etc/postgresql/15/main ]; then pg_dropcluster --stop 15 main; fi
+    rm -rf /var/lib/postgresql/15/patroni /srv/cold
+    install --directory --owner=postgres --group=postgres /var/lib/postgresql/15
+    install --directory --owner=postgres --group=postgres --mode=700 /srv/cold";
+const DEBIAN: &str = r#"set -e; pg_createcluster 15 main; cd /etc/postgresql/15/main
+    pg_conftool set listen_addresses '*'
+    pg_conftool set wal_level logical
+    pg_conftool set wal_log_hints on
+    pg_conftool set max_connections 120
+    pg_conftool set password_encryption md5
+    pg_conftool set shared_preload_libraries pgaudit
+    echo "temp_buffers = '9MB'" > conf.d/tuning.conf
+    echo 'host all all 10.77.0.0/24 md5' >> pg_hba.conf
+    echo 'host replication replicator 10.77.0.0/24 md5' >> pg_hba.conf
+    systemctl daemon-reload"#;
+const STANDBY: &str = "set -e; rm -r /var/lib/postgresql/15/main
+    runuser -u postgres -- pg_basebackup --dbname='host=@PRIMARY@ user=replicator password=replicator-secret' \
+        --pgdata=/var/lib/postgresql/15/main --write-recovery-conf --create-slot --slot=standby --checkpoint=fast --no-sync
+    systemctl start postgresql@15-main";
+const ZOOKEEPER: &str = "[Service]
+StateDirectory=dcs
+ExecStart=/usr/bin/java -Xmx64m -XX:TieredStopAtLevel=1 -Dzookeeper.admin.enableServer=false \
+    -cp /usr/share/java/zookeeper.jar:/usr/share/java/slf4j-simple.jar \
+    org.apache.zookeeper.server.ZooKeeperServerMain 2181 /var/lib/dcs
+[Install]
+WantedBy=multi-user.target
+";
+const DECLARE_SLOT: &str = r#"curl --silent --show-error --fail --request PATCH http://127.0.0.1:8008/config \
+    --data '{"slots": {"cdc": {"type": "logical", "database": "shop", "plugin": "test_decoding"}}}'"#;
+
+pub(crate) fn install(scene: &Scene<'_>) -> Result<String> {
+    install_packages(scene)?;
+    let (first, others) = (scene.case.sources[0], &scene.case.sources[1..]);
+    if let Some(dcs) = scene.case.dcs {
+        let dcs = scene.host(dcs)?;
+        put(&dcs, "/etc/systemd/system/dcs.service", ZOOKEEPER, ("root", "0644"))?;
+        dcs.run("systemctl daemon-reload; systemctl stop dcs; rm -rf /var/lib/dcs; systemctl enable --now dcs")?;
+        start_patroni(&scene.host(first)?, &dcs)?;
+        wait("Patroni's bootstrap", || get(scene, first, "/primary"))?;
+        fill_database(scene, first)?;
+        scene.host(first)?.run(DECLARE_SLOT)?;
+        for name in others {
+            start_patroni(&scene.host(name)?, &dcs)?;
+            wait("Patroni's synchronous standby", || get(scene, name, "/sync"))?;
+        }
+    } else {
+        start_debian(scene, first)?;
+        scene.sql(first, "CREATE ROLE replicator LOGIN REPLICATION PASSWORD 'replicator-secret'")?;
+        fill_database(scene, first)?;
+        scene.sql(first, "\\connect shop\nSELECT pg_create_logical_replication_slot('cdc', 'test_decoding')")?;
+        let standby = fill(STANDBY, &[("PRIMARY", &scene.host(first)?.address().to_string())]);
+        for name in others {
+            scene.host(name)?.run(&format!("{DEBIAN}\n{standby}"))?;
+        }
+    }
+    save_contents(scene, await_side(scene, Side::Source)?)?;
+    Ok(format!("{} under {}", size(scene, first)?, scene.case.unit()))
+}
+
+/// Leaves the source's hosts without a database.
+pub(super) fn install_packages(scene: &Scene<'_>) -> Result<()> {
+    let case = scene.case;
+    Ok(scene.controller.lab.in_parallel(|host| {
+        let is_dcs = case.dcs == Some(host.name());
+        if !is_dcs && !case.sources.contains(&host.name()) {
+            return Ok(());
+        }
+        // The image omits this directory, which the packages' scripts need.
+        host.run("mkdir --parents /usr/share/man/man1")?;
+        if is_dcs {
+            return packages(host, &["libzookeeper-java", "libslf4j-java", "default-jre-headless"]);
+        }
+        packages(host, &["postgresql-15", "postgresql-15-pgaudit"])?;
+        host.run(EMPTY).map(drop)
+    })?)
+}
+
+pub(super) fn start_debian(scene: &Scene<'_>, name: &str) -> Result<()> {
+    scene.host(name)?.run(&format!("{DEBIAN}\nsystemctl start postgresql@15-main"))?;
+    scene.sql(name, "ALTER ROLE postgres PASSWORD 'postgres-secret'").map(drop)
+}
+
+/// Installs Patroni's programs in `/opt/patroni`.
+pub(super) fn install_patroni(host: &Host) -> Result<()> {
+    if !host.exec("test -d /opt/patroni")?.success() {
+        packages(host, &["python3"])?;
+        Programs::ensure(Path::new(CACHE))?.copy(host)?;
+    }
+    Ok(())
+}
+
+fn start_patroni(host: &Host, dcs: &Host) -> Result<()> {
+    install_patroni(host)?;
+    let (address, dcs) = (host.address().to_string(), dcs.address().to_string());
+    let values = [("NAME", host.name()), ("ADDRESS", address.as_str()), ("DCS", dcs.as_str())];
+    put(host, "/etc/patroni.yml", &fill(include_str!("fixtures/patroni.yml"), &values), ("postgres", "0600"))?;
+    let unit = include_str!("../../../src/peer/patroni.service").replace(" pgha-zookeeper.service", "");
+    put(host, "/etc/systemd/system/patroni.service", &unit, ("root", "0644"))?;
+    host.run("systemctl daemon-reload && systemctl enable --now patroni")?;
+    Ok(())
+}
+
+fn fill_database(scene: &Scene<'_>, primary: &str) -> Result<()> {
+    scene.sql(primary, include_str!("fixtures/shop.sql"))?;
+    resize(scene, primary, SCALE)
+}
+
+/// Recreates pgbench's tables, in a database that the consumer does not decode.
+pub(super) fn resize(scene: &Scene<'_>, primary: &str, scale: u32) -> Result<()> {
+    let pgbench = format!("/usr/lib/postgresql/15/bin/pgbench --initialize --quiet --scale={scale} postgres");
+    scene.host(primary)?.run(&format!("timeout 900 runuser -u postgres -- {pgbench}"))?;
+    Ok(())
+}
+
+pub(super) fn size(scene: &Scene<'_>, primary: &str) -> Result<String> {
+    scene.sql(primary, "SELECT pg_size_pretty(sum(pg_database_size(oid))) FROM pg_database")
+}
