@@ -11,9 +11,12 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
-use pgha_core::decide::{Memory, Settings};
 use pgha_core::observation::{Cluster, Dcs};
 use pgha_core::wire::{ClusterConfig, Initialize};
+use pgha_core::{
+    config::DataOrigin,
+    decide::{Memory, Settings},
+};
 use pgha_member::decode::{Decoder, Documents};
 use pgha_member::journal::{Course, Head, JournalError, Line, Turn, format1, lines, torn};
 use pgha_member::member::{Effect, EffectResult, Look, Member};
@@ -289,6 +292,7 @@ fn read(znodes: &Snapshot, recorded: &Cluster, settings: &Settings) -> (Cluster,
     if let Initialize::Done(system_id) = recorded.initialize {
         decoder.learn_system_id(system_id);
     }
+    decoder.remember_site(DataOrigin::default(), Option::clone(&recorded.site));
     decoder.decode(znodes, &settings.me)
 }
 
