@@ -123,7 +123,7 @@ impl Parity {
     }
 }
 
-/// The proof that the primary of a generation has shut down for good, and the end of its WAL.
+/// The proof that the primary of a generation has shut down permanently, and the end of its WAL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Token {
     /// The primary's timeline.
