@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 
 use crate::commands::support::adoption;
 use crate::commands::support::context::Context;
-use crate::commands::support::converge::converge;
+use crate::commands::support::converge::{converge, converge_without_summary};
 use crate::commands::support::error::CommandError;
 use crate::engine::outcome::Outcome;
 use crate::engine::site::adoption::course::{self, Task};
@@ -95,7 +95,7 @@ impl Adopt<'_> {
         reporter.report(&Event::planned(count, &plan));
         if read_only {
             if tasks.contains(&Task::Install) {
-                self.apply().await?;
+                self.apply(Task::Install).await?;
             }
             return Ok(Outcome::Planned(count));
         }
@@ -123,10 +123,15 @@ impl Adopt<'_> {
         Ok(survey.primary().map(|primary| primary.postgres.bytes))
     }
 
-    async fn apply(&mut self) -> Result<(), CommandError> {
+    async fn apply(&mut self, task: Task) -> Result<(), CommandError> {
         // An earlier step may have saved secrets and certificates.
         let blueprint = adoption::blueprint(self.context)?;
-        match Box::pin(converge(self.context, &blueprint)).await? {
+        let outcome = if (self.goal, task) == (Goal::Cutover, Task::Install) {
+            Box::pin(converge_without_summary(self.context, &blueprint)).await?
+        } else {
+            Box::pin(converge(self.context, &blueprint)).await?
+        };
+        match outcome {
             Outcome::Done(_) | Outcome::Planned(_) => {}
             Outcome::Partly => self.needs_attention = true,
             outcome => return Err(CommandError::Stopped(outcome)),
@@ -147,7 +152,7 @@ impl Workflow for Adopt<'_> {
     async fn action(&mut self, task: &Task) -> Result<(), CommandError> {
         let run = &mut self.run;
         let result = match task {
-            Task::Install | Task::Apply => return self.apply().await,
+            Task::Install | Task::Apply => return self.apply(*task).await,
             Task::Prepare => Box::pin(preparation::prepare(run)).await,
             Task::Check => Box::pin(preparation::check(run)).await,
             Task::Detach => handover::detach(run).await,

@@ -11,11 +11,29 @@ pub(crate) async fn converge(context: &Context, blueprint: &Blueprint) -> Result
     converge_with(context, blueprint, &|dangers| context.confirm(dangers)).await
 }
 
-/// Converges the hosts, in several passes if a change cannot be made in one.
+/// For a step after which the same command converges again.
+pub(crate) async fn converge_without_summary(
+    context: &Context,
+    blueprint: &Blueprint,
+) -> Result<Outcome, CommandError> {
+    run_passes(context, blueprint, &|dangers| context.confirm(dangers), false).await
+}
+
+/// Converges the hosts, with the caller's confirmation.
 pub(crate) async fn converge_with(
     context: &Context,
     blueprint: &Blueprint,
     confirm: &dyn Fn(&[String]) -> bool,
+) -> Result<Outcome, CommandError> {
+    run_passes(context, blueprint, confirm, true).await
+}
+
+/// Takes several passes if a change cannot be made in one.
+async fn run_passes(
+    context: &Context,
+    blueprint: &Blueprint,
+    confirm: &dyn Fn(&[String]) -> bool,
+    has_summary: bool,
 ) -> Result<Outcome, CommandError> {
     let run = context.with_hosts(blueprint, async |hosts| {
         let _locks = stages::lock(hosts).await?;
@@ -34,7 +52,11 @@ pub(crate) async fn converge_with(
             }
             facts = stages::gather(hosts).await?;
         }
-        Ok(stages::finish(hosts, &facts, changes))
+        Ok(if has_summary {
+            stages::finish(hosts, &facts, changes)
+        } else {
+            stages::finish_without_summary(hosts, changes)
+        })
     });
     Box::pin(run).await
 }

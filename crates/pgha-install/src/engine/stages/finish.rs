@@ -11,13 +11,18 @@ use crate::roles::{Blueprint, registry};
 
 /// Reports the end of a run that has made `changes` in all its passes.
 pub(crate) fn finish(hosts: &Hosts<'_>, facts: &BTreeMap<String, Facts>, changes: usize) -> Outcome {
+    let outcome = finish_without_summary(hosts, changes);
+    hosts.report_finished(changes, next_steps(hosts.blueprint, facts));
+    outcome
+}
+
+pub(crate) fn finish_without_summary(hosts: &Hosts<'_>, changes: usize) -> Outcome {
     // An unreachable host may still have the previous passwords, so they are kept.
     if hosts.all_reachable()
         && let Err(error) = hosts.blueprint.secrets.remove_previous()
     {
         hosts.remark(error.to_string());
     }
-    hosts.report_finished(changes, next_steps(hosts.blueprint, facts));
     if hosts.all_reachable() { Outcome::Done(changes) } else { Outcome::Partly }
 }
 

@@ -21,7 +21,7 @@ mod sources;
 pub(crate) use apply::begin_apply;
 pub(crate) use confirm::Confirmation;
 pub(crate) use connect::{connect, disconnect, lock};
-pub(crate) use finish::finish;
+pub(crate) use finish::{finish, finish_without_summary};
 pub(crate) use gather::{gather, gather_reachable, inspect};
 pub(crate) use hosts::{Hosts, RunOptions};
 pub(crate) use plan::{MAX_PASSES, plan, plan_maintenance, show_plan};

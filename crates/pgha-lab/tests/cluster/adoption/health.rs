@@ -110,6 +110,7 @@ pub(super) fn switch(scene: &Scene<'_>, to: Side) -> Result<&'static str> {
     let unsettled = scene.controller.file(UNSETTLED);
     fs::write(&unsettled, "")?;
     let output = run(scene, &to.command())?;
+    ensure!(output.matches("  Connect  ").count() <= 1, "the connection strings are repeated:\n{output}");
     let leader = await_both(scene, to).with_context(|| format!("after:\n{output}"))?;
     fs::remove_file(unsettled)?;
     Ok(leader)
