@@ -128,5 +128,6 @@ pub(super) async fn finish(members: &Members<'_>) -> Result<(), Failure> {
             .await?
             .map_err(|unmet| remote.failure(step, unmet.why))?;
     }
-    all_of(members.sources().map(|it| it.act("record the end of the adoption", "mark finished"))).await
+    all_of(members.sources().map(|it| it.act("record the end of the adoption", "mark finished"))).await?;
+    all_of(members.controls().iter().map(control::Control::drop_password_file)).await
 }

@@ -8,7 +8,7 @@ state=$1 bin=$2 data=$3 config=$4 unit=$5 patroni=$6 action=$7
 shift 7
 units=/etc/systemd/system auto=$data/postgresql.auto.conf
 block=$units/$unit.d/zz-pgha-adopted.conf
-needrestart=/etc/needrestart/conf.d/50-pgha-source.conf
+needrestart=/etc/needrestart/conf.d/50-pgha-source.conf tmpfiles=/etc/tmpfiles.d/pgha-source.conf
 export LC_ALL=C
 umask 022
 cd /
@@ -210,10 +210,25 @@ admit() {
     fi
 }
 
+# Only Patroni writes a standby's password file, which is often in /tmp or /run. systemd restores this copy at boot.
+keep_password_file() {
+    file=$(setting primary_conninfo | sed -nE '1{s/^(.* )?passfile=((\\.|[^ \\])+).*/\2/; T; s/\\(.)/\1/g; p}')
+    file=$(realpath -qe -- "$file" | head -n1)
+    runuser -u postgres -- test -O "$file" || return 0
+    runuser -u postgres -- cat "$file" | put "$state/patroni.pgpass" root
+    printf 'C "%s" 0600 postgres postgres - %s\n' "$(printf %s "$file" | sed 's/["\\]/\\&/g; s/%/%%/g')" \
+        "$state/patroni.pgpass" | put "$tmpfiles" root
+}
+
+drop_password_file() {
+    rm -f "$tmpfiles" "$state/patroni.pgpass"
+}
+
 pause() {
     save
     mark detached
     if [ -n "$patroni" ] && { [ ! -e "$state/paused" ] || systemctl is-active --quiet "$unit"; }; then
+        keep_password_file
         ask_patroni pause
         mark paused
     fi
@@ -426,6 +441,7 @@ case $action in
 state) report ;;
 is-detached) if [ -e "$state/detached" ]; then echo yes; fi ;;
 save | sql | admit | reserve | pause | detach | start | introduce | follow | promote) "$action" "$@" ;;
+drop-password-file) drop_password_file ;;
 skip) seq "$(($1 + 1))" "$2" | put "$state/skipped" root ;;
 advance) runuser -u postgres -- sh "$state/advance-slots" "$state" "$bin" "$data" ;;
 sql-everywhere)
@@ -459,6 +475,7 @@ attach)
     ;;
 resume)
     if [ -n "$patroni" ]; then ask_patroni resume; fi
+    drop_password_file
     remove "$state/detached"
     ;;
 mask)
@@ -475,6 +492,7 @@ retire)
     put "$data/standby.signal" postgres </dev/null
     stop
     let_go
+    drop_password_file
     if ! is_masked; then systemctl stop "$unit"; fi
     rm -f "$units/pgha-source.service" "$needrestart"
     mask

@@ -81,6 +81,11 @@ impl Control<'_> {
         self.act("mask the source's manager", &["mask"], "").await.map(drop)
     }
 
+    /// Removes the copy of Patroni's password file, which only the way back needs.
+    pub(crate) async fn drop_password_file(&self) -> Result<(), Failure> {
+        self.act("remove the copy of Patroni's password file", &["drop-password-file"], "").await.map(drop)
+    }
+
     /// Starts a detached server unless it runs, and waits until it answers. Debian's unit is unmasked for that. Patroni's server
     /// runs in `pgha-source.service`.
     pub(crate) async fn start(&self) -> Result<(), Failure> {

@@ -86,6 +86,13 @@ pub(super) fn await_both(scene: &Scene<'_>, side: Side) -> Result<&'static str> 
     let leader = await_side(scene, side)?;
     if !scene.case.is_in_place() {
         follower(scene, leader)?;
+        for host in scene.case.sources.iter().filter(|host| **host != leader) {
+            wait(&format!("{host} to stream"), || {
+                let status = scene.sql(host, "SELECT status FROM pg_stat_wal_receiver")?;
+                ensure!(status == "streaming", "its WAL receiver has the status `{status}`");
+                Ok(())
+            })?;
+        }
     }
     Ok(leader)
 }
