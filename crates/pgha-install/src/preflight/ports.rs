@@ -1,6 +1,7 @@
 //! Checks that no other program listens on the ports that a host's roles declare.
 
 use crate::host::facts::Facts;
+use crate::inventory::AdoptionIntent;
 use crate::inventory::model::{Cluster, Host};
 use crate::roles::descriptor::{Findings, Port};
 use crate::roles::registry;
@@ -20,6 +21,14 @@ pub(super) fn check(cluster: &Cluster, host: &Host, facts: &Facts, findings: &mu
                 listener.process != "systemd" || facts.units.get(unit).is_none_or(|it| it.load != "loaded")
             });
         if let Some(listener) = other.or(without_unit) {
+            let sources = cluster.adoption_in_place().map_or(&[][..], |adoption| &adoption.hosts);
+            let is_source =
+                sources.iter().any(|it| it.host.name == host.name && (it.port == port || it.unit == listener.unit));
+            let remedy = if is_source && cluster.adoption_intent == AdoptionIntent::Keep {
+                "leave the source running until `pgha-install adopt INVENTORY --cutover` replaces it"
+            } else {
+                "stop the other process, or choose another port in the inventory"
+            };
             findings.refuse(
                 host,
                 format!(
@@ -27,7 +36,7 @@ pub(super) fn check(cluster: &Cluster, host: &Host, facts: &Facts, findings: &mu
                     listener.process,
                     if listener.unit.is_empty() { &listener.address } else { &listener.unit }
                 ),
-                format!("{unit} needs this port: stop the other process, or choose another port in the inventory"),
+                format!("{unit} needs this port: {remedy}"),
             );
         }
     }
