@@ -1,5 +1,7 @@
 //! Gives the data directories back to the source's manager.
 
+use futures_util::future::join_all;
+
 use super::judgment;
 use super::member::Member;
 use super::members::{INTERVAL, Members, TIMEOUT, all_of, is_primary, refusal};
@@ -42,7 +44,7 @@ pub(super) async fn halt(members: &Members<'_>) -> Result<(), Failure> {
     let halted = async {
         head.act("pause the cluster", "pause").await?;
         head.act(step, "halt").await?;
-        all_of(members.all.iter().map(|member| member.act(step, "halt"))).await?;
+        all_of(others(members, head).map(|member| member.act(step, "halt"))).await?;
         judgment::may_return(&members.states().await?).map_err(refusal)
     };
     if let Err(failure) = Box::pin(halted).await {
@@ -57,12 +59,17 @@ pub(super) async fn restore(members: &Members<'_>) -> Result<(), Failure> {
     let (files, slots) = ("restore the source's configuration", "restore the source's replication slots");
     let action = &format!("restore-slots {}", members.slots());
     let (head, control) = members.head(&members.states().await?)?;
-    head.act(files, "release").await?;
-    members.hosts.timed_step(head.remote, "start the source's primary", control.promote()).await?;
-    head.act(slots, action).await?;
-    let others = members.all.iter().filter(|member| member.remote.name() != head.remote.name());
-    all_of(others.map(|member| async move {
-        member.act(files, "release").await?;
+    let primary = async {
+        head.act(files, "release").await?;
+        members.hosts.timed_step(head.remote, "start the source's primary", control.promote()).await?;
+        head.act(slots, action).await
+    };
+    let releases = join_all(others(members, head).map(|member| member.act(files, "release")));
+    let (primary, releases) = tokio::join!(Box::pin(primary), releases);
+    primary?;
+    // A standby that starts before its slot exists would retry only after 5 s.
+    all_of(others(members, head).zip(releases).map(|(member, released)| async move {
+        released?;
         match member.control {
             // The next step reports one that does not start.
             Some(control) if control.start().await.is_ok() => member.act(slots, action).await,
@@ -95,6 +102,10 @@ async fn start_agents(members: &Members<'_>, states: &[State]) -> Result<(), Fai
     // Without one of the hosts, the others may have no quorum.
     let timeout = if started.is_ok() { TIMEOUT } else { TIMEOUT / 6 };
     started.and(members.await_primary(members.head(states)?.0, timeout).await)
+}
+
+fn others<'a>(members: &'a Members<'a>, head: &'a Member<'a>) -> impl Iterator<Item = &'a Member<'a>> {
+    members.all.iter().filter(|member| member.remote.name() != head.remote.name())
 }
 
 fn managed<'a>(members: &'a Members<'a>, states: &[State]) -> Vec<&'a Member<'a>> {

@@ -290,7 +290,9 @@ write_unit() {
     printf '%s\n' '[Unit]' "Description=$description" Wants=network-online.target After=network-online.target \
         "Before=$unit" "RequiresMountsFor=$data" '[Service]' User=postgres "$@" '[Install]' WantedBy=multi-user.target |
         put "$file" root
-    systemctl daemon-reload
+    # Clients may be waiting, and systemd reads a unit that it has not loaded on demand.
+    [ "$(systemctl show --value -p LoadState -p NeedDaemonReload "${file##*/}" | sort | xargs)" = 'loaded no' ] ||
+        systemctl daemon-reload
 }
 
 # An archive_command may need the environment of Patroni's unit.

@@ -155,7 +155,9 @@ release() {
     if [ -e "$data/postgresql.auto.conf" ] && [ ! -e "$state/pgha.auto.conf" ]; then
         own cat "$data/postgresql.auto.conf" >"$state/pgha.auto.conf"
     fi
-    for name in $files pgha.sync.conf pgha.upstream.conf pgha.slots.conf; do own rm -f "$data/$name" "$data/$name.source"; done
+    set --
+    for name in $files pgha.sync.conf pgha.upstream.conf pgha.slots.conf; do set -- "$@" "$data/$name" "$data/$name.source"; done
+    own rm -f "$@"
     own tar -C "$data" -xpf - <"$state/files.tar"
     raised_settings | own tee -a "$data/postgresql.auto.conf" >/dev/null
     newest=$(newest_timeline)
