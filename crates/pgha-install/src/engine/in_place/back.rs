@@ -83,6 +83,13 @@ pub(super) async fn restore(members: &Members<'_>) -> Result<(), Failure> {
 
 /// Starts the servers that are stopped, and resumes their manager.
 pub(super) async fn attach(members: &Members<'_>) -> Result<(), Failure> {
+    start_stopped(members).await?;
+    control::attach(&members.controls()).await?;
+    members.await_source().await
+}
+
+/// A paused Patroni starts no server, not even after a reboot.
+pub(super) async fn start_stopped(members: &Members<'_>) -> Result<(), Failure> {
     let controls = members.controls();
     if members.states().await?.iter().any(|state| state.is_source && !state.has(Flag::Running)) {
         // A Patroni that is not paused could promote another server meanwhile.
@@ -93,8 +100,7 @@ pub(super) async fn attach(members: &Members<'_>) -> Result<(), Failure> {
             members.hosts.remark(failure.to_string());
         }
     }
-    control::attach(&controls).await?;
-    members.await_source().await
+    Ok(())
 }
 
 async fn start_agents(members: &Members<'_>, states: &[State]) -> Result<(), Failure> {

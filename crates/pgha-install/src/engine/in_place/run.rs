@@ -110,6 +110,7 @@ impl Procedure<'_> {
         let members = self.members;
         let Err(failure) = cutover::detach(members, &self.check().await?.0).await else { return Ok(()) };
         members.hosts.report([failure]);
+        members.hosts.report(Box::pin(back::start_stopped(members)).await.err());
         // The source's balancers need Patroni's health checks.
         members.hosts.report(control::attach(&members.controls()).await.err());
         Err(Outcome::Failed)

@@ -461,11 +461,18 @@ stop)
     stop
     report
     ;;
-attach)
+start-manager)
     let_go
     unmask
+    [ -n "$patroni" ] || exit 0
+    systemctl start "$unit"
+    if [ ! -e "$data/standby.signal" ]; then
+        runs || fail "the primary is stopped, and a paused Patroni does not start it: run again with --cutover or --back"
+        ask_patroni await-leader
+    fi
+    ;;
+attach)
     if [ -n "$patroni" ]; then
-        systemctl start "$unit"
         ask_patroni await-leader
         # Patroni takes a standby's limits from pg_control.
         if [ -e "$state/auto.conf" ]; then rewrite "$auto" "$(cat "$state/auto.conf")"; fi

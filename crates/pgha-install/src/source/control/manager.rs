@@ -18,7 +18,9 @@ pub(crate) async fn detach(servers: &[Control<'_>]) -> Result<(), Failure> {
 
 /// Undoes [`detach`]. The primary must be running: a paused Patroni takes the leader lock for it, and promotes no other server.
 pub(crate) async fn attach(servers: &[Control<'_>]) -> Result<(), Failure> {
-    on_all(servers, "start the source's manager", "attach").await?;
+    // The standbys wait for a leader only once there is one. Otherwise they would delay the report of a lost primary.
+    on_all(servers, "start the source's manager", "start-manager").await?;
+    on_all(servers, "wait for the source's manager", "attach").await?;
     on_all(servers, "resume the source's manager", "resume").await
 }
 

@@ -99,6 +99,9 @@ async fn cancel(run: &mut Move<'_>, head: Control<'_>) -> Result<(), Failure> {
     // Without the fence, no token has been issued.
     if head.state().await?.has(Mark::Signal) {
         promote_source(run, head).await?;
+    } else {
+        // Its host may have rebooted, with Patroni masked.
+        head.start().await?;
     }
     if let Err(why) = Box::pin(clients::release(run.agents.hosts)).await {
         run.remark(format!("the balancers release held clients by themselves: {why}"));
