@@ -47,6 +47,10 @@ runs() {
 
 # The options keep verifiers out of the log, and override the settings of roles and databases.
 sql() {
+    if [ ! -e "$data/postmaster.pid" ]; then
+        echo "PostgreSQL is stopped or restarting on $data: run again once it accepts connections" >&2
+        return 1
+    fi
     options='-c search_path=pg_catalog,pg_temp -c default_transaction_read_only=off -c statement_timeout=0 -c role=none'
     options="$options -c log_statement=none -c log_min_duration_statement=-1 -c log_min_error_statement=panic"
     port=$(sed -n 4p "$data/postmaster.pid") socket=$(sed -n 5p "$data/postmaster.pid")
@@ -190,6 +194,8 @@ admit() {
     shift
     # The progress of workflows is stored here.
     mkdir -p "$(dirname "$state")/pgha-install"
+    # Patroni restarts a standby to copy a logical slot.
+    await true
     hba=$(sql -c 'SHOW hba_file')
     before=$(cat "$hba")
     rewrite "$hba" "$(printf '%s # pgha adopt\n' "$@" && printf '%s\n' "$before" | sed '/ # pgha adopt$/d')"

@@ -41,6 +41,7 @@ is_linked() {
 }
 
 sql() {
+    [ -e "$data/postmaster.pid" ] || fail "PostgreSQL is stopped or restarting on $data: run again once it accepts connections"
     socket=$(sed -n 5p "$data/postmaster.pid")
     case $socket in /* | @*) ;; *) socket=$data/$socket ;; esac
     own env PGCONNECT_TIMEOUT=10 PGOPTIONS='-c search_path=pg_catalog,pg_temp -c role=none' \
