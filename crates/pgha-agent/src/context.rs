@@ -17,6 +17,7 @@ use crate::config::reloadable::{LoadedConfig, ReloadableConfig};
 use crate::config::secrets::read_secrets;
 use crate::config::tls::Certificates;
 use crate::fencing::failsafe_promise::Promises;
+use crate::major::state::UpgradeFile;
 use crate::monitors::balancers::Balancers;
 use crate::monitors::disturbances::store::DisturbanceStore;
 use crate::monitors::fitness::local::LocalChecks;
@@ -46,6 +47,8 @@ pub(crate) struct Context {
     pub(crate) data_dir_history: HistoryFile,
     /// The timelines that PostgreSQL may follow.
     pub(crate) lineage: LineageFile,
+    /// This member's part in a major upgrade.
+    pub(crate) upgrade: Arc<UpgradeFile>,
     /// This member's failsafe promise.
     pub(crate) promises: Promises,
     /// PostgreSQL is stopping or about to stop, so health checks must turn new clients away at once.
@@ -82,7 +85,10 @@ impl Context {
             secrets: secrets.clone(),
             certificates,
         });
-        let conf = ConfigFiles::new(config.clone(), file, reloadable.clone())?;
+        // A reload ends the suspension, so the agent asks `ConfigFiles::archive` instead.
+        config.archive_suspended = false;
+        let upgrade = Arc::new(UpgradeFile::open(&config.state_dir)?);
+        let conf = ConfigFiles::new(config.clone(), file, reloadable.clone(), upgrade.clone())?;
         conf.write_passfile(&secrets).with_context(|| format!("cannot write {}", conf.passfile().display()))?;
         let data_dir_history = HistoryFile::open(&config.state_dir)?;
         let promises = Promises::open(&config.run_dir)
@@ -98,6 +104,7 @@ impl Context {
             conf,
             data_dir_history,
             lineage: LineageFile::default(),
+            upgrade,
             promises,
             stopping: Arc::default(),
             balancers: Balancers::default(),

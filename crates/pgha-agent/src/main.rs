@@ -9,6 +9,7 @@ mod fencing;
 mod ha_loop;
 mod jobs;
 mod journal;
+mod major;
 mod monitors;
 mod peer_client;
 mod pooler;
@@ -21,6 +22,7 @@ mod restore;
 mod site;
 mod system;
 
+use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -32,6 +34,7 @@ use pgha_host::{clock, heartbeat, program};
 
 use crate::archive::{directory, other_site};
 use crate::context::Context;
+use crate::ha_loop::Ending;
 use crate::system::fd_store;
 use crate::system::runtime;
 
@@ -103,6 +106,16 @@ enum Command {
         #[arg(long, global = true, default_value = "/etc/pgha/agent.toml")]
         config: PathBuf,
     },
+    /// Prepare, rehearse and complete a major upgrade (used by `pgha-install upgrade --major`).
+    ///
+    /// Run it as the owner of the data directory. It prints one line of JSON, like `restore`.
+    Major {
+        #[command(subcommand)]
+        command: major::cli::Command,
+        /// Configuration file.
+        #[arg(long, global = true, default_value = "/etc/pgha/agent.toml")]
+        config: PathBuf,
+    },
     /// Take and check backups (used by the services of the archive host).
     Backup {
         #[command(subcommand)]
@@ -159,6 +172,9 @@ fn main() -> ExitCode {
         Command::Restore { command, config } => {
             program::with_config(&config, |config| restore::cli::execute(command, config))
         }
+        Command::Major { command, config: file } => {
+            program::with_config(&file, |config| major::cli::execute(command, &config, &file))
+        }
         Command::Backup { command } => program::outcome(backup::cli::execute(&command)),
         Command::Archive { command } => program::outcome(match command {
             ArchiveCommand::Put { archive, segment } => directory::put(&archive, &segment),
@@ -185,6 +201,8 @@ fn run(config: Config, path: &std::path::Path) -> anyhow::Result<()> {
     program::log(&["zbus"]);
     program::lock_memory();
     let kept = fd_store::take();
+    let own_binary = std::env::current_exe()?;
+    major::records::complete(&config).context("cannot reset the state of the previous PostgreSQL version")?;
     let context = Arc::new(Context::open(config, path)?);
     // Without systemd there is no service pgha-guard.
     let direct = context.config.postgres.supervisor == Supervisor::Direct;
@@ -207,12 +225,16 @@ fn run(config: Config, path: &std::path::Path) -> anyhow::Result<()> {
         "pgha-agent started"
     );
     let ended = runtime.block_on(agent.run(inbox));
-    if ended.is_ok() && direct {
+    if matches!(ended, Ok(Ending::Stopped)) && direct {
         heartbeat::end(&context.config.run_dir);
     }
     // A read from a failed disk may never return, so the process does not wait for it.
     runtime.shutdown_background();
-    ended
+    if matches!(ended?, Ending::VersionChanged) && direct {
+        let error = std::process::Command::new(own_binary).args(std::env::args_os().skip(1)).exec();
+        return Err(error).context("cannot restart the agent for another major version");
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -12,20 +12,21 @@ use hyper::header::{AUTHORIZATION, CONNECTION, CONTENT_TYPE, HOST, HeaderValue};
 use hyper::{Method, Request};
 use pgha_core::config::split_host_port;
 use pgha_core::types::name::NodeName;
+use pgha_core::upgrade::UpgradeStatus;
 use pgha_core::wire::rest::{
     BackupBody, BackupId, BackupStatus, Backups, DiscardedList, FailsafeBody, HoldBody, LastRestoreTest, ReconnectBody,
     RestartBody, RestorePoint, SiteReport, SourceReport, SwitchoverBody, Unlogged, WitnessBody,
 };
 use pgha_core::wire::{
     ClusterConfig, ClusterView, History, PatroniStatus, PghaStatus, RestoreBody, RestoreRecord, SiteRecord,
-    SiteRequest, WireError,
+    SiteRequest, UpgradeRecord, UpgradeRequest, WireError,
 };
 use serde_json::{Map, Value};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout_at};
 
-use crate::connection::{Connection, Label, Response};
+use crate::connection::{Connection, FILE_LIMIT, Label, Response};
 use crate::error::ClientError;
 use crate::fingerprint::fingerprint;
 use crate::tls::Encryption;
@@ -208,13 +209,27 @@ impl Client {
     /// `GET /pgha/wal`: writes a file of the agent's WAL archive to `sink`. It opens a connection of its own, and times out only if
     /// the transfer stalls.
     pub async fn wal_file(&self, name: &str, sink: &mut impl std::io::Write) -> Result<(), ClientError> {
-        let path = format!("/pgha/wal?name={name}");
-        let (address, request) = (self.address.text.clone(), format!("GET {path}"));
+        self.download(Method::GET, &format!("/pgha/wal?name={name}"), FILE_LIMIT, sink).await
+    }
+
+    /// `POST /pgha/upgrade/files`: writes the result of `pg_upgrade` to `sink`, in the same way.
+    pub async fn upgrade_files(&self, sink: &mut impl std::io::Write) -> Result<(), ClientError> {
+        self.download(Method::POST, "/pgha/upgrade/files", usize::MAX, sink).await
+    }
+
+    async fn download(
+        &self,
+        method: Method,
+        path: &str,
+        limit: usize,
+        sink: &mut impl std::io::Write,
+    ) -> Result<(), ClientError> {
+        let (address, request) = (self.address.text.clone(), format!("{method} {path}"));
         let label = Label { address: &address, request: &request };
-        let message = self.request(Method::GET, &path, Bytes::new())?;
+        let message = self.request(method, path, Bytes::new())?;
         let stream = connect(&self.address, self.encryption.as_ref(), self.deadlines.connect).await?;
         let refusal =
-            Connection::open(stream, label).await?.download(message, label, self.deadlines.change, sink).await?;
+            Connection::open(stream, label).await?.download(message, label, self.deadlines.change, limit, sink).await?;
         match refusal {
             None => Ok(()),
             Some(Response { status, body, .. }) => {
@@ -270,6 +285,17 @@ impl Client {
     /// `DELETE /pgha/site/hold`: releases those clients.
     pub async fn release_source(&self) -> Result<(), ClientError> {
         self.call(Method::DELETE, "/pgha/site/hold", Bytes::new(), self.deadlines.change).await.map(drop)
+    }
+
+    /// `GET /pgha/upgrade`: the current or most recent major upgrade, and this member's part in it.
+    pub async fn upgrade_status(&self) -> Result<UpgradeStatus, ClientError> {
+        self.read("/pgha/upgrade", UpgradeStatus::parse).await
+    }
+
+    /// `POST /pgha/upgrade`: returns once the request is recorded. The status is 409 if it does not apply.
+    pub async fn request_upgrade(&self, request: &UpgradeRequest) -> Result<UpgradeRecord, ClientError> {
+        let response = self.call(Method::POST, "/pgha/upgrade", request.render().into(), self.deadlines.change).await?;
+        self.parsed(&response, UpgradeRecord::parse)
     }
 
     /// `GET /config`: the settings of the cluster.

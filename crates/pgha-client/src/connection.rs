@@ -18,7 +18,7 @@ use crate::error::ClientError;
 const BODY_LIMIT: usize = 1 << 20;
 
 /// The largest WAL segment.
-const FILE_LIMIT: usize = 1 << 30;
+pub(crate) const FILE_LIMIT: usize = 1 << 30;
 
 /// A complete response.
 pub(crate) struct Response {
@@ -83,6 +83,7 @@ impl Connection {
         request: Request<Full<Bytes>>,
         label: Label<'_>,
         idle: Duration,
+        limit: usize,
         sink: &mut impl Write,
     ) -> Result<Option<Response>, ClientError> {
         let late = || ClientError::Timeout {
@@ -95,7 +96,7 @@ impl Connection {
         if response.status().as_u16() != 200 {
             return timeout(idle, Self::collect(response, label)).await.map_err(|_| late())?.map(Some);
         }
-        let mut body = Limited::new(response.into_body(), FILE_LIMIT);
+        let mut body = Limited::new(response.into_body(), limit);
         while let Some(frame) = timeout(idle, body.frame()).await.map_err(|_| late())? {
             let frame = frame.map_err(|error| label.broken(error.as_ref()))?;
             if let Some(data) = frame.data_ref() {

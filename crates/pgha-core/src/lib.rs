@@ -13,6 +13,7 @@
 //! | [`postgres`] | PostgreSQL's own formats and limits: parameters, `pg_hba.conf`, `pg_waldump` |
 //! | [`pgbackrest`] | pgBackRest's output: `info`, `repo-ls` and its log |
 //! | [`restore`] | point-in-time recovery: targets, the recovery window, and the choice of backup and timeline |
+//! | [`upgrade`] | a major upgrade's state on a member, and the result of its rehearsal |
 //! | [`types`] | validated names, WAL positions and monotonic time |
 
 #![forbid(unsafe_code)]
@@ -27,4 +28,5 @@ pub mod postgres;
 pub mod restore;
 pub mod sync;
 pub mod types;
+pub mod upgrade;
 pub mod wire;

@@ -57,7 +57,7 @@ enum Verdict {
 
 fn main() -> ExitCode {
     let cli = Cli::parse();
-    program::with_config(&cli.config, |config| watch(&config))
+    program::with_written_config(&cli.config, |config| watch(&config))
 }
 
 /// Runs until the process is terminated. It never waits for the data directory's disk.
@@ -67,8 +67,7 @@ fn watch(config: &Config) -> anyhow::Result<()> {
     let lease_file = LeaseFile::in_dir(&config.run_dir);
     let timeout = Duration::from_millis(config.timing().stop_budget.0 / 2);
     let fence = Fence { run_dir: config.run_dir.clone(), unit: config.postgres.unit.clone(), timeout };
-    let strays = StrayScanner::begin(lease_file.clone(), config.postgres.data_dir.clone(), fence.clone())
-        .context("cannot start a thread")?;
+    let strays = StrayScanner::begin(lease_file.clone(), config, fence.clone()).context("cannot start a thread")?;
     let _ = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
     tracing::info!(lease_file = %config.run_dir.display(), "pgha-guard started");
     let mut beat = Instant(0);

@@ -7,15 +7,16 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::mpsc::{SyncSender, sync_channel};
+use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 
+use pgha_core::config::Config;
 use pgha_core::types::time::Instant;
 use pgha_host::clock;
 use pgha_host::data_dir;
 use pgha_host::heartbeat;
 use pgha_host::lease_file::LeaseFile;
 use pgha_host::postmaster::Postmaster;
-use pgha_host::threads;
+use pgha_host::{threads, upgrade_state};
 
 use crate::fence::Fence;
 
@@ -47,7 +48,10 @@ struct Shared {
 /// The state of the scanning thread.
 struct Scanner {
     lease_file: LeaseFile,
-    /// The data directory as configured.
+    state_dir: PathBuf,
+    /// A major upgrade is converting the data. The servers of `pg_upgrade` admit no clients.
+    is_converting: bool,
+    /// The data directory as configured, or as a major upgrade has last named it.
     named_data_dir: PathBuf,
     /// Its real path at the last scan.
     data_dir: PathBuf,
@@ -56,15 +60,23 @@ struct Scanner {
 
 impl StrayScanner {
     /// Starts the thread.
-    pub(crate) fn begin(lease_file: LeaseFile, data_dir: PathBuf, fence: Fence) -> io::Result<Self> {
+    pub(crate) fn begin(lease_file: LeaseFile, config: &Config, fence: Fence) -> io::Result<Self> {
         let (requests, inbox) = sync_channel::<ScanRequest>(0);
         let shared = Arc::new(Shared::default());
-        let mut scanner = Scanner { lease_file, named_data_dir: data_dir.clone(), data_dir, fence };
+        let (state_dir, data_dir) = (config.state_dir.clone(), config.postgres.data_dir.clone());
+        let mut scanner =
+            Scanner { lease_file, state_dir, is_converting: false, named_data_dir: data_dir.clone(), data_dir, fence };
         let seen = shared.clone();
         threads::spawn("strays", move || {
-            for scan in inbox {
+            loop {
+                let request = inbox.recv_timeout(heartbeat::INTERVAL.duration());
                 seen.begun.store(clock::now().0, Ordering::Release);
-                seen.standby.store(scanner.scan(&scan), Ordering::Relaxed);
+                match request {
+                    Ok(scan) => seen.standby.store(scanner.scan(&scan), Ordering::Relaxed),
+                    // Nothing is scanned under a valid lease, and an upgrade may be over before the next scan.
+                    Err(RecvTimeoutError::Timeout) => scanner.follow_upgrade(),
+                    Err(RecvTimeoutError::Disconnected) => return,
+                }
                 seen.begun.store(0, Ordering::Release);
             }
         })?;
@@ -89,15 +101,26 @@ impl StrayScanner {
 }
 
 impl Scanner {
+    /// Without a readable state, the last known data directory is guarded.
+    fn follow_upgrade(&mut self) {
+        let state = upgrade_state::read(&self.state_dir).ok().flatten();
+        self.is_converting = state.as_ref().is_some_and(|it| it.stage.is_between());
+        if let Some(state) = state.filter(|it| it.active().data_dir != self.named_data_dir) {
+            self.named_data_dir.clone_from(&state.active().data_dir);
+            self.data_dir = data_dir::effective(&self.named_data_dir);
+        }
+    }
+
     /// Kills any server that may accept writes. Returns whether the data directory is a standby's.
     fn scan(&mut self, ScanRequest { judged, why }: &ScanRequest) -> bool {
         let leaseless = *judged == Ok(None);
-        if !leaseless {
+        if !leaseless && !self.is_converting {
             // These are found without disk I/O.
             for postmaster in Postmaster::working_in(&self.data_dir) {
                 self.fence.kill(postmaster, why);
             }
         }
+        self.follow_upgrade();
         // Another disk may have been mounted since.
         self.data_dir = data_dir::effective(&self.named_data_dir);
         // A standby accepts no writes unless it is being promoted, which needs a lease.
@@ -105,7 +128,7 @@ impl Scanner {
         if standby {
             return true;
         }
-        let found = Postmaster::find(&self.data_dir);
+        let found = Postmaster::find(&self.data_dir).filter(|_| !self.is_converting);
         // The lease may have been renewed while the disk was slow.
         let unchanged = || self.lease_file.read().map_err(drop) == *judged;
         if !unchanged() {

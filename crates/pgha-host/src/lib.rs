@@ -15,4 +15,5 @@ pub mod postmaster;
 mod procfs;
 pub mod program;
 pub mod threads;
+pub mod upgrade_state;
 pub mod version;

@@ -8,7 +8,7 @@ use anyhow::Context as _;
 use pgha_core::config::Config;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 
-use crate::log_writer;
+use crate::{log_writer, upgrade_state};
 
 /// Runs a service with the configuration of `path`: exit code 1 if that fails, 2 if the configuration cannot be used.
 pub fn with_config(path: &Path, run: impl FnOnce(Config) -> anyhow::Result<()>) -> ExitCode {
@@ -16,6 +16,11 @@ pub fn with_config(path: &Path, run: impl FnOnce(Config) -> anyhow::Result<()>) 
         Ok(config) => outcome(run(config)),
         Err(error) => refused(&error, 2),
     }
+}
+
+/// The same without reading the state directory, whose disk may have failed.
+pub fn with_written_config(path: &Path, run: impl FnOnce(Config) -> anyhow::Result<()>) -> ExitCode {
+    read_written(path).map_or_else(|error| refused(&error, 2), |config| outcome(run(config)))
 }
 
 /// The same for a service that manages PostgreSQL, whose programs and data must have the configured version.
@@ -43,8 +48,20 @@ pub fn check_config(path: &Path) -> ExitCode {
     read_matching(path).and_then(left_out).map_or_else(|error| refused(&error, 2), |()| ExitCode::SUCCESS)
 }
 
-/// Reads a configuration; an error names the file, and line and column or the key.
+/// Reads a configuration. During a major upgrade, the version and its directories are those that this member runs.
 pub fn read(path: &Path) -> anyhow::Result<Config> {
+    let mut config = read_written(path)?;
+    if let Some(state) = upgrade_state::read(&config.state_dir).context("cannot tell which major version to run")? {
+        let (active, postgres) = (state.active().clone(), &mut config.postgres);
+        config.archive_suspended = active.identity.version != postgres.version;
+        (postgres.version, postgres.bin_dir, postgres.data_dir) =
+            (active.identity.version, active.bin_dir, active.data_dir);
+    }
+    Ok(config)
+}
+
+/// Reads only the file; an error names it, and line and column or the key.
+pub fn read_written(path: &Path) -> anyhow::Result<Config> {
     let text = std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
     Config::parse(&text).map_err(|error| anyhow::anyhow!("{}: {error}", path.display()))
 }
@@ -106,5 +123,43 @@ pub fn log(quiet: &[&'static str]) {
         registry.with(lines.without_time()).init();
     } else {
         registry.with(lines).init();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use pgha_core::observation::UpgradeStage;
+    use pgha_core::postgres::version::PgVersion;
+    use pgha_core::types::name::SystemId;
+    use pgha_core::upgrade::{Installation, UpgradeState};
+    use pgha_core::wire::Identity;
+
+    use super::*;
+
+    #[test]
+    fn an_upgrade_overrides_the_version_and_suspends_the_archive() {
+        let dir = tempfile::tempdir().unwrap();
+        let (state_dir, path) = (dir.path(), dir.path().join("agent.toml"));
+        let text = format!(
+            "cluster = 'main'\nname = 'db1'\nstate_dir = '{}'\n[zookeeper]\nhosts = ['z:1']\n\
+             [rest]\nadvertise = 'a:1'\n[postgres]\nadvertise = 'a:2'\n",
+            state_dir.display()
+        );
+        std::fs::write(&path, text).unwrap();
+        let [old, .., new] = PgVersion::ALL;
+        let of = |version: PgVersion| Installation {
+            identity: Identity { version, system_id: SystemId(version.major().into()) },
+            bin_dir: version.bin_dir(),
+            data_dir: version.data_dir(),
+        };
+        let seen = || read(&path).map(|it| (it.postgres.version, it.postgres.data_dir, it.archive_suspended));
+        for (stage, version) in [(UpgradeStage::Converted, old), (UpgradeStage::Closed, new)] {
+            upgrade_state::write(state_dir, &UpgradeState { from: of(old), to: of(new), stage }).unwrap();
+            assert_eq!(seen().unwrap(), (version, version.data_dir(), version == new));
+        }
+        std::fs::write(state_dir.join("upgrade.json"), "{").unwrap();
+        assert!(format!("{:#}", seen().unwrap_err()).contains("upgrade.json"));
+        upgrade_state::remove(state_dir).unwrap();
+        assert_eq!(seen().unwrap(), (old, old.data_dir(), false));
     }
 }

@@ -45,7 +45,8 @@ pub fn other_in(data_dir: &Path, expected: PgVersion) -> Option<String> {
     (is_version && found.parse() != Ok(expected)).then(|| found.to_owned())
 }
 
-fn check_programs(bin_dir: &Path, expected: PgVersion) -> Result<(), Mismatch> {
+/// Checks the programs in this directory.
+pub fn check_programs(bin_dir: &Path, expected: PgVersion) -> Result<(), Mismatch> {
     let program = bin_dir.join("postgres");
     let output = Command::new(&program).arg("--version").stdin(Stdio::null()).output();
     match output.ok().and_then(|output| major_of_program(&String::from_utf8_lossy(&output.stdout))) {

@@ -53,6 +53,7 @@ groups:
         expr: |
           max by (scope, name) (patroni_postgres_streaming{job="pgha"} + patroni_primary{job="pgha"}) == 0
           unless on (scope, name) (pgha_tag{tag="nostream"} == 1 and ignoring (tag) patroni_postgres_running == 1)
+          unless on (scope, name) pgha_reason{code="upgrade_reserve"}
         for: 5m
         labels:
           severity: warning
@@ -75,6 +76,7 @@ groups:
         expr: |
           max by (scope, name) (pgha_can_lead) == 0
           unless on (scope, name) pgha_tag{tag="nofailover"} == 1
+          unless on (scope, name) pgha_reason{code="upgrade_reserve"}
         for: 5m
         labels:
           severity: warning

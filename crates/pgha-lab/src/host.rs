@@ -292,6 +292,15 @@ impl Host {
         }
     }
 
+    /// Lets a Debian 13 host install Debian 12's PostgreSQL. The image has the pin for it.
+    pub fn offer_previous_postgres(&self) -> Result<()> {
+        self.run(
+            "echo 'deb [trusted=yes] file:/srv/packages/previous ./' > /etc/apt/sources.list.d/bookworm.list \
+             && apt-get --quiet=2 update",
+        )
+        .map(drop)
+    }
+
     /// Makes a new disk from an image and puts on it what is this host's own.
     pub(crate) fn provision(&self, image: &Image) -> Result<()> {
         mount::overlay(&image.root(), &self.node.dir())?;

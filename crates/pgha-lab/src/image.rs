@@ -79,6 +79,7 @@ const DPKG: [&str; 4] = [
 /// Changed whenever the same ingredients are put together in another way.
 const FORMAT: &str = "1";
 const CUSTOMISE: Hook = Hook { stage: "customize", name: "customise.sh", text: include_str!("../image/customise.sh") };
+const PREVIOUS: Hook = Hook { stage: "customize", name: "previous.sh", text: include_str!("../image/previous.sh") };
 const MACHINE: Hook = Hook { stage: "essential", name: "machine.sh", text: include_str!("../image/machine.sh") };
 /// The kind of the virtual machines' image. That of a containers' image is its release's codename.
 const MACHINES: &str = "machine";
@@ -104,8 +105,12 @@ struct Recipe {
 
 impl Recipe {
     fn containers(release: Debian) -> Self {
-        let offered = OFFERED.iter().map(|package| release.adapt(package)).collect();
-        Self { kind: release.codename(), release, included: INCLUDED.to_vec(), offered, hooks: &[CUSTOMISE] }
+        let offered = OFFERED.iter().map(|package| release::with_postgres(package, release.own_postgres())).collect();
+        let hooks: &[Hook] = match release {
+            Debian::Bookworm => &[CUSTOMISE],
+            Debian::Trixie => &[PREVIOUS, CUSTOMISE],
+        };
+        Self { kind: release.codename(), release, included: INCLUDED.to_vec(), offered, hooks }
     }
 
     /// The packages are those of the containers' image.
@@ -143,7 +148,12 @@ pub struct Image {
 impl Image {
     /// Finds the containers' image of the current release, and builds it first if the cache lacks it.
     pub fn ensure() -> Result<Self> {
-        Self::ensure_by(&Recipe::containers(release::current()))
+        Self::ensure_for(release::current())
+    }
+
+    /// The same for any release.
+    pub(crate) fn ensure_for(release: Debian) -> Result<Self> {
+        Self::ensure_by(&Recipe::containers(release))
     }
 
     /// The same for the image from which virtual machines' disks are made.
@@ -187,7 +197,7 @@ impl Image {
         let whose = if recipe.kind == MACHINES { "virtual machines" } else { "hosts" };
         tracing::info!("building the image of Debian {} {whose} (once; about a minute)", recipe.release.number());
         let temporary = self.dir.with_extension("building");
-        let packages = temporary.join("packages");
+        let (packages, previous) = (temporary.join("packages"), temporary.join("previous"));
         fs::create_dir_all(&packages).map_err(Error::io("creating", &packages))?;
         let apt = apt::settings(recipe.release)?;
         let mut bootstrap = vec!["--variant=important".to_owned(), format!("--include={}", recipe.included.join(","))];
@@ -203,15 +213,20 @@ impl Image {
         bootstrap.extend([recipe.release.codename().to_owned(), temporary.join("root").display().to_string()]);
         bootstrap.extend(apt.sources);
         follow(
-            grouped("mmdebstrap")?.args(&bootstrap).env("packages", &packages).env("wanted", recipe.offered.join(" ")),
+            grouped("mmdebstrap")?
+                .args(&bootstrap)
+                .env("packages", &packages)
+                .env("previous", &previous)
+                .env("wanted", recipe.offered.join(" ")),
             started,
         )?;
 
         tracing::info!("indexing the packages ({:.0} s)", started.elapsed().as_secs_f64());
-        for (kind, name) in [("packages", "Packages"), ("release", "Release")] {
-            let index = command::run(grouped("apt-ftparchive")?.args([kind, "."]).current_dir(&packages))?;
-            let file = packages.join(name);
-            fs::write(&file, index).map_err(Error::io("writing", &file))?;
+        index(&packages, &[])?;
+        // Moved in only now, because an index includes subdirectories.
+        if previous.is_dir() {
+            index(&previous, &["-o", "APT::FTPArchive::Release::Codename=bookworm"])?;
+            fs::rename(&previous, packages.join("previous")).map_err(Error::io("moving", &previous))?;
         }
         // apt reads as its own user.
         for dir in [&temporary, &packages] {
@@ -222,6 +237,16 @@ impl Image {
         tracing::info!("image complete after {:.0} s", started.elapsed().as_secs_f64());
         Ok(())
     }
+}
+
+/// Makes a directory of packages a repository.
+fn index(dir: &Path, options: &[&str]) -> Result<()> {
+    for (kind, name) in [("packages", "Packages"), ("release", "Release")] {
+        let index = command::run(grouped("apt-ftparchive")?.args(options).args([kind, "."]).current_dir(dir))?;
+        let file = dir.join(name);
+        fs::write(&file, index).map_err(Error::io("writing", &file))?;
+    }
+    Ok(())
 }
 
 /// Deletes every image and package.

@@ -1,6 +1,7 @@
 //! Starts the lab, attaches to a running one, and removes it.
 
 use std::{
+    collections::BTreeMap,
     fs,
     net::Ipv4Addr,
     path::{Path, PathBuf},
@@ -45,6 +46,8 @@ struct Record {
     /// What the hosts run on; a newer program would choose another one.
     image: Image,
     #[serde(default)]
+    own_images: BTreeMap<String, Image>,
+    #[serde(default)]
     release: Debian,
     /// Left running on purpose; otherwise it ends with its owner.
     kept: bool,
@@ -72,6 +75,8 @@ pub struct Status {
 pub struct Lab {
     nodes: Vec<Node>,
     image: Image,
+    /// Of the hosts with a release of their own, by name.
+    own_images: BTreeMap<String, Image>,
     /// Held by the owner.
     lock: Option<Lock>,
 }
@@ -99,13 +104,17 @@ impl Lab {
         let image = Image::ensure()?;
         let machines = nodes.iter().any(|node| node.kind == Kind::Machine);
         let machine_image = machines.then(Image::ensure_for_machines).transpose()?;
-        let lab = Self { nodes, image, lock: Some(lock) };
+        let own_images = hosts
+            .iter()
+            .filter_map(|host| Some(Image::ensure_for(host.release?).map(|image| (host.name.clone(), image))))
+            .collect::<Result<_>>()?;
+        let lab = Self { nodes, image, own_images, lock: Some(lock) };
         lab.record(false)?;
         net::create(&lab.nodes)?;
         keys::create(&lab.nodes)?;
         lab.in_parallel(|host| {
             let started = Instant::now();
-            host.provision(machine_image.as_ref().filter(|_| host.kind() == Kind::Machine).unwrap_or(&lab.image))?;
+            host.provision(machine_image.as_ref().filter(|_| host.kind() == Kind::Machine).unwrap_or(&host.image))?;
             host.power_on()?;
             tracing::info!("{} is up at {} ({:.1} s)", host.name(), host.address(), started.elapsed().as_secs_f64());
             Ok(())
@@ -120,7 +129,7 @@ impl Lab {
             .filter(|record| record.boot == boot_id())
             .ok_or_else(|| Error::State("no lab is running; `cargo xtask lab up` starts one".to_owned()))?;
         release::select(record.release);
-        Ok(Self { nodes: layout_hosts(&record.hosts)?, image: record.image, lock: None })
+        Ok(Self { nodes: layout_hosts(&record.hosts)?, image: record.image, own_images: record.own_images, lock: None })
     }
 
     /// Leaves the lab running when this process ends.
@@ -196,14 +205,26 @@ impl Lab {
     }
 
     fn handle(&self, node: &Node) -> Host {
-        Host { node: node.clone(), image: self.image.clone(), nodes: self.nodes.clone() }
+        let image = self.own_images.get(&node.name).unwrap_or(&self.image).clone();
+        Host { node: node.clone(), image, nodes: self.nodes.clone() }
     }
 
     fn record(&self, kept: bool) -> Result<()> {
         let state = Path::new(STATE);
         fs::create_dir_all(state).map_err(Error::io("creating", state))?;
-        let hosts = self.nodes.iter().map(|node| HostSpec { name: node.name.clone(), kind: node.kind }).collect();
-        let record = Record { hosts, image: self.image.clone(), release: release::current(), kept, boot: boot_id() };
+        let hosts = self
+            .nodes
+            .iter()
+            .map(|node| HostSpec { name: node.name.clone(), kind: node.kind, release: None })
+            .collect();
+        let record = Record {
+            hosts,
+            image: self.image.clone(),
+            own_images: self.own_images.clone(),
+            release: release::current(),
+            kept,
+            boot: boot_id(),
+        };
         let text = serde_json::to_string(&record)
             .map_err(|source| Error::Io { what: "describing the lab".to_owned(), source: source.into() })?;
         // Replaced in one step: a killed writer leaves the old record.

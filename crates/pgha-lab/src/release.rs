@@ -1,6 +1,7 @@
 //! The Debian release of the lab's hosts, and the PostgreSQL version that comes with it.
 //!
 //! A machine runs one lab at a time, so the release is a setting of the process: [`select`] it before the lab starts.
+//! [`crate::HostSpec::on`] overrides it for one host.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -19,6 +20,7 @@ pub enum Debian {
 }
 
 static CURRENT: Mutex<Debian> = Mutex::new(Debian::Bookworm);
+static POSTGRES: Mutex<Option<u8>> = Mutex::new(None);
 
 /// The release of the running lab, or of the next one.
 pub fn current() -> Debian {
@@ -28,6 +30,19 @@ pub fn current() -> Debian {
 /// Sets the release of the next lab.
 pub fn select(release: Debian) {
     *CURRENT.lock().unwrap_or_else(PoisonError::into_inner) = release;
+}
+
+/// Sets the PostgreSQL version that this process expects on the hosts, whatever their release. Images do not depend on it.
+pub fn select_postgres(version: u8) {
+    *POSTGRES.lock().unwrap_or_else(PoisonError::into_inner) = Some(version);
+}
+
+/// Replaces the default release's PostgreSQL version in paths, packages and units.
+pub(crate) fn with_postgres(text: &str, to: u8) -> String {
+    let from = Debian::default().own_postgres();
+    ["postgresql/", "postgresql-", "postgresql-client-", "postgresql@"]
+        .iter()
+        .fold(text.to_owned(), |text, prefix| text.replace(&format!("{prefix}{from}"), &format!("{prefix}{to}")))
 }
 
 impl Debian {
@@ -47,8 +62,13 @@ impl Debian {
         }
     }
 
-    /// The major version of its PostgreSQL.
+    /// The major version of its PostgreSQL, unless [`select_postgres`] has set another.
     pub fn postgres(self) -> u8 {
+        POSTGRES.lock().unwrap_or_else(PoisonError::into_inner).unwrap_or(self.own_postgres())
+    }
+
+    /// The major version that it ships.
+    pub(crate) fn own_postgres(self) -> u8 {
         match self {
             Self::Bookworm => 15,
             Self::Trixie => 17,
@@ -80,10 +100,7 @@ impl Debian {
 
     /// Rewrites the paths, packages and units in a text that is written for the default release, as the manual is.
     pub fn adapt(self, text: &str) -> String {
-        let (from, to) = (Self::default().postgres(), self.postgres());
-        ["postgresql/", "postgresql-", "postgresql-client-", "postgresql@"]
-            .iter()
-            .fold(text.to_owned(), |text, prefix| text.replace(&format!("{prefix}{from}"), &format!("{prefix}{to}")))
+        with_postgres(text, self.postgres())
     }
 }
 

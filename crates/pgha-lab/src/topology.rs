@@ -7,7 +7,10 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use crate::error::{Error, Result};
+use crate::{
+    error::{Error, Result},
+    release::Debian,
+};
 
 /// State of the running lab; removed by `down`.
 pub(crate) const STATE: &str = "/var/lib/pgha-lab";
@@ -44,17 +47,25 @@ pub struct HostSpec {
     pub name: String,
     /// What it is made of.
     pub kind: Kind,
+    /// A container's release, if it is not the lab's. A running lab records the image instead.
+    #[serde(skip)]
+    pub release: Option<Debian>,
 }
 
 impl HostSpec {
+    /// A container with a release of its own.
+    pub fn on(name: impl Into<String>, release: Debian) -> Self {
+        Self { release: Some(release), ..Self::container(name) }
+    }
+
     /// A container.
     pub fn container(name: impl Into<String>) -> Self {
-        Self { name: name.into(), kind: Kind::Container }
+        Self { name: name.into(), kind: Kind::Container, release: None }
     }
 
     /// A virtual machine.
     pub fn machine(name: impl Into<String>) -> Self {
-        Self { name: name.into(), kind: Kind::Machine }
+        Self { name: name.into(), kind: Kind::Machine, release: None }
     }
 }
 
@@ -105,7 +116,7 @@ pub fn layout<S: AsRef<str>>(names: &[S]) -> Result<Vec<Node>> {
 pub fn layout_hosts(hosts: &[HostSpec]) -> Result<Vec<Node>> {
     let mut nodes: Vec<Node> = Vec::with_capacity(hosts.len());
     let mut free = FIRST_FREE;
-    for HostSpec { name, kind } in hosts {
+    for HostSpec { name, kind, .. } in hosts {
         if !is_host_name(name) {
             return Err(Error::State(format!(
                 "`{name}` is not a valid host name: use 1 to {LONGEST_NAME} lower-case letters, digits and dashes, \

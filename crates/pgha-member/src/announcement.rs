@@ -4,8 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use pgha_core::config::Tags;
-use pgha_core::decide::{Memory, Settings, can_lead, is_replay_behind, makes_cluster, usable_logical_slots};
-use pgha_core::observation::{ControlState, Dcs, JobKind, Observation, Postgres, Role};
+use pgha_core::decide::{
+    Memory, Settings, can_lead, is_replay_behind, makes_cluster, runs_other_version, usable_logical_slots,
+};
+use pgha_core::observation::{ControlState, Dcs, JobKind, Observation, Postgres, Role, UpgradeStage};
 use pgha_core::types::lsn::{Lsn, Timeline};
 use pgha_core::types::name::{Epoch, NodeName, SlotName};
 use pgha_core::wire::{Initialize, Member, MemberRole, MemberState, MemberTags, Unreachable, Znode};
@@ -38,6 +40,8 @@ pub struct Standing {
     pub makes_cluster: bool,
     /// Its promotion would first have to replay a backlog of WAL.
     pub replay_behind: bool,
+    /// Its major version is not the cluster's.
+    pub other_version: bool,
     /// The permanent logical slots that it has, if the cluster declares any.
     pub logical_slots: Option<BTreeSet<SlotName>>,
 }
@@ -93,6 +97,9 @@ impl Standing {
             epoch,
             makes_cluster,
             replay_behind,
+            // A member with converted data needs its slot.
+            other_version: runs_other_version(memory, observation)
+                && observation.upgrade.as_ref().is_none_or(|it| it.stage != UpgradeStage::Converted),
             logical_slots,
         }
     }
@@ -109,6 +116,7 @@ impl Standing {
         member.pgha_epoch = self.epoch;
         member.pgha_makes_cluster = self.makes_cluster;
         member.pgha_replay_behind = self.replay_behind;
+        member.pgha_other_version = self.other_version;
         member.pgha_logical_slots.clone_from(&self.logical_slots);
     }
 
@@ -136,7 +144,9 @@ fn state_and_role(postgres: &Postgres, job: Option<JobKind>) -> (MemberState, Me
         JobKind::Start => MemberState::Starting,
         JobKind::Stop => MemberState::Stopping,
         JobKind::Rewind | JobKind::Clone => MemberState::CreatingReplica,
-        JobKind::CopySlots | JobKind::InstallCopy => MemberState::Restarting,
+        JobKind::CopySlots | JobKind::InstallCopy | JobKind::Convert | JobKind::ChangeVersion => {
+            MemberState::Restarting
+        }
         JobKind::Promote | JobKind::Prepare => MemberState::Running,
     });
     let (state, role) = match postgres {

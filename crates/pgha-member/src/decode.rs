@@ -13,7 +13,7 @@ use pgha_core::wire::{
 };
 use pgha_core::{
     config::{DataOrigin, join_host_port},
-    wire::{Generation, Mode, Parity, SiteRecord},
+    wire::{Generation, Mode, Parity, SiteRecord, UpgradeRecord},
 };
 
 use crate::snapshot::{Snapshot, Stored};
@@ -45,6 +45,8 @@ pub struct Documents {
     pub restore: Document<Option<RestoreRecord>>,
     /// See [`Cluster::site`].
     pub site: Document<Option<SiteRecord>>,
+    /// The current or most recent major upgrade.
+    pub upgrade: Document<Option<UpgradeRecord>>,
     /// What the members say of themselves.
     pub members: BTreeMap<NodeName, Arc<wire::Member>>,
     /// This member's own znode.
@@ -97,6 +99,7 @@ pub struct Decoder {
     timelines: Memo<Option<Timelines>>,
     restore: Memo<Option<RestoreRecord>>,
     site: Memo<Option<SiteRecord>>,
+    upgrade: Memo<Option<UpgradeRecord>>,
     members: BTreeMap<NodeName, Memo<Announced>>,
     told: Told,
     /// The settings that were last read: they stand in for a znode that is garbage, or gone.
@@ -216,6 +219,9 @@ impl Decoder {
             timelines,
             restore,
             site: self.site(&mut garbage, stored(Znode::Site), initialize),
+            upgrade: self
+                .upgrade
+                .document(&mut garbage, stored(Znode::Upgrade), |it| UpgradeRecord::parse(it).map(Some)),
             garbage,
         };
         let cluster = Cluster {
@@ -231,6 +237,7 @@ impl Decoder {
             history: self.told.history(&documents),
             restore: documents.restore.clone(),
             site: documents.site.clone(),
+            upgrade: documents.upgrade.clone(),
         };
         (cluster, documents)
     }
@@ -306,7 +313,7 @@ fn member_view(member: &wire::Member) -> Member {
         is_primary: member.role == MemberRole::Primary,
         follows_source: member.role == MemberRole::StandbyLeader
             && member.replication_state.as_deref() == Some("streaming"),
-        is_running: member.state == MemberState::Running,
+        is_running: member.state == MemberState::Running && !member.pgha_other_version,
         is_empty: member.role == MemberRole::Uninitialized,
         timeline: member.timeline,
         checkpoint_pending: member.checkpoint_after_promote == Some(false),
@@ -315,7 +322,8 @@ fn member_view(member: &wire::Member) -> Member {
         failover_priority: member.tags.failover_priority(),
         sync_priority: member.tags.sync_priority(),
         replicatefrom: member.tags.replicatefrom().and_then(|name| NodeName::try_from(name).ok()),
-        nostream: member.tags.nostream(),
+        // No WAL is retained for it.
+        nostream: member.tags.nostream() || member.pgha_other_version,
         zone: member.tags.zone(),
         can_lead: !member.pgha_cannot_lead,
         cannot_start: member.pgha_cannot_start,

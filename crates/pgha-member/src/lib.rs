@@ -39,4 +39,5 @@ mod site_report;
 pub mod snapshot;
 mod text;
 pub mod transaction;
+pub mod upgrade;
 mod write;

@@ -4,7 +4,7 @@ use pgha_core::decide::FailsafeMembers;
 use pgha_core::diagnostics::reason::Reason;
 use pgha_core::lease::Lease;
 use pgha_core::lease::timing::Timing;
-use pgha_core::observation::{Dcs, Freezer, Observation, Postgres, Role};
+use pgha_core::observation::{Dcs, Freezer, Observation, Postgres, Role, UpgradeStage};
 use pgha_core::types::name::NodeName;
 use pgha_core::types::time::Instant;
 use pgha_core::wire::Initialize;
@@ -66,7 +66,8 @@ impl Service {
         // Neither one failed heartbeat query nor load turns clients away.
         let is_slow = self.writable && (missed == Some(observation.now) || is_busy);
         let runs = (takes_writes(&observation.postgres) || is_slow) && observation.freezer != Freezer::Frozen;
-        let writable = runs && !is_ending && !may_be_made;
+        let is_closed = observation.upgrade.as_ref().is_some_and(|it| it.stage == UpgradeStage::Closed);
+        let writable = runs && !is_closed && !is_ending && !may_be_made;
         let keeps_sessions =
             lease.is_some() && observation.postgres.is_up() && observation.may_accept_writes() && !is_ending;
         Self { leads, lease, writable, missed, keeps_sessions, recorded, seen }

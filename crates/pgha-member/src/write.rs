@@ -7,7 +7,7 @@ use pgha_core::{decide::action::Write, observation::Observation, types::lsn::Tim
 
 use crate::transaction::Transaction;
 use crate::{decode::Documents, site, transaction::Proof};
-use crate::{leadership, records, restore};
+use crate::{leadership, records, restore, upgrade};
 
 /// What a write is made from: who writes, and the look that the decision was made by.
 #[derive(Debug, Clone, Copy)]
@@ -87,6 +87,13 @@ impl Writer<'_> {
             }
             Write::UpdateRestore { restore, record, reserve } => {
                 restore::update(*restore, record, *reserve, cluster, documents)
+            }
+            Write::UpdateUpgrade { record } => Transaction::of([upgrade::put(record, documents)]),
+            Write::CommitUpgrade { version } => {
+                return upgrade::commit(me, *version, cluster, documents).into_iter().collect();
+            }
+            Write::RevertUpgrade { version } => {
+                return upgrade::revert(me, *version, cluster, documents).into_iter().collect();
             }
             Write::WriteHistory { .. } | Write::CompleteRestore { .. } => return Vec::new(),
         }]

@@ -354,6 +354,8 @@ pub enum Event {
     SiteLink,
     /// The next step of an adoption.
     Adoption,
+    /// The installer runs again after a major upgrade has begun.
+    UpgradeInstaller,
     /// The faults are over.
     FaultsOver,
     /// The history ends.

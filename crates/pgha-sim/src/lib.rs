@@ -30,6 +30,7 @@ pub mod scenario;
 pub mod shrink;
 mod site_mutants;
 pub mod time;
+mod upgrade_mutants;
 pub mod violation;
 pub mod world;
 mod write;

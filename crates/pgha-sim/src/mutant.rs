@@ -30,7 +30,7 @@ use crate::scenario::{
 };
 use crate::{
     mistake::Mistake,
-    scenario::{ADOPTION_SEEDS, SITE_SEEDS, Sites},
+    scenario::{ADOPTION_SEEDS, SITE_SEEDS, Sites, UPGRADE_SEEDS},
 };
 
 /// What is wrong.
@@ -314,6 +314,28 @@ pub enum Mutant {
     GoBackEarly,
     /// The token stays after the source was promoted.
     KeepToken,
+    /// The reserve standby need not have replayed the shutdown checkpoint.
+    TrustLaggingReserve,
+    /// An upgrade is reverted automatically after clients have written.
+    RevertAfterRelease,
+    /// A standby is linked without the shutdown checkpoint.
+    LinkLaggingStandby,
+    /// A standby uses files that it fetched after the new version was recorded.
+    SwitchLateStandby,
+    /// The new primary admits clients before the release.
+    AdmitEarly,
+    /// A member of the old version takes part in elections.
+    ElectOldVersion,
+    /// The new primary releases the lock for a revert while it runs.
+    RevertBeforeStop,
+    /// After a revert, a linked member returns to its old data directory.
+    ReuseLinkedData,
+    /// The reserve standby is recloned at the release.
+    RecloneReserve,
+    /// No member cancels an upgrade.
+    KeepInterruptedUpgrade,
+    /// A conversion is never undone.
+    KeepConversion,
 }
 
 impl Mutant {
@@ -355,6 +377,17 @@ impl Mutant {
             | Self::SkipWithdrawal
             | Self::GoBackEarly
             | Self::KeepToken => ADOPTION_SEEDS,
+            Self::TrustLaggingReserve
+            | Self::RevertAfterRelease
+            | Self::LinkLaggingStandby
+            | Self::SwitchLateStandby
+            | Self::AdmitEarly
+            | Self::ElectOldVersion
+            | Self::RevertBeforeStop
+            | Self::ReuseLinkedData
+            | Self::RecloneReserve
+            | Self::KeepInterruptedUpgrade
+            | Self::KeepConversion => UPGRADE_SEEDS,
             Self::KeepZookeeperLeader | Self::StepDownWithoutSpare | Self::StepDownWithShortLease => SEPARATION_SEEDS,
             Self::ForceEveryStop
             | Self::CancelEveryStop

@@ -10,6 +10,7 @@ mod plan;
 mod pooler;
 mod restores;
 mod sites;
+pub(crate) mod upgrades;
 mod zones;
 
 use std::collections::BTreeMap;
@@ -24,13 +25,14 @@ pub use adoption::{ADOPTION_SEEDS, AdoptionPath};
 pub use disturbances::DISTURBANCE_SEEDS;
 pub use fitness::FITNESS_SEEDS;
 pub use focus::Focus;
-pub use plan::{Defect, Disturbance, SiteFault};
+pub use plan::{Defect, Disturbance, SiteFault, UpgradeFault, UpgradeOrder};
 pub use plan::{Edit, FAULTS_OVER, Fault, LEADER, Moment, Planned, Replay, Strike};
 pub(crate) use plan::{FIRST_FAULT, HEALING, LAST_FAULT, QUIET};
 pub use pooler::POOLER_SEEDS;
 pub use restores::RESTORE_SEEDS;
 pub(crate) use sites::EPISODES;
 pub use sites::{SITE_SEEDS, Sites};
+pub use upgrades::UPGRADE_SEEDS;
 pub use zones::{ZONE_SEEDS, Zones};
 
 use crate::mistake::{self, Mistake};
@@ -138,6 +140,9 @@ impl Scenario {
         if (ADOPTION_SEEDS..2 * ADOPTION_SEEDS).contains(&seed) {
             return drawn.with_adoption();
         }
+        if (UPGRADE_SEEDS..2 * UPGRADE_SEEDS).contains(&seed) {
+            return drawn.with_upgrade();
+        }
         if seed < RESTORE_SEEDS {
             return drawn;
         }
@@ -172,6 +177,29 @@ impl Scenario {
             focus: None,
             late_effects: false,
             has_fit_successor: true,
+            faults,
+            ..self
+        }
+    }
+
+    /// Adds a major upgrade. A quarter of these histories keep their other faults.
+    fn with_upgrade(mut self) -> Self {
+        let mut rng = fastrand::Rng::with_seed(!self.seed);
+        let keeps_faults = rng.u8(..4) == 0 && self.allows_more_faults() && self.spare.is_none();
+        if !keeps_faults && self.members == 2 && rng.u8(..3) == 0 {
+            (self.members, self.preferred, self.settings.synchronous_mode_strict) = (1, None, false);
+        }
+        let mut faults = upgrades::episodes(&mut rng, self.members, self.seed % 16 == 5);
+        faults.extend(self.faults.iter().filter(|it| keeps_faults && upgrades::allows(it.fault)));
+        faults.sort_by_key(|planned| planned.at);
+        self.settings.slots.clear();
+        Self {
+            has_pooler: rng.bool(),
+            spare: None,
+            one_link: false,
+            calm: false,
+            focus: None,
+            released_agent: None,
             faults,
             ..self
         }

@@ -45,6 +45,11 @@ fn notes(view: &ClusterView) -> Vec<String> {
     if view.pause {
         notes.push("Maintenance mode: on".to_owned());
     }
+    for MemberView { name, .. } in view.members.iter().filter(|member| member.pgha_other_version) {
+        notes.push(format!(
+            "Major upgrade: {name} has the other version and does not replicate; see `pghactl why {name}`"
+        ));
+    }
     if let Some(switchover) = &view.scheduled_switchover {
         let mut lines = vec![format!("Switchover scheduled at: {}", switchover.at)];
         let parties = [("from", &switchover.from), ("to", &switchover.to)];

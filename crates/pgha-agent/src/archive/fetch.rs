@@ -49,7 +49,7 @@ pub(crate) async fn fetch_from(
     name: &str,
     target: &Path,
 ) -> anyhow::Result<Fetched> {
-    match &config.archive {
+    match config.archive.as_ref().filter(|_| !config.archive_suspended) {
         None => Ok(Fetched::Missing),
         Some(Archive::Directory { path }) => {
             let (archived, target) = (path.join(name), target.to_owned());

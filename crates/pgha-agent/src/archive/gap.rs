@@ -189,7 +189,7 @@ impl ArchiveGaps {
             return;
         }
         let known = self.known().clone();
-        let closed = match &self.context.config.archive {
+        let closed = match self.context.conf.archive() {
             None => return,
             Some(Archive::Pgbackrest { stanza, config }) => {
                 let contents = Handle::current().block_on(pgbackrest::look(stanza, config));

@@ -46,6 +46,10 @@ pub(crate) struct Pgbackrest<'a> {
 impl<'a> Pgbackrest<'a> {
     pub(crate) fn of(config: &'a Config) -> Result<Self, Refusal> {
         let what = match &config.archive {
+            Some(_) if config.archive_suspended => {
+                let message = "the archive is suspended by a major upgrade; run `pgha-install upgrade --major` again";
+                return Err(Refusal::new(Cause::NoRepository, message));
+            }
             Some(Archive::Pgbackrest { stanza, config }) => return Ok(Self { stanza, config }),
             Some(Archive::Directory { .. }) => "archives to a directory, where pgha takes no backups",
             None => "has no archive",

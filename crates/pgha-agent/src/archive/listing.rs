@@ -9,6 +9,7 @@ use pgha_core::config::Config;
 use pgha_core::pgbackrest::{Entry, RepoFile, Stanza};
 use pgha_core::restore::{Backup, Catalog, Cause, HistoryFile, Listing, Refusal, RepositoryListing};
 use pgha_core::types::lsn::{Segment, SegmentSize, Timeline};
+use pgha_core::types::name::SystemId;
 
 use super::info::Pgbackrest;
 use crate::postgres::datadir::lineage;
@@ -34,24 +35,40 @@ pub(crate) async fn read(config: &Config) -> Result<Listing, Refusal> {
     let stanza = pgbackrest.info(&[]).await.map_err(|error| {
         error.downcast().unwrap_or_else(|error| Refusal::new(Cause::Unreachable, format!("{error:#}")))
     })?;
+    let mut databases = stanza.databases().into_iter();
+    let (system, version) = databases.next().unzip();
+    let current = read_database(pgbackrest, &stanza, system).await;
+    if current.repositories.iter().all(|it| it.error.is_some())
+        && let Some(error) = current.repositories.first().and_then(|it| it.error.clone())
+    {
+        return Err(error);
+    }
+    let mut earlier = Vec::new();
+    for (system, version) in databases {
+        if version.is_some() && stanza.repo.iter().any(|repo| !stanza.wal_of(repo.key, system).is_empty()) {
+            earlier.push(Listing { version, ..read_database(pgbackrest, &stanza, Some(system)).await });
+        }
+    }
+    Ok(Listing { own_timelines: own_timelines(config).await, version: version.flatten(), earlier, ..current })
+}
+
+/// One of the databases that the stanza has had. It has none before it is created.
+async fn read_database(pgbackrest: Pgbackrest<'_>, stanza: &Stanza, system: Option<SystemId>) -> Listing {
     let (mut repositories, mut histories) = (Vec::new(), Histories::new());
     for repo in &stanza.repo {
-        let listed = match repo.error() {
-            Some(why) => Err(why.to_owned()),
-            None => list(pgbackrest, &stanza, repo.key, &mut histories).await.map_err(|error| format!("{error:#}")),
-        };
         let number = repo.key;
+        let listed = match (repo.error(), system) {
+            (Some(why), _) => Err(why.to_owned()),
+            (None, None) => Ok(RepositoryListing { number, ..Default::default() }),
+            (None, Some(system)) => {
+                list(pgbackrest, stanza, number, system, &mut histories).await.map_err(|error| format!("{error:#}"))
+            }
+        };
         let failed =
             |why: String| RepositoryListing { number, error: Some(unreadable(number, &why)), ..Default::default() };
         repositories.push(listed.unwrap_or_else(failed));
     }
-    if repositories.iter().all(|it| it.error.is_some())
-        && let Some(error) = repositories.first().and_then(|it| it.error.clone())
-    {
-        return Err(error);
-    }
-    let segment_size = segment_size(&stanza);
-    Ok(Listing { repositories, histories, own_timelines: own_timelines(config).await, segment_size })
+    Listing { histories, ..Listing::new(repositories, segment_size(stanza)) }
 }
 
 /// Also adds the history files that `histories` lacks.
@@ -59,15 +76,17 @@ async fn list(
     pgbackrest: Pgbackrest<'_>,
     stanza: &Stanza,
     number: u32,
+    system: SystemId,
     histories: &mut Histories,
 ) -> anyhow::Result<RepositoryListing> {
-    let mut listing = RepositoryListing { number, ..Default::default() };
-    let backups = stanza.backups(number).filter(|it| stanza.wal(number).is_none_or(|wal| wal.database == it.database));
-    listing.backups = backups.map(|entry| backup(entry, number)).collect::<anyhow::Result<_>>()?;
-    let Some(wal) = stanza.wal(number) else { return Ok(listing) };
-    let directory = format!("archive/{}/{}", pgbackrest.stanza, wal.id);
-    let files = pgbackrest.list_tree(number, &directory).await?;
-    add_wal(pgbackrest, &directory, files, &mut listing, histories).await?;
+    let backups =
+        stanza.backups_of(number, system).map(|entry| backup(entry, number)).collect::<anyhow::Result<_>>()?;
+    let mut listing = RepositoryListing { number, backups, ..Default::default() };
+    for wal in stanza.wal_of(number, system) {
+        let directory = format!("archive/{}/{}", pgbackrest.stanza, wal.id);
+        let files = pgbackrest.list_tree(number, &directory).await?;
+        add_wal(pgbackrest, &directory, files, &mut listing, histories).await?;
+    }
     Ok(listing)
 }
 
@@ -96,8 +115,7 @@ pub(crate) async fn missing_wal(
         }
         add_wal(pgbackrest, &directory, files, &mut repository, &mut histories).await?;
     }
-    let segment_size = segment_size(stanza);
-    let listing = Listing { repositories: vec![repository], histories, own_timelines: Vec::new(), segment_size };
+    let listing = Listing { histories, ..Listing::new(vec![repository], segment_size(stanza)) };
     Ok(listing.missing_wal(&backup))
 }
 
@@ -114,7 +132,7 @@ async fn add_wal(
     for (path, file) in files {
         let Some(at) = file.time.and_then(|time| Timestamp::from_second(time).ok()) else { continue };
         if let Some(segment) = segment_in(&path) {
-            listing.segments.insert(segment, at);
+            listing.segments.entry(segment).or_insert(at);
         } else if let Some(timeline) = history_of(&path).filter(|timeline| !histories.contains_key(timeline)) {
             wanted.push((timeline, at, format!("{directory}/{path}")));
         }
@@ -169,7 +187,7 @@ fn backup(entry: &Entry, repository: u32) -> anyhow::Result<Backup> {
 /// The size with which the backups' positions match their segment names. A member without data has no other source.
 fn segment_size(stanza: &Stanza) -> SegmentSize {
     let start = |entry: &Entry| Some((Segment::parse(&entry.archive.start)?, entry.lsn.as_ref()?.start.parse().ok()?));
-    let starts: Vec<_> = stanza.repo.iter().flat_map(|repo| stanza.backups(repo.key)).filter_map(start).collect();
+    let starts: Vec<_> = stanza.repo.iter().flat_map(|repo| stanza.all_backups(repo.key)).filter_map(start).collect();
     let mut sizes =
         [SegmentSize::USUAL].into_iter().chain((20..=30).filter_map(|bits| SegmentSize::of_bytes(1 << bits)));
     sizes.find(|size| starts.iter().all(|(segment, lsn)| segment.covers(*lsn, *size))).unwrap_or(SegmentSize::USUAL)

@@ -25,7 +25,10 @@ pub(super) async fn take(
     let lock = state::open(&settings.run_dir.join(state::BACKUP_LOCK))?;
     lock.lock().context("cannot wait for the running backup")?;
     let kind = Box::pin(site::awaits_full_backup(settings, repository.number)).await.map_or(kind, |_| BackupKind::Full);
-    let job = Job { settings, repository: repository.number, kind, progress };
+    // The backup itself reports a repository that cannot be read.
+    let stanza = settings.info(repository.number).await;
+    let follows_upgrade = stanza.is_ok_and(|stanza| stanza.awaits_backup_after_upgrade(repository.number));
+    let job = Job { settings, repository: repository.number, kind, follows_upgrade, progress };
     let outcome = Box::pin(job.run()).await;
     match &outcome {
         Ok(Expire::Skipped) => {}
@@ -39,6 +42,8 @@ struct Job<'a> {
     settings: &'a Settings,
     repository: u32,
     kind: BackupKind,
+    /// The first backup after a major upgrade expires nothing, so that the time before the upgrade stays restorable.
+    follows_upgrade: bool,
     progress: &'a Progress,
 }
 
@@ -77,6 +82,7 @@ impl Job<'_> {
         let mut command = Pgbackrest { stanza, config }.command();
         command.arg(format!("--repo={}", self.repository)).arg(format!("--type={}", self.kind.as_str()));
         command.args(members.get(1).map(|_| "--backup-standby"));
+        command.args(self.follows_upgrade.then_some("--no-expire-auto"));
         let outcome = attempt::run(command, self.progress).await;
         log_failure("remove the backup's configuration", files::remove(&narrowed).map_err(Into::into));
         outcome

@@ -116,7 +116,8 @@ impl ZooKeeper {
     /// Watches are one-shot and only wake the loop, which then reads the state instead of inferring it from events.
     /// Lease renewals are recorded without waking it. A new connection wakes it, too.
     fn watch(&self) {
-        for znode in [Znode::Leader, Znode::Failover, Znode::Config, Znode::Initialize, Znode::Restore] {
+        for znode in [Znode::Leader, Znode::Failover, Znode::Config, Znode::Initialize, Znode::Restore, Znode::Upgrade]
+        {
             let path = self.paths.of(&znode);
             let changed = self.changed.clone();
             tokio::spawn(watch(self.links.clone(), path, |_| {}, move || changed.notify_one()));

@@ -24,6 +24,8 @@ use super::observed::{LoopInput, upstream};
 use super::settings::cluster_parameters;
 use crate::context::Context;
 use crate::jobs::{self, Job, LastWal, Permit, Promotion, Stop};
+use crate::major::warm_up::WarmUpTask;
+use crate::major::{change, convert, link};
 use crate::postgres::client::connection::Connection;
 use crate::postgres::client::recovery_conflict;
 use crate::postgres::config::application_name;
@@ -49,14 +51,8 @@ impl Agent {
             Action::Freeze => self.freeze().await?,
             Action::Thaw => self.thaw()?,
             Action::ForgetLease => self.lease_file.forget()?,
-            Action::Bootstrap => {
-                let context = self.context.clone();
-                self.begin(JobKind::Bootstrap, false, |_| jobs::bootstrap(context))?;
-            }
-            Action::Prepare => {
-                let context = self.context.clone();
-                self.begin(JobKind::Prepare, false, |_| jobs::prepare(context))?;
-            }
+            Action::Bootstrap => self.begin_with(JobKind::Bootstrap, jobs::bootstrap)?,
+            Action::Prepare => self.begin_with(JobKind::Prepare, jobs::prepare)?,
             Action::Start(how) => self.start(how, input)?,
             Action::Stop { checkpoint, drain } => {
                 let (context, how) = (self.context.clone(), self.how_to_stop(checkpoint, drain, input));
@@ -153,9 +149,48 @@ impl Agent {
                 }
             }
             Action::DisarmWatchdog => self.watchdog.disarm(),
+            Action::StopForUpgrade { drain } => self.stop_for_upgrade(drain, input)?,
+            Action::Convert(end) => self.begin_with(JobKind::Convert, |context| convert::convert(context, end))?,
+            Action::Link(primary, end) => {
+                let agent = self.known.addresses.get(&primary).cloned();
+                let agent = agent.with_context(|| format!("{primary} has not published the address of its agent"))?;
+                self.begin_with(JobKind::Convert, |context| link::link(context, agent, end))?;
+            }
+            Action::UndoConversion => self.begin_with(JobKind::ChangeVersion, change::undo)?,
+            Action::SwitchVersion => self.begin_with(JobKind::ChangeVersion, change::switch)?,
+            Action::AbandonVersion => self.begin_with(JobKind::ChangeVersion, change::abandon)?,
+            Action::WarmUp => self.start_warm_up()?,
+            Action::AdmitClients => {
+                self.write_config(ConfigTask::AdmitClients).await?;
+                // Clients wait for the next snapshot.
+                self.wake.notify_one();
+            }
             Action::Exit | Action::Write(_) => anyhow::bail!("internal error: this action is not a local one"),
         }
         Ok(EffectResult::Done)
+    }
+
+    fn stop_for_upgrade(&mut self, drain: Drain, input: &LoopInput) -> anyhow::Result<()> {
+        let how = self.how_to_stop(true, drain, input);
+        let limit = self.decoder.config().and_then(|config| config.settings().primary_stop_timeout);
+        self.begin_with(JobKind::Stop, |context| jobs::stop_for_upgrade(context, how, limit))
+    }
+
+    fn start_warm_up(&mut self) -> anyhow::Result<()> {
+        let postmaster = self.probe.postmaster().context("PostgreSQL is not running")?;
+        let permanent = self.decoder.config().map(|it| it.settings().logical_slots().cloned().collect());
+        let (context, wake) = (self.context.clone(), self.wake.clone());
+        self.warm_up = Some(WarmUpTask::start(context, wake, postmaster, permanent.unwrap_or_default()));
+        Ok(())
+    }
+
+    /// Starts a job that needs no permit.
+    fn begin_with<W>(&mut self, kind: JobKind, work: impl FnOnce(Arc<Context>) -> W) -> anyhow::Result<()>
+    where
+        W: Future<Output = Result<(), jobs::JobError>> + Send + 'static,
+    {
+        let context = self.context.clone();
+        self.begin(kind, false, |_| work(context))
     }
 
     fn begin<W>(&mut self, kind: JobKind, writes: bool, work: impl FnOnce(Permit) -> W) -> anyhow::Result<()>
@@ -180,6 +215,7 @@ impl Agent {
         if let Some(job) = &self.job {
             anyhow::bail!("the job {} is still using the data directory", job.view().kind);
         }
+        anyhow::ensure!(!self.context.upgrade.is_between(), "a major upgrade is using the data directory");
         let timeout = self.member.acting().disk(clock::now()).duration();
         self.config_writer.run(task, timeout).await
     }

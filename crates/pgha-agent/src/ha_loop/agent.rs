@@ -29,6 +29,7 @@ use crate::fencing::lease_record::Inherited;
 use crate::fencing::watchdog::Watchdog;
 use crate::jobs::Job;
 use crate::journal::Journal;
+use crate::major::warm_up::WarmUpTask;
 use crate::monitors::registry::Monitors;
 use crate::site::lag::LagTracker;
 use crate::site::monitor::SiteMonitor;
@@ -51,6 +52,7 @@ pub(crate) struct Agent {
     pub(super) watchdog: Watchdog,
     pub(super) job: Option<Job>,
     pub(super) copy_promoter: Option<CopyPromoter>,
+    pub(super) warm_up: Option<WarmUpTask>,
     pub(super) config_writer: config_writer::ConfigWriter,
     pub(super) state_writer: state_writer::StateWriter,
     /// The last job that failed, unless a job of that kind has succeeded since.
@@ -134,6 +136,7 @@ impl Agent {
             watchdog,
             job: None,
             copy_promoter: None,
+            warm_up: None,
             config_writer: config_writer::ConfigWriter::new(&context, &wake),
             state_writer: state_writer::StateWriter::default(),
             failed_job: None,

@@ -10,12 +10,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use pgha_core::observation::UpgradeStage;
 use pgha_core::types::lsn::{Timeline, TimelineHistory};
 use pgha_core::types::name::SlotName;
 use pgha_host::postmaster::Postmaster;
 use tokio::sync::Notify;
 
 use crate::context::Context;
+use crate::major::consumers;
 use crate::postgres::config::bounds::Bounds;
 use crate::postgres::config::restore_gate::{self, Mark};
 use crate::postgres::config::upstream::UpstreamServer;
@@ -47,6 +49,8 @@ pub(super) enum ConfigTask {
         /// Reloads even if the agent's files have not changed.
         force_reload: bool,
     },
+    /// Opens a new major version to clients.
+    AdmitClients,
     /// Read the history of this timeline.
     History(Timeline),
 }
@@ -136,6 +140,7 @@ fn carry_out(context: &Context, task: ConfigTask) -> anyhow::Result<TaskOutput> 
             }
             return write_settings(context, &validated, ceilings, floors, force_reload);
         }
+        ConfigTask::AdmitClients => return admit_clients(context).map(|()| TaskOutput::Done),
         ConfigTask::History(timeline) => {
             let path = data_dir.join(format!("pg_wal/{:08X}.history", timeline.0));
             let text = std::fs::read_to_string(&path).with_context(|| path.display().to_string())?;
@@ -144,6 +149,19 @@ fn carry_out(context: &Context, task: ConfigTask) -> anyhow::Result<TaskOutput> 
     }
     reload(data_dir)?;
     Ok(TaskOutput::Done)
+}
+
+/// Health checks pass only in the next stage. By then the postmaster has the signal, and it handles a pending reload before it
+/// accepts a connection (`ServerLoop`, postmaster.c).
+fn admit_clients(context: &Context) -> anyhow::Result<()> {
+    let data_dir = &context.config.postgres.data_dir;
+    // A start writes the file itself.
+    if let Some(postmaster) = Postmaster::find(data_dir) {
+        context.conf.write_open_hba().context("cannot write pg_hba.conf")?;
+        postmaster.reload()?;
+    }
+    context.upgrade.set_stage(UpgradeStage::Open)?;
+    Ok(consumers::forget(&context.config)?)
 }
 
 fn reload(data_dir: &Path) -> std::io::Result<()> {

@@ -25,6 +25,8 @@ impl Agent {
         let found = found.chain(self.monitors.findings(&self.context, local, self.decoder.config(), has_lease));
         let leads = matches!(input.heartbeat.as_ref().map(|it| &it.role), Some(ServerRole::Primary(_)));
         let held = if leads { self.held_back(&input.documents) } else { Vec::new() };
+        let found =
+            found.chain((leads && self.context.conf.is_archive_suspended()).then_some(Finding::ArchiveSuspended));
         // As they were when ZooKeeper last answered.
         let documents = &self.publisher.borrow().documents;
         let of_settings = self.settings_tracker.findings(&self.context, input, self.decoder.config(), documents);

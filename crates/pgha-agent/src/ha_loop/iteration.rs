@@ -10,7 +10,7 @@ use pgha_core::decide::action::Action;
 use pgha_core::diagnostics::overrides::OverrideHistory;
 use pgha_core::diagnostics::reason::{Reason, Severity};
 use pgha_core::observation::RunningSetting;
-use pgha_core::observation::{Observation, Postgres};
+use pgha_core::observation::{Observation, Postgres, Request};
 use pgha_host::clock;
 use pgha_member::member::{Effect, EffectResult, Rest};
 use pgha_member::transaction::Transaction;
@@ -29,6 +29,8 @@ pub(super) enum LoopControl {
     /// With another one, after this time at the latest.
     Again(Duration),
     Exit,
+    /// With a new agent process for another major version.
+    Restart,
 }
 
 impl Agent {
@@ -36,7 +38,13 @@ impl Agent {
         if let Some(job) = self.job.take_if(|job| job.is_finished()) {
             self.job_ended(job.outcome().await);
         }
+        if let Some(control) = self.after_version_change() {
+            return control;
+        }
         let input = self.observe().await;
+        if let Some(control) = self.after_version_change() {
+            return control;
+        }
         if self.must_restart() {
             return LoopControl::Exit;
         }
@@ -152,7 +160,7 @@ impl Agent {
 
     /// Whether no job is using the data directory, and the iteration has time left.
     fn may_order(&self) -> bool {
-        self.job.is_none() && !self.member.acting().is_over(clock::now())
+        self.job.is_none() && !self.context.upgrade.is_between() && !self.member.acting().is_over(clock::now())
     }
 
     /// See [`crate::monitors::archive_timeout`]. A standby without an upstream, or with neither a leader nor a source,
@@ -253,6 +261,19 @@ impl Agent {
         // Certificates, keys and files named in `pg_hba.conf` may have changed, too.
         self.force_reload = true;
         self.settings_tracker.changed();
+    }
+
+    /// This process has the paths of the previous version, so it decides nothing more. The end of the job wakes the loop.
+    fn after_version_change(&mut self) -> Option<LoopControl> {
+        if !self.has_changed_version() {
+            return None;
+        }
+        self.send_keepalive();
+        Some(match self.member.request() {
+            _ if self.job.is_some() => LoopControl::Again(self.member.settings().timing.heartbeat.duration()),
+            Some(Request::Shutdown) => LoopControl::Exit,
+            _ => LoopControl::Restart,
+        })
     }
 
     /// The path of the data directory is resolved at startup, so the agent exits if it has moved, and systemd starts a

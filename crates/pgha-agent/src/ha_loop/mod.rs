@@ -41,8 +41,10 @@ mod site;
 mod slots;
 mod snapshot;
 mod state_writer;
+mod upgrade;
 
 pub(crate) use agent::Agent;
 pub(crate) use command::Command;
-pub(crate) use snapshot::{FailedJob, StatusSnapshot};
+pub(crate) use run::Ending;
+pub(crate) use snapshot::{FailedJob, StatusSnapshot, leader_position};
 pub(crate) use state_writer::kept_config;

@@ -60,7 +60,7 @@ impl Agent {
                 self.dcs_seen = Some(now);
                 let (cluster, documents) = self.decoder.decode(&snapshot, &self.member.settings().me);
                 self.learn_documents(&documents);
-                if let Some(lineage) = cluster.lineage() {
+                if let Some(lineage) = cluster.lineage().filter(|_| !self.has_other_history(&cluster)) {
                     self.context.lineage.learn(lineage);
                 }
                 // A running server gets the new values at its next restart.
@@ -98,6 +98,7 @@ impl Agent {
             failing,
             archived_timeline: self.monitors.stray_timelines.poll(&self.context, &dcs, &postgres, now),
             copy_promotion: self.copy_promoter.as_ref().map(CopyPromoter::view),
+            upgrade: self.observe_upgrade(&postgres),
             logins,
             obstacles: self.obstacles(&postgres, &documents),
             watchdog: self.watchdog.state(),

@@ -155,7 +155,9 @@ impl PostgresProbe {
 
     /// All postmasters of this data directory. Needs no disk I/O.
     pub(super) fn postmasters(&self) -> Vec<Postmaster> {
-        let found = Postmaster::working_in(&self.real_data_dir);
+        let mut found = Postmaster::working_in(&self.real_data_dir);
+        // Those of `pg_upgrade` admit no clients, and end with its job.
+        found.retain(|_| !self.context.upgrade.is_between());
         self.postmaster().into_iter().chain(found).collect()
     }
 

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 
 use pgha_core::config::{Config, Reloadable, Tls};
+use pgha_core::decide::is_closed_for_upgrade;
 use pgha_core::diagnostics::reason::Reason;
 use pgha_core::observation::Origin;
 use pgha_core::observation::{Dcs, Observation, Postgres, Role, Watchdog};
@@ -19,7 +20,7 @@ use pgha_member::decode::Documents;
 use super::agent::Agent;
 use super::observed::LoopInput;
 use super::patroni_status::{member, status};
-use super::snapshot::{ReportedPosition, StatusSnapshot, places};
+use super::snapshot::{ReportedPosition, StatusSnapshot, leader_position, places};
 use crate::monitors::staleness::{Sample, Staleness};
 use crate::postgres::client::heartbeat::ServerRole;
 
@@ -64,6 +65,7 @@ impl Agent {
             epoch: leader.map(|cluster| cluster.epoch.epoch),
             stopping: self.context.stopping.clone(),
             running: input.heartbeat.is_some() || matches!(observation.postgres, Postgres::Refusing { .. }),
+            closed: is_closed_for_upgrade(memory, observation),
             staleness: self.staleness(input, &documents),
             reason: self.reason.clone(),
             findings: self.findings.clone(),
@@ -106,7 +108,7 @@ impl Agent {
     }
 
     fn staleness(&self, input: &LoopInput, documents: &Documents) -> Staleness {
-        let (leader, in_zookeeper) = (documents.status.optime, matches!(input.observation.dcs, Dcs::Seen(_)));
+        let (leader, in_zookeeper) = (leader_position(documents), matches!(input.observation.dcs, Dcs::Seen(_)));
         let (written, replayed, streams) = match input.heartbeat.as_ref().map(|heartbeat| &heartbeat.role) {
             Some(ServerRole::Standby { standby, .. }) if standby.streaming => {
                 (leader.max(standby.received), Some(standby.replayed), true)

@@ -118,7 +118,12 @@ impl Configuration {
 
 /// Reads both files, and writes the one that other programs read passwords from.
 fn read(context: &Context, cluster: &BTreeMap<String, String>) -> anyhow::Result<Files> {
-    let config = program::read(&context.file)?;
+    let mut config = program::read(&context.file)?;
+    context.upgrade.reload()?;
+    if config.postgres.version != context.config.postgres.version {
+        // That takes a restart, and says nothing about the version that still runs.
+        config.archive_suspended = context.conf.is_archive_suspended();
+    }
     // A changed path of the secrets file needs a restart.
     let secrets = read_secrets(&context.config)?;
     if context.reloadable.current().secrets != secrets {

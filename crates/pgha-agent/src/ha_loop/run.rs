@@ -11,6 +11,14 @@ use super::deadlines::PING;
 use super::iteration::LoopControl;
 use crate::system::systemd;
 
+/// Why the loop has ended.
+#[derive(Debug)]
+pub(crate) enum Ending {
+    Stopped,
+    /// A new agent process must manage another major version.
+    VersionChanged,
+}
+
 struct Signals {
     terminate: Signal,
     interrupt: Signal,
@@ -19,7 +27,7 @@ struct Signals {
 
 impl Agent {
     /// Runs until the agent is stopped.
-    pub(crate) async fn run(mut self, mut commands: mpsc::Receiver<Command>) -> anyhow::Result<()> {
+    pub(crate) async fn run(mut self, mut commands: mpsc::Receiver<Command>) -> anyhow::Result<Ending> {
         let mut signals = Signals {
             terminate: signal(SignalKind::terminate())?,
             interrupt: signal(SignalKind::interrupt())?,
@@ -31,6 +39,10 @@ impl Agent {
         loop {
             let again = match self.turn().await {
                 LoopControl::Exit => break,
+                LoopControl::Restart => {
+                    tracing::info!("restarting the agent for another major version");
+                    return Ok(Ending::VersionChanged);
+                }
                 LoopControl::Again(wait) => wait,
             };
             if let Some((reason, _)) = &self.reason {
@@ -43,7 +55,7 @@ impl Agent {
                     biased;
                     _ = signals.terminate.recv() => if self.terminate().await {
                         self.cancel_job().await;
-                        return Ok(());
+                        return Ok(Ending::Stopped);
                     },
                     _ = signals.interrupt.recv() => self.shut_down("SIGINT"),
                     _ = signals.reload.recv() => self.configuration.ask(None),
@@ -62,7 +74,7 @@ impl Agent {
             }
         }
         tracing::info!("pgha-agent stopped");
-        Ok(())
+        Ok(Ending::Stopped)
     }
 
     /// Whether the watchdog is about to fire. A command could wait for ZooKeeper until it does.

@@ -13,10 +13,11 @@ use pgha_core::lease::Lease;
 use pgha_core::lease::renewal::RenewalId;
 use pgha_core::lease::timing::Timing;
 use pgha_core::observation::{JobKind, Promise};
+use pgha_core::types::lsn::Lsn;
 use pgha_core::types::name::{Epoch, NodeName, SlotName};
 use pgha_core::types::time::{Instant, Millis};
 use pgha_core::wire::rest::{PatroniStatus, SiteReport, SiteStatus, Takeover};
-use pgha_core::wire::{MemberRole, MemberState};
+use pgha_core::wire::{MemberRole, MemberState, UpgradePhase};
 use pgha_host::clock;
 use pgha_member::announcement::Position;
 use pgha_member::decode::Documents;
@@ -41,6 +42,8 @@ pub(crate) struct StatusSnapshot {
     pub(crate) epoch: Option<Epoch>,
     /// PostgreSQL answers.
     pub(crate) running: bool,
+    /// A major upgrade keeps clients away from this member.
+    pub(crate) closed: bool,
     pub(crate) staleness: Staleness,
     pub(crate) reason: Option<(Reason, jiff::Timestamp)>,
     /// The findings, each with the time at which it appeared.
@@ -120,6 +123,7 @@ impl StatusSnapshot {
             epoch: None,
             stopping: Arc::default(),
             running: false,
+            closed: false,
             staleness: Staleness::default(),
             reason: None,
             findings: Arc::default(),
@@ -162,6 +166,12 @@ impl StatusSnapshot {
     pub(crate) fn is_stopping(&self) -> bool {
         self.stopping.load(Ordering::Relaxed)
     }
+}
+
+/// The position that a standby's lag is measured against. Until a new major version admits clients, that is the end of the old one.
+pub(crate) fn leader_position(documents: &Documents) -> Lsn {
+    let starting = documents.upgrade.as_ref().filter(|it| it.phase == UpgradePhase::Starting);
+    starting.and_then(|it| it.checkpoint).map_or(documents.status.optime, |end| end.lsn)
 }
 
 /// The name, the capacity and the usage of each limited resource.

@@ -5,7 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use pgha_core::observation::DataDirHistory;
-use pgha_core::restore::{Backup, Branch, CloneRequest, Refusal};
+use pgha_core::pgbackrest::Repo;
+use pgha_core::restore::{Backup, Branch, Cause, CloneRequest, Refusal};
 use pgha_host::files;
 
 use super::error::JobError;
@@ -13,7 +14,6 @@ use super::run::run;
 use super::source_version;
 use crate::archive::info::Pgbackrest;
 use crate::archive::listing;
-use crate::archive::pgbackrest::look;
 use crate::context::Context;
 use crate::postgres::config::auto_conf;
 use crate::postgres::datadir::external;
@@ -85,9 +85,18 @@ async fn newest_backup(context: &Context) -> Result<Option<NewestBackup<'_>>, Jo
     if let Some(backup) = backups.filter(|backup| branch.follows(backup)).max_by_key(|backup| backup.stop_lsn) {
         return Ok(Some(NewestBackup { backup: backup.clone(), branch, pgbackrest }));
     }
-    // This also has the backups from before a `stanza-upgrade`.
-    let contents = look(pgbackrest.stanza, pgbackrest.config).await;
-    if contents.map_err(|error| JobError::environment(format!("{error:#}")))?.backups.is_empty() {
+    let stanza = pgbackrest.info(&[]).await.map_err(|error| JobError::environment(format!("{error:#}")))?;
+    if let Some(why) = stanza.repo.iter().find_map(Repo::error) {
+        return Err(unreadable(&Refusal::new(Cause::Unreachable, why)));
+    }
+    if stanza.repo.iter().any(|repo| stanza.awaits_backup_after_upgrade(repo.key)) {
+        return Err(JobError::environment(
+            "no member has data, and the repository's backups are from before a major upgrade: start a member that has the \
+             data, or create a new cluster from an inventory with [clone] and the earlier `postgres`"
+                .to_owned(),
+        ));
+    }
+    if stanza.repo.iter().all(|repo| stanza.backups(repo.key).next().is_none()) {
         return Ok(None);
     }
     Err(JobError::environment(format!(

@@ -25,6 +25,7 @@ mod source;
 mod source_version;
 mod start;
 mod stop;
+mod stop_for_upgrade;
 mod unreplayed_wal;
 mod writable;
 
@@ -41,3 +42,4 @@ pub(crate) use rewind::rewind;
 pub(crate) use roles::prepare;
 pub(crate) use start::{Mode, start};
 pub(crate) use stop::{LastWal, Stop, stop};
+pub(crate) use stop_for_upgrade::stop_for_upgrade;

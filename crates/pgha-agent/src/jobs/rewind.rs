@@ -87,7 +87,7 @@ pub(crate) async fn rewind(
         "--no-sync".to_owned(),
     ];
     // Without a restore_command it would refuse to begin (`getRestoreCommand`).
-    let has_archive = context.config.archive.is_some() || context.conf.has_site();
+    let has_archive = context.conf.archive().is_some() || context.conf.has_site();
     args.extend(has_archive.then(|| "--restore-target-wal".to_owned()));
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     let all_aside = step(|| own_files::set_aside_for_rewind(data_dir)).await.map_err(JobError::file(data_dir))?;

@@ -36,7 +36,7 @@ const PAUSE: Duration = Duration::from_millis(10);
 const CONTROL_PAUSE: Duration = Duration::from_millis(100);
 
 /// WAL files of which the others certainly have the content: their own `wal_keep_size` is four.
-const FEW: usize = 3;
+pub(super) const FEW: usize = 3;
 
 /// An archiver that makes no progress for this long counts as broken.
 const STALL: Duration = Duration::from_secs(3);
@@ -48,7 +48,7 @@ const FILLING: Duration = Duration::from_secs(1);
 /// for longer than this.
 const DRAIN_NOTICE: Duration = Duration::from_millis(3500);
 
-/// How long the archiver may delay a site switchover after the standbys have all WAL.
+/// How long the archiver may delay a site switchover or a major upgrade after the standbys have all WAL.
 const LAST_PUSH: Duration = Duration::from_secs(5);
 
 /// How long the other site may take to confirm the shutdown checkpoint. Up to two segments can precede that on the link.
@@ -118,6 +118,27 @@ pub(crate) async fn stop(context: Arc<Context>, how: Stop) -> Result<(), JobErro
         context.stopping.store(false, Ordering::Relaxed);
         return Err(JobError::CalledOff(why));
     }
+    shut_down(&context, connection, how, postmaster, async {}).await?;
+    if how.last_wal == LastWal::ArchivedIfPrompt
+        && let files @ 1.. = unarchived(data_dir).await
+    {
+        tracing::warn!(
+            files,
+            "the last WAL is not archived; after the site switchover, no restore at this site reaches it"
+        );
+    }
+    Ok(())
+}
+
+/// Signals the postmaster and waits for its exit. No walsender is terminated before `consumers` has ended.
+pub(super) async fn shut_down(
+    context: &Context,
+    mut connection: Connection,
+    how: Stop,
+    postmaster: Postmaster,
+    consumers: impl Future<Output = ()>,
+) -> Result<(), JobError> {
+    let data_dir = &context.config.postgres.data_dir;
     let members = Members::find(postmaster, &mut connection, &context.config.postgres.replication_user).await;
     drop(connection);
     context.stopping.store(true, Ordering::Relaxed);
@@ -151,7 +172,7 @@ pub(crate) async fn stop(context: Arc<Context>, how: Stop) -> Result<(), JobErro
         loop {
             tokio::time::sleep(PAUSE).await;
             if let Some(archiver) = &archiver
-                && waits_only_for(archiver, &context).await
+                && waits_only_for(archiver, context).await
             {
                 if let Some(grace) = grace.take() {
                     tokio::time::sleep(grace).await;
@@ -160,11 +181,15 @@ pub(crate) async fn stop(context: Arc<Context>, how: Stop) -> Result<(), JobErro
             }
         }
     };
+    let terminating = async {
+        consumers.await;
+        terminate_senders(context, &members, postmaster, how.awaits_site).await
+    };
     let stopped = async {
         tokio::select! {
             () = died => {}
             () = hurrying => {}
-            never = Box::pin(terminate_senders(&context, &members, postmaster, how.awaits_site)) => match never {},
+            never = Box::pin(terminating) => match never {},
         }
     };
     let mut file = None;
@@ -177,14 +202,6 @@ pub(crate) async fn stop(context: Arc<Context>, how: Stop) -> Result<(), JobErro
         tracing::error!(seconds = TIMEOUT.as_secs(), "the shutdown of PostgreSQL makes no progress; killing it");
         let kill = move || postmaster.kill_and_wait(Duration::from_secs(1));
         tokio::task::spawn_blocking(kill).await.map_err(JobError::failed("killing PostgreSQL"))?;
-    }
-    if how.last_wal == LastWal::ArchivedIfPrompt
-        && let files @ 1.. = unarchived(data_dir).await
-    {
-        tracing::warn!(
-            files,
-            "the last WAL is not archived; after the site switchover, no restore at this site reaches it"
-        );
     }
     Ok(())
 }
@@ -235,7 +252,7 @@ async fn waits_only_for(archiver: &Archiver, context: &Context) -> bool {
 }
 
 /// Does what can be done of a stop while clients are served, and then drains the poolers.
-async fn prepare(
+pub(super) async fn prepare(
     context: &Context,
     connection: &mut Connection,
     how: Stop,
@@ -243,7 +260,7 @@ async fn prepare(
 ) -> Result<(), CalledOff> {
     let mut deadline = Instant::now() + how.timeout;
     let left = |deadline: Instant| deadline.saturating_duration_since(Instant::now());
-    let prepares_archive = how.prepared && context.config.archive.is_some();
+    let prepares_archive = how.prepared && context.conf.archive().is_some();
     let flush = async {
         if how.prepared {
             checkpoint(connection, postmaster).await;
@@ -312,6 +329,6 @@ async fn archive_backlog(data_dir: &Path, timeout: Duration) {
 }
 
 /// How many files wait for the archive.
-async fn unarchived(data_dir: &Path) -> usize {
+pub(super) async fn unarchived(data_dir: &Path) -> usize {
     step(|| archive_status::waiting(data_dir).map_or(0, |waiting| waiting.len())).await
 }

@@ -58,6 +58,7 @@ impl ArchiveConflicts {
             let context = context.clone();
             self.check = Some(tokio::spawn(async move {
                 if failed.is_some()
+                    && !context.conf.is_archive_suspended()
                     && let Err(error) = examine(&context).await
                 {
                     tracing::warn!(%error, "cannot check whether a conflicting file blocks WAL archiving");

@@ -49,7 +49,7 @@ impl BackupWatch {
     pub(crate) fn poll(&mut self, context: &Arc<Context>, observation: &Observation) -> Vec<Finding> {
         // A primary that does not answer for a moment is still one.
         let (Some(Archive::Pgbackrest { stanza, config }), true) =
-            (&context.config.archive, observation.may_accept_writes())
+            (context.conf.archive(), observation.may_accept_writes())
         else {
             *self = Self::default();
             return Vec::new();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use pgha_core::diagnostics::finding::Finding;
 use pgha_core::observation::{Dcs, Observation};
-use pgha_core::wire::{ClusterConfig, Initialize};
+use pgha_core::wire::{ClusterConfig, Initialize, UpgradePhase};
 use pgha_member::decode::Documents;
 
 use super::archive_conflicts::ArchiveConflicts;
@@ -92,7 +92,9 @@ impl Monitors {
         config: Option<&ClusterConfig>,
         has_lease: bool,
     ) -> Vec<Finding> {
-        if self.failovers.observe(&context.config.name, documents.leader.as_ref(), !documents.failover.is_empty()) {
+        let is_requested = !documents.failover.is_empty()
+            || documents.upgrade.as_ref().is_some_and(|it| it.phase == UpgradePhase::Reverting);
+        if self.failovers.observe(&context.config.name, documents.leader.as_ref(), is_requested) {
             context.measurements.count_failover();
         }
         // Roles are repaired only under a valid lease, and not before the first leader has created them.

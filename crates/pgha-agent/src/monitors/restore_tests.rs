@@ -46,7 +46,7 @@ impl RestoreTests {
         observation: &Observation,
         documents: &Documents,
     ) -> Vec<Finding> {
-        if !matches!(context.config.archive, Some(Archive::Pgbackrest { .. })) {
+        if !matches!(context.conf.archive(), Some(Archive::Pgbackrest { .. })) {
             return Vec::new();
         }
         if let Some(checked) = self.checking.take_if(|checking| checking.is_finished()) {

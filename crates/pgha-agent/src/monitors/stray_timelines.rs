@@ -42,7 +42,7 @@ impl TimelineWatch {
             Some(Err(error)) => tracing::debug!(%error, "cannot search the archive for other timelines"),
             None => {}
         }
-        let (Dcs::Seen(cluster), Postgres::Running(running), Some(_)) = (dcs, postgres, &context.config.archive) else {
+        let (Dcs::Seen(cluster), Postgres::Running(running), Some(_)) = (dcs, postgres, context.conf.archive()) else {
             return self.found;
         };
         let interval = if matches!(running.role, Role::Primary(_)) { PRIMARY_INTERVAL } else { STANDBY_INTERVAL };

@@ -35,7 +35,11 @@ pub(super) fn listed(state_dir: &Path) -> DiscardedList {
     let read = |dir: &PathBuf| {
         let bytes = std::fs::read(dir.join("discarded.json")).ok()?;
         let kept = !wal_of(dir).is_empty();
-        Discarded::parse(&bytes).ok().map(|discarded| Discarded { kept, ..discarded })
+        Discarded::parse(&bytes).ok().map(|discarded| Discarded {
+            kept,
+            quarantine: dir.display().to_string(),
+            ..discarded
+        })
     };
     DiscardedList(directories(state_dir).iter().filter_map(read).collect())
 }

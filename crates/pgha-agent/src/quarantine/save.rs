@@ -81,6 +81,7 @@ async fn add_archived(context: &Context, range: &DiscardedRange, dir: &Path) -> 
 
 async fn from_archive(context: &Context, dir: &Path, name: &str, reserve: u64) -> anyhow::Result<()> {
     anyhow::ensure!(room(dir)? >= reserve, "there is not enough disk space in {}", dir.display());
+    anyhow::ensure!(!context.conf.is_archive_suspended(), "the archive is suspended by a major upgrade");
     let fetched = dir.join(format!(".{name}"));
     for archived in [name.to_owned(), format!("{name}.partial")] {
         if fetch(&context.config, &archived, &fetched).await? == Fetched::Found {

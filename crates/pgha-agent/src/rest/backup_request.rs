@@ -70,6 +70,10 @@ impl<'a> RequestDirectory<'a> {
             let why = "pgha takes backups only with pgBackRest: with a directory archive, use pg_basebackup";
             return Err(Refusal(StatusCode::PRECONDITION_FAILED, why.to_owned()));
         };
+        if api.context.conf.is_archive_suspended() {
+            let why = "the archive is suspended on this member by a major upgrade";
+            return Err(Refusal(StatusCode::PRECONDITION_FAILED, why.to_owned()));
+        }
         Ok(Self { stanza, config: config.with_file_name(CONFIG) })
     }
 

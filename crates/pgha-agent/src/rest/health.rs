@@ -17,7 +17,7 @@ use pgha_host::clock;
 use super::access::tls_required;
 use super::api::{Api, text_of};
 use super::peer_identity::PeerIdentity;
-use crate::ha_loop::StatusSnapshot;
+use crate::ha_loop::{StatusSnapshot, leader_position};
 use crate::monitors::balancers::Clients;
 
 /// How long a failing check is held in case it starts to pass, or the agent's first iteration completes. It is below
@@ -173,6 +173,8 @@ fn succeeds(published: &StatusSnapshot, now: Instant, check: Check, query: &[Par
     let sync = || !votes && replica() && published.status.sync_standby;
     let quorum = || votes && replica() && published.status.sync_standby;
     match check {
+        Check::Liveness => is_alive(published, now),
+        _ if published.closed => false,
         Check::Primary => primary(),
         Check::Leader => leader(),
         Check::StandbyLeader => standby_leader(),
@@ -184,7 +186,6 @@ fn succeeds(published: &StatusSnapshot, now: Instant, check: Check, query: &[Par
         Check::ReadOnlySync => leader() || sync(),
         Check::Async => replica() && !published.status.sync_standby,
         Check::Health => published.status.state == MemberState::Running && published.running,
-        Check::Liveness => is_alive(published, now),
         Check::Readiness => leader() || is_ready(published, query),
     }
 }
@@ -246,7 +247,7 @@ fn is_ready(published: &StatusSnapshot, query: &[Parameter]) -> bool {
 
 /// Bytes that the leader or the source has written and this standby has not replayed.
 fn lag(published: &StatusSnapshot) -> u64 {
-    let leader = published.documents.status.optime;
+    let leader = leader_position(&published.documents);
     let behind_source = standby_site(published).and_then(|site| site.lag_bytes).unwrap_or(0);
     match &published.status.xlog {
         Some(Xlog::Standby { replayed_location: Some(replayed), .. }) => leader.ahead_of(*replayed).max(behind_source),

@@ -35,6 +35,8 @@ mod source;
 mod switchover;
 mod timeout;
 mod unlogged;
+mod upgrade;
+mod upgrade_files;
 mod wal;
 mod witness;
 

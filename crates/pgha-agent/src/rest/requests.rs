@@ -41,7 +41,11 @@ pub(super) async fn request(api: &Api, published: &StatusSnapshot, request: Requ
 /// Whether a member with this reason cannot act on the request.
 fn keeps_from(request: Request, reason: &Reason) -> bool {
     match reason {
-        Reason::DuplicateName { .. } | Reason::ShuttingDown | Reason::ShutDown => true,
+        Reason::DuplicateName { .. }
+        | Reason::ShuttingDown
+        | Reason::ShutDown
+        | Reason::Upgrading { .. }
+        | Reason::UpgradeReserve { .. } => true,
         // A clone replaces such data, so only a restart is refused.
         Reason::SystemIdMismatch { .. } | Reason::DataUnusable { .. } => request.is_restart(),
         _ => false,

@@ -9,6 +9,7 @@ use pgha_core::wire::{RestoreBody, RestorePhase, RestoreRecord, Znode};
 
 use super::api::{Answer, Api, Now, Refusal, json};
 use super::requests::{snapshot_when, write};
+use super::upgrade;
 use crate::ha_loop::StatusSnapshot;
 
 /// The record, or `null`.
@@ -22,6 +23,7 @@ pub(super) async fn request(State(api): State<Api>, body: Bytes) -> Answer {
     // For an in-place restore the member's agent has only just been started.
     let published = snapshot_when(&api, |now| obstacle(now, &asked.member).is_none() && now.epoch.is_some()).await;
     let previous = current(&published)?;
+    upgrade::require_over(&published)?;
     match previous {
         Some(it) if it.member == asked.member && it.copy == asked.copy && it.phase != RestorePhase::Canceled => {
             return Ok(json(it));

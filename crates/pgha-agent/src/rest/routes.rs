@@ -6,7 +6,7 @@ use axum::{Router, middleware};
 use super::api::Api;
 use super::{
     access, adoption, backup_request, backups, configuration, documents, failsafe, health, lost_hosts, page, pooler,
-    restart, restore, restore_point, site, source, switchover, unlogged, wal, witness,
+    restart, restore, restore_point, site, source, switchover, unlogged, upgrade, upgrade_files, wal, witness,
 };
 
 /// All routes except the health checks.
@@ -24,6 +24,7 @@ pub(super) fn router(api: Api) -> Router {
         ("/pgha/restore", get(restore::status)),
         ("/pgha/site", get(site::report)),
         ("/pgha/site/primary", get(adoption::check).options(adoption::check)),
+        ("/pgha/upgrade", get(upgrade::status)),
         ("/cluster", get(documents::cluster)),
         ("/config", get(documents::config)),
         ("/failsafe", get(documents::failsafe)),
@@ -44,6 +45,8 @@ pub(super) fn router(api: Api) -> Router {
         ("/pgha/restore-point", post(restore_point::create)),
         ("/pgha/site", post(site::change)),
         ("/pgha/site/hold", post(adoption::hold).delete(adoption::release)),
+        ("/pgha/upgrade", post(upgrade::request)),
+        ("/pgha/upgrade/files", post(upgrade_files::files)),
         ("/pgha/source", post(source::report)),
         ("/pgha/restore", post(restore::request).delete(restore::cancel)),
     ];

@@ -13,6 +13,7 @@ use serde::Deserialize;
 
 use super::api::{Answer, Api, Now, Refusal, json, text_of};
 use super::requests::{commit, snapshot_when};
+use super::upgrade;
 use crate::ha_loop::StatusSnapshot;
 
 /// How long a response is held by default. It is below the timeouts of clients.
@@ -64,6 +65,7 @@ pub(super) async fn change(State(api): State<Api>, Now(mut published): Now, body
         let Some(epoch) = published.epoch else {
             return Err(Refusal::unavailable(format!("{} cannot reach ZooKeeper", published.name)));
         };
+        upgrade::require_over(&published)?;
         let (record, transaction) = pgha_member::site::request(request, epoch, &published.documents)
             .map_err(|why| Refusal(StatusCode::CONFLICT, why))?;
         let (seen, read) = (published.documents.site.version, published.at);

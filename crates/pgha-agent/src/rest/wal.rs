@@ -97,6 +97,7 @@ async fn open(context: &Context, name: &str) -> Result<(File, u64), Refusal> {
     CLEANED.get_or_init(|| async { drop(fs::remove_dir_all(&directory).await) }).await;
     let copy = directory.join(REQUESTS.fetch_add(1, Ordering::Relaxed).to_string());
     let opened = async {
+        anyhow::ensure!(!context.conf.is_archive_suspended(), "the archive is suspended by a major upgrade");
         fs::create_dir_all(&directory).await?;
         match fetch(&context.config, name, &copy).await? {
             Fetched::Found => anyhow::Ok(Some((File::open(&copy).await?, fs::metadata(&copy).await?.len()))),

@@ -127,7 +127,7 @@ async fn test(config: &Config, scheduled: bool) -> anyhow::Result<Option<TestRes
 }
 
 /// Prints the outcome as an [`Answer`], and returns it.
-fn print<T: Serialize>(outcome: anyhow::Result<T>) -> anyhow::Result<T> {
+pub(crate) fn print<T: Serialize>(outcome: anyhow::Result<T>) -> anyhow::Result<T> {
     let answer = outcome.map_err(worker::refusal).map_or_else(Answer::Refused, Answer::Ok);
     writeln!(std::io::stdout(), "{}", serde_json::to_string(&answer)?)?;
     Ok(Result::from(answer)?)

@@ -9,7 +9,7 @@ use crate::config::secrets::read_secrets;
 use crate::config::tls::Certificates;
 use crate::{dcs, peer_client};
 
-pub(super) fn credentials(config: &Config) -> anyhow::Result<LoadedConfig> {
+pub(crate) fn credentials(config: &Config) -> anyhow::Result<LoadedConfig> {
     let (secrets, certificates) = (read_secrets(config)?, Certificates::read(config)?);
     Ok(LoadedConfig { settings: config.reloadable(), secrets, certificates })
 }

@@ -37,7 +37,7 @@ pub(super) fn create_root(config: &Config) -> io::Result<()> {
 }
 
 /// The tablespace links of a data directory, with their targets.
-pub(super) fn tablespace_links(data_dir: &Path) -> Vec<(PathBuf, PathBuf)> {
+pub(crate) fn tablespace_links(data_dir: &Path) -> Vec<(PathBuf, PathBuf)> {
     let entries = data_dir.join("pg_tblspc").read_dir().into_iter().flatten().flatten();
     entries.filter_map(|entry| Some((entry.path(), fs::read_link(entry.path()).ok()?))).collect()
 }

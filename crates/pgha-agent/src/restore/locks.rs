@@ -7,7 +7,7 @@ use anyhow::Context as _;
 use pgha_core::config::Config;
 use pgha_core::restore::Phase;
 
-use super::{server, store};
+use super::{programs, server, store};
 
 const HAS_LOCKS: &str =
     "SELECT pg_is_in_recovery() AND EXISTS (SELECT FROM pg_locks WHERE mode = 'AccessExclusiveLock')";
@@ -19,6 +19,7 @@ const ROLLBACKS: &str = "SELECT to_json(ARRAY( \
 /// cluster has not reserved, so it must be restored again before it can become the primary.
 pub(super) async fn release(config: &Config) -> anyhow::Result<bool> {
     let Some(state) = store::read(config)? else { return Ok(false) };
+    let config = &programs::for_route(config, &state.plan.route)?;
     if server::connect(config).text(HAS_LOCKS).await?.as_deref() != Some("t") {
         return Ok(false);
     }

@@ -9,7 +9,7 @@ use pgha_core::wire::rest::RestorePoint;
 use pgha_host::postmaster::Postmaster;
 
 use super::store::{self, Record};
-use super::{backup, cluster, layout, removal, space};
+use super::{backup, cluster, layout, programs, removal, space};
 use crate::archive::listing;
 use crate::archive::site_state::needs_primary;
 
@@ -36,21 +36,26 @@ pub(super) async fn plan_with(
         anyhow::Ok(listing)
     };
     let mut listing = read().await?;
-    let mut routes = listing.routes(request, Timestamp::now(), None);
+    check_version(config, &listing)?;
+    let mut routes = listing.routes_of_any_version(request, Timestamp::now(), None);
     match routes.as_ref().err().map(|refusal| refusal.cause) {
         Some(Cause::AfterWindow) => {
             let written = cluster::restore_point(config).await.ok().map(|point| point.lsn);
-            routes = listing.routes(request, Timestamp::now(), written);
+            routes = listing.routes_of_any_version(request, Timestamp::now(), written);
         }
         Some(Cause::Gap) => {
             tokio::time::sleep(REORDERING).await;
             let first = std::mem::replace(&mut listing, read().await?);
             listing.truncate_to(&first);
-            routes = listing.routes(request, Timestamp::now(), None);
+            routes = listing.routes_of_any_version(request, Timestamp::now(), None);
         }
         _ => {}
     }
     let (route, fallbacks) = routes.map_err(|refusal| with_site_hint(config, refusal))?;
+    if request.in_place {
+        route.require_current_version()?;
+    }
+    programs::for_route(config, &route)?;
     let room = space::tightest(config, &route, request.in_place)?;
     room.check(config)?;
     Ok(Plan {
@@ -62,6 +67,19 @@ pub(super) async fn plan_with(
         needed_bytes: room.needed,
         available_bytes: room.available,
     })
+}
+
+/// A member with data differs from the archive only during a major upgrade.
+fn check_version(config: &Config, listing: &Listing) -> Result<(), Refusal> {
+    let (name, own) = (&config.name, config.postgres.version);
+    let Some(archived) = listing.version.filter(|it| *it != own && config.postgres.data_dir.exists()) else {
+        return Ok(());
+    };
+    let message = format!(
+        "{name} has PostgreSQL {own}, but the archive is that of PostgreSQL {archived}: use another member, or complete the \
+         upgrade with `pgha-install upgrade --major`"
+    );
+    Err(Refusal::new(Cause::Failed, message))
 }
 
 fn with_site_hint(config: &Config, mut refusal: Refusal) -> Refusal {

@@ -28,7 +28,9 @@ pub(super) fn read_history(data_dir: &Path, timeline: Timeline) -> anyhow::Resul
 pub(crate) async fn promote(config: &Config, id: &CopyId, timeline: Timeline) -> anyhow::Result<TimelineHistory> {
     let data = layout::data(config);
     let phases = [Phase::Ready, Phase::Promoting, Phase::Promoted];
-    let is_only_readable = store::record(config)?.is_some_and(|record| record.has_left_recovery);
+    let stored = store::record(config)?;
+    stored.iter().try_for_each(|record| record.state.plan.route.require_current_version())?;
+    let is_only_readable = stored.is_some_and(|record| record.has_left_recovery);
     ensure!(!is_only_readable, "the copy has left recovery to release locks; restore it again");
     let record = store::update(config, id, &phases, |it| it.state.phase = Phase::Promoting)?;
     let followed = record.state.plan.route.timeline;

@@ -20,7 +20,7 @@ pub(super) fn removed() -> Refusal {
 }
 
 /// Stops the worker and removes the copy. Returns whether there was one.
-pub(super) async fn remove(config: &Config) -> anyhow::Result<bool> {
+pub(crate) async fn remove(config: &Config) -> anyhow::Result<bool> {
     let (existed, begun) = (layout::root(config).exists(), Instant::now());
     // A restore test that is still planning has no record yet.
     let _claim = loop {

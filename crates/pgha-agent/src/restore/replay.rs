@@ -197,7 +197,7 @@ fn is_complete(record: &Record, position: Position, size: SegmentSize) -> bool {
     let is_last = has_all_listed && !plan.route.ends_at_gap && record.point.is_none();
     match plan.request.target {
         Target::Time(at) => {
-            let is_over = plan.route.timeline != plan.current_timeline || plan.request.in_place;
+            let is_over = !plan.is_on_current_timeline() || plan.request.in_place;
             let is_past_request = record.point.as_ref().is_some_and(|point| point.lsn <= position.lsn);
             position.last_commit >= Some(at) || is_past_request || is_last && is_over
         }

@@ -15,8 +15,8 @@ use nix::unistd::Pid;
 use pgha_core::config::Config;
 use pgha_core::restore::{Purpose, Target, format_time};
 use pgha_core::types::lsn::{Segment, Timeline};
-use pgha_host::files;
 use pgha_host::postmaster::Postmaster;
+use pgha_host::{files, version};
 use serde::de::DeserializeOwned;
 use tokio::process::{Child, Command};
 
@@ -147,10 +147,10 @@ fn target(record: &Record) -> Option<(&'static str, String)> {
     })
 }
 
-/// From the member's configuration, or from that in the backup if the member has no data.
+/// From the member's configuration, or from that in the backup if the member has no data of that version.
 fn inherited(config: &Config) -> BTreeMap<&'static str, String> {
     let (own, copy) = (config.postgres.data_dir.clone(), layout::data(config));
-    let directory = if own.join("postgresql.conf").exists() { own } else { copy };
+    let directory = if own.join("postgresql.conf").exists() && !has_other_version(config) { own } else { copy };
     let texts = ["postgresql.base.conf", "postgresql.conf", auto_conf::FILE]
         .map(|name| fs::read_to_string(directory.join(name)));
     let mut all: BTreeMap<_, _> = texts.iter().flatten().flat_map(|text| auto_conf::settings(text)).collect();
@@ -160,9 +160,17 @@ fn inherited(config: &Config) -> BTreeMap<&'static str, String> {
     inherited.chain([("shared_preload_libraries", libraries.join(","))]).collect()
 }
 
+/// Whether the member's data has another major version than the copy.
+fn has_other_version(config: &Config) -> bool {
+    version::other_in(&config.postgres.data_dir, config.postgres.version).is_some()
+}
+
 /// The values of `max_connections` and the like that recovery demands. The member's save a restart if they were raised.
 pub(super) async fn floors(config: &Config) -> anyhow::Result<BTreeMap<&'static str, u64>> {
     let mut floors = control::floors(&config.postgres.bin_dir, &layout::data(config)).await?;
+    if has_other_version(config) {
+        return Ok(floors);
+    }
     for (name, own) in control::floors(&config.postgres.bin_dir, &config.postgres.data_dir).await.unwrap_or_default() {
         floors.entry(name).and_modify(|floor| *floor = own.max(*floor));
     }
@@ -292,7 +300,7 @@ pub(super) fn why_stopped(config: &Config) -> String {
 }
 
 /// The last bytes of a file; empty if it cannot be read.
-pub(super) fn tail(path: &Path, bytes: u64) -> String {
+pub(crate) fn tail(path: &Path, bytes: u64) -> String {
     let mut content = Vec::new();
     let _ = File::open(path).and_then(|mut file| {
         let length = file.metadata()?.len();

@@ -20,21 +20,21 @@ const KEPT_WAL: u64 = 1024 * MIB;
 
 /// What a copy needs on one file system.
 #[derive(Debug)]
-pub(super) struct Room {
-    pub(super) directory: PathBuf,
-    pub(super) needed: u64,
-    pub(super) available: u64,
+pub(crate) struct Room {
+    pub(crate) directory: PathBuf,
+    pub(crate) needed: u64,
+    pub(crate) available: u64,
 }
 
 /// The free space of a directory's file system, and how much of it must stay free.
-fn free_and_floor(config: &Config, directory: &Path) -> anyhow::Result<(u64, u64)> {
+pub(crate) fn free_and_floor(config: &Config, directory: &Path) -> anyhow::Result<(u64, u64)> {
     let stat = statvfs(directory).with_context(|| format!("cannot get the free space in {}", directory.display()))?;
     let default = (stat.blocks() * stat.fragment_size() / 20).clamp(256 * MIB, 10 * 1024 * MIB);
     Ok((stat.blocks_available() * stat.fragment_size(), config.restore.min_free_bytes.unwrap_or(default)))
 }
 
 /// Bytes in a directory tree, without what its links lead to.
-fn size(path: &Path) -> u64 {
+pub(crate) fn size(path: &Path) -> u64 {
     let entries = fs::read_dir(path).into_iter().flatten().flatten();
     let of =
         |entry: fs::DirEntry| entry.metadata().map_or(0, |it| if it.is_dir() { size(&entry.path()) } else { it.len() });
@@ -68,7 +68,7 @@ pub(super) fn tightest(config: &Config, route: &Route, in_place: bool) -> anyhow
 }
 
 impl Room {
-    pub(super) fn check(&self, config: &Config) -> anyhow::Result<()> {
+    pub(crate) fn check(&self, config: &Config) -> anyhow::Result<()> {
         if self.needed <= self.available {
             return Ok(());
         }
@@ -89,7 +89,12 @@ impl Room {
 /// A refusal if a file system that the copy writes to is below its floor.
 pub(super) fn shortage(config: &Config) -> Option<Refusal> {
     let parts = external::parts(&layout::data(config)).unwrap_or_default();
-    [layout::root(config)].into_iter().chain(parts).find_map(|directory| {
+    shortage_in(config, [layout::root(config)].into_iter().chain(parts))
+}
+
+/// The same for a copy in these directories.
+pub(crate) fn shortage_in(config: &Config, mut directories: impl Iterator<Item = PathBuf>) -> Option<Refusal> {
+    directories.find_map(|directory| {
         let (free, floor) = free_and_floor(config, &directory).ok().filter(|(free, floor)| free < floor)?;
         let (name, directory, free, floor) = (&config.name, directory.display(), free / MIB, floor / MIB);
         let message = format!(

@@ -10,7 +10,7 @@ use pgha_core::restore::{Cause, Listing, Plan, Purpose, Refusal, Request, Target
 use tokio::process::Command;
 
 use super::test_turn::{self, Turn};
-use super::{cluster, layout, locks, planning, removal, store, worker};
+use super::{cluster, locks, planning, removal, server, store, worker};
 use crate::archive::info::Pgbackrest;
 use crate::archive::site_state::SiteState;
 
@@ -44,8 +44,10 @@ pub(super) async fn test(config: &Config, turn: Turn) -> anyhow::Result<Option<T
             worker::build(config, record).await?;
             // `pg_amcheck` has to create its extension.
             locks::end_recovery(config).await?;
-            amcheck(config).await?;
-            query(config).await
+            let copy = server::as_member(config);
+            amcheck(&copy).await?;
+            let Some(text) = &config.restore.test_query else { return Ok(()) };
+            query(&copy, text, config.restore.test_database.as_deref()).await
         };
         let outcome = worker::watched(config, &id, false, work).await;
         removal::delete_files(config).await?;
@@ -77,12 +79,11 @@ fn ensure_no_copy(config: &Config) -> anyhow::Result<()> {
     }
 }
 
-/// Runs a client program on the copy, and returns its output.
+/// Runs a client program on the copy that `config` describes, and returns its output.
 async fn client(config: &Config, program: &str, arguments: &[&str], database: Option<&str>) -> anyhow::Result<String> {
-    let connection = layout::connection(config);
     let mut command = Command::new(config.postgres.bin_dir.join(program));
-    command.args(arguments).env("PGHOST", connection.socket_dir).env("PGPORT", connection.port.to_string());
-    command.env("PGUSER", connection.user).envs(database.map(|name| ("PGDATABASE", name)));
+    command.args(arguments).env("PGHOST", &config.postgres.socket_dir).env("PGPORT", config.postgres.port.to_string());
+    command.env("PGUSER", &config.postgres.superuser).envs(database.map(|name| ("PGDATABASE", name)));
     // A database may have defaults and event triggers that are meant for applications.
     let options = "-c statement_timeout=0 -c default_transaction_read_only=off -c session_replication_role=replica";
     let timeout = if config.postgres.version.has_transaction_timeout() { " -c transaction_timeout=0" } else { "" };
@@ -99,11 +100,11 @@ async fn amcheck(config: &Config) -> anyhow::Result<()> {
     client(config, "pg_amcheck", &["--all", "--install-missing"], None).await.map(drop).context("pg_amcheck failed")
 }
 
-async fn query(config: &Config) -> anyhow::Result<()> {
-    let Some(query) = &config.restore.test_query else { return Ok(()) };
+/// Runs the operator's query on the copy that `config` describes.
+pub(crate) async fn query(config: &Config, query: &str, database: Option<&str>) -> anyhow::Result<()> {
     let command = format!("--command={query}");
     let arguments = ["--no-psqlrc", "--quiet", "--no-align", "--tuples-only", "--pset=null=f", &command];
-    let database = config.restore.test_database.as_deref().unwrap_or("postgres");
+    let database = database.unwrap_or("postgres");
     let output = client(config, "psql", &arguments, Some(database)).await.context("the test query failed")?;
     let row = output.lines().next().context("the test query returned no rows")?;
     ensure!(row.split('|').next() != Some("f"), "the test query returned false or null");

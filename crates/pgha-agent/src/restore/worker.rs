@@ -9,7 +9,7 @@ use pgha_core::restore::{BackupKind, Cause, CopyId, CopyState, Phase, Plan, Prog
 use pgha_host::files;
 
 use super::store::{self, Record};
-use super::{backup, inspection, layout, overshoot, removal, replay, server, space};
+use super::{backup, inspection, layout, overshoot, programs, removal, replay, server, space};
 use crate::archive::listing;
 use crate::system::syncfs::FileSystems;
 
@@ -108,8 +108,9 @@ pub(super) async fn build(config: &Config, mut record: Record) -> anyhow::Result
         if !record.state.plan.request.in_place {
             removal::delete_files(config).await?;
         }
-        record = store::update(config, &id, &WORKING, |Record { state, .. }| {
+        record = store::update(config, &id, &WORKING, |Record { state, point, .. }| {
             state.plan.route = state.plan.fallbacks.remove(0);
+            point.take_if(|_| state.plan.route.earlier_version.is_some());
             state.phase = Phase::Restoring;
             if failure.cause == Cause::DamagedBackup {
                 state.warnings.push(format!("{failure}; another backup is used"));
@@ -126,6 +127,7 @@ pub(super) async fn build(config: &Config, mut record: Record) -> anyhow::Result
 /// Returns the record for another attempt if replay has to stop earlier.
 async fn attempt(config: &Config, record: Record) -> anyhow::Result<Option<Record>> {
     let (id, route) = (&record.state.id, &record.state.plan.route);
+    let config = &programs::for_route(config, route)?;
     let mut is_at_end = record.is_at_end;
     if record.state.phase == Phase::Restoring || record.has_left_recovery || !layout::control_file(config).exists() {
         tracing::info!(backup = route.backup.label, target = %record.state.plan.request.target, "restoring");

@@ -20,8 +20,16 @@ impl FileSystems {
     /// To be taken before the writing begins: `syncfs` reports the failed writes since its descriptor was opened
     /// (syncfs(2), since Linux 5.8).
     pub(crate) fn of(data_dir: &Path) -> io::Result<Self> {
-        let mut places = vec![data_dir.to_path_buf(), data_dir.join("pg_wal")];
-        places.extend(tablespaces(data_dir)?);
+        Self::of_all(&[data_dir])
+    }
+
+    /// The same for several directories.
+    pub(crate) fn of_all(data_dirs: &[&Path]) -> io::Result<Self> {
+        let mut places = Vec::new();
+        for data_dir in data_dirs {
+            places.extend([data_dir.to_path_buf(), data_dir.join("pg_wal")]);
+            places.extend(tablespaces(data_dir)?);
+        }
         let mut found: Vec<(u64, File)> = Vec::new();
         for place in places {
             let directory = match File::open(&place) {

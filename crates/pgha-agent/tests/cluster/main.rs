@@ -18,6 +18,7 @@ mod failover_slots;
 mod field;
 mod hosts;
 mod journals;
+mod major;
 mod operations;
 mod place;
 mod pooler;

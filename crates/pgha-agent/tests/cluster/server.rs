@@ -13,11 +13,14 @@ pub(crate) fn postgres_bin() -> PathBuf {
 
 /// Its major version.
 pub(crate) fn postgres_version() -> PgVersion {
-    static VERSION: LazyLock<PgVersion> = LazyLock::new(|| {
-        let major = major_of_program(&printed(&postgres_bin().join("postgres"), "--version"));
-        major.expect("postgres prints its version").try_into().unwrap()
-    });
+    static VERSION: LazyLock<PgVersion> = LazyLock::new(|| version_in(&postgres_bin()));
     *VERSION
+}
+
+/// The major version of the programs in a directory.
+pub(crate) fn version_in(bin: &Path) -> PgVersion {
+    let major = major_of_program(&printed(&bin.join("postgres"), "--version"));
+    major.expect("postgres prints its version").try_into().unwrap()
 }
 
 /// Whether the installed pgBackRest supports it. If not, this prints why the test ends early.

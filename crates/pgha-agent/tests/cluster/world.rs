@@ -467,7 +467,7 @@ impl MemberProcess {
     /// Processes of this member: those that have its directory in their command line or as their working directory.
     pub(crate) fn processes(&self) -> Vec<i32> {
         let dir = self.dir.to_string_lossy().into_owned();
-        let data = self.dir.join("data");
+        let data = ["data", "upgraded"].map(|name| self.dir.join(name));
         fs::read_dir("/proc")
             .unwrap()
             .filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<i32>().ok())
@@ -475,7 +475,7 @@ impl MemberProcess {
             .filter(|pid| {
                 let named = fs::read(format!("/proc/{pid}/cmdline"))
                     .is_ok_and(|line| String::from_utf8_lossy(&line).contains(&format!("{dir}/")));
-                named || fs::read_link(format!("/proc/{pid}/cwd")).is_ok_and(|cwd| cwd == data)
+                named || fs::read_link(format!("/proc/{pid}/cwd")).is_ok_and(|cwd| data.contains(&cwd))
             })
             .collect()
     }

@@ -37,6 +37,8 @@ pub struct Reloadable {
     pub site: Option<Site>,
     /// See [`Config::bootstrap`].
     pub bootstrap: Bootstrap,
+    /// See [`Config::archive_suspended`].
+    pub archive_suspended: bool,
 }
 
 /// The keys in which a new configuration differs from the running one.
@@ -70,6 +72,7 @@ impl Config {
             pooler: self.pooler.clone(),
             site: self.site.clone(),
             bootstrap: self.bootstrap.clone(),
+            archive_suspended: self.archive_suspended,
         }
     }
 
@@ -88,9 +91,10 @@ impl Config {
             pooler,
             site,
             bootstrap,
+            archive_suspended,
         } = reloadable;
         let postgres = Postgres { keep_data, defaults, parameters, hba, replication_networks, ..self.postgres };
-        Self { postgres, restore, pooler, site, tags, quarantine, bootstrap, ..self }
+        Self { postgres, archive_suspended, restore, pooler, site, tags, quarantine, bootstrap, ..self }
     }
 
     /// The keys that differ in `newer`.

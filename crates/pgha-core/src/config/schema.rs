@@ -55,6 +55,9 @@ pub struct Config {
     /// The WAL archive.
     #[serde(default)]
     pub archive: Option<Archive>,
+    /// Not a key: an upgrade has given this member another major version than the file names, so the archive is not its own.
+    #[serde(skip)]
+    pub archive_suspended: bool,
     /// Restored copies and the restore test.
     #[serde(default, skip_serializing_if = "Restore::is_default")]
     pub restore: Restore,

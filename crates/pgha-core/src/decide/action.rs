@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::types::lsn::{Lsn, Timeline};
 use crate::types::name::{Epoch, NodeName, SlotName, SystemId};
 use crate::types::time::Instant;
-use crate::wire::{RestoreRecord, SyncRecord};
+use crate::wire::{FinalCheckpoint, RestoreRecord, SyncRecord, UpgradeRecord};
 use crate::{observation::PermanentSlot, types::upstream::Upstream};
 use crate::{restore::CopyId, wire::SiteRecord};
 
@@ -146,6 +146,21 @@ pub enum Write {
         /// Version of `pgha/epoch`.
         version: i32,
     },
+    /// Write `pgha/upgrade`, if it is unchanged.
+    UpdateUpgrade {
+        /// Its new content.
+        record: Box<UpgradeRecord>,
+    },
+    /// Make the new major version the cluster's and release the leader lock, if the epoch and `pgha/upgrade` are unchanged.
+    CommitUpgrade {
+        /// Version of `pgha/epoch`.
+        version: i32,
+    },
+    /// Make the old major version the cluster's again, on the same conditions.
+    RevertUpgrade {
+        /// Version of `pgha/epoch`.
+        version: i32,
+    },
     /// Empty `failover`.
     ClearFailover {
         /// Version of `pgha/epoch`.
@@ -240,6 +255,25 @@ pub enum Action {
         /// The cluster's timeline until now.
         replaced: Timeline,
     },
+    /// Stop the primary cleanly; as a job, which fails unless the archive and the logical consumers have all of its WAL.
+    StopForUpgrade {
+        /// As for [`Self::Stop`].
+        drain: Drain,
+    },
+    /// Run `pg_upgrade --link`; as a job from the stage `staged` to `converted`.
+    Convert(FinalCheckpoint),
+    /// Link the files that this primary has linked, and fetch the others; as a job from `staged` to `converted`.
+    Link(NodeName, FinalCheckpoint),
+    /// Remove the new data directory and make the old one usable; as a job back to `staged`.
+    UndoConversion,
+    /// Change to the converted data directory; as a job to `closed`, after which the agent restarts.
+    SwitchVersion,
+    /// Change to the other version without data; as a job to `open` or back to `staged`, after which the agent restarts.
+    AbandonVersion,
+    /// Create the logical slots and the first planner statistics on the new primary; in the background.
+    WarmUp,
+    /// Change from `closed` to `open`; a reload.
+    AdmitClients,
     /// Remove the data directory that a clone has replaced.
     RemoveOldData,
     /// Cancel the running job. It starts nothing new; the next observation shows whether it has ended.

@@ -2,8 +2,10 @@
 
 use super::memory::Memory;
 use super::settings::Settings;
+use super::upgrade::version::runs_other_version;
 use crate::diagnostics::reason::Reason;
 use crate::observation::{Dcs, Disk, JobKind, Observation, Postgres, Watchdog};
+use crate::wire::Initialize;
 
 /// Whether this member is eligible. It publishes that for the members that would wait for it.
 pub fn can_lead(settings: &Settings, memory: &Memory, obs: &Observation) -> bool {
@@ -17,6 +19,21 @@ pub fn is_replay_behind(settings: &Settings, obs: &Observation) -> bool {
 
 /// Why this member must not be promoted.
 pub(super) fn why_ineligible(settings: &Settings, memory: &Memory, obs: &Observation) -> Option<Reason> {
+    if runs_other_version(memory, obs) {
+        return Some(Reason::OtherVersion);
+    }
+    foreign_standby(obs).or_else(|| why_unfit(settings, memory, obs))
+}
+
+/// A standby that has missed a change of the system identifier has a position that no candidate must wait for.
+fn foreign_standby(obs: &Observation) -> Option<Reason> {
+    let (Dcs::Seen(seen), Some(_)) = (&obs.dcs, obs.postgres.standby()) else { return None };
+    let Initialize::Done(cluster) = seen.initialize else { return None };
+    obs.postgres.system_id().filter(|mine| *mine != cluster).map(|mine| Reason::SystemIdMismatch { mine, cluster })
+}
+
+/// The same, whatever its major version.
+pub(super) fn why_unfit(settings: &Settings, memory: &Memory, obs: &Observation) -> Option<Reason> {
     if settings.nofailover {
         Some(Reason::NoFailoverTag)
     } else if lacks_watchdog(settings, obs) {

@@ -10,6 +10,7 @@ use super::login_repair::LoginRepair;
 use super::restore::memory::RestoreMemory;
 use super::standby::memory::StandbyMemory;
 use super::switchover_drain::SwitchoverDrain;
+use super::upgrade::memory::UpgradeMemory;
 use super::{election::last_known_cluster::KnownCluster, site::memory::SiteMemory};
 use crate::decide::rejoin_method::RejoinStep;
 use crate::diagnostics::failure::Failure;
@@ -37,6 +38,9 @@ pub struct Memory {
     /// The state of the rules for two sites.
     #[serde(skip_serializing_if = "SiteMemory::is_empty")]
     pub site: SiteMemory,
+    /// The state of the rules for a major upgrade.
+    #[serde(skip_serializing_if = "UpgradeMemory::is_empty")]
+    pub upgrade: UpgradeMemory,
     /// The cluster as ZooKeeper last showed it.
     pub known: Option<KnownCluster>,
     /// The job that failed last, and when it may be retried.

@@ -3,10 +3,10 @@
 //! `rules.rs` tries the rules in this order, and the first that matches wins:
 //!
 //! ```text
-//! update_memory ─► fencing ─► shutdown ─► zookeeper_outage ─► running_job ─► restore/ ─┬─► leader/    this member has the leader lock
-//!                                                                                      ├─► standby_leader/  the same in a standby cluster
-//!                                                                                      ├─► standby/   another member has it
-//!                                                                                      └─► election/  it is free, or the leader has failed
+//! update_memory ─► fencing ─► shutdown ─► zookeeper_outage ─► running_job ─► upgrade/ ─► restore/ ─┬─► leader/    this member has the leader lock
+//!                                                                                                  ├─► standby_leader/  the same in a standby cluster
+//!                                                                                                  ├─► standby/   another member has it
+//!                                                                                                  └─► election/  it is free, or the leader has failed
 //! ```
 
 pub mod action;
@@ -42,6 +42,7 @@ mod standby_leader;
 mod switchover_drain;
 mod topology;
 mod update_memory;
+mod upgrade;
 mod view;
 pub mod zookeeper_leader;
 mod zookeeper_outage;
@@ -69,3 +70,5 @@ pub use standby::memory::StandbyMemory;
 pub use standby_leader::promotion_obstacle;
 pub use switchover_drain::SwitchoverDrain;
 pub(crate) use topology::streaming_from;
+pub use upgrade::memory::UpgradeMemory;
+pub use upgrade::version::{is_closed_for_upgrade, runs_other_version};

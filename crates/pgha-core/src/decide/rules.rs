@@ -6,7 +6,7 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use super::memory::Memory;
 use super::settings::Settings;
 use super::view::{SETTLING, SOON, Verdict, View};
-use super::{early_failover::leader_probe, site, standby_leader};
+use super::{early_failover::leader_probe, site, standby_leader, upgrade};
 use super::{
     election, failsafe, fencing, identity, leader, restore, running_job, shutdown, standby, update_memory,
     zookeeper_outage,
@@ -48,13 +48,22 @@ pub fn decide_with(settings: &Settings, mut memory: Memory, obs: &Observation) -
     };
     for action in &actions {
         match action {
-            Action::Write(Write::ReleaseLeadership { version } | Write::DemoteSite { version, .. }) => {
+            Action::Write(
+                Write::ReleaseLeadership { version }
+                | Write::DemoteSite { version, .. }
+                | Write::CommitUpgrade { version },
+            ) => {
                 memory.leading.release_ordered = Some(*version);
                 // After a handover, the former primary must run again as a standby.
                 memory.order_running();
             }
             // A pause that begins meanwhile finds Postgres stopped, and must not leave it so.
-            Action::Fence | Action::Stop { .. } | Action::Rewind(_) | Action::Clone(_) | Action::CopySlots(..) => {
+            Action::Fence
+            | Action::Stop { .. }
+            | Action::StopForUpgrade { .. }
+            | Action::Rewind(_)
+            | Action::Clone(_)
+            | Action::CopySlots(..) => {
                 memory.order_running();
             }
             _ => {}
@@ -77,7 +86,10 @@ fn rules(view: View<'_>) -> ControlFlow<Verdict, Infallible> {
     };
     let view = fencing::deposed(view, cluster)?;
     let view = site::superseded::record(view, cluster)?;
+    let view = upgrade::cancel(view, cluster)?;
     let view = running_job::busy(view, cluster)?;
+    let view = upgrade::decide(view, cluster)?;
+    let release = upgrade::Release::of(&view, cluster);
     let view = restore::decide(view, cluster)?;
     let restore_step = restore::next_step(&view, cluster);
     let view = identity::wrong_cluster(view, cluster).map_break(|verdict| verdict.and(restore_step.clone()))?;
@@ -94,7 +106,11 @@ fn rules(view: View<'_>) -> ControlFlow<Verdict, Infallible> {
             election::decide(view, cluster).and(probe)
         }
     };
-    Break(verdict.and(restore_step))
+    let verdict = verdict.and(restore_step);
+    Break(match release {
+        Some(release) => release.add_to(verdict),
+        None => verdict,
+    })
 }
 
 /// Another member is the leader. If its renewal is late, it is probed.

@@ -32,6 +32,7 @@ pub(super) fn update(memory: &mut Memory, settings: &Settings, obs: &Observation
     memory.following.learn(settings, obs);
     memory.logins.learn(obs);
     memory.site.learn(obs);
+    memory.upgrade.learn(obs);
     memory.candidate.learn(settings, obs, slept, paused);
     let is_unrenewed = obs.last_renewal.is_some_and(|renewal| obs.now.since(renewal.seen) > settings.timing.base_ttl());
     if paused || settings.rides_out() && is_unrenewed {

@@ -2,6 +2,7 @@
 
 use super::early_failover::leader_probe;
 use super::memory::{Backoff, PendingOperation};
+use super::upgrade::version::runs_other_version;
 use super::view::{Verdict, View};
 use super::{failsafe, leader};
 use crate::decide::action::{Action, StartAs};
@@ -70,7 +71,8 @@ fn at_rest(view: View<'_>, control: &Control) -> Verdict {
     let ordered = view.memory.order == Some(PendingOperation::Run);
     let held = view.memory.held && !ordered || view.memory.is_to_be_copied();
     // Other data may be meant for a bootstrap, or be here by mistake.
-    let belongs = view.obs.data_dir_history.cluster == Some(control.system_id);
+    let belongs =
+        view.obs.data_dir_history.cluster == Some(control.system_id) && !runs_other_version(view.memory, view.obs);
     let is_of_other_history = view.obs.data_dir_history.restoring_to.is_some() || view.memory.restore.abandoned;
     if held || !belongs || is_of_other_history || view.obs.data_dir_history.rewind_unfinished {
         return view.verdict(Reason::SilentWaiting, vec![]);

@@ -6,10 +6,11 @@
 use std::fmt;
 
 use crate::observation::{Disk, JobKind, Refusal, Shortage};
+use crate::postgres::version::PgVersion;
 use crate::types::lsn::Lsn;
 use crate::types::name::{NodeName, SystemId};
 use crate::types::upstream::Upstream;
-use crate::wire::Unreachable;
+use crate::wire::{Unreachable, UpgradePhase};
 
 /// How much attention a reason needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -304,6 +305,22 @@ reasons! {
     StoppingAfterRestore = "stopping_after_restore", Notice, "the cluster was restored: stopping PostgreSQL to follow the new timeline";
     /// Restore.
     AbandonedData = "abandoned_data", Warning, "no leader; the cluster was restored, and this member's data is from before: waiting for a primary to follow; `pghactl failover` to this member would undo the restore";
+    /// Major upgrade.
+    Upgrading { phase: UpgradePhase } = "upgrading", Notice, "major upgrade: {phase}";
+    /// Major upgrade.
+    UpgradeCanceled { why: String } = "upgrade_canceled", Warning, "the major upgrade is canceled: {why}";
+    /// Major upgrade.
+    UndoingUpgrade = "undoing_upgrade", Notice, "returning to the data directory from before the major upgrade";
+    /// Major upgrade.
+    SwitchingVersion = "switching_version", Notice, "restarting the agent for the converted data directory";
+    /// Major upgrade.
+    AdmittingClients = "admitting_clients", Notice, "admitting clients to the new major version";
+    /// Major upgrade.
+    UpgradeReserve { version: PgVersion } = "upgrade_reserve", Notice, "keeping the data of PostgreSQL {version} as the way back, until `pgha-install upgrade --major --finish`";
+    /// Major upgrade.
+    OtherVersion = "other_version", Warning, "this member's major version is not the cluster's: waiting for a primary to clone from, or for `pghactl reinit`";
+    /// Major upgrade.
+    AbandoningVersion = "abandoning_version", Notice, "changing to the cluster's major version, to be recloned";
     /// Any role.
     Busy { job: JobKind } = "busy", Info, "in progress: {job}";
     /// Any role.

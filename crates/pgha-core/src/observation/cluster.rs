@@ -20,7 +20,7 @@ use crate::wire::{
     ClusterConfig, ClusterSettings, Document, EpochRecord, FailoverRequest, FailsafeRecord, Initialize, PermanentSlot,
     RestoreRecord, Status, SyncRecord, Unreachable,
 };
-use crate::wire::{Mode, SiteRecord};
+use crate::wire::{Mode, SiteRecord, UpgradeRecord};
 
 /// ZooKeeper, as far as it answers.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -64,6 +64,8 @@ pub struct Cluster {
     pub restore: Document<Option<RestoreRecord>>,
     /// The mode of a cluster that has had another site. If the znode is lost, it is what this member may assume.
     pub site: Document<Option<SiteRecord>>,
+    /// The current or most recent major upgrade.
+    pub upgrade: Document<Option<UpgradeRecord>>,
 }
 
 impl Cluster {

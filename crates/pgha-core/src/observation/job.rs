@@ -30,6 +30,10 @@ pub enum JobKind {
     CopySlots,
     /// Replacement of the data directory with a restored copy.
     InstallCopy,
+    /// `pg_upgrade`, or on a standby the linking of its files.
+    Convert,
+    /// The change to the data directory of another major version, or the removal of an unused one.
+    ChangeVersion,
 }
 
 impl fmt::Display for JobKind {
@@ -44,6 +48,8 @@ impl fmt::Display for JobKind {
             Self::Clone => "cloning",
             Self::CopySlots => "copying logical slots",
             Self::InstallCopy => "moving the restored copy into place",
+            Self::Convert => "converting the data directory",
+            Self::ChangeVersion => "changing the major version",
         })
     }
 }

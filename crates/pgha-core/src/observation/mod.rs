@@ -26,6 +26,7 @@ mod settings;
 mod slots;
 mod snapshot;
 mod standby;
+mod upgrade;
 mod watchdog;
 
 pub use capacity::Capacity;
@@ -50,6 +51,7 @@ pub use settings::{Expected, Origin, RunningSetting};
 pub use slots::{Slot, Slots};
 pub use snapshot::Observation;
 pub use standby::{Attachment, STANDBY_MINIMUMS, Shortage, Standby};
+pub use upgrade::{LocalUpgrade, UpgradeStage, WarmUp};
 pub use watchdog::Watchdog;
 
 pub use crate::postgres::synchronous_commit::SynchronousCommit;

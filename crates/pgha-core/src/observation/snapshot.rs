@@ -16,6 +16,7 @@ use super::peers::{PeerAnswers, Promise};
 use super::postgres::{Postgres, Role};
 use super::request::Request;
 use super::settings::RunningSetting;
+use super::upgrade::LocalUpgrade;
 use super::watchdog::Watchdog;
 use super::{capacity::Capacity, other_site::OtherSite};
 use crate::diagnostics::failure::Failure;
@@ -101,6 +102,9 @@ pub struct Observation {
     /// The other site or the source, if one is configured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub other_site: Option<OtherSite>,
+    /// The major upgrade that is staged on this member.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upgrade: Option<LocalUpgrade>,
 }
 
 impl Observation {

@@ -1,11 +1,15 @@
 //! The output of `pgbackrest info --output=json`.
 
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Deserializer};
 
 use super::json::{self, OutputError};
+use crate::postgres::version::PgVersion;
 use crate::restore::BackupKind;
+use crate::types::name::SystemId;
 
 /// The status of an unreadable repository (`INFO_STANZA_STATUS_CODE_OTHER`). Other codes mean that the stanza is
 /// missing or has no backups.
@@ -40,13 +44,54 @@ impl Stanza {
         self.db.iter().map(|identity| identity.system_id).collect()
     }
 
+    /// The databases that have had this name, the current one first, each with its version if pgha supports it.
+    pub fn databases(&self) -> Vec<(SystemId, Option<PgVersion>)> {
+        let mut all: Vec<_> = self.db.iter().collect();
+        all.sort_by_key(|it| (it.key.repository, Reverse(it.key.id)));
+        let mut seen = BTreeSet::new();
+        all.retain(|it| seen.insert(it.system_id));
+        all.into_iter().map(|it| (SystemId(it.system_id), it.version.parse().ok())).collect()
+    }
+
+    /// Whether this is the current database in every repository, so that none needs a `stanza-upgrade`.
+    pub fn belongs_to(&self, system: SystemId) -> bool {
+        let is_current = |repo: &Repo| self.wal(repo.key).is_some_and(|wal| self.is_of(&wal.database, system));
+        !self.repo.is_empty() && self.repo.iter().all(is_current)
+    }
+
+    fn is_of(&self, key: &DatabaseKey, system: SystemId) -> bool {
+        self.db.iter().any(|it| it.key == *key && it.system_id == system.0)
+    }
+
+    /// The WAL of one database, oldest first. A reverted upgrade gives it a second directory, and `archive-get` searches both.
+    pub fn wal_of(&self, repository: u32, system: SystemId) -> Vec<&Wal> {
+        let all = self.archive.iter().filter(|wal| wal.database.repository == repository);
+        all.filter(|wal| self.is_of(&wal.database, system)).collect()
+    }
+
+    /// The backups of one database, oldest first.
+    pub fn backups_of(&self, repository: u32, system: SystemId) -> impl Iterator<Item = &Entry> {
+        self.online_backups(repository).filter(move |backup| self.is_of(&backup.database, system))
+    }
+
+    /// Whether the repository has backups, but only from before the last `stanza-upgrade`.
+    pub fn awaits_backup_after_upgrade(&self, repository: u32) -> bool {
+        self.backups(repository).next().is_none() && self.online_backups(repository).next().is_some()
+    }
+
     /// The WAL of the newest database in a repository.
     pub fn wal(&self, repository: u32) -> Option<&Wal> {
         self.archive.iter().rfind(|wal| wal.database.repository == repository)
     }
 
-    /// Oldest first. An operator's offline backups are left out, because they have no position in the WAL.
+    /// The backups since the last `stanza-upgrade`, oldest first.
     pub fn backups(&self, repository: u32) -> impl Iterator<Item = &Entry> {
+        let wal = self.wal(repository);
+        self.online_backups(repository).filter(move |backup| wal.is_none_or(|wal| wal.database == backup.database))
+    }
+
+    /// An operator's offline backups are left out, because they have no position in the WAL.
+    fn online_backups(&self, repository: u32) -> impl Iterator<Item = &Entry> {
         self.all_backups(repository).filter(|backup| !backup.archive.start.is_empty())
     }
 
@@ -104,6 +149,9 @@ pub struct DatabaseKey {
 
 #[derive(Debug, Deserialize)]
 struct DatabaseIdentity {
+    #[serde(flatten)]
+    key: DatabaseKey,
+    version: String,
     #[serde(rename = "system-id")]
     system_id: u64,
 }
@@ -188,4 +236,29 @@ struct Locks {
 #[derive(Debug, Deserialize)]
 struct Lock {
     held: bool,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const OLD: SystemId = SystemId(7_724_709_939_946_567_188);
+    const NEW: SystemId = SystemId(7_724_709_948_630_746_887);
+
+    #[test]
+    fn backups_from_before_a_stanza_upgrade_are_not_the_current_ones() {
+        let stanza = Stanza::parse(include_bytes!("recorded/upgraded.json")).unwrap();
+        assert_eq!(stanza.databases(), [NEW, OLD].map(|id| (id, Some(PgVersion::V15))));
+        assert!(stanza.belongs_to(NEW) && !stanza.belongs_to(OLD) && stanza.awaits_backup_after_upgrade(1));
+        assert_eq!((stanza.backups(1).count(), stanza.backups_of(1, OLD).count()), (0, 1));
+    }
+
+    #[test]
+    fn a_revert_continues_the_old_database() {
+        let stanza = Stanza::parse(include_bytes!("recorded/reverted.json")).unwrap();
+        assert_eq!(stanza.databases(), [OLD, NEW].map(|id| (id, Some(PgVersion::V15))));
+        assert!(stanza.belongs_to(OLD) && !stanza.awaits_backup_after_upgrade(1));
+        assert_eq!(stanza.wal_of(1, OLD).iter().map(|wal| &wal.id).collect::<Vec<_>>(), ["15-1", "15-3"]);
+        assert_eq!((stanza.backups(1).count(), stanza.backups_of(1, OLD).count()), (1, 2));
+    }
 }

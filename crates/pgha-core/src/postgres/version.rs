@@ -123,6 +123,26 @@ impl PgVersion {
         self >= Self::V18
     }
 
+    /// Whether its `pg_upgrade` keeps the planner statistics, and `ANALYZE` accepts `ONLY`.
+    pub fn keeps_statistics(self) -> bool {
+        self >= Self::V18
+    }
+
+    /// Whether `initdb` enables data checksums unless it gets `--no-data-checksums`.
+    pub fn has_checksums_by_default(self) -> bool {
+        self >= Self::V18
+    }
+
+    /// Whether `max_active_replication_origins` limits subscriptions, rather than `max_replication_slots`.
+    pub fn has_replication_origin_limit(self) -> bool {
+        self >= Self::V18
+    }
+
+    /// The parameter that reserves shared memory for autovacuum workers.
+    pub fn autovacuum_slots_parameter(self) -> &'static str {
+        if self >= Self::V18 { "autovacuum_worker_slots" } else { "autovacuum_max_workers" }
+    }
+
     /// Whether a shutdown ends the checkpointer after the archiver, rather than before it.
     pub fn ends_checkpointer_last(self) -> bool {
         self >= Self::V18

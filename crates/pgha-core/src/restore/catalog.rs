@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::postgres::version::PgVersion;
 use crate::types::lsn::{Lsn, Timeline};
 
 /// The contents of all repositories.
@@ -14,6 +15,20 @@ pub struct Catalog {
     pub windows: Vec<Window>,
     /// Archived timelines that were never part of the cluster's history.
     pub stray_timelines: Vec<Timeline>,
+    /// The major versions that the cluster had before, newest first, as long as they have backups.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier_versions: Vec<EarlierVersion>,
+}
+
+/// What a side copy or a clone can restore from before a major upgrade, or from before its revert.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EarlierVersion {
+    /// The major version.
+    pub version: PgVersion,
+    /// Its backups in all repositories, oldest first.
+    pub backups: Vec<Backup>,
+    /// Its recovery windows, whose timelines are unrelated to those of other versions.
+    pub windows: Vec<Window>,
 }
 
 /// One pgBackRest repository.

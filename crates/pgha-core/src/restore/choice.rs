@@ -174,7 +174,7 @@ fn route(
         Target::Xid(_) | Target::Name(_) => run.to,
     };
     let (timeline, wal_bytes) = (coverage.branch.timeline, stop.ahead_of(backup.start_lsn));
-    Some(Route { backup: backup.clone(), timeline, wal_bytes, wal_end: run.to, ends_at_gap })
+    Some(Route { backup: backup.clone(), timeline, wal_bytes, wal_end: run.to, ends_at_gap, earlier_version: None })
 }
 
 /// The end of the first segment after the backup that was archived at or after this time, to the second.

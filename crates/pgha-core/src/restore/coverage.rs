@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jiff::{SignedDuration, Timestamp};
 
 use super::branch::Branch;
-use super::catalog::{Backup, Catalog, Gap, Repository, Span, Window};
+use super::catalog::{Backup, Catalog, EarlierVersion, Gap, Repository, Span, Window};
 use super::listing::{Listing, RepositoryListing};
 use crate::types::lsn::{Lsn, SegmentSize};
 
@@ -140,6 +140,14 @@ impl Listing {
             repositories: self.repositories.iter().map(repository).collect(),
             windows: windows(&self.repositories),
             stray_timelines: timelines.filter(|it| !branches.iter().any(|branch| branch.contains(*it))).collect(),
+            earlier_versions: self.earlier.iter().filter_map(Self::as_earlier_version).collect(),
         }
+    }
+
+    fn as_earlier_version(&self) -> Option<EarlierVersion> {
+        let Catalog { repositories, windows, .. } = self.catalog();
+        let mut backups: Vec<_> = repositories.into_iter().flat_map(|repository| repository.backups).collect();
+        backups.sort_by_key(|backup| backup.ended);
+        (!backups.is_empty()).then_some(EarlierVersion { version: self.version?, backups, windows })
     }
 }

@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use super::catalog::Backup;
 use super::history_file::HistoryFile;
 use super::refusal::Refusal;
+use crate::postgres::version::PgVersion;
 use crate::types::lsn::{Segment, SegmentSize, Timeline};
 
 /// The backups, segments and timelines of all repositories.
@@ -20,9 +21,19 @@ pub struct Listing {
     pub own_timelines: Vec<Timeline>,
     /// The size of a segment.
     pub segment_size: SegmentSize,
+    /// The major version, if it is known and supported.
+    pub version: Option<PgVersion>,
+    /// What is left of the supported versions that the cluster had before, newest first.
+    pub earlier: Vec<Self>,
 }
 
 impl Listing {
+    /// One of an unknown version, without history files.
+    pub fn new(repositories: Vec<RepositoryListing>, segment_size: SegmentSize) -> Self {
+        let (histories, own_timelines) = (BTreeMap::new(), Vec::new());
+        Self { repositories, histories, own_timelines, segment_size, version: None, earlier: Vec::new() }
+    }
+
     /// Drops the segments after the newest one of an `earlier` listing. While a busy primary archives in parallel, the end of the
     /// archive always has gaps that are about to close.
     pub fn truncate_to(&mut self, earlier: &Self) {

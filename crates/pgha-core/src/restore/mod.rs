@@ -9,6 +9,7 @@ mod choice;
 mod clone_request;
 mod copy_state;
 mod coverage;
+mod earlier;
 mod history_file;
 mod listing;
 mod plan;
@@ -21,7 +22,7 @@ mod tests;
 mod time;
 
 pub use branch::Branch;
-pub use catalog::{Backup, BackupKind, Catalog, Gap, Repository, Span, Window};
+pub use catalog::{Backup, BackupKind, Catalog, EarlierVersion, Gap, Repository, Span, Window};
 pub use clone_request::CloneRequest;
 pub use copy_state::{Commit, Connection, CopyId, CopyState, Phase, Progress, Purpose};
 pub use history_file::{HistoryFile, RestoreMark};

@@ -5,7 +5,9 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 use super::catalog::Backup;
+use super::refusal::{Cause, Refusal};
 use super::target::Request;
+use crate::postgres::version::PgVersion;
 use crate::types::lsn::{Lsn, Timeline};
 
 /// A backup and the WAL to replay after it.
@@ -21,12 +23,26 @@ pub struct Route {
     pub wal_end: Lsn,
     /// Whether the archive has more WAL after a gap at `wal_end`.
     pub ends_at_gap: bool,
+    /// The backup's major version, if the cluster has been upgraded or reverted since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub earlier_version: Option<PgVersion>,
 }
 
 impl Route {
     /// Whether a search along this route covers all WAL of `other`.
     pub fn covers(&self, other: &Self) -> bool {
-        self.wal_end == other.wal_end && self.backup.stop_lsn <= other.backup.stop_lsn
+        (self.earlier_version, self.wal_end) == (other.earlier_version, other.wal_end)
+            && self.backup.stop_lsn <= other.backup.stop_lsn
+    }
+
+    /// Refuses a route whose result cannot become the cluster's data.
+    pub fn require_current_version(&self) -> Result<(), Refusal> {
+        let Some(version) = self.earlier_version else { return Ok(()) };
+        let message = format!(
+            "the cluster had PostgreSQL {version} at the target, and cannot be restored across a major upgrade. Use --copy or \
+             --table to get data back, or create a new cluster from an inventory with [clone] and `postgres = {version}`"
+        );
+        Err(Refusal::new(Cause::BeforeWindow, message))
     }
 }
 
@@ -52,6 +68,11 @@ pub struct Plan {
 impl Plan {
     /// Whether the WAL that the primary archives next continues the route.
     pub fn reaches_primary(&self) -> bool {
-        self.route.timeline == self.current_timeline && !self.route.ends_at_gap
+        self.is_on_current_timeline() && !self.route.ends_at_gap
+    }
+
+    /// Whether the route follows the timeline that the cluster is on.
+    pub fn is_on_current_timeline(&self) -> bool {
+        self.route.earlier_version.is_none() && self.route.timeline == self.current_timeline
     }
 }

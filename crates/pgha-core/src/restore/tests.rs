@@ -1,11 +1,11 @@
 //! Tests of the recovery window and of the choice of backup and timeline.
 
-use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use jiff::Timestamp;
 
 use super::*;
+use crate::postgres::version::PgVersion;
 use crate::types::lsn::{Lsn, Segment, SegmentSize, Timeline};
 
 const SIZE: SegmentSize = SegmentSize::USUAL;
@@ -25,7 +25,7 @@ struct Archive(Listing);
 impl Archive {
     fn new() -> Self {
         let repositories = (1..=2).map(|number| RepositoryListing { number, ..Default::default() }).collect();
-        Self(Listing { repositories, histories: BTreeMap::new(), own_timelines: Vec::new(), segment_size: SIZE })
+        Self(Listing::new(repositories, SIZE))
     }
 
     fn wal_in(mut self, repository: usize, timeline: u32, segments: RangeInclusive<u64>, first_minute: u64) -> Self {
@@ -63,7 +63,7 @@ impl Archive {
     }
 
     fn routes(&self, request: &Request) -> Result<Vec<(String, u32)>, Refusal> {
-        let (first, rest) = self.0.routes(request, minute(1000), None)?;
+        let (first, rest) = self.0.routes_of_any_version(request, minute(1000), None)?;
         Ok([first].into_iter().chain(rest).map(|route| (route.backup.label, route.timeline.0)).collect())
     }
 
@@ -258,4 +258,58 @@ fn each_repository_keeps_its_own_test_result() {
     assert_eq!(TestResult::next_repository(&kept, &[1, 2], false), Some(2));
     assert_eq!(TestResult::next_repository(&kept[..1], &[1, 2], true), Some(2));
     assert_eq!(TestResult::next_repository(&[], &[1, 2], false), Some(1));
+}
+
+/// Version 15 fails over in minute 10, and ends in minute 19. Version 17 starts on timeline 1 again.
+fn upgraded(new: Archive) -> Archive {
+    let failover = format!("1\t{}\tno recovery target specified\n", lsn(10));
+    let old = Archive::new().wal(1, 1..=9, 1).backup(1, 2, 2).history(2, 10, &failover).wal(2, 10..=19, 10);
+    let earlier = vec![Listing { version: Some(PgVersion::V15), ..old.0 }];
+    Archive(Listing { version: Some(PgVersion::V17), earlier, ..new.wal(1, 21..=40, 21).0 })
+}
+
+#[test]
+fn a_target_before_an_upgrade_uses_that_version_s_backups_and_timelines() {
+    let archive = upgraded(Archive::new().backup(1, 25, 25));
+    let (old, new) = (("B2".to_owned(), 2), ("B25".to_owned(), 1));
+    for target in [at(15), at(19), Target::Lsn(lsn(15))] {
+        assert_eq!(archive.first(target.clone()), old);
+        let (route, _) = archive.0.routes_of_any_version(&Request::to(target), minute(99), None).unwrap();
+        assert!(route.require_current_version().unwrap_err().message.contains("`postgres = 15`"));
+    }
+    for target in [at(30), at(50), Target::Lsn(lsn(30)), Target::Latest] {
+        assert_eq!(archive.routes(&Request::to(target)).unwrap(), std::slice::from_ref(&new));
+    }
+    assert_eq!(archive.routes(&Request::to(Target::Xid(700))).unwrap(), [new, old]);
+    assert_eq!(archive.routes(&Request { in_place: true, ..Request::to(Target::Xid(700)) }).unwrap().len(), 1);
+    assert_eq!(archive.refused(at(1)), (Cause::BeforeWindow, Some(just_after(2))));
+    let earlier = archive.0.catalog().earlier_versions.remove(0);
+    assert_eq!((earlier.version, earlier.windows[0].spans[0].to), (PgVersion::V15, minute(19)));
+}
+
+#[test]
+fn a_target_between_an_upgrade_and_the_next_backup_is_refused() {
+    let (with, without) = (upgraded(Archive::new().backup(1, 25, 25)), upgraded(Archive::new()));
+    assert_eq!(with.refused(at(22)), (Cause::BeforeWindow, Some(just_after(25))));
+    for (archive, target) in [(&with, at(20)), (&with, Target::Lsn(lsn(22))), (&without, Target::Latest)] {
+        let message = archive.routes(&Request::to(target)).unwrap_err().message;
+        assert!(message.contains("between the major upgrade and the first backup of PostgreSQL 17"), "{message}");
+    }
+}
+
+#[test]
+fn a_clone_of_the_old_version_selects_it_unless_the_target_is_later() {
+    for (target, version) in [(at(15), PgVersion::V15), (Target::Latest, PgVersion::V15), (at(30), PgVersion::V17)] {
+        let mut listing = upgraded(Archive::new()).0;
+        listing.select(PgVersion::V15, &target);
+        assert_eq!(listing.version, Some(version));
+    }
+}
+
+#[test]
+fn after_a_revert_only_the_time_in_between_is_the_other_version_s() {
+    let mut archive = Archive::new().wal(1, 1..=9, 1).backup(1, 2, 2).wal(1, 10..=19, 30);
+    let other = Archive::new().wal(1, 11..=20, 11).backup(1, 12, 12).0;
+    archive.0.earlier.push(Listing { version: Some(PgVersion::V17), ..other });
+    assert_eq!([5, 15, 35].map(|minute| archive.first(at(minute)).0), ["B2", "B12", "B2"]);
 }

@@ -25,10 +25,10 @@ macro_rules! document {
         }
     };
 }
-pub(super) use document;
+pub(crate) use document;
 
 /// Reads JSON. A repeated key, which is an error at first, counts once (the last one, as in Python) by way of [`Value`].
-pub(super) fn read<T: DeserializeOwned>(
+pub(crate) fn read<T: DeserializeOwned>(
     document: &'static str,
     expected: &'static str,
     bytes: &[u8],
@@ -48,7 +48,7 @@ pub(super) fn read<T: DeserializeOwned>(
     clippy::expect_used,
     reason = "serializing fails only for maps whose keys are not text, and no document has one"
 )]
-pub(super) fn write<T: Serialize>(document: &T) -> Vec<u8> {
+pub(crate) fn write<T: Serialize>(document: &T) -> Vec<u8> {
     serde_json::to_vec(document).expect("documents have text for keys")
 }
 

@@ -104,6 +104,9 @@ pub struct Member {
     /// pgha's own: its agent follows the znode `pgha/restore`.
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "codec::is_false")]
     pub pgha_knows_restore: bool,
+    /// pgha's own: its major version is not the cluster's.
+    #[serde(default, deserialize_with = "or_default", skip_serializing_if = "codec::is_false")]
+    pub pgha_other_version: bool,
     /// Keys that pgha does not know.
     #[serde(flatten)]
     pub other: Map<String, Value>,
@@ -146,6 +149,7 @@ impl Member {
             pgha_logical_slots: None,
             pgha_tls: false,
             pgha_knows_restore: false,
+            pgha_other_version: false,
             other: Map::new(),
         }
     }

@@ -5,14 +5,14 @@
 //! | [`paths`] | the path of each znode |
 //! | [`plain`] | the text znodes `leader` and `initialize` |
 //! | [`member`], [`status`], [`sync`], [`failover`], [`history`], [`cluster_config`], [`failsafe`] | Patroni's JSON znodes |
-//! | [`epoch`], [`timelines`], [`restore`], [`site`] | pgha's additional znodes |
+//! | [`epoch`], [`timelines`], [`restore`], [`site`], [`upgrade`] | pgha's additional znodes |
 //! | [`state`], [`tags`], [`iso_time`] | values that several documents share |
 //! | [`merge`] | the merge behind `PATCH /config` |
 //! | [`rest`] | bodies of the REST API |
 //!
 //! No `parse` panics: for any input it returns the document or a [`WireError`].
 
-mod codec;
+pub(crate) mod codec;
 mod document;
 mod error;
 
@@ -35,6 +35,7 @@ pub mod sync;
 pub mod tags;
 pub mod timelines;
 mod unreachable;
+pub mod upgrade;
 
 pub use cluster_config::{ClusterConfig, ClusterSettings, PermanentSlot, Refused, SynchronousMode};
 pub use document::Document;
@@ -57,6 +58,7 @@ pub use sync::SyncRecord;
 pub use tags::MemberTags;
 pub use timelines::Timelines;
 pub use unreachable::Unreachable;
+pub use upgrade::{FinalCheckpoint, FormerRecords, Identity, UpgradePhase, UpgradePlan, UpgradeRecord, UpgradeRequest};
 
 #[cfg(test)]
 mod site_tests;

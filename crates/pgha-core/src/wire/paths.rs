@@ -34,13 +34,15 @@ pub enum Znode {
     Restore,
     /// pgha's own: the [mode of the cluster](super::SiteRecord).
     Site,
+    /// pgha's own: the [major upgrade](super::UpgradeRecord).
+    Upgrade,
     /// Ephemeral: one [member](super::Member).
     Member(NodeName),
 }
 
 impl Znode {
     /// All but those of members.
-    pub const SHARED: [Self; 12] = [
+    pub const SHARED: [Self; 13] = [
         Self::Leader,
         Self::Initialize,
         Self::Config,
@@ -53,6 +55,7 @@ impl Znode {
         Self::Timelines,
         Self::Restore,
         Self::Site,
+        Self::Upgrade,
     ];
 }
 
@@ -71,6 +74,7 @@ impl fmt::Display for Znode {
             Self::Timelines => "pgha/timelines",
             Self::Restore => "pgha/restore",
             Self::Site => "pgha/site",
+            Self::Upgrade => "pgha/upgrade",
             Self::Member(name) => return write!(f, "members/{name}"),
         })
     }

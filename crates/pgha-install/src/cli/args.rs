@@ -7,6 +7,7 @@ use clap::{Parser, Subcommand};
 use super::adopt_args::{self, AdoptArgs};
 use super::drill_args::DrillArgs;
 use super::local::LocalVerb;
+use super::major_args::{self, MajorArgs};
 use super::monitoring_args::{self, MonitoringArgs};
 use super::reclaim_args::{self, ReclaimArgs};
 use super::recover_args::{self, RecoverArgs};
@@ -165,7 +166,8 @@ pub(crate) enum Verb {
         #[arg(long)]
         needed: bool,
     },
-    /// Upgrade PostgreSQL and the other packages that pgha uses to their latest minor versions, one host at a time
+    /// Upgrade PostgreSQL and the other packages that pgha uses to their latest minor versions, one host at a time; or with --major, PostgreSQL to a new major version
+    #[command(after_help = major_args::HELP)]
     Upgrade {
         /// The inventory: hosts, their roles and cluster options (TOML)
         #[arg(value_name = "INVENTORY")]
@@ -174,6 +176,8 @@ pub(crate) enum Verb {
         /// Only these hosts
         #[arg(value_name = "HOST")]
         hosts: Vec<String>,
+        #[command(flatten)]
+        major: MajorArgs,
     },
     /// Remove hosts from the cluster and the inventory; their data is kept
     Remove {
@@ -308,7 +312,7 @@ impl Cli {
             Some(Verb::Status { .. }) => "status",
             Some(Verb::Restart { .. }) => "restart",
             Some(Verb::Reboot { .. }) => "reboot",
-            Some(Verb::Upgrade { .. }) => "upgrade",
+            Some(Verb::Upgrade { major, .. }) => major.request().map_or("upgrade", |it| it.goal.verb()),
             Some(Verb::Remove { .. }) => "remove",
             Some(Verb::Replace { .. }) => "replace",
             Some(Verb::Destroy { .. }) => "destroy",

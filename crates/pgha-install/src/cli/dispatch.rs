@@ -15,7 +15,7 @@ use crate::commands::{
     CommandError, Context, Options, check, destroy, install, reboot, remove, replace, restart, restore, rotate, status,
     upgrade,
 };
-use crate::commands::{adopt, drill, init, monitoring, reclaim, recover, schema, site};
+use crate::commands::{adopt, drill, init, major, monitoring, reclaim, recover, schema, site};
 use crate::engine::outcome::Outcome;
 use crate::inventory::edit::Successor;
 
@@ -73,7 +73,10 @@ async fn dispatch(context: &Context, cli: &Cli) -> Result<Outcome, CommandError>
         Some(Verb::Monitoring(arguments)) => monitoring::run(context, &arguments.request()),
         Some(Verb::Restart { hosts, role, .. }) => restart::run(context, hosts, role).await,
         Some(Verb::Reboot { hosts, needed, .. }) => reboot::run(context, hosts, *needed).await,
-        Some(Verb::Upgrade { hosts, .. }) => upgrade::run(context, hosts).await,
+        Some(Verb::Upgrade { hosts, major, .. }) => match major.request() {
+            Some(request) => major::run(context, &request).await,
+            None => upgrade::run(context, hosts).await,
+        },
         Some(Verb::Remove { hosts, with_data, .. }) => remove::run(context, hosts, *with_data).await,
         Some(Verb::Replace { old, new, address, cluster_address, .. }) => {
             let (address, cluster_address) = (address.clone(), cluster_address.clone());

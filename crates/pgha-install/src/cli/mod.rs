@@ -7,6 +7,7 @@ mod drill_args;
 mod exit;
 mod interrupt;
 mod local;
+mod major_args;
 mod monitoring_args;
 mod prompt;
 mod reclaim_args;

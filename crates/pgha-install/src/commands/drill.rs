@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use super::support::context::Context;
 use super::support::error::CommandError;
+use super::support::unfinished_upgrade::require_no_upgrade;
 use crate::engine::drill::{Drill, Request};
 use crate::engine::outcome::Outcome;
 use crate::engine::site::require_primary_site;
@@ -18,6 +19,7 @@ pub(crate) async fn run(context: &Context, request: Request, page: Option<&Path>
     require_writable(&page)?;
     let run = context.with_hosts(&blueprint, async |hosts| {
         let _locks = stages::lock(hosts).await?;
+        require_no_upgrade(&hosts.remotes, hosts.options.verb).await.map_err(|it| hosts.fail(it))?;
         require_primary_site(hosts, "a drill").await?;
         let drill = Box::pin(Drill::prepare(hosts, request)).await?;
         hosts.reporter.report(&Event::planned(drill.plan.faults.len(), &drill.plan));

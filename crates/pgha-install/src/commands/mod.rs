@@ -6,6 +6,7 @@ pub(crate) mod destroy;
 pub(crate) mod drill;
 pub(crate) mod init;
 pub(crate) mod install;
+pub(crate) mod major;
 pub(crate) mod monitoring;
 pub(crate) mod reboot;
 pub(crate) mod reclaim;

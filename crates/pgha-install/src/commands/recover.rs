@@ -95,6 +95,8 @@ struct Recovery<'a> {
 impl Workflow for Recovery<'_> {
     type Task = Task;
     type Error = CommandError;
+    /// A repeated first step would retire the new ensemble.
+    const DURABLE: bool = true;
 
     async fn action(&mut self, task: &Task) -> Result<(), CommandError> {
         let (context, remaining, lost, candidate) = (self.context, self.remaining, &self.lost, self.candidate);

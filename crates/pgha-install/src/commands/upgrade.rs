@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use super::support::context::Context;
 use super::support::error::CommandError;
 use super::support::inputs::require_hosts;
+use super::support::unfinished_upgrade::require_no_upgrade;
 use crate::engine::maintenance::{Kind, Maintenance};
 use crate::engine::outcome::Outcome;
 use crate::engine::stages::{self, Confirmation, MAX_PASSES};
@@ -19,6 +20,7 @@ pub(crate) async fn run(context: &Context, names: &[String]) -> Result<Outcome, 
     let confirm = |dangers: &[String]| context.confirm(dangers);
     let run = context.with_hosts(&blueprint, async |hosts| {
         let _locks = stages::lock(hosts).await?;
+        require_no_upgrade(&hosts.remotes, hosts.options.verb).await.map_err(|it| hosts.fail(it))?;
         let mut facts = stages::inspect(hosts).await?;
         let (mut confirmation, mut changes) = (Confirmation::new(&confirm), 0);
         // A later pass restarts the services that still use a library which the upgrade has replaced.

@@ -1,6 +1,7 @@
 //! Plans a change, rolls it out between health gates, and verifies the result.
 
 pub(crate) mod apply;
+pub(crate) mod archive_upgrade;
 pub(crate) mod control;
 pub(crate) mod databases;
 pub(crate) mod drill;
@@ -9,6 +10,7 @@ pub(crate) mod in_place;
 pub(crate) mod interrupt;
 pub(crate) mod leave;
 pub(crate) mod maintenance;
+pub(crate) mod major;
 pub(crate) mod measurements;
 pub(crate) mod outcome;
 pub(crate) mod passwords;

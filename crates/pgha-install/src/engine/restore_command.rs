@@ -19,7 +19,8 @@ use crate::ssh::{Output, quote};
 pub(super) const WORKER_UNIT: &str = "pgha-restore.service";
 pub(super) const TEST_UNIT: &str = "pgha-restore-test.service";
 /// Unlike `runuser`, it logs no session, which matters for a command that is polled.
-const AS_POSTGRES: [&str; 5] = ["setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups", "--reset-env"];
+pub(super) const AS_POSTGRES: [&str; 5] =
+    ["setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups", "--reset-env"];
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
 /// For commands that read the repository, stop PostgreSQL or delete data. It counts from their last progress.
 const WORK_TIMEOUT: Duration = Duration::from_secs(600);
@@ -67,7 +68,7 @@ fn answer<T: DeserializeOwned>(stdout: &str) -> Option<Result<T, Refusal>> {
 /// Removes the copy of a host that is uninstalled, if its release can have one. A failure does not stop the uninstallation.
 pub(crate) fn removal_on_uninstall(manifests: &[Manifest]) -> Option<Change> {
     let has_worker = manifests.iter().flat_map(|it| it.resources.keys()).any(|id| id.ends_with(WORKER_UNIT));
-    let script = format!("systemctl stop 'pgha-restore*'; {} || true", command(&["remove"]));
+    let script = format!("systemctl stop 'pgha-restore*' 'pgha-upgrade-rehearsal*'; {} || true", command(&["remove"]));
     let summary = "remove the side copy, if there is one".to_owned();
     let operation = Operation::RunScript { summary, script, unit: None, timeout: WORK_TIMEOUT };
     has_worker.then(|| Change::new(ChangeKind::Remove, operation))

@@ -57,8 +57,18 @@ impl Remote<'_> {
 
     /// Runs a script that changes the host, under the step lock.
     pub(crate) async fn run_step(&self, step: &str, script: &Script) -> Result<Output, Failure> {
+        self.run_step_streaming(step, script, |_| {}).await
+    }
+
+    /// Also passes each line of its output to `on_line`.
+    pub(crate) async fn run_step_streaming(
+        &self,
+        step: &str,
+        script: &Script,
+        on_line: impl Fn(&str),
+    ) -> Result<Output, Failure> {
         let text = format!("exec 9>>{STEP_LOCK}; flock -s 9; echo {} >{STEP_LOCK}; {}", quote(step), script.text);
-        let output = Box::pin(progress::run(&self.session, &text, &script.input, script.timeout, |_| {})).await;
+        let output = Box::pin(progress::run(&self.session, &text, &script.input, script.timeout, on_line)).await;
         output.map_err(|error| self.broken(step, &error))
     }
 }

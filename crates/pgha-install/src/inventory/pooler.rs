@@ -46,6 +46,8 @@ pub struct Pooler {
     pub drain_port: u16,
     /// How long a drain waits for a transaction, if the operator chose a time.
     pub drain_timeout: Option<Duration>,
+    /// How long a login waits for a member, while a major upgrade needs more than the default.
+    pub hold: Option<Duration>,
     /// The limit of client connections on each port of a balancer.
     pub max_client_conn: u32,
     /// Server connections per database behind `port`, if the operator chose a number.

@@ -7,7 +7,7 @@ use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 
 use super::event::Event;
 use super::sink::Sink;
-use super::{drill, measurements, restore, site, status, summary, workflow};
+use super::{drill, measurements, rehearsal, restore, site, status, summary, workflow};
 
 /// The interval between redraws.
 const TICK: Duration = Duration::from_millis(100);
@@ -97,6 +97,9 @@ impl Sink for Bars {
             Event::RestoreProgress(it) => self.set(&it.host, format!("{} {}", it.bar(), it.render())),
             Event::CopyReady(copy) => self.print(&copy.render()),
             Event::RestoreDiscards(loss) => self.print(&loss.render()),
+            Event::Rehearsed { host, pg_upgrade_ms, outage_ms } => {
+                self.print(&rehearsal::render(host, *pg_upgrade_ms, *outage_ms));
+            }
             Event::RestoreTested(test) => {
                 for bar in self.hosts.values() {
                     bar.finish_and_clear();

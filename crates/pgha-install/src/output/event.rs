@@ -81,6 +81,15 @@ pub enum Event {
     RestoreDiscards(RestoreLoss),
     /// A restore test has passed or failed.
     RestoreTested(TestResult),
+    /// The rehearsal of a major upgrade has been timed.
+    Rehearsed {
+        /// The member with the side copy.
+        host: String,
+        /// How long `pg_upgrade` took.
+        pg_upgrade_ms: u64,
+        /// The expected time without writes.
+        outage_ms: u64,
+    },
     /// `drill` has measured a fault.
     FaultMeasured(FaultResult),
     /// A drill has ended and cleaned up.

@@ -6,6 +6,7 @@ pub mod event;
 mod json;
 pub mod measurements;
 mod plain;
+mod rehearsal;
 mod reporter;
 pub mod restore;
 mod sink;

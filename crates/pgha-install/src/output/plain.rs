@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::event::Event;
 use super::sink::Sink;
-use super::{drill, measurements, restore, site, status, summary, workflow};
+use super::{drill, measurements, rehearsal, restore, site, status, summary, workflow};
 
 /// The least time between two lines about the progress of a restore.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
@@ -41,6 +41,7 @@ impl Sink for Plain {
             }
             Event::CopyReady(copy) => copy.render(),
             Event::RestoreDiscards(loss) => loss.render(),
+            Event::Rehearsed { host, pg_upgrade_ms, outage_ms } => rehearsal::render(host, *pg_upgrade_ms, *outage_ms),
             Event::RestoreTested(test) => restore::render_test(test),
             Event::FaultMeasured(result) => format!("[{seconds:6.1}s] {}", drill::render_fault(result)),
             Event::DrillFinished { report, files } => drill::render(report, files),

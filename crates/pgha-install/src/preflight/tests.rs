@@ -315,7 +315,7 @@ fn the_files_of_a_member_follow_the_version() {
             "{text}"
         );
     }
-    assert!(rendered("", unit).contains("\nExecStart=/usr/lib/postgresql/15/bin/postgres\n"));
+    assert!(rendered("", unit).contains("\nEnvironment=PGHA_BIN_DIR=/usr/lib/postgresql/15/bin\n"));
     assert!(!rendered("", "/etc/pgha/agent.toml").contains("\nversion"), "released agents reject the key");
 }
 

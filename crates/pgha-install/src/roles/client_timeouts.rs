@@ -1,5 +1,7 @@
 //! The timeouts between a client and PostgreSQL. Each outlasts the disturbances that the cluster rides out.
 
+use std::time::Duration;
+
 use pgha_core::config::Pooler;
 use pgha_core::lease::timing::{FREEZE_LIMIT, Profile, TOLERATED_DISTURBANCE};
 use serde::Serialize;
@@ -31,7 +33,7 @@ impl ClientTimeouts {
         let delay = timing.failover_delay.duration().as_secs();
         let outage_limit = (timing.ttl + FREEZE_LIMIT).duration().as_secs();
         let failover = delay + if cluster.profile == Profile::Wide { 30 } else { 10 };
-        let pooled_wait = Pooler::HOLD.as_secs() + delay;
+        let pooled_wait = cluster.pooler.as_ref().and_then(|it| it.hold).unwrap_or(Pooler::HOLD).as_secs() + delay;
         Self {
             outage_limit,
             server_probes: outage_limit.div_ceil(2),
@@ -44,9 +46,35 @@ impl ClientTimeouts {
     }
 }
 
+/// The cluster with poolers that hold clients for `hold`, unless they already do for `needed`.
+pub(crate) fn with_hold(cluster: &Cluster, needed: Duration, hold: Duration) -> Option<Cluster> {
+    let mut changed = cluster.clone();
+    let pooler = changed.pooler.as_mut()?;
+    // Zero is no limit.
+    let chosen = pooler.parameters.remove("query_wait_timeout").and_then(|it| it.parse::<f64>().ok());
+    let is_short = chosen.is_some_and(|it| it > 0.0 && it < needed.as_secs_f64());
+    pooler.hold = Some(hold);
+    (is_short || Duration::from_secs(ClientTimeouts::of(cluster).pooled_wait) < needed).then_some(changed)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_hold_that_is_too_short_is_extended() {
+        let extended = |section: &str, needed| {
+            let text = format!(
+                "hosts = [{{ name = 'a', roles = ['postgres', 'zookeeper', 'archive'] }}, {{ name = 'b', roles = ['haproxy'] }}]\n{section}"
+            );
+            let cluster = crate::inventory::parse("t", &text).unwrap();
+            let cluster = with_hold(&cluster, Duration::from_secs(needed), Duration::from_secs(300))?;
+            Some((ClientTimeouts::of(&cluster).pooled_wait, cluster.pooler?.parameters.len()))
+        };
+        assert_eq!([extended("", 100), extended("[pooler]", 20)], [None; 2]);
+        let impatient = "[pooler.parameters]\nquery_wait_timeout = 5";
+        assert_eq!([extended("[pooler]", 100), extended(impatient, 20)], [Some((300, 0)); 2]);
+    }
 
     #[test]
     fn every_timeout_outlasts_a_disturbance_and_the_failover_delay() {

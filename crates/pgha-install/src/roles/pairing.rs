@@ -63,19 +63,22 @@ impl<'a> Site<'a> {
         let Some((primary, theirs)) = self.members().find(|(_, facts)| facts.is_primary()) else {
             return Some("it has no primary; see `pgha-install status` for its inventory".to_owned());
         };
-        new.members().find_map(|(name, own)| {
-            if own.machine != theirs.machine {
-                let (own, theirs) = (&own.machine, &theirs.machine);
-                return Some(format!("{primary} is {theirs}, but {name} is {own}; use hosts of the same architecture"));
-            }
-            (own.glibc != theirs.glibc && !new.blueprint.cluster.mixed_glibc).then(|| {
-                format!(
-                    "{primary} has glibc {}, but {name} has {}, so collations may differ; use the same distribution \
-                     release, or set `mixed_glibc = true` in [postgres] if you use only the \"C\" collation",
-                    theirs.glibc, own.glibc
-                )
-            })
-        })
+        let (name, own) = new.members().find(|(_, own)| own.machine != theirs.machine)?;
+        Some(format!(
+            "{primary} is {}, but {name} is {}; use hosts of the same architecture",
+            theirs.machine, own.machine
+        ))
+    }
+
+    /// A warning if `new` has another glibc. Collations can be compared only when it has the data.
+    pub fn glibc_warning(self, new: Site<'_>) -> Option<String> {
+        let (member, theirs) = self.members().next().filter(|_| !new.blueprint.cluster.mixed_glibc)?;
+        let (name, own) = new.members().find(|(_, own)| own.glibc != theirs.glibc)?;
+        Some(format!(
+            "{member} has {}, but {name} has {}, so collations may differ: compare them with `pgha-install site \
+             switchover INVENTORY --plan` before you read from the standby site or rely on its promotion",
+            theirs.glibc, own.glibc
+        ))
     }
 
     fn members(self) -> impl Iterator<Item = (&'a String, &'a Facts)> {

@@ -32,7 +32,7 @@ const STATEMENT: Duration = Duration::from_secs(10);
 const TABLE: &str =
     "set client_min_messages = warning; create table if not exists pgha_probe (at timestamptz not null)";
 /// Asked first: a refused insert would be an error in the server's log, twenty times a second.
-const IS_STANDBY: &str = "select pg_is_in_recovery()";
+const IS_STANDBY: &str = "select pg_is_in_recovery(), current_setting('server_version_num')::int / 10000";
 /// The timeline is that of the insert: the first eight digits of the segment that it goes to.
 const TAKE: &str = "begin; insert into pgha_probe values (clock_timestamp()) \
                     returning substr(pg_walfile_name(pg_current_wal_insert_lsn()), 1, 8); rollback";
@@ -54,6 +54,8 @@ pub enum Act {
 struct Sighting {
     kind: Act,
     host: String,
+    /// Timelines start again at 1 after a major upgrade.
+    version: u8,
     timeline: u32,
     /// The server did it at some moment from here
     begun: Instant,
@@ -157,9 +159,9 @@ async fn look(host: &Host, server: &Server, kind: Act, seen: &Mutex<Vec<Sighting
         if let Some(present) = &connected {
             let begun = Instant::now();
             match timeout(PATIENCE * slowness, insert(present, kind)).await {
-                Ok(Ok(Some(timeline))) => {
+                Ok(Ok(Some((version, timeline)))) => {
                     let (host, ended) = (host.name().to_owned(), Instant::now());
-                    lock(seen).push(Sighting { kind, host, timeline, begun, ended });
+                    lock(seen).push(Sighting { kind, host, version, timeline, begun, ended });
                 }
                 Ok(Ok(None)) => {}
                 // What says no, or nothing, is asked anew.
@@ -170,15 +172,16 @@ async fn look(host: &Host, server: &Server, kind: Act, seen: &Mutex<Vec<Sighting
     }
 }
 
-/// The timeline on which the server took the row; `None` on a standby.
-async fn insert(connected: &Connected, kind: Act) -> Result<Option<u32>, tokio_postgres::Error> {
+/// The major version and timeline on which the server took the row; `None` on a standby.
+async fn insert(connected: &Connected, kind: Act) -> Result<Option<(u8, u32)>, tokio_postgres::Error> {
     let first = |messages: Vec<_>| rows(&messages).first().and_then(|row| row.first().cloned().flatten());
-    if first(connected.client.simple_query(IS_STANDBY).await?).as_deref() != Some("f") {
-        return Ok(None);
-    }
+    let version = match &rows(&connected.client.simple_query(IS_STANDBY).await?).concat()[..] {
+        [Some(is_standby), Some(version)] if is_standby == "f" => version.parse().ok(),
+        _ => return Ok(None),
+    };
     let statement = if kind == Act::Takes { TAKE } else { ACKNOWLEDGE };
     let timeline = first(connected.client.simple_query(statement).await?);
-    Ok(timeline.and_then(|digits| u32::from_str_radix(&digits, 16).ok()))
+    Ok(version.zip(timeline.and_then(|digits| u32::from_str_radix(&digits, 16).ok())))
 }
 
 /// No holder of the lock can leave the list half written.
@@ -191,9 +194,9 @@ fn lock(seen: &Mutex<Vec<Sighting>>) -> MutexGuard<'_, Vec<Sighting>> {
 fn judge(seen: &[Sighting]) -> Report {
     let mut overlaps = Vec::new();
     for kind in [Act::Takes, Act::Acknowledges] {
-        let mut servers: BTreeMap<(u32, &str), (Instant, Instant)> = BTreeMap::new();
+        let mut servers: BTreeMap<(_, &str), (Instant, Instant)> = BTreeMap::new();
         for sighting in seen.iter().filter(|sighting| sighting.kind == kind) {
-            let place = servers.entry((sighting.timeline, &sighting.host));
+            let place = servers.entry(((sighting.version, sighting.timeline), &sighting.host));
             let (first, last) = place.or_insert((sighting.ended, sighting.begun));
             *first = (*first).min(sighting.ended);
             *last = (*last).max(sighting.begun);
@@ -203,8 +206,8 @@ fn judge(seen: &[Sighting]) -> Report {
                 let over = last.saturating_duration_since(*first);
                 let twins = old_timeline == new_timeline && old < new;
                 if twins || (old_timeline < new_timeline && old != new && !over.is_zero()) {
-                    let old = ((*old).to_owned(), *old_timeline);
-                    let new = ((*new).to_owned(), *new_timeline);
+                    let old = ((*old).to_owned(), old_timeline.1);
+                    let new = ((*new).to_owned(), new_timeline.1);
                     overlaps.push(Overlap { kind, old, new, seconds: over.as_secs_f64() });
                 }
             }
@@ -219,7 +222,7 @@ mod tests {
 
     fn sighting(start: Instant, host: &str, timeline: u32, begun: u64, ended: u64) -> Sighting {
         let at = |millis| start + Duration::from_millis(millis);
-        Sighting { kind: Act::Takes, host: host.to_owned(), timeline, begun: at(begun), ended: at(ended) }
+        Sighting { kind: Act::Takes, host: host.to_owned(), version: 15, timeline, begun: at(begun), ended: at(ended) }
     }
 
     #[test]

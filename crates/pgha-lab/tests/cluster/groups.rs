@@ -18,8 +18,9 @@ use crate::sections::{Group, Section};
 use crate::site::Site;
 use crate::sites::section::{CLONE, REWIND};
 use crate::{
-    addresses, archive, bad_input, control_node, disturbances, ensemble, install, intruder, life, neighbors, package,
-    passwords, pooler, recover, recovery, repository, restore, rollout, rough, sites, tls, upgrade, zones,
+    addresses, archive, bad_input, control_node, disturbances, ensemble, install, intruder, life, major, neighbors,
+    package, passwords, pooler, recover, recovery, repository, restore, rollout, rough, sites, tls, upgrade, workflows,
+    zones,
 };
 
 const INSTALL: &str = "install";
@@ -392,6 +393,42 @@ pub(crate) fn logical_migration() -> Group {
     let install = adoption::section::new(case::LOGICAL, INSTALL, adoption::logical::install, &[]);
     let guide = adoption::section::new(case::LOGICAL, "guide", adoption::logical::guide, &[]);
     Group::new(vec![install, guide.after(INSTALL)]).on_hosts(&case::LOGICAL.hosts())
+}
+
+/// Each section that upgrades first reverts the previous upgrade.
+pub(crate) fn major() -> Group {
+    use major::{afterwards, interruptions, outage, refusals, setup};
+    const UPGRADE: &str = "upgrade";
+    let sections = [
+        Section::new("unconvertible", refusals::unconvertible),
+        Section::new(UPGRADE, outage::small),
+        Section::new("plain-apply", setup::apply),
+        Section::new("failover", afterwards::failover).after(UPGRADE),
+        Section::new("back", afterwards::back).after(UPGRADE),
+        Section::new("consumer", outage::consumer),
+        Section::new("killed", interruptions::killed),
+        Section::new("power-cuts", interruptions::power_cuts),
+        Section::new("large", outage::large),
+        Section::new("many-tables", outage::many_tables),
+        Section::new("finish", afterwards::finish),
+    ];
+    let sections = sections.map(|section| section.after(INSTALL).undone_by(adoption::section::repair));
+    Group::new([Section::new(INSTALL, setup::install)].into_iter().chain(sections).collect())
+}
+
+pub(crate) fn workflows() -> Group {
+    Group::new(installed([
+        Section::new("restart", |site| workflows::killed(site, "restart", "")),
+        Section::new("reboot", |site| workflows::killed(site, "reboot", "")),
+        Section::new("rotate-ca", |site| workflows::killed(site, "rotate", "")),
+        Section::new("rotate-passwords", |site| workflows::killed(site, "rotate", "--passwords")),
+        Section::new("restore", workflows::restore),
+        Section::new("reclaim", workflows::reclaim),
+        Section::new("replace", workflows::replace),
+        Section::new("remove", workflows::remove).after("replace"),
+        Section::new("recover", workflows::recover).after("replace"),
+    ]))
+    .with_host(life::SPARE)
 }
 
 /// What differs between Debian releases and PostgreSQL versions. The cluster's PostgreSQL comes from a signed repository.

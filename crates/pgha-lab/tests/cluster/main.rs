@@ -10,6 +10,7 @@ mod applications;
 mod archive;
 mod bad_input;
 mod control_node;
+mod debian_upgrade;
 mod disturbances;
 mod ensemble;
 mod fitness;
@@ -17,6 +18,7 @@ mod groups;
 mod install;
 mod intruder;
 mod life;
+mod major;
 mod monitoring;
 mod neighbors;
 mod package;
@@ -32,8 +34,10 @@ mod rough;
 mod sections;
 mod site;
 mod sites;
+mod steps;
 mod tls;
 mod upgrade;
+mod workflows;
 mod zones;
 
 use anyhow::Result;
@@ -168,6 +172,24 @@ fn group_adoption_patroni_in_place() -> Result<()> {
 #[ignore = "needs root: cargo xtask test --long adoption"]
 fn group_adoption_logical() -> Result<()> {
     groups::logical_migration().run()
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test --long major"]
+fn group_major() -> Result<()> {
+    groups::major().run()
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test --long major"]
+fn group_major_debian() -> Result<()> {
+    debian_upgrade::group().run()
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test --long workflows"]
+fn group_workflows() -> Result<()> {
+    groups::workflows().run()
 }
 
 #[test]

@@ -78,7 +78,7 @@ pub(crate) fn failsafe(site: &Site<'_>) -> Result<String> {
     Ok(format!("no session ended, longest write gap {:.1} s", report.longest_gap))
 }
 
-fn await_no_quorum(server: &Host) -> Result<()> {
+pub(crate) fn await_no_quorum(server: &Host) -> Result<()> {
     Ok(until("the end of the quorum", CONVERGED, || {
         let answer = server.exec(&ask_zookeeper("srvr"))?.stdout;
         Ok(if answer.contains("Mode: ") { Err(answer) } else { Ok(()) })

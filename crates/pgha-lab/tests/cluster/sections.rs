@@ -14,7 +14,7 @@ use std::{
 use anyhow::{Context as _, Result, ensure};
 use clap::ValueEnum as _;
 use pgha_lab::release::{self, Debian};
-use pgha_lab::{Lab, cluster};
+use pgha_lab::{HostSpec, Lab, cluster};
 
 use crate::site::Site;
 
@@ -50,7 +50,7 @@ impl Section {
 
 pub(crate) struct Group {
     sections: Vec<Section>,
-    hosts: Vec<&'static str>,
+    hosts: Vec<HostSpec>,
     fail_fast: bool,
 }
 
@@ -68,18 +68,24 @@ struct Row {
 
 impl Group {
     pub(crate) fn new(sections: Vec<Section>) -> Self {
-        Self { sections, hosts: cluster::HOSTS.to_vec(), fail_fast: false }
+        Self { sections, hosts: cluster::HOSTS.map(HostSpec::container).to_vec(), fail_fast: false }
     }
 
     /// One more host than the inventory has.
     pub(crate) fn with_host(mut self, name: &'static str) -> Self {
-        self.hosts.push(name);
+        self.hosts.push(HostSpec::container(name));
         self
     }
 
     /// Other hosts than the inventory has.
     pub(crate) fn on_hosts(self, hosts: &[&'static str]) -> Self {
-        Self { hosts: hosts.to_vec(), ..self }
+        Self { hosts: hosts.iter().copied().map(HostSpec::container).collect(), ..self }
+    }
+
+    /// More hosts, with a release of their own.
+    pub(crate) fn with_hosts_on(mut self, release: Debian, names: &[&str]) -> Self {
+        self.hosts.extend(names.iter().map(|name| HostSpec::on(*name, release)));
+        self
     }
 
     pub(crate) fn fail_fast(self) -> Self {
@@ -120,7 +126,7 @@ impl Group {
         if let Ok(number) = env::var("PGHA_DEBIAN") {
             release::select(Debian::from_str(&number, false).map_err(anyhow::Error::msg).context("PGHA_DEBIAN")?);
         }
-        let mut lab = if attach { Lab::attach()? } else { Lab::up(&self.hosts).context("starting the lab")? };
+        let mut lab = if attach { Lab::attach()? } else { Lab::up_hosts(&self.hosts).context("starting the lab")? };
         if keep && !attach {
             // Now, so that the hosts also outlive an interrupted run.
             lab.keep()?;

@@ -71,6 +71,7 @@ fn head() -> Head {
 /// Nothing in it is empty.
 fn cluster() -> Cluster {
     Cluster {
+        upgrade: Document::default(),
         site: Document::default(),
         epoch: Document::new(EpochRecord { epoch: Epoch(3), leader: Some(name("db-1")), released: true }, 2),
         leader: Some(Leader { name: name("db-1"), is_my_session: true }),
@@ -183,6 +184,7 @@ fn observation(role: Role) -> Observation {
         }],
         archived_timeline: None,
         copy_promotion: None,
+        upgrade: None,
         places: Some(Capacity { reserved: 3, senders: 10, slots: 10, slots_taken: 4, connections: 100, clients: 9 }),
         ensemble: Ensemble {
             servers: BTreeMap::from([("10.0.0.1:2181".to_owned(), true), ("10.0.0.2:2181".to_owned(), false)]),

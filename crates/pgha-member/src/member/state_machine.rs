@@ -127,6 +127,7 @@ impl Member {
             namesake: None,
             archived_timeline: None,
             copy_promotion: None,
+            upgrade: None,
             last_renewal: None,
             settings: Vec::new(),
             places: None,

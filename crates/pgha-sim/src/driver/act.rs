@@ -70,6 +70,8 @@ impl World {
                 }
             }
             Action::PromoteCopy(_, timeline) => self.begin_copy_promotion(who, timeline),
+            Action::WarmUp => self.begin_warm_up(who),
+            Action::AdmitClients => self.admit_clients(host),
             Action::RemoveOldData => self.hosts[host].pg.old = None,
             Action::CancelJob => self.give_up_job(who),
             Action::ArmWatchdog => self.arm_watchdog(who),

@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use pgha_core::decide::job_timeout::StallTimer;
 use pgha_core::decide::zookeeper_leader::Separation;
-use pgha_core::diagnostics::failure::Failure;
+use pgha_core::diagnostics::failure::{Class, Failure};
 use pgha_core::diagnostics::reason::Reason;
 use pgha_core::lease::renewal::RenewalTracker;
 use pgha_core::observation::{
-    Contact, CopyPromotion, Dcs, EndedJob, JobKind, Outcome, PeerPosition, Postgres, RunningJob,
+    Contact, CopyPromotion, Dcs, EndedJob, JobKind, Outcome, PeerPosition, Postgres, RunningJob, WarmUp,
 };
 use pgha_core::types::lsn::Timeline;
 use pgha_core::types::name::{Epoch, NodeName, SlotName};
@@ -119,6 +119,8 @@ pub struct Agent {
     pub(super) job: Option<Job>,
     pub(super) finished: Option<EndedJob>,
     pub(super) copy_promotion: Option<CopyPromotion>,
+    /// When the warm-up of the new major version ends, and how.
+    pub(super) warm_up: Option<(Time, WarmUp)>,
     /// The last words of its Postgres are being read.
     pub(super) dying: Option<Failure>,
     pub(super) asking: Option<Asking>,
@@ -296,7 +298,18 @@ pub(super) enum Work {
     Rewind { source: usize },
     Clone { source: usize },
     InstallCopy { timeline: Timeline },
+    Upgrade(UpgradeWork),
     CopySlots { source: usize, slots: BTreeSet<SlotName>, copies: Vec<(SlotName, Slot)> },
+}
+
+/// A job of a major upgrade.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum UpgradeWork {
+    Convert,
+    Link { primary: usize },
+    Undo,
+    Switch,
+    Abandon,
 }
 
 impl Work {
@@ -316,6 +329,12 @@ impl Work {
                 Self::Promote { epoch: *epoch, not_after: *not_after, timeline: *timeline }
             }
             Action::InstallCopy { timeline, .. } => Self::InstallCopy { timeline: *timeline },
+            Action::StopForUpgrade { drain } => Self::Stop { checkpoint: true, drain: *drain },
+            Action::Convert(_) => Self::Upgrade(UpgradeWork::Convert),
+            Action::Link(primary, _) => Self::Upgrade(UpgradeWork::Link { primary: number(&primary.clone().into())? }),
+            Action::UndoConversion => Self::Upgrade(UpgradeWork::Undo),
+            Action::SwitchVersion => Self::Upgrade(UpgradeWork::Switch),
+            Action::AbandonVersion => Self::Upgrade(UpgradeWork::Abandon),
             Action::Rewind(source) => Self::Rewind { source: number(source)? },
             Action::Clone(source) => Self::Clone { source: number(source)? },
             Action::CopySlots(source, slots) => {
@@ -336,6 +355,8 @@ impl Work {
             Self::Rewind { .. } => JobKind::Rewind,
             Self::Clone { .. } => JobKind::Clone,
             Self::InstallCopy { .. } => JobKind::InstallCopy,
+            Self::Upgrade(UpgradeWork::Convert | UpgradeWork::Link { .. }) => JobKind::Convert,
+            Self::Upgrade(_) => JobKind::ChangeVersion,
             Self::CopySlots { .. } => JobKind::CopySlots,
         }
     }
@@ -364,4 +385,14 @@ impl Late {
     pub(super) fn is_under_way(&self) -> bool {
         !self.done
     }
+}
+
+/// What a job does next.
+pub(super) enum Step {
+    Again(Span, u8),
+    End(Outcome),
+}
+
+pub(super) fn failed(class: Class, why: &str) -> Step {
+    Step::End(Outcome::Failed(Failure::new(class, why)))
 }

@@ -101,6 +101,7 @@ impl World {
             job: None,
             finished: None,
             copy_promotion: None,
+            warm_up: None,
             dying: None,
             asking: None,
             contact: None,
@@ -301,6 +302,7 @@ impl World {
         if let Some(mutant) = self.mutant {
             agent.member.distort(|turn, memory| mutant.distort(turn, memory));
             agent.member.distort(|turn, _| mutant.distort_sites(turn));
+            agent.member.distort(|turn, _| mutant.distort_upgrade(turn));
         }
         let known = &agent.member.memory().known;
         if *known != at.known {
@@ -329,6 +331,7 @@ impl World {
         invariant::drain::check_decision(self, who);
         self.reset_pooler(host);
         invariant::restore::check_readers(self, host);
+        invariant::upgrade::check_reserve(self, host);
         for action in &writes {
             self.reached.acted(action);
             invariant::strict::check(self, who, action);

@@ -13,14 +13,14 @@ use pgha_core::types::name::{Epoch, SlotName};
 use pgha_core::types::time::{Instant, Millis};
 use pgha_member::member::EffectResult;
 
-use super::agent::{Agent, Job, Late, Work};
+use super::agent::{Agent, Job, Late, Step, Work, failed};
 use super::drain::DrainProgress;
 use crate::event::{Event, Who};
 use crate::invariant;
 use crate::model::postgres::{Data, Life};
 use crate::model::slots::{Slot, Slots};
 use crate::mutant::Mutant;
-use crate::scenario::{Defect, Moment, Replay};
+use crate::scenario::{Defect, Moment, Replay, UpgradeFault};
 use crate::time::Span;
 use crate::world::World;
 use crate::world::postgres::MISSING;
@@ -86,6 +86,7 @@ impl World {
                 failed(Class::Other, "the promotion has made no progress")
             }
             Work::Promote { epoch, not_after, timeline } => self.promote(who.host, step, epoch, not_after, timeline),
+            Work::Upgrade(work) => self.upgrade_step(who.host, step, work),
             Work::Rewind { source } => self.rewind(who.host, step, source),
             Work::Clone { source } => self.copy(who.host, step, source),
             Work::InstallCopy { timeline } => match self.install_copy(who.host, step, timeline) {
@@ -186,8 +187,10 @@ impl World {
     }
 
     fn launch(&mut self, host: usize, primary: bool, upstream: Option<usize>) -> Step {
+        self.touch_linked_files(host);
         if self.hosts[host].start_fails_until.max(self.hosts[host].unreadable_until) > self.now
             || self.has_defect(host, Defect::CannotStart)
+            || self.hosts[host].pg.has_new_version && self.upgrade_suffers(UpgradeFault::StartFails)
         {
             return Step::Again(self.between(100, 2000), NOT_STARTED);
         }
@@ -429,6 +432,9 @@ impl World {
         let Some(theirs) = self.host_at(source).pg.data.clone() else {
             return failed(Class::Other, "there is no data");
         };
+        if self.upgrades.is_new(theirs.system) != self.hosts[host].pg.has_new_version {
+            return failed(Class::Environment, "the source has another major version");
+        }
         let old = self.hosts[host].pg.data.take();
         self.hosts[host].pg.old = old;
         self.hosts[host].pg.data = Some(Data {
@@ -489,14 +495,4 @@ impl World {
             }
         }
     }
-}
-
-/// What a job does next.
-enum Step {
-    Again(Span, u8),
-    End(Outcome),
-}
-
-fn failed(class: Class, why: &str) -> Step {
-    Step::End(Outcome::Failed(Failure::new(class, why)))
 }

@@ -11,3 +11,4 @@ mod observe;
 mod orders;
 mod other_site;
 mod restore;
+mod upgrade;

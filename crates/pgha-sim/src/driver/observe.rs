@@ -7,7 +7,7 @@ use pgha_core::lease::Lease;
 use pgha_core::lease::renewal::Renewal;
 use pgha_core::observation::{
     Attachment, Cluster, DataDirHistory, Dcs, EndedJob, Failing, Freezer, JobKind, Observation, Outcome, Postgres,
-    Primary, Refusal, Role, Running, Sender, Shortage, Standby, SynchronousCommit, Watchdog,
+    Primary, Refusal, Role, Running, Sender, Shortage, Standby, SynchronousCommit, UpgradeStage, Watchdog,
 };
 use pgha_core::types::lsn::Lsn;
 use pgha_core::{
@@ -134,6 +134,7 @@ impl World {
         let failing = self.failing(host, &postgres);
         let logins = self.failing_logins(host, &postgres);
         let obstacles = self.obstacles(host, &postgres);
+        let upgrade = self.local_upgrade(host, &postgres);
         let watchdog = match (self.has_watchdog(host), self.hosts[host].resets_at) {
             (false, _) => Watchdog::Unusable,
             (true, None) => Watchdog::Ready,
@@ -194,11 +195,13 @@ impl World {
             namesake,
             last_renewal: agent.renewals.last_renewal(),
             other_site: agent.other_site(),
+            upgrade,
             ..agent.member.observation(now, dcs, postgres, &agent.promises)
         };
         if let Some(mutant) = mutant {
             mutant.blind(&mut observation);
             mutant.blind_to_sites(&mut observation);
+            mutant.blind_to_upgrade(&self.names[host], &mut observation);
         }
         let snapshot = read.filter(|_| self.journals.is_some()).map(|(tree, session)| Arc::new(tree.seen_by(session)));
         agent.seen = seen;
@@ -282,6 +285,9 @@ impl World {
             }
             return match &host.pg.data {
                 None => Postgres::NoData,
+                Some(_) if host.pg.stage().is_some_and(UpgradeStage::is_between) => {
+                    Postgres::Unusable("it is between two major versions".to_owned())
+                }
                 Some(_) if host.unreadable_until > self.now => Postgres::Unusable("permission denied".to_owned()),
                 Some(data) => Postgres::Stopped(data.control()),
             };

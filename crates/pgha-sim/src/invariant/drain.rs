@@ -5,6 +5,7 @@
 use pgha_core::decide::action::Action;
 use pgha_core::diagnostics::reason::Reason;
 use pgha_core::observation::{Dcs, Request};
+use pgha_core::wire::UpgradePhase;
 
 use crate::event::Who;
 use crate::model::pooler::{DRAIN_TIMEOUT, PlannedStop, UnforcedRequest};
@@ -26,7 +27,7 @@ pub fn check_decision(world: &mut World, agent: Who) {
     {
         return violated(world, host, "kills its PostgreSQL during the drain");
     }
-    if !turn.actions.iter().any(|action| matches!(action, Action::Stop { .. })) {
+    if !turn.actions.iter().any(|action| matches!(action, Action::Stop { .. } | Action::StopForUpgrade { .. })) {
         return;
     }
     let unforced = match (&turn.reason, &obs.dcs) {
@@ -35,6 +36,10 @@ pub fn check_decision(world: &mut World, agent: Who) {
             request.version.filter(|_| request.leader.is_some() && !request.force).map(UnforcedRequest::Switchover)
         }
         (Reason::DemotingSite { .. }, Dcs::Seen(cluster)) => cluster.site.version.map(UnforcedRequest::Demotion),
+        (Reason::Upgrading { phase: UpgradePhase::Requested }, Dcs::Seen(cluster)) => {
+            let plan = cluster.upgrade.as_ref().map(|record| &record.plan);
+            plan.filter(|plan| !plan.force).map(|plan| UnforcedRequest::Upgrade(plan.to.system_id))
+        }
         (Reason::Restarting, _) if obs.request == Some(Request::Restart) => {
             world.pooler.requests.get(&host).copied().map(UnforcedRequest::Restart)
         }

@@ -4,7 +4,7 @@
 
 use pgha_core::wire::{Mode, SynchronousMode};
 
-use super::{archiving, drain, member_slots, permanent_slots, restore, sites, zones, zookeeper_leader};
+use super::{archiving, drain, member_slots, permanent_slots, restore, sites, upgrade, zones, zookeeper_leader};
 use crate::model::postgres::{Life, Server};
 use crate::scenario::HEALING;
 use crate::time::Span;
@@ -66,6 +66,7 @@ impl World {
             .or_else(|| archiving::problem(self))
             .or_else(|| zookeeper_leader::problem(self))
             .or_else(|| restore::problem(self))
+            .or_else(|| upgrade::problem(self))
             .or_else(|| drain::problem(self))
     }
 

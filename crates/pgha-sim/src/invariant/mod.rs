@@ -34,6 +34,7 @@ pub mod sync_lag;
 pub mod thaw;
 pub mod timeline;
 pub mod undisturbed;
+pub mod upgrade;
 pub mod valid_lease;
 pub mod wal_retained;
 pub mod zones;

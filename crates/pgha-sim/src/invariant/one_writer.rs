@@ -11,7 +11,9 @@ pub fn check(world: &mut World, host: usize) {
     if !world.acknowledges(host) {
         return;
     }
-    let system = |host: usize| world.hosts[host].pg.data.as_ref().map(|data| data.system);
+    // Both versions of a major upgrade are one cluster.
+    let first = |system| world.upgrades.attempts.get(&system).map_or(system, |attempt| attempt.from);
+    let system = |host: usize| world.hosts[host].pg.data.as_ref().map(|data| first(data.system));
     // Two that make a cluster at once are not one cluster; only one of them is ever recorded and offered to clients.
     let other = (0..world.hosts.len())
         .find(|other| *other != host && world.acknowledges(*other) && system(*other) == system(host));

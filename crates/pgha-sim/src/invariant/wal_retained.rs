@@ -20,6 +20,12 @@ pub fn leads(world: &World, host: usize) -> bool {
 
 /// `host`, which leads, has dropped the slot of `member`, which was of use.
 pub fn check_dropped(world: &mut World, host: usize, member: usize) {
+    // A member that a major upgrade has left behind is recloned.
+    let (pg, system) = (&world.hosts[member].pg, world.zk.committed.documents.system_id);
+    let mut own = pg.data.iter().chain(pg.upgrade.iter().filter(|_| !pg.has_new_version).flat_map(|it| &it.linked));
+    if !world.upgrades.attempts.is_empty() && !own.any(|data| Some(data.system) == system) {
+        return;
+    }
     let since = world.away_since[member].filter(|_| world.scenario.relayed(member).is_none());
     let Some(away) = since.map(|since| world.now.since(since)) else { return };
     if away < patience(world) {

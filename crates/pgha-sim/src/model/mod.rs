@@ -8,5 +8,6 @@ pub mod pooler;
 pub mod postgres;
 pub mod site;
 pub mod slots;
+pub mod upgrade;
 pub mod wal;
 pub mod zookeeper;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use pgha_core::types::name::SystemId;
 use pgha_core::types::time::{Instant, Millis};
 
 use crate::event::Who;
@@ -39,6 +40,8 @@ pub struct PlannedStop {
 /// Identifies an operator's request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum UnforcedRequest {
+    /// A major upgrade, by its new system identifier.
+    Upgrade(SystemId),
     /// By the version of `failover`.
     Switchover(i32),
     /// By the version of `pgha/site`.

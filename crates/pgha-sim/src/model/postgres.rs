@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use pgha_core::observation::{Control, ControlState, DataDirHistory};
+use pgha_core::observation::{Control, ControlState, DataDirHistory, UpgradeStage};
 use pgha_core::sync::SyncMethod;
 use pgha_core::types::lsn::{Lsn, Timeline};
 use pgha_core::types::name::{StreamName, SystemId};
@@ -339,6 +339,30 @@ impl Server {
     }
 }
 
+/// The upgrade that is staged on a member.
+#[derive(Debug)]
+pub struct Staging {
+    /// The old cluster.
+    pub from: SystemId,
+    /// The new cluster.
+    pub to: SystemId,
+    /// The stored stage.
+    pub stage: UpgradeStage,
+    /// The data directory that shares its files with the one that the agent manages.
+    pub linked: Option<Data>,
+    /// The new data directory differs from the result of `pg_upgrade`.
+    pub differs: bool,
+    /// The new version has written to the files of the old data directory.
+    pub is_void: bool,
+}
+
+impl Staging {
+    /// As `pgha-agent major stage` leaves it.
+    pub fn new(from: SystemId, to: SystemId) -> Self {
+        Self { from, to, stage: UpgradeStage::Staged, linked: None, differs: false, is_void: false }
+    }
+}
+
 /// The Postgres of one member.
 #[derive(Debug, Default)]
 pub struct Postgres {
@@ -364,4 +388,15 @@ pub struct Postgres {
     pub configured: String,
     /// The name under which the newest server streams.
     pub stream: Option<StreamName>,
+    /// The major upgrade that is staged.
+    pub upgrade: Option<Staging>,
+    /// The agent runs the programs of the new major version.
+    pub has_new_version: bool,
+}
+
+impl Postgres {
+    /// The stage of its major upgrade.
+    pub fn stage(&self) -> Option<UpgradeStage> {
+        self.upgrade.as_ref().map(|it| it.stage)
+    }
 }

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use pgha_core::observation::Disk;
-use pgha_core::wire::RestorePhase;
+use pgha_core::wire::{RestorePhase, UpgradePhase};
 
 use crate::mistake::Mistake;
 use crate::model::archive::Obstacle;
@@ -59,6 +59,8 @@ pub enum Moment {
     Drain,
     /// A leader has demoted or promoted its site.
     ModeChange,
+    /// A major upgrade has entered this phase.
+    Upgrade(UpgradePhase),
 }
 
 /// What an ambush does to its host.
@@ -82,6 +84,8 @@ pub enum Strike {
     SitePower,
     /// An operator begins to promote its site, and is interrupted.
     AbortedPromotion,
+    /// Any fault that may meet a major upgrade hits any member.
+    Anything,
 }
 
 /// Something that happens to the cluster, for a while.
@@ -199,6 +203,38 @@ pub enum Fault {
     Mistake(Mistake),
     /// Something that needs two sites.
     Site(SiteFault),
+    /// An operator sends a request for a major upgrade.
+    Upgrade(UpgradeOrder),
+    /// A part of a major upgrade does not work.
+    UpgradeFails(UpgradeFault),
+}
+
+/// An operator's request for a major upgrade.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum UpgradeOrder {
+    /// Stage it on the members that are present, and start it.
+    Begin,
+    /// Keep the old version.
+    Cancel,
+    /// Return to the reserve standby.
+    Revert,
+    /// Give up the reserve standby.
+    Finish,
+}
+
+/// What does not work in a major upgrade.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum UpgradeFault {
+    /// `pg_upgrade` or the linking fails on this member.
+    ConversionFails(usize),
+    /// This member can neither change its version nor undo its conversion.
+    ChangeFails(usize),
+    /// This member's conversion and warm-up are slow.
+    Slow(usize),
+    /// The new version starts on no member.
+    StartFails,
+    /// The warm-up fails.
+    WarmUpFails,
 }
 
 /// What happens to one of two sites, or between them.

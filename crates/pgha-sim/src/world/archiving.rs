@@ -30,7 +30,7 @@ impl World {
         if server.primary {
             // What was full at the last look has got there since.
             let full = std::mem::replace(&mut server.full, Archive::full(data.at.lsn));
-            if full > 0 && self.archive.obstacle.is_none() {
+            if full > 0 && self.archive.obstacle.is_none() && !self.upgrades.suspends_archive(data) {
                 self.archive.add(&self.wal, data.at.branch, full);
             }
         }
@@ -71,7 +71,7 @@ impl World {
         let (Some(server), Some(data)) = (&mut pg.server, &mut pg.data) else { return };
         let at = self.archive.replayed(&self.wal, data.at, pg.lineage.as_ref().filter(|_| is_filtered));
         let is_hidden = pg.restored.is_some_and(|it| !self.wal.contains(at, it) && !self.wal.contains(it, at));
-        if server.promoting.is_none() && at != data.at && !is_hidden {
+        if server.promoting.is_none() && at != data.at && !is_hidden && !self.upgrades.suspends_archive(data) {
             server.restored = self.now;
             data.at = at;
             data.catch_up(&self.wal);

@@ -1,5 +1,7 @@
 //! Simulates commits: a row is written, waits for synchronous standbys, and is acknowledged.
 
+use pgha_core::observation::UpgradeStage;
+
 use crate::event::{Event, Who};
 use crate::invariant::{self};
 use crate::model::postgres::Waiting;
@@ -16,10 +18,11 @@ impl World {
             return;
         }
         let Some(server) = self.hosts[host].pg.server.as_ref().filter(|server| server.writable()) else { return };
-        if server.stuck_until > now {
+        if server.stuck_until > now || self.hosts[host].pg.stage() == Some(UpgradeStage::Closed) {
             return;
         }
         let (number, waits) = (server.number, server.defined);
+        invariant::upgrade::check_write(self, host);
         let Some(data) = &mut self.hosts[host].pg.data else { return };
         data.at.lsn += self.rng.u64(1..200);
         let at = data.at;

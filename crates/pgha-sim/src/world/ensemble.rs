@@ -228,7 +228,7 @@ impl World {
         }
         let before = std::mem::replace(&mut self.zk.servers[server].applied, tree.clone());
         let watched = before.leader != tree.leader
-            || [Znode::Failover, Znode::Config, Znode::Initialize, Znode::Restore, Znode::Site]
+            || [Znode::Failover, Znode::Config, Znode::Initialize, Znode::Restore, Znode::Site, Znode::Upgrade]
                 .iter()
                 .any(|znode| before.version(znode) != tree.version(znode));
         let renewed = tree.renewal().filter(|renewal| before.renewal() != Some(*renewal));
@@ -386,6 +386,7 @@ impl World {
             if write.steps.iter().any(|step| *step.znode() == Znode::Restore) {
                 self.restore_written(who.host);
             }
+            self.upgrade_written(who.host, &previous.cluster);
             invariant::sites::check_write(self, who.host, &previous.cluster);
             invariant::ridden_out::check_write(self, &previous.cluster);
             invariant::former_leader::check(self, who.host, session, &write, before);
@@ -394,6 +395,7 @@ impl World {
                     invariant::undisturbed::violated(self, "the leadership changed");
                 }
                 invariant::link::check_leader(self);
+                invariant::upgrade::check_leader(self, who.host);
                 invariant::fenced::check_others(self, who.host);
                 invariant::failsafe_promise::check_kept(self, who.host, previous.cluster.epoch.released);
                 self.led_once = true;

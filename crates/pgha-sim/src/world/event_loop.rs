@@ -84,6 +84,7 @@ impl World {
             | Event::FaultsOver
             | Event::SiteLink
             | Event::Adoption
+            | Event::UpgradeInstaller
             | Event::End => Time(0),
         }
     }
@@ -167,6 +168,7 @@ impl World {
             }
             Event::SiteLink => self.cross_link(),
             Event::Adoption => self.advance_adoption(),
+            Event::UpgradeInstaller => self.run_upgrade_installer(),
             Event::End if self.other.is_some() && self.scenario.adoption.is_none() => self.check_sites_healed(),
             Event::End => self.check_healed(),
         }

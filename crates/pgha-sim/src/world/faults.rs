@@ -11,7 +11,7 @@ use crate::model::network::CLIENTS;
 use crate::model::postgres::Life;
 use crate::model::postgres::Server;
 use crate::model::zookeeper::SessionId;
-use crate::scenario::{Edit, Fault, LEADER, Moment, Planned, Strike};
+use crate::scenario::{Edit, Fault, LEADER, Moment, Planned, Strike, upgrades};
 use crate::time::Span;
 use crate::world::{Host, World};
 use crate::{
@@ -79,6 +79,8 @@ impl Fault {
             | Self::Scheduled(_)
             | Self::Edit(_)
             | Self::Site(_)
+            | Self::Upgrade(_)
+            | Self::UpgradeFails(_)
             | Self::Ambush(..) => self,
         }
     }
@@ -262,6 +264,9 @@ impl World {
             Fault::StrayTimeline => self.rehearse_restore(leader),
             Fault::Restore(member) => self.request_restore(member, leader),
             Fault::CancelRestore => self.cancel_restore(),
+            Fault::Upgrade(order) => self.order_upgrade(order),
+            // The jobs look it up.
+            Fault::UpgradeFails(_) => {}
             Fault::Site(fault) => self.site_fault(fault, until),
             Fault::ThrottleWal(host) => self.hosts[host].throttled_until = until,
             Fault::SlowPromotion(replay) => self.slow_promotion = Some((replay, until)),
@@ -409,6 +414,7 @@ impl World {
             Moment::Bid => "struck while reaching for the leadership",
             Moment::Restore(_) | Moment::InstallCopy => "struck in a restore",
             Moment::Drain => "struck in a drain",
+            Moment::Upgrade(_) => "struck in a major upgrade",
             Moment::ModeChange => "struck at a change of the mode",
         });
         // A process that is killed at the very moment leaves other things behind than one that has a moment more.
@@ -421,6 +427,11 @@ impl World {
             Strike::CutLink => self.strike(Fault::Site(SiteFault::CutLink), 50),
             Strike::SitePower => self.strike(Fault::Site(SiteFault::PowerLoss), 400),
             Strike::AbortedPromotion => self.strike(Fault::Site(SiteFault::AbortedPromotion), 0),
+            Strike::Anything => {
+                let fault = upgrades::meanwhile(&mut self.rng, self.scenario.members);
+                let longest = [2, 300, 3000][self.rng.usize(..3)];
+                self.strike(fault, longest);
+            }
             Strike::BlindOthers => {
                 for other in (0..self.scenario.members).filter(|other| *other != host) {
                     self.strike(Fault::LoseZooKeeper(other), 0);

@@ -171,7 +171,9 @@ impl World {
         }
         let runs = |host: &usize| self.hosts[*host].pg.server.as_ref().is_some_and(|it| it.life == Life::Running);
         let place = |host: &usize| {
-            self.hosts[*host].pg.data.as_ref().map(|data| (self.wal.timeline(data.at.branch), data.at.lsn))
+            let data = self.hosts[*host].pg.data.as_ref()?;
+            let has_last_version = self.upgrades.archived.and(self.upgrades.current) == Some(data.system);
+            Some((has_last_version, self.wal.timeline(data.at.branch), data.at.lsn))
         };
         let said = |host: &usize| tree.cluster.members.get(&self.names[*host]);
         let may = |host: &usize| said(host).is_some_and(|member| member.can_lead && member.timeline.is_some());

@@ -34,6 +34,7 @@ mod slot_work;
 mod source;
 mod state;
 mod two_sites;
+mod upgrade;
 mod zookeeper_leader;
 
 pub use host::{Host, LeaseRecord};

@@ -148,6 +148,7 @@ impl World {
             // The shutdown checkpoint is the last record, and standbys get it before the walsenders end.
             data.checkpoint = data.at.lsn;
             data.at.lsn += 1;
+            self.upgrades.shutdown = self.upgrades.archived.and(Some(data.at));
             data.checkpoint_timeline = self.wal.timeline(data.at.branch);
         }
         let end = data.at.lsn;
@@ -218,6 +219,7 @@ impl World {
             data.state = if primary { ControlState::ShutDown } else { ControlState::ShutDownInRecovery };
             if !primary {
                 data.catch_up(&self.wal);
+                self.upgrades.restartpoint(data);
             }
         }
         self.say(|world| {
@@ -234,6 +236,7 @@ impl World {
         }
         let Some(data) = &self.hosts[host].pg.data else { return };
         let (end, old) = (data.at, self.wal.timeline(data.at.branch));
+        let is_suspended = self.upgrades.suspends_archive(data);
         // The number that was reserved, whatever the archive has; Postgres left to itself takes the next one that is free there.
         let reserved = self.hosts[host].pg.server.as_ref().and_then(|server| server.promoting);
         let reserved = reserved.filter(|_| !self.is(Mutant::IgnoreTwins)).map(|timeline| Timeline(timeline.0 - 1));
@@ -262,7 +265,7 @@ impl World {
         invariant::timeline::check(self, host, at.branch);
         self.say(|world| format!("{}: Postgres is promoted to timeline {timeline} at {}", world.names[host], at.lsn));
         // The archiver takes the history file when it gets round to it; the archive may be out of reach.
-        if self.rng.bool() {
+        if self.rng.bool() && !is_suspended {
             self.archive.add_history(timeline, at.branch);
         }
         self.begins_to_write(who);

@@ -16,6 +16,7 @@ use crate::model::consumer::Consumer;
 use crate::model::network::Network;
 use crate::model::pooler::Pooler;
 use crate::model::postgres::Sender;
+use crate::model::upgrade::Upgrades;
 use crate::model::wal::Wal;
 use crate::model::zookeeper::{Ensemble, SessionId, place_of};
 use crate::mutant::Mutant;
@@ -112,6 +113,8 @@ pub struct World {
     pub site: Site,
     /// The adoption, if the scenario has one.
     pub installer: Installer,
+    /// The major upgrades.
+    pub upgrades: Upgrades,
     /// The other site, while this one has its turn.
     pub other: Option<Box<World>>,
     /// It is over.
@@ -171,6 +174,7 @@ impl World {
             ended: false,
             site: Site::default(),
             installer: Installer::default(),
+            upgrades: Upgrades::default(),
             other: None,
             scenario,
         };

@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use pgha_client::Client;
-use pgha_core::restore::{Backup, TestResult, Window, format_time};
+use pgha_core::restore::{Backup, EarlierVersion, TestResult, Window, format_time};
 use pgha_core::wire::rest::Backups;
 use serde_json::{Value, json};
 
@@ -58,15 +58,9 @@ fn describe(Backups { catalog, restore_test, restore_tests }: &Backups) -> Strin
     if all.is_empty() {
         lines.push("There is no backup yet; `pghactl backup` takes one.".to_owned());
     } else {
-        let columns = [left("Label"), right("Repo"), left("Type"), right("TL"), left("Finished")];
-        let columns = columns.into_iter().chain(["Seconds", "Database", "Stored"].map(right));
-        lines.push(table("Backups", columns.collect(), all.iter().copied().map(backup_row).collect()));
+        lines.push(backup_table("Backups", all.iter().copied()));
     }
-    let windows: Vec<_> = catalog.windows.iter().flat_map(window_rows).collect();
-    if !windows.is_empty() {
-        let columns = vec![right("TL"), left("From"), left("To"), left("History")];
-        lines.push(table("Recovery window", columns, windows));
-    }
+    lines.extend(window_table("Recovery window", &catalog.windows, "current"));
     for window in &catalog.windows {
         lines.extend(window.gaps.iter().map(|gap| {
             format!("Gap on timeline {}: WAL from {} to {} is missing.", window.timeline, gap.first, gap.last)
@@ -81,10 +75,26 @@ fn describe(Backups { catalog, restore_test, restore_tests }: &Backups) -> Strin
     }
     let stray = catalog.stray_timelines.iter();
     lines.extend(stray.map(|timeline| format!("Timeline {timeline} is not part of the cluster's history.")));
+    for EarlierVersion { version, backups, windows } in &catalog.earlier_versions {
+        lines.push(backup_table(&format!("Backups of PostgreSQL {version}"), backups.iter()));
+        lines.extend(window_table(&format!("Recovery window of PostgreSQL {version}"), windows, "earlier version"));
+    }
     let of_other_repositories = restore_tests.iter().filter(|test| Some(*test) != restore_test.as_ref());
     lines.extend(of_other_repositories.map(|test| describe_test(Some(test))));
     lines.push(describe_test(restore_test.as_ref()));
     lines.join("\n")
+}
+
+fn backup_table<'a>(title: &str, backups: impl Iterator<Item = &'a Backup>) -> String {
+    let columns = [left("Label"), right("Repo"), left("Type"), right("TL"), left("Finished")];
+    let columns = columns.into_iter().chain(["Seconds", "Database", "Stored"].map(right));
+    table(title, columns.collect(), backups.map(backup_row).collect())
+}
+
+/// `last` describes the history that no restore has abandoned.
+fn window_table(title: &str, windows: &[Window], last: &str) -> Option<String> {
+    let rows: Vec<_> = windows.iter().flat_map(|window| window_rows(window, last)).collect();
+    (!rows.is_empty()).then(|| table(title, vec![right("TL"), left("From"), left("To"), left("History")], rows))
 }
 
 fn table(title: &str, columns: Vec<Column>, rows: Vec<Vec<Value>>) -> String {
@@ -105,8 +115,8 @@ fn backup_row(backup: &Backup) -> Vec<Value> {
 }
 
 /// One row for each stretch between gaps.
-fn window_rows(window: &Window) -> impl Iterator<Item = Vec<Value>> {
-    let history = window.abandoned.map_or("current".to_owned(), |at| format!("abandoned {}", to_the_second(at)));
+fn window_rows(window: &Window, last: &str) -> impl Iterator<Item = Vec<Value>> {
+    let history = window.abandoned.map_or(last.to_owned(), |at| format!("abandoned {}", to_the_second(at)));
     let spans = window.spans.iter();
     spans.map(move |span| {
         vec![json!(window.timeline), json!(format_time(span.from)), json!(format_time(span.to)), json!(history)]
@@ -156,6 +166,8 @@ mod tests {
                  "gaps": [{"first": "000000020000000000000007", "last": "000000020000000000000008"}]},
                 {"timeline": 3, "ancestors": [1], "spans": [span(9, 11)], "gaps": []}],
             "stray_timelines": [],
+            "earlier_versions": [
+                {"version": 15, "backups": [], "windows": [{"timeline": 7, "ancestors": [], "spans": [span(0, 1)], "gaps": []}]}],
             "restore_test": {"member": "db2", "started": "2027-01-31T10:00:00.25Z", "duration_seconds": 42, "failure": "damaged"},
         });
         let text = describe(&Backups::parse(body.to_string().as_bytes()).unwrap());
@@ -164,6 +176,8 @@ mod tests {
             "|  2 | 2027-01-31 05:00:00+00 | 2027-01-31 09:00:00+00 | abandoned 2027-01-31 09:00:00+00 |",
             "|  3 | 2027-01-31 09:00:00+00 | 2027-01-31 11:00:00+00 | current ",
             "Gap on timeline 2: WAL from 000000020000000000000007 to 000000020000000000000008 is missing.",
+            "Recovery window of PostgreSQL 15",
+            "|  7 | 2027-01-31 00:00:00+00 | 2027-01-31 01:00:00+00 | earlier version |",
             "Repository 2 cannot be read: access denied",
             "Last restore test: FAILED (2027-01-31 10:00:00+00 on db2, 42 s): damaged",
         ] {

@@ -35,6 +35,7 @@ const AGENT_TESTS: &[&str] = &[
     "failover_slots::a_consumer_waits_for_the_standby_until_that_has_failed",
     "field::a_namesake_of_a_named_standby_does_not_count",
     "hosts::wal_on_a_disk_of_its_own_stays_there",
+    "major::an_upgrade_that_is_not_staged_stops_nothing",
     "operations::a_reload_takes_up_agent_toml",
     "pooler::a_switchover_causes_no_error",
     "readers::a_standby_gets_readers_only_within_the_lag_bound",

@@ -23,6 +23,9 @@ use crate::{package, packages, shell, stage};
 /// The sections of the group `package`.
 const DEB: &str = "deb";
 const CARGO_INSTALL: &str = "cargo-install";
+/// The sections of the group `major` that do not share its cluster.
+const PAIRS: &str = "pairs";
+const DEBIAN_13: &str = "debian-13";
 /// The cases of the group `adoption`, each on hosts of its own.
 const ADOPTIONS: [&str; 6] = ["debian", "patroni", "single-in-place", "pair-in-place", "patroni-in-place", "logical"];
 
@@ -63,6 +66,10 @@ pub(super) enum Group {
     Sites,
     /// Debian's PostgreSQL and Patroni, adopted in place and to new hosts: cutover, way back, interruptions
     Adoption,
+    /// The major upgrade from 15 to 17 on lab hosts, all pairs as process tests, and the move from Debian 12 to 13
+    Major,
+    /// The installer is killed at each step of each workflow
+    Workflows,
     /// Prometheus with the generated alerts and dashboard, the status page in Chromium, and the drill
     Monitoring,
     /// From each release to this version, under load
@@ -175,6 +182,9 @@ impl Group {
                 }
                 Ok(sections)
             }
+            Self::Major => {
+                Ok([suites.cluster()?.sections("major")?, [PAIRS, DEBIAN_13].map(str::to_owned).into()].concat())
+            }
             Self::Package => Ok([DEB, CARGO_INSTALL].map(str::to_owned).into()),
             Self::Simulation => Ok(Vec::new()),
             Self::Lab => Ok(lab_tests(suites)?.into_iter().flat_map(|(_, tests)| tests).collect()),
@@ -185,6 +195,7 @@ impl Group {
             | Self::Neighbors
             | Self::Install
             | Self::Lifecycle
+            | Self::Workflows
             | Self::Security
             | Self::Recover
             | Self::Recovery
@@ -229,6 +240,7 @@ impl Group {
                 shell::test(run.on_hosts(&name, release::current())?)
             }),
             Self::Adoption => adoption(run),
+            Self::Major => major(run),
             Self::Versions => versions(run),
             Self::Package => packages(run),
             Self::Simulation => stage(&|| simulate(run.suites)),
@@ -240,6 +252,7 @@ impl Group {
             | Self::Neighbors
             | Self::Install
             | Self::Lifecycle
+            | Self::Workflows
             | Self::Security
             | Self::ControlNode
             | Self::Recover
@@ -261,6 +274,20 @@ fn adoption(run: &Run<'_>) {
             let mut test = run.suites.cluster()?.group(&name, Debian::default(), run.binaries);
             test.envs(step.map(|step| ("PGHA_SECTION", step)));
             shell::test(test)
+        });
+    }
+}
+
+fn major(run: &Run<'_>) {
+    if !matches!(run.section, Some(PAIRS | DEBIAN_13)) {
+        run.stages.run("major", || shell::test(run.on_hosts("major", Debian::Trixie)?));
+    }
+    if run.includes(PAIRS) {
+        run.stages.run(PAIRS, || super::versions::upgrade_each_pair(run.suites.agent()?, run.binaries));
+    }
+    if run.includes(DEBIAN_13) {
+        run.stages.run(DEBIAN_13, || {
+            shell::test(run.suites.cluster()?.group("major-debian", Debian::default(), run.binaries))
         });
     }
 }
@@ -315,11 +342,14 @@ fn simulate(suites: &Suites) -> Result<()> {
     const SITE_SEEDS: u64 = 1 << 52;
     /// As in its `scenario/adoption.rs`.
     const ADOPTION_SEEDS: u64 = 1 << 50;
+    /// As in its `scenario/upgrades.rs`.
+    const UPGRADE_SEEDS: u64 = 1 << 48;
     let commit = shell::read(shell::git().args(["rev-parse", "HEAD"]))?;
     let from = commit.get(..12).and_then(|hex| u64::from_str_radix(hex, 16).ok()).context("reading the commit hash")?;
     let threads = thread::available_parallelism().map_or(1, usize::from);
     [
-        (HISTORIES * 9 / 20, from),
+        (HISTORIES * 8 / 20, from),
+        (HISTORIES / 20, UPGRADE_SEEDS + from),
         (HISTORIES / 20, ADOPTION_SEEDS + from),
         (HISTORIES / 20, ZONE_SEEDS + from),
         (HISTORIES * 3 / 20, SITE_SEEDS + from),

@@ -1,6 +1,6 @@
-//! The part of the group `versions` that needs no lab: the agent's process tests on newer PostgreSQL versions.
+//! The parts of the groups `versions` and `major` that need no lab: the agent's process tests on newer PostgreSQL versions.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 
@@ -19,10 +19,26 @@ impl Postgres {
         format!("postgres-{}", self.0)
     }
 
+    fn programs(&self) -> Result<PathBuf> {
+        conda::ensure(&format!("postgresql={}", self.0), "postgres")
+    }
+
     pub(super) fn test(&self, agent: &Suite, binaries: &Path) -> Result<()> {
-        let server = conda::ensure(&format!("postgresql={}", self.0), "postgres")?;
         let mut test = agent.as_root(binaries);
-        test.env("PGHA_POSTGRES_BIN", server);
+        test.env("PGHA_POSTGRES_BIN", self.programs()?);
         shell::test(test)
     }
+}
+
+/// Upgrades from the default version and from each of the others to every later one.
+pub(super) fn upgrade_each_pair(agent: &Suite, binaries: &Path) -> Result<()> {
+    for (index, new) in POSTGRES.iter().enumerate() {
+        for old in [None].into_iter().chain(POSTGRES[..index].iter().map(Some)) {
+            let mut test = agent.as_root(binaries);
+            test.envs(old.map(Postgres::programs).transpose()?.map(|old| ("PGHA_POSTGRES_BIN", old)));
+            test.env("PGHA_NEW_POSTGRES_BIN", new.programs()?).args(["--ignored", "major::"]);
+            shell::test(test)?;
+        }
+    }
+    Ok(())
 }

@@ -50,6 +50,7 @@ pub(super) async fn watch(
     while !findings.is_closed() {
         let (begun, is_primary) = (Instant::now(), *scope.borrow() != CheckScope::None);
         let problem = match archive {
+            _ if context.conf.is_archive_suspended() => None,
             Archive::Pgbackrest { stanza, config } => check_repositories(context, stanza, config, is_primary).await,
             Archive::Directory { path } => check_directory(path).await,
         };

@@ -11,8 +11,19 @@ use crate::archive::other_site::SUBCOMMAND;
 use crate::postgres::datadir::synchronous_push;
 
 impl ConfigFiles {
+    /// The archive, unless it is suspended.
+    pub(crate) fn archive(&self) -> Option<&Archive> {
+        self.config.archive.as_ref().filter(|_| !self.is_archive_suspended())
+    }
+
+    /// Whether there is an archive that belongs to another major version.
+    pub(crate) fn is_archive_suspended(&self) -> bool {
+        self.config.archive.is_some() && self.reloadable.current().settings.archive_suspended
+    }
+
+    /// With an empty command PostgreSQL keeps its WAL. Unlike a failing one, that does not delay a shutdown.
     pub(super) fn archive_command(&self) -> String {
-        match &self.config.archive {
+        match self.archive() {
             None => String::new(),
             Some(Archive::Pgbackrest { stanza, config }) => {
                 format!("{} {} archive-push %p", self.pgbackrest(config, stanza), synchronous_push::option())
@@ -25,8 +36,16 @@ impl ConfigFiles {
 
     /// Whether release ee7ee44 wrote this `archive_command`. A server has it until the upgraded agent reloads it.
     pub(super) fn is_former_archive_command(&self, command: &str) -> bool {
-        matches!(&self.config.archive, Some(Archive::Pgbackrest { stanza, config })
+        self.is_suspension_changing(command)
+            || matches!(&self.config.archive, Some(Archive::Pgbackrest { stanza, config })
             if command == format!("{} archive-push %p", self.pgbackrest(config, stanza)))
+    }
+
+    /// Whether the server has this command from before the archive was suspended or resumed.
+    fn is_suspension_changing(&self, command: &str) -> bool {
+        self.config.archive.is_some()
+            && self.upgrade.stage().is_some()
+            && command.is_empty() != self.is_archive_suspended()
     }
 
     pub(super) fn restore_command(&self) -> String {
@@ -35,7 +54,7 @@ impl ConfigFiles {
 
     /// A server has this `restore_command` for a moment after a reload has added or removed `[site]`.
     pub(super) fn is_former_restore_command(&self, command: &str) -> bool {
-        command == self.restore_command_for(!self.has_site())
+        self.is_suspension_changing(command) || command == self.restore_command_for(!self.has_site())
     }
 
     fn restore_command_for(&self, has_site: bool) -> String {
@@ -69,7 +88,7 @@ impl ConfigFiles {
 
     /// Fetches the file `name` to the path `target`; `None` without an archive.
     fn fetch(&self, name: &str, target: &str) -> Option<String> {
-        Some(match self.config.archive.as_ref()? {
+        Some(match self.archive()? {
             Archive::Pgbackrest { stanza, config } => {
                 format!("{} archive-get {name} \"{target}\"", self.pgbackrest(config, stanza))
             }

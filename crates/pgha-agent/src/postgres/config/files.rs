@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use pgha_core::config::Config;
 use pgha_core::diagnostics::finding::Finding;
@@ -12,12 +12,14 @@ use pgha_core::types::lsn::SegmentSize;
 use pgha_host::files;
 
 use crate::config::reloadable::ReloadableConfig;
+use crate::major::state::UpgradeFile;
 
 /// The configuration files of one member. Its other methods are in the file of their subject.
 #[derive(Debug)]
 pub(crate) struct ConfigFiles {
     pub(super) config: Config,
     pub(super) reloadable: ReloadableConfig,
+    pub(super) upgrade: Arc<UpgradeFile>,
     pub(super) own_binary: PathBuf,
     /// The absolute path of `agent.toml`.
     pub(super) own_config: PathBuf,
@@ -70,9 +72,14 @@ pub(super) const UPSTREAM_SETTINGS: [&str; 2] = ["primary_conninfo", "primary_sl
 pub(crate) const HEADER: &str = "# Written by pgha-agent; what is changed here is lost.\n";
 
 impl ConfigFiles {
-    pub(crate) fn new(config: Config, file: &Path, reloadable: ReloadableConfig) -> io::Result<Self> {
+    pub(crate) fn new(
+        config: Config,
+        file: &Path,
+        reloadable: ReloadableConfig,
+        upgrade: Arc<UpgradeFile>,
+    ) -> io::Result<Self> {
         let (own_binary, own_config) = (std::env::current_exe()?, std::path::absolute(file)?);
-        Ok(Self { config, reloadable, own_binary, own_config, state: Mutex::default() })
+        Ok(Self { config, reloadable, upgrade, own_binary, own_config, state: Mutex::default() })
     }
 
     /// Whether the cluster has another site or a source, which a reload can change.

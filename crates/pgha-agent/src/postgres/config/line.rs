@@ -8,7 +8,7 @@ pub(crate) fn quote(value: &str) -> String {
 }
 
 /// The setting that a line of a configuration file gives, in lower case.
-pub(in crate::postgres) fn setting_in(line: &str) -> String {
+pub(crate) fn setting_in(line: &str) -> String {
     let line = line.trim_start();
     line.split(['=', ' ', '\t']).next().unwrap_or_default().to_ascii_lowercase()
 }

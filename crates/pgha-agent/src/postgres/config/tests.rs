@@ -31,7 +31,8 @@ fn of(config: Config) -> ConfigFiles {
         secrets: Secrets::parse(secrets).unwrap(),
         certificates: crate::config::tls::Certificates::default(),
     };
-    ConfigFiles::new(config, Path::new("agent.toml"), ReloadableConfig::new(current)).unwrap()
+    let upgrade = crate::major::state::UpgradeFile::open(&config.state_dir).unwrap();
+    ConfigFiles::new(config, Path::new("agent.toml"), ReloadableConfig::new(current), upgrade.into()).unwrap()
 }
 
 fn conf(data_dir: &Path) -> ConfigFiles {
@@ -41,6 +42,28 @@ fn conf(data_dir: &Path) -> ConfigFiles {
          [archive]\nkind = \"directory\"\npath = \"/wal\"\n"
     );
     of(Config::parse(&text).unwrap())
+}
+
+#[test]
+fn a_new_major_version_starts_without_clients_and_without_the_archive() {
+    use pgha_core::upgrade::{Installation, UpgradeState};
+    let dir = tempfile::tempdir().unwrap();
+    let mut config = conf(dir.path()).config;
+    config.postgres.hba = ["host all app samenet scram-sha-256", "invalid"].map(str::to_owned).into();
+    let identity =
+        pgha_core::wire::Identity { version: config.postgres.version, system_id: pgha_core::types::name::SystemId(1) };
+    let to = Installation { identity, bin_dir: dir.path().into(), data_dir: dir.path().into() };
+    let state = UpgradeState { from: to.clone(), to, stage: pgha_core::observation::UpgradeStage::Closed };
+    pgha_host::upgrade_state::write(dir.path(), &state).unwrap();
+    let files = of(Config { archive_suspended: true, ..config.clone() });
+    let admits = |role| std::fs::read_to_string(dir.path().join("pg_hba.conf")).unwrap().contains(role);
+    files.write_hba().unwrap();
+    assert!(admits(" replicator ") && !admits(" app "));
+    files.write_open_hba().unwrap();
+    assert!(admits(" app "), "an invalid line must not keep the closed file");
+    let owned = files.effective(&[].into());
+    assert_eq!(["archive_mode", "archive_command", "restore_command"].map(|name| owned[name].as_str()), ["on", "", ""]);
+    assert!(of(config).is_former_archive_command(""), "the end of the suspension is no override");
 }
 
 #[test]

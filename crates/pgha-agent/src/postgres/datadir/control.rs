@@ -62,7 +62,8 @@ pub(crate) fn shortage(has: &BTreeMap<String, u64>, floors: &BTreeMap<&'static s
     })
 }
 
-async fn text(bin_dir: &Path, data_dir: &Path) -> Result<String, ControlError> {
+/// The output of `pg_controldata`.
+pub(crate) async fn text(bin_dir: &Path, data_dir: &Path) -> Result<String, ControlError> {
     let output = Command::new(bin_dir.join("pg_controldata"))
         .arg(data_dir)
         .env("LC_ALL", "C")

@@ -67,7 +67,8 @@ pub(crate) fn is_own(name: &OsStr, is_directory: bool) -> bool {
     !MANAGED.contains(&&*name) && !name.starts_with("pgha.") && !is_of_extension
 }
 
-fn aside(data_dir: &Path) -> PathBuf {
+/// Where the files wait for [`put_back`].
+pub(crate) fn aside(data_dir: &Path) -> PathBuf {
     data_dir.with_added_extension("own")
 }
 

@@ -58,6 +58,10 @@ const CONTROL_WITHIN: Duration = Duration::from_secs(60);
 pub(crate) fn look(context: &Context) -> DataDir {
     let data_dir = &context.config.postgres.data_dir;
     let content = match Postmaster::find(data_dir) {
+        // Checked after the search, because the stage changes before `pg_upgrade` starts a server.
+        _ if context.upgrade.is_between() => {
+            Content::AtRest(Postgres::Unusable("it is being converted to another major version".to_owned()))
+        }
         Some(postmaster) => {
             let starting = Postmaster::startup(data_dir) != Startup::Over;
             let segment = starting.then(|| postmaster.awaited_segment()).flatten();

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::os::unix::process::CommandExt;
+use std::path::Path;
 use std::process::Stdio;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -57,11 +58,12 @@ pub(crate) async fn start(config: &Config, may_start: impl FnOnce() -> bool) -> 
     let postgres = &config.postgres;
     match postgres.supervisor {
         Supervisor::Systemd => {
-            // The unit reads it, and has a default for the directory that the installer knows.
+            // The unit reads it, and has defaults for the directories that the installer knows.
             let file = config.run_dir.join("postgres.env");
-            let path = postgres.data_dir.display().to_string().replace('\\', "\\\\").replace('"', "\\\"");
-            let line = format!("PGDATA=\"{path}\"\n");
-            files::replace(&file, line.as_bytes())
+            let quoted = |path: &Path| path.display().to_string().replace('\\', "\\\\").replace('"', "\\\"");
+            let (data_dir, bin_dir) = (quoted(&postgres.data_dir), quoted(&postgres.bin_dir));
+            let lines = format!("PGDATA=\"{data_dir}\"\nPGHA_BIN_DIR=\"{bin_dir}\"\n");
+            files::replace(&file, lines.as_bytes())
                 .map_err(|source| StartError::Environment { file: file.display().to_string(), source })?;
             match systemd::start(&postgres.unit, may_start).await {
                 Ok(true) => Ok(PendingStart::Unit(postgres.unit.clone())),

@@ -58,6 +58,8 @@ pub(super) struct Member {
     /// The WAL that a standby has not replayed yet.
     lag_bytes: Option<u64>,
     pub(super) pending_restart: bool,
+    #[serde(skip)]
+    pub(super) other_version: bool,
     tags: MemberTags,
     pub(super) agent: Agent,
 }
@@ -176,10 +178,11 @@ impl Member {
                 _ => None,
             },
             pending_restart: view.pending_restart,
+            other_version: view.pgha_other_version,
             tags: view.tags.clone(),
             agent,
         };
-        if !member.is_serving() {
+        if !member.is_serving() && !member.other_version {
             member.level = member.level.max(if role == Role::Promoting { Level::Busy } else { Level::Warning });
         }
         member
@@ -196,6 +199,7 @@ impl Member {
             lsn: None,
             lag_bytes: None,
             pending_restart: false,
+            other_version: false,
             tags: MemberTags::default(),
             agent,
         }

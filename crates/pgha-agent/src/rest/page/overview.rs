@@ -7,7 +7,7 @@ use pgha_core::types::lsn::{Lsn, Timeline};
 use pgha_core::types::name::{ClusterName, NodeName};
 use pgha_core::types::time::{Instant, Millis};
 use pgha_core::wire::rest::{ScheduledSwitchover, ServerView, SiteStatus};
-use pgha_core::wire::{RestoreRecord, SynchronousMode};
+use pgha_core::wire::{RestoreRecord, SynchronousMode, UpgradePhase};
 use pgha_member::decode::Documents;
 use serde::Serialize;
 
@@ -40,6 +40,9 @@ pub(super) struct Overview {
     /// A switchover or failover has been requested for now.
     pub(super) switching: bool,
     pub(super) restoring: bool,
+    /// The phase of a major upgrade that keeps clients waiting, or is about to.
+    #[serde(skip)]
+    pub(super) upgrading: Option<UpgradePhase>,
     /// As the member that serves the page sees it.
     pub(super) site: Option<SiteStatus>,
     scheduled_switchover: Option<ScheduledSwitchover>,
@@ -101,6 +104,11 @@ impl Overview {
                     .is_some_and(|config| config.settings().synchronous_mode != SynchronousMode::Off),
             switching: !documents.failover.is_empty() && documents.failover.scheduled_at.is_none(),
             restoring: documents.restore.as_ref().is_some_and(is_restoring),
+            upgrading: documents
+                .upgrade
+                .as_ref()
+                .map(|it| it.phase)
+                .filter(|it| !it.is_over() && *it != UpgradePhase::Released),
             site: view.pgha_site,
             scheduled_switchover: view.scheduled_switchover,
             balancers: balancers(

@@ -40,6 +40,9 @@ fn judge(overview: &Overview) -> (Level, &'static str, String) {
         };
         return (Level::Unknown, "Stale data", format!("{why} Roles and lag may have changed."));
     }
+    if let Some(phase) = overview.upgrading {
+        return (Level::Busy, "Major upgrade in progress", format!("The cluster is {phase}."));
+    }
     if overview.restoring {
         return (Level::Busy, "Restore in progress", "A restored copy is about to become the primary.".to_owned());
     }
@@ -127,7 +130,7 @@ fn lost_redundancy(overview: &Overview) -> Vec<String> {
     let (down, all) = (servers.count(), overview.zookeeper.len());
     let problems = [
         members(overview, is_down, "unavailable"),
-        members(overview, |member| !is_down(member) && !member.is_serving(), "not streaming"),
+        members(overview, |member| !is_down(member) && !member.is_serving() && !member.other_version, "not streaming"),
         lacks_sync.then(|| "there is no synchronous standby".to_owned()),
         (down > 0).then(|| format!("{} of {all} ZooKeeper servers are available", all - down)),
     ];
@@ -140,6 +143,7 @@ fn needs_attention(overview: &Overview) -> Vec<String> {
         |member: &Member| member.is_serving() && matches!(member.agent, Agent::Reachable { level: Level::Warning, .. });
     let problems = [
         overview.paused.then(|| "automatic failover is paused".to_owned()),
+        members(overview, |member| member.other_version, "on another major version"),
         members(overview, warns, "reporting a warning"),
         members(overview, |member| !member.agent.findings().is_empty(), "reporting findings"),
         members(overview, |member| member.pending_restart, "waiting for a restart"),

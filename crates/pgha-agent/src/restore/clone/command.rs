@@ -60,7 +60,9 @@ async fn run(member: &Config, request: &CloneRequest) -> anyhow::Result<()> {
 /// An earlier clone has the same system identifier and timeline, so pgBackRest would mix their WAL.
 async fn ensure_empty_repositories(member: &Config) -> anyhow::Result<()> {
     const UNREADABLE: &str = "cannot check the new cluster's own repositories";
-    for repository in listing::read(member).await.context(UNREADABLE)?.repositories {
+    let listing = listing::read(member).await.context(UNREADABLE)?;
+    for repository in listing.repositories.into_iter().chain(listing.earlier.into_iter().flat_map(|it| it.repositories))
+    {
         if let Some(error) = repository.error {
             return Err(error).context(UNREADABLE);
         }
@@ -78,7 +80,8 @@ async fn ensure_empty_repositories(member: &Config) -> anyhow::Result<()> {
 async fn build(config: &Config, request: &CloneRequest) -> anyhow::Result<String> {
     // In place, tablespaces get their final paths.
     let wanted = Request { in_place: true, ..Request::to(request.target.clone()) };
-    let record = planning::new_record(config, planning::plan(config, &wanted).await?, Purpose::Restore, None);
+    let plan = planning::plan_with(config, &wanted, |it| it.select(config.postgres.version, &wanted.target)).await?;
+    let record = planning::new_record(config, plan, Purpose::Restore, None);
     store::create(config, &record)?;
     let built = Box::pin(worker::build(config, record)).await;
     if let Some(found) = version::other_in(&layout::data(config), config.postgres.version) {

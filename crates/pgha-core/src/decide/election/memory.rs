@@ -127,7 +127,7 @@ impl ElectionMemory {
     }
 
     /// Whether the lease of the current or last leader has certainly expired.
-    pub(super) fn has_lapsed(&self, settings: &Settings, obs: &Observation, cluster: &Cluster) -> bool {
+    pub(in crate::decide) fn has_lapsed(&self, settings: &Settings, obs: &Observation, cluster: &Cluster) -> bool {
         self.lapses_at(settings, obs, cluster).is_some_and(|at| obs.now >= at)
     }
 

@@ -1,7 +1,9 @@
 //! Property tests that hold for every observation.
 
+use super::upgrade::{record, staged};
 use super::*;
-use crate::wire::{Generation, Mode, Parity, SiteRecord};
+use crate::observation::UpgradeStage;
+use crate::wire::{Generation, Mode, Parity, SiteRecord, UpgradePhase};
 
 // What must hold whatever is observed.
 
@@ -71,6 +73,7 @@ prop_compose! {
             &[Mode::Primary, Mode::Demoting, Mode::Standby, Mode::Promoting, Mode::Fenced][..])),
     ) -> Cluster {
         Cluster {
+upgrade: Document::default(),
             site: mode.map(|mode| Document::new(Some(SiteRecord::new(mode, Generation(1), Parity::Odd)), 0)).unwrap_or_default(),
             epoch: Document {
                 version,
@@ -113,11 +116,13 @@ fn any_job() -> impl Strategy<Value = JobKind> {
         Just(JobKind::Promote),
         Just(JobKind::Rewind),
         Just(JobKind::Clone),
+        Just(JobKind::Convert),
+        Just(JobKind::ChangeVersion),
     ]
 }
 
 prop_compose! {
-    fn any_observation()(
+    fn any_usual_observation()(
         seen in proptest::option::weighted(0.85, any_cluster()),
         lease in proptest::option::of((0..8000_u64, 1..5_u64)),
         postgres in any_postgres(),
@@ -173,12 +178,46 @@ prop_compose! {
             last_renewal: last_renewal.map(|(version, ago)| LastRenewal { version: Some(version), seen: NOW - Millis(ago) }),
             archived_timeline: None,
             copy_promotion: None,
+upgrade: None,
             settings: Vec::new(),
             places: None,
             ensemble: Ensemble::default(),
             other_site: None,
         }
     }
+}
+
+prop_compose! {
+    fn any_upgrade()(
+        mut obs in any_usual_observation().boxed(),
+        primary in any_name(), reserve in proptest::option::of(any_name()),
+        ready in proptest::collection::btree_set(any_name(), 0..4),
+        phase in proptest::sample::select(&[
+            UpgradePhase::Requested, UpgradePhase::Stopping, UpgradePhase::Converting, UpgradePhase::Linking,
+            UpgradePhase::Starting, UpgradePhase::Released, UpgradePhase::Finished, UpgradePhase::Canceled,
+            UpgradePhase::Reverting, UpgradePhase::Reverted,
+        ][..]),
+        stage in proptest::option::weighted(0.9, proptest::sample::select(&[
+            UpgradeStage::Staged, UpgradeStage::Converting, UpgradeStage::Converted, UpgradeStage::Closed, UpgradeStage::Open,
+        ][..])),
+        epoch in 2..4_u64, revert in any::<bool>(), is_recorded in proptest::bool::weighted(0.9),
+    ) -> Observation {
+        let mut record = record(primary, phase, stage.is_some_and(UpgradeStage::runs_new));
+        (record.plan.reserve, record.ready, record.epoch, record.revert) = (reserve, ready, Some(Epoch(epoch)), revert);
+        obs.upgrade = stage.map(|stage| staged(&record, stage));
+        if stage.is_some_and(UpgradeStage::is_between) {
+            obs.postgres = Postgres::Unusable("x".into());
+        }
+        if let Dcs::Seen(cluster) = &mut obs.dcs && is_recorded {
+            let cluster = Arc::make_mut(cluster);
+            (cluster.upgrade, cluster.site) = (Document::new(Some(record), 1), Document::default());
+        }
+        obs
+    }
+}
+
+fn any_observation() -> impl Strategy<Value = Observation> {
+    prop_oneof![2 => any_usual_observation().boxed(), 1 => any_upgrade().boxed()]
 }
 
 proptest! {
@@ -205,6 +244,9 @@ fn is_write(action: &Action) -> bool {
                 | Write::ReserveTimeline { .. }
                 | Write::WriteFailsafe { .. }
                 | Write::ClearFailover { .. }
+                | Write::UpdateUpgrade { .. }
+                | Write::CommitUpgrade { .. }
+                | Write::RevertUpgrade { .. }
         )
     )
 }
@@ -219,11 +261,17 @@ fn begins_job(action: &Action) -> bool {
             | Action::Prepare
             | Action::Rewind(_)
             | Action::Clone(_)
+            | Action::StopForUpgrade { .. }
+            | Action::Convert(_)
+            | Action::Link(..)
+            | Action::UndoConversion
+            | Action::SwitchVersion
+            | Action::AbandonVersion
     )
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(8_000))]
+    #![proptest_config(ProptestConfig::with_cases(12_000))]
     #[test]
     fn in_every_situation(obs in any_observation(), answered in proptest::option::of(0..5000_u64), rides_out: bool) {
         let settings = if rides_out { riding_out() } else { settings() };
@@ -283,12 +331,12 @@ proptest! {
                     prop_assert!(lease.is_some(), "thawed without a lease");
                     prop_assert!(obs.watchdog != Watchdog::Ready || before(action, &Action::ArmWatchdog), "thawed unarmed");
                 }
-                Action::Rewind(_) | Action::Clone(_) => {
+                Action::Rewind(_) | Action::Clone(_) | Action::Link(..) | Action::SwitchVersion | Action::AbandonVersion => {
                     prop_assert!(!mine, "a leader's data is not to be touched");
                     let at_rest = !matches!(obs.postgres, Postgres::Running(_) | Postgres::Starting { .. });
                     prop_assert!(at_rest, "the data directory is in use");
                 }
-                Action::Write(Write::ReleaseLeadership { .. }) => {
+                Action::Write(Write::ReleaseLeadership { .. } | Write::CommitUpgrade { .. }) => {
                     let forgotten = before(action, &Action::ForgetLease);
                     prop_assert!(forgotten, "an agent that starts anew finds a lease that was given back: {actions:?}");
                 }

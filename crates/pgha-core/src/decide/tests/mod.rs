@@ -20,6 +20,7 @@ mod slots;
 mod standby;
 mod switchover_readiness;
 mod sync;
+mod upgrade;
 mod zones;
 mod zookeeper_leader;
 mod zookeeper_outage;
@@ -192,6 +193,7 @@ fn cluster(leader: Option<&str>) -> Cluster {
         (name(it), Member { is_primary: leader == Some(it), stream: Some(stream(it)), ..member })
     };
     Cluster {
+        upgrade: Document::default(),
         epoch: Document::new(
             EpochRecord { epoch: Epoch(3), leader: Some(name(leader.unwrap_or("peer"))), released: leader.is_none() },
             2,
@@ -249,6 +251,7 @@ fn observe(cluster: Cluster, postgres: Postgres) -> Observation {
         death: None,
         archived_timeline: None,
         copy_promotion: None,
+        upgrade: None,
         last_death: None,
         failing: None,
         ensemble: Ensemble::default(),

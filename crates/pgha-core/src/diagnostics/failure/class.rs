@@ -130,6 +130,7 @@ const ENVIRONMENT: &[&str] = &[
     "could not access private key file",
     // Programs and libraries, and what systemd makes for them.
     "Failed at step ",
+    ": exec: ",
     "Failed to set up mount namespacing",
     "could not access file",
     "could not load library",

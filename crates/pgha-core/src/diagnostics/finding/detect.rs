@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::table::Finding;
-use super::{capacity, fitness, parameters, replication, slots, zookeeper};
+use super::{capacity, fitness, parameters, replication, slots, upgrade, zookeeper};
 use crate::decide::{Memory, Settings};
 use crate::observation::{Dcs, Disk, Observation, Postgres, Role, Shortage};
 use crate::wire::IsoTime;
@@ -20,7 +20,8 @@ pub fn findings(of: &Settings, memory: &Memory, observation: &Observation) -> BT
         let asked = || "pg_wal_replay_pause() was called".to_owned();
         found.insert(Finding::ReplayPaused { why: standby.shortage.as_ref().map_or_else(asked, Shortage::to_string) });
     }
-    found.extend(replication::streaming_or_archiving(observation));
+    let replicates = !upgrade::interrupts_replication(memory, observation);
+    found.extend(replication::streaming_or_archiving(observation).filter(|_| replicates));
     found.extend(observation.logins.as_ref().filter(|it| it.lasted >= of.timing.heartbeat).map(|failure| {
         let why = failure.why.clone();
         if failure.cause.is_local() { Finding::LoginsFail { why } } else { Finding::LoginsBlocked { why } }
@@ -42,7 +43,8 @@ pub fn findings(of: &Settings, memory: &Memory, observation: &Observation) -> BT
                 found.extend(slots::undeclared(cluster, primary));
                 let stray = observation.archived_timeline.filter(|timeline| *timeline > running.timeline);
                 found.extend(stray.map(|timeline| Finding::StrayTimeline { timeline }));
-                found.extend(slots::lost(cluster, primary));
+                found.extend(slots::lost(cluster, primary).into_iter().filter(|_| replicates));
+                found.extend(upgrade::unfinished(cluster));
                 found.extend(replication::duplicate_names(memory, observation.now, cluster, primary));
                 found.extend(replication::confined_commits(of, memory, observation.now));
                 found.extend(replication::stalled_sync_standbys(memory, observation.now, cluster));
@@ -51,7 +53,7 @@ pub fn findings(of: &Settings, memory: &Memory, observation: &Observation) -> BT
             }
             Role::Standby(standby) => {
                 found.extend(capacity::upstream_exhausted(cluster, observation, standby));
-                found.extend(slots::not_copied(of, memory, observation.now));
+                found.extend(slots::not_copied(of, memory, observation.now).filter(|_| replicates));
             }
         }
         found.extend(observation.places.iter().flat_map(|it| capacity::too_low(cluster, it)));

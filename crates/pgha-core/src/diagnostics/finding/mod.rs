@@ -14,6 +14,7 @@ mod parameters;
 mod replication;
 mod slots;
 mod table;
+mod upgrade;
 mod view;
 mod zookeeper;
 

@@ -5,6 +5,7 @@
 
 use std::fmt;
 
+use crate::postgres::version::PgVersion;
 use crate::types::lsn::{Lsn, Timeline};
 use crate::types::name::{NodeName, SlotName, ZoneName};
 use crate::types::time::Millis;
@@ -131,6 +132,10 @@ findings! {
     ArchiveConflict { files: String, directory: String } = "archive_conflict", "the archive already contained {files} with different content, so recovery across that WAL is unsafe; this member's version is saved in {directory}, and archiving continues", "make sure that no other server writes to the archive, run `pghactl switchover` to start a new timeline, take a full backup, and then remove that directory (docs/guides/troubleshooting.md, \"WAL archiving fails\")";
     /// Archive.
     ArchivingFails { why: String, last: String } = "archiving_fails", "WAL archiving fails, and pg_wal grows until the disk is full: {why}; last success: {last}", "check the archive host, its disk and the network; from pgBackRest 2.59 on, a healthy second repository gets no further WAL either, until the failing one is repaired or removed from the inventory; do not delete files in pg_wal (docs/guides/troubleshooting.md, \"WAL archiving fails\")";
+    /// Archive.
+    ArchiveSuspended = "archive_suspended", "WAL archiving is suspended because the archive belongs to another major version, so pg_wal grows", "unless `pgha-install upgrade --major` is still running, run it again; add --back after a revert";
+    /// Major upgrade.
+    UpgradeUnfinished { version: PgVersion, reserve: NodeName } = "upgrade_unfinished", "{reserve} keeps PostgreSQL {version} as the reserve standby of a major upgrade: it does not replicate and cannot take over", "once the new version has proved itself, run `pgha-install upgrade --major --finish`";
     /// Archive.
     ArchiveBehind = "archive_behind", "64 or more WAL files are waiting to be archived: WAL is written faster than it is archived", "this is normal during a bulk load; otherwise check the network and the archive's disk, and look for `archiving_fails`";
     /// Archive.

@@ -194,7 +194,7 @@ impl Catalog {
     }
 
     /// Whether the server has the parameter with this lower-case name.
-    pub(super) fn has(&self, name: &str) -> bool {
+    pub fn has(&self, name: &str) -> bool {
         self.definition(name).is_some()
     }
 

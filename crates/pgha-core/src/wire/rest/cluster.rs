@@ -99,6 +99,9 @@ pub struct MemberView {
     /// How far that is behind the leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lag: Option<Lag>,
+    /// Its major version is not the cluster's, so it has no position in the leader's WAL.
+    #[serde(default, skip_serializing_if = "codec::is_false")]
+    pub pgha_other_version: bool,
     /// Keys that pgha does not know.
     #[serde(flatten)]
     pub other: Map<String, Value>,
@@ -333,7 +336,7 @@ fn view(docs: &ClusterDocs<'_>, name: &NodeName, member: &Member) -> MemberView 
         if leads {
             return (None, None);
         }
-        let position = Position::from(lsn);
+        let position = Position::from(lsn.filter(|_| !member.pgha_other_version));
         let lag = match position {
             Position::At(lsn) => Lag::Bytes(docs.status.optime.ahead_of(lsn)),
             Position::Unknown => Lag::Unknown,
@@ -361,6 +364,7 @@ fn view(docs: &ClusterDocs<'_>, name: &NodeName, member: &Member) -> MemberView 
         replay_lag,
         lsn,
         lag,
+        pgha_other_version: member.pgha_other_version,
         other: Map::new(),
     }
 }

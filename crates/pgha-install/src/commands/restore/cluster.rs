@@ -1,7 +1,7 @@
 //! `pgha-install restore TARGET`: the workflow that restores a copy and makes it the cluster's primary.
 
 use futures_util::future::join_all;
-use pgha_core::restore::{CopyState, Request};
+use pgha_core::restore::{CopyState, Plan, Request, Target};
 use pgha_core::types::lsn::Timeline;
 use pgha_core::wire::{RestorePhase, RestoreRecord};
 
@@ -9,6 +9,7 @@ use super::members::with_members;
 use crate::commands::support::context::Context;
 use crate::commands::support::error::CommandError;
 use crate::commands::support::unfinished_adoption::require_finished;
+use crate::commands::support::unfinished_upgrade::require_no_upgrade;
 use crate::engine::gates::{CopyProgress, await_restored_primary};
 use crate::engine::outcome::Outcome;
 use crate::engine::restore::{self, Intent, Member, Service};
@@ -53,6 +54,7 @@ pub(crate) async fn run(context: &Context, request: &Request, host: Option<&str>
         let what = "a restore of the cluster";
         require_finished(&hosts.blueprint.cluster, &hosts.remotes, what).await.map_err(|it| hosts.fail(it))?;
         require_primary_site(hosts, what).await?;
+        require_no_upgrade(&hosts.remotes, hosts.options.verb).await.map_err(|it| hosts.fail(it))?;
         let mut restore = Restore {
             context,
             hosts,
@@ -168,6 +170,7 @@ impl<'a> Restore<'a> {
 
     async fn plan(&self) -> Result<&'a Member<'a>, Failure> {
         let (member, plan) = restore::plan(&self.candidates, self.request).await?;
+        require_current_version(member, &plan)?;
         self.hosts.reporter.report(&restore::describe_plan(member.remote, &plan));
         Ok(member)
     }
@@ -198,6 +201,10 @@ impl<'a> Restore<'a> {
                 return Err(Outcome::Declined);
             }
             self.candidates = vec![member];
+        } else if self.request.target != Target::Latest {
+            // A refused request must not leave a copy behind.
+            let planned = Box::pin(restore::plan(&self.candidates, self.request)).await;
+            planned.and_then(|(member, plan)| require_current_version(member, &plan)).map_err(|it| hosts.fail(it))?;
         }
         let copy = Box::pin(restore::prepare(hosts, &self.candidates, self.request, true)).await;
         self.copy = Some(copy.map_err(|failure| hosts.fail(failure))?);
@@ -217,6 +224,8 @@ impl<'a> Restore<'a> {
     /// The point of no return, unless an earlier run has passed it.
     async fn request_takeover(&self, member: &Member<'_>, copy: &CopyState) -> Result<(), Outcome> {
         let (hosts, remote) = (self.hosts, member.remote);
+        // The search for a transaction or restore point may have ended in an earlier version.
+        require_current_version(member, &copy.plan).map_err(|failure| hosts.fail(failure))?;
         let primary = restore::current_primary(self.members).await;
         let mut dangers = consequences(hosts, member);
         let missing = restore::check_databases(remote, copy, &hosts.blueprint.cluster.databases).await;
@@ -301,6 +310,10 @@ impl<'a> Restore<'a> {
     }
 }
 
+fn require_current_version(member: &Member<'_>, plan: &Plan) -> Result<(), Failure> {
+    plan.route.require_current_version().map_err(|refusal| member.remote.failure("plan the restore", refusal.message))
+}
+
 fn consequences(hosts: &Hosts<'_>, member: &Member<'_>) -> Vec<String> {
     let mut consequences = vec![
         format!(
@@ -323,6 +336,8 @@ fn consequences(hosts: &Hosts<'_>, member: &Member<'_>) -> Vec<String> {
 impl Workflow for Restore<'_> {
     type Task = Task;
     type Error = Outcome;
+    /// A second takeover would discard the commits since the first.
+    const DURABLE: bool = true;
 
     async fn action(&mut self, task: &Task) -> Result<(), Outcome> {
         let hosts = self.hosts;

@@ -20,8 +20,8 @@ pub(crate) async fn run(context: &Context, request: &Request, host: &str) -> Res
             hosts.reporter.report(&restore::describe_plan(member.remote, &plan));
             return Ok(Outcome::Planned(1));
         }
-        Box::pin(open(hosts, &candidates, request)).await?;
-        hosts.report_finished(1, next_steps(context));
+        let (_, copy) = Box::pin(open(hosts, &candidates, request)).await?;
+        hosts.report_finished(1, next_steps(context, &copy));
         Ok(Outcome::Done(1))
     })
     .await
@@ -49,12 +49,17 @@ pub(super) async fn open<'m, 'a>(
     Ok((member, copy))
 }
 
-fn next_steps(context: &Context) -> Vec<String> {
+fn next_steps(context: &Context, copy: &CopyState) -> Vec<String> {
     let restore = format!("pgha-install restore {}", quote(&context.options.inventory.to_string_lossy()));
     vec![
         String::new(),
         "To get tables back, repeat this command with --table NAME instead of --copy.".to_owned(),
-        "To make the copy the primary, repeat this command without --copy. To remove it:".to_owned(),
+        match copy.plan.route.earlier_version {
+            Some(version) => {
+                format!("The copy runs PostgreSQL {version}, so it cannot become the primary. To remove it:")
+            }
+            None => "To make the copy the primary, repeat this command without --copy. To remove it:".to_owned(),
+        },
         format!("  {restore} --remove-copy"),
     ]
 }

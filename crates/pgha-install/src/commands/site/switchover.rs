@@ -11,6 +11,7 @@ use crate::commands::support::context::Context;
 use crate::commands::support::error::CommandError;
 use crate::commands::support::unfinished_adoption::require_finished;
 use crate::engine::outcome::Outcome;
+use crate::engine::site::collations::{CollationCheck, REFRESH};
 use crate::engine::site::switchover::{self, Circumstances};
 use crate::engine::site::{Course, SiteRun, Sites};
 use crate::engine::workflow::{self, Evidence, Identity, Step, Store, Workflow};
@@ -37,10 +38,24 @@ async fn switch_over(mut run: SiteRun<'_>) -> Result<Outcome, Outcome> {
     if course == Course::Done && store.resumable(&identity).await.is_none() {
         return Ok(run.finish_unchanged(sites.result()));
     }
-    let mut schedule = workflow::schedule(&store, reporter, identity, options.operator, steps(&course)).await;
+    let collations = match &run.other {
+        Some(other) => Box::pin(CollationCheck::between(other, &run.own)).await.map_err(|it| run.fail(it))?,
+        None => None,
+    };
+    let due = collations.as_ref().filter(|_| matches!(course, Course::Request(..)));
+    if let Some(check) = due {
+        compare_collations(&run, check).await?;
+    }
+    let steps = steps(&course, collations.is_some());
+    let mut schedule = workflow::schedule(&store, reporter, identity, options.operator, steps).await;
     run.confirm(&course, &judge).await?;
+    if let Some(check) = due {
+        check_indexes(&run, check, false).await?;
+        // That may have taken hours.
+        run.reconsider(&course, &judge).await?;
+    }
     workflow::checkpoint(&mut schedule, &store, reporter).await;
-    let mut switch = Switchover { run, course, before: sites.clone(), sites, has_leftovers: false };
+    let mut switch = Switchover { run, course, collations, before: sites.clone(), sites, has_leftovers: false };
     Box::pin(workflow::execute(schedule, &mut switch, &store, reporter)).await?;
     let Switchover { run, sites, has_leftovers, .. } = switch;
     let outcome = run.finish(&sites, run.after_promotion(&sites)).await;
@@ -58,26 +73,46 @@ async fn circumstances(run: &mut SiteRun<'_>) -> Circumstances {
     Circumstances { force: run.options.force, unlogged, restore, is_strict }
 }
 
+async fn compare_collations(run: &SiteRun<'_>, check: &CollationCheck<'_>) -> Result<(), Outcome> {
+    Box::pin(check.compare()).await.map_err(|it| run.fail(it))?;
+    run.remark(format!("{}: the collations in use agree, and amcheck will check their indexes", check.difference));
+    Ok(())
+}
+
+async fn check_indexes(run: &SiteRun<'_>, check: &CollationCheck<'_>, is_promoted: bool) -> Result<(), Outcome> {
+    run.remark("running amcheck, which reads each table once for each of its text indexes".to_owned());
+    for remark in Box::pin(check.amcheck(is_promoted)).await.map_err(|it| run.fail(it))? {
+        run.remark(remark);
+    }
+    Ok(())
+}
+
 enum Task {
     Demote,
     Promote,
+    Refresh,
     Follow,
     Verify,
 }
 
-fn steps(course: &Course) -> Vec<Step<Task>> {
+fn steps(course: &Course, has_other_libraries: bool) -> Vec<Step<Task>> {
     let done_if = |is_done: bool| if is_done { Evidence::Complete } else { Evidence::Incomplete };
-    vec![
+    let mut steps = vec![
         Step::new(DEMOTE, Task::Demote, done_if(!matches!(course, Course::Request(..)))),
         Step::new(PROMOTE, Task::Promote, done_if(*course == Course::Done)),
+    ];
+    steps.extend(has_other_libraries.then(|| Step::new(REFRESH, Task::Refresh, Evidence::Incomplete)));
+    steps.extend([
         Step::new(FOLLOW, Task::Follow, Evidence::Incomplete),
         Step::new("connect through the balancers", Task::Verify, Evidence::Incomplete),
-    ]
+    ]);
+    steps
 }
 
 struct Switchover<'a> {
     run: SiteRun<'a>,
     course: Course,
+    collations: Option<CollationCheck<'a>>,
     before: Sites,
     /// The state at the end of the latest wait.
     sites: Sites,
@@ -91,6 +126,15 @@ impl Workflow for Switchover<'_> {
 
     /// After the one request, the agents go on without the installer.
     async fn action(&mut self, task: &Task) -> Result<(), Outcome> {
+        if let (Task::Refresh, Some(check)) = (task, &mut self.collations) {
+            check.follow(&self.run.own);
+            // A resumed run does not know whether the promotion had passed the checks.
+            if !matches!(self.course, Course::Request(..)) {
+                compare_collations(&self.run, check).await?;
+                check_indexes(&self.run, check, true).await?;
+            }
+            return check.refresh().await.map_err(|it| self.run.fail(it));
+        }
         let (Task::Demote, Course::Request(request, _), Some(other)) = (task, &self.course, &mut self.run.other) else {
             return Ok(());
         };
@@ -100,7 +144,7 @@ impl Workflow for Switchover<'_> {
 
     async fn postcondition(&mut self, task: &Task) -> Result<(), Outcome> {
         match task {
-            Task::Demote => {}
+            Task::Demote | Task::Refresh => {}
             Task::Promote => {
                 let hint = "run the same command again to wait. If one site is lost, run `pgha-install site promote` \
                             with the inventory of the other";

@@ -5,7 +5,10 @@ use std::fmt::Display;
 use toml_edit::TomlError;
 
 use crate::engine::outcome::Outcome;
+use crate::engine::workflow::WorkflowError;
 use crate::inventory::InventoryError;
+use crate::output::Reporter;
+use crate::output::event::{Event, Failure};
 
 /// Why a command ended early.
 #[derive(Debug, thiserror::Error)]
@@ -30,6 +33,18 @@ impl CommandError {
 
     pub(crate) fn failed(error: impl Display) -> Self {
         Self::Failed(error.to_string())
+    }
+}
+
+impl WorkflowError for CommandError {
+    fn from_failure(failure: Failure, reporter: &Reporter) -> Self {
+        Self::Stopped(Outcome::from_failure(failure, reporter))
+    }
+
+    fn report(self, reporter: &Reporter) {
+        if !matches!(self, Self::Stopped(_)) {
+            reporter.report(&Event::Remark { text: self.to_string() });
+        }
     }
 }
 

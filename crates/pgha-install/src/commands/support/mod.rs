@@ -10,4 +10,5 @@ pub(super) mod other_site;
 pub(super) mod prompts;
 pub(super) mod rolling;
 pub(super) mod unfinished_adoption;
+pub(super) mod unfinished_upgrade;
 pub(super) mod workflow_run;

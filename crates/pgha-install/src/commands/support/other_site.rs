@@ -32,6 +32,9 @@ pub(crate) async fn prepare(context: &Context, blueprint: &Blueprint) -> Result<
     if is_first && let Some(why) = other.site().obstacle_as_source(Site { blueprint, all: &own }) {
         return Err(CommandError::Failed(format!("{} cannot be the source: {why}", other.label())));
     }
+    if let Some(warning) = other.site().glibc_warning(Site { blueprint, all: &own }) {
+        context.remark(warning);
+    }
     if !other.site().is_outdated() {
         return other.update().await;
     }

@@ -3,6 +3,7 @@
 use super::context::Context;
 use super::error::CommandError;
 use super::inputs::require_hosts;
+use super::unfinished_upgrade::require_no_upgrade;
 use crate::engine::maintenance::Maintenance;
 use crate::engine::outcome::Outcome;
 use crate::engine::rolling;
@@ -25,6 +26,7 @@ pub(crate) async fn roll(
     let confirm = |dangers: &[String]| context.confirm(dangers);
     let run = context.with_hosts(&blueprint, async |hosts| {
         let _locks = stages::lock(hosts).await?;
+        require_no_upgrade(&hosts.remotes, hosts.options.verb).await.map_err(|it| hosts.fail(it))?;
         let facts = stages::inspect(hosts).await?;
         stages::preflight(hosts, &facts)?;
         let (mut plan, updates) = stages::plan_maintenance(hosts, &facts, maintenance).await?;

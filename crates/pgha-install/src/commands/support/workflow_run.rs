@@ -4,8 +4,9 @@ use futures_util::future::join_all;
 
 use super::context::Context;
 use super::error::CommandError;
+use super::unfinished_upgrade::require_no_upgrade;
 use crate::engine::stages;
-use crate::engine::workflow::{self, Identity, Progress, Schedule, Step, Store, Workflow};
+use crate::engine::workflow::{self, Identity, Progress, Schedule, Step, Store, Workflow, WorkflowError as _};
 use crate::host::remote::Remote;
 use crate::inventory::model::Cluster;
 use crate::output::Reporter;
@@ -33,6 +34,11 @@ impl<'a, T> WorkflowRun<'a, T> {
         for (host, session) in cluster.hosts.iter().zip(sessions) {
             // The run of the first step reports the hosts that are unreachable.
             remotes.extend(session?.ok().map(|session| Remote { host, session }));
+        }
+        // `recover` and `reclaim` may be needed to finish an upgrade.
+        if matches!(context.options.verb, "remove" | "replace" | "rotate") {
+            let checked = require_no_upgrade(&remotes, context.options.verb).await;
+            checked.map_err(|it| CommandError::from_failure(it, &reporter))?;
         }
         let read_only = context.options.read_only;
         let store = Store::new(&remotes, read_only);

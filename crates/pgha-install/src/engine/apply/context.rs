@@ -10,7 +10,7 @@ use crate::host::facts::Facts;
 use crate::host::remote::Remote;
 use crate::output::Reporter;
 use crate::output::event::{Event, Failure};
-use crate::roles::{Blueprint, HealthCheck};
+use crate::roles::{Blueprint, HealthCheck, upgrade_state};
 
 /// A run that has a plan.
 pub(crate) struct Run<'a> {
@@ -51,9 +51,11 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// The reachable hosts whose roles declare `check`.
+    /// The reachable hosts whose roles declare `check`. A reserve standby does not count as a member.
     pub(crate) fn with(&self, check: HealthCheck) -> impl Iterator<Item = &'a Remote<'a>> {
-        self.remotes.iter().filter(move |remote| check.applies_to(remote.host))
+        let is_exempt =
+            move |name| check == HealthCheck::Member && upgrade_state::is_reserve(name, self.facts.values());
+        self.remotes.iter().filter(move |remote| check.applies_to(remote.host) && !is_exempt(&remote.host.name))
     }
 
     /// Pairs plans with their hosts, and skips unreachable ones.

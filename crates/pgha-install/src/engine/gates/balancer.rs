@@ -63,7 +63,7 @@ impl Remote<'_> {
         let mut shell = Shell::open(self, &step).await?;
         let check = async || {
             let output = shell.run(&command, Duration::from_secs(90)).await?;
-            Ok(judge(&output, expects_standby.unwrap_or_else(|| output.stdout.trim() == "t")))
+            Ok(judge(&output, expects_standby.unwrap_or_else(|| answer(&output) == "t")))
         };
         match poll(ROUTING, check).await?.map_err(|unmet| unmet.why) {
             Ok(()) => Ok(true),
@@ -101,9 +101,15 @@ impl Remote<'_> {
     }
 }
 
+/// The result or the error. A warning may precede the result, as on a standby with another collation version.
+fn answer(output: &Output) -> &str {
+    let text = output.stdout.trim();
+    text.lines().next_back().filter(|_| output.ok()).unwrap_or(text)
+}
+
 /// Judges the output of `select pg_is_in_recovery()`. psql does not print the SQLSTATE of a failed login, only its message.
 fn judge(output: &Output, expects_standby: bool) -> Verdict<(), Miss> {
-    let cause = match (output.stdout.trim(), expects_standby) {
+    let cause = match (answer(output), expects_standby) {
         ("t", true) | ("f", false) if output.ok() => return Verdict::Passed(()),
         ("t", _) => "a standby answered instead of the primary",
         ("f", _) => "the primary answered instead of a standby: do all standbys lag by more than haproxy.max_read_lag?",
@@ -130,6 +136,8 @@ mod tests {
         {
             assert!(matches!(verdict, Verdict::Pending(Miss::Error(_))), "{verdict:?}");
         }
+        let warned = "WARNING:  database \"app\" has a collation version mismatch\nt\n";
+        assert_eq!(judged(0, warned, true), Verdict::Passed(()));
         let refused = "psql: error: FATAL:  role \"app\" is not permitted to log in\n";
         assert_eq!(judged(2, refused, false), Verdict::Pending(Miss::LoginDisabled));
     }

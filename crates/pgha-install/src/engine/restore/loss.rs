@@ -61,7 +61,7 @@ impl Remote<'_> {
         compare(present.flatten(), past, since.and_then(|since| since.as_secs().try_into().ok()))
     }
 
-    pub(super) async fn query_json<T: DeserializeOwned>(&self, socket_dir: &Path, port: u16, query: &str) -> Option<T> {
+    pub(crate) async fn query_json<T: DeserializeOwned>(&self, socket_dir: &Path, port: u16, query: &str) -> Option<T> {
         let (socket_dir, query) = (quote(&socket_dir.to_string_lossy()), quote(query));
         let psql = format!("runuser -u postgres -- psql -XqAt -h {socket_dir} -p {port} -d postgres -c {query}");
         serde_json::from_str(&self.session.run(&psql, &[], TIMEOUT).await.ok()?.stdout).ok()

@@ -6,6 +6,7 @@ pub(crate) mod adoption;
 mod agents;
 mod balancers;
 pub(crate) mod clients;
+pub(crate) mod collations;
 mod primary_only;
 pub(crate) mod promotion;
 pub(crate) mod rejoin;

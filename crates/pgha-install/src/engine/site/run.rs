@@ -109,6 +109,15 @@ impl SiteRun<'_> {
             return Err(Outcome::Declined);
         }
         // The prompt may have been open for long.
+        self.reconsider(course, judge).await
+    }
+
+    /// Fails if a confirmed request no longer applies, or the operator has interrupted the run.
+    pub(crate) async fn reconsider(
+        &mut self,
+        course: &Course,
+        judge: &impl Fn(&Sites) -> Result<Course, Failure>,
+    ) -> Result<(), Outcome> {
         if self.judge(judge).await?.0.generation() != course.generation() {
             return Err(self.fail(refusal("the sites have changed since the plan was shown", "run again")));
         }

@@ -3,17 +3,21 @@
 //! A command lists its [`Step`]s, each with the [`Evidence`] that it can observe, and implements [`Workflow`]. [`schedule`]
 //! combines that evidence with the [`Progress`] on the hosts, and [`execute`] runs what is left.
 //!
-//! Stored progress only saves work. Without it, as after a run of an earlier release, steps are repeated, so every action
-//! must be safe to repeat.
+//! By default, stored progress only saves work: without it, steps are repeated. A workflow for which that is unsafe is
+//! [`Workflow::DURABLE`], and may have a [`Workflow::undo`].
 
+mod error;
 mod progress;
 mod runner;
 mod schedule;
 mod step;
 mod store;
+#[cfg(test)]
+mod tests;
 
+pub(crate) use error::WorkflowError;
 pub(crate) use progress::{Identity, Progress};
 pub(crate) use runner::{checkpoint, execute, schedule};
 pub(crate) use schedule::Schedule;
-pub(crate) use step::{Evidence, Step, Workflow};
+pub(crate) use step::{Evidence, Step, Undo, Workflow};
 pub(crate) use store::Store;

@@ -54,6 +54,9 @@ pub(crate) struct Progress {
     pub(super) done: BTreeSet<String>,
     /// The marker of each step before its action.
     pub(super) markers: BTreeMap<String, String>,
+    /// The step that is being undone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) undoing: Option<String>,
     /// A finished workflow keeps its file, which outranks the copy on a host that missed the last write.
     pub(super) finished: bool,
 }

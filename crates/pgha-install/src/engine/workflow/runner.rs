@@ -1,13 +1,14 @@
-//! Prints the steps of a workflow, runs those that are left, and saves the progress after each.
+//! Prints the steps of a workflow, runs those that are left, undoes them after a failure, and saves the progress.
 
 use jiff::Timestamp;
 
+use super::error::WorkflowError;
 use super::progress::{Identity, Progress};
 use super::schedule::{Previous, Schedule, StepState};
-use super::step::{Step, Workflow};
-use super::store::Store;
+use super::step::{Step, Undo, Workflow};
+use super::store::{Save, Store};
 use crate::output::Reporter;
-use crate::output::event::Event;
+use crate::output::event::{Event, Failure};
 use crate::output::workflow::WorkflowStep;
 
 /// Reads the stored progress, and reports the steps and which of them are done. Writes nothing.
@@ -40,8 +41,11 @@ pub(crate) async fn schedule<T>(
 
 /// Saves the progress before the first step, for a workflow that has been confirmed and whose steps have markers.
 pub(crate) async fn checkpoint<T>(schedule: &mut Schedule<T>, store: &Store<'_>, reporter: &Reporter) {
-    if !schedule.steps.is_empty() {
-        save(&mut schedule.progress, store, reporter).await;
+    schedule.progress.updated = Timestamp::now();
+    if !schedule.steps.is_empty()
+        && let Err(failure) = write(&mut schedule.progress, store).await
+    {
+        warn_unsaved(&failure, reporter);
     }
 }
 
@@ -49,104 +53,139 @@ pub(crate) async fn checkpoint<T>(schedule: &mut Schedule<T>, store: &Store<'_>,
 pub(crate) async fn execute<W: Workflow>(
     schedule: Schedule<W::Task>,
     workflow: &mut W,
-    store: &Store<'_>,
+    store: &impl Save,
     reporter: &Reporter,
 ) -> Result<(), W::Error> {
-    let Schedule { steps, mut progress, .. } = schedule;
-    let report = |event: Event| {
-        if !store.read_only {
-            reporter.report(&event);
+    let Schedule { steps, previous, progress } = schedule;
+    if steps.is_empty() {
+        return Ok(());
+    }
+    Box::pin(Runner { steps, previous, progress, workflow, store, reporter }.run()).await
+}
+
+struct Runner<'a, W: Workflow, S> {
+    steps: Vec<(Step<W::Task>, StepState)>,
+    previous: Previous,
+    progress: Progress,
+    workflow: &'a mut W,
+    store: &'a S,
+    reporter: &'a Reporter,
+}
+
+impl<W: Workflow, S: Save> Runner<'_, W, S> {
+    async fn run(mut self) -> Result<(), W::Error> {
+        let undoing = self.steps.iter().position(|(step, _)| self.progress.undoing.as_ref() == Some(&step.name));
+        if let Some(index) = undoing {
+            self.undo_from(index).await?;
         }
-    };
-    for (step, state) in steps.iter().filter(|(_, state)| *state != StepState::Done) {
-        report(Event::WorkflowStepStarted { step: step.name.clone() });
+        if W::DURABLE {
+            self.save().await?;
+        }
+        while let Some(index) = self.next_step() {
+            let name = self.steps[index].0.name.clone();
+            self.report(&Event::WorkflowStepStarted { step: name.clone() });
+            if let Err(error) = self.perform(index).await {
+                if let Err(second) = self.after_failure(index).await {
+                    second.report(self.reporter);
+                }
+                return Err(error);
+            }
+            self.steps[index].1 = StepState::Done;
+            self.progress.done.insert(name.clone());
+            if self.next_step().is_some() { self.save().await } else { self.finish().await }?;
+            self.report(&Event::WorkflowStepDone { step: name });
+        }
+        // Every step may have been done before this run.
+        if self.progress.finished { Ok(()) } else { self.finish().await }
+    }
+
+    fn next_step(&self) -> Option<usize> {
+        self.steps.iter().position(|(_, state)| *state != StepState::Done)
+    }
+
+    async fn perform(&mut self, index: usize) -> Result<(), W::Error> {
+        let (step, state) = &self.steps[index];
         if *state == StepState::Pending {
-            workflow.precondition(&step.task).await?;
-            workflow.action(&step.task).await?;
+            self.workflow.precondition(&step.task).await?;
+            self.workflow.action(&step.task).await?;
         }
-        workflow.postcondition(&step.task).await?;
-        progress.done.insert(step.name.clone());
-        if steps.iter().all(|(step, _)| progress.is_done(&step.name)) {
-            finish(&mut progress, store, reporter).await;
-        } else {
-            save(&mut progress, store, reporter).await;
+        self.workflow.postcondition(&step.task).await
+    }
+
+    async fn after_failure(&mut self, index: usize) -> Result<(), W::Error> {
+        let has_undone = self.undo_from(index).await?;
+        if !W::DURABLE && !has_undone {
+            return Ok(());
         }
-        report(Event::WorkflowStepDone { step: step.name.clone() });
+        if !self.progress.done.is_empty() || self.progress.markers.contains_key(&self.steps[index].0.name) {
+            return self.save().await;
+        }
+        // There is nothing to resume, as after a refusal. That must not cost another command its progress.
+        let Previous::Ignored(other, _) = &self.previous else { return self.finish().await };
+        self.progress = Progress { sequence: self.progress.sequence, ..other.clone() };
+        self.write().await
     }
-    // Every step was done before this run.
-    if !progress.finished && !steps.is_empty() {
-        finish(&mut progress, store, reporter).await;
+
+    /// Returns whether a step was undone. The caller saves the result.
+    async fn undo_from(&mut self, last: usize) -> Result<bool, W::Error> {
+        if self.store.is_read_only() {
+            return Ok(false);
+        }
+        let mut has_undone = false;
+        for index in (0..=last).rev() {
+            let name = self.steps[index].0.name.clone();
+            self.progress.undoing = Some(name.clone());
+            if W::DURABLE || has_undone {
+                self.save().await?;
+            }
+            if self.workflow.undo(&self.steps[index].0.task).await? == Undo::Stop {
+                break;
+            }
+            has_undone = true;
+            self.steps[index].1 = StepState::Pending;
+            self.progress.done.remove(&name);
+            // The undo may have changed the marker too, so it no longer shows whether the action has taken effect.
+            self.progress.markers.remove(&name);
+            self.report(&Event::Remark { text: format!("undone: {name}") });
+        }
+        self.progress.undoing = None;
+        Ok(has_undone)
     }
-    Ok(())
+
+    async fn finish(&mut self) -> Result<(), W::Error> {
+        self.progress.finished = true;
+        // It may be the checksum of passwords, and is no longer needed.
+        self.progress.workflow.fingerprint.clear();
+        self.save().await
+    }
+
+    async fn save(&mut self) -> Result<(), W::Error> {
+        self.progress.updated = Timestamp::now();
+        self.write().await
+    }
+
+    async fn write(&mut self) -> Result<(), W::Error> {
+        let Err(failure) = write(&mut self.progress, self.store).await else { return Ok(()) };
+        if !W::DURABLE {
+            warn_unsaved(&failure, self.reporter);
+            return Ok(());
+        }
+        let hint = "this command is not safe to resume without its progress: repair the hosts, and run it again";
+        Err(W::Error::from_failure(Failure { hint: Some(hint.to_owned()), ..failure }, self.reporter))
+    }
+
+    fn report(&self, event: &Event) {
+        if !self.store.is_read_only() {
+            self.reporter.report(event);
+        }
+    }
 }
 
-async fn finish(progress: &mut Progress, store: &Store<'_>, reporter: &Reporter) {
-    progress.finished = true;
-    // It may be the checksum of passwords, and is no longer needed.
-    progress.workflow.fingerprint.clear();
-    save(progress, store, reporter).await;
-}
-
-/// A failure is only a warning: without the progress, the next run repeats steps.
-async fn save(progress: &mut Progress, store: &Store<'_>, reporter: &Reporter) {
+async fn write(progress: &mut Progress, store: &impl Save) -> Result<(), Failure> {
     progress.sequence = progress.sequence.saturating_add(1);
-    progress.updated = Timestamp::now();
-    if let Err(failure) = store.save(progress).await {
-        reporter.report(&Event::Remark { text: format!("cannot save the progress on any host: {failure}") });
-    }
+    if store.is_read_only() { Ok(()) } else { store.save(progress).await }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::engine::workflow::step::Evidence;
-
-    /// Logs its calls, and fails in the one named `failing`.
-    struct Recorder {
-        calls: Vec<String>,
-        failing: &'static str,
-    }
-
-    impl Recorder {
-        fn call(&mut self, name: &str, task: char) -> Result<(), ()> {
-            let call = format!("{name} {task}");
-            let result = if call == self.failing { Err(()) } else { Ok(()) };
-            self.calls.push(call);
-            result
-        }
-    }
-
-    impl Workflow for Recorder {
-        type Task = char;
-        type Error = ();
-
-        async fn precondition(&mut self, task: &char) -> Result<(), ()> {
-            self.call("pre", *task)
-        }
-
-        async fn action(&mut self, task: &char) -> Result<(), ()> {
-            self.call("act", *task)
-        }
-
-        async fn postcondition(&mut self, task: &char) -> Result<(), ()> {
-            self.call("post", *task)
-        }
-    }
-
-    async fn calls(failing: &'static str) -> (String, bool) {
-        let (store, reporter) = (Store::new(&[], true), Reporter::new(true, &[]));
-        let mut schedule = schedule(&store, &reporter, Identity::new("test", Vec::new()), "", Vec::new()).await;
-        let states = [StepState::Done, StepState::Unverified, StepState::Pending, StepState::Pending];
-        schedule.steps = ('a'..).map(|task| Step::new(task, task, Evidence::Unknown)).zip(states).collect();
-        let mut recorder = Recorder { calls: Vec::new(), failing };
-        let result = execute(schedule, &mut recorder, &store, &reporter).await;
-        (recorder.calls.join(", "), result.is_ok())
-    }
-
-    #[tokio::test]
-    async fn what_is_left_runs_in_order_until_the_first_failure() {
-        assert_eq!(calls("").await, ("post b, pre c, act c, post c, pre d, act d, post d".to_owned(), true));
-        assert_eq!(calls("pre c").await, ("post b, pre c".to_owned(), false));
-        assert_eq!(calls("post c").await, ("post b, pre c, act c, post c".to_owned(), false));
-    }
+fn warn_unsaved(failure: &Failure, reporter: &Reporter) {
+    reporter.report(&Event::Remark { text: format!("the next run may repeat steps: {failure}") });
 }

@@ -51,12 +51,14 @@ impl<T> Schedule<T> {
             updated: now,
             done: BTreeSet::new(),
             markers: BTreeMap::new(),
+            undoing: None,
             finished: false,
         };
         let mut schedule = Self { steps: Vec::new(), previous, progress };
         // An unreachable host has no step in this run. Its progress must survive for the next one.
         if let Some(resumed) = schedule.resumed().cloned() {
             let is_absent = |name: &String| steps.iter().all(|step| step.name != *name);
+            schedule.progress.undoing = resumed.undoing.filter(|name| !is_absent(name));
             schedule.progress.done.extend(resumed.done.into_iter().filter(is_absent));
             schedule.progress.markers.extend(resumed.markers.into_iter().filter(|(name, _)| is_absent(name)));
         }

@@ -1,5 +1,7 @@
 //! What a command defines to be a workflow: its steps, and their preconditions, actions and postconditions.
 
+use super::error::WorkflowError;
+
 /// One step of a workflow. `T` tells the [`Workflow`] what to do.
 #[derive(Debug)]
 pub(crate) struct Step<T> {
@@ -31,10 +33,22 @@ impl<T> Step<T> {
     }
 }
 
-/// Carries out steps. The first error stops the workflow, and the next run resumes at that step.
+/// What became of a step that was to be undone.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Undo {
+    /// Nothing of it is left, so the step before it is next.
+    Done,
+    /// It stays, and so do all steps before it.
+    Stop,
+}
+
+/// Carries out steps. The first error stops the workflow, and the next run resumes after the last step that was not undone.
 pub(crate) trait Workflow {
     type Task;
-    type Error;
+    type Error: WorkflowError;
+
+    /// Whether the progress must be saved before and after each step and each undo. If that fails, the run stops.
+    const DURABLE: bool = false;
 
     /// Checks, or waits for, what makes the action safe.
     async fn precondition(&mut self, _task: &Self::Task) -> Result<(), Self::Error> {
@@ -45,4 +59,10 @@ pub(crate) trait Workflow {
 
     /// Checks, or waits for, the action's result. Only then is the step recorded as done.
     async fn postcondition(&mut self, task: &Self::Task) -> Result<(), Self::Error>;
+
+    /// Called for a failed step, however far it came, and then for the earlier ones in reverse, also those of an earlier run.
+    /// It must be safe to repeat: the next run of a durable workflow first completes an interrupted undo.
+    async fn undo(&mut self, _task: &Self::Task) -> Result<Undo, Self::Error> {
+        Ok(Undo::Stop)
+    }
 }

@@ -9,7 +9,7 @@ use super::progress::{Identity, Progress, Stored};
 use crate::host::content::Content;
 use crate::host::operation::{Access, Operation, WriteFile};
 use crate::host::remote::Remote;
-use crate::host::run_log;
+use crate::host::{manifest, run_log};
 use crate::output::event::Failure;
 use crate::resource::{Change, ChangeKind};
 
@@ -17,10 +17,18 @@ use crate::resource::{Change, ChangeKind};
 const PROGRESS_FILE: &str = "/var/lib/pgha-install/workflow.json";
 const READ_TIMEOUT: Duration = Duration::from_secs(20);
 
+/// Where the runner saves its progress.
+pub(crate) trait Save {
+    /// Whether the run only prints its plan.
+    fn is_read_only(&self) -> bool;
+
+    async fn save(&self, progress: &Progress) -> Result<(), Failure>;
+}
+
 /// The progress files of the reachable hosts.
 pub(crate) struct Store<'a> {
     remotes: &'a [Remote<'a>],
-    pub(super) read_only: bool,
+    read_only: bool,
 }
 
 impl<'a> Store<'a> {
@@ -41,12 +49,15 @@ impl<'a> Store<'a> {
         let Stored { progress, runs } = self.load().await;
         progress.filter(|it| !it.finished && it.check(workflow, &runs, Timestamp::now()).is_ok())
     }
+}
 
-    /// Fails only if no host has stored it: a host that is not installed yet lacks the directory.
-    pub(super) async fn save(&self, progress: &Progress) -> Result<(), Failure> {
-        if self.read_only {
-            return Ok(());
-        }
+impl Save for Store<'_> {
+    fn is_read_only(&self) -> bool {
+        self.read_only
+    }
+
+    /// Fails unless at least half of the hosts have synced it to disk. A host that is not installed yet does not count.
+    async fn save(&self, progress: &Progress) -> Result<(), Failure> {
         let file = WriteFile {
             path: PROGRESS_FILE.to_owned(),
             content: Content::new((serde_json::to_string(progress).unwrap_or_default() + "\n").into_bytes()),
@@ -55,7 +66,24 @@ impl<'a> Store<'a> {
             keep_old: false,
         };
         let change = Change::new(ChangeKind::Update, Operation::WriteFile(file));
-        let writes = join_all(self.remotes.iter().map(|remote| remote.apply(&change, |_| {}))).await;
-        writes.into_iter().reduce(Result::or).unwrap_or(Ok(()))
+        let write = async |remote: &Remote<'_>| match remote.apply(&change, |_| {}).await {
+            Err(_) if is_new(remote).await => None,
+            result => Some(result),
+        };
+        let writes: Vec<_> = join_all(self.remotes.iter().map(write)).await.into_iter().flatten().collect();
+        let (saved, all) = (writes.iter().flatten().count(), writes.len());
+        match writes.into_iter().find_map(Result::err) {
+            Some(failure) if saved * 2 < all => Err(Failure {
+                step: "save the progress".to_owned(),
+                cause: format!("only {saved} of {all} hosts have stored {PROGRESS_FILE}: {}", failure.cause),
+                ..failure
+            }),
+            _ => Ok(()),
+        }
     }
+}
+
+async fn is_new(remote: &Remote<'_>) -> bool {
+    let test = format!("[ ! -e {} ]", manifest::DIRECTORY);
+    remote.session.run(&test, &[], READ_TIMEOUT).await.is_ok_and(|output| output.ok())
 }

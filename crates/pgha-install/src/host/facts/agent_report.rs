@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use pgha_client::Client;
 use pgha_core::wire::rest::{MemberView, ViewRole};
-use pgha_core::wire::{ClusterConfig, ClusterView, MemberRole, MemberState, PatroniStatus, PghaStatus};
+use pgha_core::wire::{ClusterConfig, ClusterView, MemberRole, MemberState, PatroniStatus, PghaStatus, UpgradeRecord};
 
 use super::model::Facts;
 use crate::host::agent::{Agent, Reply};
@@ -21,6 +21,7 @@ pub(super) struct AgentReport {
     status: Option<PatroniStatus>,
     pgha: Option<PghaStatus>,
     cluster: Option<ClusterView>,
+    upgrade: Option<UpgradeRecord>,
     /// Read only on the leader.
     config: Option<ClusterConfig>,
 }
@@ -38,6 +39,7 @@ impl AgentReport {
         report.status = agent.query(Client::status).await?.answer();
         report.pgha = agent.query(Client::pgha).await?.answer();
         report.cluster = agent.query(Client::cluster).await?.answer();
+        report.upgrade = agent.query(Client::upgrade_status).await?.answer().and_then(|it| it.member.and(it.record));
         if report.is_primary() || report.running_as() == Some(MemberRole::StandbyLeader) {
             report.config = agent.query(Client::config).await?.answer();
         }
@@ -58,6 +60,7 @@ impl AgentReport {
         facts.paused = self.status.is_some_and(|status| status.pause);
         (facts.findings, facts.site) = self.pgha.map(|status| (status.findings, status.site)).unwrap_or_default();
         facts.settings = self.config;
+        facts.upgrade = self.upgrade;
         let Some(view) = self.cluster else { return };
         facts.leader = view.leader().map(|leader| leader.name.clone());
         let is_synchronous = |it: &&MemberView| matches!(it.role, ViewRole::SyncStandby | ViewRole::QuorumStandby);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use pgha_core::wire::rest::{FindingView, SiteStatus};
-use pgha_core::wire::{ClusterConfig, MemberRole};
+use pgha_core::wire::{ClusterConfig, MemberRole, UpgradeRecord};
 
 use super::network::{Device, VirtualIpFacts};
 use super::sources::Sources;
@@ -88,6 +88,8 @@ pub struct Facts {
     pub findings: Vec<FindingView>,
     /// The mode of its site, if the agent has another site or a source.
     pub site: Option<SiteStatus>,
+    /// The cluster's latest major upgrade, if one is staged on this member.
+    pub upgrade: Option<UpgradeRecord>,
     /// The member's role, if its PostgreSQL runs. On a fenced site, no health check shows it.
     pub running_as: Option<MemberRole>,
     /// The units of running PostgreSQL clusters that pgha does not manage.

@@ -157,6 +157,8 @@ fi
 
 # A frozen server accepts connections and answers none.
 export PGCONNECT_TIMEOUT=10
+# Before a major upgrade, the inventory's version may not be installed yet.
+[ -x "$bin/psql" ] || bin=/usr/bin
 [ -n "$port" ] && runuser -u postgres -- "$bin/psql" -XAtq -h /var/run/postgresql -p "$port" -d postgres \
     -c "select 'role', rolname from pg_roles where rolname !~ '[[:cntrl:]]'
         union all select 'database', datname from pg_database where datname !~ '[[:cntrl:]]'

@@ -69,6 +69,7 @@ pub(super) fn pooler(inventory: &Inventory, problems: &mut Problems) -> Option<P
         read_port: values::port(section.read_port.as_ref(), 6433, "pooler.read_port", problems),
         drain_port: values::port(section.drain_port.as_ref(), 6434, "pooler.drain_port", problems),
         drain_timeout: drain_timeout(section, problems),
+        hold: None,
         max_client_conn: max_client_conn.unwrap_or(MAX_CLIENT_CONN),
         pool_size: count(section.pool_size.as_ref(), "pool_size", LARGEST_POOL_SIZE, problems),
         read_pool_size: count(section.read_pool_size.as_ref(), "read_pool_size", LARGEST_POOL_SIZE, problems),

@@ -92,7 +92,8 @@ fn render(s3: &S3, secrets: &Secrets) -> Result<String, RenderError> {
 
 /// The member that has yet to clone: the first, if all are known to have no data.
 pub(in crate::roles) fn pending_on<'a>(cluster: &'a Cluster, all: &BTreeMap<String, Facts>) -> Option<&'a Host> {
-    let has_data = |facts: &Facts| version_files(cluster).iter().any(|path| facts.files.contains_key(path));
+    let has_data =
+        |facts: &Facts| facts.is_in_use() || version_files(cluster).iter().any(|path| facts.files.contains_key(path));
     let are_known = cluster.with(Role::Postgres).all(|host| all.contains_key(host.name.as_str()));
     let is_pending = cluster.clone_source.is_some() && are_known && !all.values().any(has_data);
     cluster.with(Role::Postgres).next().filter(|_| is_pending)

@@ -8,7 +8,7 @@ use super::names::{
     POSTGRES_HOME, POSTGRES_PEM, POSTGRES_UNIT, RUN, SECRETS, STATE, ZOOKEEPER_CA_FILE, ZOOKEEPER_CLIENT_CERTIFICATE,
     ZOOKEEPER_PEM,
 };
-use super::{directories, files, packages, parameters, preflight, services, tls, watchdog};
+use super::{directories, files, packages, parameters, preflight, services, tls, upgrade_state, watchdog};
 use crate::credentials::pki::{Authority, Subject};
 use crate::host::facts::{Facts, Probes};
 use crate::inventory::Role;
@@ -114,6 +114,7 @@ impl Descriptor for Postgres {
             (probes.port, probes.data_dir) = (Some(cluster.port), Some(cluster.data_dir()));
             probes.bin_dir = Some(cluster.bin_dir());
             InstalledVersion::probe(probes);
+            upgrade_state::probe(probes);
             // A leaving host has no resources that would read it.
             if cluster.adopt.is_some() {
                 probes.read(CONFIG);
@@ -187,6 +188,7 @@ impl Descriptor for Postgres {
         // The data directory may be a symbolic link.
         let target = facts.data_dir.as_ref().map(|dir| dir.path.clone()).filter(|path| !path.starts_with(&data_dir));
         let external = cluster.wal_dir.iter().chain(&cluster.tablespaces).cloned();
+        let external = upgrade_state::other_directories(&data_dir, facts).into_iter().chain(external);
         let owner = cluster.s3().map(|_| OWNER_DIRECTORY.to_owned());
         [data_dir].into_iter().chain(target).chain(external).chain([STATE.to_owned()]).chain(owner).collect()
     }
@@ -225,6 +227,8 @@ fn state(host: &Host, facts: &Facts) -> State {
         State::Healthy("standby leader")
     } else if facts.agent.get("replica") == Some(&200) {
         State::Healthy("standby")
+    } else if upgrade_state::is_reserve(&host.name, [facts]) {
+        State::Healthy("reserve")
     } else if host.tags.noloadbalance {
         State::Healthy("no reads")
     } else {

@@ -16,6 +16,7 @@ mod preflight;
 mod restarts;
 mod services;
 pub(super) mod tls;
+pub(crate) mod upgrade_state;
 mod watchdog;
 
 pub(super) use descriptor::Postgres;

@@ -3,12 +3,13 @@
 use crate::credentials::pki::{AddressNames, Authority, CertificateKind, CommonName};
 
 pub(crate) const AGENT_UNIT: &str = "pgha-agent.service";
-pub(super) const GUARD_UNIT: &str = "pgha-guard.service";
+pub(crate) const GUARD_UNIT: &str = "pgha-guard.service";
 /// Only the agent starts this unit.
 pub(crate) const POSTGRES_UNIT: &str = "pgha-postgres.service";
+pub(crate) const REHEARSAL_UNIT: &str = "pgha-upgrade-rehearsal.service";
 
 pub(crate) const AGENT_BINARY: &str = "/usr/local/bin/pgha-agent";
-pub(super) const GUARD_BINARY: &str = "/usr/local/bin/pgha-guard";
+pub(crate) const GUARD_BINARY: &str = "/usr/local/bin/pgha-guard";
 pub(crate) const PGHACTL: &str = "/usr/local/bin/pghactl";
 
 pub(crate) const CONFIG: &str = "/etc/pgha/agent.toml";
@@ -18,7 +19,7 @@ pub(super) const RUN: &str = "/run/pgha";
 /// Holds the agent's journal and the diverged WAL that it has saved.
 pub(in crate::roles) const STATE: &str = "/var/lib/pgha";
 /// The parent of the data directories of all versions.
-pub(super) const POSTGRES_HOME: &str = "/var/lib/postgresql";
+pub(crate) const POSTGRES_HOME: &str = "/var/lib/postgresql";
 
 pub(super) const TLS: &str = "/etc/pgha/tls";
 pub(crate) const CA_FILE: &str = "/etc/pgha/tls/ca.crt";

@@ -6,11 +6,11 @@ use std::time::Duration;
 use super::installed::member_has_moved;
 use super::names::{
     AGENT_BINARY, AGENT_CERTIFICATE, AGENT_UNIT, CONFIG, GUARD_BINARY, GUARD_UNIT, POSTGRES_HOME, POSTGRES_UNIT,
-    SECRETS, ZOOKEEPER_CLIENT_CERTIFICATE,
+    REHEARSAL_UNIT, SECRETS, ZOOKEEPER_CLIENT_CERTIFICATE,
 };
 use super::restarts::{FIXED, awaiting_restart, fixed_part};
 use super::tls::{TlsFiles, agent_files, postgres_files};
-use super::{agent_config, hba, in_place};
+use super::{agent_config, hba, in_place, upgrade_state};
 use crate::host::scripts::EMPTY_ARCHIVE;
 use crate::inventory::model::{Archive, REST_PORT};
 use crate::resource::{Command, File, Unit};
@@ -48,6 +48,7 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         (AGENT_UNIT, AGENT_SERVICE.render(&paths)?),
         (GUARD_UNIT, include_str!("../../../../../units/systemd/system/pgha-guard.service").to_owned()),
         (POSTGRES_UNIT, POSTGRES_SERVICE.render(&paths)?),
+        (REHEARSAL_UNIT, include_str!("../../../../../units/systemd/system/pgha-upgrade-rehearsal.service").to_owned()),
     ] {
         steps.file(File::public(format!("/etc/systemd/system/{name}"), text));
     }
@@ -68,8 +69,8 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     let elsewhere = data_dir.filter(|dir| !Path::new(dir).starts_with(POSTGRES_HOME));
     let named = context.cluster.tablespaces.iter().chain(&context.cluster.wal_dir).map(String::as_str);
     let places: Vec<&str> = named.chain(elsewhere).collect();
-    let text = PLACES_CONF.render(&serde_json::json!({ "places": places }))?;
-    for unit in [AGENT_UNIT, POSTGRES_UNIT] {
+    let text = with_former_places(context, PLACES_CONF.render(&serde_json::json!({ "places": places }))?);
+    for unit in [AGENT_UNIT, POSTGRES_UNIT, REHEARSAL_UNIT] {
         steps.directory(&format!("/etc/systemd/system/{unit}.d"), 0o755, "root", "root");
         steps.file(File::public(format!("/etc/systemd/system/{unit}.d/places.conf"), text.clone()));
     }
@@ -119,6 +120,13 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     steps.add(Phase::Agents, unit);
     steps.add(Phase::Cluster, apply_log_settings());
     Ok(())
+}
+
+/// Until a major upgrade is finished, the other version's data directory must stay writable.
+fn with_former_places(context: &HostContext<'_>, text: String) -> String {
+    let installed = upgrade_state::of(context.facts).and_then(|_| context.facts.files.get(PLACES)?.text.as_deref());
+    let former = installed.unwrap_or_default().lines().filter(|line| line.starts_with("ReadWritePaths="));
+    former.fold(text, |text, line| if text.lines().any(|it| it == line) { text } else { format!("{text}{line}\n") })
 }
 
 /// systemd passes a unit's rate limit to journald whenever it runs one of the unit's commands, so no restart is needed.

@@ -47,13 +47,18 @@ pub(crate) struct Sites<'a> {
 
 impl<'a> Sites<'a> {
     pub(super) fn connect(controller: &'a Site<'a>) -> Result<Self> {
-        let hosts = |site: &Layout| -> pgha_lab::Result<Vec<Host>> {
-            site.hosts().into_iter().map(|name| controller.lab.host(name)).collect()
-        };
-        Ok(Self { controller, link: SiteLink::new(&hosts(MAIN)?, &hosts(DR)?, ROUND_TRIP)? })
+        Self::between(controller, &MAIN.hosts(), &DR.hosts())
     }
 
-    pub(super) fn host(&self, name: &str) -> Result<Host> {
+    /// For sites with other hosts than the usual ones.
+    pub(crate) fn between(controller: &'a Site<'a>, main: &[&str], dr: &[&str]) -> Result<Self> {
+        let hosts = |names: &[&str]| -> pgha_lab::Result<Vec<Host>> {
+            names.iter().map(|name| controller.lab.host(name)).collect()
+        };
+        Ok(Self { controller, link: SiteLink::new(&hosts(main)?, &hosts(dr)?, ROUND_TRIP)? })
+    }
+
+    pub(crate) fn host(&self, name: &str) -> Result<Host> {
         Ok(self.controller.lab.host(name)?)
     }
 
@@ -63,12 +68,12 @@ impl<'a> Sites<'a> {
     }
 
     /// The path of a cluster's inventory.
-    pub(super) fn inventory(&self, cluster: &str) -> String {
+    pub(crate) fn inventory(&self, cluster: &str) -> String {
         self.controller.file(&format!("{cluster}.toml")).display().to_string()
     }
 
     /// `hosts` are names with their roles, and `sections` is further TOML.
-    pub(super) fn write_inventory(&self, cluster: &str, hosts: &[(&str, &[&str])], sections: &str) -> Result<()> {
+    pub(crate) fn write_inventory(&self, cluster: &str, hosts: &[(&str, &[&str])], sections: &str) -> Result<()> {
         let lab = self.controller.lab;
         let mut text = format!(
             "[cluster]\nname = '{cluster}'\npostgres = {}\n[ssh]\nuser = 'ops'\nkey = '{}'\nknown_hosts = '{}'\n\
@@ -86,7 +91,7 @@ impl<'a> Sites<'a> {
     }
 
     /// Runs `pgha-install VERB... INVENTORY OPTION...`.
-    pub(super) fn try_run(&self, verb: &str, cluster: &str, options: &[&str]) -> Result<Said> {
+    pub(crate) fn try_run(&self, verb: &str, cluster: &str, options: &[&str]) -> Result<Said> {
         let inventory = self.inventory(cluster);
         let words: Vec<&str> =
             verb.split_whitespace().chain([inventory.as_str()]).chain(options.iter().copied()).collect();
@@ -94,7 +99,7 @@ impl<'a> Sites<'a> {
     }
 
     /// The same, which must succeed. Returns the output.
-    pub(super) fn run(&self, verb: &str, cluster: &str, options: &[&str]) -> Result<String> {
+    pub(crate) fn run(&self, verb: &str, cluster: &str, options: &[&str]) -> Result<String> {
         let Said { code, text } = self.try_run(verb, cluster, options)?;
         ensure!(
             code == Some(0),
@@ -105,12 +110,12 @@ impl<'a> Sites<'a> {
     }
 
     /// Applies a cluster's inventory.
-    pub(super) fn apply(&self, cluster: &str, options: &[&str]) -> Result<String> {
+    pub(crate) fn apply(&self, cluster: &str, options: &[&str]) -> Result<String> {
         self.run("", cluster, options)
     }
 
     /// The application's login, with the first site's password at both.
-    pub(super) fn application(&self, host: &str, port: u16) -> Result<Server> {
+    pub(crate) fn application(&self, host: &str, port: u16) -> Result<Server> {
         self.login(host, port, "app", "app_password")
     }
 
@@ -120,7 +125,7 @@ impl<'a> Sites<'a> {
     }
 
     /// The superuser's login to the application's database.
-    pub(super) fn superuser(&self, host: &str) -> Result<Server> {
+    pub(crate) fn superuser(&self, host: &str) -> Result<Server> {
         self.login(host, DIRECT_PORT, "postgres", "superuser_password")
     }
 
@@ -131,7 +136,7 @@ impl<'a> Sites<'a> {
     }
 
     /// [`query`] as the superuser.
-    pub(super) fn sql(&self, host: &str, statements: &str) -> Result<String> {
+    pub(crate) fn sql(&self, host: &str, statements: &str) -> Result<String> {
         query(&self.superuser(host)?, statements)
     }
 

@@ -32,6 +32,8 @@ pub enum Damage {
     InitializeGarbage,
     /// `pgha/epoch` is garbage.
     EpochGarbage,
+    /// `pgha/upgrade` is deleted.
+    Upgrade,
     /// Everything is deleted.
     Everything,
 }
@@ -52,7 +54,8 @@ impl Damage {
         let steps: Vec<Step> = match self {
             Self::Leader => delete(Znode::Leader).into_iter().collect(),
             Self::Epoch => delete(Znode::Epoch).into_iter().collect(),
-            Self::Subtree => delete(Znode::Epoch).into_iter().chain(delete(Znode::Timelines)).collect(),
+            Self::Subtree => [Znode::Epoch, Znode::Timelines, Znode::Upgrade].into_iter().filter_map(delete).collect(),
+            Self::Upgrade => delete(Znode::Upgrade).into_iter().collect(),
             Self::Status => delete(Znode::Status).into_iter().collect(),
             Self::Sync => spoil(Znode::Sync).into_iter().collect(),
             Self::Failsafe => spoil(Znode::Failsafe).into_iter().collect(),

@@ -27,6 +27,13 @@ pub(crate) fn remove(dir: &Path, kept: &[&Path], version: PgVersion) -> io::Resu
     files::remove(dir)
 }
 
+/// Removes only the external parts. The directories in `kept` are of another major version, and so have their own contents
+/// in the same tablespaces.
+pub(crate) fn remove_version(dir: &Path, kept: &[&Path], version: PgVersion) -> io::Result<()> {
+    tablespaces::remove(dir, &[], version)?;
+    wal::remove(dir, kept)
+}
+
 /// Why a tablespace or `pg_wal` is unavailable, usually because its disk is not mounted.
 ///
 /// PostgreSQL would recreate a tablespace's directory (`TablespaceCreateDbspace`), and crash recovery would skip the

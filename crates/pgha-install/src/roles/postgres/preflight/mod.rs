@@ -8,6 +8,7 @@ mod membership;
 mod parameters;
 mod platform;
 mod sites;
+mod upgrade;
 mod watchdog;
 
 use std::collections::BTreeMap;
@@ -23,6 +24,7 @@ pub(super) fn check_host(blueprint: &Blueprint, host: &Host, facts: &Facts, find
     watchdog::check(&blueprint.cluster, host, facts, findings);
     parameters::check(&blueprint.cluster, host, facts, findings);
     identity::check(blueprint, host, facts, findings);
+    upgrade::check(blueprint, host, facts, findings);
 }
 
 pub(super) fn check_cluster(blueprint: &Blueprint, all: &BTreeMap<String, Facts>, findings: &mut Findings) {

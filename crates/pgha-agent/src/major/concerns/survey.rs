@@ -1,0 +1,28 @@
+//! `pgha-agent major check`: the concerns that the running server's catalogs show.
+
+use std::path::Path;
+
+use anyhow::ensure;
+use pgha_core::config::{Config, Postgres};
+use pgha_core::postgres::version::PgVersion;
+use pgha_core::upgrade::Concern;
+
+use super::{concern, libraries, replication, settings};
+
+pub(crate) async fn check(config: &Config, to: PgVersion, bin_dir: &Path) -> anyhow::Result<Vec<Concern>> {
+    let mut concerns = incompatibilities(config, to, bin_dir).await?;
+    concerns.extend(replication::check(config).await?);
+    Ok(concern::sorted(concerns))
+}
+
+/// What the new version lacks or rejects on this host. All of it blocks the upgrade.
+pub(crate) async fn incompatibilities(config: &Config, to: PgVersion, bin_dir: &Path) -> anyhow::Result<Vec<Concern>> {
+    let (name, from) = (&config.name, config.postgres.version);
+    ensure!(to.major() > from.major(), "{name} runs PostgreSQL {from}, so {to} is no upgrade; choose a later version");
+    let new = Postgres { version: to, bin_dir: bin_dir.to_owned(), ..config.postgres.clone() };
+    let all = settings::read(config).await?;
+    let mut concerns = libraries::check(config, &new, &all).await?;
+    concerns.extend(settings::check(config, &new, &all));
+    concerns.extend(settings::check_hba(config, to)?);
+    Ok(concerns)
+}

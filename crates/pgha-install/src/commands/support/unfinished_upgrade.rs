@@ -1,0 +1,33 @@
+//! Protects an unfinished major upgrade from the verbs that would stop, replace or outdate its reserve standby.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use pgha_client::Client;
+
+use crate::host::agent::Agent;
+use crate::host::remote::Remote;
+use crate::output::event::Failure;
+use crate::roles::HealthCheck;
+
+/// Every agent has the record, so a hung one is not waited for.
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+pub(crate) async fn require_no_upgrade(remotes: &[Remote<'_>], verb: &str) -> Result<(), Failure> {
+    let records = remotes.iter().filter(|it| HealthCheck::Member.applies_to(it.host)).map(async |remote| {
+        let mut agent = Agent::new(&remote.session, TIMEOUT);
+        tokio::time::timeout(TIMEOUT, agent.query(Client::upgrade_status)).await.ok()?.ok()?.answer()?.record
+    });
+    let Some(record) = join_all(records).await.into_iter().flatten().find(|it| !it.phase.is_over()) else {
+        return Ok(());
+    };
+    Err(Failure {
+        host: None,
+        step: "check".to_owned(),
+        cause: format!(
+            "this `{verb}` is not possible until the upgrade to PostgreSQL {} is finished",
+            record.plan.to.version
+        ),
+        hint: Some("run `pgha-install upgrade INVENTORY --major` with --finish or --back first".to_owned()),
+    })
+}

@@ -1,0 +1,89 @@
+//! Makes the WAL archive that of the inventory's major version, after an upgrade or its revert.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use pgha_core::pgbackrest::Stanza;
+use pgha_core::types::name::SystemId;
+
+use crate::engine::outcome::Outcome;
+use crate::engine::plan::HostPlan;
+use crate::engine::stages::{self, Hosts};
+use crate::host::facts::Facts;
+use crate::host::remote::Remote;
+use crate::inventory::model::{Archive, Cluster};
+use crate::output::event::Failure;
+use crate::roles::pgbackrest::names::{CONFIG, UNIT};
+use crate::roles::postgres::names::AGENT_BINARY;
+
+const STEP: &str = "upgrade the archive";
+/// pgBackRest waits two minutes for each unreachable member.
+const TIMEOUT: Duration = Duration::from_secs(600);
+const BACKUP_UNITS: &str = "'pgha-backup*.service' 'pgha-archive-check*.service'";
+
+/// `primary` runs the blueprint's version, and archiving is still suspended. It can be repeated, also after archiving has resumed.
+pub(crate) async fn upgrade_archive(hosts: &Hosts<'_>, primary: &Remote<'_>) -> Result<(), Outcome> {
+    let cluster = &hosts.blueprint.cluster;
+    let Archive::Pgbackrest { host, .. } = &cluster.archive else {
+        let command = format!("{AGENT_BINARY} major archive");
+        let moved = hosts.timed_step(primary, STEP, as_postgres(primary, &command)).await;
+        return moved.map(drop).map_err(|failure| hosts.fail(failure));
+    };
+    let Some(archive_host) = hosts.remotes.iter().find(|remote| remote.name() == *host) else {
+        return Err(hosts.fail(Failure {
+            host: Some(host.clone()),
+            step: STEP.to_owned(),
+            cause: "the archive host is unreachable".to_owned(),
+            hint: Some("run the same command again when it is back; until then, the primary keeps its WAL".to_owned()),
+        }));
+    };
+    // The data directories can be resolved only once they exist.
+    let facts = Box::pin(stages::gather(hosts)).await?;
+    hosts.require_all(join_all(hosts.remotes.iter().map(|remote| configure(hosts, remote, &facts))).await)?;
+    let upgraded = hosts.timed_step(archive_host, STEP, upgrade_stanza(cluster, archive_host, primary)).await;
+    upgraded.map_err(|failure| hosts.fail(failure))
+}
+
+/// Starts a full backup that expires nothing, once archiving has resumed. A directory archive has no backups.
+pub(crate) async fn full_backup(hosts: &Hosts<'_>) -> Result<(), Outcome> {
+    let Archive::Pgbackrest { host, .. } = &hosts.blueprint.cluster.archive else {
+        hosts.remark("take a new base backup now: earlier ones cannot replay the WAL that is archived from now on");
+        return Ok(());
+    };
+    hosts.start_full_backup(host).await.map_err(|failure| hosts.fail(failure))
+}
+
+/// Applies pgBackRest's part of a host's plan. Its TLS server reads the configuration only when it starts.
+async fn configure(hosts: &Hosts<'_>, remote: &Remote<'_>, facts: &BTreeMap<String, Facts>) -> Result<(), Failure> {
+    let plan = HostPlan::make(hosts.blueprint, remote.host, facts);
+    let plan = plan.map_err(|error| remote.failure(STEP, error.to_string()))?;
+    let is_wanted = |id: &str| id.starts_with("file /etc/pgbackrest/") || id.strip_prefix("unit ") == Some(UNIT);
+    for item in plan.items.iter().filter(|item| is_wanted(&item.id)) {
+        hosts.timed_step(remote, &item.change.summary, remote.apply(&item.change, |_| {})).await?;
+    }
+    Ok(())
+}
+
+/// pgBackRest finds the primary itself, and only warns of members that are stopped.
+async fn upgrade_stanza(cluster: &Cluster, archive_host: &Remote<'_>, primary: &Remote<'_>) -> Result<(), Failure> {
+    const SYSTEM_ID: &str = "SELECT to_json(system_identifier) FROM pg_control_system()";
+    let id: Option<i64> = primary.query_json(Path::new("/var/run/postgresql"), cluster.port, SYSTEM_ID).await;
+    let id = id.ok_or_else(|| primary.failure(STEP, "PostgreSQL does not report its system identifier"))?;
+    let pgbackrest = format!("pgbackrest --config={CONFIG} --stanza={} --log-level-stderr=warn", cluster.name);
+    let info = as_postgres(archive_host, &format!("{pgbackrest} --output=json info")).await?;
+    let stanza = Stanza::parse(info.as_bytes()).map_err(|error| archive_host.failure(STEP, error.to_string()))?;
+    if stanza.belongs_to(SystemId(id.cast_unsigned())) {
+        return Ok(());
+    }
+    // A backup of the other version cannot complete, and holds a lock that `stanza-upgrade` needs.
+    let cancel = format!("systemctl stop {BACKUP_UNITS} && systemctl reset-failed {BACKUP_UNITS}");
+    archive_host.run_checked(STEP, &cancel).await?;
+    as_postgres(archive_host, &format!("{pgbackrest} stanza-upgrade")).await.map(drop)
+}
+
+async fn as_postgres(remote: &Remote<'_>, command: &str) -> Result<String, Failure> {
+    let output = remote.run(STEP, &format!("cd / && runuser -u postgres -- {command}"), &[], TIMEOUT).await?;
+    if output.ok() { Ok(output.stdout) } else { Err(remote.failure(STEP, output.error_summary())) }
+}

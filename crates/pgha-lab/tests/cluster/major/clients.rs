@@ -1,0 +1,53 @@
+//! Pooled writers, and the probe for a second writable server.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use pgha_lab::cluster::{BALANCER, DATABASES};
+use pgha_lab::workload::{Settings, Workload, probe::Probe};
+
+use super::setup::superuser;
+use crate::pooler::setup::WRITE_PORT;
+use crate::site::Site;
+use crate::sites::health::wait;
+use crate::sites::layout::query;
+
+/// Longer than any pause: a client that gave up would count as an error.
+const WAIT: Duration = Duration::from_mins(10);
+
+pub(super) struct Clients {
+    writers: Workload,
+    probe: Probe,
+}
+
+impl Clients {
+    /// Returns when the writers have committed.
+    pub(super) fn start(site: &Site<'_>) -> Result<Self> {
+        let server = site.cluster()?.application(&site.secrets())?;
+        let server = server.at((server.address.ip(), WRITE_PORT).into());
+        wait("a write", || query(&server, "DROP TABLE IF EXISTS pgha_workload"))?;
+        let members = DATABASES.iter().map(|name| site.lab.host(name)).collect::<Result<Vec<_>, _>>()?;
+        let paced = Settings::paced(server);
+        let settings = Settings { writers: 3, prepare: false, connect_timeout: WAIT, statement_timeout: WAIT, ..paced };
+        let clients =
+            Self { probe: Probe::start(&superuser(site, BALANCER)?, &members)?, writers: Workload::start(settings)? };
+        clients.lap()?;
+        Ok(clients)
+    }
+
+    /// Waits for more commits. Returns the longest write gap since the last call.
+    pub(super) fn lap(&self) -> Result<Duration> {
+        self.writers.await_more(10, Duration::from_mins(2))?;
+        Ok(self.writers.lap())
+    }
+
+    pub(super) fn finish(self, allows_errors: bool) -> Result<String> {
+        self.lap()?;
+        let probed = self.probe.finish()?;
+        ensure!(probed.sightings > 0 && probed.overlaps.is_empty(), "not exactly one writable server: {probed:?}");
+        let report = self.writers.finish()?;
+        let errors = report.refused + report.in_doubt;
+        ensure!(report.holds() && (errors == 0 || allows_errors), "the writers:\n{report}");
+        Ok(format!("{errors} errors, 0 of {} rows lost", report.acknowledged))
+    }
+}

@@ -1,0 +1,43 @@
+//! What cannot be upgraded is refused by name, and clients notice nothing.
+
+use anyhow::{Result, ensure};
+use pgha_lab::cluster::BALANCER;
+
+use super::clients::Clients;
+use super::setup::{UPGRADE, begin_at_old, superuser};
+use crate::site::Site;
+use crate::sites::layout::query;
+use crate::steps::{refused, run};
+
+/// What creates the obstacle, the name in the refusal, and what removes it. `pg_upgrade --check` misses the view.
+const OBSTACLES: [[&str; 3]; 2] = [
+    [
+        "SELECT pg_create_logical_replication_slot('unread', 'test_decoding')",
+        "unread",
+        "SELECT pg_drop_replication_slot('unread')",
+    ],
+    [
+        "CREATE VIEW checkpoints AS SELECT checkpoints_timed FROM pg_stat_bgwriter",
+        "checkpoints_timed",
+        "DROP VIEW checkpoints",
+    ],
+];
+
+pub(crate) fn unconvertible(site: &Site<'_>) -> Result<String> {
+    begin_at_old(site)?;
+    let (clients, server) = (Clients::start(site)?, superuser(site, BALANCER)?);
+    let started = || query(&server, "SELECT pg_postmaster_start_time()");
+    let before = started()?;
+    refused(site, "lab.toml --yes", "--major")?;
+    run(site, &UPGRADE.replace("--yes", "--plan"))?;
+    for [create, name, remove] in OBSTACLES {
+        query(&server, create)?;
+        let refusal = refused(site, UPGRADE, name);
+        query(&server, remove)?;
+        refusal?;
+    }
+    refused(site, &format!("{UPGRADE} --rehearse --database app --query SELECT(no_such_column)"), "no_such_column")?;
+    run(site, &format!("{UPGRADE} --rehearse"))?;
+    ensure!(started()? == before, "the primary was restarted");
+    Ok(format!("write gap {:.2?}; {}", clients.lap()?, clients.finish(false)?))
+}
