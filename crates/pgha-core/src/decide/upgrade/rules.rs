@@ -19,7 +19,7 @@ pub(in crate::decide) fn decide<'a>(view: View<'a>, cluster: &Cluster) -> Contro
     let stage = view.obs.upgrade.as_ref().map(|it| it.stage);
     if stage.is_some() && cluster.epoch.version.is_none() && cluster.leader.as_ref().is_some_and(|it| it.is_my_session)
     {
-        // The leader restores `pgha/epoch` first, because nobody can release or take the lock without it.
+        // The leader restores `pgha/epoch` first, because no member can release or take the lock without it.
         return Break(leader::decide(view, cluster, true));
     }
     if let Some(stage) = stage.filter(|_| must_change_version(view.memory, view.obs)) {

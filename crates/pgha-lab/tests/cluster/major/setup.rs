@@ -76,7 +76,7 @@ pub(super) fn begin_at_old(site: &Site<'_>) -> Result<()> {
     declare(site, NEW)
 }
 
-/// The fixture is whole, for an ordinary role with its old password.
+/// The fixture is intact, for an ordinary role with its old password.
 pub(super) fn check_contents(site: &Site<'_>) -> Result<()> {
     let server = superuser(site, BALANCER)?;
     await_result(&server, "SELECT convert_from(lo_get(4242), 'UTF8')", "a large object")?;
