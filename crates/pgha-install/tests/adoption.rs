@@ -147,6 +147,15 @@ fn only_adopt_starts_advances_or_ends_an_adoption() {
 }
 
 #[test]
+fn a_cluster_that_has_lost_all_hosts_of_its_source_can_be_changed() {
+    let text = adopting(MEMBER);
+    let lost = plain(text.split_once("[[adopt.hosts]]").unwrap().0);
+    assert!(!refuses(&lost, &cut_over(&text), "adoption"));
+    assert!(refuses(&lost, &running(installed(&text), UNIT), "has no hosts"));
+    assert!(refuses(&lost, &cut_over(&adopting(ELSEWHERE)), "or place"));
+}
+
+#[test]
 fn destroy_leaves_the_source_with_all_data() {
     let [in_place, moved] = [MEMBER, ELSEWHERE].map(adopting);
     let prepared = running(installed(&in_place), UNIT);

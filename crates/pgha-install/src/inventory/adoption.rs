@@ -18,7 +18,7 @@ pub struct Adoption {
     pub manager: Manager,
     /// Whether the source accepts TLS.
     pub tls: bool,
-    /// The source's servers; at least one.
+    /// The source's servers. In place, none is left once all are lost.
     pub hosts: Vec<SourceHost>,
     /// Whether all of `hosts` are members. Otherwise none is, and the cluster begins as their standby cluster.
     pub in_place: bool,

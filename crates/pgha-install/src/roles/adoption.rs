@@ -48,13 +48,16 @@ pub(super) fn is_recorded(facts: &Facts) -> bool {
 }
 
 /// Whether the host's record is of another source, manager or place.
-pub(super) fn records_another(facts: &Facts, adoption: &Adoption) -> bool {
+pub(crate) fn records_another(facts: &Facts, adoption: &Adoption) -> bool {
     facts.files.get(RECORD).and_then(|file| file.text.as_ref()).is_some_and(|text| !text.contains(&head(adoption)))
 }
 
 /// Why agents must not be started in place: they may find data that belongs to the source's manager.
 pub(crate) fn awaits_cutover(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Option<String> {
     let sources = &cluster.adoption_in_place()?.hosts;
+    if sources.is_empty() && !all.values().any(|facts| facts.runs(AGENT_UNIT)) {
+        return Some("the adoption is not finished, [adopt] has no hosts, and no agent runs".to_owned());
+    }
     let is_managed = |facts: &Facts, unit: &str| facts.runs(AGENT_UNIT) && !facts.runs(unit);
     let source = sources.iter().find(|source| match all.get(source.host.name.as_str()) {
         Some(facts) => !is_managed(facts, &source.unit),

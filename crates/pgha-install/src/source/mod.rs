@@ -2,6 +2,7 @@
 
 mod blockers;
 pub(crate) mod control;
+mod dcs_readers;
 pub(crate) mod model;
 mod needs;
 mod platform;
@@ -9,6 +10,7 @@ mod server;
 mod survey;
 
 pub(crate) use blockers::{Issue, LIMITS, LOGICAL, blockers};
+pub(crate) use dcs_readers::dcs_readers;
 pub(crate) use model::{ServerFacts, Survey};
 pub(crate) use needs::Needs;
 pub(crate) use platform::{Platform, Postmaster};

@@ -153,4 +153,5 @@ pub(crate) struct Patroni {
 pub(crate) struct PatroniMember {
     pub(crate) name: String,
     pub(crate) host: Option<String>,
+    pub(crate) api_url: Option<String>,
 }

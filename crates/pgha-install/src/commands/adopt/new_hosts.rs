@@ -20,7 +20,7 @@ use crate::output::Reporter;
 use crate::output::event::{Event, Failure};
 use crate::roles::Blueprint;
 use crate::source;
-use crate::source::control::{self, Control, Goal};
+use crate::source::control::{self, Control, Goal, WalRate};
 use crate::ssh::SshError;
 
 pub(super) async fn run(context: &Context, goal: Goal) -> Result<Outcome, CommandError> {
@@ -80,6 +80,9 @@ impl Adopt<'_> {
         let (read_only, system_id) = (context.options.read_only, self.section.system_identifier);
         let failed = |failure: Failure| fail(reporter, [failure]);
         let _locks = self.run.lock(sources).await.map_err(failed)?;
+        // This waits for the steps that a killed run has left on the cluster's hosts. A failure must not keep the source
+        // down, and the steps that change those hosts lock them again.
+        drop(self.run.lock(self.run.agents.hosts.remotes).await);
         let (tasks, situation) = self.run.judge(goal, system_id).await.map_err(failed)?;
         let (identity, store) = (Identity::new(goal.verb(), Vec::new()), Store::new(sources, read_only));
         if tasks.is_empty()
@@ -90,7 +93,9 @@ impl Adopt<'_> {
         let bytes = if tasks.contains(&Task::Prepare) { Box::pin(self.check()).await? } else { None };
         let steps = tasks.iter().filter(|task| **task != Task::Backup || self.blueprint.cluster.backups().is_some());
         let steps: Vec<Step<Task>> = steps.map(|task| Step::new(task.name(), *task, Evidence::Incomplete)).collect();
-        let (count, plan) = (steps.len(), course::plan(goal, &tasks, &situation, bytes));
+        let has_outage = tasks.iter().any(|task| task.stops_primary());
+        let load = if has_outage { Box::pin(WalRate::measure(self.run.servers)).await } else { WalRate::default() };
+        let (count, plan) = (steps.len(), course::plan(goal, &tasks, &situation, bytes, load));
         let schedule = workflow::schedule(&store, reporter, identity, &context.operator, steps).await;
         reporter.report(&Event::planned(count, &plan));
         if read_only {

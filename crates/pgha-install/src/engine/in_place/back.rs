@@ -3,7 +3,7 @@
 use futures_util::future::join_all;
 
 use super::judgment;
-use super::member::Member;
+use super::member::{Member, change};
 use super::members::{INTERVAL, Members, TIMEOUT, all_of, is_primary, refusal};
 use super::state::{Flag, State};
 use crate::engine::apply::SETTLE;
@@ -28,7 +28,7 @@ pub(super) async fn switch_to_head(members: &Members<'_>) -> Result<(), Failure>
         if is_primary(head).await {
             return Ok(Verdict::Passed(()));
         }
-        Ok(match head.remote.run_checked("switch over", &command).await {
+        Ok(match change(head.remote, "switch over", command.clone()).await {
             Ok(()) => Verdict::Advanced,
             Err(failure) if force::is_refusal(&failure.cause) => Verdict::Failed(failure),
             Err(failure) => Verdict::Pending(failure),
@@ -41,6 +41,14 @@ pub(super) async fn switch_to_head(members: &Members<'_>) -> Result<(), Failure>
 pub(super) async fn halt(members: &Members<'_>) -> Result<(), Failure> {
     let (step, states) = ("stop the agent", members.states().await?);
     let (head, _) = members.head(&states)?;
+    if is_primary(head).await {
+        // Otherwise every member would write all of its dirty buffers during the outage. A failure only prolongs that.
+        let (step, action) = ("run a checkpoint", "checkpoint");
+        for _ in 0..2 {
+            let _unwritten = head.act(step, action).await;
+            join_all(others(members, head).map(|member| member.act(step, action))).await;
+        }
+    }
     let halted = async {
         head.act("pause the cluster", "pause").await?;
         head.act(step, "halt").await?;
@@ -84,8 +92,16 @@ pub(super) async fn restore(members: &Members<'_>) -> Result<(), Failure> {
 /// Starts the servers that are stopped, and resumes their manager.
 pub(super) async fn attach(members: &Members<'_>) -> Result<(), Failure> {
     start_stopped(members).await?;
+    let mut intact = Vec::new();
+    for (member, state) in members.all.iter().zip(members.states().await?) {
+        match member.control {
+            Some(control) if state.data.is_some() => intact.push(control),
+            Some(_) => members.hosts.remark(format!("{} has no data: clone it with the source's tools", state.name)),
+            None => {}
+        }
+    }
     control::attach(&members.controls()).await?;
-    members.await_source().await
+    Members::await_source(&intact).await
 }
 
 /// A paused Patroni starts no server, not even after a reboot.

@@ -42,7 +42,7 @@ pub(super) async fn hand_over(
     // A member outside the source is needed now only if it may be the primary.
     let is_needed = |it: &State| it.name != state.name && (it.is_source || judgment::was_promoted(states));
     let others = members.all.iter().zip(states).filter(|(_, it)| is_needed(it)).map(|(member, it)| async move {
-        if let Some(control) = member.control.filter(|_| !it.has(Flag::Linked)) {
+        if let Some(control) = member.control.filter(|_| !it.has(Flag::Linked) && it.data.is_some()) {
             control.stop(false).await?;
         }
         take(member).await
@@ -107,7 +107,7 @@ pub(super) async fn finish(members: &Members<'_>) -> Result<(), Failure> {
     let hosts = members.hosts;
     // With --force, the head may be lost.
     let head = members.head(&members.states().await?).map(|(head, _)| head);
-    let member = head.or_else(|failure| members.sources().next().ok_or(failure))?;
+    let member = head.or_else(|failure| members.all.first().ok_or(failure))?;
     members.await_primary(member, Duration::from_secs(5)).await?;
     if let Archive::Pgbackrest { host, .. } = &hosts.blueprint.cluster.archive
         && let Some(remote) = hosts.remotes.iter().find(|remote| remote.name() == *host)

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::judgment;
+use super::member::change;
 use super::members::{Members, all_of, refusal};
 use crate::engine::apply::write_manifest;
 use crate::engine::outcome::Outcome;
@@ -78,7 +79,7 @@ pub(super) async fn start_services(members: &Members<'_>) -> Result<(), Outcome>
     let hosts = members.hosts;
     let fail = |failure| hosts.fail(failure);
     forget(members).await.map_err(fail)?;
-    members.await_source().await.map_err(fail)?;
+    Members::await_source(&members.controls()).await.map_err(fail)?;
     let facts = gather(members).await?;
     let plan = stages::plan(hosts, &facts)?;
     let run = stages::begin_apply(hosts, &facts, &plan).await?;
@@ -109,7 +110,7 @@ pub(super) async fn stop_services(hosts: &Hosts<'_>) -> Result<(), Outcome> {
             "set -e; systemctl disable --quiet --now {}; systemctl stop 'pgha-backup*'; sync /etc/systemd/system/*.wants",
             units.join(" ")
         );
-        remote.run_checked("stop pgha's services", &script).await
+        change(remote, "stop pgha's services", script).await
     });
     all_of(stops).await.map_err(|failure| hosts.fail(failure))
 }
@@ -121,7 +122,7 @@ async fn forget(members: &Members<'_>) -> Result<(), Failure> {
     // On every member, because it also shows that the agent reaches ZooKeeper.
     for member in &members.all {
         let command = format!("{AGENT_BINARY} forget --if-exists {}", member.cluster.name);
-        member.remote.run_checked(step, &command).await?;
+        change(member.remote, step, command).await?;
     }
     Ok(())
 }

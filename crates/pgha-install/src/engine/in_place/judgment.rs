@@ -55,6 +55,17 @@ pub(super) fn tasks(goal: Goal, system_id: SystemId, states: &[State], force: bo
         }
     }
     let any = |flag| states.iter().any(|state| state.has(flag));
+    if states.iter().all(|state| !state.is_source) {
+        // Every host of the source is lost, and the other members serve.
+        let may_finish = goal == Goal::Finish && force && any(Flag::Running) && !any(Flag::Detached);
+        return if may_finish { Ok(vec![Task::Finish]) } else { Err(NO_HOSTS.to_owned()) };
+    }
+    if let Some(head) = states.iter().find(|state| state.has(Flag::Returning) && state.data.is_none()) {
+        return Err(format!(
+            "{} has lost its data during the way back: copy a stopped standby's into its place, and run again",
+            head.name
+        ));
+    }
     let undo: &[Task] = if any(Flag::Returning) {
         &[Task::Restore, Task::Attach]
     } else if any(Flag::Linked) {
@@ -75,6 +86,9 @@ pub(super) fn tasks(goal: Goal, system_id: SystemId, states: &[State], force: bo
 
 const NO_CUTOVER: &str = "the cutover is not complete: run `pgha-install adopt INVENTORY --cutover` first";
 
+const NO_HOSTS: &str = "[adopt] has no hosts: add [[adopt.hosts]] for every server of the source, or, if all are \
+                        permanently lost and pgha serves, run `pgha-install adopt INVENTORY --finish --force`";
+
 const NO_HEAD: &str = "no member is recorded as the primary of the cutover: restore the inventory, or, if that host is \
                        permanently lost, keep it off and run `pgha-install adopt INVENTORY --finish --force`";
 
@@ -90,7 +104,7 @@ fn under_pgha(goal: Goal, states: &[State], force: bool) -> Result<Vec<Task>, St
             return Err(format!("{} was not part of the cutover: remove it from [[adopt.hosts]]", state.name));
         }
         // Only pgha may have promoted a standby.
-        if state.name != head.name && !state.has(Flag::Signal) && !(state.is_managed() && head.is_managed()) {
+        if state.name != head.name && would_write(state) && !(state.is_managed() && head.is_managed()) {
             return Err(format!(
                 "{} was promoted during the cutover, and may have diverged from {}: make it a standby again",
                 state.name, head.name
@@ -110,8 +124,24 @@ fn under_pgha(goal: Goal, states: &[State], force: bool) -> Result<Vec<Task>, St
         Goal::Back if was_promoted(states) && (head.has(Flag::Running) || !has_all_commits(head, states)) => {
             Ok([Task::SwitchToHead].into_iter().chain(BACK).collect())
         }
-        Goal::Back => Ok(BACK.to_vec()),
+        Goal::Back => match emptied(states) {
+            Some(state) if !force && (!head.has(Flag::Running) || head.has(Flag::Signal)) => Err(format!(
+                "the data directory of {} is empty, and may have had newer commits than {}: start pgha's primary with \
+                 --cutover first; --force gives those commits up",
+                state.name, head.name
+            )),
+            _ => Ok(BACK.to_vec()),
+        },
     }
+}
+
+/// A server of the source that no longer shows whether it was promoted.
+pub(super) fn emptied(states: &[State]) -> Option<&State> {
+    states.iter().find(|state| state.is_source && state.newest.is_none())
+}
+
+fn would_write(state: &State) -> bool {
+    state.newest.is_some() && !state.has(Flag::Signal)
 }
 
 pub(super) fn head(states: &[State]) -> Result<&State, String> {
@@ -125,7 +155,7 @@ pub(super) fn head(states: &[State]) -> Result<&State, String> {
 /// The only server that would accept writes. A standby with a newer timeline shows that it has been replaced.
 pub(super) fn source_primary(states: &[State]) -> Result<&State, String> {
     let is_newest = |state: &&State| state.data.is_some() && state.newest == newest(states);
-    only(states, |state| !state.has(Flag::Signal)).filter(is_newest).ok_or_else(|| {
+    only(states, would_write).filter(is_newest).ok_or_else(|| {
         "the source does not have exactly one server without standby.signal, on the newest timeline: promote the one \
          with all commits, make the others its standbys, and run again"
             .to_owned()

@@ -39,11 +39,9 @@ impl Member<'_> {
         if output.ok() { Ok(output.stdout) } else { Err(self.remote.failure(step, output.error_summary())) }
     }
 
-    /// `action` has its arguments after spaces. The next run waits for it if this one is killed.
+    /// `action` has its arguments after spaces.
     pub(super) async fn act(&self, step: &str, action: &str) -> Result<(), Failure> {
-        let script = Script { text: self.command(action), input: Arc::from([]), timeout: ACTION_TIMEOUT };
-        let output = self.remote.run_step(step, &script).await?;
-        if output.ok() { Ok(()) } else { Err(self.remote.failure(step, output.error_summary())) }
+        change(self.remote, step, self.command(action)).await
     }
 
     fn command(&self, action: &str) -> String {
@@ -52,4 +50,10 @@ impl Member<'_> {
         let common: [&str; 5] = [STATE_DIRECTORY, &bin, &link, &self.data_dir, config];
         IN_PLACE.command(common.into_iter().chain(action.split_whitespace()))
     }
+}
+
+/// Runs a script that changes the host. The next run waits for it if this one is killed.
+pub(super) async fn change(remote: &Remote<'_>, step: &str, text: String) -> Result<(), Failure> {
+    let output = remote.run_step(step, &Script { text, input: Arc::from([]), timeout: ACTION_TIMEOUT }).await?;
+    if output.ok() { Ok(()) } else { Err(remote.failure(step, output.error_summary())) }
 }

@@ -16,6 +16,7 @@ use crate::host::manifest::Manifest;
 use crate::inventory::Adoption;
 use crate::output::event::Failure;
 use crate::roles::HealthCheck;
+use crate::roles::adoption::{RECORD, records_another};
 use crate::roles::postgres::names::{AGENT_UNIT, POSTGRES_UNIT};
 use crate::source::control::{Activity, Control};
 
@@ -38,6 +39,9 @@ impl<'a> Members<'a> {
         for (name, facts) in facts {
             if Manifest::all_of(facts).iter().any(|manifest| manifest.installation != installation) {
                 return Err(refusal(format!("another inventory or secrets file manages {name}: use that one")));
+            }
+            if records_another(facts, adoption) {
+                return Err(refusal(format!("{name} has begun another adoption: restore [adopt] from {RECORD}")));
             }
             let is_unlisted = |name: &&String| cluster.hosts.iter().all(|host| host.name.as_str() != name.as_str());
             if let Some(name) = facts.members.keys().find(is_unlisted).filter(|_| facts.runs(AGENT_UNIT)) {
@@ -100,9 +104,9 @@ impl<'a> Members<'a> {
         Err(head.remote.failure(step, format!("{}{agent}{postgres}", unmet.why)))
     }
 
-    /// Waits until the source's standbys stream, and have replayed what its primary has now.
-    pub(super) async fn await_source(&self) -> Result<(), Failure> {
-        let (controls, mut end) = (self.controls(), None);
+    /// Waits until the standbys among `controls` stream, and have replayed what their primary has now.
+    pub(super) async fn await_source(controls: &[Control<'_>]) -> Result<(), Failure> {
+        let mut end = None;
         let check = async || {
             let states = try_join_all(controls.iter().map(Control::state)).await?;
             let Some(primary) = states.iter().find(|state| state.activity == Activity::Primary) else {

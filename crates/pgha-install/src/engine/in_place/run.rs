@@ -12,7 +12,7 @@ use crate::engine::stages::{self, Hosts};
 use crate::engine::workflow::{self, Evidence, Identity, Step, Store, Workflow};
 use crate::inventory::Adoption;
 use crate::output::event::Event;
-use crate::source::control::{self, Goal};
+use crate::source::control::{self, Goal, WalRate};
 use crate::source::{self, Server, Survey};
 
 /// How long pgha may take to start a primary that was just shut down cleanly. Clients wait meanwhile.
@@ -45,8 +45,7 @@ pub(crate) async fn run(
     let (store, identity) = (Store::new(&hosts.remotes, hosts.options.read_only), Identity::new(goal.verb(), vec![]));
     let schedule = workflow::schedule(&store, hosts.reporter, identity, hosts.options.operator, steps).await;
     let is_repeated = goal == Goal::Cutover && states.iter().any(|state| state.has(Flag::Complete));
-    let dangers: Vec<String> =
-        tasks.iter().filter(|_| !is_repeated).filter_map(|task| consequence(*task)).map(str::to_owned).collect();
+    let dangers = if is_repeated { Vec::new() } else { Box::pin(procedure.dangers(&tasks)).await };
     if hosts.options.read_only {
         for danger in dangers {
             hosts.remark(danger);
@@ -66,20 +65,22 @@ pub(crate) async fn run(
     Ok(if hosts.all_reachable() { Outcome::Done(tasks.len()) } else { Outcome::Partly })
 }
 
-fn consequence(task: Task) -> Option<&'static str> {
-    match task {
-        Task::HandOver => Some(
-            "PostgreSQL restarts under pgha on all hosts: sessions end, and writes stop for an estimated 5 s. The \
-             source's archive gets no more WAL",
+fn consequence(task: Task, load: WalRate) -> Option<String> {
+    Some(match task {
+        Task::HandOver => format!(
+            "PostgreSQL restarts under pgha on all hosts: sessions end, and writes stop for {}. The source's archive \
+             gets no more WAL",
+            load.outage(5)
         ),
-        Task::SwitchToHead => Some("the source's primary takes over first: a switchover empties unlogged tables"),
-        Task::Halt => Some(
-            "PostgreSQL restarts with the source's configuration on all hosts: sessions end, and writes stop for an \
-             estimated 10 s. pgha's balancers, poolers and backups stop, and the source's archive needs a full backup",
+        Task::SwitchToHead => "the source's primary takes over first: a switchover empties unlogged tables".to_owned(),
+        Task::Halt => format!(
+            "PostgreSQL restarts with the source's configuration on all hosts: sessions end, and writes stop for {}. \
+             pgha's balancers, poolers and backups stop, and the source's archive needs a full backup",
+            load.outage(10)
         ),
-        Task::Finish => Some("the source's manager stays masked, and `adopt --back` is no longer possible"),
-        _ => None,
-    }
+        Task::Finish => "the source's manager stays masked, and `adopt --back` is no longer possible".to_owned(),
+        _ => return None,
+    })
 }
 
 struct Procedure<'a> {
@@ -106,6 +107,15 @@ impl Procedure<'_> {
         Ok(self.checked.insert((survey, installation)))
     }
 
+    /// What the operator must confirm.
+    async fn dangers(&self, tasks: &[Task]) -> Vec<String> {
+        let has_outage = tasks.iter().any(|task| matches!(task, Task::HandOver | Task::Halt));
+        let load = if has_outage { WalRate::measure(&self.members.controls()).await } else { WalRate::default() };
+        let servers = self.checked.iter().filter(|_| has_outage).flat_map(|(survey, _)| &survey.servers);
+        let stranded = servers.flat_map(source::dcs_readers).map(|it| format!("{}; {}", it.what, it.remedy));
+        tasks.iter().filter_map(|task| consequence(*task, load)).chain(stranded).collect()
+    }
+
     async fn detach(&mut self) -> Result<(), Outcome> {
         let members = self.members;
         let Err(failure) = cutover::detach(members, &self.check().await?.0).await else { return Ok(()) };
@@ -126,7 +136,7 @@ impl Procedure<'_> {
             Ok(standbys) => return standbys.map_err(|failure| hosts.fail(failure)),
             Err(failure) => hosts.report([failure]),
         }
-        if !any(Flag::Complete) && !judgment::was_promoted(&states) {
+        if !any(Flag::Complete) && !judgment::was_promoted(&states) && judgment::emptied(&states).is_none() {
             hosts.remark("pgha has no primary; returning to the source");
             for task in BACK {
                 Box::pin(self.perform(task)).await?;

@@ -37,7 +37,7 @@ pub(super) struct State {
     pub(super) flags: BTreeSet<Flag>,
     /// On the head: its timeline at the cutover.
     pub(super) cutover: Option<Timeline>,
-    /// The highest timeline of its control file and history files.
+    /// The highest timeline of its control file and history files; `None` if its data directory is empty.
     pub(super) newest: Option<Timeline>,
     /// `None` without a control file.
     pub(super) data: Option<Data>,
@@ -71,7 +71,7 @@ impl State {
             });
         }
         let newest = timeline("newest");
-        (newest.is_some() || (data.is_none() && !is_source)).then_some(Self {
+        (newest.is_some() || data.is_none()).then_some(Self {
             name,
             is_source,
             flags,

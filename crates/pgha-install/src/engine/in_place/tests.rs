@@ -1,7 +1,11 @@
+use std::path::Path;
+use std::process::Command;
+
 use pgha_core::types::name::SystemId;
 
 use super::judgment::{self, BACK, Task};
-use super::state::State;
+use super::state::{Flag, State};
+use crate::host::scripts::IN_PLACE;
 use crate::source::control::Goal;
 
 const GOALS: [Goal; 4] = [Goal::Prepare, Goal::Cutover, Goal::Back, Goal::Finish];
@@ -115,4 +119,62 @@ fn only_a_forced_finish_does_without_the_head() {
         assert_eq!(forced(&states[1..]), [false, false, false, may_finish]);
         assert!(!forced(&states)[3], "the head shows that the cutover is not complete");
     }
+}
+
+#[test]
+fn an_emptied_standby_blocks_only_a_way_back_that_may_lose_commits() {
+    for (head, is_primary) in [("running", true), ("running standby.signal", false), ("", false)] {
+        let head = format!("detached linked complete {head}");
+        let mut states = states([(head.as_str(), PRIMARY, 2, 2), ("", STANDBY, 2, 2)]);
+        for marks in ["mark:detached\n", "mark:detached\nmark:linked\n"] {
+            states[1] = State::parse("b".to_owned(), true, marks).unwrap();
+            let back = is_primary.then_some(Task::Halt);
+            assert_eq!(first_tasks(&states), [None, Some(Task::HandOver), back, Some(Task::Finish)], "{head}");
+            assert_eq!(judgment::tasks(Goal::Back, SystemId(7), &states, true).unwrap(), BACK);
+        }
+        assert_eq!(judgment::source_primary(&states).is_ok(), !head.contains("signal"));
+    }
+}
+
+#[test]
+fn an_emptied_head_is_never_started() {
+    for mark in ["linked", "returning"] {
+        let mut states = states([("", PRIMARY, 2, 2), ("detached linked standby.signal", STANDBY, 2, 2)]);
+        states[0] = State::parse("a".to_owned(), true, &format!("mark:detached\nmark:{mark}\ncutover:2\n")).unwrap();
+        assert!(judgment::tasks(Goal::Back, SystemId(7), &states, true).is_err());
+        assert!(judgment::source_primary(&states).is_err());
+    }
+}
+
+#[test]
+fn a_forced_finish_needs_no_host_of_the_source() {
+    for (marks, may_finish) in [("running", true), ("", false), ("running detached", false)] {
+        let mut states = states([("", PRIMARY, 2, 2), (marks, PRIMARY, 3, 3)]).split_off(1);
+        states[0].is_source = false;
+        assert_eq!(first_tasks(&states), [None; 4]);
+        let forced = GOALS.map(|goal| judgment::tasks(goal, SystemId(7), &states, true).is_ok());
+        assert_eq!(forced, [false, false, false, may_finish], "{marks}");
+    }
+}
+
+#[test]
+fn an_emptied_data_directory_is_reported_and_released_empty() {
+    let directory = tempfile::tempdir().unwrap();
+    let [state, link, data, config] = ["state", "link", "data", "conf"].map(|it| directory.path().join(it));
+    for path in [&state, &data] {
+        std::fs::create_dir(path).unwrap();
+    }
+    std::fs::write(&config, "").unwrap();
+    let run = |data: &Path, action: &str| {
+        let paths = [state.as_path(), Path::new("bin"), link.as_path(), data, config.as_path()];
+        let command = IN_PLACE.command(paths.map(|it| it.to_str().unwrap()).into_iter().chain([action]));
+        let output = Command::new("sh").args(["-c", &command]).output().unwrap();
+        output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
+    };
+    run(&data, "take").unwrap();
+    let report = State::parse("b".to_owned(), true, &run(&data, "report").unwrap()).unwrap();
+    assert!(report.has(Flag::Linked) && report.newest.is_none() && !config.exists());
+    assert_eq!(run(&directory.path().join("mistyped"), "report"), None);
+    run(&data, "release").unwrap();
+    assert!(config.exists() && !link.is_symlink() && data.read_dir().unwrap().next().is_none());
 }

@@ -53,7 +53,10 @@ def with_lines(rules, lines):
 
 
 def admit_in_dcs(slot, lines):
-    current, patch = request("GET", "/config"), {"slots": {slot: {"type": "physical"}}}
+    current = request("GET", "/config")
+    # Patroni reads only the first of these keys that has slots.
+    key = next(filter(current.get, ("permanent_replication_slots", "permanent_slots")), "slots")
+    patch = {key: {slot: {"type": "physical"}}}
     postgresql, ignored = current.get("postgresql") or {}, current.get("ignore_slots") or []
     if postgresql.get("pg_hba"):
         patch["postgresql"] = {"pg_hba": with_lines(postgresql["pg_hba"], lines)}
@@ -98,8 +101,10 @@ if action == "admit":
     until("keep the slot", lambda: admit_in_dcs(arguments[0], marked))
 elif action == "reload":
     until("reload", lambda: request("POST", "/reload") is None)
-elif action == "await-leader":
-    until("take the leader lock", has_leader)
+elif action in ("await-leader", "await-first-leader"):
+    # Patroni's own Raft has no quorum until the other members run, and so cannot have been resumed either.
+    if action == "await-leader" or not config.get("raft"):
+        until("take the leader lock", has_leader)
 else:
     until(action, lambda: set_pause(action == "pause"))
     # The API can know of the pause just before the loop does, which would still stop PostgreSQL on exit.

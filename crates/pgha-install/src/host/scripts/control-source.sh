@@ -301,7 +301,7 @@ write_unit() {
         systemctl daemon-reload
 }
 
-# An archive_command may need the environment of Patroni's unit.
+# An archive_command may need the environment of Patroni's unit, and the socket its runtime directory.
 write_server_unit() {
     # The server stays in this unit after the way back, also on hosts without pgha's own exclusion.
     mkdir -p "${needrestart%/*}"
@@ -309,7 +309,8 @@ write_server_unit() {
     chmod 644 "$needrestart"
     write_unit pgha-source.service 'PostgreSQL of the source, started without Patroni' \
         "ExecStart=$bin/postgres -D $data --config-file=$config" KillMode=mixed KillSignal=SIGINT TimeoutStopSec=1h \
-        "$(grep -E '^(Environment|Limit).*[^\\]$' "$state/original/unit" || true)"
+        "$(grep -E '^(Environment|Limit|RuntimeDirectory).*[^\\]$' "$state/original/unit" || true)" \
+        RuntimeDirectoryPreserve=yes OOMPolicy=continue
 }
 
 # A promotion skips the IDs that have a history file. The agents know a placeholder by this text.
@@ -445,6 +446,21 @@ let_go() {
     sync "$state"
 }
 
+# start_manager ROLE: does nothing on a server of the other role. One without data counts as a standby.
+start_manager() {
+    role=standby
+    if [ -e "$data/global/pg_control" ] && [ ! -e "$data/standby.signal" ]; then role=primary; fi
+    [ "$role" = "$1" ] || return 0
+    let_go
+    unmask
+    [ -n "$patroni" ] || return 0
+    systemctl start "$unit"
+    if [ "$role" = primary ]; then
+        runs || fail "the primary is stopped, and a paused Patroni does not start it: run again with --cutover or --back"
+        ask_patroni await-first-leader
+    fi
+}
+
 case $action in
 state) report ;;
 is-detached) if [ -e "$state/detached" ]; then echo yes; fi ;;
@@ -467,16 +483,7 @@ stop)
     stop
     report
     ;;
-start-manager)
-    let_go
-    unmask
-    [ -n "$patroni" ] || exit 0
-    systemctl start "$unit"
-    if [ ! -e "$data/standby.signal" ]; then
-        runs || fail "the primary is stopped, and a paused Patroni does not start it: run again with --cutover or --back"
-        ask_patroni await-leader
-    fi
-    ;;
+start-manager) start_manager "$1" ;;
 attach)
     if [ -n "$patroni" ]; then
         ask_patroni await-leader

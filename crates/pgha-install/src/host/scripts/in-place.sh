@@ -40,11 +40,15 @@ is_linked() {
     [ -n "$config" ] && [ "$(readlink "$link")" = "$data" ]
 }
 
+has_data() {
+    [ -e "$data/global/pg_control" ] || { [ -e "$data/PG_VERSION" ] && [ -d "$data/pg_wal" ]; }
+}
+
 sql() {
     [ -e "$data/postmaster.pid" ] || fail "PostgreSQL is stopped or restarting on $data: run again once it accepts connections"
     socket=$(sed -n 5p "$data/postmaster.pid")
     case $socket in /* | @*) ;; *) socket=$data/$socket ;; esac
-    own env PGCONNECT_TIMEOUT=10 PGOPTIONS='-c search_path=pg_catalog,pg_temp -c role=none' \
+    own env PGCONNECT_TIMEOUT=10 PGOPTIONS='-c search_path=pg_catalog,pg_temp -c role=none -c statement_timeout=0' \
         "$bin/psql" -XqAtw -h "$socket" -p "$(sed -n 4p "$data/postmaster.pid")" -d postgres -c "$1"
 }
 
@@ -70,12 +74,15 @@ report() {
     if is_linked; then echo mark:linked; fi
     if runs; then echo mark:running; fi
     if [ -e "$state/head" ]; then echo "cutover:$(cat "$state/head")"; fi
-    if [ ! -e "$data/global/pg_control" ] && [ -e "$data/PG_VERSION" ] && [ -d "$data/pg_wal" ]; then
-        # It cannot start, but its history files still show whether it was promoted.
-        echo "newest:$(newest_timeline 2>/dev/null)"
-    elif [ -n "$config" ] || [ -e "$data/PG_VERSION" ]; then
+    if [ -e "$data/global/pg_control" ]; then
         "$bin/pg_controldata" "$data"
         echo "newest:$(newest_timeline)"
+    elif has_data; then
+        # It cannot start, but its history files still show whether it was promoted.
+        echo "newest:$(newest_timeline 2>/dev/null)"
+    elif [ -n "$config" ] && [ ! -d "$data" ]; then
+        # With its mount, a former primary could come back.
+        fail "$data does not exist: mount it, or correct [[adopt.hosts]]. If its data is lost, create it empty as postgres"
     fi
 }
 
@@ -116,6 +123,11 @@ take() {
         mv -T "$config" "$config.adopted"
         sync "${config%/*}"
     fi
+    if has_data; then adapt_files; fi
+    mark taken
+}
+
+adapt_files() {
     ident=$(cat "$state/ident")
     if [ -e "$ident" ] && ! [ "$ident" -ef "$data/pg_ident.conf" ]; then
         own cp --remove-destination "$ident" "$data/pg_ident.conf"
@@ -126,7 +138,6 @@ take() {
         if [ -e "$file" ] && [ -e "$state/head" ]; then set_status "$file" 'done' ready; fi
     done
     sync "$data/pg_wal/archive_status"
-    mark taken
 }
 
 # set_status WAL_FILE FROM TO
@@ -153,6 +164,17 @@ release() {
     fi
     is_linked || return 0
     if runs; then fail "PostgreSQL still runs on $data"; fi
+    # The source's tools clone only into an empty directory.
+    if has_data; then restore_files; fi
+    if [ -e "$config.adopted" ]; then
+        mv -T "$config.adopted" "$config"
+        sync "${config%/*}"
+    fi
+    rm "$link"
+    sync "${link%/*}"
+}
+
+restore_files() {
     if [ -e "$data/postgresql.auto.conf" ] && [ ! -e "$state/pgha.auto.conf" ]; then
         own cat "$data/postgresql.auto.conf" >"$state/pgha.auto.conf"
     fi
@@ -178,10 +200,7 @@ release() {
     for slot in "$data"/pg_replslot/*; do
         if [ ! -e "$state/head" ] && ! grep -qxF "${slot##*/}" "$state/slots"; then own rm -rf "$slot"; fi
     done
-    if [ -e "$config.adopted" ]; then mv -T "$config.adopted" "$config"; fi
-    sync "$data"/*.conf "$data" "$data/pg_wal" "$data/pg_wal/archive_status" "$data/pg_replslot" "${config%/*}"
-    rm "$link"
-    sync "${link%/*}"
+    sync "$data"/*.conf "$data" "$data/pg_wal" "$data/pg_wal/archive_status" "$data/pg_replslot"
 }
 
 # drop_slots NAMES EXCEPTIONS
@@ -201,6 +220,7 @@ restore_slots() {
 
 case $action in
 report | check | save | take | release | mark | unmark) "$action" "$@" ;;
+checkpoint) sql CHECKPOINT ;;
 drop-slots) drop_slots "$(cat "$state/member-slots")" "$*" ;;
 restore-slots) restore_slots "$@" ;;
 start)

@@ -15,6 +15,7 @@ def main(process, data_dir):
     hooks = ("callbacks", "pre_promote", "before_stop", "create_replica_methods", "basebackup")
     features = [f"postgresql.{key}" for key in hooks if any(section.get(key) for section in sections)]
     features += ["citus"] if config.get("citus") else []
+    features += ["consul.register_service"] if (config.get("consul") or {}).get("register_service") else []
     features += ["standby_cluster"] if dynamic.pop("standby_cluster", None) else []
     units = [part for part in read(process, "cgroup")[0].replace("\n", "/").split("/") if part.endswith(".service")]
     watchdog = config.get("watchdog", {}).get("mode", "automatic")

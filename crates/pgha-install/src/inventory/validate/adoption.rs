@@ -43,9 +43,6 @@ pub(super) fn adoption(
     }
     let mut refuse =
         |title: &str, help: &str| problems.at(section.system_identifier.span(), title, "this source", help);
-    if section.hosts.is_empty() {
-        refuse("[adopt] has no hosts", "add [[adopt.hosts]] for every server of the source");
-    }
     if inventory.clone.is_some() || inventory.standby_cluster.is_some() {
         refuse("[adopt] cannot be combined with [clone] or [standby_cluster]", "keep only one of the sections");
     }

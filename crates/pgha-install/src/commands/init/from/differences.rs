@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use super::draft::{Kind, Notes};
 use super::{parameters, patroni};
-use crate::inventory::model::{PGBACKREST_PORT, ZOOKEEPER_PEER_PORTS, ZOOKEEPER_TLS_PORT};
-use crate::source::{ServerFacts, Survey};
+use crate::inventory::model::{PGBACKREST_PORT, REST_PORT, ZOOKEEPER_PEER_PORTS, ZOOKEEPER_TLS_PORT};
+use crate::source::{ServerFacts, Survey, dcs_readers};
 
 pub(super) fn note(survey: &Survey, primary: &ServerFacts, in_place: bool, notes: &mut Notes) {
     let postgres = &primary.postgres;
@@ -51,6 +51,10 @@ pub(super) fn note(survey: &Survey, primary: &ServerFacts, in_place: bool, notes
             notes.add(Kind::Difference, what, remedy);
         }
     }
+    let urls = primary.patroni.iter().filter(|_| in_place).flat_map(|it| &it.members).flat_map(|it| &it.api_url);
+    let what = format!("the REST API moves to port {REST_PORT} from");
+    let moved = urls.filter(|url| !url.contains(&format!(":{REST_PORT}/")));
+    notes.list(Kind::Difference, &what, moved, "change the health checks of your balancers at the cutover");
     let unlogged = primary.contents.iter().filter(|(_, it)| it.unlogged_tables > 0).map(|(name, _)| name);
     let what = "unlogged tables are empty whenever the primary changes hosts, in the databases";
     notes.list(Kind::Difference, what, unlogged, "ALTER TABLE ... SET LOGGED, if their rows matter");
@@ -76,8 +80,11 @@ pub(super) fn note(survey: &Survey, primary: &ServerFacts, in_place: bool, notes
             notes.list(Kind::Difference, &what, taken, "free them, or assign the role to other hosts");
             let running = ["haproxy", "keepalived", "pgbouncer"].into_iter();
             let running = running.filter(|name| server.platform.processes.contains(*name));
-            let what = format!("pgha's balancer would replace the configuration of services on {host}");
-            notes.list(Kind::Difference, &what, running, "to keep them, assign the role haproxy to other hosts");
+            let what = format!("`adopt` refuses to install pgha's own beside these services on {host}");
+            notes.list(Kind::Difference, &what, running, "assign the role haproxy to other hosts");
+            for issue in dcs_readers(server) {
+                notes.add(Kind::Difference, issue.what, issue.remedy);
+            }
         } else if let Some(member) = &server.patroni {
             let (what, tags) = (format!("tags of {}", member.name), patroni::set_tags(member).map(|(name, _)| name));
             notes.list(Kind::Untranslated, &what, tags, "set `tags` of the new hosts that need them");

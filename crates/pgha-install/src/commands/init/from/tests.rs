@@ -143,6 +143,20 @@ fn plain_health_checks_stay_only_where_patroni_answered_them() {
 }
 
 #[test]
+fn what_loses_the_primary_with_patroni_is_named_in_place() {
+    let mut leader = server(include_str!("recorded/server1.json"), Some(include_str!("recorded/patroni1.json")));
+    leader.platform.processes.extend(["confd", "vip-manager"].map(str::to_owned));
+    leader.patroni.as_mut().unwrap().features.push("consul.register_service".to_owned());
+    for host in [None, Some(new_host())] {
+        let in_place = host.is_none();
+        let differences = notes(&init(vec![leader.clone()], host).1, Kind::Difference);
+        for expected in ["confd on", "vip-manager on", "Consul service on", "127.0.0.1:25721"] {
+            assert_eq!(differences.contains(expected), in_place, "{expected}: {differences}");
+        }
+    }
+}
+
+#[test]
 fn hostile_text_stays_text() {
     let text = "x\"'''\n[clone]\r\u{1b}[2J\u{7f}\\";
     let mut source = debian();

@@ -8,10 +8,12 @@ use crate::engine::site::state::refusal;
 use crate::output::event::Failure;
 use crate::output::restore::size;
 use crate::output::site::SitePlan;
-use crate::source::control::{Activity, Goal, Mark};
+use crate::source::control::{Activity, Goal, Mark, WalRate};
 
 /// Bytes per second for the estimate: about what a gigabit link carries.
 const COPY_RATE: u64 = 100 << 20;
+/// Seconds for a shutdown and a promotion without load.
+const IDLE_OUTAGE: u64 = 3;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Task {
@@ -32,6 +34,10 @@ pub(crate) enum Task {
 }
 
 impl Task {
+    pub(crate) fn stops_primary(self) -> bool {
+        matches!(self, Self::Switch | Self::Return)
+    }
+
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Prepare => "prepare the source",
@@ -115,7 +121,7 @@ fn before_cutover(goal: Goal, situation: &Situation) -> Result<Vec<Task>, Failur
 }
 
 /// `bytes` is the size of the source, if it was surveyed.
-pub(crate) fn plan(goal: Goal, tasks: &[Task], situation: &Situation, bytes: Option<u64>) -> SitePlan {
+pub(crate) fn plan(goal: Goal, tasks: &[Task], situation: &Situation, bytes: Option<u64>, load: WalRate) -> SitePlan {
     let site = &situation.site;
     let mut details: Vec<String> = site.members.iter().map(|member| member.summary().to_string()).collect();
     if let Some(bytes) = bytes.filter(|_| site.standby_leader().is_none()) {
@@ -126,8 +132,8 @@ pub(crate) fn plan(goal: Goal, tasks: &[Task], situation: &Situation, bytes: Opt
     if tasks.contains(&Task::Prepare) && site.members.is_empty() {
         warnings.push("the source gets pgha's roles, lines in pg_hba.conf and a replication slot; it is not restarted");
     }
-    if tasks.contains(&Task::Switch) || tasks.contains(&Task::Return) {
-        details.push("estimate: writes pause for a few seconds, whatever the size of the data".to_owned());
+    if tasks.iter().any(|task| task.stops_primary()) {
+        details.push(format!("estimate: writes pause for {}", load.outage(IDLE_OUTAGE)));
         warnings.push("the primary stops: its sessions end, except those through pgha's pooler");
         warnings.push("unlogged tables are empty afterwards");
     }

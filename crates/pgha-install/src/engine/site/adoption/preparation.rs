@@ -4,7 +4,7 @@ use futures_util::future::try_join_all;
 use pgha_core::config::REWIND_USER;
 
 use super::run::Move;
-use super::situation::Situation;
+use super::situation::{REPAIR, Situation};
 use crate::engine::site::agents::SiteHosts;
 use crate::output::event::Failure;
 use crate::roles::HealthCheck;
@@ -43,8 +43,10 @@ pub(crate) async fn follow(run: &mut Move<'_>) -> Result<(), Failure> {
     let head = run.observe().await?.head()?;
     introduce(run).await?;
     let standbys = run.servers.iter().enumerate().filter(|(index, _)| *index != head);
-    try_join_all(standbys.map(|(_, server)| replication::follow(server))).await?;
-    replication::follow(&run.servers[head]).await?;
+    // A server that has diverged does not start again.
+    let explain = |failure: Failure| Failure { hint: failure.hint.or_else(|| Some(REPAIR.to_owned())), ..failure };
+    try_join_all(standbys.map(|(_, server)| replication::follow(server))).await.map_err(explain)?;
+    replication::follow(&run.servers[head]).await.map_err(explain)?;
     admit(run).await?;
     run.catch_up(Situation::source_lag).await.map(drop)
 }

@@ -7,6 +7,10 @@ use crate::engine::site::state::{Member, Site, refusal};
 use crate::output::event::Failure;
 use crate::source::control::{Activity, Mark, ServerState};
 
+/// For a server of the source that does not follow the cluster.
+pub(super) const REPAIR: &str = "see its PostgreSQL log. If it has diverged in a failover or lacks WAL, clone it again with \
+    pg_basebackup, as in \"If the source does not follow\" in docs/guides/migration.md; --finish needs no repair";
+
 #[derive(Debug, Clone)]
 pub(crate) struct Situation {
     /// In the order of `adopt.hosts`.
@@ -140,6 +144,5 @@ pub(super) fn no_primary() -> Failure {
 }
 
 fn not_streaming(server: &ServerState) -> Failure {
-    let hint = "see its PostgreSQL log, and \"If the source does not follow\" in docs/guides/migration.md";
-    refusal(format!("{} does not stream", server.name), hint)
+    refusal(format!("{} does not stream", server.name), REPAIR)
 }

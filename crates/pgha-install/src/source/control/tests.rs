@@ -1,0 +1,101 @@
+//! Runs the scripts with stand-ins for systemd and Patroni.
+
+use std::process::Command;
+
+const SOURCE: &str = include_str!("../../host/scripts/control-source.sh");
+const PATRONI: &str = include_str!("../../host/scripts/control-patroni.py");
+
+fn output(command: &mut Command) -> String {
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// Runs `commands` after the functions of `control-source.sh`. State, data and units are in the working directory.
+fn on_source(commands: &str) -> String {
+    let directory = tempfile::tempdir().unwrap();
+    let (path, functions) = (directory.path().to_str().unwrap(), SOURCE.split_once("case $action in").unwrap().0);
+    let script = format!(
+        r#"{functions}
+        units=$state/units; block=$units/$unit.d/${{block##*/}}; mkdir "$units"; cd "$state"
+        chown() {{ :; }}; sync() {{ :; }}; runs() {{ :; }}; ask_patroni() {{ echo "$*"; }}
+        systemctl() {{ [ "$1" = daemon-reload ] || echo "$1"; }}
+        {commands}"#
+    );
+    output(Command::new("sh").args(["-c", &script, "sh", path, "", path, "", "patroni.service", "patroni.yml", ""]))
+}
+
+/// Runs `steps` in Python. `run` is one call of the script, and `dcs` the dynamic configuration.
+fn on_patroni(steps: &str) {
+    let program = format!(
+        r#"
+import copy, json, sys, time, types
+sys.modules.update({{"yaml": types, "patroni": types, "patroni.utils": types.SimpleNamespace(parse_bool=bool)}})
+time.sleep, script, dcs = lambda seconds: None, sys.argv[1], {{}}
+def request(method, route, body=None):
+    for key, value in (body or {{}}).items():
+        dcs[key] = {{**dcs.get(key, {{}}), **value}} if isinstance(value, dict) else value
+        if value is None:
+            del dcs[key]
+    return {{"members": [{{"name": "a"}}]}} if route == "/cluster" else copy.deepcopy(dcs)
+def run(action):
+    sys.argv[1:] = "1", "patroni.yml", action
+    scope = {{"sys": sys, "connect": lambda process, path: ({{"name": "a"}}, request)}}
+    exec(script, scope)
+    return scope
+{steps}"#
+    );
+    output(Command::new("python3").args(["-I", "-c", &program, PATRONI]));
+}
+
+#[test]
+fn only_pghas_own_pause_is_resumed() {
+    on_patroni(
+        r#"
+for before in ({}, {"pause": True}):
+    dcs.update(before)
+    for action in ("pause", "pause", "resume", "resume"):
+        run(action)
+        assert dcs["pause"] if action == "pause" else dcs == before, (before, action, dcs)
+"#,
+    );
+}
+
+#[test]
+fn the_slot_is_declared_under_the_key_that_patroni_reads() {
+    on_patroni(
+        r#"
+for key in ("slots", "permanent_slots", "permanent_replication_slots"):
+    dcs[key] = {"cdc": {}}
+    run("resume")["admit_in_dcs"]("new", [])
+    assert list(dcs[key]) == ["cdc", "new"], dcs
+"#,
+    );
+}
+
+#[test]
+fn a_unit_stays_blocked_if_a_playbook_replaces_its_mask() {
+    on_source(
+        r#"
+        echo original >"$units/$unit"
+        mask; mask; is_masked; unmask
+        [ "$(cat "$units/$unit")" = original ]
+        mask; rm "$units/$unit"; echo playbook >"$units/$unit"
+        grep -qxF "ConditionPathExists=!$block" "$units/$unit.d"/*.conf
+        unmask
+        [ "$(cat "$units/$unit")" = playbook ]
+        [ "$(ls "$units")" = "$unit" ]"#,
+    );
+}
+
+#[test]
+fn patroni_starts_on_a_standby_only_after_the_primary() {
+    for (files, expected) in [
+        ("global/pg_control", "start\nawait-first-leader\nthen\n"),
+        ("global/pg_control standby.signal", "then\nstart\n"),
+        ("PG_VERSION", "then\nstart\n"),
+    ] {
+        let commands = format!("mkdir global; touch {files}; start_manager primary; echo then; start_manager standby");
+        assert_eq!(on_source(&commands), expected, "{files}");
+    }
+}
