@@ -60,8 +60,10 @@ pub(super) async fn prepare(
     let files = Listing::of_databases(old_data, member.version)?.files.len();
     let workers = (files / recorded("max_locks_per_xact")?.parse::<usize>()?.max(1)).clamp(64, 10_000);
     Ok([("old", member.version), ("new", to)].map(|(side, version)| {
+        // A login trigger would write to the linked tables on the primary only.
+        let triggers = if version.has_login_triggers() { " -c event_triggers=off" } else { "" };
         format!(
-            "--{side}-options=-c config_file={side}.conf {common} -c {}={workers}",
+            "--{side}-options=-c config_file={side}.conf {common}{triggers} -c {}={workers}",
             version.autovacuum_slots_parameter()
         )
     }))
