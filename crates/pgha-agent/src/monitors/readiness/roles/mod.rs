@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use pgha_client::scram;
 use pgha_core::config::Secrets;
 use pgha_core::diagnostics::finding::Finding;
+use pgha_core::observation::UpgradeStage;
 use tokio::sync::watch;
 
 use self::repairs::{Catalog, Repair, Role};
@@ -61,7 +62,9 @@ pub(super) async fn keep(
     findings: &watch::Sender<Vec<Finding>>,
 ) {
     while scope.wait_for(|scope| *scope != CheckScope::None).await.is_ok() {
-        let mut checker = RoleChecker { context, session: None, verified: BTreeMap::new(), repaired: BTreeMap::new() };
+        let is_upgraded = context.upgrade.stage() == Some(UpgradeStage::Closed);
+        let mut checker =
+            RoleChecker { context, session: None, is_upgraded, verified: BTreeMap::new(), repaired: BTreeMap::new() };
         loop {
             let is_crowded = *scope.borrow() == CheckScope::CrowdedPrimary;
             let mut found = checker.check(is_crowded).await;
@@ -88,6 +91,8 @@ struct RoleChecker<'a> {
     context: &'a Context,
     /// Stays open, so that it can undo a `NOLOGIN` of the superuser.
     session: Option<Connection>,
+    /// No check has been completed since a major upgrade, so the roles lack what only the new version needs.
+    is_upgraded: bool,
     verified: BTreeMap<Role, Verified>,
     repaired: BTreeMap<Finding, Instant>,
 }
@@ -132,6 +137,7 @@ impl RoleChecker<'_> {
                 Ok(()) if is_rotation && what == repairs::PASSWORD => {
                     tracing::info!(role = name, "set the new password");
                 }
+                Ok(()) if self.is_upgraded => tracing::info!(role = name, what, "adapted a role to the new version"),
                 Ok(()) => {
                     tracing::warn!(role = name, what, "repaired a role that pgha needs");
                     self.repaired.insert(Finding::RoleRepaired { role: name.to_owned(), what }, Instant::now());
@@ -143,6 +149,7 @@ impl RoleChecker<'_> {
                 Err(error) => return Err(error),
             }
         }
+        self.is_upgraded = false;
         Ok(found)
     }
 
