@@ -17,7 +17,7 @@ use pgha_host::postmaster::Postmaster;
 use tokio::sync::Notify;
 
 use crate::context::Context;
-use crate::major::consumers;
+use crate::major::records;
 use crate::postgres::config::bounds::Bounds;
 use crate::postgres::config::restore_gate::{self, Mark};
 use crate::postgres::config::upstream::UpstreamServer;
@@ -161,7 +161,7 @@ fn admit_clients(context: &Context) -> anyhow::Result<()> {
         postmaster.reload()?;
     }
     context.upgrade.set_stage(UpgradeStage::Open)?;
-    Ok(consumers::forget(&context.config)?)
+    Ok(records::forget_warm_up(&context.config)?)
 }
 
 fn reload(data_dir: &Path) -> std::io::Result<()> {

@@ -20,6 +20,10 @@ pub(super) const SLOTS: &str = "pgha_upgrade_slots.json";
 /// The same two files for the pooler's password lookup.
 pub(super) const SAVED_LOOKUP: &str = "upgrade-lookup.json";
 pub(super) const LOOKUP: &str = "pgha_upgrade_lookup.json";
+/// In the old primary's state directory, until the switch or the end of the upgrade.
+pub(super) const SAVED: [&str; 2] = [SAVED_SLOTS, SAVED_LOOKUP];
+/// In every new data directory until clients are admitted, because a linked standby may become the primary before that.
+pub(super) const FOR_WARM_UP: [&str; 2] = [SLOTS, LOOKUP];
 /// In the primary's new data directory, until the switch.
 pub(super) const MANIFEST: &str = "pgha.upgrade-manifest";
 /// The name of the bootstrap superuser, in a new data directory.

@@ -9,7 +9,7 @@ use std::path::Path;
 use pgha_core::postgres::version::PgVersion;
 use serde::{Deserialize, Serialize};
 
-use super::layout::{SLOTS, at};
+use super::layout::{FOR_WARM_UP, at};
 use super::relations::{Relation, first_file};
 use crate::postgres::datadir::own_files::is_own;
 
@@ -99,7 +99,7 @@ impl Listing {
             let is_directory = kind.is_dir() || kind.is_symlink() && entry.path().is_dir();
             let is_shared = match prefix {
                 "" if is_directory => !is_own(&name, true) && name != "pg_upgrade_output.d",
-                "" => name == "PG_VERSION" || name == SLOTS,
+                "" => name == "PG_VERSION" || FOR_WARM_UP.iter().any(|it| name == *it),
                 "pg_replslot/" | "pg_wal/archive_status/" => false,
                 _ => name != "pg_internal.init" && name != "pgsql_tmp" && !is_foreign(&path, version),
             };

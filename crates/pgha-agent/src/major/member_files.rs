@@ -10,13 +10,13 @@ use pgha_core::postgres::version::PgVersion;
 use pgha_core::upgrade::UpgradeState;
 use pgha_host::files;
 
-use super::layout::{self, SLOTS, at, found};
+use super::layout::{self, FOR_WARM_UP, at, found};
 use crate::postgres::config::files::{BASE, HEADER};
 use crate::postgres::config::line::setting_in;
 use crate::postgres::datadir::own_files::is_own;
 
 /// They describe the cluster that is left behind.
-const OBSOLETE: [&str; 4] = [SLOTS, "autoprewarm.blocks", "current_logfiles", "lost+found"];
+const OBSOLETE: [&str; 3] = ["autoprewarm.blocks", "current_logfiles", "lost+found"];
 
 /// Replaces the configuration from `initdb` with the member's. The first start adds the cluster's settings.
 pub(super) fn configure(state: &UpgradeState) -> io::Result<()> {
@@ -34,7 +34,7 @@ pub(super) fn carry(source: &Path, target: &Path, from: PgVersion, to: PgVersion
     for entry in entries {
         let entry = entry?;
         let (name, path) = (entry.file_name(), entry.path());
-        if is_own(&name, entry.file_type()?.is_dir()) && !OBSOLETE.iter().any(|it| name == *it) {
+        if is_own(&name, entry.file_type()?.is_dir()) && !OBSOLETE.iter().chain(&FOR_WARM_UP).any(|it| name == *it) {
             carrier.carry(&path, &target.join(name)).map_err(at(&path))?;
         }
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use pgha_core::config::Config;
+use pgha_core::config::{Config, Pooler};
 use pgha_host::files;
 
 use super::layout::{LOOKUP, SAVED_LOOKUP, found};
@@ -14,17 +14,21 @@ use crate::system::cancellation::step;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 const DATABASES: &str = "SELECT json_agg(datname)::text FROM pg_database WHERE datallowconn AND datconnlimit <> -2";
-/// Only a superuser's function, because a superuser will own the copy.
-const DEFINITION: &str = "
-SELECT string_agg(pg_get_functiondef(p.oid), ';') FROM pg_proc p JOIN pg_roles r ON r.oid = proowner
- WHERE rolsuper AND p.oid = to_regprocedure('pg_pgha.pooler_lookup(text)')";
+const ROLE: &str = Pooler::LOOKUP_ROLE;
+const SCHEMA: &str = Pooler::LOOKUP_SCHEMA;
+const FUNCTION: &str = Pooler::LOOKUP_FUNCTION;
 
 /// Stores the function's definition in each database of the old primary that has it.
 pub(crate) async fn save(config: &Config, connection: &mut Connection) -> anyhow::Result<()> {
     let databases = connection.text(DATABASES).await.context("cannot list the databases")?;
+    // Only a superuser's function, because a superuser will own the copy.
+    let query = format!(
+        "SELECT pg_get_functiondef(p.oid) FROM pg_proc p JOIN pg_roles r ON r.oid = proowner
+          WHERE rolsuper AND p.oid = to_regprocedure('{FUNCTION}(text)')"
+    );
     let mut definitions = BTreeMap::new();
     for database in serde_json::from_str::<Vec<String>>(&databases.unwrap_or_default())? {
-        let definition = Connection::to(config, &database, TIMEOUT).text(DEFINITION).await;
+        let definition = Connection::to(config, &database, TIMEOUT).text(&query).await;
         let definition =
             definition.with_context(|| format!("cannot read the pooler's lookup in database {database}"))?;
         definitions.extend(definition.map(|it| (database, it)));
@@ -41,10 +45,10 @@ pub(super) async fn recreate(config: &Config) -> anyhow::Result<()> {
     for (database, definition) in serde_json::from_slice::<BTreeMap<String, String>>(&bytes)? {
         let sql = format!(
             "SET synchronous_commit = local; SET allow_system_table_mods = on;
-             CREATE SCHEMA IF NOT EXISTS pg_pgha; {definition};
-             REVOKE ALL ON FUNCTION pg_pgha.pooler_lookup(text) FROM PUBLIC;
-             GRANT USAGE ON SCHEMA pg_pgha TO pgha_pooler;
-             GRANT EXECUTE ON FUNCTION pg_pgha.pooler_lookup(text) TO pgha_pooler"
+             CREATE SCHEMA IF NOT EXISTS {SCHEMA}; {definition};
+             REVOKE ALL ON FUNCTION {FUNCTION}(text) FROM PUBLIC;
+             GRANT USAGE ON SCHEMA {SCHEMA} TO {ROLE};
+             GRANT EXECUTE ON FUNCTION {FUNCTION}(text) TO {ROLE}"
         );
         let created = Connection::to(config, &database, TIMEOUT).execute(&sql, TIMEOUT).await;
         created.with_context(|| format!("cannot create the pooler's lookup in database {database}"))?;

@@ -7,7 +7,7 @@ use pgha_core::config::Config;
 use pgha_core::wire::Identity;
 use pgha_host::{files, upgrade_state};
 
-use super::layout::{SAVED_SLOTS, at, found};
+use super::layout::{FOR_WARM_UP, SAVED, at, found};
 use crate::postgres::datadir::{abandoned_wal, lineage, own_timeline};
 
 /// Sorts before the name of any segment, so that the quarantine stays ordered by age.
@@ -35,11 +35,16 @@ pub(crate) fn complete(config: &Config) -> io::Result<()> {
     Ok(())
 }
 
+/// Runs once clients may write. A logical slot that is created after that would skip their changes.
+pub(crate) fn forget_warm_up(config: &Config) -> io::Result<()> {
+    FOR_WARM_UP.iter().try_for_each(|name| files::remove(&config.postgres.data_dir.join(name)))
+}
+
 fn reset(Config { state_dir, run_dir, .. }: &Config, left: Identity) -> io::Result<()> {
     let timelines = [lineage::file(state_dir), own_timeline::file(state_dir), abandoned_wal::file(state_dir)];
-    let stored = ["archive-gap.json", "site-wal", SAVED_SLOTS].map(|name| state_dir.join(name));
+    let stored = ["archive-gap.json", "site-wal"].iter().chain(&SAVED).map(|name| state_dir.join(name));
     let volatile = ["promotion", "lacked", "written-wal"].map(|name| run_dir.join(name));
-    timelines.iter().chain(&stored).chain(&volatile).try_for_each(|path| files::remove(path))?;
+    timelines.into_iter().chain(stored).chain(volatile).try_for_each(|path| files::remove(&path))?;
     // Saved WAL may be the only copy of some commits, so it is only renamed.
     let (conflicts, quarantine) = (state_dir.join("archive-conflicts"), state_dir.join("quarantine"));
     found(fs::rename(&conflicts, unused(conflicts.with_added_extension(left.system_id.to_string()))))?;

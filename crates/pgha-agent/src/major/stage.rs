@@ -14,9 +14,9 @@ use pgha_core::wire::Identity;
 use pgha_host::postmaster::Postmaster;
 use pgha_host::{files, upgrade_state, version};
 
-use super::layout::{self, CONTROL, INSTALL_USER, SAVED_SLOTS};
+use super::layout::{self, CONTROL, INSTALL_USER, SAVED};
 use super::pg_upgrade::Run;
-use super::{new_cluster, placement, processes};
+use super::{new_cluster, placement, processes, records};
 use crate::postgres::client::connection::Connection;
 use crate::postgres::config::auto_conf;
 use crate::postgres::datadir::{control, external, own_files};
@@ -136,6 +136,8 @@ fn remove(config: &Config, state: &UpgradeState) -> anyhow::Result<()> {
     ensure!(Postmaster::find(&dir).is_none(), "PostgreSQL is running in {}: stop it", dir.display());
     if state.stage.runs_new() { layout::remove(&state.from, &state.to) } else { layout::remove_new(state) }?;
     files::remove(&own_files::aside(&dir))?;
-    files::remove(&config.state_dir.join(SAVED_SLOTS))?;
+    SAVED.iter().try_for_each(|name| files::remove(&config.state_dir.join(name)))?;
+    // A clone may have brought them along.
+    records::forget_warm_up(config)?;
     Ok(upgrade_state::remove(&config.state_dir)?)
 }

@@ -53,6 +53,9 @@ impl Host {
         for name in ["base/5/1259", "base/5/16390_init", "global/pg_control", "pg_replslot/a/state", "server.key"] {
             host.write(&format!("new/{name}"), &[2]);
         }
+        for name in layout::FOR_WARM_UP {
+            host.write(&format!("new/{name}"), &[]);
+        }
         host.write("new/pg_wal/000000010000000000000009", &[3, 0, 0, 0]);
         host
     }
@@ -98,6 +101,7 @@ fn a_standby_links_its_own_files_and_fetches_only_the_rest() {
     for copied in ["new/base/5/1259", "new/base/5/16390_init", "new/pg_wal/000000010000000000000009"] {
         assert_eq!(fs::read(standby.path(copied)).unwrap(), fs::read(primary.path(copied)).unwrap(), "{copied}");
     }
+    assert!(layout::FOR_WARM_UP.iter().all(|name| standby.path("new").join(name).exists()));
     for absent in ["new/base/5/16390", "new/base/5/16384_fsm", "new/pg_replslot/a", "new/server.key"] {
         assert!(!standby.path(absent).exists(), "{absent}");
     }

@@ -37,6 +37,12 @@ pub struct PoolerHost {
 impl Pooler {
     /// The role with which agents log in to the admin console.
     pub const CONSOLE_USER: &'static str = "pgha_console";
+    /// The role whose members may look up passwords for the pooler.
+    pub const LOOKUP_ROLE: &'static str = "pgha_pooler";
+    /// The schema of that lookup. `pg_dump` skips a name that starts with `pg_`, and the owner of a database cannot create it first.
+    pub const LOOKUP_SCHEMA: &'static str = "pg_pgha";
+    /// Its function, which takes a role's name as `text`.
+    pub const LOOKUP_FUNCTION: &'static str = "pg_pgha.pooler_lookup";
     /// The entry of `[databases]` that records the configured `default_pool_size`, which agents may lower for a while.
     pub const SIZE_ENTRY: &'static str = "pgha_pooler_size";
     /// The allowed `drain_timeout_ms`. New clients of the direct port wait during a drain, and fail after 10 s.

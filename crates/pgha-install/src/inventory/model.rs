@@ -35,7 +35,7 @@ pub const PGBACKREST_PORT: u16 = 8432;
 /// The loopback ports on which HAProxy takes PgBouncer's server connections, for writes and for reads.
 pub const POOLER_RELAY_PORTS: (u16, u16) = (16_432, 16_433);
 /// The PostgreSQL role whose members may look up passwords for PgBouncer.
-pub const POOLER_ROLE: &str = "pgha_pooler";
+pub const POOLER_ROLE: &str = pgha_core::config::Pooler::LOOKUP_ROLE;
 /// The default watchdog device, an alias of `/dev/watchdog0`.
 pub const WATCHDOG: &str = "/dev/watchdog";
 

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use pgha_core::config::{REPLICATION_USER, REWIND_USER};
+use pgha_core::config::{Pooler, REPLICATION_USER, REWIND_USER};
 use postgres_protocol::escape::escape_literal;
 use serde::Serialize;
 
@@ -17,9 +17,8 @@ use crate::host::facts::Facts;
 use crate::inventory::model::{Cluster, POOLER_ROLE};
 use crate::roles::blueprint::Blueprint;
 
-/// `pg_dump` skips schemas whose name starts with `pg_`, and the owner of a database cannot create one first.
-const SCHEMA: &str = "pg_pgha";
-pub(super) const FUNCTION: &str = "pg_pgha.pooler_lookup";
+const SCHEMA: &str = Pooler::LOOKUP_SCHEMA;
+pub(super) const FUNCTION: &str = Pooler::LOOKUP_FUNCTION;
 /// The hexadecimal digits that end the name of a login role.
 const SUFFIX: usize = 8;
 
