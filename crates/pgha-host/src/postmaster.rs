@@ -266,6 +266,11 @@ impl Postmaster {
         Ok(kill(Pid::from_raw(self.pid), Signal::SIGHUP)?)
     }
 
+    /// Refuses new connections, and shuts down once the last client has left ("smart").
+    pub fn stop_smart(self) -> io::Result<()> {
+        Ok(kill(Pid::from_raw(self.pid), Signal::SIGTERM)?)
+    }
+
     /// Begins a clean shutdown that does not wait for clients ("fast").
     pub fn stop_fast(self) -> io::Result<()> {
         Ok(kill(Pid::from_raw(self.pid), Signal::SIGINT)?)

@@ -34,11 +34,17 @@ pub(crate) async fn stop_for_upgrade(context: Arc<Context>, how: Stop, limit: Op
     let ready = Box::pin(get_ready(&context, &mut connection, how, postmaster, deadline)).await;
     let consumers = ready.inspect_err(|_| context.stopping.store(false, Ordering::Relaxed))?;
     let (begun, mut finished) = (Instant::now(), Ok(()));
+    let last_write = Box::pin(consumers.end_writes(&context.config, postmaster)).await;
     let finishing = async { finished = consumers.finish(postmaster).await };
-    shut_down(&context, connection, how, postmaster, finishing).await?;
+    let stopped = shut_down(&context, connection, how, postmaster, finishing).await;
+    let last_write = last_write.map_err(refused)?;
+    stopped?;
     tracing::info!(millis = begun.elapsed().as_millis(), "PostgreSQL has shut down for the upgrade");
-    let saved = step(|| finished.and_then(|()| consumers.save(&context.config))).await;
-    saved.map_err(|error| JobError::other(format!("{error:#}")))?;
+    finished.map_err(refused)?;
+    if let Some(last_write) = last_write {
+        last_write.ensure_confirmed(&context.config).await.map_err(refused)?;
+    }
+    step(|| consumers.save(&context.config)).await.map_err(refused)?;
     if context.config.archive.is_some() && unarchived(data_dir).await > 0 {
         return Err(JobError::other("the last WAL was not archived in time; see PostgreSQL's log"));
     }
@@ -53,7 +59,6 @@ async fn get_ready(
     postmaster: Postmaster,
     deadline: Instant,
 ) -> Result<Consumers, JobError> {
-    let refused = |error: anyhow::Error| JobError::other(format!("{error:#}"));
     refuse_prepared_transactions(connection).await.map_err(refused)?;
     pooler_lookup::save(&context.config, connection).await.map_err(refused)?;
     await_archive(context, deadline).await.map_err(refused)?;
@@ -61,6 +66,11 @@ async fn get_ready(
     prepare(context, connection, how, postmaster).await.map_err(|CalledOff(why)| JobError::CalledOff(why))?;
     refuse_prepared_transactions(connection).await.map_err(refused)?;
     Consumers::connected(connection).await.map_err(refused)
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "for `map_err`")]
+fn refused(error: anyhow::Error) -> JobError {
+    JobError::other(format!("{error:#}"))
 }
 
 async fn refuse_prepared_transactions(connection: &mut Connection) -> anyhow::Result<()> {

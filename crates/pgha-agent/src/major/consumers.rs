@@ -13,6 +13,7 @@ use pgha_host::postmaster::Postmaster;
 use postgres_protocol::escape::escape_literal;
 use serde::{Deserialize, Serialize};
 
+use super::last_write::LastWrite;
 use super::layout::{SAVED_SLOTS, SLOTS};
 use crate::postgres::client::connection::Connection;
 use crate::postgres::datadir::slots;
@@ -57,6 +58,19 @@ impl Consumers {
     fn names(&self, matches: impl Fn(&&LogicalSlot) -> bool) -> Option<String> {
         let names: Vec<_> = self.0.iter().filter(matches).map(|slot| slot.slot_name.as_str()).collect();
         (!names.is_empty()).then(|| names.join(", "))
+    }
+
+    /// Begins the shutdown, unless there is nothing to prove or `pg_upgrade` proves it.
+    pub(crate) async fn end_writes(
+        &self,
+        config: &Config,
+        postmaster: Postmaster,
+    ) -> anyhow::Result<Option<LastWrite>> {
+        if self.0.is_empty() || config.postgres.version.keeps_logical_replication() {
+            return Ok(None);
+        }
+        let slots = self.0.iter().map(|slot| slot.slot_name.clone()).collect();
+        LastWrite::find(config, postmaster, slots).await.map(Some)
     }
 
     /// Waits for the walsenders of a server that is shutting down. Each exits once its consumer has confirmed all WAL (`WalSndDone`).
@@ -123,9 +137,4 @@ pub(super) async fn recreate(config: &Config, permanent: &BTreeSet<SlotName>) ->
         created.with_context(|| format!("cannot create the logical slot {slot_name} in database {database}"))?;
     }
     Ok(())
-}
-
-/// Removes the list once clients may write. A slot created after that would skip their changes.
-pub(crate) fn forget(config: &Config) -> io::Result<()> {
-    files::remove(&config.postgres.data_dir.join(SLOTS))
 }

@@ -1,5 +1,6 @@
 //! What the jobs that change the stage have in common.
 
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
@@ -44,6 +45,14 @@ pub(super) async fn timed<T>(step: &str, work: impl Future<Output = T>) -> T {
 
 async fn control_of(installation: &Installation) -> anyhow::Result<Control> {
     Ok(control::read(&installation.bin_dir, &layout::data(installation), CONTROL_TIMEOUT).await?.0)
+}
+
+/// A value in the output of `pg_controldata`.
+pub(super) async fn control_field(bin_dir: &Path, data_dir: &Path, label: &str) -> anyhow::Result<String> {
+    let text = tokio::time::timeout(CONTROL_TIMEOUT, control::text(bin_dir, data_dir)).await;
+    let text = text.context("pg_controldata does not finish: check the disk")??;
+    let value = text.lines().find_map(|line| line.strip_prefix(label)?.strip_prefix(':'));
+    Ok(value.with_context(|| format!("the output of pg_controldata has no `{label}`"))?.trim().to_owned())
 }
 
 /// The control file of an installation that must be complete and cleanly stopped.

@@ -8,6 +8,7 @@ mod concerns;
 pub(crate) mod consumers;
 pub(crate) mod convert;
 mod job;
+mod last_write;
 mod layout;
 pub(crate) mod link;
 mod manifest;

@@ -128,6 +128,16 @@ impl PgVersion {
         self >= Self::V18
     }
 
+    /// Whether `pg_upgrade` from this version keeps logical slots and the progress of subscriptions.
+    pub fn keeps_logical_replication(self) -> bool {
+        self >= Self::V17
+    }
+
+    /// Whether full text search and `pg_trgm` classify characters with the database's locale provider, rather than with libc.
+    pub fn text_search_uses_provider(self) -> bool {
+        self >= Self::V18
+    }
+
     /// Whether `initdb` enables data checksums unless it gets `--no-data-checksums`.
     pub fn has_checksums_by_default(self) -> bool {
         self >= Self::V18
