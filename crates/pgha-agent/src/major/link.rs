@@ -9,6 +9,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, ensure};
 use pgha_core::observation::{ControlState, UpgradeStage};
 use pgha_core::types::lsn::Lsn;
+use pgha_core::upgrade::{Installation, UpgradeState};
 use pgha_core::wire::FinalCheckpoint;
 
 use super::job::{self, timed};
@@ -46,11 +47,24 @@ async fn run(context: &Context, primary_agent: &str, end: FinalCheckpoint) -> an
     timed("link", step(receive)).await?;
     // Each attempt has its own identifier, so these files are from the checkpoint that was verified above.
     job::stopped(&state.to, ControlState::ShutDown).await?;
+    ensure_checksums(&state).await?;
     member_files::configure(&state)?;
     fs::write(new.join("standby.signal"), "").map_err(at(&new))?;
     layout::disable(&old)?;
     timed("sync", step(|| disks.sync())).await.map_err(at(&new))?;
     job::set_stage(context, UpgradeStage::Converted).await
+}
+
+/// `pg_checksums` changes one member at a time. With the primary's control file, pages without a checksum would be unreadable.
+async fn ensure_checksums(state: &UpgradeState) -> anyhow::Result<()> {
+    let has_checksums = async |it: &Installation| {
+        anyhow::Ok(job::control_field(&it.bin_dir, &layout::data(it), "Data page checksum version").await? != "0")
+    };
+    ensure!(
+        has_checksums(&state.from).await? || !has_checksums(&state.to).await?,
+        "the primary has data checksums, but this standby has none; reclone it (`pghactl reinit`)"
+    );
+    Ok(())
 }
 
 /// Creates the directory, and a deleted file on its disk.
