@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::{Context as _, ensure};
 use pgha_core::config::Config;
 use pgha_core::upgrade::Concern;
+use pgha_host::upgrade_state;
 
 use super::concerns::collations::{self, Use};
 use super::concerns::concern::{self, blocker, note};
@@ -38,6 +39,10 @@ SELECT leftover.indexrelid::regclass AS name
  WHERE NOT leftover.indisvalid AND starts_with(own_class.relname, substring(class.relname FROM '^(.*)_cc(?:new|old)[0-9]*$'))
    AND NOT EXISTS (SELECT FROM pg_stat_progress_create_index WHERE datname = current_database() AND relid = own.indrelid)";
 
+/// Neither `vacuumdb` nor autovacuum analyzes them. Each statement includes the partitions.
+const PARTITIONED: &str = "
+SELECT format('ANALYZE %s', oid::regclass) AS name FROM pg_class WHERE relkind = 'p' AND NOT relispartition AND relpersistence <> 't'";
+
 /// Returns notes of what it has done, and blockers for what is left to the operator.
 pub(super) async fn run(config: &Config) -> anyhow::Result<Vec<Concern>> {
     let standby = sql::names(config, "postgres", "SELECT pg_is_in_recovery()::text AS name").await?;
@@ -54,6 +59,14 @@ pub(super) async fn run(config: &Config) -> anyhow::Result<Vec<Concern>> {
         let what = format!("ANALYZE failed on {}: {error:#}", config.name);
         blocker(what, "remove the cause, and run `vacuumdb --all --analyze-only`")
     }));
+    for database in sql::databases(config).await? {
+        for statement in sql::names(config, &database, PARTITIONED).await? {
+            // A foreign partition may be unreachable, and the coarse statistics remain.
+            if let Err(error) = sql::execute(config, &database, &statement).await {
+                concerns.push(note(format!("`{statement}` failed in database \"{database}\": {error:#}")));
+            }
+        }
+    }
     Ok(concern::sorted(concerns))
 }
 
@@ -61,6 +74,11 @@ pub(super) async fn run(config: &Config) -> anyhow::Result<Vec<Concern>> {
 async fn repair_indexes(config: &Config, database: &str) -> anyhow::Result<Vec<Concern>> {
     let mut suspects = collations::uses(config, database).await?;
     suspects.retain(Use::is_suspect);
+    if let Some(state) = upgrade_state::read(&config.state_dir)? {
+        let from = state.from.identity.version;
+        suspects.extend(collations::text_search(config, database, from, config.postgres.version).await?);
+        suspects.sort_by_key(|it| it.oid);
+    }
     let (mut concerns, mut unverified) = (Vec::new(), BTreeSet::new());
     for uses in suspects.chunk_by(|a, b| a.oid == b.oid) {
         let used = &uses[0];

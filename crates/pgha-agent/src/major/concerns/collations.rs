@@ -1,6 +1,7 @@
 //! The indexes that depend on a collation library, whose sort order may change with its version.
 
 use pgha_core::config::Config;
+use pgha_core::postgres::version::PgVersion;
 use serde::Deserialize;
 
 use super::sql;
@@ -27,6 +28,16 @@ SELECT indexrelid::int8 AS oid, indexrelid::regclass AS index, concat_ws('.', cu
        JOIN pg_am ON pg_am.oid = relam JOIN pg_namespace ON pg_namespace.oid = relnamespace
  WHERE actual IS NOT NULL AND indisvalid AND relkind = 'i' AND relpersistence <> 't'
  ORDER BY 1";
+
+// The same columns. A stored `tsvector` does not change, and so neither does its index.
+const TEXT_SEARCH: &str = "
+SELECT indexrelid::int8 AS oid, indexrelid::regclass AS index, concat_ws('.', datname, nspname, relname) AS path,
+       datname AS database, false AS btree, 'default'::regcollation AS collation, '' AS refresh, true AS predefined, '' AS actual
+  FROM pg_index JOIN pg_class ON pg_class.oid = indexrelid JOIN pg_namespace ON pg_namespace.oid = relnamespace
+       JOIN pg_database ON datname = current_database()
+ WHERE datlocprovider <> 'c' AND indisvalid AND relkind = 'i' AND relpersistence <> 't'
+   AND EXISTS (SELECT FROM pg_opclass WHERE oid = ANY (indclass)
+                  AND (opcname IN ('gin_trgm_ops', 'gist_trgm_ops') OR opcintype = 'tsvector'::regtype AND indexprs IS NOT NULL))";
 
 /// One collation of one index.
 #[derive(Debug, Deserialize)]
@@ -63,4 +74,17 @@ impl Use {
 /// Ordered by index.
 pub(crate) async fn uses(config: &Config, database: &str) -> anyhow::Result<Vec<Use>> {
     sql::rows(config, database, USES).await
+}
+
+/// The indexes of full text search and `pg_trgm` that an upgrade moves from libc to another locale provider.
+pub(crate) async fn text_search(
+    config: &Config,
+    database: &str,
+    from: PgVersion,
+    to: PgVersion,
+) -> anyhow::Result<Vec<Use>> {
+    if from.text_search_uses_provider() == to.text_search_uses_provider() {
+        return Ok(Vec::new());
+    }
+    sql::rows(config, database, TEXT_SEARCH).await
 }

@@ -13,10 +13,13 @@ use serde::Deserialize;
 use super::concern::{blocker, loss, note};
 use super::sql;
 
+// A standby's other slots are copies of the primary's.
 const SLOTS: &str = "
-SELECT slot_name AS name, slot_type = 'logical' AS logical, active,
+SELECT slot_name AS name, slot_type = 'logical' AS logical, active, pg_is_in_recovery() AS on_standby,
        wal_status IS NOT DISTINCT FROM 'lost' AS invalidated
-  FROM pg_replication_slots WHERE NOT temporary AND NOT pg_is_in_recovery()";
+  FROM pg_replication_slots
+ WHERE NOT temporary
+   AND (NOT pg_is_in_recovery() OR active_pid IN (SELECT pid FROM pg_stat_replication WHERE state IN ('catchup', 'streaming')))";
 
 // Members always use a slot.
 const REPLICAS: &str = "
@@ -28,6 +31,10 @@ const SUBSCRIPTIONS: &str = "
 SELECT quote_ident(subname) AS name, datname AS database, subenabled AS enabled
   FROM pg_subscription JOIN pg_database ON pg_database.oid = subdbid WHERE NOT pg_is_in_recovery()";
 
+// Those of subscriptions start with `pg_`.
+const ORIGINS: &str = "
+SELECT quote_literal(roname) AS name FROM pg_replication_origin WHERE roname !~ '^pg_' AND NOT pg_is_in_recovery()";
+
 const PREPARED: &str = "
 SELECT format('%L in database \"%s\"', gid, database) AS name FROM pg_prepared_xacts WHERE NOT pg_is_in_recovery()";
 
@@ -36,6 +43,7 @@ struct Slot {
     name: String,
     logical: bool,
     active: bool,
+    on_standby: bool,
     invalidated: bool,
 }
 
@@ -46,20 +54,27 @@ struct Subscription {
     enabled: bool,
 }
 
-/// A standby reports only its replicas.
+/// A standby reports only what streams from it.
 pub(super) async fn check(config: &Config) -> anyhow::Result<Vec<Concern>> {
     let file = config.state_dir.join("cluster.json");
     let unreadable = || format!("cannot read the members from {} on {}; start its agent", file.display(), config.name);
     let known: KnownCluster =
         serde_json::from_slice(&std::fs::read(&file).with_context(unreadable)?).with_context(unreadable)?;
     let slots: Vec<Slot> = sql::rows(config, "postgres", SLOTS).await?;
-    let mut concerns: Vec<_> = slots.iter().filter_map(|slot| slot.concern(&known.members)).collect();
+    let mut concerns: Vec<_> = slots.iter().filter_map(|slot| slot.concern(&config.name, &known.members)).collect();
     for replica in sql::names(config, "postgres", REPLICAS).await? {
         let what = format!("the replica {replica} of {} is not a member, and cannot follow the upgrade", config.name);
         concerns.push(loss(what, "clone it again afterwards"));
     }
     for subscription in sql::rows::<Subscription>(config, "postgres", SUBSCRIPTIONS).await? {
         concerns.extend(subscription.concerns(config.postgres.version));
+    }
+    for origin in sql::names(config, "postgres", ORIGINS).await? {
+        concerns.push(loss(
+            format!("pg_upgrade drops the replication origin {origin} with its progress"),
+            "stop what applies changes with it, and note its remote_lsn in pg_replication_origin_status; afterwards, run \
+             pg_replication_origin_create and pg_replication_origin_advance",
+        ));
     }
     for transaction in sql::names(config, "postgres", PREPARED).await? {
         let what = format!("pg_upgrade refuses the prepared transaction {transaction}");
@@ -69,14 +84,20 @@ pub(super) async fn check(config: &Config) -> anyhow::Result<Vec<Concern>> {
 }
 
 impl Slot {
-    fn concern(&self, members: &BTreeSet<NodeName>) -> Option<Concern> {
+    fn concern(&self, host: &NodeName, members: &BTreeSet<NodeName>) -> Option<Concern> {
         let name = &self.name;
         let removal = "drop the slot (a permanent one: remove it from the cluster's settings)";
         Some(match self {
             Self { logical: false, .. } if members.iter().any(|member| member.slot().as_str() == name) => return None,
             Self { logical: false, .. } => loss(
-                format!("the physical slot {name} belongs to no member, and its consumer cannot follow the upgrade"),
+                format!(
+                    "the physical slot {name} on {host} belongs to no member, and its consumer cannot follow the upgrade"
+                ),
                 "afterwards, create the slot if it is not permanent, and give its consumer a new base backup",
+            ),
+            Self { on_standby: true, .. } => loss(
+                format!("the logical slot {name} is on the standby {host}, and is lost with its pending changes"),
+                "afterwards, create the slot again, and resynchronize its consumer",
             ),
             Self { invalidated: true, .. } => blocker(format!("the logical slot {name} is invalidated"), removal),
             Self { active: false, .. } => blocker(
@@ -99,7 +120,7 @@ impl Subscription {
                 format!("run `ALTER SUBSCRIPTION {name} DISABLE`, and enable it after the upgrade"),
             ));
         }
-        if matches!(from, PgVersion::V15 | PgVersion::V16) {
+        if !from.keeps_logical_replication() {
             concerns.push(loss(
                 format!("{subject} loses its progress and its list of tables in an upgrade from PostgreSQL {from}"),
                 format!("afterwards, truncate its tables, enable it, and run `ALTER SUBSCRIPTION {name} REFRESH PUBLICATION`"),
@@ -118,9 +139,12 @@ mod tests {
     #[test]
     fn a_slot_is_judged_by_its_consumer() {
         let members = BTreeSet::from([NodeName::try_from("db-2").unwrap()]);
+        let judge = |slot: Slot| slot.concern(&NodeName::try_from("db-1").unwrap(), &members).map(|it| it.weight);
         let weight = |name: &str, logical, active, invalidated| {
-            Slot { name: name.into(), logical, active, invalidated }.concern(&members).map(|it| it.weight)
+            judge(Slot { name: name.into(), logical, active, on_standby: false, invalidated })
         };
+        let on_standby = Slot { name: "cdc".into(), logical: true, active: true, on_standby: true, invalidated: false };
+        assert_eq!(judge(on_standby), Some(Loss));
         assert_eq!(weight("db_2", false, false, false), None);
         assert_eq!(weight("barman", false, true, false), Some(Loss));
         assert_eq!(weight("cdc", true, true, false), Some(Note));

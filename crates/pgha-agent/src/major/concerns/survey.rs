@@ -7,11 +7,19 @@ use pgha_core::config::{Config, Postgres};
 use pgha_core::postgres::version::PgVersion;
 use pgha_core::upgrade::Concern;
 
-use super::{concern, libraries, replication, settings};
+use super::{collations, concern, libraries, replication, settings, sql};
 
 pub(crate) async fn check(config: &Config, to: PgVersion, bin_dir: &Path) -> anyhow::Result<Vec<Concern>> {
     let mut concerns = incompatibilities(config, to, bin_dir).await?;
     concerns.extend(replication::check(config).await?);
+    for database in sql::databases(config).await? {
+        for index in collations::text_search(config, &database, config.postgres.version, to).await? {
+            concerns.push(concern::note(format!(
+                "PostgreSQL {to} can classify characters differently; {} is rebuilt after the upgrade",
+                index.subject()
+            )));
+        }
+    }
     Ok(concern::sorted(concerns))
 }
 
