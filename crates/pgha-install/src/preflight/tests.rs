@@ -320,6 +320,14 @@ fn the_files_of_a_member_follow_the_version() {
 }
 
 #[test]
+fn no_command_of_root_gets_its_environment_from_a_file() {
+    for unit in ["postgres", "agent", "guard", "zookeeper"] {
+        let text = rendered("", &format!("/etc/systemd/system/pgha-{unit}.service"));
+        assert!(text.contains("+/") && !text.contains("\nEnvironmentFile="), "{text}");
+    }
+}
+
+#[test]
 fn an_untested_combination_is_a_remark() {
     let is_remarked = |major: u16, release: &str| {
         let facts = BTreeMap::from([("a".to_owned(), Facts { os_version: release.to_owned(), ..good("a") })]);

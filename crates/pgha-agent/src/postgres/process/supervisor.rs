@@ -60,9 +60,7 @@ pub(crate) async fn start(config: &Config, may_start: impl FnOnce() -> bool) -> 
         Supervisor::Systemd => {
             // The unit reads it, and has defaults for the directories that the installer knows.
             let file = config.run_dir.join("postgres.env");
-            let quoted = |path: &Path| path.display().to_string().replace('\\', "\\\\").replace('"', "\\\"");
-            let (data_dir, bin_dir) = (quoted(&postgres.data_dir), quoted(&postgres.bin_dir));
-            let lines = format!("PGDATA=\"{data_dir}\"\nPGHA_BIN_DIR=\"{bin_dir}\"\n");
+            let lines = assignment("PGDATA", &postgres.data_dir) + &assignment("PGHA_BIN_DIR", &postgres.bin_dir);
             files::replace(&file, lines.as_bytes())
                 .map_err(|source| StartError::Environment { file: file.display().to_string(), source })?;
             match systemd::start(&postgres.unit, may_start).await {
@@ -105,6 +103,12 @@ pub(crate) async fn start(config: &Config, may_start: impl FnOnce() -> bool) -> 
     }
 }
 
+/// Quoted for the unit's shell, and for the `EnvironmentFile` of earlier releases' units.
+fn assignment(name: &str, path: &Path) -> String {
+    let escape = |text: String, special| text.replace(special, &format!("\\{special}"));
+    format!("{name}=\"{}\"\n", ['\\', '"', '$', '`'].into_iter().fold(path.display().to_string(), escape))
+}
+
 /// Prepares a stopped data directory for changes. It cancels a pending start, which systemd could otherwise run on
 /// half-changed data, and removes a stale `postmaster.pid`.
 pub(crate) async fn settle(config: &Config) -> Result<(), StartError> {
@@ -125,4 +129,17 @@ pub(crate) async fn settle(config: &Config) -> Result<(), StartError> {
         Err(error) => tracing::warn!(data_dir = %data_dir.display(), %error, "cannot check for a stale postmaster.pid"),
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_path_stays_text_in_the_shell() {
+        let path = r#"/srv/it's a "disk"/$HOME/`id`/$(id)/\"#;
+        let script = assignment("PGDATA", Path::new(path)) + r#"printf %s "$PGDATA""#;
+        let output = std::process::Command::new("sh").args(["-c", &script]).output().unwrap();
+        assert_eq!(String::from_utf8_lossy(&output.stdout), path);
+    }
 }
