@@ -14,6 +14,7 @@ use crate::observation::{Cluster, Dcs, Member, Observation, Postgres, Primary};
 use crate::types::lsn::Timeline;
 use crate::types::name::{NodeName, SlotName};
 use crate::types::time::{Instant, Millis};
+use crate::wire::UpgradePhase;
 
 /// The lease must outlast the restart by this long: several times what an election takes. The profile `fast` never does.
 pub const ELECTION_BUDGET: Millis = Millis::from_secs(3);
@@ -161,7 +162,8 @@ fn healthy_timeline(settings: &Settings, obs: &Observation, reason: &Reason) -> 
         && obs.job.is_none()
         && obs.request.is_none()
         && cluster.request(soon).is_none()
-        && cluster.restore.as_ref().is_none_or(|restore| restore.phase.is_over());
+        && cluster.restore.as_ref().is_none_or(|restore| restore.phase.is_over())
+        && cluster.upgrade.as_ref().is_none_or(|it| it.phase.is_over() || it.phase == UpgradePhase::Released);
     let is_wanted = cluster.settings().separate_zookeeper_leader && !cluster.settings().pause;
     // A slow ensemble would be slow to elect, too.
     let is_responsive = obs.ensemble.slowest <= settings.timing.late();
@@ -171,7 +173,10 @@ fn healthy_timeline(settings: &Settings, obs: &Observation, reason: &Reason) -> 
 
 /// Whether no member is missing, every standby runs and streams, and one of them could take over.
 fn standbys_are_healthy(me: &NodeName, cluster: &Cluster, primary: &Primary) -> bool {
-    let standbys = || cluster.members.iter().filter(|(name, _)| *name != me).map(|(_, member)| member);
+    // The reserve standby of a major upgrade is stopped for as long as the operator likes.
+    let reserve = cluster.upgrade.as_ref().filter(|it| !it.phase.is_over()).and_then(|it| it.plan.reserve.as_ref());
+    let others = cluster.members.iter().filter(|(name, _)| *name != me && Some(*name) != reserve);
+    let standbys = || others.clone().map(|(_, member)| member);
     let streams =
         |member: &Member| member.nostream || member.replicatefrom.is_some() || member.sender_in(primary).is_some();
     let is_of_absent_member = |slot: &SlotName| {

@@ -3,6 +3,7 @@
 use super::*;
 use crate::decide::zookeeper_leader::{Attempts, MIN_INTERVAL, Placement, STABLE_FOR, Separation, Server, ServerRole};
 use crate::lease::timing::Profile;
+use crate::wire::UpgradePhase;
 
 /// A primary whose loop runs once a second.
 struct Run {
@@ -96,6 +97,19 @@ fn nothing_is_restarted_unless_the_cluster_is_healthy_and_idle() {
         let mut run = Run::healthy();
         obstruct(&mut run);
         assert!(run.restarts(30).is_empty(), "{what}");
+    }
+}
+
+#[test]
+fn the_reserve_standby_of_a_released_upgrade_is_no_obstacle() {
+    for (phase, expected) in
+        [(UpgradePhase::Starting, &[][..]), (UpgradePhase::Released, &[5]), (UpgradePhase::Finished, &[])]
+    {
+        let (mut run, mut record) = (Run::healthy(), upgrade::record(name("me"), phase, true));
+        record.plan.reserve = Some(name("third"));
+        run.cluster().members.insert(name("third"), Member::default());
+        run.cluster().upgrade = Document::new(Some(record), 1);
+        assert_eq!(run.restarts(30), expected, "{phase}");
     }
 }
 
