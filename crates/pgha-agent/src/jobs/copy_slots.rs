@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -25,6 +25,8 @@ use crate::system::cancellation::step;
 
 /// The most bytes that are read of a state file (`ReplicationSlotOnDisk` has about 200).
 const LONGEST: i64 = 65_536;
+/// On a busy primary, a consumer that keeps up is always a little ahead of a standby's replay.
+const CATCH_UP: Duration = Duration::from_secs(5);
 
 /// A slot as the leader has it.
 struct Copied {
@@ -41,19 +43,27 @@ pub(crate) async fn copy_slots(
     if has_logical_wal(&context).await != Some(true) {
         return Err(JobError::other("wal_level is not logical on this member: set it for the whole cluster"));
     }
-    let replayed = replayed(&context).await?;
     let rows = source::query(&context, &source, &slots_query(&slots))
         .await
         .map_err(|failure| JobError::other(format!("reading the slots of {}: {}", source.name, failure.why)))?;
-    let mut copies = Vec::new();
+    let confirmed = rows.iter().filter_map(|row| row.get(2)?.parse().ok()).max();
+    let replayed = await_replay(&context, confirmed).await?;
+    let (mut copies, mut obstacles) = (Vec::new(), Vec::new());
     for row in &rows {
         match step(|| usable(&context, row, replayed)).await {
             Ok(copied) => copies.push(copied),
-            Err(why) => tracing::warn!(%why, "not copying a logical slot"),
+            Err(why) => {
+                tracing::warn!(%why, "not copying a logical slot");
+                obstacles.push(format!("; {why}"));
+            }
         }
     }
     if copies.is_empty() {
-        return Err(JobError::other(format!("{} has no slot that this standby can use", source.name)));
+        return Err(JobError::other(format!(
+            "{} has no slot that this standby can use{}",
+            source.name,
+            obstacles.concat()
+        )));
     }
     stop(context.clone(), Stop::OF_STANDBY).await?;
     let data_dir = &context.config.postgres.data_dir;
@@ -71,11 +81,18 @@ pub(super) async fn has_logical_wal(context: &Context) -> Option<bool> {
     Some(shown.stdout.trim() == "logical")
 }
 
-async fn replayed(context: &Context) -> Result<Lsn, JobError> {
-    let mut connection = Connection::new(&context.config, Duration::from_secs(2));
-    let text = connection.text("SELECT pg_last_wal_replay_lsn()::text").await;
-    let text = text.map_err(JobError::failed("querying the replay position"))?;
-    text.and_then(|text| text.parse().ok()).ok_or_else(|| JobError::other("PostgreSQL has not replayed any WAL"))
+/// Returns the replay position once it has reached `wanted`, or after [`CATCH_UP`].
+async fn await_replay(context: &Context, wanted: Option<Lsn>) -> Result<Lsn, JobError> {
+    let (mut connection, begun) = (Connection::new(&context.config, Duration::from_secs(2)), Instant::now());
+    loop {
+        let text = connection.text("SELECT pg_last_wal_replay_lsn()::text").await;
+        let replayed = text.map_err(JobError::failed("querying the replay position"))?.and_then(|it| it.parse().ok());
+        let replayed = replayed.ok_or_else(|| JobError::other("PostgreSQL has not replayed any WAL"))?;
+        if Some(replayed) >= wanted || begun.elapsed() >= CATCH_UP {
+            return Ok(replayed);
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
 }
 
 /// The slots and their state files, through the rights that `pg_rewind` needs.
