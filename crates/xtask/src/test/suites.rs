@@ -14,7 +14,7 @@ use pgha_lab::release::Debian;
 use crate::{packages, shell};
 
 /// For the tests that run real servers, and scripts for hosts, on this machine.
-const SERVERS: [&str; 10] = [
+const SERVERS: [&str; 11] = [
     "curl",
     "default-jre-headless",
     "haproxy",
@@ -24,6 +24,7 @@ const SERVERS: [&str; 10] = [
     "pgbouncer",
     "postgresql-15",
     "prometheus",
+    "python3",
     "zookeeper",
 ];
 

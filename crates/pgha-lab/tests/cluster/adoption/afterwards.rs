@@ -10,13 +10,14 @@ use toml::Table;
 use super::case::Scene;
 use super::clients::{Clients, Errors};
 use super::health::{Side, await_side, begin_at, check_contents, get, primary, standby, switch_over};
-use super::installer::{INVENTORY, record, refused, run};
 use super::interruptions::{power_cycle, run_one_way};
+use super::inventory::INVENTORY;
 use super::source::install_patroni;
 use crate::applications::guide::blocks;
 use crate::sites::health::{await_result, wait};
 use crate::sites::layout::query;
 use crate::sites::section::REWIND;
+use crate::steps::{record, refused, run};
 
 const GUIDE: &str = include_str!("../../../../../docs/guides/migration.md");
 
@@ -31,11 +32,11 @@ pub(crate) fn finish(scene: &Scene<'_>) -> Result<String> {
     let mut inventory: Table = fs::read_to_string(&path)?.parse()?;
     if inventory.remove("adopt").is_some() {
         run_one_way(scene, &format!("adopt {INVENTORY} --finish --yes"))?;
-        refused(scene, &Side::Source.command(), "finish")?;
+        refused(scene.controller, &Side::Source.command(), "finish")?;
         fs::write(path, inventory.to_string())?;
     }
-    run(scene, &format!("{INVENTORY} --yes"))?;
-    run(scene, &format!("{INVENTORY} --plan --check"))?;
+    run(scene.controller, &format!("{INVENTORY} --yes"))?;
+    run(scene.controller, &format!("{INVENTORY} --plan --check"))?;
     let gap = clients.lap()?;
     power_cycle(scene, scene.case.sources)?;
     let leader = await_side(scene, Side::Pgha)?;
@@ -75,7 +76,7 @@ pub(crate) fn point_in_time(scene: &Scene<'_>) -> Result<String> {
     let marks = query(&server, MARKS)?;
     let time = query(&server, "SELECT to_json(clock_timestamp()) #>> '{}'")?;
     query(&server, "DELETE FROM marks")?;
-    run(scene, &format!("restore {INVENTORY} --time {time} --yes"))?;
+    run(scene.controller, &format!("restore {INVENTORY} --time {time} --yes"))?;
     for member in scene.case.members {
         await_result(&scene.direct(member)?, MARKS, &marks)?;
     }
@@ -101,7 +102,7 @@ pub(crate) fn patronictl(scene: &Scene<'_>) -> Result<String> {
     let ctl = |line: &str, expected: &str| -> Result<String> {
         let program = "timeout 90 /opt/patroni/bin/python3 /opt/patroni/bin/patronictl -c /root/patronictl.yml";
         let output = host.run(&format!("{program} {line}"))?;
-        record(scene, &format!("patronictl {line}"), &output)?;
+        record(scene.controller, &format!("patronictl {line}"), &output)?;
         ensure!(output.contains(expected), "`patronictl {line}` does not print `{expected}`:\n{output}");
         Ok(output)
     };

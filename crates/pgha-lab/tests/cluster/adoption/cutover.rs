@@ -12,11 +12,11 @@ use anyhow::{Context as _, Result, ensure};
 use super::case::Scene;
 use super::clients::{Clients, Errors};
 use super::health::{Side, await_both, begin_at, check_contents, primary, standby, switch, switch_over};
-use super::installer::run;
 use super::preparation::plain_apply;
 use super::source::{SCALE, resize, size};
 use crate::sections::print;
 use crate::sites::health::await_result;
+use crate::steps::run;
 
 /// pgbench's scale for 2 GB. `PGHA_PGBENCH_SCALE` overrides it.
 const LARGE: u32 = 137;
@@ -102,7 +102,7 @@ fn measure(scene: &Scene<'_>, mut side: Side, count: usize) -> Result<String> {
     let leader = begin_at(scene, side)?;
     let size = size(scene, leader)?;
     let clients = Clients::of_both_sides(scene, Errors::Forbidden)?;
-    let plan = run(scene, &side.other().command().replace("--yes", "--plan"))?;
+    let plan = run(scene.controller, &side.other().command().replace("--yes", "--plan"))?;
     ensure!(primary(scene)? == (leader, side), "--plan has moved the primary:\n{plan}");
     let mut file = File::options().create(true).append(true).open(scene.controller.file(GAPS))?;
     let mut gaps = Vec::new();

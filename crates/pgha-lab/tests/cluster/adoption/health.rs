@@ -7,10 +7,11 @@ use pgha_lab::http;
 use serde_json::Value;
 
 use super::case::{BALANCER_PORT, POSTGRES_PORT, Scene};
-use super::installer::{INVENTORY, run};
+use super::inventory::INVENTORY;
 use crate::pooler::setup::WRITE_PORT;
 use crate::sites::health::{await_result, wait};
 use crate::sites::layout::query;
+use crate::steps::run;
 
 const ROLE: &str = "SELECT pg_is_in_recovery(), pg_read_file('/proc/self/cgroup') LIKE '%pgha-postgres%'";
 pub(super) const SLOT: &str = "SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'cdc'";
@@ -116,7 +117,7 @@ pub(super) fn follower(scene: &Scene<'_>, leader: &'static str) -> Result<&'stat
 pub(super) fn switch(scene: &Scene<'_>, to: Side) -> Result<&'static str> {
     let unsettled = scene.controller.file(UNSETTLED);
     fs::write(&unsettled, "")?;
-    let output = run(scene, &to.command())?;
+    let output = run(scene.controller, &to.command())?;
     ensure!(output.matches("  Connect  ").count() <= 1, "the connection strings are repeated:\n{output}");
     let leader = await_both(scene, to).with_context(|| format!("after:\n{output}"))?;
     fs::remove_file(unsettled)?;

@@ -7,11 +7,11 @@ use anyhow::{Context as _, Result, ensure};
 use super::case::Scene;
 use super::clients::{Clients, Errors};
 use super::health::{Side, UNSETTLED, await_both, begin_at, check_contents, follower, switch};
-use super::installer::{Installer, run};
 use super::section::repair;
 use crate::sections::print;
+use crate::steps::{Installer, run};
 
-/// A command may be refused while a host recovers, or while the last script of a killed installer runs.
+/// A command may be refused while a host recovers from a power cut.
 const RETRIES: [Duration; 3] = [Duration::from_secs(3), Duration::from_secs(15), Duration::from_secs(30)];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -65,10 +65,10 @@ pub(super) fn power_cycle(scene: &Scene<'_>, hosts: &[&str]) -> Result<()> {
 pub(super) fn run_one_way(scene: &Scene<'_>, line: &str) -> Result<usize> {
     let mut seen = BTreeSet::new();
     if scene.case.sources.len() == 1 {
-        run(scene, line)?;
+        run(scene.controller, line)?;
     } else {
         let line = format!("{line} --json");
-        while let Some(step) = retry(|| Installer::start(scene, &line)?.await_new_step(&mut seen, None))? {
+        while let Some(step) = Installer::start(scene.controller, &line)?.await_new_step(&mut seen, || None)? {
             print(&format!("    killed at `{step}`"));
         }
     }
@@ -91,10 +91,12 @@ fn at_each_step(scene: &Scene<'_>, fault: Fault) -> Result<String> {
         let pid_file = pid_file(scene, leader)?;
         side = side.other();
         let seen = if side == Side::Pgha { &mut cutover } else { &mut back };
-        let mut installer = Installer::start(scene, &format!("{} --json", side.command()))?;
+        let mut installer = Installer::start(scene.controller, &format!("{} --json", side.command()))?;
         let mut story = format!("to {side:?}");
         undisturbed += 1;
-        if let Some(step) = installer.await_new_step(seen, Some(&pid_file))? {
+        // The middle of the critical step counts as a step too.
+        let outage = || (!pid_file.exists()).then(|| "the outage".to_owned());
+        if let Some(step) = installer.await_new_step(seen, outage)? {
             undisturbed = 0;
             if let Some(host) = victim {
                 story += &format!(", {host} lost power at `{step}`");
@@ -107,7 +109,8 @@ fn at_each_step(scene: &Scene<'_>, fault: Fault) -> Result<String> {
             if fault == Fault::KillAndReverse {
                 side = side.other();
             }
-            retry(|| run(scene, &side.command())).with_context(|| story.clone())?;
+            let complete = || run(scene.controller, &side.command());
+            if victim.is_some() { retry(complete) } else { complete() }.with_context(|| story.clone())?;
         }
         leader = await_both(scene, side).with_context(|| story.clone())?;
         print(&format!("    {story}: write gap {:.2?}", clients.lap().with_context(|| story.clone())?));

@@ -6,10 +6,11 @@ use pgha_lab::quote;
 use pgha_lab::workload::{Settings, Workload};
 
 use super::case::{BALANCER_PORT, Scene};
-use super::installer::{INVENTORY, init, record, run};
+use super::inventory::{INVENTORY, init};
 use super::source::{install_packages, start_debian};
 use crate::applications::guide::blocks;
 use crate::sites::layout::query;
+use crate::steps::{record, run};
 
 const GUIDE: &str = include_str!("../../../../../docs/guides/logical-migration.md");
 /// It needs escaping in a connection string.
@@ -31,7 +32,7 @@ const USE: &str = "INSERT INTO orders DEFAULT VALUES RETURNING id; SELECT nextva
 
 pub(crate) fn install(scene: &Scene<'_>) -> Result<String> {
     init(scene, &scene.host(scene.case.members[0])?.address().to_string())?;
-    run(scene, &format!("{INVENTORY} --yes"))?;
+    run(scene.controller, &format!("{INVENTORY} --yes"))?;
     Ok("an empty cluster".to_owned())
 }
 
@@ -75,7 +76,7 @@ fn shell(scene: &Scene<'_>, block: &str) -> Result<()> {
     let script = quote(&format!("PGPASSWORD={}\n{setup}{block}", quote(PASSWORD)));
     let host = scene.host(scene.case.members[0])?;
     let output = host.exec(&format!("timeout 120 runuser -u postgres -- bash -ec {script} 2>&1"))?;
-    record(scene, block.trim_end(), &output.stdout)?;
+    record(scene.controller, block.trim_end(), &output.stdout)?;
     ensure!(output.success(), "exit status {} of:\n{block}{}", output.code, output.stdout);
     Ok(())
 }

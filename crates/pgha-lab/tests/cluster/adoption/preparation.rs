@@ -8,8 +8,9 @@ use toml::{Table, Value};
 use super::case::Scene;
 use super::clients::{Clients, Errors};
 use super::health::{Side, await_both, await_side, check_contents, get, primary, same};
-use super::installer::{self, INVENTORY, record, refused, run};
 use super::interruptions::run_one_way;
+use super::inventory::{self, INVENTORY};
+use crate::steps::{record, refused, run};
 
 const FILES: &str = "{ find /etc /var/lib/dpkg/status /var/lib/postgresql/15/*/*.conf -type f -exec md5sum {} +
     find /etc -type l -printf '%p %l\\n'; ls -d /var/lib/postgresql/15/*; } 2> /dev/null | sort";
@@ -27,14 +28,14 @@ pub(crate) fn init(scene: &Scene<'_>) -> Result<String> {
         }
     }
     without_changes(scene, || {
-        let output = installer::init(scene, &arguments)?;
+        let output = inventory::init(scene, &arguments)?;
         let text = fs::read_to_string(scene.controller.file(INVENTORY))?;
-        record(scene, &format!("cat {INVENTORY}"), &text)?;
+        record(scene.controller, &format!("cat {INVENTORY}"), &text)?;
         ensure!(!text.contains("-secret") && !output.contains("-secret"), "a password has leaked:\n{output}\n{text}");
         let inventory: Table = text.parse()?;
         let hosts = inventory.get("adopt").and_then(|adopt| adopt.get("hosts")?.as_array());
         ensure!(hosts.map(Vec::len) == Some(case.sources.len()), "[adopt] does not list {:?}", case.sources);
-        run(scene, &format!("adopt {INVENTORY} --plan")).map(drop)
+        run(scene.controller, &format!("adopt {INVENTORY} --plan")).map(drop)
     })?;
     Ok("init and --plan have changed no host".to_owned())
 }
@@ -50,11 +51,11 @@ pub(crate) fn refusals(scene: &Scene<'_>) -> Result<String> {
             let mut inventory: Table = text.parse()?;
             *inventory.get_mut(section).and_then(|it| it.get_mut(key)).with_context(|| format!("no {key}"))? = value;
             fs::write(scene.controller.file("mistaken.toml"), inventory.to_string())?;
-            refused(scene, "adopt mistaken.toml --yes", reason)?;
-            refused(scene, "adopt mistaken.toml --cutover --yes", reason)?;
+            refused(scene.controller, "adopt mistaken.toml --yes", reason)?;
+            refused(scene.controller, "adopt mistaken.toml --cutover --yes", reason)?;
         }
-        refused(scene, &format!("{INVENTORY} --yes"), "pgha-install adopt")?;
-        refused(scene, &format!("adopt {INVENTORY} --finish --yes"), "--cutover")
+        refused(scene.controller, &format!("{INVENTORY} --yes"), "pgha-install adopt")?;
+        refused(scene.controller, &format!("adopt {INVENTORY} --finish --yes"), "--cutover")
     })?;
     Ok("another system identifier, another version, a plain apply and an early --finish change no host".to_owned())
 }
@@ -76,9 +77,9 @@ pub(crate) fn plain_apply(scene: &Scene<'_>) -> Result<String> {
     let (_, side) = primary(scene)?;
     let apply = format!("{INVENTORY} --yes");
     if scene.case.is_in_place() && side == Side::Source {
-        refused(scene, &apply, "pgha-install adopt")?;
+        refused(scene.controller, &apply, "pgha-install adopt")?;
     } else {
-        run(scene, &apply)?;
+        run(scene.controller, &apply)?;
     }
     await_both(scene, side)?;
     Ok(format!("{side:?} still serves after a plain apply"))

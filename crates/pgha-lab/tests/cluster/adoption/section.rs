@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 
 use super::case::{Case, Scene};
 use super::health::get;
-use super::installer::INVENTORY;
+use super::inventory::INVENTORY;
 use crate::sections::{Section, print};
 use crate::site::Site;
 
