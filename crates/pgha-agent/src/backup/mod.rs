@@ -6,6 +6,7 @@ pub(crate) mod cli;
 mod leftovers;
 mod report;
 mod requests;
+mod retention;
 mod schedule;
 mod settings;
 mod site;

@@ -1,4 +1,4 @@
-//! Reports to the journal and to the progress log of a request. Neither can make a backup fail.
+//! Reports to the journal and to the progress log. Neither can make a backup fail.
 
 use std::fmt::Display;
 use std::fs::File;
@@ -16,7 +16,7 @@ pub(super) fn log_failure(what: &str, result: anyhow::Result<()>) {
     }
 }
 
-/// The log that `BackupStatus::from_log` reads, also in agents of earlier releases. Only a request has one.
+/// The log that `BackupStatus::from_log` reads, also in agents of earlier releases. The archive check has none.
 #[derive(Debug, Default)]
 pub(super) struct Progress(pub(super) Option<File>);
 

@@ -1,6 +1,7 @@
 //! `pgha-agent backup take`: which repositories are due for a backup, and of which type.
 
 use std::env;
+use std::fs::File;
 use std::path::Path;
 use std::time::Duration;
 
@@ -18,15 +19,17 @@ use super::take::take;
 const DURING_RETRIES: Duration = Duration::from_hours(12);
 
 pub(super) async fn run(settings: &Settings) -> anyhow::Result<()> {
-    let mut failures = Failures::default();
+    // `pgha-install` follows this file. systemd keeps it between retries, so it also has the cause of a failure.
+    let log = env::var_os("RUNTIME_DIRECTORY").and_then(|it| File::create(Path::new(&it).join("progress")).ok());
+    let (progress, mut failures) = (Progress(log), Failures::default());
     for repository in &settings.repositories {
-        failures.record(repository.number, take_if_due(settings, repository).await);
+        failures.record(repository.number, take_if_due(settings, repository, &progress).await);
     }
     failures.into_result()
 }
 
 /// A retry skips a repository that has its backup, because new ones every few minutes would expire its history.
-async fn take_if_due(settings: &Settings, repository: &Repository) -> anyhow::Result<()> {
+async fn take_if_due(settings: &Settings, repository: &Repository, progress: &Progress) -> anyhow::Result<()> {
     let number = repository.number;
     // systemd keeps this directory only between retries.
     let finished = env::var_os("RUNTIME_DIRECTORY").map(|it| Path::new(&it).join(format!("repo{number}")));
@@ -40,7 +43,7 @@ async fn take_if_due(settings: &Settings, repository: &Repository) -> anyhow::Re
         let full = stanza.backups(number).filter(|it| it.kind == BackupKind::Full).map(|it| it.label.as_str()).max();
         due_kind(full, today().await?, &settings.full_on)
     };
-    take(settings, repository, kind, &Progress::default()).await?;
+    take(settings, repository, kind, progress).await?;
     finished.as_deref().map_or(Ok(()), state::touch)
 }
 

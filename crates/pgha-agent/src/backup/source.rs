@@ -1,20 +1,50 @@
 //! Chooses the members from which a backup is taken.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use pgha_client::{Client, Encryption, tls};
 
+use super::report::log;
 use super::settings::Settings;
+
+/// How long a backup waits for a standby's promotion, and then for the new primary's first checkpoint.
+const PROMOTION: Duration = Duration::from_secs(30);
+const CHECKPOINT: Duration = Duration::from_mins(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Source<'a> {
     /// The N of its `pgN` options.
     pub(super) number: usize,
     pub(super) name: &'a str,
+    /// Of its agent.
+    pub(super) address: &'a str,
 }
 
+/// pgBackRest reads the timeline from `pg_control` before it starts the backup, and fails with error 058 if that is not the WAL's.
+/// Only the first checkpoint after a promotion updates it.
 pub(super) async fn primary(settings: &Settings) -> Option<Source<'_>> {
-    first_passing(settings, "/primary").await
+    let (begun, mut reported) = (Instant::now(), "");
+    loop {
+        if let Some(ready) = first_passing(settings, "/primary?checkpointed=true").await {
+            return Some(ready);
+        }
+        let primary = first_passing(settings, "/primary").await;
+        let (awaited, limit) = if primary.is_some() {
+            ("the first checkpoint after the promotion", CHECKPOINT)
+        } else {
+            first_passing(settings, "/health").await?;
+            ("a primary", PROMOTION)
+        };
+        if begun.elapsed() >= limit {
+            return primary;
+        }
+        if std::mem::replace(&mut reported, awaited) != awaited {
+            log(format_args!("waiting for {awaited}"));
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
 }
 
 pub(super) async fn standby(settings: &Settings) -> Option<Source<'_>> {
@@ -39,7 +69,7 @@ async fn first_passing<'a>(settings: &'a Settings, health_check: &str) -> Option
             status = client.probe(health_check).await;
         }
         if matches!(status, Ok(200)) {
-            return Some(Source { number, name: &agent.name });
+            return Some(Source { number, name: &agent.name, address: &agent.address });
         }
     }
     None
@@ -63,12 +93,52 @@ fn member_option(line: &str) -> Option<(usize, &str)> {
 
 #[cfg(test)]
 mod tests {
+    use std::io::{BufRead as _, BufReader, Write as _};
+    use std::net::TcpListener;
+
     use super::*;
+    use crate::backup::settings::Agent;
+
+    #[tokio::test]
+    async fn a_backup_waits_for_the_promotion_and_its_checkpoint() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        // Each round of checks finds the member one step further.
+        let agent = std::thread::spawn(move || {
+            let mut round = 0;
+            for stream in listener.incoming().flatten() {
+                let head: String =
+                    BufReader::new(&stream).lines().map_while(Result::ok).take_while(|it| !it.is_empty()).collect();
+                let is_strict = head.contains("?checkpointed=true");
+                round += usize::from(is_strict);
+                let passes = round > usize::from(is_strict) + usize::from(head.contains("/primary"));
+                let status = if passes { 200 } else { 503 };
+                write!(&stream, "HTTP/1.1 {status} X\r\nconnection: close\r\ncontent-length: 0\r\n\r\n").unwrap();
+                if passes && is_strict {
+                    break;
+                }
+            }
+        });
+        let settings = Settings {
+            config: "/nonexistent/pgbackrest.conf".into(),
+            stanza: String::new(),
+            run_dir: "/nonexistent".into(),
+            repositories: Vec::new(),
+            full_on: Vec::new(),
+            kind: None,
+            agents: vec![Agent { name: "db2".to_owned(), address }],
+            has_site: false,
+        };
+        let begun = Instant::now();
+        assert_eq!(primary(&settings).await.map(|it| it.name), Some("db2"));
+        assert!(begun.elapsed() >= 2 * POLL_INTERVAL);
+        agent.join().unwrap();
+    }
 
     #[test]
     fn the_primary_becomes_pg1_and_other_members_are_dropped() {
         let config = "process-max=2\n[main]\npg1-path=/a\npg2-host=b\npg12-host=c\n";
-        let members = [12, 1].map(|number| Source { number, name: "" });
+        let members = [12, 1].map(|number| Source { number, name: "", address: "" });
         assert_eq!(narrow(config, &members), "process-max=2\n[main]\npg2-path=/a\npg1-host=c\n");
     }
 }

@@ -10,7 +10,7 @@ use super::attempt::{self, Expire};
 use super::report::{Progress, log, log_failure};
 use super::settings::{Repository, Settings};
 use super::source::{self, Source};
-use super::{leftovers, site, state};
+use super::{leftovers, retention, site, state};
 use crate::archive::info::Pgbackrest;
 use crate::archive::marker::Marker;
 use crate::archive::s3::owner;
@@ -25,11 +25,13 @@ pub(super) async fn take(
     let lock = state::open(&settings.run_dir.join(state::BACKUP_LOCK))?;
     lock.lock().context("cannot wait for the running backup")?;
     let kind = Box::pin(site::awaits_full_backup(settings, repository.number)).await.map_or(kind, |_| BackupKind::Full);
-    // The backup itself reports a repository that cannot be read.
-    let stanza = settings.info(repository.number).await;
-    let follows_upgrade = stanza.is_ok_and(|stanza| stanza.awaits_backup_after_upgrade(repository.number));
-    let job = Job { settings, repository: repository.number, kind, follows_upgrade, progress };
-    let outcome = Box::pin(job.run()).await;
+    let primary = Box::pin(source::primary(settings)).await;
+    let suspension = Box::pin(retention::why_suspended(settings, repository.number, primary)).await;
+    if let Some(why) = suspension {
+        log(format_args!("repo{}: this backup expires nothing, because {why}", repository.number));
+    }
+    let job = Job { settings, repository: repository.number, kind, expires: suspension.is_none(), progress };
+    let outcome = Box::pin(job.run(primary)).await;
     match &outcome {
         Ok(Expire::Skipped) => {}
         Ok(expire) => log_failure("record the result of the expire", job.record(*expire).await),
@@ -42,15 +44,13 @@ struct Job<'a> {
     settings: &'a Settings,
     repository: u32,
     kind: BackupKind,
-    /// The first backup after a major upgrade expires nothing, so that the time before the upgrade stays restorable.
-    follows_upgrade: bool,
+    expires: bool,
     progress: &'a Progress,
 }
 
-impl Job<'_> {
-    async fn run(&self) -> anyhow::Result<Expire> {
+impl<'a> Job<'a> {
+    async fn run(&self, mut primary: Option<Source<'a>>) -> anyhow::Result<Expire> {
         let report = |error: &anyhow::Error| self.progress.write(format_args!("error {error:#}"));
-        let mut primary = source::primary(self.settings).await;
         if let Some(leader) = primary
             && let Some(standby) = source::standby(self.settings).await
         {
@@ -82,7 +82,7 @@ impl Job<'_> {
         let mut command = Pgbackrest { stanza, config }.command();
         command.arg(format!("--repo={}", self.repository)).arg(format!("--type={}", self.kind.as_str()));
         command.args(members.get(1).map(|_| "--backup-standby"));
-        command.args(self.follows_upgrade.then_some("--no-expire-auto"));
+        command.args((!self.expires).then_some("--no-expire-auto"));
         let outcome = attempt::run(command, self.progress).await;
         log_failure("remove the backup's configuration", files::remove(&narrowed).map_err(Into::into));
         outcome

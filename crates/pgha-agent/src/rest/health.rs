@@ -161,7 +161,8 @@ impl Balancer {
 type Parameter = (String, String);
 
 fn succeeds(published: &StatusSnapshot, now: Instant, check: Check, query: &[Parameter]) -> bool {
-    let primary = || published.is_primary(now);
+    let has_checkpoint = || published.documents.members.get(&published.name).is_some_and(|it| it.ready_for_rewind());
+    let primary = || published.is_primary(now) && (value(query, "checkpointed") != Some("true") || has_checkpoint());
     let reads_as = |role: MemberRole| published.status.role == role && serves_reads(published, query);
     let standby_leader = || reads_as(MemberRole::StandbyLeader);
     let leader = || primary() || standby_leader();
