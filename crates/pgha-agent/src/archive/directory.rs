@@ -16,6 +16,9 @@ use crate::postgres::datadir::timeline_reservation;
 /// The subdirectory for incomplete files.
 const INCOMING: &str = ".incoming";
 
+/// Names the version whose files are at the top, as `postgresql-VERSION-SYSTEM_ID`. It exists only after a major upgrade.
+pub(crate) const CURRENT: &str = ".pgha-version";
+
 /// A temporary file that has not been modified for this long is abandoned.
 const ABANDONED: Duration = Duration::from_secs(3600);
 
@@ -23,6 +26,7 @@ const ABANDONED: Duration = Duration::from_secs(3600);
 /// placeholder is replaced.
 pub(crate) fn put(archive: &Path, segment: &Path) -> anyhow::Result<()> {
     let name = segment.file_name().ok_or_else(|| anyhow::anyhow!("{} has no file name", segment.display()))?;
+    ensure_own(archive, data_dir_of(segment))?;
     let target = archive.join(name);
     if target.exists() {
         // A placeholder for a skipped timeline ID must not conflict with the real history file of that ID.
@@ -68,7 +72,35 @@ fn remove_leftovers(incoming: &Path) {
 
 /// Fetches `archived` to `target`. PostgreSQL takes a failure for "not there".
 pub(crate) fn get(archived: &Path, target: &Path) -> anyhow::Result<()> {
+    ensure_own(archived.parent().unwrap_or(archived), data_dir_of(target))?;
     std::fs::copy(archived, target).map_err(|error| anyhow::anyhow!("{}: {error}", archived.display()))?;
+    Ok(())
+}
+
+/// PostgreSQL and `pg_rewind` name files in `pg_wal`.
+fn data_dir_of(wal_file: &Path) -> &Path {
+    wal_file.ancestors().nth(2).unwrap_or(wal_file)
+}
+
+/// Fails if the archive's files are of another major version, whose names are the same. A member cannot tell that from its own
+/// configuration if it has missed the upgrade, and the upgrade was reverted.
+pub(crate) fn ensure_own(archive: &Path, data_dir: &Path) -> anyhow::Result<()> {
+    let marker = archive.join(CURRENT);
+    let current = match std::fs::read_to_string(&marker) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        text => text.map_err(|error| anyhow::anyhow!("{}: {error}", marker.display()))?,
+    };
+    // The control file starts with the system identifier. An operator may copy files outside a data directory.
+    let mut id = [0; 8];
+    let is_known = File::open(data_dir.join("global/pg_control")).and_then(|mut it| it.read_exact(&mut id)).is_ok();
+    let (current, id) = (current.trim(), u64::from_ne_bytes(id));
+    anyhow::ensure!(
+        !is_known || current.ends_with(&format!("-{id}")),
+        "{} has the WAL of {current}, but this server's system identifier is {id}. After a revert, run `pgha-install \
+         upgrade --major --back`. To restore an earlier version, use its subdirectory. If that cluster no longer exists, move \
+         its WAL away and delete {CURRENT}",
+        archive.display()
+    );
     Ok(())
 }
 
@@ -110,6 +142,27 @@ mod tests {
             put(archive.path(), &file).unwrap();
         }
         assert_eq!(std::fs::read_to_string(archive.path().join("00000002.history")).unwrap(), real);
+    }
+
+    #[test]
+    fn another_version_neither_writes_nor_reads() {
+        let (data, archive) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let (data, archive, name) = (data.path(), archive.path(), "00000002.history");
+        let file = data.join("pg_wal").join(name);
+        for (path, content) in [(&file, &b"1"[..]), (&data.join("global/pg_control"), &7_u64.to_ne_bytes())] {
+            std::fs::create_dir(path.parent().unwrap()).unwrap();
+            std::fs::write(path, content).unwrap();
+        }
+        for (current, is_own) in
+            [("postgresql-17-77\n", false), ("postgresql-15-7\n", true), ("postgresql-17-8\n", false)]
+        {
+            std::fs::write(archive.join(CURRENT), current).unwrap();
+            assert_eq!(
+                [put(archive, &file).is_ok(), get(&archive.join(name), &file).is_ok()],
+                [is_own; 2],
+                "{current}"
+            );
+        }
     }
 
     #[test]

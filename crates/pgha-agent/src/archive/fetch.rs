@@ -11,6 +11,7 @@ use pgha_core::config::{Archive, Config};
 use pgha_core::types::lsn::Segment;
 use tokio::process::Command;
 
+use super::directory;
 use crate::system::command;
 
 /// pgBackRest itself gives up on an unreachable host after two minutes.
@@ -52,6 +53,8 @@ pub(crate) async fn fetch_from(
     match config.archive.as_ref().filter(|_| !config.archive_suspended) {
         None => Ok(Fetched::Missing),
         Some(Archive::Directory { path }) => {
+            let (archive, data_dir) = (path.clone(), config.postgres.data_dir.clone());
+            tokio::task::spawn_blocking(move || directory::ensure_own(&archive, &data_dir)).await??;
             let (archived, target) = (path.join(name), target.to_owned());
             let copy = move || io::copy(&mut File::open(archived)?, &mut File::create(target)?);
             match tokio::task::spawn_blocking(copy).await? {

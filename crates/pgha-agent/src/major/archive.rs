@@ -12,16 +12,15 @@ use pgha_core::config::{Archive, Config};
 use pgha_core::wire::upgrade::Identity;
 use pgha_host::{files, upgrade_state};
 
+use crate::archive::directory::{CURRENT, same};
 use crate::archive::fetch::is_wal_file;
-
-/// Names the version whose files are at the top. Until the first upgrade, it does not exist.
-const CURRENT: &str = ".pgha-version";
 
 /// For the primary, while archiving is suspended.
 pub(super) fn upgrade(config: &Config) -> anyhow::Result<()> {
     let Some(Archive::Directory { path }) = &config.archive else { return Ok(()) };
     let state = upgrade_state::read(&config.state_dir).context("cannot read the state of the upgrade")?;
-    let state = state.with_context(|| format!("no major upgrade is staged on {}", config.name))?;
+    // The upgrade is finished, and this run is for a member that was away.
+    let Some(state) = state else { return Ok(()) };
     switch(path, &subdirectory(state.from.identity), &subdirectory(state.to.identity), state.stage.runs_new())
         .with_context(|| format!("cannot move the other version's WAL in {} on {}", path.display(), config.name))
 }
@@ -63,8 +62,9 @@ fn move_wal(from: &Path, to: &Path) -> anyhow::Result<()> {
         // The names of `.partial` and `.backup` files start with that of a segment.
         if entry.file_name().to_str().is_some_and(|name| is_wal_file(name.get(..24).unwrap_or(name))) {
             let target = to.join(entry.file_name());
+            // A primary that has missed the suspension may have archived it again.
             ensure!(
-                !target.try_exists()?,
+                !target.try_exists()? || same(&entry.path(), &target)?,
                 "{} exists in {} too; move one of them away",
                 target.display(),
                 from.display()
@@ -109,6 +109,19 @@ mod tests {
             assert_eq!(contents(&archive.join(aside)), [other; 3]);
         }
         assert!(archive.join("base").exists() && !archive.join("old").exists());
+    }
+
+    #[test]
+    fn only_identical_files_are_merged() {
+        for (again, is_merged) in [("15", true), ("other", false)] {
+            let directory = tempfile::tempdir().unwrap();
+            let archive = directory.path();
+            fs::create_dir(archive.join("old")).unwrap();
+            fill(&archive.join("old"), "15");
+            fill(archive, again);
+            assert_eq!(switch(archive, "old", "new", false).is_ok(), is_merged);
+            assert_eq!(contents(archive), [again; 3]);
+        }
     }
 
     #[test]
