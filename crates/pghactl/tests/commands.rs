@@ -534,6 +534,8 @@ struct Trio {
     lame: Option<usize>,
     /// It has a long transaction, and refuses to stop.
     busy: Option<usize>,
+    /// It is the reserve standby of a major upgrade.
+    reserve: Option<usize>,
     /// What was asked for, in order.
     asked: Vec<String>,
 }
@@ -551,7 +553,7 @@ impl Trio {
     }
 
     fn streams(&self, at: usize) -> bool {
-        at != self.primary && !(self.lame == Some(at) && self.starts[at] > 0)
+        at != self.primary && self.reserve != Some(at) && !(self.lame == Some(at) && self.starts[at] > 0)
     }
 
     fn answer(&mut self, at: usize, line: &str) -> (u16, String) {
@@ -588,9 +590,10 @@ impl Trio {
             "GET /pgha" => (
                 200,
                 format!(
-                    r#"{{"name":"db{}","reason":"I am played","code":"played","since":"2026-01-01T10:00:00+00:00",
+                    r#"{{"name":"db{}","reason":"I am played","code":"{}","since":"2026-01-01T10:00:00+00:00",
                         "epoch":7,"lease_ms":null,"watchdog":"off","can_lead":true}}"#,
-                    at + 1
+                    at + 1,
+                    if self.reserve == Some(at) { "upgrade_reserve" } else { "played" }
                 ),
             ),
             "POST /restart" if self.busy == Some(at) => (503, format!("restart failed: {NOT_DRAINED}")),
@@ -617,6 +620,14 @@ impl Trio {
         self.starts[at] += 1;
         self.pending[at] = false;
     }
+}
+
+#[test]
+fn the_reserve_standby_is_not_waited_for() {
+    let (agents, trio) = Trio::start();
+    trio.lock().unwrap().reserve = Some(2);
+    let outcome = Home::new("reserve", &agents).run(&["wait", "--settle", "10ms", "--timeout", "1s"]);
+    assert_eq!(outcome.code, 0, "{outcome:?}");
 }
 
 #[test]

@@ -40,12 +40,14 @@ pub(super) async fn look(settings: &Settings) -> Result<(Snapshot, View), Failur
         Ok((_, about, _)) => Some(format!("{agent}: the cluster does not know its member {}", about.name)),
         Err(why) => Some(why.to_string()),
     });
+    let serving = members.iter().zip(&answers_of_members);
+    let serving = serving.filter(|(_, answer)| !answer.as_ref().is_ok_and(|(_, about, _)| is_reserve(about)));
     let view = View {
         paused: snapshot.view.pause,
         is_standby_cluster: snapshot.view.is_standby_cluster(),
         synchronous_mode: !snapshot.view.is_standby_cluster() && is_synchronous(members, &answers_of_members),
         away: away.collect(),
-        members: members.iter().zip(&answers_of_members).map(|(member, answer)| described(member, answer)).collect(),
+        members: serving.map(|(member, answer)| described(member, answer)).collect(),
     };
     Ok((snapshot, view))
 }
@@ -72,6 +74,11 @@ fn numbers(config: &ClusterConfig) -> BTreeMap<String, u64> {
 /// Such a standby leader cannot stream, which must not block the maintenance of its site.
 fn lacks_source(status: &PghaStatus) -> bool {
     matches!(status.code.as_str(), "awaiting_source" | "source_diverged" | "site_fenced")
+}
+
+/// The reserve standby of a major upgrade stays stopped on purpose.
+fn is_reserve(status: &PghaStatus) -> bool {
+    status.code == "upgrade_reserve"
 }
 
 fn described(member: &MemberView, answer: &Result<Answer, String>) -> Member {
