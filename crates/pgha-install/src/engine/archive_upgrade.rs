@@ -17,6 +17,7 @@ use crate::inventory::model::{Archive, Cluster};
 use crate::output::event::Failure;
 use crate::roles::pgbackrest::names::{CONFIG, UNIT};
 use crate::roles::postgres::names::AGENT_BINARY;
+use crate::ssh::quote;
 
 const STEP: &str = "upgrade the archive";
 /// pgBackRest waits two minutes for each unreachable member.
@@ -31,28 +32,29 @@ pub(crate) async fn upgrade_archive(hosts: &Hosts<'_>, primary: &Remote<'_>) -> 
         let moved = hosts.timed_step(primary, STEP, as_postgres(primary, &command)).await;
         return moved.map(drop).map_err(|failure| hosts.fail(failure));
     };
-    let Some(archive_host) = hosts.remotes.iter().find(|remote| remote.name() == *host) else {
-        return Err(hosts.fail(Failure {
-            host: Some(host.clone()),
-            step: STEP.to_owned(),
-            cause: "the archive host is unreachable".to_owned(),
-            hint: Some("run the same command again when it is back; until then, the primary keeps its WAL".to_owned()),
-        }));
-    };
     // The data directories can be resolved only once they exist.
     let facts = Box::pin(stages::gather(hosts)).await?;
     hosts.require_all(join_all(hosts.remotes.iter().map(|remote| configure(hosts, remote, &facts))).await)?;
-    let upgraded = hosts.timed_step(archive_host, STEP, upgrade_stanza(cluster, archive_host, primary)).await;
+    let (remote, program) = if let Some(remote) = hosts.remotes.iter().find(|remote| remote.name() == *host) {
+        (remote, format!("pgbackrest --config={CONFIG}"))
+    } else {
+        // The upgrade goes on, so that the host can be replaced. Its repository rejects the WAL of another version.
+        hosts.remark(format!(
+            "the archive host {host} is unreachable: the primary keeps its WAL until it is back or replaced"
+        ));
+        if cluster.s3().is_none() {
+            return Ok(());
+        }
+        (primary, s3_only())
+    };
+    let upgraded = hosts.timed_step(remote, STEP, upgrade_stanza(cluster, remote, &program, primary)).await;
     upgraded.map_err(|failure| hosts.fail(failure))
 }
 
-/// Starts a full backup that expires nothing, once archiving has resumed. A directory archive has no backups.
-pub(crate) async fn full_backup(hosts: &Hosts<'_>) -> Result<(), Outcome> {
-    let Archive::Pgbackrest { host, .. } = &hosts.blueprint.cluster.archive else {
-        hosts.remark("take a new base backup now: earlier ones cannot replay the WAL that is archived from now on");
-        return Ok(());
-    };
-    hosts.start_full_backup(host).await.map_err(|failure| hosts.fail(failure))
+/// pgBackRest on a member, without the archive host's repository: `stanza-upgrade` has no `--repo`. The archiver may hold the
+/// usual lock while it waits for that host.
+fn s3_only() -> String {
+    format!("grep -v ^repo1- {CONFIG} | pgbackrest --config=/dev/stdin --lock-path=/run/pgbackrest/stanza-create")
 }
 
 /// Applies pgBackRest's part of a host's plan. Its TLS server reads the configuration only when it starts.
@@ -67,23 +69,32 @@ async fn configure(hosts: &Hosts<'_>, remote: &Remote<'_>, facts: &BTreeMap<Stri
 }
 
 /// pgBackRest finds the primary itself, and only warns of members that are stopped.
-async fn upgrade_stanza(cluster: &Cluster, archive_host: &Remote<'_>, primary: &Remote<'_>) -> Result<(), Failure> {
+async fn upgrade_stanza(
+    cluster: &Cluster,
+    remote: &Remote<'_>,
+    program: &str,
+    primary: &Remote<'_>,
+) -> Result<(), Failure> {
     const SYSTEM_ID: &str = "SELECT to_json(system_identifier) FROM pg_control_system()";
     let id: Option<i64> = primary.query_json(Path::new("/var/run/postgresql"), cluster.port, SYSTEM_ID).await;
     let id = id.ok_or_else(|| primary.failure(STEP, "PostgreSQL does not report its system identifier"))?;
-    let pgbackrest = format!("pgbackrest --config={CONFIG} --stanza={} --log-level-stderr=warn", cluster.name);
-    let info = as_postgres(archive_host, &format!("{pgbackrest} --output=json info")).await?;
-    let stanza = Stanza::parse(info.as_bytes()).map_err(|error| archive_host.failure(STEP, error.to_string()))?;
+    let pgbackrest = format!("{program} --stanza={} --log-level-stderr=warn", cluster.name);
+    let info = as_postgres(remote, &format!("{pgbackrest} --output=json info")).await?;
+    let stanza = Stanza::parse(info.as_bytes()).map_err(|error| remote.failure(STEP, error.to_string()))?;
     if stanza.belongs_to(SystemId(id.cast_unsigned())) {
         return Ok(());
     }
     // A backup of the other version cannot complete, and holds a lock that `stanza-upgrade` needs.
-    let cancel = format!("systemctl stop {BACKUP_UNITS} && systemctl reset-failed {BACKUP_UNITS}");
-    archive_host.run_checked(STEP, &cancel).await?;
-    as_postgres(archive_host, &format!("{pgbackrest} stanza-upgrade")).await.map(drop)
+    // The runtime directories record which repositories a retry skips.
+    let cancel = format!(
+        "systemctl stop {BACKUP_UNITS} && systemctl reset-failed {BACKUP_UNITS} && rm -f /run/pgha-backup*/repo?"
+    );
+    remote.run_checked(STEP, &cancel).await?;
+    as_postgres(remote, &format!("{pgbackrest} stanza-upgrade")).await.map(drop)
 }
 
 async fn as_postgres(remote: &Remote<'_>, command: &str) -> Result<String, Failure> {
-    let output = remote.run(STEP, &format!("cd / && runuser -u postgres -- {command}"), &[], TIMEOUT).await?;
+    let command = format!("cd / && runuser -u postgres -- sh -c {}", quote(command));
+    let output = remote.run(STEP, &command, &[], TIMEOUT).await?;
     if output.ok() { Ok(output.stdout) } else { Err(remote.failure(STEP, output.error_summary())) }
 }

@@ -8,6 +8,7 @@ use pgha_core::wire::{UpgradePhase, UpgradePlan, UpgradeRequest};
 use super::request::Request;
 use crate::commands::support::context::Context;
 use crate::engine::archive_upgrade::upgrade_archive;
+use crate::engine::major::backups::Repositories;
 use crate::engine::major::course::{Goal, Task};
 use crate::engine::major::selection::Selection;
 use crate::engine::major::{Agents, backups, checks, configure, members, phases, primary, rehearsal, staging};
@@ -143,16 +144,16 @@ impl Workflow for Upgrade<'_> {
                 Box::pin(upgrade_archive(hosts, primary(hosts).await.map_err(fail)?)).await
             }
             Task::Configure => Box::pin(configure::configure_members(hosts)).await,
-            Task::Backup => Box::pin(backups::start(hosts)).await,
+            Task::Backup => Box::pin(backups::start(hosts)).await.map_err(fail),
             Task::Aftercare => {
                 self.has_leftovers = !Box::pin(rehearsal::aftercare(hosts)).await.map_err(fail)?;
                 Ok(())
             }
-            Task::AwaitBackup if hosts.options.force => Ok(()),
-            Task::AwaitBackup => {
-                Box::pin(backups::start(hosts)).await?;
-                Box::pin(backups::require(hosts)).await.map_err(fail)
-            }
+            Task::AwaitBackup => match self.request.goal {
+                Goal::Finish if hosts.options.force => Ok(()),
+                Goal::Finish => Box::pin(backups::complete(hosts, Repositories::Any)).await.map_err(fail),
+                _ => Box::pin(backups::complete(hosts, Repositories::All)).await.map_err(fail),
+            },
             Task::Finish => self.agents.request(&UpgradeRequest::Finish).await.map(drop).map_err(fail),
             Task::Members => {
                 let record = self.agents.record().await.map_err(fail)?;

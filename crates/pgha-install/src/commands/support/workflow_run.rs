@@ -27,6 +27,19 @@ impl<'a, T> WorkflowRun<'a, T> {
         identity: Identity,
         steps: Vec<Step<T>>,
     ) -> Result<Self, CommandError> {
+        // `recover` and `reclaim` may be needed to finish an upgrade.
+        let changes_members = matches!(context.options.verb, "remove" | "replace" | "rotate");
+        Self::open_with(context, cluster, identity, steps, changes_members).await
+    }
+
+    /// The same. A workflow that changes members is refused during a major upgrade.
+    pub(crate) async fn open_with(
+        context: &Context,
+        cluster: &'a Cluster,
+        identity: Identity,
+        steps: Vec<Step<T>>,
+        changes_members: bool,
+    ) -> Result<Self, CommandError> {
         context.check_interrupt()?;
         let reporter = context.announce()?;
         let sessions = join_all(cluster.hosts.iter().map(|host| context.log_in(cluster, host))).await;
@@ -35,8 +48,7 @@ impl<'a, T> WorkflowRun<'a, T> {
             // The run of the first step reports the hosts that are unreachable.
             remotes.extend(session?.ok().map(|session| Remote { host, session }));
         }
-        // `recover` and `reclaim` may be needed to finish an upgrade.
-        if matches!(context.options.verb, "remove" | "replace" | "rotate") {
+        if changes_members {
             let checked = require_no_upgrade(&remotes, context.options.verb).await;
             checked.map_err(|it| CommandError::from_failure(it, &reporter))?;
         }

@@ -113,7 +113,7 @@ impl Situation {
 
     fn upgrade(&self) -> Result<Vec<Task>, Failure> {
         use Task::{Aftercare, Archive, Backup, Configure, Members, Packages, Rehearse, Stage, Switch, Verify};
-        let rest = [Archive, Configure, Backup, Aftercare, Members, Verify];
+        let rest = [Archive, Configure, Backup, Aftercare, Members, Verify, Task::AwaitBackup];
         let is_left_over =
             self.running == self.wanted && self.states.iter().any(|it| it.to.identity.version == self.wanted);
         let lags = self.running == self.wanted && !self.is_configured;
@@ -167,7 +167,7 @@ impl Situation {
         let revert = (record.phase != Reverted).then_some(Task::Revert);
         Ok(revert
             .into_iter()
-            .chain([Task::Archive, Task::Configure, Task::Members, Task::Verify, Task::Backup])
+            .chain([Task::Archive, Task::Configure, Task::Members, Task::Verify, Task::Backup, Task::AwaitBackup])
             .collect())
     }
 
