@@ -83,8 +83,14 @@ async fn step<T>(
 }
 
 fn blocked(error: &anyhow::Error, pg_upgrade: Option<Duration>) -> Rehearsal {
-    let concern = blocker(format!("{error:#}"), "change or remove what the message names, and rehearse again");
-    Rehearsal { concerns: vec![concern], pg_upgrade: pg_upgrade.map(millis), outage: None }
+    let what = format!("{error:#}");
+    // Minor releases from 15.20 and 17.12 on set this option on columns, and earlier ones reject it.
+    let remedy = if what.contains("\"pg_attver\"") {
+        "install the latest minor release of the new version, and rehearse again"
+    } else {
+        "change or remove what the message names, and rehearse again"
+    };
+    Rehearsal { concerns: vec![blocker(what, remedy)], pg_upgrade: pg_upgrade.map(millis), outage: None }
 }
 
 async fn sync(data_dir: &Path) -> anyhow::Result<()> {
