@@ -1,6 +1,7 @@
 //! Major upgrades from the tests' PostgreSQL to the one in `PGHA_NEW_POSTGRES_BIN`. The long group `major` runs each pair.
 
 use std::collections::BTreeSet;
+use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 use std::{env, fs};
 
@@ -10,9 +11,9 @@ use pgha_core::types::time::Millis;
 use pgha_core::upgrade::UpgradeState;
 use pgha_core::wire::{Identity, UpgradePhase, UpgradePlan, UpgradeRecord, UpgradeRequest};
 
-use crate::server::{postgres_version, version_in};
+use crate::server::{postgres_bin, postgres_version, version_in};
 use crate::world::{World, is_possible};
-use crate::{SOON, count, make_worms, place, two_members};
+use crate::{SOON, await_answer, count, make_worms, place, two_members};
 
 const RESERVE: &str = "three";
 const LONG: Duration = Duration::from_secs(120);
@@ -22,6 +23,16 @@ struct Staged {
     primary: String,
     standby: String,
     plan: UpgradePlan,
+}
+
+/// It is killed when it is dropped.
+struct Consumer(Child);
+
+impl Drop for Consumer {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
 }
 
 fn name(text: &str) -> NodeName {
@@ -49,9 +60,52 @@ async fn await_phase(world: &mut World, member: &str, phase: UpgradePhase) -> Up
 
 impl Staged {
     async fn new() -> Self {
+        Self::of(two_members().await).await
+    }
+
+    /// With the logical slot `cdc`, whose consumer writes to the file `state/changes` and confirms every three seconds.
+    async fn with_consumer() -> (Self, Consumer) {
+        let mut world = World::new();
+        for member in ["one", "two"] {
+            world.add(member);
+            world.member(member).edit(|text| text.replace("shared_buffers", "wal_level = \"logical\"\nshared_buffers"));
+            world.member(member).start();
+            world.await_primary(&[], SOON).await;
+        }
+        world.await_sync(SOON).await;
+        let mut it = Self::of((world, "one".to_owned(), "two".to_owned())).await;
+        it.ask("one", "SELECT slot_name::text FROM pg_create_logical_replication_slot('cdc', 'test_decoding')").await;
+        let member = it.world.member("one");
+        let mut command = place::as_postgres(&postgres_bin().join("pg_recvlogical"));
+        command.args(
+            "-d postgres -U postgres --start -S cdc -f changes --fsync-interval=3 --status-interval=3".split(' '),
+        );
+        command.env("PGHOST", member.dir.join("run")).env("PGPORT", member.postgres_port.to_string());
+        let consumer = Consumer(command.current_dir(member.dir.join("state")).stderr(Stdio::null()).spawn().unwrap());
+        await_answer(
+            &mut it.world,
+            "one",
+            "SELECT count(*)::text FROM pg_stat_replication WHERE state = 'streaming'",
+            "3",
+        )
+        .await;
+        (it, consumer)
+    }
+
+    /// Inserts rows until the session is terminated.
+    async fn keep_writing(&mut self) -> tokio::task::JoinHandle<()> {
+        let session = self.world.member(&self.primary).connect().await.unwrap();
+        tokio::spawn(async move {
+            while session.batch_execute("INSERT INTO worms DEFAULT VALUES; SELECT pg_sleep(0.01)").await.is_ok() {}
+        })
+    }
+
+    async fn of((mut world, primary, standby): (World, String, String)) -> Self {
         let bin = env::var("PGHA_NEW_POSTGRES_BIN").expect("PGHA_NEW_POSTGRES_BIN names the newer programs");
-        let (mut world, primary, standby) = two_members().await;
         world.add(RESERVE);
+        let settings = fs::read_to_string(world.member(&primary).dir.join("agent.toml")).unwrap();
+        let level = settings.lines().find(|line| line.contains("wal_level")).unwrap_or_default();
+        world.member(RESERVE).edit(|text| text.replace("shared_buffers", &format!("{level}\nshared_buffers")));
         world.member(RESERVE).start();
         make_worms(&mut world, &primary, 20).await;
         world.await_standbys(&[RESERVE], SOON).await;
@@ -121,6 +175,17 @@ async fn an_upgrade_that_is_not_staged_stops_nothing() {
 async fn the_linked_standby_takes_over_with_all_rows() {
     let mut it = Staged::new().await;
     let (primary, standby) = (it.primary.clone(), it.standby.clone());
+    if postgres_version().has_login_triggers() {
+        // It would write in the servers of `pg_upgrade`.
+        let trigger = "
+            CREATE FUNCTION log_login() RETURNS event_trigger LANGUAGE plpgsql AS $$BEGIN
+                IF current_setting('listen_addresses') = '' THEN
+                    INSERT INTO public.worms DEFAULT VALUES;
+                END IF;
+            END$$;
+            CREATE EVENT TRIGGER log_login ON login EXECUTE FUNCTION log_login()";
+        it.world.member(&primary).connect().await.unwrap().batch_execute(trigger).await.unwrap();
+    }
     let record = it.begin(UpgradePhase::Released).await;
     assert_eq!((record.linked().count(), record.why), (1, None), "{}", it.world.logs());
     it.world.await_primary(&[], SOON).await;
@@ -130,6 +195,12 @@ async fn the_linked_standby_takes_over_with_all_rows() {
     make_worms(&mut it.world, &primary, 5).await;
     it.world.await_reason(RESERVE, "upgrade_reserve", SOON).await;
     assert_eq!(it.world.member(RESERVE).probe("/replica").await, Some(503));
+    assert_eq!(count(&mut it.world, &primary).await, 25);
+    let findings = it.world.member(&primary).why().await.unwrap().findings;
+    assert!(findings.iter().all(|it| it.code != "role_repaired"), "{findings:?}");
+    for file in ["state/upgrade-lookup.json", "upgraded/pgha_upgrade_lookup.json"] {
+        assert!([&primary, &standby].iter().all(|member| !it.world.member(member).dir.join(file).exists()), "{file}");
+    }
 
     it.world.member(&primary).power_off();
     assert_eq!(it.world.await_primary(&[&primary], SOON).await, standby);
@@ -151,6 +222,58 @@ async fn a_failure_of_pg_upgrade_cancels() {
     assert!(record.why.as_ref().unwrap().contains("unconvertible"), "{record:?}");
     assert_eq!(it.world.await_primary(&[], SOON).await, it.primary);
     it.assert_whole(postgres_version(), 20).await;
+}
+
+#[tokio::test]
+#[ignore = "needs two versions: cargo xtask test --long major"]
+async fn a_standby_without_the_checksums_of_the_primary_is_recloned() {
+    let mut it = Staged::new().await;
+    it.plan.standbys.extend(it.plan.reserve.take());
+    let standby = it.standby.clone();
+    it.world.member(&standby).stop();
+    let mut disable = place::as_postgres(&postgres_bin().join("pg_checksums"));
+    let output = disable.arg("--disable").arg(it.world.member(&standby).dir.join("data")).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    it.world.member(&standby).start();
+    it.world.await_standbys(&[&standby], SOON).await;
+    make_worms(&mut it.world, &it.primary, 5).await;
+    let record = it.begin(UpgradePhase::Released).await;
+    assert!(record.failed.get(&name(&standby)).is_some_and(|why| why.contains("checksums")), "{record:?}");
+    it.assert_whole(it.plan.to.version, 25).await;
+}
+
+#[tokio::test]
+#[ignore = "needs two versions: cargo xtask test --long major"]
+async fn a_logical_consumer_gets_every_row_once() {
+    let (mut it, _consumer) = Staged::with_consumer().await;
+    it.keep_writing().await;
+    it.begin(UpgradePhase::Released).await;
+    it.world.await_primary(&[], SOON).await;
+    make_worms(&mut it.world, "one", 5).await;
+    let (rows, begun) = (usize::try_from(count(&mut it.world, "one").await - 20).unwrap(), Instant::now());
+    let file = it.world.member("one").dir.join("state/changes");
+    let received = || fs::read_to_string(&file).unwrap().matches("table public.worms: INSERT").count();
+    while received() < rows && begun.elapsed() < SOON {
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    assert_eq!(received(), rows);
+}
+
+#[tokio::test]
+#[ignore = "needs two versions: cargo xtask test --long major"]
+async fn a_logical_consumer_that_disconnects_during_the_shutdown_cancels() {
+    // From later versions, `pg_upgrade` checks the slots.
+    if postgres_version().keeps_logical_replication() {
+        return;
+    }
+    let (mut it, consumer) = Staged::with_consumer().await;
+    let writer = it.keep_writing().await;
+    it.begin(UpgradePhase::Stopping).await;
+    writer.await.unwrap();
+    drop(consumer);
+    let record = await_phase(&mut it.world, RESERVE, UpgradePhase::Canceled).await;
+    assert!(record.why.as_ref().unwrap().contains("cdc"), "{record:?}");
+    assert_eq!(it.world.await_primary(&[], SOON).await, "one");
 }
 
 #[tokio::test]
