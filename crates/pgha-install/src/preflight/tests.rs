@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use serde_json::json;
+
 use super::{check, check_version};
 use crate::credentials::pki::Pki;
 use crate::credentials::secrets::Secrets;
@@ -106,6 +108,21 @@ fn each_bad_fact_is_refused() {
     for (change, expected) in cases {
         let what = found(change);
         assert!(what.iter().any(|what| what.contains(expected)), "{expected}: {what:?}");
+    }
+}
+
+#[test]
+fn a_new_member_waits_for_the_end_of_a_major_upgrade() {
+    for (primary, phase, is_refused) in [("z", "released", true), ("z", "finished", false), ("a", "released", false)] {
+        let identity = json!({"version": 15, "system_id": 1});
+        let plan = json!({"from": identity, "to": identity, "primary": primary, "standbys": [], "time_limit": "1s"});
+        let record =
+            json!({"plan": plan, "phase": phase, "ready": [], "failed": {}, "released": true, "revert": false});
+        let what = found(|facts| {
+            facts.agent.insert("primary".to_owned(), 200);
+            facts.upgrade = Some(serde_json::from_value(record).unwrap());
+        });
+        assert_eq!(what.iter().any(|it| it.starts_with("a new member")), is_refused, "{what:?}");
     }
 }
 

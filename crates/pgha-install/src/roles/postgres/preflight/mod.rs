@@ -24,7 +24,6 @@ pub(super) fn check_host(blueprint: &Blueprint, host: &Host, facts: &Facts, find
     watchdog::check(&blueprint.cluster, host, facts, findings);
     parameters::check(&blueprint.cluster, host, facts, findings);
     identity::check(blueprint, host, facts, findings);
-    upgrade::check(blueprint, host, facts, findings);
 }
 
 pub(super) fn check_cluster(blueprint: &Blueprint, all: &BTreeMap<String, Facts>, findings: &mut Findings) {
@@ -34,6 +33,7 @@ pub(super) fn check_cluster(blueprint: &Blueprint, all: &BTreeMap<String, Facts>
     if adoption::check(blueprint, all, findings) {
         sites::check(blueprint, all, findings);
     }
+    upgrade::check(blueprint, &reachable, findings);
     logins::check(&blueprint.cluster, all, findings);
     membership::check_roles(&reachable, findings);
     membership::check_leaving(blueprint, all, findings);
