@@ -46,6 +46,18 @@ impl Settings {
         Self { think_time: Some(Duration::from_millis(20)), ..Self::new(server) }
     }
 
+    /// For the whole of a long procedure, which needs the CPU itself. The writers work through any pooler, and wait for `timeout`.
+    pub fn beside_procedure(server: Server, timeout: Duration) -> Self {
+        Self {
+            writers: 3,
+            prepare: false,
+            connect_timeout: timeout,
+            statement_timeout: timeout,
+            think_time: Some(Duration::from_millis(80)),
+            ..Self::new(server)
+        }
+    }
+
     /// Goes on to the next of the alternatives, if there are any.
     pub(super) fn rotate(&mut self) {
         for other in self.alternatives.iter_mut().rev() {

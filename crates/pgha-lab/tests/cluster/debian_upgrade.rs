@@ -155,14 +155,7 @@ fn require_current_versions(sites: &Sites<'_>, primary: &str) -> Result<()> {
 
 /// Clients write through the new site's pooler during `work`, and must lose no row.
 fn under_load(sites: &Sites<'_>, work: impl FnOnce() -> Result<()>) -> Result<String> {
-    let paced = Settings::paced(sites.application(NEW_BALANCER, WRITE_PORT)?);
-    let workload = Workload::start(Settings {
-        writers: 3,
-        prepare: false,
-        connect_timeout: WAIT,
-        statement_timeout: WAIT,
-        ..paced
-    })?;
+    let workload = Workload::start(Settings::beside_procedure(sites.application(NEW_BALANCER, WRITE_PORT)?, WAIT))?;
     workload.await_more(10, WAIT)?;
     work()?;
     workload.await_more(10, WAIT)?;

@@ -1,7 +1,7 @@
 //! Each workflow is killed at each of its steps under load, and the same command completes it. The groups `adoption`, `sites` and
 //! `major` do this for their own.
 
-use std::fs;
+use std::{fs, time::Duration};
 
 use anyhow::{Result, ensure};
 use pgha_lab::faults::CONVERGED;
@@ -15,7 +15,8 @@ use crate::steps::{fail_each_step, kill, run};
 
 /// Afterwards the hosts match the inventory, and no acknowledged row is lost.
 pub(crate) fn killed(site: &Site<'_>, verb: &str, arguments: &str) -> Result<String> {
-    let writers = Workload::start(Settings::paced(site.cluster()?.application(&site.secrets())?))?;
+    let server = site.cluster()?.application(&site.secrets())?;
+    let writers = Workload::start(Settings::beside_procedure(server, Duration::from_secs(5)))?;
     writers.await_more(10, CONVERGED)?;
     let steps = complete(site, verb, arguments)?;
     writers.await_more(10, CONVERGED)?;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use pgha_lab::sql::Server;
 use pgha_lab::workload::{Settings, Workload, probe::Probe};
 
 use super::case::{POSTGRES_PORT, Scene};
@@ -43,16 +44,16 @@ impl<'a> Clients<'a> {
         let (leader, _) = primary(scene)?;
         let others = scene.case.servers().into_iter().filter(|name| *name != leader);
         let alternatives = others.map(|name| scene.direct(name)).collect::<Result<_>>()?;
-        Self::start(scene, Settings { alternatives, ..Settings::paced(scene.direct(leader)?) }, errors)
+        Self::start(scene, scene.direct(leader)?, alternatives, errors)
     }
 
     pub(super) fn pooled(scene: &'a Scene<'a>, errors: Errors) -> Result<Self> {
-        Self::start(scene, Settings::paced(scene.pooled()?), errors)
+        Self::start(scene, scene.pooled()?, Vec::new(), errors)
     }
 
     /// Returns when the writers have committed.
-    fn start(scene: &'a Scene<'a>, paced: Settings, errors: Errors) -> Result<Self> {
-        wait("a write", || query(&paced.server, "DROP TABLE IF EXISTS pgha_workload"))?;
+    fn start(scene: &'a Scene<'a>, server: Server, alternatives: Vec<Server>, errors: Errors) -> Result<Self> {
+        wait("a write", || query(&server, "DROP TABLE IF EXISTS pgha_workload"))?;
         let (leader, _) = primary(scene)?;
         let hosts = scene.case.servers().iter().map(|name| scene.host(name)).collect::<Result<Vec<_>>>()?;
         let addresses: Vec<_> = hosts.iter().map(|host| host.address().to_string()).collect();
@@ -64,8 +65,7 @@ impl<'a> Clients<'a> {
 
         let probe = Probe::start(&scene.direct(leader)?, &hosts)?;
         let timeout = if errors == Errors::Forbidden { WAIT } else { TIMEOUT };
-        let settings =
-            Settings { writers: 3, prepare: false, connect_timeout: timeout, statement_timeout: timeout, ..paced };
+        let settings = Settings { alternatives, ..Settings::beside_procedure(server, timeout) };
         let clients = Self { scene, errors, writers: Workload::start(settings)?, consumer, probe };
         clients.lap()?;
         Ok(clients)

@@ -7,9 +7,10 @@ use toml::{Table, Value};
 
 use super::case::Scene;
 use super::clients::{Clients, Errors};
-use super::health::{Side, await_both, await_side, check_contents, get, primary, same};
+use super::health::{SLOT, Side, await_both, await_side, check_contents, get, primary, same};
 use super::interruptions::run_one_way;
 use super::inventory::{self, INVENTORY};
+use crate::sites::health::await_result;
 use crate::steps::{record, refused, run};
 
 const FILES: &str = "{ find /etc /var/lib/dpkg/status /var/lib/postgresql/15/*/*.conf -type f -exec md5sum {} +
@@ -65,6 +66,12 @@ pub(crate) fn adopt(scene: &Scene<'_>) -> Result<String> {
     let leader = await_side(scene, Side::Source)?;
     let started = scene.sql(leader, STARTED)?;
     let clients = Clients::direct(scene, Errors::Forbidden)?;
+    if scene.case.dcs.is_some() {
+        // Patroni restarts a standby whose copy of the slot it cannot advance, and `adopt` refuses a stopped server.
+        let end = scene.sql(leader, "SELECT pg_current_wal_lsn()")?;
+        let is_advanced = format!("{SLOT} AND confirmed_flush_lsn > '{end}'");
+        scene.case.sources.iter().try_for_each(|host| await_result(&scene.direct(host)?, &is_advanced, "1"))?;
+    }
     let kills = run_one_way(scene, &format!("adopt {INVENTORY} --yes"))?;
     await_both(scene, Side::Source)?;
     ensure!(scene.sql(leader, STARTED)? == started, "the source was restarted");

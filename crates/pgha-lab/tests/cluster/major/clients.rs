@@ -27,8 +27,7 @@ impl Clients {
         let server = server.at((server.address.ip(), WRITE_PORT).into());
         wait("a write", || query(&server, "DROP TABLE IF EXISTS pgha_workload"))?;
         let members = DATABASES.iter().map(|name| site.lab.host(name)).collect::<Result<Vec<_>, _>>()?;
-        let paced = Settings::paced(server);
-        let settings = Settings { writers: 3, prepare: false, connect_timeout: WAIT, statement_timeout: WAIT, ..paced };
+        let settings = Settings::beside_procedure(server, WAIT);
         let clients =
             Self { probe: Probe::start(&superuser(site, BALANCER)?, &members)?, writers: Workload::start(settings)? };
         clients.lap()?;
