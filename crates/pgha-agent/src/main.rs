@@ -30,7 +30,7 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use clap::{Parser, Subcommand};
 use pgha_core::config::{Config, Supervisor};
-use pgha_host::{clock, heartbeat, program};
+use pgha_host::{heartbeat, program};
 
 use crate::archive::{directory, other_site};
 use crate::context::Context;
@@ -206,7 +206,7 @@ fn run(config: Config, path: &std::path::Path) -> anyhow::Result<()> {
     let context = Arc::new(Context::open(config, path)?);
     // Without systemd there is no service pgha-guard.
     let direct = context.config.postgres.supervisor == Supervisor::Direct;
-    if direct && !heartbeat::is_alive(&context.config.run_dir, clock::now()) {
+    if direct && !heartbeat::is_alive(&context.config.run_dir) {
         heartbeat::spawn(path).context("cannot start the guard")?;
     }
     // The loop and its I/O share one thread, because handing results between threads would cost more than the work

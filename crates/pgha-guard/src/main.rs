@@ -138,7 +138,8 @@ fn judge(file: &io::Result<Option<Vec<u8>>>, known: &mut Option<GuardedLease>, n
     };
     match read.or_else(|error| known.filter(|lease| now < lease.fence_at).ok_or(error)) {
         Err(error) => Verdict::Expired(format!("the lease file cannot be read: {error}"), None),
-        Ok(lease) if is_of_another_boot(lease.sent, now) => {
+        // `now` precedes the read, so that a stall does not age an old lease. The agent may have renewed it during that stall.
+        Ok(lease) if is_of_another_boot(lease.sent, clock::now()) => {
             Verdict::Expired("the lease dates from before the last reboot".to_owned(), lease.postmaster)
         }
         Ok(lease) if now < lease.fence_at => Verdict::Valid(lease),
@@ -158,6 +159,15 @@ fn judge(file: &io::Result<Option<Vec<u8>>>, known: &mut Option<GuardedLease>, n
 #[cfg(test)]
 mod tests {
     use clap::CommandFactory as _;
+
+    use super::*;
+
+    #[test]
+    fn a_lease_that_was_renewed_while_the_guard_stalled_is_valid() {
+        let Instant(sent) = clock::now();
+        let file = format!(r#"{{"fence_at": {}, "lease": {{"sent": {sent}}}}}"#, sent + 5000);
+        assert!(matches!(judge(&Ok(Some(file.into_bytes())), &mut None, Instant(sent - 100)), Verdict::Valid(_)));
+    }
 
     #[test]
     fn released_command_line() {

@@ -135,7 +135,7 @@ const A_WHILE: Duration = Duration::from_millis(2500);
 fn a_lease_that_holds_is_left_alone_and_one_that_ends_is_not() {
     let mut member = Member::new(false, |file, postmaster| file.write(&lease(LONG, postmaster)).unwrap());
     assert!(!member.dies_within(A_WHILE));
-    assert!(heartbeat::is_alive(&member.run_dir(), clock::now()));
+    assert!(heartbeat::is_alive(&member.run_dir()));
 
     let record = lease(Millis(3000), None);
     member.lease_file().write(&record).unwrap();
@@ -180,16 +180,16 @@ fn a_lease_of_another_boot_is_over() {
 fn a_guard_is_alive_until_it_is_not() {
     let mut member = Member::new(true, |_, _| {});
     let begun = std::time::Instant::now();
-    while !heartbeat::is_alive(&member.run_dir(), clock::now()) {
+    while !heartbeat::is_alive(&member.run_dir()) {
         assert!(begun.elapsed() < SOON);
         std::thread::sleep(Duration::from_millis(10));
     }
     member.guard.kill().unwrap();
     member.guard.wait().unwrap();
-    assert!(!heartbeat::is_alive(&member.run_dir(), clock::now()), "its process is gone");
+    assert!(!heartbeat::is_alive(&member.run_dir()), "its process is gone");
     // As the file of a host that was started anew would look.
     heartbeat::give(&member.run_dir(), clock::now() + LONG).unwrap();
-    assert!(!heartbeat::is_alive(&member.run_dir(), clock::now()));
+    assert!(!heartbeat::is_alive(&member.run_dir()));
 }
 
 #[test]
@@ -220,7 +220,7 @@ fn a_lease_that_cannot_be_read_is_none() {
 #[test]
 fn a_lease_that_cannot_be_read_any_more_counts_until_its_end() {
     let mut member = Member::new(false, |file, it| file.write(&lease(Millis(8000), it)).unwrap());
-    while !heartbeat::is_alive(&member.run_dir(), clock::now()) {
+    while !heartbeat::is_alive(&member.run_dir()) {
         std::thread::sleep(Duration::from_millis(10));
     }
     fs::write(member.run_dir().join("lease.json"), "{\"lease\":").unwrap();
@@ -248,7 +248,7 @@ fn a_disk_that_hangs_does_not_keep_the_guard_from_the_lease() {
     nix::unistd::mkfifo(&pid_file, nix::sys::stat::Mode::S_IRUSR | nix::sys::stat::Mode::S_IWUSR).unwrap();
     // The look at the directory hangs from here on, and nobody counts on this guard.
     let begun = std::time::Instant::now();
-    while heartbeat::is_alive(&member.run_dir(), clock::now()) {
+    while heartbeat::is_alive(&member.run_dir()) {
         assert!(begun.elapsed() < SOON, "a guard that hangs shows a sign of life");
         std::thread::sleep(Duration::from_millis(50));
     }

@@ -35,12 +35,14 @@ fn last(run_dir: &Path) -> Option<(Instant, i32)> {
 }
 
 /// Whether a guard is running and has checked the lease recently. A heartbeat in the future is from before a reboot.
-pub fn is_alive(run_dir: &Path, now: Instant) -> bool {
-    alive(run_dir, now).is_some()
+pub fn is_alive(run_dir: &Path) -> bool {
+    alive(run_dir).is_some()
 }
 
-fn alive(run_dir: &Path, now: Instant) -> Option<Pid> {
+fn alive(run_dir: &Path) -> Option<Pid> {
     let (beat, pid) = last(run_dir)?;
+    // Only now: a heartbeat that is written after the clock was read would seem to be in the future.
+    let now = clock::now();
     let pid = Pid::from_raw(pid);
     let runs = || kill(pid, None).is_ok();
     (beat <= now && now.since(beat) < SILENCE && runs()).then_some(pid)
@@ -64,9 +66,29 @@ pub fn spawn(config: &Path) -> io::Result<()> {
 
 /// Ends the guard after a clean shutdown: there is no PostgreSQL left to kill.
 pub fn end(run_dir: &Path) {
-    if let Some(pid) = alive(run_dir, clock::now()) {
+    if let Some(pid) = alive(run_dir) {
         let _ = kill(pid, Signal::SIGTERM);
         // The guard that comes next needs a file of its own.
         let _ = files::remove(&file(run_dir));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_guard_is_alive_while_it_writes_its_heartbeat() {
+        let directory = tempfile::tempdir().unwrap();
+        let run_dir = directory.path();
+        give(run_dir, clock::now()).unwrap();
+        std::thread::scope(|scope| {
+            let guard = scope.spawn(|| (0..2000).for_each(|_| give(run_dir, clock::now()).unwrap()));
+            while !guard.is_finished() {
+                assert!(is_alive(run_dir));
+            }
+        });
+        give(run_dir, clock::now() + SILENCE).unwrap();
+        assert!(!is_alive(run_dir), "a heartbeat from before a reboot");
     }
 }

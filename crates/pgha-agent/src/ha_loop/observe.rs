@@ -103,7 +103,7 @@ impl Agent {
             obstacles: self.obstacles(&postgres, &documents),
             watchdog: self.watchdog.state(),
             freezer: self.probe.freezer(),
-            guard_alive: heartbeat::is_alive(&self.context.config.run_dir, now),
+            guard_alive: heartbeat::is_alive(&self.context.config.run_dir),
             disk: self.monitors.disk.state(now),
             up_since: self.context.promises.boot().since(),
             namesake,
