@@ -189,7 +189,9 @@ impl Walk<'_> {
                 blocks,
             );
         }
-        for name in REQUIRED {
+        // `pg_upgrade` has renamed the control file, so that this directory cannot start. An operator must not put it back.
+        let is_upgraded = root.path.join("global/pg_control.old").exists();
+        for name in REQUIRED.into_iter().filter(|_| !is_upgraded) {
             let path = root.path.join(name);
             if matches!(path.try_exists(), Ok(false)) {
                 // A clone of this member would lack it, too.
