@@ -30,12 +30,13 @@ impl Postgres {
     }
 }
 
-/// Upgrades from the default version and from each of the others to every later one.
+/// Upgrades from each version to every later one. 15 comes from conda-forge too, because `pg_upgrade` can fail if the old version
+/// has a more recent minor release than the new one.
 pub(super) fn upgrade_each_pair(agent: &Suite, binaries: &Path) -> Result<()> {
     for (index, new) in POSTGRES.iter().enumerate() {
-        for old in [None].into_iter().chain(POSTGRES[..index].iter().map(Some)) {
+        for old in [&Postgres(15)].into_iter().chain(&POSTGRES[..index]) {
             let mut test = agent.as_root(binaries);
-            test.envs(old.map(Postgres::programs).transpose()?.map(|old| ("PGHA_POSTGRES_BIN", old)));
+            test.env("PGHA_POSTGRES_BIN", old.programs()?);
             test.env("PGHA_NEW_POSTGRES_BIN", new.programs()?).args(["--ignored", "major::"]);
             shell::test(test)?;
         }
