@@ -12,6 +12,9 @@ use super::{collations, concern, libraries, replication, settings, sql};
 pub(crate) async fn check(config: &Config, to: PgVersion, bin_dir: &Path) -> anyhow::Result<Vec<Concern>> {
     let mut concerns = incompatibilities(config, to, bin_dir).await?;
     concerns.extend(replication::check(config).await?);
+    if sql::names(config, "postgres", "SELECT current_setting('track_commit_timestamp') AS name").await? == ["on"] {
+        concerns.push(concern::note("pg_upgrade does not keep the commit timestamps of existing rows".to_owned()));
+    }
     for database in sql::databases(config).await? {
         for index in collations::text_search(config, &database, config.postgres.version, to).await? {
             concerns.push(concern::note(format!(

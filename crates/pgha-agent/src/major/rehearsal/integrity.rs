@@ -8,7 +8,7 @@ use pgha_core::upgrade::Concern;
 
 use crate::major::concerns::collations::{self, Use};
 use crate::major::concerns::concern::{blocker, note};
-use crate::major::concerns::sql;
+use crate::major::concerns::{partitions, sql};
 
 /// More sound indexes of one collation are only counted.
 const NAMED: usize = 10;
@@ -34,7 +34,7 @@ pub(super) async fn check(server: &Config, before: &[Use]) -> anyhow::Result<Vec
         let what = format!("pg_amcheck fails on the upgraded copy: {} {}", report.trim(), why.trim());
         return Ok(vec![blocker(what, "remove the cause, and rehearse again")]);
     }
-    Ok(judge(before, &collations(server).await?, &damaged))
+    Ok([judge(before, &collations(server).await?, &damaged), partitions::check(server).await?].concat())
 }
 
 /// The first message for each relation in the output of `pg_amcheck`.

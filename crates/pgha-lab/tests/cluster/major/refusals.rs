@@ -10,7 +10,16 @@ use crate::sites::layout::query;
 use crate::steps::{refused, run};
 
 /// What creates the obstacle, the name in the refusal, and what removes it. `pg_upgrade --check` misses the view.
-const OBSTACLES: [[&str; 3]; 2] = [
+const OBSTACLES: [[&str; 3]; 3] = [
+    [
+        "CREATE COLLATION changed (provider = icu, locale = 'de');
+        CREATE TABLE words (word text COLLATE changed) PARTITION BY RANGE (word);
+        CREATE TABLE a_to_l PARTITION OF words FOR VALUES FROM (MINVALUE) TO ('m');
+        INSERT INTO words VALUES (chr(228));
+        UPDATE pg_collation SET colliculocale = 'sv' WHERE collname = 'changed'",
+        "a_to_l",
+        "DROP TABLE words; DROP COLLATION changed",
+    ],
     [
         "SELECT pg_create_logical_replication_slot('unread', 'test_decoding')",
         "unread",
