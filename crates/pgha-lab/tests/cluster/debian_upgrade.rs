@@ -118,7 +118,7 @@ fn switchover(sites: &Sites<'_>) -> Result<String> {
 
 fn unpair(sites: &Sites<'_>) -> Result<String> {
     under_load(sites, || {
-        sites.run("destroy", "main", &["--yes"])?;
+        sites.run("destroy", "main", &["--name", "main"])?;
         edit(sites, STANDBY, "")?;
         sites.apply("dr", &["--unpair", "--yes"])?;
         sites.apply("dr", &["--plan", "--check"]).map(drop)
