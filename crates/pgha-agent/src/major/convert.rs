@@ -30,6 +30,8 @@ async fn run(context: &Context, end: FinalCheckpoint) -> anyhow::Result<()> {
     let disks = FileSystems::of_all(&[&old, &new])?;
     job::set_stage(context, UpgradeStage::Converting).await?;
     let (config, to) = (&context.config, state.to.identity.version);
+    let (prefetched, from) = (old.clone(), state.from.identity.version);
+    tokio::task::spawn_blocking(move || Manifest::prefetch(&prefetched, from));
     timed("pg_upgrade", Run { config, old_data: &old, to, new_bin: &state.to.bin_dir, new_data: &new }.execute())
         .await?;
     for (saved, name) in [(SAVED_SLOTS, SLOTS), (SAVED_LOOKUP, LOOKUP)] {

@@ -10,7 +10,7 @@ use pgha_core::postgres::version::PgVersion;
 use serde::{Deserialize, Serialize};
 
 use super::layout::{FOR_WARM_UP, at};
-use super::relations::{Relation, first_file};
+use super::relations::{Relation, first_file, prefetch};
 use crate::postgres::datadir::own_files::is_own;
 
 /// All paths are relative to the data directory.
@@ -60,6 +60,15 @@ impl Manifest {
             }
         }
         Ok(Self { directories: new.directories, linked, copied })
+    }
+
+    /// Spares [`Self::of`] a random read for each relation. It can run beside `pg_upgrade`, and its errors do not matter.
+    pub(super) fn prefetch(old_data: &Path, from: PgVersion) {
+        let files = Listing::of_databases(old_data, from).unwrap_or_default().files;
+        let is_main_fork = |path: &&String| first_file(path).is_some_and(|first| !path[first.len()..].starts_with('_'));
+        for path in files.iter().filter(is_main_fork) {
+            let _ = prefetch(&old_data.join(path));
+        }
     }
 
     /// What each standby fetches.

@@ -66,6 +66,11 @@ impl Relation {
     }
 }
 
+/// Brings what [`Relation::of`] reads of a segment into the page cache.
+pub(super) fn prefetch(path: &Path) -> io::Result<()> {
+    used(path, path.metadata()?.len()).map(drop)
+}
+
 /// The first file of the relation that a file belongs to, or `None` for any other file.
 pub(super) fn first_file(path: &str) -> Option<&str> {
     let (directory, name) = path.rsplit_once('/')?;
