@@ -36,9 +36,13 @@ pub(crate) fn restore(site: &Site<'_>) -> Result<String> {
 }
 
 pub(crate) fn reclaim(site: &Site<'_>) -> Result<String> {
+    let password = site.cluster()?.application(&site.secrets())?.password;
     fs::remove_file(site.secrets())?;
     fs::remove_dir_all(site.file("lab.pki"))?;
-    Ok(format!("{}; with --reissue {}", complete(site, "reclaim", "")?, killed(site, "reclaim", "--reissue")?))
+    let steps = complete(site, "reclaim", "")?;
+    // No host has it, so the operator copies it from the application.
+    fs::write(site.secrets(), format!("{}app_password = \"{password}\"\n", fs::read_to_string(site.secrets())?))?;
+    Ok(format!("{steps}; with --reissue {}", killed(site, "reclaim", "--reissue")?))
 }
 
 pub(crate) fn replace(site: &Site<'_>) -> Result<String> {
