@@ -62,7 +62,7 @@ pub(super) async fn keep(
     findings: &watch::Sender<Vec<Finding>>,
 ) {
     while scope.wait_for(|scope| *scope != CheckScope::None).await.is_ok() {
-        let is_upgraded = context.upgrade.stage() == Some(UpgradeStage::Closed);
+        let is_upgraded = context.upgrade.stage().is_some_and(UpgradeStage::runs_new);
         let mut checker =
             RoleChecker { context, session: None, is_upgraded, verified: BTreeMap::new(), repaired: BTreeMap::new() };
         loop {
@@ -91,7 +91,7 @@ struct RoleChecker<'a> {
     context: &'a Context,
     /// Stays open, so that it can undo a `NOLOGIN` of the superuser.
     session: Option<Connection>,
-    /// No check has been completed since a major upgrade, so the roles lack what only the new version needs.
+    /// Each check since a major upgrade has found something that only the new version needs. It repairs one thing per role.
     is_upgraded: bool,
     verified: BTreeMap<Role, Verified>,
     repaired: BTreeMap<Finding, Instant>,
@@ -122,6 +122,7 @@ impl RoleChecker<'_> {
         let answer = session.text(&format!("{QUIET} {}", Catalog::query(names))).await?.unwrap_or_default();
         let catalog: Catalog = serde_json::from_str(&answer).map_err(|_| QueryError::Unexpected("pg_authid"))?;
         let mut found = Vec::from_iter(catalog.closed_database(names));
+        let mut has_adapted = false;
         for role in Role::ALL {
             let name = role.name(names);
             if Role::ALL.iter().any(|other| *other < role && other.name(names) == name) {
@@ -137,7 +138,10 @@ impl RoleChecker<'_> {
                 Ok(()) if is_rotation && what == repairs::PASSWORD => {
                     tracing::info!(role = name, "set the new password");
                 }
-                Ok(()) if self.is_upgraded => tracing::info!(role = name, what, "adapted a role to the new version"),
+                Ok(()) if self.is_upgraded => {
+                    tracing::info!(role = name, what, "adapted a role to the new version");
+                    has_adapted = true;
+                }
                 Ok(()) => {
                     tracing::warn!(role = name, what, "repaired a role that pgha needs");
                     self.repaired.insert(Finding::RoleRepaired { role: name.to_owned(), what }, Instant::now());
@@ -149,7 +153,7 @@ impl RoleChecker<'_> {
                 Err(error) => return Err(error),
             }
         }
-        self.is_upgraded = false;
+        self.is_upgraded = has_adapted;
         Ok(found)
     }
 
