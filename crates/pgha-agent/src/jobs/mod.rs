@@ -10,7 +10,7 @@ mod bootstrap;
 mod clone;
 mod consumers;
 mod copy_slots;
-mod error;
+pub(crate) mod error;
 mod foreign_config;
 mod install_copy;
 mod job;

@@ -12,7 +12,7 @@ use tokio::sync::Mutex;
 
 use super::layout;
 use crate::context::Context;
-use crate::jobs::JobError;
+use crate::jobs::error::JobError;
 use crate::postgres::datadir::{control, external};
 use crate::system::cancellation::step;
 
