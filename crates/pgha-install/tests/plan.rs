@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use pgha_core::config::Config;
 use pgha_core::lease::timing::Profile;
+use pgha_core::postgres::version::PgVersion;
 use pgha_core::types::time::Millis;
 use pgha_core::wire::ClusterConfig;
 use pgha_install::credentials::pki::Pki;
@@ -20,10 +21,11 @@ use pgha_install::host::manifest;
 use pgha_install::host::operation::{Access, Operation, WriteFile};
 use pgha_install::host::script::{self, Script};
 use pgha_install::inventory::model::{Archive, Cluster, Host, Leaving};
+use pgha_install::inventory::network::Families;
 use pgha_install::inventory::{self, Role, Synchronous, Tls};
 use pgha_install::resource::{Change, ChangeKind};
 use pgha_install::roles::binaries::Programs;
-use pgha_install::roles::{Blueprint, Phase, planned_voters, registry};
+use pgha_install::roles::{Blueprint, Phase, planned_voters, registry, settings_awaiting_restart};
 
 const EXAMPLES: [&str; 4] = ["lab", "vagrant", "two-node", "three-node"];
 
@@ -594,6 +596,37 @@ fn who_interrupts_somebody_comes_alone_and_the_primary_last() {
     assert_eq!(order(&blueprint, &facts), (["db3", "db2 db1", "lb1"].map(String::from), 3));
     facts.remove("db3");
     assert_eq!(order(&blueprint, &facts).1, 3, "its agent is asked, and nobody has a turn without it");
+}
+
+#[test]
+fn another_listen_address_restarts_postgres() {
+    let keep = tempfile::tempdir().unwrap();
+    let mut blueprint = blueprint(example("lab"), keep.path());
+    let (mut all, host) = (in_use(&blueprint), blueprint.cluster.hosts[0].clone());
+    all.get_mut("db1")
+        .unwrap()
+        .devices
+        .push(Device { name: "eth0".to_owned(), address: "fd00::1/64".parse().unwrap() });
+    assert_eq!(settings_awaiting_restart(&blueprint, &host, &all).unwrap(), [""; 0]);
+    blueprint.cluster.families = Families::Ipv6Clients;
+    assert_eq!(settings_awaiting_restart(&blueprint, &host, &all).unwrap(), ["listen_addresses"]);
+}
+
+#[test]
+fn a_new_delay_restarts_only_a_standby_that_may_have_synchronized_slots() {
+    for (version, restarts) in [(15, false), (17, true)] {
+        let keep = tempfile::tempdir().unwrap();
+        let mut cluster = example("lab");
+        cluster.version = PgVersion::try_from(version).unwrap();
+        let mut blueprint = blueprint(cluster, keep.path());
+        let mut all = in_use(&blueprint);
+        let facts = all.get_mut("db3").unwrap();
+        facts.units.insert("pgha-postgres.service".to_owned(), facts.units["pgha-agent.service"].clone());
+        let host = &mut blueprint.cluster.hosts[2];
+        host.tags = host.tags.clone().delayed_by("1h");
+        let plan = HostPlan::make(&blueprint, &blueprint.cluster.hosts[2], &all).unwrap();
+        assert_eq!(summaries(&plan).contains(&"stop the standby; the new agent starts it"), restarts, "{version}");
+    }
 }
 
 #[test]

@@ -400,6 +400,15 @@ impl Host {
         Ok(!net::plugged(&self.node)? || net::drops_packets(&self.node)?)
     }
 
+    /// Turns IPv6 off in a container's network. The container itself sees `/proc/sys` read-only.
+    pub fn disable_ipv6(&self) -> Result<()> {
+        let path = Path::new("/proc/sys/net/ipv6/conf/all/disable_ipv6");
+        netns::within(|| {
+            netns::enter_named(&self.node.namespace())?;
+            fs::write(path, "1").map_err(Error::io("writing", path))
+        })?
+    }
+
     /// Moves the calling thread into this host's network: what it reaches from there is not cut by cuts of the host. A
     /// virtual machine's network is inside of it; it is reached from the lab's.
     pub(crate) fn enter(&self) -> Result<()> {

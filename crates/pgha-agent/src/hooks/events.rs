@@ -1,6 +1,6 @@
 //! Derives hook events from successive states of a member, without I/O.
 
-use pgha_core::config::HookAction;
+use pgha_core::config::{HookAction, Hooks};
 use pgha_core::types::name::Epoch;
 use pgha_core::types::time::{Instant, Millis};
 use pgha_host::postmaster::Postmaster;
@@ -64,10 +64,20 @@ pub(super) struct Announced {
 
 impl Announced {
     /// The next state, and the event that leads to it.
-    pub(super) fn next(self, state: &MemberState) -> (Self, Option<Event>) {
+    pub(super) fn next(self, state: &MemberState, hooks: &Hooks) -> (Self, Option<Event>) {
         let event = |action, role| Event { action, role, epoch: state.report.epoch };
         let reloaded = state.report.reloaded;
         let Some(Server { postmaster, role }) = state.server() else {
+            // Without `on_stop`, a primary that cannot start again would never be told to release an address.
+            let has = |action| hooks.commands.contains_key(&action);
+            let is_former_primary =
+                self.postmaster.is_none() && self.role == Some(Role::Primary) && state.lease != LeaseState::Valid;
+            if is_former_primary && has(HookAction::RoleChange) && !has(HookAction::Stop) {
+                return (
+                    Self { role: Some(Role::Demoted), ..self },
+                    Some(event(HookAction::RoleChange, Role::Demoted)),
+                );
+            }
             let Some(role) = self.role.filter(|_| self.postmaster.is_some()) else { return (self, None) };
             let restarting_since = self.restarting_since.or(state.report.is_restarting.then_some(state.now));
             let may_be_replaced = role == Role::Primary && state.lease != LeaseState::Valid;
@@ -88,7 +98,9 @@ impl Announced {
 
     /// Whether the hook of an earlier event would still be told the truth.
     pub(super) fn agrees_with(self, event: Event) -> bool {
-        self.role == Some(event.role) && self.postmaster.is_none() == (event.action == HookAction::Stop)
+        let is_demotion = (event.action, event.role) == (HookAction::RoleChange, Role::Demoted);
+        self.role == Some(event.role)
+            && (is_demotion || self.postmaster.is_none() == (event.action == HookAction::Stop))
     }
 }
 
@@ -117,11 +129,17 @@ mod tests {
         MemberState { report: Report { reloaded: Some(Instant(at)), ..state.report }, ..state }
     }
 
-    /// Each state is seen twice, because a repetition must be no event.
     fn events(states: &[MemberState]) -> String {
+        events_with(&HookAction::ALL, states)
+    }
+
+    /// Each state is seen twice, because a repetition must be no event.
+    fn events_with(actions: &[HookAction], states: &[MemberState]) -> String {
+        let commands = actions.iter().map(|action| (*action, Vec::new())).collect();
+        let hooks = Hooks { timeout: Millis(1000), primary_role: PrimaryRole::Primary, commands };
         let (mut announced, mut lines) = (Announced::default(), Vec::new());
         for state in states.iter().flat_map(|state| [state, state]) {
-            let (next, event) = announced.next(state);
+            let (next, event) = announced.next(state, &hooks);
             announced = next;
             assert!(event.is_none_or(|event| announced.agrees_with(event)));
             lines.extend(event.map(|it| format!("{} {}", it.action, it.role.word(PrimaryRole::Primary))));
@@ -162,6 +180,20 @@ mod tests {
         assert_eq!(events(&[serving, frozen, serving]), format!("{demoted}, on_role_change primary"));
         let rejoined = [serving, frozen, down(frozen), up(2, Replica)];
         assert_eq!(events(&rejoined), format!("{demoted}, on_stop demoted, on_role_change replica"));
+    }
+
+    #[test]
+    fn without_on_stop_a_crashed_primary_is_demoted_when_it_has_no_lease() {
+        let (serving, crashed) = (up(1, Primary), down(up(1, Primary)));
+        let (replaced, stopped) = (MemberState { lease: Absent, ..crashed }, "on_start primary, on_stop primary");
+        let actions = [HookAction::Start, HookAction::RoleChange];
+        assert_eq!(events_with(&actions, &[serving, crashed]), stopped);
+        assert_eq!(
+            events_with(&actions, &[serving, crashed, replaced, replaced, up(2, Primary)]),
+            format!("{stopped}, on_role_change demoted, on_role_change primary")
+        );
+        assert_eq!(events(&[serving, crashed, replaced]), stopped);
+        assert_eq!(events_with(&[HookAction::Start], &[serving, crashed, replaced]), stopped);
     }
 
     #[test]

@@ -155,7 +155,7 @@ mod tests {
         }
         let report = Report { server: Some(Server::example(1, Role::Primary)), ..Report::default() };
         let state = MemberState { now: Instant(0), report, is_alive: true, lease: LeaseState::Valid };
-        queue.retry(Announced::default().next(&state).0, &hooks(&[Start, Stop, RoleChange]));
+        queue.retry(Announced::default().next(&state, &all).0, &hooks(&[Start, Stop, RoleChange]));
         assert_eq!(queue.failures().count(), 1);
         assert_eq!(remaining(queue), [RoleChange]);
     }

@@ -100,7 +100,7 @@ impl Runner {
         // After the lease, which is removed only when a fenced server is dead.
         let is_alive = report.server.is_some_and(|server| server.postmaster.is_alive());
         let state = MemberState { now, report, is_alive, lease };
-        let (announced, event) = self.state.announced.next(&state);
+        let (announced, event) = self.state.announced.next(&state, &self.hooks);
         self.state.announced = announced;
         if let Some(event) = event {
             self.state.queue.push(event, &self.hooks);

@@ -36,7 +36,8 @@ const SETTINGS: [(&str, &str); 7] = [
     ("idle_in_transaction_session_timeout", "0"),
 ];
 /// Each way in which the server would record a statement's text.
-const UNLOGGED: [(&str, &str); 8] = [
+const UNLOGGED: [(&str, &str); 9] = [
+    ("auto_explain.log_min_duration", "-1"),
     ("log_statement", "none"),
     ("log_min_duration_statement", "-1"),
     ("log_min_duration_sample", "-1"),

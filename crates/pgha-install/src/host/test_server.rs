@@ -5,6 +5,7 @@
 use std::collections::HashMap;
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
+use std::path::PathBuf;
 use std::process::Stdio;
 use std::sync::Arc;
 
@@ -86,32 +87,42 @@ async fn execute(line: String, channel: Channel<Msg>) {
     let _closed = (output.exit_status(status).await, output.close().await);
 }
 
-/// A PostgreSQL server that has only a Unix socket, in its own directory.
+/// A PostgreSQL server that has only a Unix socket, in its own directory. `PGHA_TEST_BIN_DIR` selects its programs.
 pub(crate) struct Postgres {
-    directory: TempDir,
+    pub(crate) directory: TempDir,
     run_as: &'static str,
     bin_dir: String,
+    pub(crate) port: u16,
 }
 
 impl Postgres {
+    /// A server with the roles `app` and `other`.
     pub(crate) fn start() -> Self {
+        let server = Self::configured(5432, "");
+        server.sql("postgres", "CREATE ROLE app; CREATE ROLE other;");
+        server
+    }
+
+    /// `prepare` is a script that runs between `initdb` and the start.
+    pub(crate) fn configured(port: u16, prepare: &str) -> Self {
         let directory = tempfile::tempdir().unwrap();
         fs::set_permissions(&directory, fs::Permissions::from_mode(0o777)).unwrap();
         let run_as = if directory.path().metadata().unwrap().uid() == 0 { "runuser -u postgres --" } else { "" };
         let installed = PgVersion::ALL.iter().map(|version| version.bin_dir()).find(|it| it.join("initdb").exists());
-        let bin_dir = installed.expect("PostgreSQL is not installed").display().to_string();
-        let server = Self { directory, run_as, bin_dir };
-        server.sh("initdb --no-sync -U postgres -E UTF8 --locale=C -D data");
-        server.sh(r#"pg_ctl -D data -l log -w start -o "-F -h '' -k $PWD -c max_prepared_transactions=1""#);
-        server.sql("postgres", "CREATE ROLE app; CREATE ROLE other;");
+        let bin_dir = std::env::var_os("PGHA_TEST_BIN_DIR").map(PathBuf::from).or(installed);
+        let bin_dir = bin_dir.expect("PostgreSQL is not installed").display().to_string();
+        let server = Self { directory, run_as, bin_dir, port };
+        server.sh("initdb --no-sync -U postgres -E UTF8 --locale=C.UTF-8 -D data");
+        server.sh(&format!("echo \"listen_addresses = ''\" >>data/postgresql.conf\n{prepare}"));
+        server.sh(r#"pg_ctl -D data -l log -w start -o "-F -k $PWD -c max_prepared_transactions=1""#);
         server
     }
 
     pub(crate) fn shell(&self, script: &str) -> std::process::Command {
         let script = format!(
-            "export PATH={}:\"$PATH\" PGHOST=\"$PWD\" PGPORT=5432 PGUSER=postgres PGCLIENTENCODING=UTF8 \
+            "export PATH={}:\"$PATH\" PGHOST=\"$PWD\" PGPORT={} PGUSER=postgres PGCLIENTENCODING=UTF8 \
              PGOPTIONS='-c statement_timeout=0 -c role=none'; {script}",
-            self.bin_dir
+            self.bin_dir, self.port
         );
         let mut command = std::process::Command::new("env");
         command.args(self.run_as.split_whitespace()).args(["sh", "-ec", &script]).current_dir(&self.directory);
@@ -129,7 +140,7 @@ impl Postgres {
     }
 
     pub(crate) fn psql(&self) -> Psql {
-        let psql = Psql::at(self.directory.path(), 5432).programs(&self.bin_dir);
+        let psql = Psql::at(self.directory.path(), self.port).programs(&self.bin_dir);
         if self.run_as.is_empty() { psql.without_changing_user() } else { psql }
     }
 }

@@ -94,6 +94,9 @@ pub(super) fn check_passwords(blueprint: &Blueprint, known: &[(&Host, &Facts)], 
         matches!(credential, Credential::Passwords(_)) && known.iter().any(|(_, facts)| facts.files.contains_key(path))
     });
     findings.remarks.extend(blueprint.secrets.warnings.iter().cloned());
+    for (what, help) in blueprint.secrets.role_conflicts(&blueprint.cluster) {
+        findings.refusals.push(Refusal { host: None, what, help: help.to_owned() });
+    }
     for what in blueprint.secrets.unusable(&blueprint.cluster) {
         if is_installed {
             findings.remarks.push(format!("{what}; password files and configuration files cannot hold such a value"));

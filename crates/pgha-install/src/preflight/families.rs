@@ -32,6 +32,13 @@ pub(super) fn check(cluster: &Cluster, host: &Host, facts: &Facts, findings: &mu
         }
         _ => {}
     }
+    for name in &facts.ipv6_names {
+        findings.remarks.push(format!(
+            "{}: {name} resolves to an IPv6 address first, so archiving and replication can fail: \
+             set `cluster_address` to an IPv4 address for all hosts",
+            host.name
+        ));
+    }
     if cluster.families == Families::Ipv6Clients && !facts.has_ipv6() {
         findings.remarks.push(format!("{}: IPv6 is disabled, so its services listen only on IPv4", host.name));
     }

@@ -13,6 +13,7 @@ use super::tls_migration::TlsStage;
 use super::{adoption, base, registry, site};
 use crate::host::facts::{Facts, Probes};
 use crate::host::{lost_hosts, manifest, run_log};
+use crate::inventory::address::HostAddress;
 use crate::inventory::model::Host;
 
 impl Blueprint {
@@ -50,7 +51,9 @@ impl Blueprint {
             role.preflight().probe(self, host, &mut probes);
         }
         let peers = self.cluster.hosts.iter().filter(|peer| peer.name != host.name);
-        probes.ipv6_peer = peers.filter_map(|peer| peer.cluster_address.ip()).find(IpAddr::is_ipv6);
+        let addresses = peers.map(|peer| &peer.cluster_address);
+        probes.peer_names = addresses.clone().filter(|it| it.ip().is_none()).map(ToString::to_string).collect();
+        probes.ipv6_peer = addresses.filter_map(HostAddress::ip).find(IpAddr::is_ipv6);
         probes.files.insert(manifest::PAUSED.to_owned());
         for path in
             [manifest::PATH, manifest::BEGUN, lost_hosts::PATH, site::RECORD, adoption::RECORD, &run_log::path()]

@@ -1,4 +1,10 @@
 -- One JSON document: `Postgres` in model.rs. to_jsonb() reads the columns that only some versions have.
+-- PostgreSQL runs without a readable pg_ident.conf. A NUL stands for that.
+DO $$BEGIN
+    PERFORM set_config('pgha.ident', encode(pg_read_binary_file(current_setting('ident_file'), 0, 1e7::bigint, true), 'base64'), false);
+EXCEPTION WHEN insufficient_privilege OR io_error OR wrong_object_type THEN
+    PERFORM set_config('pgha.ident', 'AA==', false);
+END$$;
 WITH parameters AS (
     SELECT DISTINCT ON (lower(name)) lower(name) AS name, value FROM (
         -- Only the files show the parameters of unloaded modules, and those that this session overrides.
@@ -37,7 +43,7 @@ SELECT jsonb_build_object(
         FROM pg_hba_file_rules AS r, coalesce(to_jsonb(r) ->> 'file_name', current_setting('hba_file')) AS file,
             split_part(encode(pg_read_binary_file(file), 'escape'), E'\n', line_number) AS line
         ORDER BY (to_jsonb(r) ->> 'rule_number')::int, line_number),
-    'ident', encode(pg_read_binary_file(current_setting('ident_file'), 0, 1e7::bigint, true), 'base64'),
+    'ident', current_setting('pgha.ident'),
     'bootstrap_superuser', (SELECT rolname FROM pg_authid WHERE oid = 10),
     'md5_roles', ARRAY(SELECT rolname FROM pg_authid WHERE rolpassword LIKE 'md5%' ORDER BY 1),
     'databases', ARRAY(SELECT datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2 ORDER BY 1),

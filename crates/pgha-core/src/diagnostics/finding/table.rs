@@ -122,13 +122,13 @@ findings! {
     /// Replication.
     DelayedStandbyKept { why: String } = "delayed_standby_kept", "this delayed standby cannot follow the cluster: {why}", "pgha never rewinds or reclones a delayed standby: copy the data that you need from it, then run `pghactl reinit` for it";
     /// Replication.
-    StreamRefused { from: Upstream, why: String } = "stream_refused", "cannot stream from {from}: {why}", "check the replication password, `replication_networks`, the network, and the upstream's slots (`pghactl why`); the data here is intact and is not rewound or reinitialized";
+    StreamRefused { from: Upstream, why: String } = "stream_refused", "cannot stream from {from}: {why}", "check the replication password, the upstream's `pg_hba.conf` (`pgha-install` corrects both), the network, and the upstream's slots (`pghactl why`); the data here is intact and is not rewound or reinitialized";
     /// Replication.
     StreamBroken { from: Upstream, why: String } = "stream_broken", "cannot continue with the WAL of {from}: {why}", "no action is needed: after five minutes without WAL the agent restarts this member, then tries pg_rewind, then a clone";
     /// Settings.
     HeldBack { setting: String, value: String, members: String } = "held_back", "{setting} = {value} is deferred on the primary until {members} run with that value", "run `pghactl restart --cluster --pending`, which restarts the members in the right order";
     /// Archive.
-    ArchiveGap { first: String, last: String } = "archive_gap", "WAL from {first} to {last} is missing from the archive and from this member: PITR cannot cross this gap", "with pgBackRest a new backup starts automatically (or run `systemctl start pgha-backup` on the archive host); with a directory archive, take a base backup from the primary (docs/guides/backup-and-restore.md), which is detected within two minutes; to dismiss the finding, remove archive-gap.json from the agent's state directory";
+    ArchiveGap { first: String, last: String } = "archive_gap", "WAL from {first} to {last} is missing from the archive and from this member: PITR cannot cross this gap", "with pgBackRest a new backup starts automatically (or run `systemctl start pgha-backup` on the archive host); with a directory archive, take a base backup from the primary (docs/guides/manual-recovery.md), which is detected within two minutes; to dismiss the finding, remove archive-gap.json from the agent's state directory";
     /// Archive.
     StrayTimeline { timeline: Timeline } = "stray_timeline", "the archive has timeline {timeline}, which is not part of this cluster's history: members ignore it, but a restore follows it by default", "stop the server that created it (usually a restored backup that was promoted), then run `pghactl switchover`, which moves the cluster to a higher timeline; until then, set the cluster's timeline as the target of every restore";
     /// Archive.

@@ -37,6 +37,13 @@ pub fn durability_risk(name: &str, value: &str, synchronous: bool) -> Option<&'s
     })
 }
 
+/// How this value harms the cluster if all members have it.
+pub fn cluster_wide_risk(name: &str, value: &str) -> Option<&'static str> {
+    (name == "recovery_min_apply_delay" && value != "0").then_some(
+        "every standby is delayed, which slows failovers and commits with remote_apply; set one host's key `delay` instead",
+    )
+}
+
 /// How this value prevents the diagnosis of a crash, if it does. The agent needs English messages in plain log lines.
 pub fn logging_risk(name: &str, value: &str) -> Option<&'static str> {
     let value = value.to_ascii_lowercase();

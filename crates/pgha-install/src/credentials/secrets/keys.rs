@@ -61,6 +61,12 @@ pub(super) fn keys(cluster: &Cluster) -> Vec<String> {
     keys
 }
 
+/// Whether PostgreSQL would take this text for an MD5 hash or a SCRAM verifier.
+pub(super) fn is_hash(password: &str) -> bool {
+    let is_digest = |rest: &str| rest.len() == 32 && rest.bytes().all(|byte| byte.is_ascii_hexdigit());
+    password.starts_with("SCRAM-SHA-256$") || password.strip_prefix("md5").is_some_and(is_digest)
+}
+
 /// Why a password cannot be used: password and configuration files store it on one line.
 pub(super) fn unusable(key: &str, password: &str) -> Option<&'static str> {
     match key {

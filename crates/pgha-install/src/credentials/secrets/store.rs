@@ -9,7 +9,8 @@ use rand::distr::Alphanumeric;
 
 use super::error::SecretsError;
 use super::keys::{
-    FIRST_INSTALLATION, INSTALLATION, REPLICATION_USERNAME, REPOSITORY, is_owner_key, keys, role_key, unusable,
+    FIRST_INSTALLATION, INSTALLATION, REPLICATION_USERNAME, REPOSITORY, is_hash, is_owner_key, keys, role_key,
+    unusable, written_key,
 };
 use super::sites::{OtherFile, import_external};
 use super::tentative::Tentative;
@@ -84,6 +85,23 @@ impl Secrets {
         let sentence =
             |key: &String| Some(format!("{key} in {} {}", self.path.display(), unusable(key, self.get(key))?));
         keys(cluster).iter().filter_map(sentence).collect()
+    }
+
+    /// Why entries of `[[roles]]` cannot get their passwords from this file, each with its remedy.
+    pub(crate) fn role_conflicts(&self, cluster: &Cluster) -> Vec<(String, &'static str)> {
+        let (all, path) = (cluster.password_roles(), self.path.display());
+        let conflict = |role: &str| {
+            let (key, written) = (role_key(role), written_key(role));
+            if let Some(other) = all.iter().find(|other| **other != role && role_key(other) == key) {
+                let what = format!("the roles {role} and {other} would share the key {written} in {path}");
+                return Some((what, "rename one of them, or give it `password = false`"));
+            }
+            is_hash(self.get(&key)).then(|| {
+                let help = "give the password itself, or delete the key: an existing role then keeps its password";
+                (format!("{written} in {path} is a password hash, which would become the password"), help)
+            })
+        };
+        cluster.roles.iter().filter(|role| role.uses_password()).filter_map(|role| conflict(&role.name)).collect()
     }
 
     /// Whether the file has the password of a role. Hosts have only the verifier of an application's.

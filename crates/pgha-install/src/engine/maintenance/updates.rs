@@ -44,11 +44,7 @@ pub(crate) async fn update_status(
         if let Some(source) = source {
             source.check(&status.upgraded_packages()).await?;
             for name in output.stdout.lines().filter_map(|line| line.strip_prefix("kept ")) {
-                // Other causes, such as a held dependency, are the operator's choice.
-                match source.check(&[name.to_owned()]).await {
-                    Err(failure) if failure.cause.contains("be REMOVED") => return Err(failure),
-                    _ => {}
-                }
+                source.check_kept_back(name).await?;
             }
         }
         Ok((remote.name(), status))

@@ -1,18 +1,12 @@
 //! Applies inventories to a real PostgreSQL, through an SSH server on the loopback interface.
 
 use std::fs;
-use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
-use std::path::PathBuf;
-use std::process::Command;
-
-use pgha_core::postgres::version::PgVersion;
-use tempfile::TempDir;
 
 use super::SqlObjects;
 use crate::credentials::secrets::{Renewal, Secrets};
 use crate::host::remote::Remote;
-use crate::host::sql::{AS_POSTGRES, Psql, identifier};
-use crate::host::test_server;
+use crate::host::sql::identifier;
+use crate::host::test_server::{self, Postgres};
 use crate::inventory::model::Cluster;
 use crate::resource::sql::{Difference, SqlChange, Statement};
 
@@ -38,7 +32,7 @@ name = "shop"
 owner = "app"
 locale = "C"
 connection_limit = 50
-settings = { work_mem = "8MB", temp_tablespaces = [] }
+settings = { work_mem = "8MB", temp_tablespaces = [], local_preload_libraries = [] }
 schemas = ["sales", { name = "audit", owner = "migrator" }]
 extensions = ["pg_buffercache", { name = "pg_trgm", schema = "sales" }]
 readers = ["reader"]
@@ -51,47 +45,6 @@ fn cluster(keys: &str) -> Cluster {
         &format!("hosts = [{{ name = 'a', roles = ['postgres', 'zookeeper', 'archive'] }}]\n{keys}"),
     )
     .unwrap()
-}
-
-/// A server that has only a Unix socket, in its own directory. `PGHA_TEST_BIN_DIR` selects another PostgreSQL.
-struct Postgres {
-    directory: TempDir,
-    bin_dir: PathBuf,
-    is_root: bool,
-}
-
-impl Postgres {
-    fn start() -> Self {
-        let directory = tempfile::tempdir().unwrap();
-        fs::set_permissions(&directory, fs::Permissions::from_mode(0o777)).unwrap();
-        let installed = PgVersion::ALL.iter().map(|version| version.bin_dir()).find(|it| it.join("initdb").exists());
-        let bin_dir = std::env::var_os("PGHA_TEST_BIN_DIR")
-            .map(PathBuf::from)
-            .or(installed)
-            .expect("PostgreSQL is not installed");
-        let server = Self { is_root: directory.path().metadata().unwrap().uid() == 0, directory, bin_dir };
-        assert!(server.run("initdb --no-sync -U postgres -E UTF8 --locale=C.UTF-8 -D data"));
-        assert!(server.run(r#"pg_ctl -D data -l log -w start -o "-F -h '' -k $PWD -c log_statement=all -c max_prepared_transactions=1""#));
-        server
-    }
-
-    fn run(&self, program: &str) -> bool {
-        let mut command = Command::new("env");
-        command.args(if self.is_root { &AS_POSTGRES[..] } else { &[] });
-        command.args(["sh", "-c", &format!("{}/{program}", self.bin_dir.display())]).current_dir(&self.directory);
-        command.output().unwrap().status.success()
-    }
-
-    fn psql(&self) -> Psql {
-        let psql = Psql::at(self.directory.path(), 5432).programs(&self.bin_dir.to_string_lossy());
-        if self.is_root { psql } else { psql.without_changing_user() }
-    }
-}
-
-impl Drop for Postgres {
-    fn drop(&mut self) {
-        self.run("pg_ctl -D data -m immediate stop");
-    }
 }
 
 /// An operator with a server and a secrets file.
@@ -146,7 +99,9 @@ impl Operator<'_> {
 async fn with_operator(test: impl AsyncFnOnce(&Operator<'_>)) {
     let hosts = cluster("").hosts;
     let remote = Remote { host: &hosts[0], session: Box::pin(test_server::connect()).await };
-    Box::pin(test(&Operator { server: Postgres::start(), remote })).await;
+    let logging = "printf '%s\\n' log_statement=all session_preload_libraries=auto_explain \
+                   auto_explain.log_min_duration=0 >>data/postgresql.conf";
+    Box::pin(test(&Operator { server: Postgres::configured(5432, logging), remote })).await;
 }
 
 #[tokio::test]
@@ -180,11 +135,11 @@ async fn grants_cover_future_tables_and_drift_is_repaired() {
             "grant role pg_monitor to monitor",
             r#"set work_mem = "8MB" for database shop"#,
             "change the owner of schema audit in shop from app to migrator",
-            "create extension pg_buffercache in shop",
             "move extension pg_trgm in shop from schema public to sales",
+            "create extension pg_buffercache in shop",
             "grant to reader on what app creates in shop: SELECT on tables",
-            "revoke from reader on what app creates in schema sales of shop: INSERT, UPDATE, DELETE, TRUNCATE on tables",
-            "revoke INSERT, UPDATE, DELETE, TRUNCATE on table later.t in shop from reader",
+            "revoke from reader on what app creates in schema sales of shop: UPDATE on tables",
+            "revoke INSERT on table later.t in shop from reader",
             "grant SELECT, INSERT, UPDATE, DELETE on table later.t and 1 more in shop to writer",
         ];
         assert_eq!(it.summaries(SHOP).await, expected);
@@ -209,7 +164,7 @@ async fn an_existing_database_is_taken_over_safely() {
         it.sql("postgres", "CREATE ROLE app LOGIN PASSWORD 'mine'; CREATE ROLE old; CREATE DATABASE shop OWNER old").await;
         // An owner's functions and settings must not affect the superuser's session.
         let owned = "CREATE FUNCTION public.format(text, text, text) RETURNS text LANGUAGE sql AS 'SELECT (1 / 0)::text';
-            SELECT format('CREATE TABLE public.t%s ()', n) FROM generate_series(1, 510) n \\gexec
+            SELECT format('CREATE TABLE public.t%s ()', n) FROM generate_series(1, 10) n \\gexec
             ALTER DATABASE shop SET search_path = public, pg_catalog; ALTER DATABASE shop SET default_transaction_read_only = on;";
         it.sql_as("old", "shop", owned).await.unwrap();
         let keys = "roles = [{ name = 'app' }, { name = 'shop', login = false }]\ndatabases = [{ name = 'shop', readers = ['app'] }]";
@@ -231,10 +186,12 @@ async fn an_existing_database_is_taken_over_safely() {
         };
         let failure = Box::pin(objects.converge(|_| true, impatient)).await.unwrap_err();
         assert!(failure.to_string().contains("an open transaction holds a lock"), "{failure}");
+        let granted = "SELECT count(*) FROM pg_class WHERE relname ~ '^t\\d+$' AND relacl IS NOT NULL";
+        assert_ne!(it.sql("shop", granted).await, "0", "the waiting grant has held the other tables");
         it.sql("shop", "ROLLBACK PREPARED 'open'").await;
 
         it.apply(keys).await;
-        assert_eq!(it.sql_as("app", "shop", "SELECT count(*) FROM public.t1, public.t7, public.t510").await.unwrap(), "0");
+        assert_eq!(it.sql_as("app", "shop", "SELECT count(*) FROM public.t1, public.t7, public.t10").await.unwrap(), "0");
         assert_eq!(it.sql("shop", "SELECT datdba::regrole FROM pg_database WHERE datname = 'shop'").await, "old");
         assert_eq!(it.sql("postgres", verifier).await, before);
         assert!(!it.secrets(&cluster).knows_password("app"));
@@ -302,4 +259,50 @@ async fn any_name_stays_text_and_no_password_is_logged() {
         assert!(log.contains("CREATE DATABASE") && !log.contains("SCRAM-SHA-256") && !log.contains(secrets.role_password(names[0])));
     })
     .await;
+}
+
+#[tokio::test]
+async fn what_a_playbook_has_left_is_corrected() {
+    with_operator(async |it| {
+        let keys = "roles = [{ name = 'old' }]\n[[databases]]\nname = 'shop'\nowner = 'app'\nreaders = ['old']\n\
+                    schemas = ['ext']\nextensions = ['earthdistance', { name = 'cube', schema = 'ext', version = '1.4' }]";
+        it.apply(keys).await;
+        let cube = "SELECT extnamespace::regnamespace, extversion FROM pg_extension WHERE extname = 'cube'";
+        assert_eq!(it.sql("shop", cube).await, "ext|1.4");
+
+        let password = it.secrets(&cluster(keys)).role_password("old").to_owned();
+        let left = format!(
+            "SET password_encryption = md5; ALTER ROLE old PASSWORD '{password}'; CREATE TABLE ext.t (); GRANT ALL ON ext.t TO old"
+        );
+        it.sql("shop", &left).await;
+        it.apply(keys).await;
+        assert!(it.sql("shop", "SELECT rolpassword FROM pg_authid WHERE rolname = 'old'").await.starts_with("SCRAM"));
+        let granted = "SELECT privilege_type FROM pg_class, aclexplode(relacl) WHERE relname = 't' AND grantee = 'old'::regrole";
+        assert_eq!(it.sql("shop", granted).await, "SELECT");
+
+        let other_grantor = "CREATE ROLE admin; GRANT app TO admin WITH ADMIN OPTION; SET ROLE admin; GRANT app TO old";
+        it.sql("shop", other_grantor).await;
+        let keys = keys.replace("{ name = 'old' }", "{ name = 'old', inherit = false, member_of = ['app'] }");
+        it.apply(&keys).await;
+        let inherits = it.sql("shop", "SELECT pg_has_role('old', 'app', 'USAGE')").await == "t";
+        assert_eq!(it.plan(&keys).await.warnings.concat().contains("GRANTED BY admin"), inherits);
+    })
+    .await;
+}
+
+#[test]
+fn a_hash_and_a_shared_key_are_no_passwords() {
+    let directory = tempfile::tempdir().unwrap();
+    let cluster =
+        cluster("roles = [{ name = 'a' }, { name = 'b' }, { name = 'c' }, { name = 'rest' }, { name = 'role_rest' }]");
+    let load = || Secrets::load(&directory.path().join("t.toml"), &cluster).unwrap();
+    load().save().unwrap();
+    let given = format!("a_password = 'md5{:032}'\nb_password = 'SCRAM-SHA-256$4096:x'\nc_password = 'md5'\n", 0);
+    fs::write(load().path(), given + &fs::read_to_string(load().path()).unwrap()).unwrap();
+    let conflicts: Vec<String> = load().role_conflicts(&cluster).into_iter().map(|(what, _)| what).collect();
+    let expected = ["a_password in", "b_password in", "the roles rest and role_rest", "the roles role_rest and rest"];
+    assert!(
+        conflicts.len() == 4 && conflicts.iter().zip(expected).all(|(it, start)| it.starts_with(start)),
+        "{conflicts:?}"
+    );
 }

@@ -7,12 +7,15 @@ WITH settings AS (
 ), memberships AS (
     -- Since 16, each grantor has its own row, and the one of the bootstrap superuser is the one that pgha changes. A row with
     -- neither option only lets the creator of a role administer it.
-    SELECT DISTINCT ON (member, roleid) member, roleid, options -> 'inherit_option' AS inherits
+    SELECT DISTINCT ON (member, roleid) member, roleid, options -> 'inherit_option' AS inherits,
+        min(pg_get_userbyid(grantor)) FILTER (WHERE grantor <> 10 AND options @> '{"inherit_option": true}')
+            OVER (PARTITION BY member, roleid) AS inherits_through
     FROM pg_auth_members m, to_jsonb(m) options
     WHERE NOT options @> '{"inherit_option": false, "set_option": false}'
     ORDER BY member, roleid, grantor <> 10
 ), groups AS (
-    SELECT member, jsonb_object_agg(pg_get_userbyid(roleid), jsonb_build_object('inherits', inherits)) AS by_name
+    SELECT member, jsonb_object_agg(
+        pg_get_userbyid(roleid), jsonb_build_object('inherits', inherits, 'inherits_through', inherits_through)) AS by_name
     FROM memberships GROUP BY member
 )
 SELECT jsonb_build_object(

@@ -50,6 +50,8 @@ impl RoleFact {
 pub struct Membership {
     /// Its option `INHERIT`, since PostgreSQL 16.
     pub inherits: Option<bool>,
+    /// A role other than the bootstrap superuser that has granted it with `INHERIT`.
+    pub inherits_through: Option<String>,
 }
 
 /// A SCRAM verifier or an MD5 hash.
@@ -60,6 +62,11 @@ impl Verifier {
     /// Whether `role` can log in with `password`.
     pub fn matches(&self, role: &str, password: &str) -> bool {
         scram::matches(&self.0, password) || self.0 == postgres_protocol::password::md5(password.as_bytes(), role)
+    }
+
+    /// Whether only the authentication method `md5` can use it.
+    pub fn is_md5(&self) -> bool {
+        self.0.starts_with("md5")
     }
 }
 

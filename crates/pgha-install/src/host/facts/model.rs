@@ -82,6 +82,8 @@ pub struct Facts {
     pub devices: Vec<Device>,
     /// The address from which the host connects to the probed IPv6 peer.
     pub ipv6_source: Option<IpAddr>,
+    /// The probed host names whose first address is an IPv6 address.
+    pub ipv6_names: BTreeSet<String>,
     /// The virtual IP.
     pub virtual_ip: VirtualIpFacts,
     /// TCP listeners.

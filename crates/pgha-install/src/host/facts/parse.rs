@@ -61,6 +61,7 @@ impl Facts {
                     facts.pgbackrest = PgbackrestVersions { installed: version(installed), running: version(running) };
                 }
                 ["virtual_ip", address] => facts.virtual_ip.configured = address.parse().ok(),
+                ["ipv6_name", name] => _ = facts.ipv6_names.insert((*name).to_owned()),
                 ["ipv6_source", address] => facts.ipv6_source = address.parse().ok(),
                 ["neighbor", mac] => facts.virtual_ip.neighbor = Some((*mac).to_owned()),
                 ["interface", name, address] => facts.add_address(name, address),

@@ -43,6 +43,8 @@ pub struct Probes {
     pub virtual_ip: Option<IpAddr>,
     /// The cluster address of another host, if it is an IPv6 address.
     pub ipv6_peer: Option<IpAddr>,
+    /// The cluster addresses of the other hosts that are host names.
+    pub peer_names: BTreeSet<String>,
 }
 
 impl Probes {
@@ -70,6 +72,7 @@ impl Probes {
         list("disks", &self.disks);
         list("certificates", &self.certificates);
         list("peer_certificates", &self.peer_certificates);
+        list("peer_names", &self.peer_names);
         let _infallible = writeln!(script, "port={}", self.port.map(|port| port.to_string()).unwrap_or_default());
         let _infallible = writeln!(script, "bin={}", quote(self.bin_dir.as_deref().unwrap_or_default()));
         let _infallible = writeln!(script, "data={}", quote(self.data_dir.as_deref().unwrap_or_default()));

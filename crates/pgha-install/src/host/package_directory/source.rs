@@ -64,6 +64,13 @@ impl<'a> DirectorySource<'a> {
         if defects.is_empty() { Ok(()) } else { Err(self.defect(defects.join("\n"))) }
     }
 
+    /// Fails if apt keeps a package back because its upgrade would remove others. Other causes, such as a held dependency, are
+    /// the operator's choice.
+    pub(crate) async fn check_kept_back(&self, name: &str) -> Result<(), Failure> {
+        let output = self.resolve(&[name.to_owned()]).await?;
+        if apt_output::removes(&output.stdout) { Err(self.refusal(&output)) } else { Ok(()) }
+    }
+
     /// Runs a command that only reads what this source offers.
     pub(crate) async fn query(&self, command: &str, timeout: Duration) -> Result<Output, Failure> {
         let script = self.script(command, timeout);
@@ -92,21 +99,27 @@ impl<'a> DirectorySource<'a> {
         if names.is_empty() {
             return Ok(Vec::new());
         }
+        let output = self.resolve(names).await?;
+        if !output.ok() {
+            return Err(self.refusal(&output));
+        }
+        Ok(apt_output::downloads(&output.stdout).filter_map(|it| self.collection.index.0.get(it)).collect())
+    }
+
+    async fn resolve(&self, names: &[String]) -> Result<Output, Failure> {
         let names: Vec<String> = names.iter().map(|name| quote(name)).collect();
         let resolve = "apt-get -qq update && apt-get -q -y --print-uris --no-install-recommends install";
-        let output = self.query(&format!("{resolve} {}", names.join(" ")), TIMEOUT).await?;
-        if output.ok() {
-            return Ok(apt_output::downloads(&output.stdout)
-                .filter_map(|it| self.collection.index.0.get(it))
-                .collect());
-        }
+        self.query(&format!("{resolve} {}", names.join(" ")), TIMEOUT).await
+    }
+
+    fn refusal(&self, output: &Output) -> Failure {
         let (path, why) = (self.collection.path.display(), apt_output::failure(&output.stdout, &output.stderr));
         let mut hint = self.collect.clone();
         if !why.contains("Unable to locate") {
             hint.push_str("; add `--include PACKAGE` for an installed package that must be upgraded with the others");
         }
         let cause = format!("apt cannot install the packages from {path} alone:\n{why}");
-        Err(Failure { hint: Some(hint), ..self.remote.failure(self.step, cause) })
+        Failure { hint: Some(hint), ..self.remote.failure(self.step, cause) }
     }
 
     async fn upload(&self, mut packages: Vec<&Package>, report: impl Fn(&str)) -> Result<(), Failure> {

@@ -1,6 +1,6 @@
 # Prints what is true of this host, one fact per line, fields parted by tabs. Changes nothing. The installer puts
 # `files`, `shown`, `units`, `packages`, `users`, `parameters`, `port`, `bin`, `data`, `lookup`, `conffiles`, `disks`, `certificates` and
-# `peer_certificates` in front, and `virtual_ip` and `ipv6_peer`.
+# `peer_certificates` in front, and `virtual_ip`, `ipv6_peer` and `peer_names`.
 # shellcheck shell=sh disable=SC1091,SC2086,SC2154 # those variables are lists of words
 export LC_ALL=C TZ=UTC PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 tab=$(printf '\t')
@@ -40,6 +40,13 @@ say virtual_ip "$configured"
 { ip -o -4 address show; ip -o -6 address show primary; } 2>/dev/null |
     while read -r _ name _ address _; do say interface "$name" "$address"; done
 [ -n "$ipv6_peer" ] && ip -o route get "$ipv6_peer" 2>/dev/null | sed -n "s/.* src \([^ ]*\).*/ipv6_source$tab\1/p"
+# All at once, because a name server may be down.
+(
+    for name in $peer_names; do
+        timeout 2 getent ahosts "$name" | head -n 1 | grep -q '^[^ ]*:' && say ipv6_name "$name" &
+    done
+    wait
+)
 # A datagram to the discard port makes the kernel send an ARP request or a neighbor solicitation, which a machine answers despite its firewall.
 if [ -n "$virtual_ip" ] && [ "$virtual_ip" != "$configured" ]; then
     ip neighbor flush to "$virtual_ip"

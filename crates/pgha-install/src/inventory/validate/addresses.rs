@@ -28,14 +28,6 @@ pub(super) fn families(inventory: &Inventory, remarks: &mut Vec<String>, problem
         if wanted.is_none() {
             remarks.extend(unserved(inventory));
         }
-        if wanted.is_some_and(|it| *it.get_ref())
-            && let Some((_, name)) = valid.iter().find(|(_, address)| address.ip().is_none())
-        {
-            remarks.push(format!(
-                "if {name} has an AAAA record, the members connect to it over IPv6, where pg_hba.conf may reject them: \
-                 set `cluster_address` to an IPv4 address for all hosts"
-            ));
-        }
         return if wanted.is_some_and(|it| *it.get_ref()) { Families::Ipv6Clients } else { Families::Ipv4 };
     };
     if let Some((text, other)) = first(Family::Ipv4) {

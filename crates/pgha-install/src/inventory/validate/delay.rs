@@ -174,6 +174,18 @@ mod tests {
     }
 
     #[test]
+    fn a_delay_of_all_members_and_one_beyond_the_retention_get_remarks() {
+        let remarks = |keys| parse("", keys).unwrap().remarks.concat();
+        assert!(remarks("[postgres.parameters]\nrecovery_min_apply_delay = '1h'").contains("every standby is delayed"));
+        assert!(!remarks("[postgres.parameters]\nrecovery_min_apply_delay = '0s'").contains("delayed"));
+        assert!(
+            remarks("delay = '3d'\n[archive]\nkind = 'pgbackrest'\nkeep_days = 3")
+                .contains("may expire WAL within the delay of 3d")
+        );
+        assert!(!remarks("delay = '3d'\n[archive]\nkind = 'pgbackrest'\nkeep_days = 4").contains("may expire"));
+    }
+
+    #[test]
     fn errors_name_their_cause_and_place() {
         for (first, second, cause, place) in [
             ("", "delay = '3600'", "with one of the units", "t:8:9"),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use pgha_core::config::Tls;
 use pgha_core::observation::STANDBY_MINIMUMS;
-use pgha_core::postgres::parameters::owned;
+use pgha_core::postgres::parameters::{Catalog, Checked, owned};
 use pgha_core::postgres::version::PgVersion;
 
 use super::parameters::{Table, checked};
@@ -47,8 +47,29 @@ pub(super) fn apply(
         let table = Table { key: "hosts.parameters", entries: &entries, inherited: shared };
         let parameters = checked(&table, version, remarks, problems);
         if let Some(host) = hosts.iter_mut().find(|it| it.name.as_str() == host) {
+            if !host.tags.nofailover && host.tags.failover_priority != Some(0) {
+                require_feedback(host, &table, &parameters, version, problems);
+            }
             host.parameters.extend(parameters);
         }
+    }
+}
+
+/// A member's own value would override the `hot_standby_feedback` that the agent turns on for copies of logical slots.
+fn require_feedback(
+    host: &Host,
+    table: &Table<'_>,
+    parameters: &BTreeMap<String, String>,
+    version: PgVersion,
+    problems: &mut Problems,
+) {
+    const FEEDBACK: &str = "hot_standby_feedback";
+    let is_off = |text: &String| matches!(Catalog::built_in(version).check(FEEDBACK, text), Ok(Checked::Known(it)) if it == "off");
+    let mut names = table.entries.keys().filter(|name| name.get_ref().eq_ignore_ascii_case(FEEDBACK));
+    if let Some(name) = names.find(|name| parameters.get(name.get_ref()).is_some_and(is_off)) {
+        let help = "a member that can be promoted needs it for its copies of logical slots: \
+                    give the host the tag nofailover, or turn it off in [postgres.parameters], which logical slots override";
+        problems.at(name.span(), format!("host `{}` cannot turn {FEEDBACK} off", host.name), "this setting", help);
     }
 }
 
@@ -91,12 +112,19 @@ mod tests {
     }
 
     #[test]
+    fn a_member_that_is_never_promoted_needs_no_feedback() {
+        parse("'postgres'", "hot_standby_feedback = false\n[hosts.tags]\nnofailover = true").unwrap();
+        parse("'postgres'", "hot_standby_feedback = true").unwrap();
+    }
+
+    #[test]
     fn errors_name_their_cause_and_place() {
         for (roles, parameters, cause) in [
             ("'postgres'", "Max_Connections = 500", "equal on all members"),
             ("'postgres'", "wal_level = 'logical'", "equal on all members"),
             ("'postgres'", "recovery_min_apply_delay = '1h'", "the host's key `delay`"),
             ("'postgres'", "recovery_end_command = 'true'", "pgha manages it"),
+            ("'postgres'", "Hot_Standby_Feedback = 'no'", "copies of logical slots"),
             ("'postgres'", "ssl = false", "postgres.tls"),
             ("'postgres'", "work_mem = 'much'", "invalid setting hosts.parameters.work_mem"),
             ("'haproxy'", "work_mem = '8MB'", "does not have the role postgres"),

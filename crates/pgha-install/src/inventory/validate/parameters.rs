@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use pgha_core::postgres::parameters::risks::cluster_wide_risk;
 use pgha_core::postgres::parameters::start::{UnknownHost, misfits};
 use pgha_core::postgres::parameters::{Catalog, Checked, Refusal, owned};
 use pgha_core::postgres::version::PgVersion;
@@ -68,7 +69,10 @@ pub(super) fn checked(
             continue;
         }
         match catalog.check(name.get_ref(), &text) {
-            Ok(Checked::Known(_)) => {}
+            Ok(Checked::Known(value)) => {
+                let risk = cluster_wide_risk(&name.get_ref().to_ascii_lowercase(), &value);
+                remarks.extend(risk.map(|why| format!("{key}: {why}")));
+            }
             Ok(Checked::Placeholder) => remarks.push(format!(
                 "{key} is not a parameter of PostgreSQL {version} or its bundled modules; it has no effect unless an extension defines it"
             )),

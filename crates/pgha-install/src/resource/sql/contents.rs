@@ -25,7 +25,10 @@ pub(super) fn compare(database: &Database, roles: &[DatabaseRole], catalog: &Cat
     for declared in &database.options.schemas {
         schema(database, declared, owner, contents, difference);
     }
-    for declared in &database.options.extensions {
+    // `CASCADE` would create a required extension without its declared schema and version.
+    let (specific, plain): (Vec<_>, Vec<_>) =
+        database.options.extensions.iter().partition(|it| it.schema.is_some() || it.version.is_some());
+    for declared in specific.into_iter().chain(plain) {
         match contents.extensions.get(&declared.name) {
             Some(actual) => alter_extension(database, declared, actual, difference),
             None => create_extension(database, declared, catalog, contents, difference),

@@ -14,8 +14,7 @@ use crate::inventory::sql_objects::{Access, Database, DatabaseRole};
 use crate::resource::change::ChangeKind;
 
 const KINDS: [ObjectKind; 3] = [ObjectKind::Schema, ObjectKind::Table, ObjectKind::Sequence];
-/// The objects of one `GRANT`, which is one transaction.
-const BATCH: u32 = 500;
+const TABLE_WRITES: &[&str] = &["INSERT", "UPDATE", "DELETE", "TRUNCATE", "REFERENCES", "TRIGGER", "MAINTAIN"];
 
 /// What a role must have, and what it must not have, on one kind of objects.
 struct Rule<'a> {
@@ -100,7 +99,7 @@ impl<'a> Rule<'a> {
     fn new(database: &'a str, grantee: &'a str, access: Access, kind: ObjectKind) -> Self {
         let (noun, required, forbidden): (_, &[&str], &[&str]) = match (kind, access) {
             (ObjectKind::Schema, _) => ("schema", &["USAGE"], &[]),
-            (ObjectKind::Table, Access::Read) => ("table", &["SELECT"], &["INSERT", "UPDATE", "DELETE", "TRUNCATE"]),
+            (ObjectKind::Table, Access::Read) => ("table", &["SELECT"], TABLE_WRITES),
             (ObjectKind::Table, Access::Write) => ("table", &["SELECT", "INSERT", "UPDATE", "DELETE"], &[]),
             (ObjectKind::Sequence, Access::Read) => ("sequence", &["SELECT"], &["USAGE", "UPDATE"]),
             (ObjectKind::Sequence, Access::Write) => ("sequence", &["SELECT", "USAGE"], &[]),
@@ -116,8 +115,10 @@ impl<'a> Rule<'a> {
         self.required.iter().all(|privilege| self.has(grants, privilege))
     }
 
-    fn is_exceeded_by(&self, grants: &[Grant]) -> bool {
-        self.forbidden.iter().any(|privilege| self.has(grants, privilege))
+    /// The forbidden privileges in any of these lists. Only they are revoked, because not every version knows the others.
+    fn excess<'g>(&self, lists: impl Iterator<Item = &'g Vec<Grant>> + Clone) -> Vec<&'static str> {
+        let is_granted = |privilege: &&str| lists.clone().any(|grants| self.has(grants, privilege));
+        self.forbidden.iter().copied().filter(is_granted).collect()
     }
 
     fn grant(&self, contents: &Contents, difference: &mut Difference) {
@@ -128,17 +129,24 @@ impl<'a> Rule<'a> {
     }
 
     fn revoke(&self, contents: &Contents, difference: &mut Difference) {
-        let Some(objects) = self.describe(contents, |grants| self.is_exceeded_by(grants)) else { return };
-        let summary = format!("revoke {} on {objects} from {}", self.forbidden.join(", "), Name(self.grantee));
-        let sql = self.on_objects("REVOKE", self.forbidden, "FROM %I CASCADE", "> 0");
+        let excess = self.excess(self.objects(contents).map(|group| &group.grants));
+        let Some(objects) = self.describe(contents, |grants| excess.iter().any(|it| self.has(grants, it))) else {
+            return;
+        };
+        let summary = format!("revoke {} on {objects} from {}", excess.join(", "), Name(self.grantee));
+        let sql = self.on_objects("REVOKE", &excess, "FROM %I CASCADE", "> 0");
         difference.add(ChangeKind::Remove, summary, sql).inside(self.database).danger = Some(self.loss());
     }
 
     fn revoke_by_default(&self, contents: &Contents, difference: &mut Difference) {
         let entries =
             contents.default_privileges.iter().filter(|it| it.kind == self.kind && it.creator != self.grantee);
-        for entry in entries.filter(|it| self.is_exceeded_by(&it.grants)) {
-            let what = format!("{} on {}s", self.forbidden.join(", "), self.noun);
+        for entry in entries {
+            let excess = self.excess([&entry.grants].into_iter());
+            if excess.is_empty() {
+                continue;
+            }
+            let what = format!("{} on {}s", excess.join(", "), self.noun);
             let scope = entry.schema.as_ref().map(|it| format!(" IN SCHEMA {}", identifier(it))).unwrap_or_default();
             let (role, from) = (identifier(&entry.creator), identifier(self.grantee));
             let sql = format!("ALTER DEFAULT PRIVILEGES FOR ROLE {role}{scope} REVOKE {what} FROM {from};");
@@ -157,10 +165,14 @@ impl<'a> Rule<'a> {
         )
     }
 
-    /// Names the objects of other owners whose grants match, if there are any.
+    /// The objects of other owners.
+    fn objects<'c>(&self, contents: &'c Contents) -> impl Iterator<Item = &'c ObjectGroup> + Clone {
+        contents.objects.iter().filter(|group| group.kind == self.kind && group.owner != self.grantee)
+    }
+
+    /// Names the objects whose grants match, if there are any.
     fn describe(&self, contents: &Contents, matches: impl Fn(&[Grant]) -> bool) -> Option<String> {
-        let others = contents.objects.iter().filter(|group| group.kind == self.kind && group.owner != self.grantee);
-        let groups: Vec<&ObjectGroup> = others.filter(|group| matches(&group.grants)).collect();
+        let groups: Vec<&ObjectGroup> = self.objects(contents).filter(|group| matches(&group.grants)).collect();
         let first = format!("{} {}", self.noun, Name(&groups.first()?.example));
         Some(match groups.iter().map(|group| group.count).sum::<u64>().saturating_sub(1) {
             0 => format!("{first} in {}", Name(self.database)),
@@ -170,18 +182,23 @@ impl<'a> Rule<'a> {
 
     /// Runs `verb` on each object on which the number of the grantee's `privileges` meets `condition`. Unlike
     /// `ON ALL TABLES IN SCHEMA`, it spares the tables of extensions, and those that need no change.
+    ///
+    /// Each object has its own transaction, so a statement that waits for a lock holds no other object's catalog row. Only
+    /// the last commit waits for the flush, which covers the earlier ones.
     fn on_objects(&self, verb: &str, privileges: &[&str], target: &str, condition: &str) -> String {
         let (noun, grantee, list) = (self.noun, literal(self.grantee), privileges.join(", "));
         format!(
-            "{OBJECTS}SELECT format('{verb} {list} ON {noun} %s {target}', string_agg(name, ', '), {grantee})
+            "SET synchronous_commit = off;
+{OBJECTS}SELECT CASE WHEN number = total THEN 'RESET synchronous_commit' END,
+    format('{verb} {list} ON {noun} %s {target}', name, {grantee})
 FROM (
-    SELECT name, row_number() OVER () AS number FROM objects, pg_roles r
+    SELECT name, row_number() OVER () AS number, count(*) OVER () AS total FROM objects, pg_roles r
     WHERE kind = '{noun}' AND r.rolname = {grantee} AND r.oid <> owner AND (
         SELECT count(*) FROM aclexplode(nullif(acl, '{{}}'))
         WHERE grantee = r.oid AND grantor = owner AND privilege_type = ANY ('{{{list}}}')
     ) {condition}
 ) affected
-GROUP BY number / {BATCH} \\gexec
+ORDER BY number \\gexec
 "
         )
     }

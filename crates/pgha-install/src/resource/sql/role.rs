@@ -80,6 +80,10 @@ pub(super) fn password(
             difference.add(ChangeKind::Update, summary, with_password(alter, role)).danger =
                 Some(format!("the password of {name} will change: its clients need the new one to connect"));
         }
+        Some(verifier) if is_known && verifier.is_md5() && !cluster.logins.md5_passwords => {
+            let summary = format!("store the password of {name} as a SCRAM verifier instead of an MD5 hash");
+            difference.add(ChangeKind::Update, summary, with_password(alter, role));
+        }
         Some(_) if !is_known && role.password == Some(true) => difference.warnings.push(format!(
             "{name} keeps its password, which the secrets file lacks: add it there, or replace it with `pgha-install rotate --role`"
         )),
@@ -107,7 +111,17 @@ pub(super) fn memberships(role: &DatabaseRole, catalog: &Catalog, difference: &m
     for group in groups {
         let sql = format!("GRANT {} TO {}{options};", identifier(group), identifier(&role.name));
         let summary = format!("grant role {} to {name}", Name(group));
-        match actual.and_then(|it| it.member_of.get(group)) {
+        let membership = actual.and_then(|it| it.member_of.get(group));
+        if let Some(grantor) =
+            membership.and_then(|it| it.inherits_through.as_ref()).filter(|_| declared == Some(false))
+        {
+            let (group, grantor) = (Name(group), Name(grantor));
+            difference.warnings.push(format!(
+                "{name} still inherits from {group} through a grant of {grantor}: \
+                 run REVOKE INHERIT OPTION FOR {group} FROM {name} GRANTED BY {grantor}"
+            ));
+        }
+        match membership {
             None => _ = difference.add(ChangeKind::Create, summary, sql),
             Some(membership) if declared.is_some() && membership.inherits == Some(!inherits) => {
                 difference.add(ChangeKind::Update, format!("{summary} with INHERIT {inherits}"), sql);

@@ -23,16 +23,21 @@ pub(super) fn compare(
             Some(before) => (ChangeKind::Update, format!("{summary} (was {before})")),
             None => (ChangeKind::Create, summary),
         };
-        let sql = format!("ALTER {kind} {} SET {} = {};", identifier(name), identifier(parameter), literals(value));
-        difference.add(change, summary, sql);
+        difference.add(change, summary, statement(&format!("ALTER {kind} {}", identifier(name)), parameter, value));
     }
 }
 
-/// A list in one literal would be stored as one name.
-fn literals(value: &Setting) -> String {
+fn statement(alter: &str, parameter: &str, value: &Setting) -> String {
+    let set = format!("{alter} SET {}", identifier(parameter));
     match value {
-        Setting::Text(text) => literal(text),
-        Setting::List(names) if names.is_empty() => literal(""),
-        Setting::List(names) => names.iter().map(|name| literal(name)).collect::<Vec<_>>().join(", "),
+        Setting::Text(text) => format!("{set} = {};", literal(text)),
+        // `= ''` would store one empty name, and a library of that name fails every login.
+        Setting::List(names) if names.is_empty() => {
+            format!("SELECT set_config({}, '', false); {set} FROM CURRENT;", literal(parameter))
+        }
+        // A list in one literal would be stored as one name.
+        Setting::List(names) => {
+            format!("{set} = {};", names.iter().map(|name| literal(name)).collect::<Vec<_>>().join(", "))
+        }
     }
 }

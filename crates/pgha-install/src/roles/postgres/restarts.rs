@@ -59,6 +59,14 @@ pub fn settings_awaiting_restart(
     awaiting_restart(&HostContext { blueprint, cluster: &blueprint.cluster, host, facts, all })
 }
 
+/// Whether a member becomes a delayed standby that may have synchronized slots. PostgreSQL neither advances nor drops those
+/// without its slot sync worker, so they would retain WAL.
+pub(super) fn ends_slot_synchronization(context: &HostContext<'_>) -> bool {
+    context.cluster.version.has_failover_slots()
+        && context.host.tags.is_delayed()
+        && installed_config(context.facts).is_some_and(|config| !config.tags.is_delayed())
+}
+
 /// Whether a member's lease timing differs from the inventory's.
 pub fn changes_timing(blueprint: &Blueprint, facts: &Facts) -> bool {
     installed_config(facts).is_some_and(|config| config.timing() != blueprint.cluster.timing())

@@ -9,7 +9,7 @@ use super::names::{
     AGENT_BINARY, AGENT_CERTIFICATE, AGENT_UNIT, CONFIG, GUARD_BINARY, GUARD_UNIT, POSTGRES_HOME, POSTGRES_UNIT,
     REHEARSAL_UNIT, SECRETS, ZOOKEEPER_CLIENT_CERTIFICATE,
 };
-use super::restarts::{FIXED, awaiting_restart, fixed_part};
+use super::restarts::{FIXED, awaiting_restart, ends_slot_synchronization, fixed_part};
 use super::tls::{TlsFiles, agent_files, postgres_files};
 use super::{agent_config, hba, in_place, upgrade_state};
 use crate::host::scripts::EMPTY_ARCHIVE;
@@ -112,7 +112,11 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         unit = unit.restart_impact("PostgreSQL is restarted on every member, which closes its read-only sessions");
     }
     if is_format_1(context.facts) && !context.facts.is_primary() && context.facts.runs(POSTGRES_UNIT) {
-        unit = restart_standby(unit, steps);
+        // It cannot stream under the new agent: it lacks `PGSERVICEFILE`, by which it finds its `application_name`. The primary
+        // needs that only as a standby, and is restarted then.
+        unit = restart_standby(unit, "the standby is stopped for the upgrade", steps);
+    } else if ends_slot_synchronization(context) && !context.facts.is_primary() && context.facts.runs(POSTGRES_UNIT) {
+        unit = restart_standby(unit, "only a restart lets it drop its synchronized slots", steps);
     }
     if member_has_moved(context.host, context.facts) && context.facts.runs(AGENT_UNIT) {
         // It cannot stream yet, and would fail the health checks between the other hosts.
@@ -142,9 +146,7 @@ fn apply_log_settings() -> Command {
     reload.unit(POSTGRES_UNIT)
 }
 
-/// A standby of format 1 cannot stream under the new agent: it lacks `PGSERVICEFILE`, by which it finds its `application_name`.
-/// The primary needs that only as a standby, and is restarted then.
-fn restart_standby(agent: Unit, steps: &mut StepBuilder) -> Unit {
+fn restart_standby(agent: Unit, why: &'static str, steps: &mut StepBuilder) -> Unit {
     let script = format!(
         "set -eu; if curl -sf -m 5 -o /dev/null http://127.0.0.1:{REST_PORT}/primary; then \
          echo 'it has become the primary since the plan was made; run pgha-install again' >&2; exit 1; fi; \
@@ -152,7 +154,5 @@ fn restart_standby(agent: Unit, steps: &mut StepBuilder) -> Unit {
     );
     let stop = Command::new("stop-standby", "stop the standby; the new agent starts it", script, |_, _| true);
     steps.add(Phase::Agents, stop.timeout(Duration::from_secs(300)));
-    agent
-        .restart_because(Some("the standby is stopped for the upgrade"))
-        .restart_impact("its standby is restarted, which closes its read-only sessions")
+    agent.restart_because(Some(why)).restart_impact("its standby is restarted, which closes its read-only sessions")
 }

@@ -118,7 +118,7 @@ fn firewall(site: &Site<'_>) -> Result<String> {
 
 fn disabled_on_host(site: &Site<'_>) -> Result<String> {
     let balancer = site.lab.host(BALANCER)?;
-    balancer.run("echo 1 > /proc/sys/net/ipv6/conf/all/disable_ipv6")?;
+    balancer.disable_ipv6()?;
     balancer.run("systemctl restart haproxy pgha-pgbouncer@write")?;
     let said = site.converge()?;
     ensure!(said.text.contains("IPv6 is disabled"), "no warning:\n{}", said.text);

@@ -175,7 +175,7 @@ fn drift(site: &Site<'_>) -> Result<String> {
         "+ create schema audit",
         "+ grant to writer on what app creates",
         "+ grant SELECT on table sales.by_superuser",
-        "- revoke INSERT, UPDATE, DELETE, TRUNCATE on table sales.by_superuser",
+        "- revoke INSERT on table sales.by_superuser",
     ];
     ensure!(expected.iter().all(|line| plan.contains(line)), "{plan}");
     let unconfirmed = site.install(&site.inventory(), &[])?;

@@ -62,7 +62,8 @@ impl<'a> Authentication<'a> {
         match self.ident {
             Some(lines) => section.set_list("ident", lines),
             None => supply(
-                "pg_ident.conf, which has an include directive, or a continued or invalid line".to_owned(),
+                "pg_ident.conf, which is unreadable, or has an include directive or a continued or invalid line"
+                    .to_owned(),
                 "copy its maps to postgres.ident",
             ),
         }

@@ -122,6 +122,17 @@ fn only_postgres_trusts_the_client_ca_and_its_crl_does_not_lock_members_out() {
 }
 
 #[test]
+fn a_certificate_rule_that_clients_without_tls_bypass_gets_a_remark() {
+    let node = ControlNode::new();
+    let remarks = |tls: &str, more: &str| {
+        node.findings(&format!("client_ca = 'clients.crt'\ntls = '{tls}'\nhba = ['hostssl all eve all cert', {more}]"))
+            .1
+    };
+    assert!(remarks("allow", "").contains("does not apply to clients without TLS"));
+    assert!(!(remarks("require", "") + &remarks("allow", "'hostnossl all eve all reject'")).contains("without TLS"));
+}
+
+#[test]
 fn unusable_cas_and_crls_are_refused() {
     let node = ControlNode::new();
     node.blueprint("");
