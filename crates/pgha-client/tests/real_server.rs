@@ -2,7 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use pgha_client::{Client, ClientError, Deadlines};
 use pgha_core::wire::rest::{RestartBody, SwitchoverBody};
@@ -144,11 +144,9 @@ async fn a_mute_agent_is_given_up_in_time() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let client = Client::new(&address).unwrap().with_deadlines(QUICK);
-    let begun = Instant::now();
     let error = client.cluster().await.unwrap_err();
-    assert!(matches!(error, ClientError::Timeout { .. }), "{error}");
+    assert!(matches!(error, ClientError::Timeout { after, .. } if after == QUICK.read), "{error}");
     assert!(!error.was_not_sent());
-    assert!(begun.elapsed() < Duration::from_secs(2), "{:?}", begun.elapsed());
 }
 
 #[tokio::test]

@@ -37,18 +37,30 @@ fn what_enforces_it_exists() {
     let page = std::fs::read_to_string(root.join("docs/internals/safety.md")).expect("docs/internals/safety.md");
     let crates =
         std::fs::read_dir(root.join("crates")).expect("crates").map(|it| it.expect("a crate").path().join("src"));
-    let code: Vec<String> =
-        crates.flat_map(|dir| sources(&dir)).filter_map(|it| std::fs::read_to_string(it).ok()).collect();
-    for name in named(&page, "- enforced by ").iter().filter(|name| !root.join(name).exists()) {
-        let last = name.rsplit("::").next().unwrap_or(name);
-        let defined = ["fn", "struct", "enum"].map(|kind| format!("{kind} {last}"));
-        let begins = |text: &str, it: &str| {
-            text.match_indices(it)
-                .any(|(at, _)| !text[at + it.len()..].starts_with(|c: char| c.is_alphanumeric() || c == '_'))
-        };
-        assert!(
-            code.iter().any(|text| defined.iter().any(|it| begins(text, it))),
-            "docs/internals/safety.md names `{name}`"
-        );
-    }
+    let read = |path: PathBuf| Some((std::fs::read_to_string(&path).ok()?, path));
+    let code: Vec<(String, PathBuf)> = crates.flat_map(|dir| sources(&dir)).filter_map(read).collect();
+    let exists = |name: &str| {
+        let (owner, item) = name.rsplit_once("::").unzip();
+        code.iter()
+            .any(|(text, path)| defines(text, item.unwrap_or(name)) && owner.is_none_or(|it| is_in(it, text, path)))
+    };
+    let mut missing = named(&page, "- enforced by ");
+    missing.retain(|name| !root.join(name).exists() && !exists(name));
+    assert!(missing.is_empty(), "docs/internals/safety.md names {missing:?}");
+}
+
+fn words(line: &str) -> Vec<&str> {
+    line.split(|it: char| !it.is_alphanumeric() && it != '_').collect()
+}
+
+fn defines(text: &str, item: &str) -> bool {
+    let is_definition = |pair: &[&str]| ["fn", "struct", "enum"].contains(&pair[0]) && pair[1] == item;
+    text.lines().filter(|line| line.contains(item)).any(|line| words(line).windows(2).any(is_definition))
+}
+
+/// Whether a file is the module `owner`, or implements the type `owner`.
+fn is_in(owner: &str, text: &str, path: &Path) -> bool {
+    path.ends_with(format!("{owner}.rs"))
+        || path.ends_with(format!("{owner}/mod.rs"))
+        || text.lines().any(|line| line.starts_with("impl") && words(line).contains(&owner))
 }

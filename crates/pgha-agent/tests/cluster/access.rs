@@ -129,11 +129,7 @@ async fn a_query_holds_no_failover_up(synchronous_mode: serde_json::Value) {
     world.await_standbys(&["two", "three"], SOON).await;
     let mut readers = Vec::new();
     for name in ["two", "three"] {
-        let begun = Instant::now();
-        while count(&mut world, name).await < 100 {
-            assert!(begun.elapsed() < SOON, "{name} does not replay\n{}", world.logs());
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+        wait_while!(count(&mut world, name).await < 100, SOON, "{name} does not replay\n{}", world.logs());
         let reader = world.member(name).connect().await.unwrap();
         let begin = "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM worms";
         reader.batch_execute(begin).await.unwrap();

@@ -1,7 +1,5 @@
 //! A member that starts while it cannot learn who the leader is.
 
-use std::time::{Duration, Instant};
-
 use super::{SOON, count, make_worms, two_members};
 use crate::world;
 
@@ -26,19 +24,11 @@ async fn a_former_primary_keeps_to_its_own_timeline_until_it_knows_the_leader() 
     make_worms(&mut world, &second, 100).await;
     let client = world.member(&second).connect().await.unwrap();
     let segment: String = client.query_one("SELECT pg_walfile_name(pg_switch_wal())", &[]).await.unwrap().get(0);
-    let begun = Instant::now();
-    while !world.archive().join(&segment).exists() {
-        assert!(begun.elapsed() < SOON, "{segment} is not archived\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    wait_while!(!world.archive().join(&segment).exists(), SOON, "{segment} is not archived\n{}", world.logs());
 
     world.stop_zookeeper();
     world.member(&first).start();
-    let begun = Instant::now();
-    while world.member(&first).connect().await.is_err() {
-        assert!(begun.elapsed() < SOON, "{first} does not serve\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    wait_while!(world.member(&first).connect().await.is_err(), SOON, "{first} does not serve\n{}", world.logs());
     assert_eq!(count(&mut world, &first).await, 12, "{}", world.logs());
     let log = std::fs::read_to_string(world.member(&first).dir.join("state/postgres.log")).unwrap();
     assert!(!log.contains("has target timeline"), "{log}");
@@ -46,9 +36,5 @@ async fn a_former_primary_keeps_to_its_own_timeline_until_it_knows_the_leader() 
     let primary = world.await_primary(&[], SOON).await;
     assert_eq!(primary, second, "{}", world.logs());
     world.await_standbys(&[&first], SOON).await;
-    let begun = Instant::now();
-    while count(&mut world, &first).await != 105 {
-        assert!(begun.elapsed() < SOON, "{first} has not what {second} has\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    wait_while!(count(&mut world, &first).await != 105, SOON, "{first} has not what {second} has\n{}", world.logs());
 }

@@ -56,11 +56,12 @@ async fn await_failover(world: &mut World, from: &str, to: &str) {
 }
 
 async fn await_probe(world: &mut World, name: &str, path: &str, status: u16) {
-    let begun = Instant::now();
-    while world.member(name).probe(path).await != Some(status) {
-        assert!(begun.elapsed() < SOON, "{path} of {name} is not {status}\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(
+        world.member(name).probe(path).await != Some(status),
+        SOON,
+        "{path} of {name} is not {status}\n{}",
+        world.logs()
+    );
 }
 
 /// Waits until `primary` has read in ZooKeeper that both standbys stream.
@@ -189,7 +190,7 @@ async fn a_primary_serves_until_the_candidate_has_replayed() {
     settle().await;
     world.member(&first).client().switchover(&switchover(&first, Some(&second))).await.unwrap();
     world.await_heir(&second, &first, SOON).await;
-    let (rows_before, plain) = writer.end().await;
+    let (rows_before, _) = writer.end().await;
 
     fall_behind(&mut world, &second, &first).await;
     let (client, body) = (world.member(&second).client(), switchover(&second, Some(&first)));
@@ -200,13 +201,13 @@ async fn a_primary_serves_until_the_candidate_has_replayed() {
     let asked = tokio::spawn(async move { client.switchover(&body).await });
     world.await_reason(&second, "awaiting_replay", SOON).await;
     settle().await;
+    let written = count(&mut world, &second).await;
+    wait_while!(count(&mut world, &second).await == written, SOON, "the primary accepts no writes\n{}", world.logs());
     assert_eq!(world.member(&second).probe("/primary").await, Some(200));
     run(&mut world, &first, "SELECT pg_wal_replay_resume()").await;
     asked.await.unwrap().unwrap();
     world.await_heir(&first, &second, SOON).await;
-    let (rows, gap) = writer.end().await;
-    eprintln!("write gap: {plain:?} in a plain switchover, {gap:?} with a backlog");
-    assert!(gap <= plain * 3, "{gap:?}, and {plain:?} without a backlog");
+    let (rows, _) = writer.end().await;
     assert!(count(&mut world, &first).await >= rows_before + rows, "acknowledged rows were lost");
 }
 

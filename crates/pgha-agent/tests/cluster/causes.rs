@@ -1,7 +1,5 @@
 //! A member reports the original error message of whatever has failed.
 
-use std::time::{Duration, Instant};
-
 use super::misconfiguration::await_finding;
 use super::{SOON, two_members};
 use crate::world::{self, MemberProcess, World};
@@ -12,11 +10,12 @@ pub(super) async fn run(world: &mut World, name: &str, sql: &str) {
 
 /// Waits until a member does not tell of this any more.
 pub(super) async fn await_mended(world: &mut World, name: &str, code: &str) {
-    let begun = Instant::now();
-    while world.member(name).why().await.is_none_or(|why| why.findings.iter().any(|finding| finding.code == code)) {
-        assert!(begun.elapsed() < SOON, "{name} goes on telling of {code}\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    wait_while!(
+        world.member(name).why().await.is_none_or(|why| why.findings.iter().any(|finding| finding.code == code)),
+        SOON,
+        "{name} goes on telling of {code}\n{}",
+        world.logs()
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -112,11 +111,7 @@ async fn a_fence_by_the_guard_is_not_reported_as_a_crash() {
         let member = world.member("one");
         let postmaster = member.postmaster();
         member.freeze_agent();
-        let begun = Instant::now();
-        while MemberProcess::is_running(postmaster) {
-            assert!(begun.elapsed() < SOON, "the guard did not fence\n{}", member.log());
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+        wait_while!(MemberProcess::is_running(postmaster), SOON, "the guard did not fence\n{}", member.log());
         if is_replaced {
             member.kill_agent();
             member.start();

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use super::{SOON, count, make_worms, two_members};
 use crate::place::give_to_postgres;
-use crate::world::{self, MemberProcess, World};
+use crate::world::{self, World};
 
 /// Longer than a lease lasts without a renewal, in the profile of these tests.
 const LEASES: Duration = Duration::from_secs(8);
@@ -77,11 +77,7 @@ async fn a_primary_renews_while_its_files_cannot_be_written() {
     serves_on(&mut world, &primary).await;
     drop(hanging);
     world.await_async(&primary, SOON).await;
-    let begun = Instant::now();
-    while show(&mut world, &primary, "work_mem").await != "5MB" {
-        assert!(begun.elapsed() < SOON, "the setting was lost\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(show(&mut world, &primary, "work_mem").await != "5MB", SOON, "the setting was lost\n{}", world.logs());
     make_worms(&mut world, &primary, 1).await;
     world.member(&standby).start();
     world.await_standbys(&[&standby], SOON).await;
@@ -118,12 +114,7 @@ async fn a_primary_is_fenced_in_time_while_its_data_directory_cannot_be_read() {
     let postmaster = world.member(&primary).postmaster();
     crate::stop_zookeeper_without_failsafe(&mut world, &primary).await;
     let hanging = Hanging::new(dir.join("data/postmaster.pid"));
-    let begun = Instant::now();
-    while MemberProcess::is_running(postmaster) {
-        assert!(begun.elapsed() < Duration::from_secs(6), "still running after its lease\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
-    eprintln!("fenced after {:?}", begun.elapsed());
+    crate::await_fencing(&mut world, &primary, postmaster).await;
     drop(hanging);
     world.continue_zookeeper();
     let primary = world.await_primary(&[], SOON).await;

@@ -59,11 +59,12 @@ async fn a_primary_without_a_place_for_its_agent_is_led_on() {
     sessions.extend(take_all(&mut world, &primary).await);
     world.member(&primary).thaw_agent();
     let walsender = "SELECT count(*) FROM pg_stat_replication WHERE application_name = 'pgha'";
-    let begun = Instant::now();
-    while sessions[0].query_one(walsender, &[]).await.unwrap().get::<_, i64>(0) == 0 {
-        assert!(begun.elapsed() < SOON, "the agent has not taken the place of a walsender\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(
+        sessions[0].query_one(walsender, &[]).await.unwrap().get::<_, i64>(0) == 0,
+        SOON,
+        "the agent has not taken the place of a walsender\n{}",
+        world.logs()
+    );
     // Many times a lease, through a restart of the agent, and through the loss of the standby that commits wait for.
     world.member(&primary).kill_agent();
     world.member(&primary).start();

@@ -150,11 +150,12 @@ async fn a_permanent_slot_whose_consumer_is_idle_is_copied_and_then_synchronized
     await_answer(&mut world, "one", created, "1").await;
     make_worms(&mut world, "one", 3).await;
     world.member("two").start();
-    let begun = Instant::now();
-    while ask(&mut world, "two", &is_synced("cdc")).await != "true" {
-        assert!(begun.elapsed() < SOON * 4, "the slot is not copied\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
+    wait_while!(
+        ask(&mut world, "two", &is_synced("cdc")).await != "true",
+        SOON * 4,
+        "the slot is not copied\n{}",
+        world.logs()
+    );
     assert!(world.member("two").log().contains("copied logical slots"), "{}", world.logs());
     assert_eq!(ask(&mut world, "one", &changes("cdc")).await, "3");
     await_synchronized(&mut world, "one", "two", "cdc").await;

@@ -47,11 +47,12 @@ async fn a_directory_that_a_standby_lacks_is_named_and_nothing_is_copied_for_it(
     let why = world.member("two").why().await.unwrap().reason;
     assert!(why.contains("ts\" does not exist (HINT: Create this directory for the tablespace"), "{why}");
     // More than five starts, after which the data would be to blame.
-    let begun = Instant::now();
-    while world.member("two").log().matches("code=\"rejoin_start\"").count() < 8 {
-        assert!(begun.elapsed() < 4 * SOON, "it is not tried again\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
+    wait_while!(
+        world.member("two").log().matches("code=\"rejoin_start\"").count() < 8,
+        4 * SOON,
+        "it is not tried again\n{}",
+        world.logs()
+    );
     let log = world.member("two").log();
     let log = log.split_once("\"following\"").unwrap().1;
     for other in ["giving_up", "rejoin_rewind", "rejoin_clone"] {
@@ -411,11 +412,12 @@ async fn segments_of_another_length_are_counted_as_they_are() {
     // Of the timeline that ended, the archive has what the new primary has whole.
     let last = Segment::of(discarded.timeline, discarded.from, size);
     let before = Segment::of(discarded.timeline, Lsn(discarded.from.0 - size.bytes()), size);
-    let begun = Instant::now();
-    while !world.archive().join(before.to_string()).exists() {
-        assert!(begun.elapsed() < SOON, "{before} is not in the archive\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    wait_while!(
+        !world.archive().join(before.to_string()).exists(),
+        SOON,
+        "{before} is not in the archive\n{}",
+        world.logs()
+    );
     assert!(!world.archive().join(last.to_string()).exists(), "{last} ended there");
 }
 

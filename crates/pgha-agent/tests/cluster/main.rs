@@ -2,6 +2,9 @@
 
 #![expect(clippy::unwrap_used, clippy::expect_used, clippy::print_stderr, reason = "a test that cannot go on fails")]
 
+#[macro_use]
+mod wait;
+
 mod access;
 mod adoption;
 mod alone;
@@ -41,6 +44,9 @@ mod versions;
 mod world;
 
 use std::time::{Duration, Instant};
+
+use pgha_core::lease::timing::{Profile, Timing};
+use pgha_host::lease_file::{GuardedLease, LeaseFile};
 
 use place::write_for_postgres;
 use topology::await_answer;
@@ -254,11 +260,7 @@ async fn a_hanging_postgres_is_ended_by_an_agent_that_is_new_to_it() {
         member.start();
     })
     .await;
-    let begun = Instant::now();
-    while MemberProcess::is_running(before) {
-        assert!(begun.elapsed() < SOON, "Postgres still hangs\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(MemberProcess::is_running(before), SOON, "Postgres still hangs\n{}", world.logs());
     world.await_primary(&[], SOON).await;
     nothing_lost(&mut world, writer, "Postgres hangs, new agent").await;
 }
@@ -272,12 +274,7 @@ async fn without_zookeeper_nobody_writes_after_the_lease() {
     make_worms(&mut world, &primary, 1).await;
     let before = world.member(&primary).postmaster();
     stop_zookeeper_without_failsafe(&mut world, &primary).await;
-    let begun = Instant::now();
-    while MemberProcess::is_running(before) {
-        assert!(begun.elapsed() < Duration::from_secs(6), "still running after its lease\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
-    eprintln!("fenced after {:?}", begun.elapsed());
+    await_fencing(&mut world, &primary, before).await;
     // It can be read until somebody leads again.
     await_answer(&mut world, &primary, "SELECT count(*)::text FROM worms", "1").await;
     await_answer(&mut world, &primary, "SELECT pg_is_in_recovery()::text", "true").await;
@@ -352,11 +349,7 @@ async fn timeline_numbers_that_are_taken_are_skipped() {
     let trace = world.member(&standby).dir.join("data/pg_wal/00000002.history");
     write_for_postgres(&trace, "# taken by a promotion that came to nothing here\n");
     world.member(&standby).kill_postmaster();
-    let begun = Instant::now();
-    while trace.exists() {
-        assert!(begun.elapsed() < SOON, "a file of a promotion that did not happen was left\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(trace.exists(), SOON, "a file of a promotion that did not happen was left\n{}", world.logs());
     world.await_standbys(&[&standby], SOON).await;
     world.await_heir(&primary, &standby, SOON).await;
     world.member(&primary).kill_postmaster();
@@ -366,11 +359,12 @@ async fn timeline_numbers_that_are_taken_are_skipped() {
     world.await_standbys(&[&primary], SOON).await;
     let first = world.member(&primary).postmaster();
     world.member(&primary).kill_postmaster();
-    let begun = Instant::now();
-    while [None, first].contains(&world.member(&primary).postmaster()) {
-        assert!(begun.elapsed() < SOON, "the standby was not started again\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(
+        [None, first].contains(&world.member(&primary).postmaster()),
+        SOON,
+        "the standby was not started again\n{}",
+        world.logs()
+    );
     world.await_standbys(&[&primary], SOON).await;
     let begun = Instant::now();
     while world.member(&primary).connect().await.is_err() {
@@ -510,22 +504,42 @@ async fn a_member_whose_data_is_broken_is_copied_by_itself() {
 /// Stops ZooKeeper once the primary has left failsafe mode, so that its lease expires.
 async fn stop_zookeeper_without_failsafe(world: &mut World, primary: &str) {
     world.configure(primary, serde_json::json!({"failsafe_mode": false})).await;
-    let begun = Instant::now();
-    while world.member(primary).probe("/failsafe").await != Some(502) {
-        assert!(begun.elapsed() < SOON, "failsafe mode is still on\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(
+        world.member(primary).probe("/failsafe").await != Some(502),
+        SOON,
+        "failsafe mode is still on\n{}",
+        world.logs()
+    );
     world.stop_zookeeper();
+}
+
+/// Waits until the postmaster is dead, which must be within the stop budget after the lease file's `fence_at`.
+async fn await_fencing(world: &mut World, primary: &str, postmaster: Option<i32>) {
+    let file = LeaseFile::in_dir(&world.member(primary).dir.join("run"));
+    let read = || Some(GuardedLease::parse(&file.read().unwrap()?).unwrap());
+    let (begun, mut lease) = (Instant::now(), read().expect("a lease file"));
+    loop {
+        // The clock comes first, so that a stall of this test cannot fail it.
+        let now = pgha_host::clock::now();
+        lease = read().unwrap_or(lease);
+        if !MemberProcess::is_running(postmaster) {
+            return;
+        }
+        let end = lease.fence_at + Timing::of(Profile::Fast).stop_budget;
+        assert!(now < end && begun.elapsed() < SOON, "still running at {now:?} with {lease:?}\n{}", world.logs());
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
 }
 
 /// Allows failsafe mode, and waits until this standby is on its record.
 async fn allow_failsafe(world: &mut World, primary: &str, standby: &str) {
     world.configure(primary, serde_json::json!({"failsafe_mode": true})).await;
-    let begun = Instant::now();
-    while world.member(standby).probe("/failsafe").await != Some(200) {
-        assert!(begun.elapsed() < SOON, "nobody is on record\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(
+        world.member(standby).probe("/failsafe").await != Some(200),
+        SOON,
+        "nobody is on record\n{}",
+        world.logs()
+    );
 }
 
 /// ZooKeeper is away for several leases: the primary goes on while every member promises not to lead, and no longer.
@@ -619,11 +633,12 @@ async fn a_restart_comes_at_its_time_and_under_its_conditions() {
     let schedule = |seconds: i64| body(&format!(r#"{{"schedule":"{}","postgres_version":"99.0"}}"#, at(seconds)));
     assert_eq!(agent.restart(&schedule(-5)).await.unwrap_err().status(), Some(422));
     assert_eq!(agent.restart(&schedule(3600)).await.unwrap().status, 202);
-    let begun = Instant::now();
-    while world.member(&standby).status().await.is_none_or(|status| status.scheduled_restart.is_none()) {
-        assert!(begun.elapsed() < SOON, "not scheduled\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(
+        world.member(&standby).status().await.is_none_or(|status| status.scheduled_restart.is_none()),
+        SOON,
+        "not scheduled\n{}",
+        world.logs()
+    );
     assert_eq!(agent.restart(&schedule(3600)).await.unwrap_err().status(), Some(409));
     // It outlives the agent.
     tokio::time::sleep(Duration::from_secs(1)).await;
@@ -639,11 +654,7 @@ async fn a_restart_comes_at_its_time_and_under_its_conditions() {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     assert_eq!(agent.restart(&schedule(2)).await.unwrap().status, 202);
-    let begun = Instant::now();
-    while [None, before].contains(&world.member(&standby).postmaster()) {
-        assert!(begun.elapsed() < SOON, "not restarted\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!([None, before].contains(&world.member(&standby).postmaster()), SOON, "not restarted\n{}", world.logs());
     world.await_standbys(&[&standby], SOON).await;
 }
 

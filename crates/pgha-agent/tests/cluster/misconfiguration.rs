@@ -94,11 +94,12 @@ async fn a_namesake_does_not_count(settings: serde_json::Value) {
         [sync.as_str(), "pgha?first", &copied].map(|name| Receiver::begin(&mut world, "one", name)).into();
     let told = await_finding(&mut world, "one", "namesake").await;
     assert!(told.contains(&format!("application_name of {sync}")), "{told}");
-    let begun = Instant::now();
-    while !world.member("one").log().contains("uses the application_name of a member") {
-        assert!(begun.elapsed() < SOON, "a copied name counts\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(
+        !world.member("one").log().contains("uses the application_name of a member"),
+        SOON,
+        "a copied name counts\n{}",
+        world.logs()
+    );
     let stopped = walreceiver(&mut world, &sync).await;
     kill(stopped, Signal::SIGSTOP).unwrap();
     // Postgres ends the walsender of a standby that is silent after 5 s; nobody writes meanwhile.
@@ -222,11 +223,12 @@ async fn commits_that_somebody_lets_go_without_a_standby_are_told_of() {
         told.contains("synchronous_standby_names was set by ALTER SYSTEM") && told.contains("commits between"),
         "{told}"
     );
-    let begun = Instant::now();
-    while shown(&mut world, "one", "synchronous_standby_names").await.is_empty() {
-        assert!(begun.elapsed() < SOON, "commits go on waiting for nobody\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(
+        shown(&mut world, "one", "synchronous_standby_names").await.is_empty(),
+        SOON,
+        "commits go on waiting for nobody\n{}",
+        world.logs()
+    );
     // It may be the other one.
     world.await_sync(SOON).await;
 }
@@ -236,19 +238,16 @@ async fn is_pending(world: &mut World, name: &str) -> bool {
 }
 
 async fn await_pending(world: &mut World, name: &str, pending: bool) {
-    let begun = Instant::now();
-    while is_pending(world, name).await != pending {
-        assert!(begun.elapsed() < SOON, "{name}: pending_restart is not {pending}\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(
+        is_pending(world, name).await != pending,
+        SOON,
+        "{name}: pending_restart is not {pending}\n{}",
+        world.logs()
+    );
 }
 
 async fn await_worms(world: &mut World, name: &str, rows: i64) {
-    let begun = Instant::now();
-    while count(world, name).await != rows {
-        assert!(begun.elapsed() < SOON, "{name} has not replayed {rows} rows\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(count(world, name).await != rows, SOON, "{name} has not replayed {rows} rows\n{}", world.logs());
 }
 
 async fn restart(world: &mut World, name: &str) {

@@ -11,11 +11,12 @@ use crate::world::{self, World};
 
 /// Waits until the member streams from a postmaster that is not `before`.
 async fn await_new_postmaster(world: &mut World, name: &str, before: Option<i32>) {
-    let begun = Instant::now();
-    while [None, before].contains(&world.member(name).postmaster()) {
-        assert!(begun.elapsed() < SOON, "{name} is not started again\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(
+        [None, before].contains(&world.member(name).postmaster()),
+        SOON,
+        "{name} is not started again\n{}",
+        world.logs()
+    );
     world.await_standbys(&[name], SOON).await;
 }
 
@@ -60,11 +61,7 @@ async fn defaults_of_clients_are_not_those_of_agents() {
     let mut parameters = none;
     parameters.insert("session_preload_libraries".to_owned(), serde_json::Value::Null);
     world.configure(&heir, serde_json::json!({"postgresql": {"parameters": parameters}})).await;
-    let begun = Instant::now();
-    while world.member(&heir).connect().await.is_err() {
-        assert!(begun.elapsed() < SOON, "no client gets in\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(world.member(&heir).connect().await.is_err(), SOON, "no client gets in\n{}", world.logs());
     let client = world.member(&heir).connect().await.unwrap();
     client.batch_execute("SET ROLE none; SET search_path = public").await.unwrap();
     let kept: i64 = client.query_one("SELECT count(*) FROM worms", &[]).await.unwrap().get(0);
@@ -87,11 +84,12 @@ async fn a_refusal_reaches_whom_asked() {
         force: false,
     };
     let agent = world.member(other).authorized();
-    let begun = Instant::now();
-    while agent.cluster().await.unwrap().member(other).is_none_or(|member| member.state != "streaming") {
-        assert!(begun.elapsed() < SOON, "{other} does not announce that it streams\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(
+        agent.cluster().await.unwrap().member(other).is_none_or(|member| member.state != "streaming"),
+        SOON,
+        "{other} does not announce that it streams\n{}",
+        world.logs()
+    );
     for _ in 0..3 {
         let refused = agent.switchover(&body(None)).await.unwrap_err();
         assert_eq!(refused.status(), Some(412), "{refused}");
@@ -187,11 +185,12 @@ async fn a_reload_takes_up_agent_toml() {
     std::fs::write(world.member(&standby).dir.join("agent.toml"), original).unwrap();
     world.member(&standby).reload_agent();
     await_answer(&mut world, &standby, "SHOW work_mem", "4MB").await;
-    let begun = Instant::now();
-    while !codes(world.member(&standby).why().await.unwrap()).is_empty() {
-        assert!(begun.elapsed() < SOON, "a finding stays\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(
+        !codes(world.member(&standby).why().await.unwrap()).is_empty(),
+        SOON,
+        "a finding stays\n{}",
+        world.logs()
+    );
     assert_eq!(world.member(&standby).postmaster(), postmaster, "Postgres was restarted\n{}", world.logs());
 }
 
@@ -259,12 +258,12 @@ async fn a_request_outlasts_a_short_zookeeper_outage() {
         let patch = serde_json::json!({"maximum_lag_on_failover": lag});
         let (patched, ()) = tokio::join!(client.patch_config(patch.as_object().unwrap()), outage);
         patched.unwrap_or_else(|error| panic!("{error}\n{}", world.logs()));
-        let begun = Instant::now();
-        while world.member(&primary).client().config().await.unwrap().raw().get("maximum_lag_on_failover")
-            != Some(&lag.into())
-        {
-            assert!(begun.elapsed() < SOON, "the change was not stored\n{}", world.logs());
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+        wait_while!(
+            world.member(&primary).client().config().await.unwrap().raw().get("maximum_lag_on_failover")
+                != Some(&lag.into()),
+            SOON,
+            "the change was not stored\n{}",
+            world.logs()
+        );
     }
 }

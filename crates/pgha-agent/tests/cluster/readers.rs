@@ -9,11 +9,12 @@ use crate::world::{self, World};
 const CHECK: &str = "/replica?max_staleness=3s&max_isolation=3s";
 
 async fn await_check(world: &mut World, standby: &str, path: &str, status: u16) {
-    let begun = Instant::now();
-    while world.member(standby).probe(path).await != Some(status) {
-        assert!(begun.elapsed() < SOON, "{path} does not return {status}\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(
+        world.member(standby).probe(path).await != Some(status),
+        SOON,
+        "{path} does not return {status}\n{}",
+        world.logs()
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -30,11 +30,7 @@ async fn await_report(world: &mut World, name: &str, texts: &[&str]) {
 }
 
 async fn await_log(world: &mut World, name: &str, text: &str) {
-    let begun = Instant::now();
-    while !world.member(name).log().contains(text) {
-        assert!(begun.elapsed() < SOON, "{name} does not log {text:?}\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(!world.member(name).log().contains(text), SOON, "{name} does not log {text:?}\n{}", world.logs());
 }
 
 fn create_as_root(path: &Path, mode: u32) {

@@ -168,11 +168,12 @@ async fn what_is_stored_wrong_keeps_no_member_down() {
     }
     let before = world.member(&standby).postmaster();
     world.member(&standby).kill_postmaster();
-    let begun = Instant::now();
-    while [None, before].contains(&world.member(&standby).postmaster()) {
-        assert!(begun.elapsed() < SOON, "the standby was not started\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(
+        [None, before].contains(&world.member(&standby).postmaster()),
+        SOON,
+        "the standby was not started\n{}",
+        world.logs()
+    );
     world.await_standbys(&[&standby], SOON).await;
     assert_eq!(shown(&mut world, &standby, "work_mem").await, "6MB");
     // What is wrong already keeps nobody from doing what has to be done.
@@ -222,11 +223,12 @@ async fn what_alter_system_has_set_keeps_no_member_down() {
     for name in [&standby, &primary] {
         let before = world.member(name).postmaster();
         world.member(name).kill_postmaster();
-        let begun = Instant::now();
-        while [None, before].contains(&world.member(name).postmaster()) {
-            assert!(begun.elapsed() < SOON, "{name} was not started\n{}", world.logs());
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+        wait_while!(
+            [None, before].contains(&world.member(name).postmaster()),
+            SOON,
+            "{name} was not started\n{}",
+            world.logs()
+        );
         let told = await_finding(&mut world, name, "alter_system_undone").await;
         assert!(told.contains("was reverted"), "{told}");
     }
@@ -249,11 +251,12 @@ async fn what_postgres_refuses_in_its_files_is_told() {
     assert!(told.contains("max_conections in") && told.contains("unrecognized configuration parameter"), "{told}");
     std::fs::write(&base, good).unwrap();
     client.batch_execute("SELECT pg_reload_conf()").await.unwrap();
-    let begun = Instant::now();
-    while world.member(&primary).why().await.unwrap().findings.iter().any(|it| it.code == "file_refused") {
-        assert!(begun.elapsed() < SOON, "still told of\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(
+        world.member(&primary).why().await.unwrap().findings.iter().any(|it| it.code == "file_refused"),
+        SOON,
+        "still told of\n{}",
+        world.logs()
+    );
 
     // The rules for lines of pg_hba.conf are Postgres' own.
     if postgres_version().has_oauth() {

@@ -1,7 +1,5 @@
 //! Logical subscriptions into the cluster.
 
-use std::time::{Duration, Instant};
-
 use super::misconfiguration::await_finding;
 use super::{SOON, two_members};
 use crate::world;
@@ -27,9 +25,10 @@ async fn a_subscription_that_does_not_wait_for_a_standby_is_reported() {
     assert!(text.contains("subscription imports in database postgres"), "{text}");
 
     session.batch_execute("ALTER SUBSCRIPTION imports SET (synchronous_commit = on)").await.unwrap();
-    let begun = Instant::now();
-    while world.member(&primary).why().await.is_none_or(|why| why.findings.iter().any(|it| it.code == CODE)) {
-        assert!(begun.elapsed() < SOON, "the finding does not clear\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(
+        world.member(&primary).why().await.is_none_or(|why| why.findings.iter().any(|it| it.code == CODE)),
+        SOON,
+        "the finding does not clear\n{}",
+        world.logs()
+    );
 }

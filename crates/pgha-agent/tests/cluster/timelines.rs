@@ -87,11 +87,12 @@ async fn has_finding(world: &mut World, name: &str, code: &str) -> Option<bool> 
 }
 
 async fn await_finding(world: &mut World, name: &str, code: &str) {
-    let begun = Instant::now();
-    while has_finding(world, name, code).await != Some(true) {
-        assert!(begun.elapsed() < SOON, "{name} does not report {code}\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(
+        has_finding(world, name, code).await != Some(true),
+        SOON,
+        "{name} does not report {code}\n{}",
+        world.logs()
+    );
 }
 
 /// An operator recovers the data of `spare` without its agent, lets it promote and archive, and abandons it.

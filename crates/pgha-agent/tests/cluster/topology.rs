@@ -192,11 +192,12 @@ async fn permanent_slots_survive_a_failover() {
     let patch = serde_json::json!({"postgresql": {"parameters": {"wal_level": "logical"}}});
     world.configure("one", patch).await;
     // wal_level needs a restart.
-    let begun = Instant::now();
-    while world.member("one").status().await.is_none_or(|status| !status.pending_restart) {
-        assert!(begun.elapsed() < SOON, "no restart is pending\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(
+        world.member("one").status().await.is_none_or(|status| !status.pending_restart),
+        SOON,
+        "no restart is pending\n{}",
+        world.logs()
+    );
     let body = pgha_core::wire::rest::RestartBody::default();
     world.member("one").authorized().restart(&body).await.unwrap();
     assert_eq!(world.await_primary(&[], SOON).await, "one");
@@ -332,11 +333,11 @@ async fn a_standby_that_does_not_replay_gives_way_to_one_that_does() {
     let written = tokio::time::timeout(SOON, make_worms(&mut world, "one", 1)).await;
     assert!(written.is_ok(), "commits wait for {paused}\n{}", world.logs());
     let other = if paused == "two" { "three" } else { "two" };
-    let begun = Instant::now();
-    while world.member(other).probe("/sync").await != Some(200)
-        || world.member(&paused).probe("/sync").await == Some(200)
-    {
-        assert!(begun.elapsed() < SOON, "{other} is not synchronous\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(
+        world.member(other).probe("/sync").await != Some(200)
+            || world.member(&paused).probe("/sync").await == Some(200),
+        SOON,
+        "{other} is not synchronous\n{}",
+        world.logs()
+    );
 }

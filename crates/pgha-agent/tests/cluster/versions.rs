@@ -3,7 +3,6 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
-use std::time::{Duration, Instant};
 
 use pgha_core::postgres::version::PgVersion;
 use pgha_core::wire::rest::SwitchoverBody;
@@ -34,11 +33,12 @@ fn names_in(directory: &Path) -> Vec<std::ffi::OsString> {
 
 /// Waits until the member's reason contains `text`.
 async fn await_reason_text(world: &mut World, name: &str, text: &str) {
-    let begun = Instant::now();
-    while world.member(name).why().await.is_none_or(|why| !why.reason.contains(text)) {
-        assert!(begun.elapsed() < SOON, "{name} does not report {text:?}\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(
+        world.member(name).why().await.is_none_or(|why| !why.reason.contains(text)),
+        SOON,
+        "{name} does not report {text:?}\n{}",
+        world.logs()
+    );
 }
 
 #[test]
@@ -149,11 +149,12 @@ async fn a_login_trigger_and_a_transaction_timeout_affect_only_clients() {
         } else {
             world.member(&first).authorized().reinitialize().await.unwrap();
         }
-        let begun = Instant::now();
-        while world.member(&first).log().matches(job).count() == before {
-            assert!(begun.elapsed() < 2 * SOON, "no {job:?}\n{}", world.logs());
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+        wait_while!(
+            world.member(&first).log().matches(job).count() == before,
+            2 * SOON,
+            "no {job:?}\n{}",
+            world.logs()
+        );
         world.await_standbys(&[&first], SOON).await;
         world.await_heir(&second, &first, SOON).await;
     }

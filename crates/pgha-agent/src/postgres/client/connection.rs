@@ -312,9 +312,12 @@ mod tests {
         let server = Server::new(move |stream| held.lock().unwrap().push(stream));
         let mut connection = server.connection();
         for _ in 0..3 {
-            let begun = std::time::Instant::now();
-            assert!(matches!(connection.heartbeat(DEADLINE).await, Err(QueryError::Timeout(_))));
-            assert!(begun.elapsed() < DEADLINE * 2, "{:?}", begun.elapsed());
+            // A timer that starts after the heartbeat's, so that a stall of this process delays both.
+            tokio::select! {
+                biased;
+                result = connection.heartbeat(DEADLINE) => assert!(matches!(result, Err(QueryError::Timeout(_)))),
+                () = async { tokio::time::sleep(DEADLINE * 3 / 2).await } => panic!("it waits for a second deadline"),
+            }
         }
         assert_eq!(server.accepted.load(Ordering::SeqCst), 1);
     }
