@@ -1,6 +1,5 @@
-//! Sets the text of `--version` and the source of TLS's random seed.
+//! Sets the text of `--version`.
 
-fn main() -> Result<(), String> {
+fn main() {
     pgha_build::export_version();
-    pgha_build::disable_jitter_entropy()
 }

@@ -249,7 +249,7 @@ fn run(config: Config, path: &std::path::Path) -> anyhow::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    /// Jitter measurements would delay the first handshake of a restarted agent; see `pgha-build/src/entropy.rs`.
+    /// Jitter measurements would delay the first handshake of a restarted agent; see `.cargo/config.toml`.
     #[test]
     fn tls_is_seeded_without_cpu_jitter() {
         assert!(aws_lc_rs::try_fips_cpu_jitter_entropy().is_err());

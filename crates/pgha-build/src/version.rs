@@ -8,7 +8,7 @@ use crate::git;
 /// `git archive` replaces the placeholder in this file with the commit (see `.gitattributes`).
 const ARCHIVED_COMMIT: &str = include_str!("archived-commit.txt");
 
-/// Sets `PGHA_VERSION` for the calling package, as in `0.1.0 (commit 0123456789ab)`.
+/// Sets `PGHA_VERSION` for the calling package, as in `1.0.0 (commit 0123456789ab)`.
 pub fn export_version() {
     let head = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).and_then(git::head);
     let is_release = env::var_os("PROFILE").is_some_and(|profile| profile == "release");

@@ -1,7 +1,8 @@
-//! Refuses a host whose CPU cannot run pgha's binaries.
+//! Refuses a host whose CPU or C library cannot run pgha's binaries.
 
-use super::binaries::{ARCHIVE_AGENT, Programs};
+use super::binaries::{ARCHIVE_AGENT, GlibcVersion, Programs, required_glibc};
 use super::descriptor::Findings;
+use crate::host::content::Content;
 use crate::host::facts::Facts;
 use crate::inventory::model::Host;
 
@@ -14,13 +15,17 @@ pub(super) fn check(host: &Host, facts: &Facts, programs: &Programs, findings: &
             format!("the host is {}, but pgha-agent is built for {machine}", facts.machine),
             "build the binaries for the host's architecture and pass their directory with --programs",
         );
+    } else {
+        check_glibc(host, facts, &[&programs.agent, &programs.guard, &programs.pghactl], findings);
     }
 }
 
 /// For one that is no member. It needs only `pgha-agent`, so its architecture may differ from the members'.
 pub(super) fn check_archive_host(host: &Host, facts: &Facts, programs: &Programs, findings: &mut Findings) {
     let machine = &facts.machine;
-    if programs.for_archive_host(machine).is_none() {
+    if let Some(agent) = programs.for_archive_host(machine) {
+        check_glibc(host, facts, &[agent], findings);
+    } else {
         findings.refuse(
             host,
             format!("the host is {machine}, but pgha-agent, which takes the backups, is built for another architecture"),
@@ -29,5 +34,45 @@ pub(super) fn check_archive_host(host: &Host, facts: &Facts, programs: &Programs
                  --programs) as {ARCHIVE_AGENT}"
             ),
         );
+    }
+}
+
+fn check_glibc(host: &Host, facts: &Facts, binaries: &[&Content], findings: &mut Findings) {
+    let required = binaries.iter().copied().filter_map(required_glibc).max();
+    let installed = facts.glibc.strip_prefix("glibc ").and_then(GlibcVersion::parse);
+    if let Some((required, installed)) = required.zip(installed).filter(|(required, installed)| installed < required) {
+        findings.refuse(
+            host,
+            format!("pgha's binaries need glibc {required}, but the host has {installed}"),
+            "they were built on a newer system: use a build from Debian 12, see \"Get pgha\" in docs/guides/install.md",
+        );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use super::*;
+
+    #[test]
+    fn a_binary_is_refused_exactly_below_the_glibc_that_objdump_names() {
+        let path = "/bin/sh";
+        let headers = Command::new("objdump").args(["--private-headers", path]).output().unwrap().stdout;
+        let headers = String::from_utf8(headers).unwrap();
+        let minor = |word: &str| word.strip_prefix("GLIBC_2.")?.parse::<u16>().ok();
+        let required = headers.split_whitespace().filter_map(minor).max().unwrap();
+
+        let text = "hosts = [{ name = 'a', roles = ['postgres', 'zookeeper', 'archive'] }]";
+        let host = crate::inventory::parse("t", text).unwrap().hosts.remove(0);
+        let programs = Programs { agent: Content::new(std::fs::read(path).unwrap()), ..Programs::empty() };
+        for check in [check, check_archive_host] {
+            for (installed, refusals) in [(9, 1), (required - 1, 1), (required, 0), (100, 0)] {
+                let facts = Facts { glibc: format!("glibc 2.{installed}"), ..Facts::default() };
+                let mut findings = Findings::default();
+                check(&host, &facts, &programs, &mut findings);
+                assert_eq!(findings.refusals.len(), refusals, "2.{installed}");
+            }
+        }
     }
 }

@@ -1,7 +1,10 @@
 //! Loads pgha's own binaries, which the installer copies to the members and the archive host.
 
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fmt, io};
+
+use elf::ElfBytes;
+use elf::endian::AnyEndian;
 
 use crate::host::content::Content;
 
@@ -29,7 +32,8 @@ pub enum ProgramError {
     /// A binary cannot be read.
     #[error(
         "cannot read {}: {source}; put it next to pgha-install, or pass its directory with --programs. With cargo, \
-         install all four programs: cargo install --locked --git URL pgha-install pgha-agent pgha-guard pghactl",
+         install all four programs: AWS_LC_SYS_NO_JITTER_ENTROPY=1 cargo install --locked --git URL pgha-install pgha-agent \
+         pgha-guard pghactl",
         path.display()
     )]
     Unreadable {
@@ -83,6 +87,32 @@ impl Programs {
     /// `pgha-agent` for an archive host that is no member, by its architecture.
     pub(super) fn for_archive_host(&self, machine: &str) -> Option<&Content> {
         if self.machine.is_none_or(|own| own == machine) { Some(&self.agent) } else { self.archive_agent.as_ref() }
+    }
+}
+
+/// The newest symbol version of glibc that a binary requires. `None` for a static one.
+pub(super) fn required_glibc(binary: &Content) -> Option<GlibcVersion> {
+    let file = ElfBytes::<AnyEndian>::minimal_parse(binary.bytes()).ok()?;
+    let (symbols, versions) = (file.dynamic_symbol_table().ok()??.0, file.symbol_version_table().ok()??);
+    let required = (0..symbols.len()).filter_map(|index| versions.get_requirement(index).ok()?);
+    required.filter_map(|it| GlibcVersion::parse(it.name.strip_prefix("GLIBC_")?)).max()
+}
+
+/// A release of the GNU C library.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct GlibcVersion(u16, u16);
+
+impl GlibcVersion {
+    /// Reads `2.36`, and ignores a third number.
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        let mut numbers = text.split('.').map(|number| number.parse().ok());
+        Some(Self(numbers.next()??, numbers.next()??))
+    }
+}
+
+impl fmt::Display for GlibcVersion {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", self.0, self.1)
     }
 }
 

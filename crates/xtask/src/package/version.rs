@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use crate::shell;
 
 pub(super) struct Version {
-    /// As `0.1.0+20260131120000.0123456789ab`. The commit's time lets apt order builds of one version number.
+    /// As `1.0.0+20260131120000.0123456789ab`. The commit's time lets apt order builds of one version number.
     pub(super) text: String,
     /// In seconds since 1970. It does not depend on when the package is built, so that packaging is reproducible.
     pub(super) time: i64,
@@ -28,7 +28,7 @@ impl Version {
     }
 }
 
-/// The number and the commit in `pgha-install 0.1.0 (commit 0123456789ab)`.
+/// The number and the commit in `pgha-install 1.0.0 (commit 0123456789ab)`.
 fn parse(output: &str) -> Option<(&str, Option<&str>)> {
     let commit = output.split_once("(commit ").and_then(|(_, rest)| rest.split([' ', ')']).next());
     Some((output.split_whitespace().nth(1)?, commit))
@@ -52,11 +52,11 @@ mod tests {
 
     #[test]
     fn every_form_of_the_version_is_understood() {
-        assert_eq!(parse("pgha-install 0.1.0 (commit 0123ab)\n"), Some(("0.1.0", Some("0123ab"))));
+        assert_eq!(parse("pgha-install 1.0.0 (commit 0123ab)\n"), Some(("1.0.0", Some("0123ab"))));
         assert_eq!(
-            parse("pgha-install 0.1.0 (commit 0123ab or later, debug build)\n"),
-            Some(("0.1.0", Some("0123ab")))
+            parse("pgha-install 1.0.0 (commit 0123ab or later, debug build)\n"),
+            Some(("1.0.0", Some("0123ab")))
         );
-        assert_eq!(parse("pgha-install 0.1.0 (unknown commit)\n"), Some(("0.1.0", None)));
+        assert_eq!(parse("pgha-install 1.0.0 (unknown commit)\n"), Some(("1.0.0", None)));
     }
 }

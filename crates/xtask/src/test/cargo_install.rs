@@ -16,7 +16,7 @@ pub(super) fn install() -> Result<PathBuf> {
 
     let mut cargo = shell::cargo();
     // Outside the checkout, whose cargo configuration a user does not have.
-    cargo.current_dir("/");
+    cargo.current_dir("/").env("AWS_LC_SYS_NO_JITTER_ENTROPY", "1");
     cargo.args(["install", "--locked", "--force", "--rev", commit, "--git"]);
     cargo.arg(format!("file://{}", shell::root().display())).arg("--root").arg(&root).arg("--target-dir").arg(&target);
     shell::run(cargo.args(stage::PROGRAMS))?;

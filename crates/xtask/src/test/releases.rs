@@ -12,9 +12,9 @@ use crate::{shell, stage};
 
 /// Oldest first. Add each new release here, and the group `upgrade` tests the upgrade from it.
 pub(super) const RELEASES: [Release; 3] = [
-    Release("d199420ea9b81fbe1084d50ad3ca4ca6969f16ac"),
-    Release("ee7ee44987f97f13feb51f6e3f0ae25732a68ed7"),
-    Release("cb8a17f91825004c2f13cda26a0ec82c67fb0185"),
+    Release("0.1", "d199420ea9b81fbe1084d50ad3ca4ca6969f16ac"),
+    Release("0.2", "ee7ee44987f97f13feb51f6e3f0ae25732a68ed7"),
+    Release("0.3", "cb8a17f91825004c2f13cda26a0ec82c67fb0185"),
 ];
 
 /// Link-time optimization would double the build time, and changes no behaviour.
@@ -25,12 +25,12 @@ const PROFILE: [(&str, &str); 4] = [
     ("CARGO_PROFILE_RELEASE_DEBUG", "false"),
 ];
 
-/// A release, by the hash of its commit.
-pub(super) struct Release(&'static str);
+/// A release: its version, and the hash of its commit.
+pub(super) struct Release(&'static str, &'static str);
 
 impl Release {
     pub(super) fn name(&self) -> &'static str {
-        &self.0[..7]
+        self.0
     }
 
     /// Returns a directory with its binaries and its `lab.toml`.
@@ -62,7 +62,7 @@ impl Release {
 
     fn export(&self, source: &Path) -> Result<()> {
         let archive = source.join("source.tar");
-        shell::read(shell::git().args(["archive", self.0, "--output"]).arg(&archive)).with_context(|| {
+        shell::read(shell::git().args(["archive", self.1, "--output"]).arg(&archive)).with_context(|| {
             format!("release {} is not in this clone; if it is shallow, run `git fetch --unshallow`", self.name())
         })?;
         // With the commit's own timestamps, cargo would reuse what it has built of another release.
