@@ -8,7 +8,7 @@ use pgha_sim::mutant::Mutant;
 use pgha_sim::reach::Reached;
 use pgha_sim::scenario::{ADOPTION_SEEDS, DISTURBANCE_SEEDS, FITNESS_SEEDS, POOLER_SEEDS, RESTORE_SEEDS, Scenario};
 use pgha_sim::{
-    history::{play, sweep},
+    history::{Sweep, play, sweep},
     scenario::{DELAY_SEEDS, SITE_SEEDS, UPGRADE_SEEDS},
 };
 
@@ -63,26 +63,35 @@ fn a_seed_is_one_history() {
     }
 }
 
-/// The first seeds hold, and between them every decision is reached and none is a dead end.
-#[test]
-fn every_decision_is_reached_and_left() {
-    let sweep = sweep(
-        (0..)
-            .take(ENOUGH)
-            .chain((RESTORE_SEEDS..).take(RESTORES))
-            .chain((POOLER_SEEDS..).take(WITH_POOLER))
-            .chain((DISTURBANCE_SEEDS..).take(DISTURBED))
-            .chain((FITNESS_SEEDS..).take(UNFIT))
-            .chain((SITE_SEEDS..).take(TWO_SITES))
-            .chain((DELAY_SEEDS..).take(DELAYED))
-            .chain((ADOPTION_SEEDS..).take(ADOPTIONS))
-            .chain((UPGRADE_SEEDS..).take(UPGRADES)),
-        threads(),
-        None,
-        1,
-        |_| {},
-    );
+/// Plays one in `share` of the histories of each kind, and checks every invariant.
+fn sweep_first(share: usize) -> Sweep {
+    let kinds = [
+        (0, ENOUGH),
+        (RESTORE_SEEDS, RESTORES),
+        (POOLER_SEEDS, WITH_POOLER),
+        (DISTURBANCE_SEEDS, DISTURBED),
+        (FITNESS_SEEDS, UNFIT),
+        (SITE_SEEDS, TWO_SITES),
+        (DELAY_SEEDS, DELAYED),
+        (ADOPTION_SEEDS, ADOPTIONS),
+        (UPGRADE_SEEDS, UPGRADES),
+    ];
+    let seeds = kinds.into_iter().flat_map(move |(first, count)| (first..).take(count / share));
+    let sweep = sweep(seeds, threads(), None, 1, |_| {});
     assert!(sweep.failed.is_empty(), "{:?}", sweep.failed);
+    sweep
+}
+
+#[test]
+fn the_first_histories_of_each_kind_hold() {
+    sweep_first(5);
+}
+
+/// Between them, the histories reach every decision, and none is a dead end.
+#[test]
+#[ignore = "slow: cargo xtask test --long slow"]
+fn every_decision_is_reached_and_left() {
+    let sweep = sweep_first(1);
     let never = sweep.reached.never();
     println!("never reached: {never:?}");
     let unexplained: Vec<_> = never.iter().filter(|code| UNREACHED.iter().all(|(known, _)| known != *code)).collect();

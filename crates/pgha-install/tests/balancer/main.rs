@@ -216,6 +216,7 @@ fn administration_misroutes_nobody_and_failover_still_closes_sessions() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test --long slow"]
 fn a_blocked_backend_keeps_its_session_and_a_lost_host_does_not() {
     Site::run("a_blocked_backend_keeps_its_session_and_a_lost_host_does_not", |site| {
         site.set_outage_limit(5);
@@ -250,6 +251,7 @@ fn a_blocked_backend_keeps_its_session_and_a_lost_host_does_not() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask test --long slow"]
 fn sessions_outlast_a_frozen_primary_a_network_outage_and_a_paused_balancer() {
     Site::run("sessions_outlast_a_frozen_primary_a_network_outage_and_a_paused_balancer", |site| {
         let mut sessions = vec![Session::open(WRITE), Session::open(READ)];

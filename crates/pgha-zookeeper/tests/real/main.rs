@@ -259,7 +259,7 @@ async fn an_answer_through_a_link_that_was_left_is_given() {
 /// Whichever link between two hosts is cut, a client on either of them recovers quickly: both if its server loses the
 /// leader, and if the client loses its server.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow: cargo xtask test --long zookeeper"]
+#[ignore = "slow: cargo xtask test --long slow"]
 async fn no_single_link_holds_a_client_up() {
     if !is_possible() {
         return;

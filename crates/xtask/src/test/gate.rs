@@ -8,7 +8,7 @@ use anyhow::{Result, ensure};
 use pgha_lab::release;
 
 use super::{
-    shellcheck,
+    deny, shellcheck,
     stages::{Stages, beside},
     suites::{self, Suite, Suites},
 };
@@ -65,7 +65,10 @@ pub(super) fn run() -> ExitCode {
 fn all(stages: &Stages) -> Option<()> {
     stages.run("rustfmt", || shell::run(shell::cargo().args(["fmt", "--all", "--check"])))?;
     stages.run("circles", circles::run)?;
-    let packages = || stages.run("packages", || suites::install_packages(&["shellcheck"]));
+    let packages = || {
+        stages.run("packages", || suites::install_packages(&["shellcheck"]))?;
+        stages.run("cargo deny", deny::run)
+    };
     beside(packages, || stages.run("clippy", clippy))?;
     stages.run("shellcheck", shellcheck::run)?;
     let suites = stages.run("build tests", Suites::build)?;

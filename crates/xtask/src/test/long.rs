@@ -1,9 +1,11 @@
 //! The long groups, which run on release binaries and on clusters of their own.
 
 use std::{
+    env,
     path::Path,
     process::{Command, ExitCode},
     thread,
+    time::Instant,
 };
 
 use anyhow::{Context, Result, ensure};
@@ -14,6 +16,7 @@ use pgha_lab::release::{self, Debian};
 use super::{
     cargo_install, conda,
     releases::{RELEASES, Release},
+    results::{Results, Test},
     stages::{Stages, beside},
     suites::{self, Suite, Suites},
     versions::POSTGRES,
@@ -32,8 +35,8 @@ const DEBIAN_13: &str = "debian-13";
 pub(super) enum Group {
     /// All process tests of the agent, with real PostgreSQL and ZooKeeper on loopback
     Agent,
-    /// The ZooKeeper client against a real ensemble, with each link cut in turn
-    Zookeeper,
+    /// The unit and process tests that are too slow for the gate, and the simulator's full sweep
+    Slow,
     /// The essential faults of hosts, processes and networks, under load
     Faults,
     /// Stalls, pauses and outages that must end no session; a frozen primary; the failover delay
@@ -72,6 +75,8 @@ pub(super) enum Group {
     Major,
     /// The installer is killed at each step of each workflow
     Workflows,
+    /// The installer is killed at random points of each command, under load
+    Interrupt,
     /// Prometheus with the generated alerts and dashboard, the status page in Chromium, and the drill
     Monitoring,
     /// From each release to this version, under load
@@ -89,7 +94,7 @@ pub(super) enum Group {
 }
 
 /// Runs all groups, also after a failed one.
-pub(super) fn run(groups: &[Group], section: Option<&str>) -> Result<ExitCode> {
+pub(super) fn run(groups: &[Group], section: Option<&str>, results: Option<&Results>) -> Result<ExitCode> {
     let mut groups = or_all(groups);
     let stages = Stages::new();
     let machines =
@@ -102,12 +107,12 @@ pub(super) fn run(groups: &[Group], section: Option<&str>) -> Result<ExitCode> {
     if let Some(section) = section {
         groups = with_section(&groups, section, &suites)?;
     }
-    let needs_release = groups.iter().any(|group| !matches!(group, Group::Zookeeper | Group::Simulation | Group::Lab));
+    let needs_release = groups.iter().any(|group| !matches!(group, Group::Slow | Group::Simulation | Group::Lab));
     let binaries =
         if needs_release { stages.run("release build", stage::build) } else { Some(suites.binaries.clone()) };
     if let Some(binaries) = binaries {
         for group in groups {
-            group.run(&Run { stages: &stages, suites: &suites, binaries: &binaries, section });
+            group.run(&Run { stages: &stages, suites: &suites, binaries: &binaries, section, results });
         }
     }
     Ok(stages.finish())
@@ -148,9 +153,29 @@ struct Run<'a> {
     suites: &'a Suites,
     binaries: &'a Path,
     section: Option<&'a str>,
+    results: Option<&'a Results>,
 }
 
 impl Run<'_> {
+    fn has_passed(&self, name: &str, hosts: Option<Debian>) -> bool {
+        self.results.is_some_and(|results| results.has_passed(&Test::new(name, hosts)))
+    }
+
+    /// Runs a stage and records its result, unless a pass is on record.
+    fn stage(&self, name: &str, hosts: Option<Debian>, work: impl FnOnce() -> Result<()>) {
+        if self.has_passed(name, hosts) {
+            eprintln!("\n── {name}: has passed on this code");
+            return;
+        }
+        self.stages.run(name, || {
+            let started = Instant::now();
+            let outcome = work();
+            let record = |it: &Results| it.add(Test::new(name, hosts), started.elapsed(), outcome.is_ok());
+            let recorded = self.results.map_or(Ok(()), record);
+            outcome.and(recorded)
+        });
+    }
+
     fn includes(&self, section: &str) -> bool {
         self.section.is_none_or(|only| only == section)
     }
@@ -190,8 +215,10 @@ impl Group {
                 Ok([suites.cluster()?.sections("major")?, [PAIRS, DEBIAN_13].map(str::to_owned).into()].concat())
             }
             Self::Package => Ok([DEB, CARGO_INSTALL].map(str::to_owned).into()),
-            Self::Zookeeper | Self::Simulation => Ok(Vec::new()),
-            Self::Lab => Ok(lab_tests(suites)?.into_iter().flat_map(|(_, tests)| tests).collect()),
+            Self::Interrupt | Self::Simulation => Ok(Vec::new()),
+            Self::Lab | Self::Slow => {
+                Ok(self.ignored_tests(suites)?.into_iter().flat_map(|(_, tests)| tests).collect())
+            }
             Self::Faults
             | Self::Disturbances
             | Self::Fitness
@@ -213,19 +240,46 @@ impl Group {
         }
     }
 
+    /// The tests that a plain `cargo test` ignores, by suite: the lab's own for `lab`, and the others for `slow`. Those of the
+    /// two cluster suites have their own groups.
+    fn ignored_tests(self, suites: &Suites) -> Result<Vec<(&Suite, Vec<String>)>> {
+        let cluster = suites.cluster()?;
+        let is_wanted = |suite: &&Suite| (suite.package == cluster.package) == (self == Self::Lab);
+        let wanted = suites.all.iter().filter(|suite| suite.target != cluster.target).filter(is_wanted);
+        wanted.map(|suite| Ok((suite, suite.tests(&["--ignored"])?))).collect()
+    }
+
+    /// One test at a time: a machine has one lab, and the slow tests measure time.
+    fn run_ignored(self, run: &Run<'_>) -> Result<()> {
+        for (suite, mut tests) in self.ignored_tests(run.suites)? {
+            tests.retain(|test| run.includes(test));
+            if !tests.is_empty() {
+                let mut test = suite.as_root(run.binaries);
+                test.args(["--ignored", "--test-threads=1", "--exact"]).args(tests);
+                shell::test(test)?;
+            }
+        }
+        Ok(())
+    }
+
     fn run(self, run: &Run<'_>) {
         let name = self.name();
-        let stage = |work: &dyn Fn() -> Result<()>| _ = run.stages.run(&name, work);
+        let hosts = match self {
+            Self::Agent | Self::Slow | Self::Simulation => None,
+            Self::Pooler => Some(Debian::Trixie),
+            Self::Lab => Some(Debian::default()),
+            _ => Some(release::current()),
+        };
+        let stage = |work: &dyn Fn() -> Result<()>| run.stage(&name, hosts, work);
         match self {
             Self::Agent => stage(&|| {
                 let mut test = run.suites.agent()?.as_root(run.binaries);
                 test.arg("--exact").args(run.section);
                 shell::test(test)
             }),
-            Self::Zookeeper => stage(&|| {
-                let mut test = run.suites.zookeeper()?.as_root(run.binaries);
-                test.args(["--ignored", "--exact", "no_single_link_holds_a_client_up"]);
-                shell::test(test)
+            Self::Interrupt => stage(&|| {
+                let debian = format!("--debian={}", release::current().number());
+                shell::run(shell::command(env::current_exe()?).args(["interrupt", "--rounds=2", &debian]))
             }),
             Self::Upgrade => {
                 for release in RELEASES.iter().filter(|release| run.includes(release.name())) {
@@ -256,7 +310,7 @@ impl Group {
             Self::Versions => versions(run),
             Self::Package => packages(run),
             Self::Simulation => stage(&|| simulate(run.suites)),
-            Self::Lab => stage(&|| lab(run)),
+            Self::Lab | Self::Slow => stage(&|| self.run_ignored(run)),
             Self::Faults
             | Self::Disturbances
             | Self::Fitness
@@ -284,7 +338,9 @@ fn cases(run: &Run<'_>, group: &str, debian: Debian, needed: &[&str]) {
     let (only, step) = run.section.and_then(|section| section.split_once('/')).unzip();
     for case in cases.iter().filter(|case| run.includes(case) || only == Some(case)) {
         let name = format!("{group}-{case}");
-        run.stages.run(&name, || {
+        // This case selects its release itself.
+        let debian = if name == "inventory-offline-major" { Debian::Trixie } else { debian };
+        run.stage(&name, Some(debian), || {
             let mut test = run.suites.cluster()?.group(&name, debian, run.binaries);
             test.envs(step.map(|step| ("PGHA_SECTION", step)));
             shell::test(test)
@@ -294,13 +350,13 @@ fn cases(run: &Run<'_>, group: &str, debian: Debian, needed: &[&str]) {
 
 fn major(run: &Run<'_>) {
     if !matches!(run.section, Some(PAIRS | DEBIAN_13)) {
-        run.stages.run("major", || shell::test(run.on_hosts("major", Debian::Trixie)?));
+        run.stage("major", Some(Debian::Trixie), || shell::test(run.on_hosts("major", Debian::Trixie)?));
     }
     if run.includes(PAIRS) {
-        run.stages.run(PAIRS, || super::versions::upgrade_each_pair(run.suites.agent()?, run.binaries));
+        run.stage("major-pairs", None, || super::versions::upgrade_each_pair(run.suites.agent()?, run.binaries));
     }
     if run.includes(DEBIAN_13) {
-        run.stages.run(DEBIAN_13, || {
+        run.stage("major-debian-13", Some(Debian::default()), || {
             shell::test(run.suites.cluster()?.group("major-debian", Debian::default(), run.binaries))
         });
     }
@@ -309,16 +365,16 @@ fn major(run: &Run<'_>) {
 fn versions(run: &Run<'_>) {
     let servers: Vec<_> = POSTGRES.iter().filter(|postgres| run.includes(&postgres.name())).collect();
     if run.section.is_none() || servers.is_empty() {
-        run.stages.run("Debian 13", || shell::test(run.on_hosts("versions", Debian::Trixie)?));
+        run.stage("versions", Some(Debian::Trixie), || shell::test(run.on_hosts("versions", Debian::Trixie)?));
     }
     for postgres in servers {
-        run.stages.run(&postgres.name(), || postgres.test(run.suites.agent()?, run.binaries));
+        run.stage(&format!("versions-{}", postgres.name()), None, || postgres.test(run.suites.agent()?, run.binaries));
     }
 }
 
 fn packages(run: &Run<'_>) {
     if run.includes(DEB) {
-        run.stages.run(DEB, || {
+        run.stage("package-deb", Some(release::current()), || {
             let deb = package::build(run.binaries, &shell::target_directory()?.join("package"))?;
             let mut test = run.suites.cluster()?.group("package", release::current(), run.binaries);
             test.env("PGHA_PACKAGE", deb);
@@ -326,20 +382,24 @@ fn packages(run: &Run<'_>) {
         });
     }
     if run.includes(CARGO_INSTALL) {
-        run.stages.run(CARGO_INSTALL, || {
+        run.stage("package-cargo-install", Some(release::current()), || {
             shell::test(run.suites.cluster()?.group("story", release::current(), &cargo_install::install()?))
         });
     }
 }
 
 /// The releases know only the default version of PostgreSQL.
-fn upgrade(run: &Run<'_>, release: &Release) -> Option<()> {
-    let directory = run.stages.run(&format!("build {}", release.name()), || release.build())?;
-    run.stages.run(&format!("upgrade from {}", release.name()), || {
+fn upgrade(run: &Run<'_>, release: &Release) {
+    let (name, hosts) = (format!("upgrade from {}", release.name()), Some(Debian::default()));
+    if run.has_passed(&name, hosts) {
+        return;
+    }
+    let Some(directory) = run.stages.run(&format!("build {}", release.name()), || release.build()) else { return };
+    run.stage(&name, hosts, || {
         let mut test = run.suites.cluster()?.group("upgrade", Debian::default(), run.binaries);
         test.env("PGHA_RELEASE", directory).env("PGHA_SIM", run.suites.binaries.join("pgha-sim"));
         shell::test(test)
-    })
+    });
 }
 
 /// Each commit gets seeds of its own, and always the same, so that a failure can be reproduced: `pgha-sim --seed N --trace`.
@@ -375,24 +435,4 @@ fn simulate(suites: &Suites) -> Result<()> {
         let arguments = [format!("--seeds={seeds}"), format!("--from={from}"), format!("--threads={threads}")];
         shell::run(shell::command(suites.binaries.join("pgha-sim")).args(arguments))
     })
-}
-
-/// The lab's own tests, which a plain `cargo test` ignores, by suite.
-fn lab_tests(suites: &Suites) -> Result<Vec<(&Suite, Vec<String>)>> {
-    let cluster = suites.cluster()?;
-    let own = suites.all.iter().filter(|suite| suite.package == cluster.package && suite.target != cluster.target);
-    own.map(|suite| Ok((suite, suite.tests(&["--ignored"])?))).collect()
-}
-
-/// One test at a time: a machine has one lab.
-fn lab(run: &Run<'_>) -> Result<()> {
-    for (suite, mut tests) in lab_tests(run.suites)? {
-        tests.retain(|test| run.includes(test));
-        if !tests.is_empty() {
-            let mut test = suite.as_root(run.binaries);
-            test.args(["--ignored", "--test-threads=1", "--exact"]).args(tests);
-            shell::test(test)?;
-        }
-    }
-    Ok(())
 }

@@ -2,9 +2,11 @@
 
 mod cargo_install;
 mod conda;
+mod deny;
 mod gate;
 mod long;
 mod releases;
+mod results;
 mod shellcheck;
 mod stages;
 mod suites;
@@ -15,7 +17,8 @@ use std::process::ExitCode;
 use anyhow::Result;
 use clap::Args;
 
-use self::long::Group;
+use self::{long::Group, results::Results};
+use crate::shell;
 
 /// Which tests to run.
 #[derive(Args)]
@@ -29,6 +32,9 @@ pub(crate) struct Options {
     /// List the sections of the groups, and run nothing
     #[arg(long, requires = "long", conflicts_with = "section")]
     list: bool,
+    /// Add the results to docs/internals/results.md, and skip what has already passed on the same product code
+    #[arg(long, requires = "long", conflicts_with_all = ["section", "list"])]
+    record: bool,
 }
 
 pub(crate) fn run(options: &Options) -> Result<ExitCode> {
@@ -36,6 +42,9 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     match &options.long {
         None => Ok(gate::run()),
         Some(groups) if options.list => long::list(groups).map(|()| ExitCode::SUCCESS),
-        Some(groups) => long::run(groups, options.section.as_deref()),
+        Some(groups) => {
+            let results = options.record.then(|| Results::open(shell::root())).transpose()?;
+            long::run(groups, options.section.as_deref(), results.as_ref())
+        }
     }
 }

@@ -70,11 +70,6 @@ impl Suites {
         self.find("pgha-agent", "cluster")
     }
 
-    /// The ZooKeeper client's tests against real servers.
-    pub(super) fn zookeeper(&self) -> Result<&Suite> {
-        self.find("pgha-zookeeper", "real")
-    }
-
     /// The groups that install a cluster on lab hosts.
     pub(super) fn cluster(&self) -> Result<&Suite> {
         self.find("pgha-lab", "cluster")

@@ -39,10 +39,20 @@ async fn run(restore: &TableRestore<'_>) -> Result<String, String> {
 }
 
 #[tokio::test]
+async fn a_sample_of_the_cases_is_restored_or_refused() {
+    Box::pin(check_cases(6)).await;
+}
+
+#[tokio::test]
+#[ignore = "slow: cargo xtask test --long slow"]
 async fn each_case_is_restored_or_refused() {
+    Box::pin(check_cases(1)).await;
+}
+
+async fn check_cases(step: usize) {
     let postgres = Postgres::start();
     let (first, second) = (test_server::connect().await, test_server::connect().await);
-    for (index, case) in include_str!("cases.txt").split("\n== ").enumerate().skip(1) {
+    for (index, case) in include_str!("cases.txt").split("\n== ").enumerate().skip(1).step_by(step) {
         let (live, copy) = (format!("live{index}"), format!("copy{index}"));
         let text = |key: &str| field(case, key).join("\n");
         postgres.prepare(&live, &copy, &text("before"));
