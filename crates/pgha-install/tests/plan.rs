@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 
 use pgha_core::config::Config;
 use pgha_core::lease::timing::Profile;
-use pgha_core::postgres::version::PgVersion;
 use pgha_core::types::time::Millis;
 use pgha_core::wire::ClusterConfig;
 use pgha_install::credentials::pki::Pki;
@@ -613,20 +612,21 @@ fn another_listen_address_restarts_postgres() {
 }
 
 #[test]
-fn a_new_delay_restarts_only_a_standby_that_may_have_synchronized_slots() {
-    for (version, restarts) in [(15, false), (17, true)] {
-        let keep = tempfile::tempdir().unwrap();
-        let mut cluster = example("lab");
-        cluster.version = PgVersion::try_from(version).unwrap();
-        let mut blueprint = blueprint(cluster, keep.path());
-        let mut all = in_use(&blueprint);
-        let facts = all.get_mut("db3").unwrap();
-        facts.units.insert("pgha-postgres.service".to_owned(), facts.units["pgha-agent.service"].clone());
-        let host = &mut blueprint.cluster.hosts[2];
-        host.tags = host.tags.clone().delayed_by("1h");
-        let plan = HostPlan::make(&blueprint, &blueprint.cluster.hosts[2], &all).unwrap();
-        assert_eq!(summaries(&plan).contains(&"stop the standby; the new agent starts it"), restarts, "{version}");
-    }
+fn a_delayed_standby_is_restarted_for_its_synchronized_slots_unless_the_cluster_is_paused() {
+    let keep = tempfile::tempdir().unwrap();
+    let mut blueprint = blueprint(example("lab"), keep.path());
+    let host = &mut blueprint.cluster.hosts[2];
+    host.tags = host.tags.clone().delayed_by("1h");
+    let mut all = in_use(&blueprint);
+    let restarts = |all: &BTreeMap<String, Facts>| {
+        let plan = HostPlan::make(&blueprint, &blueprint.cluster.hosts[2], all).unwrap();
+        summaries(&plan) == ["stop the standby; the new agent starts it", "restart pgha-agent.service"]
+    };
+    assert!(!restarts(&all));
+    all.get_mut("db3").unwrap().synced_slots.insert("orders".to_owned());
+    assert!(restarts(&all));
+    all.get_mut("db1").unwrap().paused = true;
+    assert!(!restarts(&all));
 }
 
 #[test]

@@ -149,8 +149,11 @@ impl Site {
         let mut unshare = Command::new("unshare");
         unshare.env(INSIDE, "1");
         unshare.args(["--net", "--mount", "--ipc", "--pid", "--fork", "--kill-child", "--mount-proc"]);
-        let output =
-            unshare.arg(std::env::current_exe().unwrap()).args(["--exact", name, "--nocapture"]).output().unwrap();
+        let output = unshare
+            .arg(std::env::current_exe().unwrap())
+            .args(["--exact", name, "--include-ignored", "--nocapture"])
+            .output()
+            .unwrap();
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         assert!(output.status.success() && text.contains("1 passed"), "{text}");
     }

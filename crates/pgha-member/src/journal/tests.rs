@@ -322,8 +322,8 @@ fn what_is_written_is_read_back_the_same() {
 #[test]
 fn a_line_is_compact_and_says_the_time_in_milliseconds() {
     let line = String::from_utf8(head().render()).unwrap();
-    assert!(line.starts_with(
-        "{\"head\":{\"format\":4,\"pgha\":\"0.1.0\",\"at\":\"2026-01-01T00:00:00.000Z\",\
+    assert!(line.replace(env!("CARGO_PKG_VERSION"), "VERSION").starts_with(
+        "{\"head\":{\"format\":4,\"pgha\":\"VERSION\",\"at\":\"2026-01-01T00:00:00.000Z\",\
          \"started\":\"2025-12-31T23:59:59.993Z\",\"settings\":{\"me\":\"db-1\","
     ));
     assert!(line.ends_with("}}}\n"));

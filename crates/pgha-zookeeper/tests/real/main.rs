@@ -322,29 +322,3 @@ async fn it_is_known_who_serves_and_who_leads() {
     ensemble.kill(leader);
     shows(left, |state| *state == ServerState::Idle).await;
 }
-
-/// Measures the cost of TLS for a lease renewal, which is one write:
-/// `cargo test -p pgha-zookeeper --test real -- --ignored --nocapture`.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "it measures, and judges nothing"]
-async fn how_long_writes_take() {
-    if !is_possible() {
-        return;
-    }
-    for speech in [Speech::Plain, Speech::Tls, Speech::Plain, Speech::Tls] {
-        let ensemble = Ensemble::speaking(speech).await;
-        let client = ensemble.client();
-        let link = well(&client).await;
-        link.write(&[create("/a", Lifetime::Persistent)]).await.unwrap();
-        let mut times = Vec::new();
-        for round in 0..4000 {
-            let begun = Instant::now();
-            link.write(&[set("/a", b"renewed", None)]).await.unwrap();
-            // The first rounds are slow because of Java's JIT compiler.
-            times.extend((round >= 2000).then(|| begun.elapsed()));
-        }
-        times.sort_unstable();
-        let [half, most] = [times[times.len() / 2], times[times.len() * 99 / 100]];
-        println!("{speech:?}: {half:?} at the median, {most:?} at the 99th percentile");
-    }
-}

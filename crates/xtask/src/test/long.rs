@@ -1,7 +1,6 @@
 //! The long groups, which run on release binaries and on clusters of their own.
 
 use std::{
-    env,
     path::Path,
     process::{Command, ExitCode},
     thread,
@@ -279,7 +278,7 @@ impl Group {
             }),
             Self::Interrupt => stage(&|| {
                 let debian = format!("--debian={}", release::current().number());
-                shell::run(shell::command(env::current_exe()?).args(["interrupt", "--rounds=2", &debian]))
+                shell::run(shell::command(run.suites.binaries.join("xtask")).args(["interrupt", "--rounds=2", &debian]))
             }),
             Self::Upgrade => {
                 for release in RELEASES.iter().filter(|release| run.includes(release.name())) {

@@ -43,7 +43,7 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
         None => Ok(gate::run()),
         Some(groups) if options.list => long::list(groups).map(|()| ExitCode::SUCCESS),
         Some(groups) => {
-            let results = options.record.then(|| Results::open(shell::root())).transpose()?;
+            let results = options.record.then(|| Results::open(&shell::root())).transpose()?;
             long::run(groups, options.section.as_deref(), results.as_ref())
         }
     }

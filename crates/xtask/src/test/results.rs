@@ -1,6 +1,11 @@
 //! The results of the long groups on one state of the product's code. The page that shows them is also their only record.
 
-use std::{fmt, fs, path::PathBuf, sync::Mutex, sync::PoisonError, time::Duration};
+use std::{
+    fmt, fs,
+    path::{Path, PathBuf},
+    sync::{Mutex, PoisonError},
+    time::Duration,
+};
 
 use anyhow::{Context, Result, ensure};
 use pgha_lab::release::Debian;
@@ -73,8 +78,8 @@ pub(super) struct Results {
 
 impl Results {
     /// Forgets the rows of other product code. Only a work tree whose code is committed can add rows.
-    pub(super) fn open(root: PathBuf) -> Result<Self> {
-        let git = |arguments: &[&str]| shell::read(shell::git().current_dir(&root).args(arguments));
+    pub(super) fn open(root: &Path) -> Result<Self> {
+        let git = |arguments: &[&str]| shell::read(shell::git().current_dir(root).args(arguments));
         let changed = git(&["status", "--porcelain", "--", ".", ":!*.md"])?;
         ensure!(changed.is_empty(), "--record names a commit, so commit these changes first:\n{changed}");
         let commit = git(&["rev-parse", "--short=8", "HEAD"])?.trim().to_owned();
@@ -115,7 +120,7 @@ mod tests {
                 "mkdir -p $(dirname {file}); echo >>{file}; git add .; git -c user.name=t -c user.email=t@example.org commit -m x"
             ));
         };
-        let open = || Results::open(repository.path().to_owned());
+        let open = || Results::open(repository.path());
         let [passed, failed] = [Debian::Bookworm, Debian::Trixie].map(|debian| Test::new("faults", Some(debian)));
         sh("git init");
         commit(PAGE);

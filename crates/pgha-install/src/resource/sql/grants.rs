@@ -116,8 +116,8 @@ impl<'a> Rule<'a> {
     }
 
     /// The forbidden privileges in any of these lists. Only they are revoked, because not every version knows the others.
-    fn excess<'g>(&self, lists: impl Iterator<Item = &'g Vec<Grant>> + Clone) -> Vec<&'static str> {
-        let is_granted = |privilege: &&str| lists.clone().any(|grants| self.has(grants, privilege));
+    fn excess(&self, lists: &[&[Grant]]) -> Vec<&'static str> {
+        let is_granted = |privilege: &&str| lists.iter().any(|grants| self.has(grants, privilege));
         self.forbidden.iter().copied().filter(is_granted).collect()
     }
 
@@ -129,7 +129,7 @@ impl<'a> Rule<'a> {
     }
 
     fn revoke(&self, contents: &Contents, difference: &mut Difference) {
-        let excess = self.excess(self.objects(contents).map(|group| &group.grants));
+        let excess = self.excess(&self.objects(contents).map(|group| &group.grants[..]).collect::<Vec<_>>());
         let Some(objects) = self.describe(contents, |grants| excess.iter().any(|it| self.has(grants, it))) else {
             return;
         };
@@ -142,7 +142,7 @@ impl<'a> Rule<'a> {
         let entries =
             contents.default_privileges.iter().filter(|it| it.kind == self.kind && it.creator != self.grantee);
         for entry in entries {
-            let excess = self.excess([&entry.grants].into_iter());
+            let excess = self.excess(&[&entry.grants]);
             if excess.is_empty() {
                 continue;
             }
@@ -166,7 +166,7 @@ impl<'a> Rule<'a> {
     }
 
     /// The objects of other owners.
-    fn objects<'c>(&self, contents: &'c Contents) -> impl Iterator<Item = &'c ObjectGroup> + Clone {
+    fn objects<'c>(&self, contents: &'c Contents) -> impl Iterator<Item = &'c ObjectGroup> {
         contents.objects.iter().filter(|group| group.kind == self.kind && group.owner != self.grantee)
     }
 

@@ -59,12 +59,11 @@ pub fn settings_awaiting_restart(
     awaiting_restart(&HostContext { blueprint, cluster: &blueprint.cluster, host, facts, all })
 }
 
-/// Whether a member becomes a delayed standby that may have synchronized slots. PostgreSQL neither advances nor drops those
-/// without its slot sync worker, so they would retain WAL.
-pub(super) fn ends_slot_synchronization(context: &HostContext<'_>) -> bool {
-    context.cluster.version.has_failover_slots()
-        && context.host.tags.is_delayed()
-        && installed_config(context.facts).is_some_and(|config| !config.tags.is_delayed())
+/// Whether a delayed standby must restart now to drop its synchronized slots, which nothing advances and which retain WAL. A paused
+/// agent would not start it again, and a change of the timing pauses the cluster, so then a later run does it.
+pub(super) fn must_drop_synced_slots(context: &HostContext<'_>) -> bool {
+    let is_paused = |facts: &Facts| facts.paused || changes_timing(context.blueprint, facts);
+    context.host.tags.is_delayed() && !context.facts.synced_slots.is_empty() && !context.all.values().any(is_paused)
 }
 
 /// Whether a member's lease timing differs from the inventory's.
