@@ -124,11 +124,12 @@ fn a_primary_that_is_not_fenced_is_found_out() {
     // Nothing is on its way any more.
     thread::sleep(Duration::from_secs(1));
     new.promote();
-    balancer.aim(&[old.port, new.port]);
-    for _ in 0..20 {
-        thread::sleep(Duration::from_millis(50));
-        balancer.cut();
-    }
+    balancer.aim(&[new.port]);
+    balancer.cut();
+    appends.await_more(100, SOON).expect("appends that the old primary lacks");
+    balancer.aim(&[old.port]);
+    balancer.cut();
+    appends.await_reads(30, SOON).expect("reads from the old primary");
     balancer.aim(&[new.port]);
     balancer.cut();
     appends.await_more(100, SOON).expect("appends on the right side");

@@ -111,6 +111,11 @@ pub(super) struct History {
 }
 
 impl History {
+    /// The number of plain reads.
+    pub(super) fn reads(&self) -> usize {
+        self.operations().iter().filter(|operation| operation.append.is_none()).count()
+    }
+
     /// Adds an operation and the list that it showed.
     pub(super) fn record(&mut self, operation: Operation, seen: Option<Vec<Element>>) {
         if operation.append.is_some_and(|append| append.fate == Fate::Acknowledged) {

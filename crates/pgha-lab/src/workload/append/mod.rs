@@ -93,7 +93,7 @@ impl Report {
             in_doubt_kept: fates(Fate::InDoubt).filter(|(at, append)| is_kept(&at.key, &append.element)).count(),
             refused: fates(Fate::Refused).count(),
             unconnected: history.unconnected,
-            reads: history.operations().iter().filter(|operation| operation.append.is_none()).count(),
+            reads: history.reads(),
             keys: kept.len(),
             anomalies: check::check(history, kept),
             violations: isolation::judge(history, kept),
@@ -183,6 +183,12 @@ impl Appends {
     pub fn await_more(&self, count: usize, limit: Duration) -> Result<()> {
         let recorder = &self.recorder;
         self.clients.await_more((count, "appends"), limit, || recorder.acknowledged(), || recorder.last_error())
+    }
+
+    /// Waits until `count` more plain reads are answered.
+    pub fn await_reads(&self, count: usize, limit: Duration) -> Result<()> {
+        let recorder = &self.recorder;
+        self.clients.await_more((count, "reads"), limit, || recorder.history().reads(), || recorder.last_error())
     }
 
     /// Stops the clients, reads the lists back and checks the history.
