@@ -63,7 +63,7 @@ fn a_seed_is_one_history() {
     }
 }
 
-/// Plays one in `share` of the histories of each kind, and checks every invariant.
+/// Runs one in `share` of the histories of each kind, and checks every invariant.
 fn sweep_first(share: usize) -> Sweep {
     let kinds = [
         (0, ENOUGH),

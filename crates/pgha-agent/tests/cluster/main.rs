@@ -537,7 +537,7 @@ async fn allow_failsafe(world: &mut World, primary: &str, standby: &str) {
     wait_while!(
         world.member(standby).probe("/failsafe").await != Some(200),
         SOON,
-        "nobody is on record\n{}",
+        "/failsafe lists no member\n{}",
         world.logs()
     );
 }

@@ -226,7 +226,7 @@ async fn commits_that_somebody_lets_go_without_a_standby_are_told_of() {
     wait_while!(
         shown(&mut world, "one", "synchronous_standby_names").await.is_empty(),
         SOON,
-        "commits go on waiting for nobody\n{}",
+        "synchronous_standby_names is still empty\n{}",
         world.logs()
     );
     // It may be the other one.

@@ -185,7 +185,7 @@ async fn what_is_stored_wrong_keeps_no_member_down() {
         if !findings.iter().any(|it| it.text.contains("max_conections")) {
             break;
         }
-        assert!(begun.elapsed() < SOON, "still told of: {findings:?}");
+        assert!(begun.elapsed() < SOON, "still reported: {findings:?}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     world.await_heir(&primary, &standby, SOON).await;
@@ -254,7 +254,7 @@ async fn what_postgres_refuses_in_its_files_is_told() {
     wait_while!(
         world.member(&primary).why().await.unwrap().findings.iter().any(|it| it.code == "file_refused"),
         SOON,
-        "still told of\n{}",
+        "still reported\n{}",
         world.logs()
     );
 
