@@ -99,21 +99,21 @@ async fn what_a_role_or_a_database_is_given_is_told_by_its_name() {
     assert!(told.starts_with("synchronous_commit = local for the role postgres: commits do not wait"), "{told}");
     client.batch_execute("CREATE DATABASE app").await.unwrap();
     client.batch_execute("ALTER DATABASE app SET synchronous_commit = false").await.unwrap();
-    let begun = Instant::now();
-    loop {
-        let findings = world.member(&primary).why().await.unwrap().findings;
-        let weak: Vec<&str> =
-            findings.iter().filter(|it| it.code == "weak_setting").map(|it| it.text.as_str()).collect();
-        assert!(
-            weak.iter().all(|text| text.contains(" for the role ") || text.contains(" in the database ")),
-            "{weak:?}"
-        );
-        if weak.iter().any(|text| text.starts_with("synchronous_commit = off in the database app: ")) {
-            break;
-        }
-        assert!(begun.elapsed() < SOON, "{weak:?}\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    let mut weak: Vec<String>;
+    wait_while!(
+        {
+            let findings = world.member(&primary).why().await.unwrap().findings;
+            weak = findings.into_iter().filter(|it| it.code == "weak_setting").map(|it| it.text).collect();
+            assert!(
+                weak.iter().all(|text| text.contains(" for the role ") || text.contains(" in the database ")),
+                "{weak:?}"
+            );
+            !weak.iter().any(|text| text.starts_with("synchronous_commit = off in the database app: "))
+        },
+        SOON,
+        "{weak:?}\n{}",
+        world.logs()
+    );
     // Roles that receive WAL are told by their names, too.
     let status = world.member(&primary).status().await.unwrap();
     assert!(status.replication.iter().any(|it| it.usename == "replicator"), "{:?}", status.replication);
@@ -140,12 +140,13 @@ async fn a_query_holds_no_failover_up(synchronous_mode: serde_json::Value) {
     client.batch_execute("VACUUM worms").await.unwrap();
     make_worms(&mut world, "one", 3).await;
     for (name, _, idle) in &readers {
-        let begun = Instant::now();
         let conflict = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'RecoveryConflictSnapshot'";
-        while idle.query_one(conflict, &[]).await.unwrap().get::<_, i64>(0) == 0 {
-            assert!(begun.elapsed() < SOON, "{name}: replay waits for nobody\n{}", world.logs());
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+        wait_while!(
+            idle.query_one(conflict, &[]).await.unwrap().get::<_, i64>(0) == 0,
+            SOON,
+            "{name}: replay waits for nobody\n{}",
+            world.logs()
+        );
     }
     world.member("one").power_off();
     let begun = Instant::now();

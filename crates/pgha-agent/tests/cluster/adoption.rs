@@ -108,11 +108,12 @@ async fn a_cutover_can_be_reversed_and_repeated() {
     assert_eq!(jobs, (2, 0), "a member was cloned again or rewound\n{}", world.logs());
 
     run(world.member("east1"), "pg_ctl", &["promote"]);
-    let begun = Instant::now();
-    while world.member(&primary).why().await.unwrap().findings.iter().all(|it| it.code != "source_is_primary") {
-        assert!(begun.elapsed() < SOON, "two primaries are not reported\n{}", world.logs());
-        tokio::time::sleep(PAUSE).await;
-    }
+    wait_while!(
+        world.member(&primary).why().await.unwrap().findings.iter().all(|it| it.code != "source_is_primary"),
+        SOON,
+        "two primaries are not reported\n{}",
+        world.logs()
+    );
 }
 
 /// Returns the new primary once the source has received one more row from it, and so has `rows`.

@@ -1,6 +1,6 @@
 //! How a slow or unreachable WAL archive affects a change of primary.
 
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use nix::sys::stat::Mode;
 use pgha_core::wire::rest::SwitchoverBody;
@@ -78,11 +78,8 @@ async fn the_last_segment_is_filled_before_a_switchover_and_archived_after_it() 
     };
     world.member(&first).authorized().switchover(&body).await.unwrap();
     assert_eq!(count(&mut world, &second).await, 5);
-    let (archived, begun) = (world.archive().join(&segment), Instant::now());
-    while !archived.exists() {
-        assert!(begun.elapsed() < SOON, "{segment} is not archived\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    let archived = world.archive().join(&segment);
+    wait_while!(!archived.exists(), SOON, "{segment} is not archived\n{}", world.logs());
     // How far the filling gets in its time depends on the machine.
     let written = std::fs::read(archived).unwrap().iter().filter(|byte| **byte != 0).count();
     assert!(written > 1 << 20, "{written} bytes\n{}", world.logs());
@@ -90,7 +87,7 @@ async fn the_last_segment_is_filled_before_a_switchover_and_archived_after_it() 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_the_last_segment_of_a_shutdown_is_pushed_synchronously() {
-    if !repository::is_possible() {
+    if !world::is_possible() {
         return;
     }
     let (mut world, repository, name, _) = repository::cluster(&["one"]).await;

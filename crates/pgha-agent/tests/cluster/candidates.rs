@@ -24,11 +24,13 @@ async fn run(world: &mut World, name: &str, sql: &str) {
 
 /// Waits until a query that returns one boolean returns true.
 async fn await_true(world: &mut World, name: &str, sql: &str) {
-    let (client, begun) = (world.member(name).connect().await.unwrap(), Instant::now());
-    while !client.query_one(sql, &[]).await.unwrap().get::<_, bool>(0) {
-        assert!(begun.elapsed() < SOON, "not true on {name}: {sql}\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    let client = world.member(name).connect().await.unwrap();
+    wait_while!(
+        !client.query_one(sql, &[]).await.unwrap().get::<_, bool>(0),
+        SOON,
+        "not true on {name}: {sql}\n{}",
+        world.logs()
+    );
 }
 
 /// Removes the files in `/dev/shm` that this member's processes have mapped, as logind's `RemoveIPC` would.
@@ -66,11 +68,13 @@ async fn await_probe(world: &mut World, name: &str, path: &str, status: u16) {
 
 /// Waits until `primary` has read in ZooKeeper that both standbys stream.
 async fn await_streaming(world: &mut World, primary: &str) {
-    let (client, begun) = (world.member(primary).client(), Instant::now());
-    while client.cluster().await.unwrap().members.iter().filter(|it| it.state == "streaming").count() < 2 {
-        assert!(begun.elapsed() < SOON, "the standbys do not stream\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    let client = world.member(primary).client();
+    wait_while!(
+        client.cluster().await.unwrap().members.iter().filter(|it| it.state == "streaming").count() < 2,
+        SOON,
+        "the standbys do not stream\n{}",
+        world.logs()
+    );
 }
 
 async fn stays_primary(world: &mut World, name: &str) {

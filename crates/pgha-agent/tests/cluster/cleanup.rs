@@ -3,7 +3,6 @@
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 
 use crate::SOON;
 use crate::world::{self, MemberProcess, World};
@@ -43,10 +42,12 @@ async fn a_killed_test_leaves_nothing_behind() {
 
     let (directory, mut pids): (String, Vec<i32>) = serde_json::from_str(&report.expect("a running cluster")).unwrap();
     assert!(pids.len() > 4, "agent, guard, postmaster, its children and ZooKeeper: {pids:?}");
-    let begun = Instant::now();
-    while !pids.is_empty() || Path::new(&directory).exists() {
-        assert!(begun.elapsed() < SOON, "left behind: {directory} or {pids:?}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-        pids.retain(|pid| MemberProcess::is_running(Some(*pid)));
-    }
+    wait_while!(
+        {
+            pids.retain(|pid| MemberProcess::is_running(Some(*pid)));
+            !pids.is_empty() || Path::new(&directory).exists()
+        },
+        SOON,
+        "left behind: {directory} or {pids:?}"
+    );
 }

@@ -244,15 +244,16 @@ async fn a_consumer_that_is_ahead_after_a_failover_is_reported() {
     run(&mut world, "one", "CHECKPOINT").await;
     for _ in 0..2 {
         let begun = Instant::now();
-        loop {
-            let asked = begun.elapsed().as_millis();
-            let why = world.member("one").why().await;
-            if why.and_then(|why| why.looked_ms_ago).is_some_and(|ago| u128::from(ago) + 500 < asked) {
-                break;
-            }
-            assert!(begun.elapsed() < SOON, "the agent makes no progress\n{}", world.logs());
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+        wait_while!(
+            {
+                let asked = begun.elapsed().as_millis();
+                let why = world.member("one").why().await;
+                why.and_then(|why| why.looked_ms_ago).is_none_or(|ago| u128::from(ago) + 500 >= asked)
+            },
+            SOON,
+            "the agent makes no progress\n{}",
+            world.logs()
+        );
     }
     world.member("one").power_off();
     assert_eq!(world.await_primary(&["one"], SOON).await, "two");

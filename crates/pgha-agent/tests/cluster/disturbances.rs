@@ -1,6 +1,6 @@
 //! Disturbances that were ridden out are reported afterwards.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use jiff::Timestamp;
 use pgha_core::wire::rest::DisturbanceView;
@@ -13,18 +13,14 @@ const LENGTH: Duration = Duration::from_secs(4);
 
 /// Waits for the report of the disturbance that was in progress at `during`.
 async fn await_report(world: &mut World, name: &str, during: Timestamp) -> DisturbanceView {
-    let begun = Instant::now();
-    loop {
-        let mut all = world.member(name).why().await.into_iter().flat_map(|status| status.disturbances);
-        let covers = |it: &DisturbanceView| {
-            (it.started.at..it.started.at + Duration::from_millis(it.duration_ms)).contains(&during)
-        };
-        if let Some(found) = all.find(covers) {
-            return found;
-        }
-        assert!(begun.elapsed() < SOON, "{name} reports no disturbance at {during}\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    let covers =
+        |it: &DisturbanceView| (it.started.at..it.started.at + Duration::from_millis(it.duration_ms)).contains(&during);
+    wait_for!(
+        world.member(name).why().await.into_iter().flat_map(|status| status.disturbances).find(covers),
+        SOON,
+        "{name} reports no disturbance at {during}\n{}",
+        world.logs()
+    )
 }
 
 /// Lets a disturbance last, and returns its middle.

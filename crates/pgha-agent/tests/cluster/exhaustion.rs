@@ -97,12 +97,13 @@ async fn a_member_without_a_place_for_its_slot_is_named() {
     world.configure(&primary, serde_json::json!({ "member_slots_ttl": 2 })).await;
     world.member(&standby).stop();
     let session = world.member(&primary).connect().await.unwrap();
-    let begun = Instant::now();
     let slots = "SELECT count(*) FROM pg_replication_slots";
-    while session.query_one(slots, &[]).await.unwrap().get::<_, i64>(0) > 0 {
-        assert!(begun.elapsed() < SOON, "the slot was not dropped\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    wait_while!(
+        session.query_one(slots, &[]).await.unwrap().get::<_, i64>(0) > 0,
+        SOON,
+        "the slot was not dropped\n{}",
+        world.logs()
+    );
     let mut taken = 0;
     let error = loop {
         let sql = format!("SELECT pg_create_physical_replication_slot('stranger_{taken}')");

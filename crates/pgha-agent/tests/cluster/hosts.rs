@@ -65,16 +65,9 @@ async fn a_directory_that_a_standby_lacks_is_named_and_nothing_is_copied_for_it(
 
 /// The number of rows, as soon as there are some.
 async fn rows(world: &mut World, name: &str, table: &str) -> i64 {
-    let begun = Instant::now();
-    loop {
-        if let Ok(client) = world.member(name).connect().await
-            && let Ok(row) = client.query_one(&format!("SELECT count(*) FROM {table}"), &[]).await
-        {
-            return row.get(0);
-        }
-        assert!(begun.elapsed() < SOON, "{name} has no {table}\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    let sql = format!("SELECT count(*) FROM {table}");
+    let row = wait_for!(world.member(name).row(&sql).await, SOON, "{name} has no {table}\n{}", world.logs());
+    row.get(0)
 }
 
 /// Waits until the log of a member has so many of these words.
@@ -88,17 +81,18 @@ async fn await_log(world: &mut World, name: &str, words: &str, times: usize) {
 
 /// Waits until nothing of a copy is left.
 async fn await_tidy(world: &mut World, name: &str, places: &[PathBuf], entries: usize) {
-    let begun = Instant::now();
     let data = world.member(name).dir.join("data");
-    loop {
-        let left = places.iter().map(|place| std::fs::read_dir(place).unwrap().count()).collect::<Vec<_>>();
-        let old = ["old", "new"].iter().any(|part| data.with_extension(part).exists());
-        if !old && left.iter().all(|count| *count == entries) {
-            return;
-        }
-        assert!(begun.elapsed() < SOON, "{places:?} have {left:?} entries\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    let mut left: Vec<usize>;
+    wait_while!(
+        {
+            left = places.iter().map(|place| std::fs::read_dir(place).unwrap().count()).collect();
+            let old = ["old", "new"].iter().any(|part| data.with_extension(part).exists());
+            old || left.iter().any(|count| *count != entries)
+        },
+        SOON,
+        "{places:?} have {left:?} entries\n{}",
+        world.logs()
+    );
 }
 
 async fn reinit(world: &mut World, name: &str) {
@@ -396,15 +390,12 @@ async fn segments_of_another_length_are_counted_as_they_are() {
     world.member("one").start();
     await_log(&mut world, "one", "rewound source=two", 1).await;
     world.await_standbys(&["one"], SOON).await;
-    let begun = Instant::now();
-    let discarded = loop {
-        let listed = world.member("one").authorized().discarded().await.unwrap();
-        if let Some(first) = listed.0.into_iter().find(|it| it.committed > 0) {
-            break first;
-        }
-        assert!(begun.elapsed() < SOON, "nothing was discarded\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    };
+    let discarded = wait_for!(
+        world.member("one").authorized().discarded().await.unwrap().0.into_iter().find(|it| it.committed > 0),
+        SOON,
+        "nothing was discarded\n{}",
+        world.logs()
+    );
     assert_eq!(discarded.tables.get("postgres.public.worms"), Some(&7));
     let size = SegmentSize::of_bytes(1 << 20).unwrap();
     let first = Segment::of(discarded.timeline, discarded.from, size).to_string();

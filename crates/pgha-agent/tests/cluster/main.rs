@@ -210,15 +210,15 @@ async fn a_dead_postmaster_without_standby_restarts_in_place() {
     world.await_async(&primary, SOON).await;
     let before = world.member(&primary).postmaster();
     world.member(&primary).kill_postmaster();
-    let begun = Instant::now();
-    loop {
-        let now = world.member(&primary).postmaster();
-        if now.is_some() && now != before && world.primary().await.as_deref() == Some(&primary) {
-            break;
-        }
-        assert!(begun.elapsed() < SOON, "not restarted\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(
+        {
+            let now = world.member(&primary).postmaster();
+            now.is_none() || now == before || world.primary().await.as_deref() != Some(&primary)
+        },
+        SOON,
+        "not restarted\n{}",
+        world.logs()
+    );
     make_worms(&mut world, &primary, 1).await;
     assert_eq!(count(&mut world, &primary).await, 4);
 }
@@ -367,15 +367,14 @@ async fn timeline_numbers_that_are_taken_are_skipped() {
     );
     world.await_standbys(&[&primary], SOON).await;
     let begun = Instant::now();
-    while world.member(&primary).connect().await.is_err() {
-        assert!(begun.elapsed() < SOON, "the standby does not answer\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(world.member(&primary).connect().await.is_err(), SOON, "the standby does not answer\n{}", world.logs());
     // It can be read before it has replayed what it had.
-    while count(&mut world, &primary).await != 2 {
-        assert!(begun.elapsed() < SOON, "the standby lacks a row\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(
+        count(&mut world, &primary).await != 2,
+        SOON.saturating_sub(begun.elapsed()),
+        "the standby lacks a row\n{}",
+        world.logs()
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -453,22 +452,14 @@ async fn a_member_is_copied_anew_on_request_and_only_with_the_password() {
         std::os::unix::fs::MetadataExt::ino(&std::fs::metadata(world.member(&standby).dir.join("data")).unwrap());
     world.member(&standby).authorized().reinitialize().await.unwrap();
     let begun = Instant::now();
-    loop {
-        let data = std::fs::metadata(world.member(&standby).dir.join("data"));
-        if data.is_ok_and(|data| std::os::unix::fs::MetadataExt::ino(&data) != inode) {
-            break;
-        }
-        assert!(begun.elapsed() < SOON, "not copied\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    let data = world.member(&standby).dir.join("data");
+    let is_copied = || std::fs::metadata(&data).is_ok_and(|data| std::os::unix::fs::MetadataExt::ino(&data) != inode);
+    wait_while!(!is_copied(), SOON, "not copied\n{}", world.logs());
     world.await_standbys(&[&standby], SOON).await;
     assert_eq!(world.await_sync(SOON).await, standby);
     assert_eq!(count(&mut world, &standby).await, 3);
     let old = world.member(&standby).dir.join("data.old");
-    while old.exists() {
-        assert!(begun.elapsed() < SOON, "the replaced data directory is still there");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(old.exists(), SOON.saturating_sub(begun.elapsed()), "the replaced data directory is still there");
 }
 
 /// `postmaster.pid` names a process that lives, as after a boot in which the number was used again; then neither a start nor a
@@ -645,14 +636,13 @@ async fn a_restart_comes_at_its_time_and_under_its_conditions() {
     world.member(&standby).kill_agent();
     world.member(&standby).start();
     let begun = Instant::now();
-    while agent.cancel_restart().await.is_err() {
-        assert!(begun.elapsed() < SOON, "the schedule was lost\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-    while world.member(&standby).status().await.is_none_or(|status| status.scheduled_restart.is_some()) {
-        assert!(begun.elapsed() < SOON, "still scheduled\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(agent.cancel_restart().await.is_err(), SOON, "the schedule was lost\n{}", world.logs());
+    wait_while!(
+        world.member(&standby).status().await.is_none_or(|status| status.scheduled_restart.is_some()),
+        SOON.saturating_sub(begun.elapsed()),
+        "still scheduled\n{}",
+        world.logs()
+    );
     assert_eq!(agent.restart(&schedule(2)).await.unwrap().status, 202);
     wait_while!([None, before].contains(&world.member(&standby).postmaster()), SOON, "not restarted\n{}", world.logs());
     world.await_standbys(&[&standby], SOON).await;
@@ -674,19 +664,14 @@ async fn a_restarted_agent_applies_its_configuration() {
         let postmaster = member.postmaster();
         member.kill_agent();
         member.start();
-        let begun = Instant::now();
         let shown = "SELECT current_setting('work_mem') || (SELECT count(*) FROM pg_hba_file_rules \
                      WHERE user_name = '{nobody}' AND address = '127.0.0.9')";
-        loop {
-            if let Ok(client) = world.member(name).connect().await
-                && let Ok(row) = client.query_one(shown, &[]).await
-                && row.get::<_, String>(0) == "7MB1"
-            {
-                break;
-            }
-            assert!(begun.elapsed() < SOON, "{name} has its old settings\n{}", world.logs());
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+        wait_while!(
+            world.member(name).row(shown).await.is_none_or(|row| row.get::<_, String>(0) != "7MB1"),
+            SOON,
+            "{name} has its old settings\n{}",
+            world.logs()
+        );
         assert_eq!(world.member(name).postmaster(), postmaster, "{name} was restarted\n{}", world.logs());
     }
 }

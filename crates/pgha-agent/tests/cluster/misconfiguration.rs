@@ -47,15 +47,16 @@ impl Drop for Receiver {
 
 /// Waits until a member's findings have this one.
 pub(super) async fn await_finding(world: &mut World, name: &str, code: &str) -> String {
-    let begun = Instant::now();
-    loop {
-        let findings = world.member(name).why().await.map(|why| why.findings).unwrap_or_default();
-        if let Some(finding) = findings.iter().find(|finding| finding.code == code) {
-            return finding.text.clone();
-        }
-        assert!(begun.elapsed() < SOON, "{name} does not tell of {code}: {findings:?}\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    let mut findings;
+    wait_for!(
+        {
+            findings = world.member(name).why().await.map(|why| why.findings).unwrap_or_default();
+            findings.iter().find(|finding| finding.code == code).map(|finding| finding.text.clone())
+        },
+        SOON,
+        "{name} does not tell of {code}: {findings:?}\n{}",
+        world.logs()
+    )
 }
 
 /// The walreceiver of a member.
@@ -140,12 +141,13 @@ async fn a_namesake_does_not_count_in_strict_mode() {
 async fn three_settled_members() -> (World, String) {
     let mut world = three_members([""; 3]).await;
     let sync = world.await_sync(SOON).await;
-    let begun = Instant::now();
     let streaming = |view: ClusterView| view.members.iter().filter(|member| member.state == "streaming").count();
-    while !world.member("one").client().cluster().await.is_ok_and(|view| streaming(view) == 2) {
-        assert!(begun.elapsed() < SOON, "one does not know of its standbys\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(
+        !world.member("one").client().cluster().await.is_ok_and(|view| streaming(view) == 2),
+        SOON,
+        "one does not know of its standbys\n{}",
+        world.logs()
+    );
     // This waits for another look, which comes after the writing.
     world.await_heir("one", &sync, SOON).await;
     (world, sync)
@@ -165,10 +167,7 @@ async fn shown(world: &mut World, name: &str, setting: &str) -> String {
 /// Waits until a setting is as it was, and the member tells who had set it.
 async fn await_restored(world: &mut World, name: &str, setting: &str, own: &str) {
     let begun = Instant::now();
-    while shown(world, name, setting).await != own {
-        assert!(begun.elapsed() < SOON, "{name}: {setting} stays overridden\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(shown(world, name, setting).await != own, SOON, "{name}: {setting} stays overridden\n{}", world.logs());
     eprintln!("{setting} restored after {:?}", begun.elapsed());
     let told = await_finding(world, name, "setting_was_overridden").await;
     assert!(told.contains("ALTER SYSTEM"), "{told}");
@@ -191,12 +190,13 @@ async fn what_alter_system_overrides_is_restored_and_told() {
         thrown_away.push(client.query_one(sql, &[]).await.unwrap().get(0));
     }
     await_restored(&mut world, "one", "archive_command", &own).await;
-    let begun = Instant::now();
     let archive = world.archive();
-    while !thrown_away.iter().all(|segment| archive.join(segment).exists()) {
-        assert!(begun.elapsed() < SOON, "{thrown_away:?} are not in the archive\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(
+        !thrown_away.iter().all(|segment| archive.join(segment).exists()),
+        SOON,
+        "{thrown_away:?} are not in the archive\n{}",
+        world.logs()
+    );
     // A standby that is sent elsewhere comes back.
     let own = shown(&mut world, &sync, "primary_conninfo").await;
     alter_system(&mut world, &sync, "primary_conninfo", "host=127.0.0.1 port=1 user=x").await;

@@ -1,6 +1,6 @@
 //! Operator requests: pause, restart and reload.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use pgha_core::wire::rest::{RestartBody, SwitchoverBody};
 
@@ -97,15 +97,15 @@ async fn a_refusal_reaches_whom_asked() {
     }
     let soon = pgha_core::wire::IsoTime::utc(jiff::Timestamp::now() + Duration::from_secs(2)).to_string();
     assert_eq!(agent.switchover(&body(Some(soon))).await.unwrap().status, 202);
-    let begun = Instant::now();
-    loop {
-        let refused = agent.cluster().await.unwrap().pgha_refused_switchover;
-        if refused.is_some_and(|it| it.why.contains("not a synchronous standby")) {
-            break;
-        }
-        assert!(begun.elapsed() < SOON, "nothing tells of the refusal\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(
+        {
+            let refused = agent.cluster().await.unwrap().pgha_refused_switchover;
+            !refused.is_some_and(|it| it.why.contains("not a synchronous standby"))
+        },
+        SOON,
+        "nothing tells of the refusal\n{}",
+        world.logs()
+    );
 
     let settings = world.member(other).dir.join("data/postgresql.base.conf");
     let right = std::fs::read_to_string(&settings).unwrap();
@@ -147,13 +147,14 @@ async fn a_reload_takes_up_agent_toml() {
     let shown = "SELECT current_setting('work_mem') || (SELECT count(*) FROM pg_hba_file_rules \
                  WHERE user_name = '{nobody}' AND address = '127.0.0.9')";
     await_answer(&mut world, &standby, shown, "7MB1").await;
-    let begun = Instant::now();
     let of_tag =
         |view: pgha_core::wire::rest::ClusterView| view.member(&standby).is_some_and(|it| it.tags.nofailover());
-    while !of_tag(world.member(&primary).authorized().cluster().await.unwrap()) {
-        assert!(begun.elapsed() < SOON, "the tag is not announced\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    wait_while!(
+        !of_tag(world.member(&primary).authorized().cluster().await.unwrap()),
+        SOON,
+        "the tag is not announced\n{}",
+        world.logs()
+    );
     let body = SwitchoverBody {
         leader: Some(primary.as_str().try_into().unwrap()),
         candidate: Some(standby.as_str().try_into().unwrap()),

@@ -83,7 +83,9 @@ pub(crate) fn as_postgres(program: &Path) -> Command {
     let user = postgres();
     let mut command = Command::new(program);
     command.uid(user.uid.as_raw()).gid(user.gid.as_raw()).current_dir("/");
-    command.env_clear().env("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin");
+    // The agent and its `archive_command` find pgBackRest through `PATH`.
+    let pgbackrest = env::var("PGHA_PGBACKREST_BIN").map(|directory| directory + ":").unwrap_or_default();
+    command.env_clear().env("PATH", pgbackrest + "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin");
     reaper::mark(&mut command);
     command
 }

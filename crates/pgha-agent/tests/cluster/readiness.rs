@@ -12,21 +12,22 @@ use super::causes::{await_mended, run};
 use super::misconfiguration::await_finding;
 use super::{SOON, count, make_worms, two_members};
 use crate::place::{as_postgres, give_to_postgres, write_for_postgres};
-use crate::server::{has_pgbackrest, postgres_version};
+use crate::server::{postgres_version, require_pgbackrest};
 use crate::world::{self, World};
 
 /// Waits until a member's reason or one of its findings contains each of these texts.
 async fn await_report(world: &mut World, name: &str, texts: &[&str]) {
-    let begun = Instant::now();
-    loop {
-        let why = world.member(name).why().await;
-        let report = why.map(|why| why.findings.iter().fold(why.reason, |all, it| format!("{all}\n{}", it.text)));
-        if report.as_ref().is_some_and(|report| texts.iter().all(|text| report.contains(text))) {
-            return;
-        }
-        assert!(begun.elapsed() < SOON, "{name} does not report {texts:?}: {report:?}\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    let mut report;
+    wait_while!(
+        {
+            let why = world.member(name).why().await;
+            report = why.map(|why| why.findings.iter().fold(why.reason, |all, it| format!("{all}\n{}", it.text)));
+            !report.as_ref().is_some_and(|report| texts.iter().all(|text| report.contains(text)))
+        },
+        SOON,
+        "{name} does not report {texts:?}: {report:?}\n{}",
+        world.logs()
+    );
 }
 
 async fn await_log(world: &mut World, name: &str, text: &str) {
@@ -205,9 +206,10 @@ fn restart_agent(world: &mut World, name: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_that_cannot_be_restored_is_reported_and_replaced() {
-    if !world::is_possible() || !has_pgbackrest() {
+    if !world::is_possible() {
         return;
     }
+    require_pgbackrest();
     let mut world = World::new();
     let repository = world.archive().display().to_string();
     for name in ["one", "two"] {

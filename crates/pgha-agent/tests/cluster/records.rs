@@ -1,7 +1,5 @@
 //! `ZooKeeper` loses the records of a cluster while its primary is down.
 
-use std::time::{Duration, Instant};
-
 use pgha_core::types::name::NodeName;
 use pgha_core::wire::rest::SwitchoverBody;
 use zookeeper_client::{Client, Error};
@@ -51,12 +49,13 @@ async fn where_all_records_are_lost_only_the_last_primary_leads_again_by_itself(
     world.member(&second).power_off();
     forget(&world).await;
     world.await_reason(&first, "records_lost", SOON).await;
-    let begun = Instant::now();
     // An operator chooses among the members that have announced themselves.
-    while world.member(&first).authorized().cluster().await.unwrap().members.is_empty() {
-        assert!(begun.elapsed() < SOON, "{first} is not there\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    wait_while!(
+        world.member(&first).authorized().cluster().await.unwrap().members.is_empty(),
+        SOON,
+        "{first} is not there\n{}",
+        world.logs()
+    );
     let candidate = Some(NodeName::try_from(first.as_str()).unwrap());
     let body = SwitchoverBody { leader: None, candidate, scheduled_at: None, force: false };
     world.member(&first).authorized().failover(&body).await.unwrap_or_else(|error| panic!("{error}\n{}", world.logs()));

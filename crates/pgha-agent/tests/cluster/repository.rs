@@ -11,30 +11,8 @@ use serde::de::DeserializeOwned;
 
 use super::SOON;
 use crate::place::{as_postgres, give_to_postgres, write_for_postgres};
-use crate::server::postgres_version;
-use crate::world::{self, MemberProcess, World};
-
-/// Whether the installed pgBackRest can back up the tests' PostgreSQL; prints why not.
-pub(crate) fn is_possible() -> bool {
-    if !world::is_possible() {
-        return false;
-    }
-    let minor_version = || {
-        let output = String::from_utf8(Command::new("pgbackrest").arg("version").output().ok()?.stdout).ok()?;
-        output.split_once(" 2.")?.1.split(|c: char| !c.is_ascii_digit()).next()?.parse::<u16>().ok()
-    };
-    let Some(release) = minor_version() else {
-        assert!(std::env::var_os("PGHA_TEST_ALL").is_none(), "this test needs package pgbackrest");
-        eprintln!("SKIPPED: this test needs package pgbackrest");
-        return false;
-    };
-    let major = postgres_version();
-    let is_known = major.minimum_pgbackrest() <= [2, release, u16::MAX];
-    if !is_known {
-        eprintln!("SKIPPED: pgBackRest 2.{release} does not know PostgreSQL {major}");
-    }
-    is_known
-}
+use crate::server::require_pgbackrest;
+use crate::world::{MemberProcess, World};
 
 /// An encrypted repository that all members reach as a directory.
 pub(crate) struct Repository {
@@ -43,6 +21,7 @@ pub(crate) struct Repository {
 
 /// Returns the primary and the standbys, which are streaming. The stanza exists, and has no backup.
 pub(crate) async fn cluster(names: &[&str]) -> (World, Repository, String, Vec<String>) {
+    require_pgbackrest();
     let mut world = World::new();
     let repository = Repository { path: world.archive() };
     for name in names {
@@ -86,16 +65,11 @@ impl Repository {
     /// The file of a segment, once it is archived.
     pub(crate) async fn segment(&self, name: &str) -> PathBuf {
         let entries = |path: &Path| fs::read_dir(path).into_iter().flatten().map(|entry| entry.unwrap().path());
-        let begun = Instant::now();
-        loop {
-            let mut files = entries(&self.path.join("archive/test")).flat_map(|id| entries(&id.join(&name[..16])));
-            let is_it = |path: &PathBuf| path.to_string_lossy().contains(&format!("/{name}-"));
-            if let Some(file) = files.find(|path| is_it(path) && path.extension().is_some_and(|it| it == "lz4")) {
-                return file;
-            }
-            assert!(begun.elapsed() < SOON, "{name} is not archived");
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+        let files = || entries(&self.path.join("archive/test")).flat_map(|id| entries(&id.join(&name[..16])));
+        let is_it = |path: &PathBuf| {
+            path.to_string_lossy().contains(&format!("/{name}-")) && path.extension().is_some_and(|it| it == "lz4")
+        };
+        wait_for!(files().find(is_it), SOON, "{name} is not archived")
     }
 }
 

@@ -11,7 +11,7 @@ use tokio_postgres::{Client, NoTls};
 use super::SOON;
 use crate::place::give_to_postgres;
 use crate::repository::{self, ask, await_copy, now, ready_copy, start_worker};
-use crate::world::MemberProcess;
+use crate::world::{self, MemberProcess};
 
 async fn value(client: &Client, query: &str) -> String {
     client.query_one(&format!("SELECT ({query})::text"), &[]).await.unwrap().get(0)
@@ -57,7 +57,7 @@ const ROWS: &str = "SELECT string_agg(n::text, ',' ORDER BY n) FROM t";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_has_the_rows_of_its_target() {
-    if !repository::is_possible() {
+    if !world::is_possible() {
         return;
     }
     let (mut world, repository, primary, _) = repository::cluster(&["one"]).await;
@@ -117,7 +117,7 @@ async fn a_copy_has_the_rows_of_its_target() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_ends_before_what_no_rollback_undoes() {
-    if !repository::is_possible() {
+    if !world::is_possible() {
         return;
     }
     let (mut world, repository, primary, _) = repository::cluster(&["one"]).await;
@@ -153,7 +153,7 @@ async fn a_copy_ends_before_what_no_rollback_undoes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn unfinished_work_is_reported_and_blocks_neither_a_copy_nor_a_test() {
-    if !repository::is_possible() {
+    if !world::is_possible() {
         return;
     }
     let (mut world, repository, primary, _) = repository::cluster(&["one"]).await;
@@ -177,7 +177,7 @@ async fn unfinished_work_is_reported_and_blocks_neither_a_copy_nor_a_test() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn bad_requests_are_refused_with_their_cause() {
-    if !repository::is_possible() {
+    if !world::is_possible() {
         return;
     }
     let (mut world, repository, primary, _) = repository::cluster(&["one"]).await;
@@ -230,7 +230,7 @@ async fn bad_requests_are_refused_with_their_cause() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_point_is_found_although_the_oldest_backup_is_damaged() {
-    if !repository::is_possible() {
+    if !world::is_possible() {
         return;
     }
     let (mut world, repository, primary, _) = repository::cluster(&["one"]).await;
@@ -249,7 +249,7 @@ async fn a_restore_point_is_found_although_the_oldest_backup_is_damaged() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_has_missed_a_failover_restores_the_latest_rows() {
-    if !repository::is_possible() {
+    if !world::is_possible() {
         return;
     }
     let (mut world, repository, primary, standbys) = repository::cluster(&["one", "two"]).await;
@@ -267,7 +267,7 @@ async fn a_member_that_has_missed_a_failover_restores_the_latest_rows() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_test_passes_only_if_the_backup_restores() {
-    if !repository::is_possible() {
+    if !world::is_possible() {
         return;
     }
     let (mut world, repository, primary, standbys) = repository::cluster(&["one", "two"]).await;
@@ -305,7 +305,7 @@ async fn a_restore_test_passes_only_if_the_backup_restores() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_in_place_keeps_the_wal_that_the_archive_lacks() {
-    if !repository::is_possible() {
+    if !world::is_possible() {
         return;
     }
     let (mut world, repository, primary, _) = repository::cluster(&["one"]).await;
@@ -335,7 +335,7 @@ async fn a_restore_in_place_keeps_the_wal_that_the_archive_lacks() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_cluster_is_restored_from_the_repository() {
-    if !repository::is_possible() {
+    if !world::is_possible() {
         return;
     }
     let (mut world, repository, primary, _) = repository::cluster(&["one"]).await;

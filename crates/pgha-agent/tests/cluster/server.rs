@@ -6,6 +6,8 @@ use std::sync::LazyLock;
 
 use pgha_core::postgres::version::{PgVersion, major_of_program};
 
+use crate::place::as_postgres;
+
 /// The directory of its programs.
 pub(crate) fn postgres_bin() -> PathBuf {
     std::env::var_os("PGHA_POSTGRES_BIN").map_or_else(|| PgVersion::DEFAULT.bin_dir(), PathBuf::from)
@@ -19,22 +21,24 @@ pub(crate) fn postgres_version() -> PgVersion {
 
 /// The major version of the programs in a directory.
 pub(crate) fn version_in(bin: &Path) -> PgVersion {
-    let major = major_of_program(&printed(&bin.join("postgres"), "--version"));
+    let major = major_of_program(&printed(Command::new(bin.join("postgres")).arg("--version")));
     major.expect("postgres prints its version").try_into().unwrap()
 }
 
-/// Whether the installed pgBackRest supports it. If not, this prints why the test ends early.
-pub(crate) fn has_pgbackrest() -> bool {
-    let installed = printed(Path::new("pgbackrest"), "version");
+/// Fails the test unless the `pgbackrest` that members find supports this PostgreSQL version.
+pub(crate) fn require_pgbackrest() {
+    let installed = printed(as_postgres(Path::new("pgbackrest")).arg("version"));
     let mut numbers = installed.split(|char: char| !char.is_ascii_digit()).filter_map(|number| number.parse().ok());
-    let is_supported = std::array::from_fn(|_| numbers.next().unwrap_or(0)) >= postgres_version().minimum_pgbackrest();
-    if !is_supported {
-        eprintln!("SKIPPED: {} does not support PostgreSQL {}", installed.trim(), postgres_version());
-    }
-    is_supported
+    assert!(
+        std::array::from_fn(|_| numbers.next().unwrap_or(0)) >= postgres_version().minimum_pgbackrest(),
+        "{} does not support PostgreSQL {}; set PGHA_PGBACKREST_BIN to the directory of a newer one",
+        installed.trim(),
+        postgres_version()
+    );
 }
 
-fn printed(program: &Path, argument: &str) -> String {
-    let output = Command::new(program).arg(argument).output();
-    String::from_utf8(output.unwrap_or_else(|error| panic!("{}: {error}", program.display())).stdout).unwrap()
+fn printed(command: &mut Command) -> String {
+    let output = command.output().unwrap_or_else(|error| panic!("cannot run {command:?}: {error}"));
+    assert!(output.status.success(), "{command:?}: {output:?}");
+    String::from_utf8(output.stdout).unwrap()
 }

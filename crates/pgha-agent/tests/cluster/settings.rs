@@ -1,7 +1,6 @@
 //! Invalid settings are rejected on request, and do no harm if they are stored anyway.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
 
 use pgha_core::postgres::{hba, parameters};
 use pgha_core::wire::ClusterConfig;
@@ -20,16 +19,13 @@ async fn shown(world: &mut World, name: &str, setting: &str) -> String {
 
 /// Waits for a value; also for a Postgres that is starting.
 async fn await_shown(world: &mut World, name: &str, setting: &str, value: &str) {
-    let begun = Instant::now();
-    loop {
-        let client = world.member(name).connect().await;
-        let row = async { client?.query_one(&format!("SHOW {setting}"), &[]).await };
-        if row.await.is_ok_and(|row| row.get::<_, String>(0) == value) {
-            break;
-        }
-        assert!(begun.elapsed() < SOON, "{name}: {setting} is not {value}\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    let show = format!("SHOW {setting}");
+    wait_while!(
+        world.member(name).row(&show).await.is_none_or(|row| row.get::<_, String>(0) != value),
+        SOON,
+        "{name}: {setting} is not {value}\n{}",
+        world.logs()
+    );
 }
 
 /// What the agent says to a change of `postgresql.parameters`.
@@ -103,12 +99,13 @@ async fn a_typing_error_is_refused_by_name_and_a_unit_is_taken() {
     assert!(remarks.contains("synchronous_commit = local") && remarks.contains("other.thing"), "{remarks}");
     for name in [&primary, &standby] {
         await_shown(&mut world, name, "work_mem", "512MB").await;
-        let begun = Instant::now();
         let made = "SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'backup'";
-        while world.member(name).connect().await.unwrap().query_one(made, &[]).await.unwrap().get::<_, i64>(0) != 1 {
-            assert!(begun.elapsed() < SOON, "{name} has no slot\n{}", world.logs());
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+        wait_while!(
+            world.member(name).connect().await.unwrap().query_one(made, &[]).await.unwrap().get::<_, i64>(0) != 1,
+            SOON,
+            "{name} has no slot\n{}",
+            world.logs()
+        );
     }
 }
 
@@ -179,15 +176,15 @@ async fn what_is_stored_wrong_keeps_no_member_down() {
     // What is wrong already keeps nobody from doing what has to be done.
     world.configure(&primary, json!({"postgresql": {"parameters": {"work_mem": "7MB", "max_conections": null}}})).await;
     await_shown(&mut world, &primary, "work_mem", "7MB").await;
-    let begun = Instant::now();
-    loop {
-        let findings = world.member(&primary).why().await.unwrap().findings;
-        if !findings.iter().any(|it| it.text.contains("max_conections")) {
-            break;
-        }
-        assert!(begun.elapsed() < SOON, "still reported: {findings:?}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    let mut findings;
+    wait_while!(
+        {
+            findings = world.member(&primary).why().await.unwrap().findings;
+            findings.iter().any(|it| it.text.contains("max_conections"))
+        },
+        SOON,
+        "still reported: {findings:?}"
+    );
     world.await_heir(&primary, &standby, SOON).await;
 }
 
@@ -209,16 +206,17 @@ async fn what_alter_system_has_set_keeps_no_member_down() {
         client.batch_execute(&format!("ALTER SYSTEM SET {setting} = '{value}'")).await.unwrap();
     }
     for (name, setting, _, why) in altered {
-        let begun = Instant::now();
-        loop {
-            let findings = world.member(name).why().await.map(|why| why.findings).unwrap_or_default();
-            let of_it = |text: &str| text.contains(&format!("{setting} = ")) && text.contains(why);
-            if findings.iter().any(|it| it.code == "alter_system_refused" && of_it(&it.text)) {
-                break;
-            }
-            assert!(begun.elapsed() < SOON, "{name} does not tell of {setting}: {findings:?}\n{}", world.logs());
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
+        let of_it = |text: &str| text.contains(&format!("{setting} = ")) && text.contains(why);
+        let mut findings;
+        wait_while!(
+            {
+                findings = world.member(name).why().await.map(|why| why.findings).unwrap_or_default();
+                !findings.iter().any(|it| it.code == "alter_system_refused" && of_it(&it.text))
+            },
+            SOON,
+            "{name} does not tell of {setting}: {findings:?}\n{}",
+            world.logs()
+        );
     }
     for name in [&standby, &primary] {
         let before = world.member(name).postmaster();

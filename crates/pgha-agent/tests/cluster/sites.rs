@@ -332,15 +332,16 @@ pub(super) async fn await_rows(world: &mut World, members: &[&str], rows: i64) {
 }
 
 async fn await_discarded(world: &mut World, name: &str, rows: u64) {
-    let begun = Instant::now();
-    loop {
-        let listed = world.member(name).client().discarded().await.unwrap();
-        if listed.0.iter().any(|it| it.kept && it.tables.get("postgres.public.worms") == Some(&rows)) {
-            return;
-        }
-        assert!(begun.elapsed() < SOON, "{name} does not list {rows} rows: {listed:?}\n{}", world.logs());
-        tokio::time::sleep(PAUSE).await;
-    }
+    let mut listed;
+    wait_while!(
+        {
+            listed = world.member(name).client().discarded().await.unwrap();
+            !listed.0.iter().any(|it| it.kept && it.tables.get("postgres.public.worms") == Some(&rows))
+        },
+        SOON,
+        "{name} does not list {rows} rows: {listed:?}\n{}",
+        world.logs()
+    );
 }
 
 /// How often the agents have logged a text.

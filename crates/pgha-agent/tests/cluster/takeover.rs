@@ -8,7 +8,7 @@ use pgha_core::wire::{RestoreBody, RestorePhase};
 use super::{SOON, count, make_worms};
 use crate::repository;
 use crate::topology::await_answer;
-use crate::world::World;
+use crate::world::{self, World};
 
 const WORMS: &str = "SELECT count(*)::text FROM worms";
 
@@ -46,10 +46,12 @@ async fn await_rows(world: &mut World, primary: &str, standbys: [&str; 2], rows:
     let timeline = world.member(primary).status().await.unwrap().timeline;
     let begun = Instant::now();
     for name in standbys {
-        while world.member(name).status().await.is_none_or(|status| status.timeline != timeline) {
-            assert!(begun.elapsed() < SLOWLY, "{name} does not follow {primary}\n{}", world.logs());
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
+        wait_while!(
+            world.member(name).status().await.is_none_or(|status| status.timeline != timeline),
+            SLOWLY.saturating_sub(begun.elapsed()),
+            "{name} does not follow {primary}\n{}",
+            world.logs()
+        );
         world.await_standbys(&[name], SOON).await;
         await_answer(world, name, WORMS, &rows.to_string()).await;
     }
@@ -57,7 +59,7 @@ async fn await_rows(world: &mut World, primary: &str, standbys: [&str; 2], rows:
 
 #[tokio::test(flavor = "multi_thread")]
 async fn all_members_follow_a_restore_and_a_second_one_to_a_later_time() {
-    if !repository::is_possible() {
+    if !world::is_possible() {
         return;
     }
     let (mut world, repository, old, standbys) = repository::cluster(&["one", "two", "three"]).await;
@@ -99,7 +101,7 @@ async fn all_members_follow_a_restore_and_a_second_one_to_a_later_time() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_only_member_is_restored_in_place() {
-    if !repository::is_possible() {
+    if !world::is_possible() {
         return;
     }
     let (mut world, repository, only, _) = repository::cluster(&["one"]).await;

@@ -11,7 +11,7 @@ use pgha_core::wire::rest::SwitchoverBody;
 
 use super::{SOON, count, make_worms, two_members};
 use crate::place::{as_postgres, give_to_postgres, write_for_postgres};
-use crate::server::{has_pgbackrest, postgres_bin};
+use crate::server::{postgres_bin, require_pgbackrest};
 use crate::topology::await_answer;
 use crate::world::{self, World};
 
@@ -31,7 +31,7 @@ fn run(command: &mut Command) {
 }
 
 fn pgbackrest(world: &mut World) -> Command {
-    let mut command = as_postgres(Path::new("/usr/bin/pgbackrest"));
+    let mut command = as_postgres(Path::new("pgbackrest"));
     command.arg(format!("--config={}", world.archive().join("pgbackrest.conf").display())).arg("--stanza=test");
     command.arg(format!("--pg1-path={}", world.member("one").dir.join("data").display()));
     command
@@ -198,7 +198,8 @@ async fn conflicts_do_not_block(archive: Archive) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn conflicting_files_do_not_block_pgbackrest() {
-    if world::is_possible() && has_pgbackrest() {
+    if world::is_possible() {
+        require_pgbackrest();
         conflicts_do_not_block(Archive::Pgbackrest).await;
     }
 }

@@ -31,15 +31,16 @@ pub(super) async fn ask(world: &mut World, name: &str, sql: &str) -> String {
 }
 
 pub(super) async fn await_answer(world: &mut World, name: &str, sql: &str, expected: &str) {
-    let begun = Instant::now();
-    loop {
-        let answer = ask(world, name, sql).await;
-        if answer == expected {
-            return;
-        }
-        assert!(begun.elapsed() < SOON, "{name}: {sql}: {answer}\n{}", world.logs());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    let mut answer;
+    wait_while!(
+        {
+            answer = ask(world, name, sql).await;
+            answer != expected
+        },
+        SOON,
+        "{name}: {sql}: {answer}\n{}",
+        world.logs()
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -53,10 +54,12 @@ async fn a_quorum_of_standbys_keeps_every_row() {
     await_answer(&mut world, "one", names, "ANY 1 (\"three\",\"two\")").await;
     let begun = Instant::now();
     for name in ["two", "three"] {
-        while world.member(name).probe("/quorum").await != Some(200) {
-            assert!(begun.elapsed() < SOON, "{name} has no vote\n{}", world.logs());
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+        wait_while!(
+            world.member(name).probe("/quorum").await != Some(200),
+            SOON.saturating_sub(begun.elapsed()),
+            "{name} has no vote\n{}",
+            world.logs()
+        );
     }
     let writer = under_load(&mut world, "one", |world| world.member("one").power_off()).await;
     let primary = world.await_primary(&["one"], SOON).await;

@@ -188,14 +188,12 @@ impl World {
 
     /// Waits for a primary that is not one of `not`.
     pub(crate) async fn await_primary(&self, not: &[&str], patience: Duration) -> String {
-        let begun = Instant::now();
-        loop {
-            if let Some(name) = self.primary().await.filter(|name| !not.contains(&name.as_str())) {
-                return name;
-            }
-            assert!(begun.elapsed() < patience, "no primary within {patience:?}\n{}", self.logs());
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+        wait_for!(
+            self.primary().await.filter(|name| !not.contains(&name.as_str())),
+            patience,
+            "no primary within {patience:?}\n{}",
+            self.logs()
+        )
     }
 
     /// Waits until every named member is a streaming standby.
@@ -227,22 +225,23 @@ impl World {
     pub(crate) async fn await_heir(&self, primary: &str, standby: &str, patience: Duration) {
         let begun = Instant::now();
         let primary = self.members.iter().find(|member| member.name == primary).unwrap();
-        loop {
-            let asked = begun.elapsed().as_millis();
-            let looked = primary.why().await.and_then(|why| why.looked_ms_ago);
-            let fresh = looked.is_some_and(|ago| u128::from(ago) < asked);
-            let streams = primary.status().await.is_some_and(|status| {
-                status.replication.iter().any(|it| it.application_name == standby && it.state == "streaming")
-            });
-            let recorded = primary.client().cluster().await.is_ok_and(|view| {
-                view.members.iter().any(|member| member.name == standby && member.role == ViewRole::SyncStandby)
-            });
-            if fresh && streams && recorded {
-                return;
-            }
-            assert!(begun.elapsed() < patience, "{standby} is no heir within {patience:?}\n{}", self.logs());
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+        wait_while!(
+            {
+                let asked = begun.elapsed().as_millis();
+                let looked = primary.why().await.and_then(|why| why.looked_ms_ago);
+                let fresh = looked.is_some_and(|ago| u128::from(ago) < asked);
+                let streams = primary.status().await.is_some_and(|status| {
+                    status.replication.iter().any(|it| it.application_name == standby && it.state == "streaming")
+                });
+                let recorded = primary.client().cluster().await.is_ok_and(|view| {
+                    view.members.iter().any(|member| member.name == standby && member.role == ViewRole::SyncStandby)
+                });
+                !(fresh && streams && recorded)
+            },
+            patience,
+            "{standby} is no heir within {patience:?}\n{}",
+            self.logs()
+        );
     }
 
     /// Waits until a member says that its last decision was for this reason.
@@ -266,30 +265,24 @@ impl World {
         let begun = Instant::now();
         for name in names {
             let member = self.members.iter().find(|member| member.name == *name).unwrap();
-            loop {
-                if member.status().await.is_some_and(|status| is(&status)) {
-                    break;
-                }
-                assert!(begun.elapsed() < patience, "{name} is not {what} within {patience:?}\n{}", self.logs());
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            }
+            wait_while!(
+                !member.status().await.is_some_and(|status| is(&status)),
+                patience.saturating_sub(begun.elapsed()),
+                "{name} is not {what} within {patience:?}\n{}",
+                self.logs()
+            );
         }
     }
 
     /// Waits until the primary no longer waits for any standby.
     pub(crate) async fn await_async(&self, primary: &str, patience: Duration) {
-        let begun = Instant::now();
         let member = self.members.iter().find(|member| member.name == primary).unwrap();
-        loop {
-            if let Ok(client) = member.connect().await
-                && let Ok(row) = client.query_one("SHOW synchronous_standby_names", &[]).await
-                && row.get::<_, String>(0).is_empty()
-            {
-                return;
-            }
-            assert!(begun.elapsed() < patience, "still synchronous\n{}", self.logs());
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+        wait_while!(
+            !member.row("SHOW synchronous_standby_names").await.is_some_and(|row| row.get::<_, String>(0).is_empty()),
+            patience,
+            "still synchronous\n{}",
+            self.logs()
+        );
     }
 
     /// Where WAL is archived.
@@ -541,6 +534,11 @@ impl MemberProcess {
     /// The same, to another database.
     pub(crate) async fn connect_to(&self, database: &str) -> Result<tokio_postgres::Client, tokio_postgres::Error> {
         connect(self.postgres_port, database).await
+    }
+
+    /// The only row of a query on a new connection; `None` if the connection or the query fails.
+    pub(crate) async fn row(&self, sql: &str) -> Option<tokio_postgres::Row> {
+        self.connect().await.ok()?.query_one(sql, &[]).await.ok()
     }
 }
 

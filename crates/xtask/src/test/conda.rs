@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use crate::shell;
 
 /// Not in `target`, which the user `postgres` may be unable to read.
-const CACHE: &str = "/var/cache/pgha-test";
+pub(super) const CACHE: &str = "/var/cache/pgha-test";
 
 /// Returns the `bin` directory of a package such as `postgresql=18`, and installs it first if `program` is missing there.
 pub(super) fn ensure(package: &str, program: &str) -> Result<PathBuf> {

@@ -1,6 +1,11 @@
 //! The parts of the groups `versions` and `major` that need no lab: the agent's process tests on newer PostgreSQL versions.
 
-use std::path::{Path, PathBuf};
+mod pgbackrest;
+
+use std::{
+    path::{Path, PathBuf},
+    process::Command,
+};
 
 use anyhow::Result;
 
@@ -23,10 +28,15 @@ impl Postgres {
         conda::ensure(&format!("postgresql={}", self.0), "postgres")
     }
 
-    pub(super) fn test(&self, agent: &Suite, binaries: &Path) -> Result<()> {
+    /// The agent's process tests on this version, with a pgBackRest that supports it.
+    fn command(&self, agent: &Suite, binaries: &Path) -> Result<Command> {
         let mut test = agent.as_root(binaries);
-        test.env("PGHA_POSTGRES_BIN", self.programs()?);
-        shell::test(test)
+        test.env("PGHA_POSTGRES_BIN", self.programs()?).env("PGHA_PGBACKREST_BIN", pgbackrest::ensure()?);
+        Ok(test)
+    }
+
+    pub(super) fn test(&self, agent: &Suite, binaries: &Path) -> Result<()> {
+        shell::test(self.command(agent, binaries)?)
     }
 }
 
@@ -35,8 +45,7 @@ impl Postgres {
 pub(super) fn upgrade_each_pair(agent: &Suite, binaries: &Path) -> Result<()> {
     for (index, new) in POSTGRES.iter().enumerate() {
         for old in [&Postgres(15)].into_iter().chain(&POSTGRES[..index]) {
-            let mut test = agent.as_root(binaries);
-            test.env("PGHA_POSTGRES_BIN", old.programs()?);
+            let mut test = old.command(agent, binaries)?;
             test.env("PGHA_NEW_POSTGRES_BIN", new.programs()?).args(["--ignored", "major::"]);
             shell::test(test)?;
         }
