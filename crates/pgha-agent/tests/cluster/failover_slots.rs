@@ -13,10 +13,6 @@ use crate::world::{self, World};
 
 const AWAITED: &str = "SHOW synchronized_standby_slots";
 
-fn is_possible() -> bool {
-    world::is_possible() && crate::server::postgres_version().has_failover_slots()
-}
-
 /// `one` leads, and `two` is its synchronous standby. Only the agent's own lines are in `pg_hba.conf` for the replication role.
 async fn two_logical_members() -> World {
     let mut world = World::new();
@@ -64,8 +60,9 @@ pub(super) async fn await_synchronized(world: &mut World, primary: &str, standby
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL 17: cargo xtask test --long versions"]
 async fn failover_slots_survive_a_switchover_and_a_failover_without_a_standby_restart() {
-    if !is_possible() {
+    if !world::is_possible() {
         return;
     }
     let mut world = two_logical_members().await;
@@ -113,8 +110,9 @@ async fn failover_slots_survive_a_switchover_and_a_failover_without_a_standby_re
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL 17: cargo xtask test --long versions"]
 async fn a_consumer_waits_for_the_standby_until_that_has_failed() {
-    if !is_possible() {
+    if !world::is_possible() {
         return;
     }
     let mut world = two_logical_members().await;
@@ -137,8 +135,9 @@ async fn a_consumer_waits_for_the_standby_until_that_has_failed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL 17: cargo xtask test --long versions"]
 async fn a_permanent_slot_whose_consumer_is_idle_is_copied_and_then_synchronized() {
-    if !is_possible() {
+    if !world::is_possible() {
         return;
     }
     let mut world = two_logical_members().await;

@@ -262,10 +262,7 @@ async fn a_logical_consumer_gets_every_row_once() {
 #[tokio::test]
 #[ignore = "needs two versions: cargo xtask test --long major"]
 async fn a_logical_consumer_that_disconnects_during_the_shutdown_cancels() {
-    // From later versions, `pg_upgrade` checks the slots.
-    if postgres_version().keeps_logical_replication() {
-        return;
-    }
+    assert!(!postgres_version().keeps_logical_replication(), "from this version, pg_upgrade checks the slots");
     let (mut it, consumer) = Staged::with_consumer().await;
     let writer = it.keep_writing().await;
     it.begin(UpgradePhase::Stopping).await;

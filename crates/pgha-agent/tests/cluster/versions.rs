@@ -106,15 +106,10 @@ async fn versions_are_never_mixed_by_a_clone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL 17: cargo xtask test --long versions"]
 async fn a_login_trigger_and_a_transaction_timeout_affect_only_clients() {
     if !world::is_possible() {
         return;
-    }
-    if !postgres_version().has_login_triggers() {
-        return eprintln!(
-            "SKIPPED: PostgreSQL {} has no login triggers and no transaction_timeout",
-            postgres_version()
-        );
     }
     let (mut world, first, second) = two_members().await;
     make_worms(&mut world, &first, 3).await;
@@ -163,6 +158,7 @@ async fn a_login_trigger_and_a_transaction_timeout_affect_only_clients() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL 18: cargo xtask test --long versions"]
 async fn idle_slots_are_not_invalidated() {
     const NAME: &str = "idle_replication_slot_timeout";
     if !world::is_possible() {
@@ -173,9 +169,6 @@ async fn idle_slots_are_not_invalidated() {
     let refusal = world.member(&primary).authorized().patch_config(patch.as_object().unwrap()).await.unwrap_err();
     assert!(refusal.to_string().contains("managed by pgha"), "{refusal}");
     let session = world.member(&primary).connect().await.unwrap();
-    if session.batch_execute(&format!("SHOW {NAME}")).await.is_err() {
-        return eprintln!("SKIPPED: PostgreSQL {} has no {NAME}", postgres_version());
-    }
 
     world.configure(&primary, json!({"slots": {"backup": {"type": "physical"}}})).await;
     world.member(&standby).stop();

@@ -15,6 +15,12 @@ use crate::shell;
 /// The group `agent` covers the default version, 15.
 pub(super) const POSTGRES: [Postgres; 3] = [Postgres(16), Postgres(17), Postgres(18)];
 
+/// Filters for the tests that are ignored by default, each with the first version that they apply to.
+const SINCE: [(u8, &str); 3] =
+    [(17, "failover_slots::"), (17, "versions::a_login_trigger"), (18, "versions::idle_slots")];
+/// A test of upgrades from before 17. From then on, `pg_upgrade` checks the logical slots itself.
+const SLOT_CHECK: (u8, &str) = (17, "major::a_logical_consumer_that_disconnects");
+
 /// A major version that conda-forge has.
 pub(super) struct Postgres(u8);
 
@@ -36,7 +42,12 @@ impl Postgres {
     }
 
     pub(super) fn test(&self, agent: &Suite, binaries: &Path) -> Result<()> {
-        shell::test(self.command(agent, binaries)?)
+        let mut test = self.command(agent, binaries)?;
+        test.args(["--include-ignored", "--skip", "major::"]);
+        for (_, filter) in SINCE.iter().filter(|(since, _)| self.0 < *since) {
+            test.args(["--skip", filter]);
+        }
+        shell::test(test)
     }
 }
 
@@ -46,7 +57,10 @@ pub(super) fn upgrade_each_pair(agent: &Suite, binaries: &Path) -> Result<()> {
     for (index, new) in POSTGRES.iter().enumerate() {
         for old in [&Postgres(15)].into_iter().chain(&POSTGRES[..index]) {
             let mut test = old.command(agent, binaries)?;
-            test.env("PGHA_NEW_POSTGRES_BIN", new.programs()?).args(["--ignored", "major::"]);
+            test.env("PGHA_NEW_POSTGRES_BIN", new.programs()?).args(["--include-ignored", "major::"]);
+            if old.0 >= SLOT_CHECK.0 {
+                test.args(["--skip", SLOT_CHECK.1]);
+            }
             shell::test(test)?;
         }
     }
