@@ -10,6 +10,7 @@
 //! | [`transaction`] | a ZooKeeper write as a value |
 //! | `write`, [`leadership`], [`records`], `restore` | the transactions for the leader lock and the cluster state |
 //! | [`site`], `site_report` | the transactions of a cluster with two sites, and the report for the other site |
+//! | [`request_write`] | how an operator's write is repeated |
 //! | [`announcement`] | the member's own znode |
 //! | [`acknowledgement`] | how an acknowledged write extends the lease |
 //! | [`service`] | whether clients may be routed here for writes |
@@ -31,6 +32,7 @@ pub mod leadership;
 pub mod member;
 pub mod promise;
 pub mod records;
+pub mod request_write;
 mod restore;
 pub mod schedule;
 pub mod service;

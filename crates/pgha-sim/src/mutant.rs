@@ -22,7 +22,7 @@ use pgha_core::wire::{ClusterSettings, Initialize, RestorePhase, Status, Synchro
 use pgha_member::member::Turn;
 use pgha_member::transaction::{Step, Transaction};
 
-use crate::model::pooler::DRAIN_TIMEOUT;
+use crate::model::pooler::LONGEST_DRAIN;
 use crate::model::zookeeper::Damage;
 use crate::scenario::{
     DELAY_SEEDS, DISTURBANCE_SEEDS, Edit, FITNESS_SEEDS, Fault, Focus, LEADER, POOLER_SEEDS, Planned, RESTORE_SEEDS,
@@ -232,6 +232,8 @@ pub enum Mutant {
     IgnoreCanceledStop,
     /// The drain counts toward `primary_stop_timeout`.
     KillDuringDrain,
+    /// Logins are held without a wait for the transactions that are open.
+    HoldLoginsAtOnce,
     /// Only the job that has drained the pooler resets it.
     StayDrained,
     /// A frozen primary is thawed before its renewal is acknowledged.
@@ -400,6 +402,7 @@ impl Mutant {
             | Self::CancelEveryStop
             | Self::IgnoreCanceledStop
             | Self::KillDuringDrain
+            | Self::HoldLoginsAtOnce
             | Self::StayDrained => POOLER_SEEDS,
             Self::CountUnanswered
             | Self::TrustOneReceiver
@@ -533,7 +536,7 @@ impl Mutant {
             }
             Self::KillDuringDrain => {
                 if let Some(job) = observation.job.as_mut().filter(|job| job.kind == JobKind::Stop) {
-                    job.since = job.since - DRAIN_TIMEOUT;
+                    job.since = job.since - LONGEST_DRAIN;
                 }
             }
             Self::ReuseStrayTimeline => observation.archived_timeline = None,

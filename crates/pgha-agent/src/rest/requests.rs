@@ -8,6 +8,7 @@ use pgha_core::diagnostics::reason::Reason;
 use pgha_core::observation::Request;
 use pgha_core::wire::Znode;
 use pgha_member::member::Stopping;
+use pgha_member::request_write::{Failure, RequestWrite, Verdict};
 use pgha_member::snapshot::Snapshot;
 use pgha_member::transaction::{Step, Transaction};
 use tokio::sync::oneshot;
@@ -52,8 +53,7 @@ fn keeps_from(request: Request, reason: &Reason) -> bool {
     }
 }
 
-/// Writes a znode if it still has the version that was `seen`. That condition makes it safe to repeat the write after a
-/// ZooKeeper election, which pgha itself causes when it moves ZooKeeper's leader.
+/// Writes a znode if it still has the version that was `seen`. See [`RequestWrite`] for its repetition.
 pub(super) async fn write(api: &Api, znode: Znode, data: Vec<u8>, seen: Option<i32>) -> Result<(), Refusal> {
     commit(api, Transaction::of([Step::put(znode.clone(), &*data, seen)]), &znode, &data, seen).await
 }
@@ -67,23 +67,34 @@ pub(super) async fn commit(
     seen: Option<i32>,
 ) -> Result<(), Refusal> {
     let deadline = Instant::now() + ELECTION_TIMEOUT;
+    let mut write = RequestWrite::new(data, seen);
     // The error of an attempt that may have been applied.
     let mut in_doubt = None;
     loop {
         let (answer, answered) = oneshot::channel();
         file(api, Command::Write(transaction.clone(), answer)).await?;
         let Err(error) = answered.await.map_err(|_| Refusal::unavailable(Stopping))? else { return Ok(()) };
-        match error {
-            DcsError::Changed(_) if in_doubt.is_none() => return Err(Refusal(StatusCode::CONFLICT, error.to_string())),
+        let failure = match error {
             DcsError::Other(_) => return Err(Refusal::unavailable(error)),
-            DcsError::Lost | DcsError::Timeout(_) => in_doubt = Some(error.clone()),
-            DcsError::Changed(_) | DcsError::Disconnected | DcsError::InFlight => {}
-        }
-        let Ok(Some(znodes)) = timeout_at(deadline, next_read(api)).await else {
-            return Err(Refusal::unavailable(in_doubt.unwrap_or(error)));
+            DcsError::Changed(_) => Failure::Changed,
+            DcsError::Disconnected | DcsError::InFlight => Failure::NotSent,
+            DcsError::Lost | DcsError::Timeout(_) => {
+                in_doubt = Some(error.clone());
+                Failure::InDoubt
+            }
         };
-        if let (Some(error), Some(stored)) = (&in_doubt, znodes.get(znode).filter(|it| Some(it.version) != seen)) {
-            return if *stored.data == *data { Ok(()) } else { Err(Refusal::unavailable(error)) };
+        let verdict = match write.failed(failure) {
+            None => match timeout_at(deadline, next_read(api)).await {
+                Ok(Some(znodes)) => write.read(znodes.get(znode)),
+                _ => Some(Verdict::Unknown),
+            },
+            verdict => verdict,
+        };
+        match verdict {
+            None => {}
+            Some(Verdict::Applied) => return Ok(()),
+            Some(Verdict::Conflict) => return Err(Refusal(StatusCode::CONFLICT, error.to_string())),
+            Some(Verdict::Unknown) => return Err(Refusal::unavailable(in_doubt.unwrap_or(error))),
         }
     }
 }

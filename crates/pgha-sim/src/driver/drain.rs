@@ -3,6 +3,7 @@
 use pgha_core::decide::action::Drain;
 use pgha_core::types::time::Millis;
 
+use crate::invariant;
 use crate::model::pooler::{DRAIN_TIMEOUT, RunningDrain};
 use crate::mutant::Mutant;
 use crate::scenario::Moment;
@@ -20,24 +21,50 @@ pub(super) enum DrainProgress {
 
 impl World {
     pub(super) fn begin_drain(&mut self, host: usize, checkpoint: Millis) {
-        let since = self.clock(host);
-        self.pooler.is_drained = true;
+        let (since, earlier_end) = (self.clock(host), self.last_transaction_end(host));
         if let Some(stop) = self.pooler.stops.get_mut(&host) {
-            stop.drain = Some(RunningDrain { since, checkpoint });
+            stop.drain = Some(RunningDrain { since, checkpoint, earlier_end, held_since: None });
+        }
+        if earlier_end <= self.now || self.is(Mutant::HoldLoginsAtOnce) {
+            self.hold_logins(host);
+        }
+    }
+
+    fn hold_logins(&mut self, host: usize) {
+        invariant::drain::check_hold(self, host);
+        let now = self.clock(host);
+        self.pooler.is_drained = true;
+        if let Some(drain) = self.pooler.stops.get_mut(&host).and_then(|stop| stop.drain.as_mut()) {
+            drain.held_since = Some(now);
         }
         self.spring(Moment::Drain, host);
     }
 
     pub(super) fn poll_drain(&mut self, host: usize, mode: Drain) -> DrainProgress {
-        let (now, is_busy) = (self.clock(host), self.has_open_transaction(host));
-        let Some(stop) = self.pooler.stops.get_mut(&host) else { return DrainProgress::Finished };
-        if is_busy && stop.drain.is_some_and(|drain| now.since(drain.since) < DRAIN_TIMEOUT) {
+        let Some(drain) = self.pooler.drain(host) else { return DrainProgress::Finished };
+        let is_busy = self.has_open_transaction(host) && (drain.held_since.is_some() || drain.earlier_end > self.now);
+        if is_busy && self.clock(host).since(drain.held_since.unwrap_or(drain.since)) < DRAIN_TIMEOUT {
             return DrainProgress::Waiting;
         }
-        stop.drain = None;
-        stop.is_canceled = is_busy && mode == Drain::Required;
+        let is_canceled = is_busy && mode == Drain::Required;
+        if !is_canceled && drain.held_since.is_none() {
+            if is_busy {
+                self.terminate_transactions(host);
+            }
+            self.hold_logins(host);
+            return DrainProgress::Waiting;
+        }
+        if let Some(stop) = self.pooler.stops.get_mut(&host) {
+            (stop.drain, stop.is_canceled) = (None, is_canceled);
+        }
         self.pooler.is_drained = false;
-        if stop.is_canceled { DrainProgress::Canceled } else { DrainProgress::Finished }
+        if is_canceled { DrainProgress::Canceled } else { DrainProgress::Finished }
+    }
+
+    /// A forced stop would end them anyway, but only after all other clients had waited for them.
+    fn terminate_transactions(&mut self, host: usize) {
+        invariant::drain::check_stop(self, host);
+        self.pooler.transactions.retain(|(on, _)| on.host != host);
     }
 
     /// The agent that drained the pooler may have died, so a serving primary resets it.

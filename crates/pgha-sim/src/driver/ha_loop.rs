@@ -20,7 +20,7 @@ use pgha_member::transaction::Transaction;
 
 use super::agent::{Agent, Connection, Phase, PostgresProbe, Read};
 use crate::invariant;
-use crate::model::pooler::DRAIN_TIMEOUT;
+use crate::model::pooler::LONGEST_DRAIN;
 use crate::mutant::Mutant;
 use crate::scenario::{Defect, Moment};
 use crate::time::{Span, Time};
@@ -51,7 +51,7 @@ impl World {
             paired: self.other.is_some() && self.scenario.adoption.is_none(),
             adoption: self.adoption_settings(),
             handover_lag_bytes: self.scenario.handover_lag_bytes(),
-            drain_timeout: self.scenario.has_pooler.then_some(DRAIN_TIMEOUT),
+            drain_timeout: self.scenario.has_pooler.then_some(LONGEST_DRAIN),
             watchdog_required: self.scenario.without_watchdog.is_some(),
             replicatefrom: self.scenario.relayed(member).map(|relay| self.names[relay].clone()),
             nostream: self.scenario.nostream == Some(member),

@@ -23,7 +23,7 @@ pub fn check_decision(world: &mut World, agent: Who) {
     if let (Reason::StopOverdue, Dcs::Seen(cluster)) = (&turn.reason, &obs.dcs)
         && let Some(drain) = last.and_then(|stop| stop.drain)
         && cluster.settings().primary_stop_timeout.is_some_and(|limit| drain.checkpoint < limit)
-        && obs.now.since(drain.since) < DRAIN_TIMEOUT
+        && obs.now.since(drain.held_since.unwrap_or(drain.since)) < DRAIN_TIMEOUT
     {
         return violated(world, host, "kills its PostgreSQL during the drain");
     }
@@ -53,7 +53,14 @@ pub fn check_decision(world: &mut World, agent: Who) {
     }
 }
 
-/// The agent on `host` is about to signal its PostgreSQL to stop.
+/// The agent on `host` is about to hold pooled logins. Clients must not wait for a transaction that began before the drain.
+pub fn check_hold(world: &mut World, host: usize) {
+    if world.pooler.drain(host).is_some_and(|drain| drain.earlier_end > world.now) && world.has_open_transaction(host) {
+        violated(world, host, "holds logins while a transaction from before the drain is open");
+    }
+}
+
+/// The agent on `host` is about to end its pooled sessions, or to signal its PostgreSQL to stop.
 pub fn check_stop(world: &mut World, host: usize) {
     let is_unforced = world.pooler.stops.get(&host).is_some_and(|stop| stop.unforced.is_some());
     if is_unforced && world.has_open_transaction(host) {

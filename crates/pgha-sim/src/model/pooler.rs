@@ -8,8 +8,10 @@ use pgha_core::types::time::{Instant, Millis};
 use crate::event::Who;
 use crate::time::Time;
 
-/// How long a planned stop waits for transactions.
+/// How long a planned stop waits for transactions: first for those that are open, and again while it holds logins.
 pub const DRAIN_TIMEOUT: Millis = Millis::from_secs(3);
+/// Both waits.
+pub const LONGEST_DRAIN: Millis = Millis(2 * DRAIN_TIMEOUT.0);
 
 /// The pooler's state.
 #[derive(Debug, Default)]
@@ -22,6 +24,13 @@ pub struct Pooler {
     pub stops: BTreeMap<usize, PlannedStop>,
     /// How many requests each host's agent has received directly.
     pub requests: BTreeMap<usize, u32>,
+}
+
+impl Pooler {
+    /// The drain of the latest stop on a host, while it lasts.
+    pub fn drain(&self, host: usize) -> Option<RunningDrain> {
+        self.stops.get(&host)?.drain
+    }
 }
 
 /// A stop of PostgreSQL, from its decision on.
@@ -57,4 +66,8 @@ pub struct RunningDrain {
     pub since: Instant,
     /// How long the checkpoint before it took.
     pub checkpoint: Millis,
+    /// When the last of the transactions ends that were open at its beginning.
+    pub earlier_end: Time,
+    /// Since when it holds logins. Until then, clients are served.
+    pub held_since: Option<Instant>,
 }

@@ -16,10 +16,12 @@ impl World {
         }
     }
 
-    /// The balancer sends no new transaction to a member whose agent is stopping it, or does not respond.
+    /// The balancer sends no new transaction to a member whose agent does not respond, or is stopping it and no longer waits for
+    /// earlier transactions.
     pub(crate) fn begin_transaction(&mut self, host: usize, until: Time) {
         let at = &self.hosts[host];
-        let is_offered = self.has_live_agent(host) && !at.agent.as_deref().is_some_and(Agent::is_stopping);
+        let waits = self.pooler.drain(host).is_some_and(|drain| drain.held_since.is_none());
+        let is_offered = self.has_live_agent(host) && (waits || !at.agent.as_deref().is_some_and(Agent::is_stopping));
         let Some(server) = at.pg.server.as_ref().filter(|server| is_offered && server.life == Life::Running) else {
             return;
         };
@@ -30,8 +32,13 @@ impl World {
 
     /// Whether a transaction through the pooler is open on the host's current server.
     pub(crate) fn has_open_transaction(&self, host: usize) -> bool {
-        let Some(server) = &self.hosts[host].pg.server else { return false };
-        let server = Who { host, start: server.number };
-        self.pooler.transactions.iter().any(|(on, until)| *on == server && *until > self.now)
+        self.last_transaction_end(host) > self.now
+    }
+
+    /// When the last of them ends; now if there is none.
+    pub(crate) fn last_transaction_end(&self, host: usize) -> Time {
+        let server = self.hosts[host].pg.server.as_ref().map(|server| Who { host, start: server.number });
+        let open = self.pooler.transactions.iter().filter(|(on, _)| Some(*on) == server);
+        open.map(|(_, until)| *until).fold(self.now, Time::max)
     }
 }
