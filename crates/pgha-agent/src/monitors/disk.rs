@@ -53,6 +53,7 @@ impl DiskProbe {
             loop {
                 set(Some(clock::now()), None);
                 let found = look(&data_dir);
+                let watched: Vec<PathBuf> = places(&data_dir).collect();
                 measurements.set_disk_space(disk_space(&data_dir));
                 // One failure is none: a query that fills the disk with temporary files fails, and they are gone.
                 set(None, Some(if found == last { found } else { Disk::Sound }));
@@ -62,7 +63,7 @@ impl DiskProbe {
                 while found == Disk::Sound && tried.elapsed() < NORMAL_INTERVAL {
                     // A file system on the network may not answer this, either.
                     set(Some(clock::now()), None);
-                    let has_room = has_room(&data_dir);
+                    let has_room = has_room(&watched);
                     set(None, None);
                     if !has_room {
                         break;
@@ -97,8 +98,8 @@ fn places(data_dir: &Path) -> impl Iterator<Item = PathBuf> {
 }
 
 /// Whether the file system reports enough free space for a test write. Quotas do not show here.
-fn has_room(data_dir: &Path) -> bool {
-    places(data_dir).all(|dir| space(&dir).is_none_or(|space| space.available >= CONTENT.len() as u64))
+fn has_room(places: &[PathBuf]) -> bool {
+    places.iter().all(|dir| space(dir).is_none_or(|space| space.available >= CONTENT.len() as u64))
 }
 
 fn disk_space(data_dir: &Path) -> DiskSpace {

@@ -15,14 +15,22 @@ use crate::context::Context;
 /// The programs that recovery runs. A running server does not need them, so their absence goes unnoticed.
 const PROGRAMS: [&str; 4] = ["postgres", "pg_basebackup", "pg_controldata", "pg_rewind"];
 
-/// The shortest pause between two checks.
-const PAUSE: Duration = Duration::from_secs(5);
+/// The pause after a check.
+#[derive(Clone, Copy)]
+struct Pause {
+    shortest: Duration,
+    /// In multiples of the CPU time that the check took.
+    factor: u32,
+}
 
-/// The pause after a full scan, in multiples of the CPU time that it took: at most 0.67 % of a core.
-const FULL_REST: u32 = 150;
+/// At most 0.1 % of a core.
+const AFTER_TOP_LEVEL: Pause = Pause { shortest: Duration::from_secs(5), factor: 1000 };
 
-/// The same for the check of the top level: at most 0.1 %.
-const TOP_LEVEL_REST: u32 = 1000;
+/// At most 0.17 %. A rewind or clone runs its own scan, so this one only warns early.
+const AFTER_FULL_SCAN: Pause = Pause { shortest: Duration::from_secs(20), factor: 600 };
+
+/// At most 0.67 %, while an operator may be waiting for a finding to be resolved.
+const AFTER_FINDING: Pause = Pause { shortest: Duration::from_secs(5), factor: 150 };
 
 /// Runs until the findings have no reader.
 pub(super) fn watch(context: &Context, findings: &watch::Sender<Vec<Finding>>) {
@@ -30,11 +38,11 @@ pub(super) fn watch(context: &Context, findings: &watch::Sender<Vec<Finding>>) {
     let (mut top_due, mut deep_due) = (Instant::now(), Instant::now());
     while !findings.is_closed() {
         if Instant::now() >= top_due {
-            (top, top_due) = paced(TOP_LEVEL_REST, || top_level(context));
+            (top, top_due) = paced(AFTER_TOP_LEVEL, AFTER_TOP_LEVEL, || top_level(context));
             findings.send_replace([&top[..], &deep].concat());
         }
         if Instant::now() >= deep_due {
-            (deep, deep_due) = paced(FULL_REST, || below(context));
+            (deep, deep_due) = paced(AFTER_FULL_SCAN, AFTER_FINDING, || below(context));
             findings.send_replace([&top[..], &deep].concat());
         }
         std::thread::sleep(top_due.min(deep_due).saturating_duration_since(Instant::now()));
@@ -42,11 +50,12 @@ pub(super) fn watch(context: &Context, findings: &watch::Sender<Vec<Finding>>) {
 }
 
 /// Runs a check, and returns when it may run again.
-fn paced(rest: u32, check: impl FnOnce() -> Vec<Finding>) -> (Vec<Finding>, Instant) {
+fn paced(usual: Pause, after_finding: Pause, check: impl FnOnce() -> Vec<Finding>) -> (Vec<Finding>, Instant) {
     let cpu_time = || clock_gettime(ClockId::CLOCK_THREAD_CPUTIME_ID).map_or(Duration::ZERO, Duration::from);
     let before = cpu_time();
     let found = check();
-    (found, Instant::now() + PAUSE.max(cpu_time().saturating_sub(before) * rest))
+    let Pause { shortest, factor } = if found.is_empty() { usual } else { after_finding };
+    (found, Instant::now() + shortest.max(cpu_time().saturating_sub(before) * factor))
 }
 
 fn top_level(context: &Context) -> Vec<Finding> {
