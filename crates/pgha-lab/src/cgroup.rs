@@ -82,7 +82,27 @@ pub(crate) fn set_frozen(group: &str, frozen: bool) -> Result<()> {
 
 /// Removes the group and those below it; its processes must be gone.
 pub(crate) fn remove(group: &str) -> Result<()> {
+    remove_tree(&cpu_directory(group))?;
     directories(group)?.iter().try_for_each(|dir| remove_tree(dir))
+}
+
+/// Where a hybrid machine has the `cpu` controller, out of the reach of a host's systemd.
+fn cpu_directory(group: &str) -> PathBuf {
+    Path::new(MOUNT).join("cpu").join(group.trim_start_matches('/'))
+}
+
+/// Gives these processes and their future children the CPU share of one process, unless the hosts have the controller themselves.
+pub(crate) fn share_cpu(group: &str, pids: &[i32]) -> Result<()> {
+    if !cpu_directory("/").join("cpu.shares").exists() {
+        return Ok(());
+    }
+    let dir = cpu_directory(group);
+    fs::create_dir_all(&dir).map_err(Error::io("creating control group", &dir))?;
+    let file = dir.join("cgroup.procs");
+    pids.iter().try_for_each(|pid| match fs::write(&file, pid.to_string()) {
+        Err(error) if error.raw_os_error() == Some(nix::libc::ESRCH) => Ok(()),
+        moved => moved.map_err(Error::io("writing", &file)),
+    })
 }
 
 fn remove_tree(dir: &Path) -> Result<()> {

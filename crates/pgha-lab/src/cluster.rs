@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeMap,
-    fmt::Write as _,
+    fmt::{self, Write as _},
     fs,
     net::SocketAddr,
     path::Path,
@@ -141,7 +141,7 @@ impl<'a> Cluster<'a> {
                 )));
             }
             let complete = roles.primaries.len() == 1 && roles.replicas.len() >= replicas;
-            Ok(if complete { Ok(roles) } else { Err(format!("{roles:?}")) })
+            Ok(if complete { Ok(roles) } else { Err(roles.to_string()) })
         })
     }
 
@@ -202,12 +202,19 @@ impl<'a> Cluster<'a> {
     }
 }
 
+impl fmt::Display for Roles {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let list = |names: &[&str]| if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+        write!(f, "primary: {}; replicas: {}", list(&self.primaries), list(&self.replicas))
+    }
+}
+
 impl Roles {
     /// The primary; [`Cluster::await_roles`] has seen to it that there is one.
     pub fn primary(&self) -> Result<&'static str> {
         match self.primaries[..] {
             [primary] => Ok(primary),
-            _ => Err(Error::State(format!("there is no single primary: {self:?}"))),
+            _ => Err(Error::State(format!("there is no single primary: {self}"))),
         }
     }
 }

@@ -426,6 +426,11 @@ impl Host {
         Ok(self.processes(target)?.into_iter().map(|process| process.pid).collect())
     }
 
+    /// Makes the processes of a target compete for the CPU as one, as those of a unit do on a host with the `cpu` controller.
+    pub fn share_cpu(&self, target: &Target) -> Result<()> {
+        cgroup::share_cpu(&cgroup::of(&self.node), &self.pids(target)?)
+    }
+
     /// Stops all processes of a target where they stand (SIGSTOP); returns how many. A virtual machine as a whole
     /// counts as one: its CPUs stop, and the clocks of its watchdogs with them.
     pub fn freeze(&self, target: &Target) -> Result<usize> {

@@ -40,18 +40,22 @@ impl Rest {
     pub fn watch(cluster: &Cluster<'_>, software: &Software) -> Result<Self> {
         thread::sleep(QUIET);
         let before = cluster.await_complete(COMPLETE)?;
-        let hosts = [cluster.host(&before.primary)?, cluster.host(&before.sync)?];
-        let begun = Instant::now();
-        let first = hosts.each_ref().map(|host| Sample::at(host, software));
+        let [primary, standby] =
+            Usage::watch(&[cluster.host(&before.primary)?, cluster.host(&before.sync)?], software)?;
+        Ok(Self { primary, standby })
+    }
+}
+
+impl Usage {
+    /// Samples these hosts for a minute.
+    pub fn watch<const N: usize>(hosts: &[Host; N], software: &Software) -> Result<[Self; N]> {
+        let sample = || hosts.iter().map(|host| Sample::at(host, software)).collect::<Result<Vec<_>>>();
+        let (begun, first) = (Instant::now(), sample()?);
         thread::sleep(TIME);
-        let seconds = begun.elapsed().as_secs_f64();
-        let second = hosts.each_ref().map(|host| Sample::at(host, software));
-        let [primary, standby] = first;
-        let [primary_later, standby_later] = second;
-        Ok(Self {
-            primary: primary_later?.since(&primary?, seconds)?,
-            standby: standby_later?.since(&standby?, seconds)?,
-        })
+        let (seconds, second) = (begun.elapsed().as_secs_f64(), sample()?);
+        let all = second.iter().zip(&first).map(|(later, earlier)| later.since(earlier, seconds));
+        let all = all.collect::<Result<Vec<_>>>()?;
+        Ok(std::array::from_fn(|index| all[index]))
     }
 }
 

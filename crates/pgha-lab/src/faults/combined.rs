@@ -74,7 +74,7 @@ fn two_lost(scene: &Scene<'_>) -> Result<String> {
     sync.power_off()?;
     thread::sleep(Duration::from_secs(8));
     let roles = scene.cluster.roles()?;
-    Error::unless(roles.primaries.is_empty(), || format!("the asynchronous standby was promoted: {roles:?}"))?;
+    Error::unless(roles.primaries.is_empty(), || format!("the asynchronous standby was promoted: {roles}"))?;
     sync.power_on()?;
     scene.writes()?;
     primary.power_on()?;

@@ -84,7 +84,7 @@ fn standby_lost(scene: &Scene<'_>) -> Result<String> {
     let told = format!("{} remained primary", roles.primary()?);
     host.power_on()?;
     crate::Error::unless(told.starts_with(&scene.before.primary), || {
-        format!("the loss of a standby changed the primary: {roles:?}")
+        format!("the loss of a standby changed the primary: {roles}")
     })?;
     Ok(told)
 }

@@ -92,7 +92,7 @@ impl Scene<'_> {
         while started.elapsed() < length {
             let roles = self.cluster.roles()?;
             let failover = roles.primaries.iter().any(|primary| *primary != self.before.primary);
-            Error::unless(!failover, || format!("there was a failover: {roles:?}"))?;
+            Error::unless(!failover, || format!("there was a failover: {roles}"))?;
             thread::sleep(Duration::from_millis(50));
         }
         Ok(())

@@ -33,6 +33,7 @@ mod repositories;
 mod repository;
 mod restore;
 mod rollout;
+mod scale;
 mod sections;
 mod site;
 mod sites;
@@ -270,4 +271,28 @@ fn group_inventory_roles() -> Result<()> {
 #[ignore = "needs root: cargo xtask test --long inventory"]
 fn group_inventory_auth() -> Result<()> {
     inventory::auth::group().run()
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test --long scale"]
+fn group_scale_data() -> Result<()> {
+    scale::data::group().run()
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test --long scale"]
+fn group_scale_tables() -> Result<()> {
+    scale::tables::group().run()
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test --long scale"]
+fn group_scale_connections() -> Result<()> {
+    scale::connections::group().run()
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test --long scale"]
+fn group_scale_members() -> Result<()> {
+    scale::members::group().run()
 }

@@ -70,6 +70,8 @@ pub(super) enum Group {
     Adoption,
     /// Roles and grants, authentication, hooks, a delayed standby, IPv6, and hosts without a package source
     Inventory,
+    /// Ten times the size: 20 GB, 100,000 tables, 2,000 connections, and seven members
+    Scale,
     /// The major upgrade from 15 to 17 on lab hosts, all pairs as process tests, and the move from Debian 12 to 13
     Major,
     /// The installer is killed at each step of each workflow
@@ -201,7 +203,7 @@ impl Group {
                 sections.extend(POSTGRES.map(|postgres| postgres.name()));
                 Ok(sections)
             }
-            Self::Adoption | Self::Inventory => {
+            Self::Adoption | Self::Inventory | Self::Scale => {
                 let mut sections = Vec::new();
                 for case in suites.cluster()?.cases(&self.name())? {
                     let steps = suites.cluster()?.sections(&format!("{}-{case}", self.name()))?;
@@ -304,7 +306,7 @@ impl Group {
             }),
             // Patroni's virtual environment needs hosts with this machine's Python.
             Self::Adoption => cases(run, &name, Debian::default(), &[Programs::PACKAGE]),
-            Self::Inventory => cases(run, &name, release::current(), &[]),
+            Self::Inventory | Self::Scale => cases(run, &name, release::current(), &[]),
             Self::Major => major(run),
             Self::Versions => versions(run),
             Self::Package => packages(run),

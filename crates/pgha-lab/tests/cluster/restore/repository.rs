@@ -53,9 +53,9 @@ pub(super) fn await_backup_after_restore(cluster: &Cluster<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Runs `check` while one file is damaged in every backup. The file keeps its size.
+/// Runs `check` while a file in each bundle of every backup is damaged. The bundle keeps its size.
 pub(super) fn with_damaged_backups(cluster: &Cluster<'_>, check: impl FnOnce() -> Result<()>) -> Result<()> {
-    let files = format!("$(find {REPOSITORY}/backup/main -path '*/pg_data/global/1262.*' -type f)");
+    let files = format!("$(find {REPOSITORY}/backup/main -path '*/bundle/*' -type f)");
     let damage = "dd if=/dev/urandom of=$file bs=16 seek=2 count=4 conv=notrunc status=none";
     with_changed_files(&cluster.host(BALANCER)?, &files, damage, check)
 }
