@@ -70,7 +70,7 @@ enum Command {
         #[arg(long, default_value = "/etc/pgha/agent.toml")]
         config: PathBuf,
     },
-    /// Delete the cluster's state from ZooKeeper, for example before a point-in-time recovery.
+    /// Delete the cluster's state from ZooKeeper, for a manual recovery or after the loss of all database hosts.
     ///
     /// All agents must be stopped. The data directories of the members are not changed.
     Forget {

@@ -34,13 +34,14 @@ impl Fence {
     pub(crate) fn thaw(&self, postmaster: Postmaster, fence_at: Instant) {
         let thaw = |cgroup: Cgroup| if clock::now() < fence_at { cgroup.thaw() } else { Ok(()) };
         if let Err(error) = Cgroup::of(postmaster, &self.unit).and_then(thaw) {
-            self.kill(postmaster, &format!("it cannot be thawed: {error}"));
+            self.kill(&[postmaster], &format!("it cannot be thawed: {error}"));
         }
     }
 
     /// The log and the record are written last, so that no I/O can delay the kill.
-    pub(crate) fn kill(&self, postmaster: Postmaster, why: &str) {
-        cgroup::kill_and_wait(postmaster, &self.unit, self.timeout);
+    pub(crate) fn kill(&self, postmasters: &[Postmaster], why: &str) {
+        let Some(&postmaster) = postmasters.first() else { return };
+        cgroup::kill_and_wait(postmasters, &self.unit, self.timeout);
         tracing::error!(%why, "killing PostgreSQL");
         if let Err(error) = FenceRecord::new(postmaster, why).write(&self.run_dir) {
             tracing::warn!(%error, "cannot record the fence; the agent may report it as a crash");

@@ -98,7 +98,7 @@ fn watch(config: &Config) -> anyhow::Result<()> {
             // No other server can start in the data directory while this one exists.
             Verdict::Resumable(why, postmaster) => {
                 if !fence.freeze(postmaster, &why) {
-                    fence.kill(postmaster, &why);
+                    fence.kill(&[postmaster], &why);
                     strays.scan(ScanRequest { judged: read.map_err(drop), why });
                 }
                 now + FROZEN
@@ -109,7 +109,7 @@ fn watch(config: &Config) -> anyhow::Result<()> {
             }
             Verdict::Expired(why, recorded) => {
                 if let Some(postmaster) = recorded.filter(|postmaster| postmaster.is_alive()) {
-                    fence.kill(postmaster, &why);
+                    fence.kill(&[postmaster], &why);
                 }
                 strays.scan(ScanRequest { judged: read.map_err(drop), why });
                 now + ALERT

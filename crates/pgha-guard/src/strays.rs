@@ -116,9 +116,7 @@ impl Scanner {
         let leaseless = *judged == Ok(None);
         if !leaseless && !self.is_converting {
             // These are found without disk I/O.
-            for postmaster in Postmaster::working_in(&self.data_dir) {
-                self.fence.kill(postmaster, why);
-            }
+            self.fence.kill(&Postmaster::working_in(&self.data_dir), why);
         }
         self.follow_upgrade();
         // Another disk may have been mounted since.
@@ -134,9 +132,7 @@ impl Scanner {
         if !unchanged() {
             return false;
         }
-        if let Some(postmaster) = found {
-            self.fence.kill(postmaster, why);
-        }
+        self.fence.kill(found.as_slice(), why);
         // Do not remove a lease that was written meanwhile.
         if !leaseless
             && unchanged()

@@ -3,13 +3,14 @@
 //! Only the freezer of cgroup v2 is a fence. SIGSTOP races with `fork` and is undone by any SIGCONT, and the freezer of v1 holds
 //! back SIGKILL.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::time::Duration;
 
 use crate::postmaster::Postmaster;
+use crate::procfs;
 
 /// Where systemd mounts cgroup v2, in its unified and its hybrid layout.
 pub const MOUNTS: [&str; 2] = ["/sys/fs/cgroup", "/sys/fs/cgroup/unified"];
@@ -26,7 +27,7 @@ pub struct Cgroup {
 impl Cgroup {
     /// The postmaster's cgroup, if it is the child of `unit` and this process may freeze it (`units/lib/grant-freezer`).
     pub fn of(postmaster: Postmaster, unit: &str) -> io::Result<Self> {
-        let groups = fs::read_to_string(postmaster.proc("cgroup"))?;
+        let groups = procfs::read(postmaster.proc("cgroup"))?;
         let path = groups.lines().find_map(|line| line.strip_prefix("0::/")).map(Path::new);
         let path = path.ok_or_else(|| io::Error::other("the host does not use cgroup v2"))?;
         if !path.ends_with(Path::new(unit).join(CHILD)) {
@@ -58,14 +59,14 @@ impl Cgroup {
     }
 }
 
-/// [`Postmaster::kill_and_wait`] for a server that is frozen or may be frozen meanwhile. It then executes no further instruction.
-pub fn kill_and_wait(postmaster: Postmaster, unit: &str, timeout: Duration) -> bool {
-    let cgroup = Cgroup::of(postmaster, unit).ok();
-    postmaster.kill(timeout, || cgroup.as_ref().is_some_and(Cgroup::is_frozen))
+/// [`Postmaster::kill_all`] for a server that is frozen or may be frozen meanwhile. It then executes no further instruction.
+pub fn kill_and_wait(postmasters: &[Postmaster], unit: &str, timeout: Duration) -> bool {
+    let cgroup = postmasters.iter().find_map(|postmaster| Cgroup::of(*postmaster, unit).ok());
+    Postmaster::kill_all(postmasters, timeout, || cgroup.as_ref().is_some_and(Cgroup::is_frozen))
 }
 
 /// Whether the postmaster was started by something else than `unit`, such as `pg_ctl`.
 pub fn is_outside(postmaster: Postmaster, unit: &str) -> bool {
-    let groups = fs::read_to_string(postmaster.proc("cgroup"));
+    let groups = procfs::read(postmaster.proc("cgroup"));
     groups.is_ok_and(|groups| !groups.split(['/', '\n']).any(|name| name == unit)) && !postmaster.is_exiting()
 }

@@ -1,5 +1,6 @@
 //! The postmaster as a Linux process: finds it, inspects its children, signals it, kills it and waits for its exit.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
@@ -10,7 +11,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
 
-use crate::procfs::{Stat, TICKS, is_gone, processes, read_stat, stat};
+use crate::procfs::{self, Stat, TICKS, is_gone, processes, read_stat, stat};
 
 /// The startup phase of a postmaster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -118,7 +119,7 @@ impl Postmaster {
 
     /// How often it has gone to sleep. An idle postmaster wakes up for little else than a new connection.
     pub fn wakeups(self) -> Option<u64> {
-        let status = std::fs::read_to_string(self.proc("status")).ok()?;
+        let status = procfs::read(self.proc("status")).ok()?;
         status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:")?.trim().parse().ok())
     }
 
@@ -141,27 +142,22 @@ impl Postmaster {
         std::fs::read_to_string(self.proc("maps")).is_ok_and(|maps| maps.lines().any(is_lost))
     }
 
-    /// The CPU time of the postmaster and its children, including those that have exited.
-    pub fn cpu_time(self) -> Duration {
-        let children: u64 = self.children().iter().filter_map(|child| Some(stat(child.pid)?.used)).sum();
-        let own = stat(self.pid).map_or(0, |stat| stat.used + stat.used_by_dead_children);
-        Duration::from_millis((children + own) * 1000 / TICKS)
-    }
-
-    /// The bytes that the postmaster and its children have read from and written to storage.
-    pub fn storage_bytes(self) -> u64 {
-        let of = |process: Self| -> u64 {
-            let io = std::fs::read_to_string(process.proc("io")).unwrap_or_default();
-            let values =
+    /// Reads each process once, because there may be thousands on a host that is overloaded.
+    pub fn work(self) -> Work {
+        let mut work = Work::default();
+        for (pid, stat) in processes().filter_map(|pid| Some((pid, stat(pid)?))) {
+            if pid != self.pid && stat.parent != self.pid {
+                continue;
+            }
+            let ticks = stat.used + if pid == self.pid { stat.used_by_dead_children } else { 0 };
+            let io = procfs::read(format!("/proc/{pid}/io")).unwrap_or_default();
+            let bytes =
                 io.lines().filter_map(|it| it.strip_prefix("read_bytes: ").or(it.strip_prefix("write_bytes: ")));
-            values.filter_map(|value| value.parse::<u64>().ok()).sum()
-        };
-        self.children().into_iter().chain([self]).map(of).sum()
-    }
-
-    /// Whether it or one of its children is running or waiting for a CPU.
-    pub fn is_runnable(self) -> bool {
-        self.children().into_iter().chain([self]).any(|it| stat(it.pid).is_some_and(|stat| stat.state == 'R'))
+            work.cpu_time += Duration::from_millis(ticks * 1000 / TICKS);
+            work.storage_bytes += bytes.filter_map(|value| value.parse::<u64>().ok()).sum::<u64>();
+            work.is_runnable |= stat.state == 'R';
+        }
+        work
     }
 
     /// The process IDs of its startup process and its checkpointer.
@@ -219,7 +215,7 @@ impl Postmaster {
     }
 
     fn title(self) -> Option<String> {
-        let title = std::fs::read_to_string(self.proc("cmdline")).ok()?;
+        let title = procfs::read(self.proc("cmdline")).ok()?;
         Some(title.trim_end_matches(['\0', ' ']).to_owned())
     }
 
@@ -282,21 +278,27 @@ impl Postmaster {
     /// Returns whether all processes have exited, after twice `timeout` at the latest. A process that waits for a hung
     /// disk cannot exit, but cannot serve a client either.
     pub fn kill_and_wait(self, timeout: Duration) -> bool {
-        self.kill(timeout, || false)
+        Self::kill_all(&[self], timeout, || false)
     }
 
-    /// The same, but SIGKILL follows as soon as it `is_frozen`, and so cannot handle SIGQUIT.
-    pub(crate) fn kill(self, timeout: Duration, is_frozen: impl Fn() -> bool) -> bool {
+    /// The same for several at once, because each backend of a dead postmaster counts as one. SIGKILL follows as soon as
+    /// the server `is_frozen`, and so cannot handle SIGQUIT.
+    pub fn kill_all(servers: &[Self], timeout: Duration, is_frozen: impl Fn() -> bool) -> bool {
         let begun = Instant::now();
-        let children = self.children();
-        let _ = kill(Pid::from_raw(self.pid), Signal::SIGQUIT);
+        let signal = |processes: &[Self], signal: Signal| {
+            // Once a process is gone, its number may be another's.
+            for process in processes.iter().filter(|process| process.is_alive()) {
+                let _ = kill(Pid::from_raw(process.pid), signal);
+            }
+        };
+        let children = Self::children_of(servers);
+        signal(servers, Signal::SIGQUIT);
         // A stopped process takes no SIGQUIT before it is continued; nor do children, to whom the postmaster passes it on.
-        for stopped in [self].iter().chain(&children) {
-            let _ = kill(Pid::from_raw(stopped.pid), Signal::SIGCONT);
-        }
+        signal(servers, Signal::SIGCONT);
+        signal(&children, Signal::SIGCONT);
         let gone = |is_over: &dyn Fn() -> bool| {
             loop {
-                if !self.is_alive() && children.iter().all(|child| !child.is_alive()) {
+                if servers.iter().chain(&children).all(|process| !process.is_alive()) {
                     return true;
                 }
                 if is_over() {
@@ -308,28 +310,40 @@ impl Postmaster {
         if gone(&|| begun.elapsed() >= timeout || is_frozen()) {
             return true;
         }
-        // The postmaster first: it would start new children. Once it is gone its number may be another's.
-        let mut younger = Vec::new();
-        if self.is_alive() {
-            let _ = kill(Pid::from_raw(self.pid), Signal::SIGKILL);
-            younger = self.children();
-        }
-        for child in children.iter().copied().chain(younger) {
-            if child.is_alive() {
-                let _ = kill(Pid::from_raw(child.pid), Signal::SIGKILL);
-            }
-        }
+        // The postmaster first: it would start new children.
+        let alive: Vec<Self> = servers.iter().copied().filter(|server| server.is_alive()).collect();
+        signal(&alive, Signal::SIGKILL);
+        let younger = Self::children_of(&alive);
+        signal(&children, Signal::SIGKILL);
+        signal(&younger, Signal::SIGKILL);
         gone(&|| begun.elapsed() >= 2 * timeout)
     }
 
     /// Its direct children; PostgreSQL has no others.
     fn children(self) -> Vec<Self> {
+        Self::children_of(&[self])
+    }
+
+    /// Reads the state of every process of the host.
+    fn children_of(parents: &[Self]) -> Vec<Self> {
+        let parents: BTreeSet<i32> = parents.iter().map(|parent| parent.pid).collect();
         let child = |pid| {
-            let stat = stat(pid).filter(|stat| stat.parent == self.pid)?;
+            let stat = stat(pid).filter(|stat| parents.contains(&stat.parent))?;
             Some(Self { pid, started: stat.started })
         };
-        processes().filter_map(child).collect()
+        if parents.is_empty() { Vec::new() } else { processes().filter_map(child).collect() }
     }
+}
+
+/// What a postmaster and its children have done so far.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Work {
+    /// Including that of children that have exited.
+    pub cpu_time: Duration,
+    /// Read from and written to storage.
+    pub storage_bytes: u64,
+    /// One of them is running or waiting for a CPU.
+    pub is_runnable: bool,
 }
 
 /// The archiver, for which a shutdown waits last. It archives all remaining WAL, even if the archive does not respond
@@ -416,6 +430,19 @@ fn is(title: &str, what: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn orphaned_backends_are_killed_together() {
+        let dir = tempfile::tempdir().unwrap();
+        let program = dir.path().join("postgres");
+        std::os::unix::fs::symlink("/bin/sleep", &program).unwrap();
+        let mut begin = std::process::Command::new(&program);
+        let mut backends: Vec<_> = (0..20).map(|_| begin.arg("60").current_dir(&dir).spawn().unwrap()).collect();
+        let found = Postmaster::working_in(&std::fs::canonicalize(&dir).unwrap());
+        assert_eq!(found.len(), backends.len());
+        assert!(Postmaster::kill_all(&found, Duration::from_secs(5), || false));
+        assert!(backends.iter_mut().all(|backend| !backend.wait().unwrap().success()));
+    }
 
     #[test]
     fn a_postmaster_is_found_without_its_directory_and_nobody_else_is() {

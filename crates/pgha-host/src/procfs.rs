@@ -1,6 +1,7 @@
 //! Lists processes, and reads their `/proc/PID/stat`.
 
-use std::io;
+use std::io::{self, Read as _};
+use std::path::Path;
 
 use nix::errno::Errno;
 
@@ -38,9 +39,16 @@ pub(crate) fn is_gone(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::NotFound || error.raw_os_error() == Some(Errno::ESRCH as i32)
 }
 
+/// Reads a small file. Those in `/proc` report a size of 0, for which `fs::read_to_string` needs six calls of `read`.
+pub(crate) fn read(path: impl AsRef<Path>) -> io::Result<String> {
+    let mut text = String::with_capacity(1024);
+    std::fs::File::open(path)?.take(u64::MAX).read_to_string(&mut text)?;
+    Ok(text)
+}
+
 /// Reads `/proc/PID/stat` (`proc(5)`).
 pub(crate) fn read_stat(pid: i32) -> io::Result<Option<Stat>> {
-    Ok(parse_stat(&std::fs::read_to_string(format!("/proc/{pid}/stat"))?))
+    Ok(parse_stat(&read(format!("/proc/{pid}/stat"))?))
 }
 
 /// The name in brackets may hold anything.

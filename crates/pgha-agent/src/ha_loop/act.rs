@@ -231,13 +231,11 @@ impl Agent {
     /// Kills every postmaster of the data directory. Needs no disk I/O.
     async fn fence(&mut self) -> anyhow::Result<()> {
         let timeout = fence_within(&self.member.settings().timing) / 2;
-        for postmaster in self.probe.postmasters() {
-            let unit = self.context.config.postgres.unit.clone();
-            if !tokio::task::spawn_blocking(move || cgroup::kill_and_wait(postmaster, &unit, timeout)).await? {
-                anyhow::bail!("PostgreSQL was killed, but one of its processes has not exited yet");
-            }
-            self.send_keepalive();
+        let (postmasters, unit) = (self.probe.postmasters(), self.context.config.postgres.unit.clone());
+        if !tokio::task::spawn_blocking(move || cgroup::kill_and_wait(&postmasters, &unit, timeout)).await? {
+            anyhow::bail!("PostgreSQL was killed, but one of its processes has not exited yet");
         }
+        self.send_keepalive();
         if let (Some(postmaster), Some((reason, _))) = (self.probe.forget_killed(), &self.reason) {
             self.exits.fenced(postmaster, reason);
         }

@@ -9,7 +9,7 @@ use pgha_core::lease::timing::Timing;
 /// can be further apart.
 pub(super) const PING: Duration = Duration::from_secs(1);
 
-/// A fence ends within this, for each postmaster: see `Postmaster::kill_and_wait`.
+/// A fence ends within this: see `Postmaster::kill_all`.
 pub(super) fn fence_within(timing: &Timing) -> Duration {
     timing.stop_budget.duration()
 }

@@ -14,7 +14,7 @@ use pgha_core::types::lsn::Timeline;
 use pgha_core::types::time::Instant;
 use pgha_host::cgroup::Cgroup;
 use pgha_host::clock;
-use pgha_host::postmaster::Postmaster;
+use pgha_host::postmaster::{Postmaster, Work};
 use pgha_member::deadlines::look_within;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
@@ -317,12 +317,12 @@ impl PostgresProbe {
     /// Whether an unresponsive server has used CPU time or storage since the last failed query, or waits for a CPU.
     /// True at the first failure.
     fn works(&mut self, postmaster: Postmaster) -> bool {
-        let (used, bytes, now) = (postmaster.cpu_time(), postmaster.storage_bytes(), clock::now());
+        let (Work { cpu_time: used, storage_bytes: bytes, is_runnable }, now) = (postmaster.work(), clock::now());
         let last = self.memory.used.replace((used, bytes, now)).filter(|(.., at)| Some(*at) > self.memory.answered);
         last.is_none_or(|(used_before, bytes_before, at)| {
             used.saturating_sub(used_before) * AT_WORK >= now.since(at).duration()
                 || bytes.saturating_sub(bytes_before) >= BUSY_BYTES
-                || postmaster.is_runnable()
+                || is_runnable
         })
     }
 

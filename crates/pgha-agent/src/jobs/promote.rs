@@ -19,7 +19,7 @@ use super::promotion_record::record_promotion;
 use crate::context::Context;
 use crate::postgres::client::connection::Connection;
 use crate::postgres::client::heartbeat::ServerRole;
-use crate::postgres::client::heartbeat_sql::{FETCHES, REPLAY_WAITS};
+use crate::postgres::client::heartbeat_sql::{FETCHES, REPLAY_WAITS, WITH_ACTIVITY};
 use crate::postgres::client::recovery_conflict;
 use crate::postgres::config::restore_gate::{self, Mark};
 use crate::postgres::datadir::timeline_reservation;
@@ -41,7 +41,7 @@ const NEEDLESS_FETCH: Duration = Duration::from_millis(30);
 
 /// An SQL condition that terminates the slot sync worker. A promotion waits for its exit, and in some minor versions it does not
 /// notice that while it waits for a lost primary.
-const STOP_SLOT_SYNC: &str = "EXISTS (SELECT FROM pg_stat_get_activity(NULL)
+const STOP_SLOT_SYNC: &str = "EXISTS (SELECT FROM activity
     WHERE CASE WHEN backend_type = 'slotsync worker' THEN pg_terminate_backend(pid) END)";
 
 /// The parameters of a promotion.
@@ -133,7 +133,8 @@ pub(crate) async fn promote(
 async fn promoted(config: &Config, connection: &mut Connection) -> Result<(), JobError> {
     let for_archive = if Mark::Leaving.is_fresh(config) { NEEDLESS_FETCH } else { FETCH };
     let progress = format!(
-        "SELECT CASE WHEN NOT pg_is_in_recovery() THEN 'done' WHEN pg_get_wal_replay_pause_state() = 'paused' THEN 'paused'
+        "{WITH_ACTIVITY}
+         SELECT CASE WHEN NOT pg_is_in_recovery() THEN 'done' WHEN pg_get_wal_replay_pause_state() = 'paused' THEN 'paused'
                      WHEN {REPLAY_WAITS} THEN 'conflict'
                      WHEN {FETCHES} THEN 'fetching after ' || pg_last_wal_replay_lsn()
                      WHEN {STOP_SLOT_SYNC} THEN 'stopping slot sync' ELSE 'under way' END"

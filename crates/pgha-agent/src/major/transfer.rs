@@ -9,25 +9,31 @@ use std::path::Path;
 use anyhow::{Context as _, bail, ensure};
 use aws_lc_rs::digest::{self, Digest, SHA256, SHA256_OUTPUT_LEN};
 use pgha_core::upgrade::UpgradeState;
+use serde::Deserialize;
 
 use super::layout::{self, MANIFEST, at};
-use super::manifest::Manifest;
+use super::manifest::{CopiedFile, Manifest};
 
 /// The size of buffers. The agent's memory is locked.
 pub(crate) const CHUNK: usize = 128 << 10;
 
+/// The part of a [`Manifest`] that the sender needs. The rest grows with the number of tables, and the agent's memory is locked.
+#[derive(Deserialize)]
+struct Copied {
+    copied: Vec<CopiedFile>,
+}
+
 /// Writes the stream of a converted primary.
 pub(crate) fn send(state: &UpgradeState, sink: &mut impl Write) -> io::Result<()> {
     let new = layout::data(&state.to);
-    let manifest: Manifest = {
-        let path = new.join(MANIFEST);
-        let text = fs::read(&path).map_err(at(&path))?;
-        sink.write_all(&(text.len() as u64).to_be_bytes())?;
-        sink.write_all(&text)?;
-        sink.write_all(digest::digest(&SHA256, &text).as_ref())?;
-        serde_json::from_slice(&text)?
-    };
-    for file in &manifest.copied {
+    let path = new.join(MANIFEST);
+    let open = || File::open(&path).map(|it| BufReader::with_capacity(CHUNK, it)).map_err(at(&path));
+    let length = path.metadata().map_err(at(&path))?.len();
+    sink.write_all(&length.to_be_bytes())?;
+    let checksum = copy(&mut open()?, length, sink)?;
+    sink.write_all(checksum.as_ref())?;
+    let Copied { copied } = serde_json::from_reader(open()?)?;
+    for file in &copied {
         let path = new.join(&file.path);
         let sent = File::open(&path).and_then(|it| copy(&mut BufReader::with_capacity(CHUNK, it), file.sent, sink));
         sink.write_all(sent.map_err(at(&path))?.as_ref())?;

@@ -43,7 +43,7 @@ pub(super) const FETCHED: &str = "fetched";
 pub(super) const CLOSED: &str = "closed";
 
 /// Settings that keep the copy small and away from everything else.
-const ISOLATION: [(&str, &str); 16] = [
+const ISOLATION: [(&str, &str); 17] = [
     ("archive_mode", "off"),
     ("autovacuum", "off"),
     // For a copy that has left recovery.
@@ -55,6 +55,8 @@ const ISOLATION: [(&str, &str); 16] = [
     // Paused recovery never releases its locks.
     ("lock_timeout", "10s"),
     ("max_logical_replication_workers", "0"),
+    // The default syncs each file at every start.
+    ("recovery_init_sync_method", "syncfs"),
     ("recovery_target_action", "pause"),
     ("restore_command", "sh ../fetch.sh %f \"%p\""),
     ("shared_buffers", "128MB"),
@@ -253,7 +255,7 @@ pub(super) async fn stop(config: &Config) -> anyhow::Result<()> {
 pub(super) async fn kill(config: &Config) -> anyhow::Result<()> {
     let (root, data) = (layout::root(config), layout::data(config));
     let kill =
-        move || Postmaster::working_in(&data).into_iter().all(|it| it.kill_and_wait(EXIT)) && kill_pgbackrest_in(&root);
+        move || Postmaster::kill_all(&Postmaster::working_in(&data), EXIT, || false) && kill_pgbackrest_in(&root);
     ensure!(tokio::task::spawn_blocking(kill).await?, "the processes of the copy on {} do not exit", config.name);
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! The checks right before a rewind or a clone: a job that cannot finish must not start.
 //!
-//! Both sides scan their files at that moment, because a finding can be a minute old. The source's agent does so on request.
+//! Both sides scan their files at that moment, because a finding can be minutes old. The source's agent does so on request.
 //! If it does not answer, or is too old to know the request, only this side is checked.
 
 use pgha_client::Client;
@@ -33,11 +33,15 @@ pub(crate) enum Blocked {
 /// Why a rewind from the member `name`, whose agent is `agent`, cannot finish. Waits for the disk.
 pub(crate) async fn rewind(context: &Context, name: &str, agent: Option<&Client>) -> Result<(), Blocked> {
     let data_dir = &context.config.postgres.data_dir;
-    let own = Scan::of(data_dir, Depth::Full, context.config.postgres.version);
+    let (dir, version) = (data_dir.clone(), context.config.postgres.version);
+    // At the same time, because each scan takes seconds with 100,000 tables.
+    let own = tokio::task::spawn_blocking(move || Scan::of(&dir, Depth::Full, version));
+    let (own, source) = tokio::join!(own, ask(name, agent));
+    let own = own.map_err(|error| Blocked::UntilFixed(format!("cannot check this member's files: {error}")))?;
     if let Some(obstacle) = own.blocking(|it| it.rewind_target) {
         return Err(Blocked::UntilFixed(refusal("rewind", "this member", obstacle)));
     }
-    let Some(source) = ask(name, agent).await else { return Ok(()) };
+    let Some(source) = source else { return Ok(()) };
     if let Some(obstacle) = &source.rewind_obstacle {
         let why = refusal("rewind", name, obstacle);
         return Err(if source.clone_obstacle.is_none() { Blocked::NeedsClone(why) } else { Blocked::UntilFixed(why) });

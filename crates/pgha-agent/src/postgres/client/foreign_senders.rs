@@ -23,6 +23,9 @@ const PAUSE: Duration = Duration::from_millis(10);
 /// Rounds of signals after which the processes are listed again: that reads all of `/proc`.
 const ROUNDS: usize = 10;
 
+/// The pause after listing them, in multiples of its duration. Thousands of backends need the CPU to exit.
+const SCAN_PAUSE: u32 = 10;
+
 /// How long the query for the walsenders may delay a stop.
 const QUERY_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -71,7 +74,9 @@ impl Members {
         tokio::time::sleep(GRACE).await;
         let mut logged = BTreeSet::new();
         loop {
+            let begun = tokio::time::Instant::now();
             let mut others = postmaster.walsenders();
+            let next_scan = begun + begun.elapsed() * SCAN_PAUSE;
             let spared = match self {
                 Self::Known { site, .. } if spares_site => *site,
                 _ => None,
@@ -84,6 +89,7 @@ impl Members {
                 others.iter().for_each(Walsender::terminate);
                 tokio::time::sleep(PAUSE).await;
             }
+            tokio::time::sleep_until(next_scan).await;
         }
     }
 }

@@ -8,14 +8,17 @@ use pgha_core::observation::STANDBY_MINIMUMS;
 use pgha_core::postgres::parameters::OWNED_PARAMETERS;
 use pgha_core::postgres::parameters::risks;
 
+/// Defines `activity` for a statement. Each call of the function takes time quadratic in the number of sessions (`BackendPidGetProc`).
+pub(crate) const WITH_ACTIVITY: &str = "WITH activity AS MATERIALIZED (SELECT pid, backend_type, wait_event_type, wait_event FROM pg_stat_get_activity(NULL))";
+
 /// An SQL condition: replay is blocked by a client session (`standby.c`).
-pub(crate) const REPLAY_WAITS: &str = "EXISTS (SELECT FROM pg_stat_get_activity(NULL) WHERE backend_type = 'startup'
+pub(crate) const REPLAY_WAITS: &str = "EXISTS (SELECT FROM activity WHERE backend_type = 'startup'
     AND (wait_event_type IN ('Lock', 'BufferPin') OR wait_event LIKE 'RecoveryConflict%'))";
 
 /// An SQL condition: recovery is waiting for `restore_command`.
-pub(crate) const FETCHES: &str = "EXISTS (SELECT FROM pg_stat_get_activity(NULL) WHERE wait_event = 'RestoreCommand')";
+pub(crate) const FETCHES: &str = "EXISTS (SELECT FROM activity WHERE wait_event = 'RestoreCommand')";
 
-// The flush position is evaluated last, so it is not older than the other columns.
+// `activity` is read before the positions, and the flush position last, so they are not older than the other columns.
 const STATE: &str = "
 SELECT pg_is_in_recovery() AS standby,
        (SELECT system_identifier FROM pg_control_system()) AS system_id,
@@ -24,17 +27,17 @@ SELECT pg_is_in_recovery() AS standby,
        CASE WHEN NOT pg_is_in_recovery() THEN pg_walfile_name(pg_current_wal_lsn()) END AS walfile,
        (SELECT received_tli FROM pg_stat_get_wal_receiver() WHERE status = 'streaming') AS received_timeline,
        EXISTS (SELECT FROM pg_stat_get_wal_receiver() WHERE status = 'streaming') AS streaming,
-       EXISTS (SELECT FROM pg_stat_get_activity(NULL) WHERE backend_type = 'walreceiver') AS receiver,
+       EXISTS (SELECT FROM activity WHERE backend_type = 'walreceiver') AS receiver,
        pg_last_wal_receive_lsn()::text AS received,
        pg_last_wal_replay_lsn()::text AS replayed,
        pg_last_xact_replay_timestamp()::text AS replayed_at,
        CASE WHEN pg_is_in_recovery() THEN pg_is_wal_replay_paused() ELSE false END AS paused,
        current_setting('primary_conninfo') AS conninfo,
        current_setting('synchronous_standby_names') AS sync_names,
-       EXISTS (SELECT FROM pg_stat_get_activity(NULL) WHERE wait_event = 'SyncRep') AS commits_wait,
+       EXISTS (SELECT FROM activity WHERE wait_event = 'SyncRep') AS commits_wait,
        current_setting('server_version_num')::int AS version,
        current_setting('max_connections')::int AS connections,
-       (SELECT count(*) FROM pg_stat_get_activity(NULL) WHERE backend_type = 'client backend')::int AS clients,
+       (SELECT count(*) FROM activity WHERE backend_type = 'client backend')::int AS clients,
        current_setting('superuser_reserved_connections')::int
          + coalesce(current_setting('reserved_connections', true)::int, 0) AS reserved,
        current_setting('max_wal_senders')::int AS wal_senders,
@@ -45,15 +48,15 @@ SELECT pg_is_in_recovery() AS standby,
        (SELECT extract(epoch FROM last_archived_time)::bigint FROM pg_stat_get_archiver()) AS archived,
        (SELECT extract(epoch FROM last_failed_time)::bigint FROM pg_stat_get_archiver()) AS archive_failed,
        coalesce((SELECT wait_event IN ('CheckpointerMain', 'CheckpointWriteDelay')
-                   FROM pg_stat_get_activity(NULL) WHERE backend_type = 'checkpointer'), false) AS checkpointer_settled,
+                   FROM activity WHERE backend_type = 'checkpointer'), false) AS checkpointer_settled,
        coalesce((SELECT wait_event IN ('RecoveryWalStream', 'RecoveryRetrieveRetryInterval')
-                   FROM pg_stat_get_activity(NULL) WHERE backend_type = 'startup'), false) AS at_the_end,
-       EXISTS (SELECT FROM pg_stat_get_activity(NULL) WHERE wait_event = 'RecoveryApplyDelay') AS delayed,
-       EXISTS (SELECT FROM pg_stat_get_activity(NULL)
+                   FROM activity WHERE backend_type = 'startup'), false) AS at_the_end,
+       EXISTS (SELECT FROM activity WHERE wait_event = 'RecoveryApplyDelay') AS delayed,
+       EXISTS (SELECT FROM activity
                 WHERE backend_type = 'checkpointer' AND wait_event = 'ReplicationSlotDrop') AS invalidation_waits,
        coalesce(current_setting('sync_replication_slots', true) = 'on', false) AS slot_sync,
        coalesce(current_setting('synchronized_standby_slots', true), '') AS awaited_slots,
-       (SELECT min(pid) FROM pg_stat_get_activity(NULL) WHERE backend_type = 'slotsync worker') AS slot_sync_worker,
+       (SELECT min(pid) FROM activity WHERE backend_type = 'slotsync worker') AS slot_sync_worker,
        EXISTS (SELECT FROM pg_get_replication_slots() WHERE temporary AND slot_type = 'logical') AS temporary_slots,
        $1 AS conflict,
        $2 AS fetches,
@@ -90,8 +93,8 @@ SELECT usesysid AS role, application_name, client_addr::text AS client_addr,
        (SELECT slot_name::text FROM pg_get_replication_slots() AS slot WHERE slot.active_pid = session.pid) AS slot,
        EXISTS (SELECT FROM pg_stat_get_wal_senders() AS again
                 WHERE again.pid = session.pid AND again.state IN ('catchup', 'streaming')) AS still_streams
-  FROM pg_stat_get_wal_senders()
-  JOIN (SELECT pid, usesysid, application_name, client_addr, backend_start FROM pg_stat_get_activity(NULL)) AS session
+  FROM pg_stat_get_wal_senders() AS sender
+  JOIN LATERAL (SELECT pid, usesysid, application_name, client_addr, backend_start FROM pg_stat_get_activity(sender.pid)) AS session
  USING (pid)";
 
 /// Prepares the heartbeat statements. It can be repeated after a partial failure.
@@ -102,6 +105,6 @@ pub(super) fn preparation() -> String {
     let state = STATE.replace("$1", REPLAY_WAITS).replace("$2", FETCHES);
     format!(
         "DEALLOCATE ALL; PREPARE settings AS {settings}; PREPARE senders AS {SENDERS}; PREPARE slots AS {SLOTS}; \
-         PREPARE state AS {state}"
+         PREPARE state AS {WITH_ACTIVITY} {state}"
     )
 }

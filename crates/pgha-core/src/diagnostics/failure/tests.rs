@@ -395,6 +395,15 @@ fn the_words_of_clients_are_no_cause() {
 }
 
 #[test]
+fn the_end_of_a_log_with_many_sessions_shows_a_shutdown_and_no_error() {
+    let sessions = "5294 app@app 10.77.0.14(43560) LOG:  disconnection: session time: 0:03:13.170 user=app database=app\n\
+                    5295 app@app 10.77.0.14(43561) FATAL:  sorry, too many clients already\n";
+    let end = "4747 @  LOG:  shutting down\n4712 @  LOG:  database system is shut down\n";
+    assert_eq!(from_server_log(Some(&format!("{sessions}{end}")), true), None);
+    assert_eq!(from_server_log(Some(sessions), true), Some(Failure::new(Class::Other, SILENT)));
+}
+
+#[test]
 fn a_postmaster_that_was_killed_leaves_the_words_to_systemd() {
     let log = "1 [3] LOG:  database system is ready to accept connections\n\
                pgha-postgres.service: Main process exited, code=killed, status=9/KILL\n\

@@ -230,7 +230,7 @@ findings! {
 
     /// ZooKeeper, as this host sees it.
     ZooKeeperReduced { serving: usize, servers: usize, missing: String, spare: usize } = "zookeeper_reduced", "{serving} of {servers} ZooKeeper servers are available to this host (unavailable: {missing}); it tolerates {spare} more failures", "check that pgha-zookeeper runs there, and that this host can reach it";
-    ZooKeeperAtLimit { serving: usize, servers: usize, missing: String } = "zookeeper_at_limit", "only {serving} of {servers} ZooKeeper servers are available to this host (unavailable: {missing}): one more failure stops the cluster", "check that pgha-zookeeper runs there, and that this host can reach it";
+    ZooKeeperAtLimit { serving: usize, servers: usize, missing: String } = "zookeeper_at_limit", "only {serving} of {servers} ZooKeeper servers are available to this host (unavailable: {missing}): one more failure loses the quorum, and with it automatic failover", "check that pgha-zookeeper runs there, and that this host can reach it";
     ZooKeeperLeaderOnPrimary { attempts: u32 } = "zookeeper_leader_on_primary", "ZooKeeper's leader is still on the primary's host after {attempts} attempts to move it: a failover would wait for a ZooKeeper election", "see `journalctl -u pgha-agent -u pgha-zookeeper-step-down -u pgha-zookeeper`, and run `pgha-install` to repair the unit and its polkit rule; `pghactl config set separate_zookeeper_leader=false` stops the attempts";
     ZooKeeperSlow { limit: Millis, margin: Millis } = "zookeeper_slow", "ZooKeeper took more than {limit} to respond in the last minute; the lease tolerates {margin} per renewal", "check the disk and CPU load of the ZooKeeper hosts, or set timing = \"wide\" in the inventory";
 }

@@ -5,6 +5,9 @@ use super::log_entry::{EXPLANATIONS, Entry, SEVERITIES, describe, entries, split
 /// Messages with which the postmaster reports the crash of a child process.
 const CRASHED: [&str; 2] = ["exited with exit code ", "was terminated by signal "];
 
+/// Messages that show that the server has accepted connections.
+const SESSIONS: [&str; 2] = ["connection authorized: ", "disconnection: "];
+
 /// The error that stopped the server, from its log since this start.
 ///
 /// Errors sent to clients, and messages of processes that were asked to terminate, are not causes.
@@ -48,6 +51,9 @@ fn child_error(entries: &[Entry<'_>]) -> Option<String> {
 /// The postmaster's own error.
 fn postmaster_error(entries: &[Entry<'_>]) -> Option<String> {
     let ready = entries.iter().rposition(|entry| entry.message.starts_with("database system is ready to accept"));
+    // Only the end of a long log is read.
+    let is_session = |entry: &Entry<'_>| SESSIONS.iter().any(|start| entry.message.starts_with(start));
+    let ready = ready.or_else(|| entries.iter().position(is_session));
     let fatal = entries.iter().rposition(is_own).filter(|at| ready.is_none_or(|ready| *at > ready))?;
     if ready.is_some() && entries[fatal].severity == "FATAL" {
         // Once the server accepts connections, a FATAL only ends a client's session.
@@ -75,5 +81,8 @@ fn is_own(entry: &Entry<'_>) -> bool {
 /// Whether the log since this start shows a shutdown request.
 pub(crate) fn was_shut_down(log: &str) -> bool {
     let told = ["received smart shutdown", "received fast shutdown", "received immediate shutdown"];
-    log.lines().any(|line| split(line, "LOG").is_some_and(|(_, message)| told.iter().any(|it| message.starts_with(it))))
+    // The checkpointer's message follows those of all sessions, which may have pushed the request out of the lines that are read.
+    let is_sign =
+        |message: &str| message.trim_end() == "shutting down" || told.iter().any(|it| message.starts_with(it));
+    log.lines().any(|line| split(line, "LOG").is_some_and(|(_, message)| is_sign(message)))
 }
