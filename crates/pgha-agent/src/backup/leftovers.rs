@@ -1,4 +1,4 @@
-//! Removes failed backups from a full disk, where WAL needs the room. Otherwise they stay, and the next backup resumes them.
+//! Removes failed backups from a full disk, where WAL needs the room. Otherwise they stay, and the next backup reuses their large files.
 
 use std::fs;
 use std::path::Path;

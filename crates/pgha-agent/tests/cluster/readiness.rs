@@ -115,6 +115,8 @@ async fn a_rewind_or_clone_that_cannot_finish_waits_until_the_files_are_fixed() 
     fs::create_dir(source.join("pg_wal/lost+found")).unwrap();
     fs::set_permissions(source.join("pg_wal/lost+found"), Permissions::from_mode(0o700)).unwrap();
     fs::set_permissions(&source, Permissions::from_mode(0o755)).unwrap();
+    // The next full scan is due at once.
+    restart_agent(&mut world, &standby);
     let kinds = ["more than 99 bytes", "FIFO", "cannot be followed", "silently leave out", "lost+found", "mode 0755"];
     await_report(&mut world, &standby, &kinds).await;
     for path in [long, source.join("fifo"), source.join("dangling"), source.join("base/link")] {
@@ -252,6 +254,9 @@ async fn a_backup_that_cannot_be_restored_is_reported_and_replaced() {
         |directory: &str, name: &str| run_program("find", &[directory, "-type", "f", "-name", name, "-delete"]);
     assert!(check().contains("there is no backup; checking again"));
     replace("there is no backup", "full");
+    // As in an upgraded cluster, bundled backups follow one that is not.
+    let unbundled = fs::read_to_string(&working_file).unwrap();
+    write_for_postgres(Path::new(&working_file), &unbundled.replace("[global]", "[global]\nrepo1-bundle=y"));
 
     // All WAL up to the end of the backup, which the agent sees by itself.
     delete(&wal, "*");

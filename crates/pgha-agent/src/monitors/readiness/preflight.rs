@@ -34,13 +34,16 @@ pub(crate) enum Blocked {
 pub(crate) async fn rewind(context: &Context, name: &str, agent: Option<&Client>) -> Result<(), Blocked> {
     let data_dir = &context.config.postgres.data_dir;
     let (dir, version) = (data_dir.clone(), context.config.postgres.version);
+    let own = async {
+        let scan = tokio::task::spawn_blocking(move || Scan::of(&dir, Depth::Full, version)).await;
+        let scan = scan.map_err(|error| format!("cannot check this member's files: {error}"))?;
+        match scan.blocking(|it| it.rewind_target) {
+            Some(obstacle) => Err(refusal("rewind", "this member", obstacle)),
+            None => Ok(scan),
+        }
+    };
     // At the same time, because each scan takes seconds with 100,000 tables.
-    let own = tokio::task::spawn_blocking(move || Scan::of(&dir, Depth::Full, version));
-    let (own, source) = tokio::join!(own, ask(name, agent));
-    let own = own.map_err(|error| Blocked::UntilFixed(format!("cannot check this member's files: {error}")))?;
-    if let Some(obstacle) = own.blocking(|it| it.rewind_target) {
-        return Err(Blocked::UntilFixed(refusal("rewind", "this member", obstacle)));
-    }
+    let (own, source) = tokio::try_join!(own, async { Ok(ask(name, agent).await) }).map_err(Blocked::UntilFixed)?;
     let Some(source) = source else { return Ok(()) };
     if let Some(obstacle) = &source.rewind_obstacle {
         let why = refusal("rewind", name, obstacle);
