@@ -1,6 +1,5 @@
 //! Which member is fit to be the primary: one that new clients can log in to, that has replayed its WAL, and that the tags prefer.
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::time::{Duration, Instant};
 
@@ -35,13 +34,7 @@ async fn await_true(world: &mut World, name: &str, sql: &str) {
 
 /// Removes the files in `/dev/shm` that this member's processes have mapped, as logind's `RemoveIPC` would.
 fn remove_shared_memory(world: &mut World, name: &str) {
-    let maps = world
-        .member(name)
-        .processes()
-        .into_iter()
-        .filter_map(|pid| fs::read_to_string(format!("/proc/{pid}/maps")).ok());
-    let maps: String = maps.collect();
-    let files: BTreeSet<_> = maps.split_whitespace().filter(|word| word.starts_with("/dev/shm/PostgreSQL.")).collect();
+    let files = world.member(name).shared_memory_files();
     assert!(files.len() > 1, "the statistics have no segment of their own: {files:?}");
     for file in files {
         fs::remove_file(file).unwrap();

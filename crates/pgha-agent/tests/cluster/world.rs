@@ -1,5 +1,6 @@
 //! A cluster of real processes on loopback: ZooKeeper, agents in `direct` mode, PostgreSQL.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
@@ -433,6 +434,13 @@ impl MemberProcess {
         signal(self.agent.as_ref().unwrap(), nix::sys::signal::Signal::SIGCONT);
     }
 
+    /// The files in `/dev/shm` that its processes have mapped.
+    pub(crate) fn shared_memory_files(&self) -> BTreeSet<String> {
+        let maps = self.processes().into_iter().filter_map(|pid| fs::read_to_string(format!("/proc/{pid}/maps")).ok());
+        let maps: String = maps.collect();
+        maps.split_whitespace().filter(|word| word.starts_with("/dev/shm/PostgreSQL.")).map(str::to_owned).collect()
+    }
+
     /// The end of the whole host, as far as processes go: agent, guard and Postgres at once.
     pub(crate) fn power_off(&mut self) {
         if let Some(mut agent) = self.agent.take() {
@@ -583,7 +591,12 @@ impl Target {
 impl Drop for World {
     fn drop(&mut self) {
         for member in &mut self.members {
+            // A killed PostgreSQL leaves them, and only its next start would remove them.
+            let files = member.shared_memory_files();
             member.power_off();
+            for file in files {
+                let _ = fs::remove_file(file);
+            }
         }
         let _ = self.zookeeper.kill();
         let _ = self.zookeeper.wait();
