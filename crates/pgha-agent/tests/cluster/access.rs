@@ -144,7 +144,7 @@ async fn a_query_holds_no_failover_up(synchronous_mode: serde_json::Value) {
         wait_while!(
             idle.query_one(conflict, &[]).await.unwrap().get::<_, i64>(0) == 0,
             SOON,
-            "{name}: replay waits for nobody\n{}",
+            "{name}: replay is not blocked\n{}",
             world.logs()
         );
     }

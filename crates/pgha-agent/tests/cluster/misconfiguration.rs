@@ -54,7 +54,7 @@ pub(super) async fn await_finding(world: &mut World, name: &str, code: &str) -> 
             findings.iter().find(|finding| finding.code == code).map(|finding| finding.text.clone())
         },
         SOON,
-        "{name} does not tell of {code}: {findings:?}\n{}",
+        "{name} does not report {code}: {findings:?}\n{}",
         world.logs()
     )
 }

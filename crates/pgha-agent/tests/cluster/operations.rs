@@ -103,7 +103,7 @@ async fn a_refusal_reaches_whom_asked() {
             !refused.is_some_and(|it| it.why.contains("not a synchronous standby"))
         },
         SOON,
-        "nothing tells of the refusal\n{}",
+        "the refusal is not reported\n{}",
         world.logs()
     );
 

@@ -214,7 +214,7 @@ async fn what_alter_system_has_set_keeps_no_member_down() {
                 !findings.iter().any(|it| it.code == "alter_system_refused" && of_it(&it.text))
             },
             SOON,
-            "{name} does not tell of {setting}: {findings:?}\n{}",
+            "{name} does not report {setting}: {findings:?}\n{}",
             world.logs()
         );
     }
