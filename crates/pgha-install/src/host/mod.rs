@@ -17,6 +17,7 @@ pub(crate) mod package_lock;
 pub(crate) mod progress;
 pub(crate) mod reboot;
 pub(crate) mod remote;
+pub(crate) mod replay;
 pub(crate) mod run_log;
 pub mod script;
 pub(crate) mod scripts;

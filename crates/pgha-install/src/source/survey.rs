@@ -62,7 +62,7 @@ pub(crate) async fn inspect(
             "pgha needs a superuser and a database named postgres, and `local all postgres peer` in pg_hba.conf; \
              otherwise {LOGICAL}"
         );
-        Failure { hint: Some(hint), ..failure }
+        failure.with_hint(hint)
     })?;
     let postgres: Postgres = parse(remote, &text)?;
     let mut contents = BTreeMap::new();

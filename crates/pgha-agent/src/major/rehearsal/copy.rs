@@ -30,6 +30,8 @@ use crate::restore::space::{self, Room};
 /// The subdirectory of a tablespace's directory that holds the copy's part of it.
 const IN_TABLESPACE: &str = "pgha.rehearsal";
 
+pub(super) const NEW_TABLESPACE: &str = "a tablespace was created during the rehearsal; rehearse again";
+
 /// For the new cluster's catalogs, and the WAL of both.
 const OVERHEAD: u64 = 256 << 20;
 
@@ -91,7 +93,7 @@ pub(super) async fn create(config: &Config, file: &Path) -> anyhow::Result<()> {
         command.arg(format!("--tablespace-mapping={}={}", escaped(&own), escaped(&own.join(IN_TABLESPACE))));
     }
     sql::output(command.current_dir(&root).kill_on_drop(true)).await?;
-    ensure!(tablespaces(&data).all(|it| it.ends_with(IN_TABLESPACE)), "a tablespace was added meanwhile; try again");
+    ensure!(tablespaces(&data).all(|it| it.ends_with(IN_TABLESPACE)), NEW_TABLESPACE);
     for name in ["standby.signal", "recovery.signal"] {
         files::remove(&data.join(name))?;
     }

@@ -102,6 +102,9 @@ fn log(server: &Config) -> PathBuf {
 /// The line before the error may name an invalid parameter, and the one after it has a hint or the WAL record.
 fn why_stopped(server: &Config) -> String {
     let log = tail(&log(server), 1 << 16);
+    if log.contains("for Tablespace/CREATE") {
+        return copy::NEW_TABLESPACE.to_owned();
+    }
     let lines: Vec<&str> = log.lines().map(str::trim).collect();
     let error = lines.iter().rposition(|line| line.contains("FATAL:  ") || line.contains("PANIC:  "));
     let around: Vec<_> = lines.iter().copied().skip(error.unwrap_or(lines.len()).saturating_sub(1)).take(3).collect();

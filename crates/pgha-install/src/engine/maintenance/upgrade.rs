@@ -99,5 +99,5 @@ async fn roll_back<'a>(
             error.step, error.cause
         ),
     };
-    Failure { hint: Some(hint), ..failure }
+    failure.with_hint(hint)
 }

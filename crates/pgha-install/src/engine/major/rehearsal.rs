@@ -8,15 +8,18 @@ use pgha_core::types::time::Millis;
 use pgha_core::upgrade::{Concern, Rehearsal, RehearsalRequest, RehearsalState, Weight};
 
 use super::agents::{member, members, primary};
-use super::command::{run_major, run_major_with, runs_any};
+use super::command::{run_major, run_major_with, run_statement, runs_any};
 use super::selection::Selection;
 use crate::engine::outcome::Outcome;
 use crate::engine::stages::Hosts;
 use crate::host::remote::Remote;
+use crate::host::replay;
+use crate::host::sql::Psql;
 use crate::output::event::{Event, Failure};
 use crate::roles::postgres::names::REHEARSAL_UNIT;
 
 const CHECK: &str = "check for the new version";
+const CHECKPOINT: &str = "checkpoint";
 const REHEARSE: &str = "rehearse";
 const INTERVAL: Duration = Duration::from_secs(2);
 
@@ -36,6 +39,8 @@ pub(crate) async fn rehearse(
     accepts_losses: bool,
 ) -> Result<Millis, Outcome> {
     let remote = member(hosts, selection.rehearses()).map_err(|it| hosts.fail(it))?;
+    let primary = member(hosts, &selection.primary).map_err(|it| hosts.fail(it))?;
+    hosts.timed_step(primary, CHECKPOINT, checkpoint(hosts, primary, remote)).await.map_err(|it| hosts.fail(it))?;
     let result = hosts.timed_step(remote, REHEARSE, run(hosts, remote, request)).await.map_err(|it| hosts.fail(it))?;
     if let Some((pg_upgrade, outage)) = result.pg_upgrade.zip(result.outage) {
         hosts.reporter.report(&Event::Rehearsed {
@@ -46,6 +51,16 @@ pub(crate) async fn rehearse(
     }
     report(hosts, REHEARSE, [(remote.name(), result.concerns)], accepts_losses)?;
     result.outage.ok_or_else(|| hosts.fail(remote.failure(REHEARSE, "the rehearsal has no estimate of the outage")))
+}
+
+/// A base backup of a standby begins at the last checkpoint that it has replayed. From an older one, the copy would replay up to
+/// `max_wal_size`, and fail at a `CREATE TABLESPACE`.
+async fn checkpoint(hosts: &Hosts<'_>, primary: &Remote<'_>, standby: &Remote<'_>) -> Result<(), Failure> {
+    let port = hosts.blueprint.cluster.port;
+    run_statement(primary, CHECKPOINT, port, "CHECKPOINT").await?;
+    let end = replay::flushed(&Psql::on_port(port), primary, CHECKPOINT).await?;
+    let replayed = replay::wait(Psql::on_port(port), standby, "replay the primary's checkpoint", end).await;
+    replayed.map_err(|it| it.with_hint("run the command again when this standby has caught up (`pghactl list`)"))
 }
 
 async fn run(hosts: &Hosts<'_>, remote: &Remote<'_>, request: &RehearsalRequest) -> Result<Rehearsal, Failure> {

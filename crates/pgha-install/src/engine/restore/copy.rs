@@ -110,7 +110,7 @@ async fn first_with_room<'m, 'a, T>(
 }
 
 async fn watch(hosts: &Hosts<'_>, remote: &Remote<'_>, requested: &CopyState) -> Result<CopyState, Failure> {
-    let resumable = |failure: Failure| Failure { hint: Some(RESUME_OR_CANCEL.to_owned()), ..failure };
+    let resumable = |failure: Failure| failure.with_hint(RESUME_OR_CANCEL);
     let mut shell = Shell::open(remote, STEP).await.map_err(resumable)?;
     let started = Instant::now();
     let (mut meter, mut last_running) = (Meter::new(requested), started);

@@ -171,7 +171,7 @@ impl<W: Workflow, S: Save> Runner<'_, W, S> {
             return Ok(());
         }
         let hint = "this command is not safe to resume without its progress: repair the hosts, and run it again";
-        Err(W::Error::from_failure(Failure { hint: Some(hint.to_owned()), ..failure }, self.reporter))
+        Err(W::Error::from_failure(failure.with_hint(hint), self.reporter))
     }
 
     fn report(&self, event: &Event) {

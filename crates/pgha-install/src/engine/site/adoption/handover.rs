@@ -33,7 +33,7 @@ pub(crate) async fn detach(run: &Move<'_>) -> Result<(), Failure> {
         RESUME
     };
     let hint = failure.hint.as_ref().map_or_else(|| hint.to_owned(), |first| format!("{first}; {hint}"));
-    Err(Failure { hint: Some(hint), ..failure })
+    Err(failure.with_hint(hint))
 }
 
 /// If the cluster is not promoted, the source serves again under its manager.
@@ -45,7 +45,7 @@ pub(crate) async fn switch(run: &mut Move<'_>) -> Result<(), Failure> {
         Ok(()) => format!("the source serves again; {}", failure.hint.as_deref().unwrap_or(RESUME)),
         Err(second) => format!("the cutover is not undone ({}); {RESUME}", second.cause),
     };
-    Err(Failure { hint: Some(hint), ..failure })
+    Err(failure.with_hint(hint))
 }
 
 async fn try_switch(run: &mut Move<'_>, head: Control<'_>, replayed: Option<Token>) -> Result<(), Failure> {

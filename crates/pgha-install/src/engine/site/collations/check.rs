@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use futures_util::future::{try_join, try_join_all};
-use pgha_core::types::lsn::Lsn;
 use serde::de::DeserializeOwned;
 
 use super::evidence::{self, CheckedIndex, Fingerprint, Verdict};
 use crate::engine::site::agents::Agents;
 use crate::host::remote::Remote;
+use crate::host::replay;
 use crate::host::sql::Psql;
 use crate::inventory::model::Cluster;
 use crate::output::event::Failure;
@@ -61,7 +61,7 @@ impl<'a> CollationCheck<'a> {
                     format!("collations differ from those on {}:\n{}", self.old.remote.name(), lines.join("\n"));
                 let hint = "install the same locale definitions and ICU version as there, or move the data with logical \
                             replication";
-                return Err(with_hint(server.remote.failure(COMPARE, cause), hint));
+                return Err(server.remote.failure(COMPARE, cause).with_hint(hint));
             }
         }
         Ok(())
@@ -82,7 +82,7 @@ impl<'a> CollationCheck<'a> {
             } else {
                 "drop these indexes, run the same command again, and recreate them on the new primary"
             };
-            return Err(with_hint(leader.remote.failure(AMCHECK, cause), hint));
+            return Err(leader.remote.failure(AMCHECK, cause).with_hint(hint));
         }
         cleaned?;
         let valid = evidence::with(Verdict::Valid, &indexes).len();
@@ -102,12 +102,8 @@ impl<'a> CollationCheck<'a> {
     /// Only for a promoted site that has passed both checks: it removes PostgreSQL's own warning.
     pub(crate) async fn refresh(&self) -> Result<(), Failure> {
         let refreshed = self.new[0].run_everywhere(REFRESH, include_str!("refresh.sql")).await;
-        refreshed.map(drop).map_err(|it| with_hint(it, "the site has the primary; fix the cause and run again"))
+        refreshed.map(drop).map_err(|it| it.with_hint("the site has the primary; fix the cause and run again"))
     }
-}
-
-fn with_hint(failure: Failure, hint: &str) -> Failure {
-    Failure { hint: Some(hint.to_owned()), ..failure }
 }
 
 struct Server<'a> {
@@ -134,19 +130,11 @@ impl<'a> Server<'a> {
 
     async fn check_indexes(&self, primary: &Self) -> Result<Vec<CheckedIndex>, Failure> {
         primary.run_everywhere(AMCHECK, PREPARE_SQL).await?;
-        let text = primary.psql().run(primary.remote, AMCHECK, "SELECT pg_current_wal_flush_lsn();").await?;
-        let Ok(position) = text.trim().parse::<Lsn>() else {
-            return Err(primary.remote.failure(AMCHECK, format!("unexpected output of psql: {text}")));
-        };
-        let replay = format!(
-            "SET statement_timeout = '2min'; DO $$ BEGIN \
-             WHILE pg_is_in_recovery() AND pg_last_wal_replay_lsn() < '{position}' LOOP PERFORM pg_sleep(0.05); COMMIT; \
-             END LOOP; END $$;"
-        );
-        let replayed = self.psql().run(self.remote, AMCHECK, &replay).await;
-        replayed.map_err(|it| with_hint(it, "run again when this site has caught up"))?;
+        let position = replay::flushed(&primary.psql(), primary.remote, AMCHECK).await?;
+        let replayed = replay::wait(self.psql(), self.remote, AMCHECK, position).await;
+        replayed.map_err(|it| it.with_hint("run again when this site has caught up"))?;
         let hint = "after a conflict with recovery, turn hot_standby_feedback on at this site and run again";
-        self.rows(AMCHECK, AMCHECK_SQL).await.map_err(|it| with_hint(it, hint))
+        self.rows(AMCHECK, AMCHECK_SQL).await.map_err(|it| it.with_hint(hint))
     }
 
     /// The JSON lines that the statements print in all databases.
