@@ -115,7 +115,7 @@ impl HostStatus {
                 status.add(*column, cluster, host, facts);
             }
             let Some(facts) = facts else { continue };
-            let units = role.services().iter().filter(|service| service.in_status).map(|service| service.unit);
+            let units = role.services().iter().filter(|it| (it.in_status)(host, facts)).map(|it| it.unit);
             status.stopped.extend(units.filter(|unit| facts.units.contains_key(*unit) && !facts.runs(unit)));
         }
         if let Some(facts) = facts {

@@ -1,5 +1,6 @@
 //! A long-running systemd unit of a role, and how maintenance and removal treat it.
 
+use crate::host::facts::Facts;
 use crate::inventory::model::{Cluster, Host};
 use crate::roles::steps::Phase;
 
@@ -14,8 +15,8 @@ pub struct Service {
     pub restart_for: fn(&Cluster, &str) -> bool,
     /// How to restart it if another program controls it. If `None`, the installer and operators use `systemctl`.
     pub managed: Option<ManagedRestart>,
-    /// Whether `status` reports that it is stopped.
-    pub in_status: bool,
+    /// Whether `status` reports it if it is stopped on this host.
+    pub in_status: fn(&Host, &Facts) -> bool,
     /// When it stops on a host that no longer needs it.
     pub stop: StopOrder,
 }
@@ -23,7 +24,7 @@ pub struct Service {
 impl Service {
     /// A unit that `systemctl` restarts in `phase`, and that `status` expects to run.
     pub const fn new(unit: &'static str, phase: Phase) -> Self {
-        Self { unit, phase, restart_for: |_, _| false, managed: None, in_status: true, stop: StopOrder::Any }
+        Self { unit, phase, restart_for: |_, _| false, managed: None, in_status: |_, _| true, stop: StopOrder::Any }
     }
 }
 

@@ -33,10 +33,11 @@ const SERVICES: &[Service] = &[
             summary: "restart PostgreSQL",
             command: |host| format!("{PGHACTL} restart {} --yes", host.name),
         }),
+        in_status: |host, facts| !upgrade_state::is_reserve(&host.name, [facts]),
         stop: StopOrder::First,
         ..Service::new(POSTGRES_UNIT, Phase::Agents)
     },
-    Service { in_status: false, stop: StopOrder::First, ..Service::new(GUARD_UNIT, Phase::Services) },
+    Service { in_status: |_, _| false, stop: StopOrder::First, ..Service::new(GUARD_UNIT, Phase::Services) },
 ];
 
 const CREDENTIAL_FILES: &[(Credential, &str)] = &[
