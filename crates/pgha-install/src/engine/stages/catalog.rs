@@ -2,20 +2,32 @@
 
 use std::collections::BTreeMap;
 
+use super::gather::gather;
 use super::hosts::Hosts;
+use super::sources::query_sources;
 use crate::engine::outcome::Outcome;
 use crate::engine::plan::manages_sql_objects;
 use crate::host::catalog;
 use crate::host::facts::Facts;
 use crate::host::sql::Psql;
+use crate::output::event::Failure;
 
 /// Adds it to the facts of the primary, unless that has just failed to answer: the run may be what repairs it.
 pub(crate) async fn read_catalog(hosts: &Hosts<'_>, all: &mut BTreeMap<String, Facts>) -> Result<(), Outcome> {
+    if add_catalog(hosts, all).await.is_err() {
+        // A switchover may have stopped that primary since.
+        *all = gather(hosts).await?;
+        query_sources(hosts, all).await?;
+        add_catalog(hosts, all).await.map_err(|failure| hosts.fail(failure))?;
+    }
+    Ok(())
+}
+
+async fn add_catalog(hosts: &Hosts<'_>, all: &mut BTreeMap<String, Facts>) -> Result<(), Failure> {
     let cluster = &hosts.blueprint.cluster;
     for remote in hosts.remotes.iter().filter(|_| manages_sql_objects(cluster)) {
         if let Some(facts) = all.get_mut(&remote.name()).filter(|facts| facts.is_primary() && !facts.roles.is_empty()) {
-            let catalog = Box::pin(catalog::read(remote, &Psql::member(cluster), &cluster.databases)).await;
-            facts.catalog = Some(catalog.map_err(|failure| hosts.fail(failure))?);
+            facts.catalog = Some(Box::pin(catalog::read(remote, &Psql::member(cluster), &cluster.databases)).await?);
         }
     }
     Ok(())
