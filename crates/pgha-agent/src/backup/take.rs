@@ -24,8 +24,8 @@ pub(super) async fn take(
 ) -> anyhow::Result<()> {
     let lock = state::open(&settings.run_dir.join(state::BACKUP_LOCK))?;
     lock.lock().context("cannot wait for the running backup")?;
-    let kind = Box::pin(site::awaits_full_backup(settings, repository.number)).await.map_or(kind, |_| BackupKind::Full);
     let primary = Box::pin(source::primary(settings)).await;
+    let kind = Box::pin(site::awaits_full_backup(settings, repository.number)).await.map_or(kind, |_| BackupKind::Full);
     let suspension = Box::pin(retention::why_suspended(settings, repository.number, primary)).await;
     if let Some(why) = suspension {
         log(format_args!("repo{}: this backup expires nothing, because {why}", repository.number));
