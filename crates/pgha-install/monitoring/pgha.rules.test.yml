@@ -545,6 +545,8 @@ tests:
     input_series:
       - series: 'pgha_finding{job="pgha", scope="main", name="db1", code="slot_at_risk"}'
         values: 1x6
+      - series: 'pgha_finding{job="pgha", scope="main", name="db2", code="logical_slot_maybe_ahead"}'
+        values: 1x6
     alert_rule_test:
       - {alertname: PghaSlotAtRisk, eval_time: 4m, exp_alerts: []}
       - alertname: PghaSlotAtRisk
@@ -553,6 +555,10 @@ tests:
           - exp_labels: {scope: main, name: db1, code: slot_at_risk, severity: warning}
             exp_annotations:
               summary: A replication slot on main/db1 is lost or at risk (slot_at_risk)
+              runbook_url: file:///usr/share/doc/pgha/docs/guides/alerts.md#pghaslotatrisk
+          - exp_labels: {scope: main, name: db2, code: logical_slot_maybe_ahead, severity: warning}
+            exp_annotations:
+              summary: A replication slot on main/db2 is lost or at risk (logical_slot_maybe_ahead)
               runbook_url: file:///usr/share/doc/pgha/docs/guides/alerts.md#pghaslotatrisk
 
   - name: "PghaDiskSpaceLow: the data disk has 11% free"

@@ -295,7 +295,10 @@ groups:
           runbook_url: "file:///usr/share/doc/pgha/docs/guides/alerts.md#pgharecoveryatrisk"
 
       - alert: PghaSlotAtRisk
-        expr: max by (scope, name, code) (pgha_finding{code=~"slot_at_risk|logical_slot_lost|logical_slot_ahead|permanent_slot_fails"})
+        expr: |
+          max by (scope, name, code) (
+            pgha_finding{code=~"slot_at_risk|logical_slot_lost|logical_slot_ahead|logical_slot_maybe_ahead|permanent_slot_fails"}
+          )
         for: 5m
         labels:
           severity: warning
@@ -338,8 +341,8 @@ groups:
             code!~"archive_conflict|archive_gap|backup_damaged|backup_unrestorable|directory_closed",
             code!~"file_blocks_recovery|no_space_for_clone|role_broken|start_refused|stray_timeline",
             code!~"virtual_ip_down|virtual_ip_duplicate|virtual_ip_degraded|pooler_logins_fail|pooler_starved",
-            code!~"slot_at_risk|logical_slot_lost|logical_slot_ahead|permanent_slot_fails|delayed_standby_kept",
-            code!~"certificate_ends|connections_taken|other_site_unreachable|other_site_not_streaming",
+            code!~"slot_at_risk|logical_slot_lost|logical_slot_ahead|logical_slot_maybe_ahead|permanent_slot_fails",
+            code!~"delayed_standby_kept|certificate_ends|connections_taken|other_site_unreachable|other_site_not_streaming",
           })
         for: 15m
         labels:
