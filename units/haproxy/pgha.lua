@@ -317,7 +317,8 @@ core.register_service("await_target", "tcp", function(applet)
     local deadline = now() + 1
     while now() < deadline and applet.f:stopping() == 0 and not select(2, choose(pool, tonumber(failed_at))) do
         held_at = now()
-        core.msleep(INTERVAL // 10)
+        -- As in `current_primary`, many waiting logins must leave the Lua lock to the task that finds their target.
+        core.msleep(INTERVAL // 10 + applet.f:fe_conn("pooled_wait") // 4)
     end
 end)
 
