@@ -103,16 +103,16 @@ impl fmt::Display for Summary {
 }
 
 /// Replays the files one after the other. `quiet` tells no story.
-pub fn replay(paths: &[PathBuf], quiet: bool, out: &mut impl Write) -> Result<Summary, ReplayError> {
+pub fn replay(paths: &[PathBuf], quiet: bool, out: &mut dyn Write) -> Result<Summary, ReplayError> {
     replay_files(paths, if quiet { Mode::Quiet } else { Mode::FileOrder }, out)
 }
 
 /// Like [`replay`], but merges the stories of all members in time order.
-pub fn replay_merged(paths: &[PathBuf], out: &mut impl Write) -> Result<Summary, ReplayError> {
+pub fn replay_merged(paths: &[PathBuf], out: &mut dyn Write) -> Result<Summary, ReplayError> {
     replay_files(paths, Mode::TimeOrder, out)
 }
 
-fn replay_files(paths: &[PathBuf], mode: Mode, out: &mut impl Write) -> Result<Summary, ReplayError> {
+fn replay_files(paths: &[PathBuf], mode: Mode, out: &mut dyn Write) -> Result<Summary, ReplayError> {
     let mut replay = Replay { story: Story::new(mode, out), summary: Summary::default(), agent: None };
     let mut run = None;
     let result = paths.iter().try_for_each(|path| replay.file(path, &mut run));
@@ -121,8 +121,8 @@ fn replay_files(paths: &[PathBuf], mode: Mode, out: &mut impl Write) -> Result<S
     result.map(|()| replay.summary)
 }
 
-struct Replay<'a, W> {
-    story: Story<'a, W>,
+struct Replay<'a> {
+    story: Story<'a>,
     summary: Summary,
     /// From the latest head, in any format.
     agent: Option<Agent>,
@@ -144,7 +144,7 @@ struct Run {
     last: Option<(u64, Member)>,
 }
 
-impl<W: Write> Replay<'_, W> {
+impl Replay<'_> {
     fn file(&mut self, path: &Path, run: &mut Option<Run>) -> Result<(), ReplayError> {
         let file = std::fs::read(path).map_err(|source| ReplayError::File { path: path.to_owned(), source })?;
         self.summary.files += 1;

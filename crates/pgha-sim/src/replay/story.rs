@@ -13,17 +13,17 @@ pub(super) enum Mode {
     TimeOrder,
 }
 
-pub(super) struct Story<'a, W> {
+pub(super) struct Story<'a> {
     mode: Mode,
-    out: &'a mut W,
+    out: &'a mut dyn Write,
     /// The sort key of the next line.
     time: Timestamp,
     /// Lines that wait for [`Self::finish`] to sort them.
     buffered: Vec<(Timestamp, String)>,
 }
 
-impl<'a, W: Write> Story<'a, W> {
-    pub(super) fn new(mode: Mode, out: &'a mut W) -> Self {
+impl<'a> Story<'a> {
+    pub(super) fn new(mode: Mode, out: &'a mut dyn Write) -> Self {
         Self { mode, out, time: Timestamp::MIN, buffered: Vec::new() }
     }
 
