@@ -323,13 +323,20 @@ enum Ending {
     #[error("the server closed it")]
     Closed,
     #[error("{0}")]
-    Broken(#[from] io::Error),
+    Broken(io::Error),
     #[error("no response for {0:?}")]
     Silent(Duration),
     #[error(transparent)]
     Malformed(#[from] Malformed),
     #[error("the client closed it")]
     Unused,
+}
+
+impl From<io::Error> for Ending {
+    /// ZooKeeper sends no TLS `close_notify` when it stops, which rustls reports as an error.
+    fn from(error: io::Error) -> Self {
+        if error.kind() == io::ErrorKind::UnexpectedEof { Self::Closed } else { Self::Broken(error) }
+    }
 }
 
 /// The task that sends and receives on one connection.

@@ -94,7 +94,8 @@ async fn examine(context: &Arc<Context>) -> anyhow::Result<()> {
     let fetched = fetch(&context.config, &name, &scratch).await;
     let context = context.clone();
     spawn_blocking(move || {
-        let resolved = fetched.and_then(|fetched| resolve(&context, &name, fetched, &scratch));
+        // An unusable repository is no conflict, and `archiving_fails` reports it.
+        let resolved = fetched.map_or(Ok(()), |fetched| resolve(&context, &name, fetched, &scratch));
         files::remove(&scratch)?;
         resolved
     })
