@@ -2,11 +2,11 @@
 
 use std::fmt::Write as _;
 use std::fs;
-use std::process::{ExitCode, Stdio};
+use std::process::ExitCode;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, bail, ensure};
 use clap::Args;
 use pgha_lab::{Lab, cluster, upkeep, workload};
 use serde::Serialize;
@@ -172,12 +172,16 @@ impl Rounds<'_> {
         let tally = self.report.verbs.iter_mut().find(|tally| tally.verb == title).context("an unknown verb")?;
         let moment = Duration::from_millis(self.random.u64(300..u64::try_from(tally.length.as_millis())?));
         let began = Instant::now();
-        let mut installer = self.operator.command(verb, words).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
+        let log = tempfile::NamedTempFile::new()?;
+        let (stdout, stderr) = (log.as_file().try_clone()?, log.as_file().try_clone()?);
+        let mut installer = self.operator.command(verb, words).stdout(stdout).stderr(stderr).spawn()?;
         while began.elapsed() < moment && installer.try_wait()?.is_none() {
             thread::sleep(Duration::from_millis(20));
         }
         installer.kill()?;
-        let killed = installer.wait()?.code().is_none();
+        let status = installer.wait()?;
+        let killed = status.code().is_none();
+        ensure!(killed || status.success(), "{title} failed by itself with {status}:\n{}", fs::read_to_string(&log)?);
         let after = began.elapsed();
         tally.broken_off += usize::from(killed);
         if !killed {

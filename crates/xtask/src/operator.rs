@@ -40,10 +40,10 @@ impl<'a> Operator<'a> {
         command
     }
 
-    /// Four clients that write without pause.
+    /// Clients that leave the installer enough CPU.
     pub(crate) fn clients(&self) -> Result<Workload> {
         let secrets = self.inventory().with_extension("secrets.toml");
         let server = Cluster::open(self.lab, &secrets)?.application(&secrets)?;
-        Workload::start(Settings::new(server)).context("cannot start the clients")
+        Workload::start(Settings::paced(server)).context("cannot start the clients")
     }
 }

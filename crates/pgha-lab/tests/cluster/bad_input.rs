@@ -35,27 +35,29 @@ const MISTAKES: [Mistake; 4] = [
     (
         "unknown-key.toml",
         "name = \"main\"",
-        "name = \"main\"\ntimming = \"fast\"",
-        ["unknown key `timming`", "unknown-key.toml:6:1"],
+        "timming = \"fast\"\nname = \"main\"",
+        ["unknown key `timming`", "unknown-key.toml:LINE:1"],
     ),
     (
         "duplicate-host.toml",
         "name = \"db2\"",
         "name = \"db1\"",
-        ["two hosts are named `db1`", "duplicate-host.toml:18:8"],
+        ["two hosts are named `db1`", "duplicate-host.toml:LINE:8"],
     ),
     ("no-zookeeper.toml", ", \"zookeeper\"", "", ["no host has the role `zookeeper`", "no-zookeeper.toml"]),
     (
         "port-clash.toml",
         "[\"haproxy\"",
         "[\"postgres\", \"haproxy\"",
-        ["two services use port 5432 on host `lb1`", "port-clash.toml:30:22"],
+        ["two services use port 5432 on host `lb1`", "port-clash.toml:LINE:22"],
     ),
 ];
 
 pub(crate) fn invalid_inventory(site: &Site<'_>) -> Result<String> {
     for (file, from, to, words) in MISTAKES {
-        refuses(site, &site.variant(file, from, to)?, USAGE, &words).context(file)?;
+        let line = site.text().lines().position(|line| line.contains(from)).context(from)? + 1;
+        let [message, place] = words.map(|word| word.replace("LINE", &line.to_string()));
+        refuses(site, &site.variant(file, from, to)?, USAGE, &[&message, &place]).context(file)?;
     }
     Ok(format!("{} refused", MISTAKES.len()))
 }

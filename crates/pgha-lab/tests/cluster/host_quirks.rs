@@ -10,7 +10,7 @@ use crate::site::Site;
 /// The login's shell talks, on both streams, before it runs anything.
 const TALKS: &str = "sed -i '1i echo Welcome to $HOSTNAME; printf \"no news\" >&2' /home/ops/.bashrc";
 /// One command at a time on a connection.
-const FRUGAL: &str = "echo MaxSessions 1 > /etc/ssh/sshd_config.d/00-frugal.conf; systemctl reload ssh";
+const FRUGAL: &str = "echo MaxSessions 1 > /etc/ssh/sshd_config.d/00-frugal.conf; systemctl restart ssh";
 /// It does not know its own name: sudo warns each time.
 const NAMELESS: &str = "sed -i \"/ $HOSTNAME\\$/d\" /etc/hosts";
 /// Somebody else updates the lists of packages, until the installer has waited for three seconds.
@@ -25,8 +25,8 @@ const UPDATED: &str = "touch /run/updating; systemd-run --quiet --unit=updater p
 const CERTIFIED: &str = "set -e; cd /etc/ssh; rm -f authority*; ssh-keygen -q -t ed25519 -N '' -f authority; \
                          ssh-keygen -q -s authority -h -I host -n PRINCIPAL -V -1h:+1h ssh_host_ed25519_key.pub; \
                          echo HostCertificate /etc/ssh/ssh_host_ed25519_key-cert.pub > sshd_config.d/certificate.conf; \
-                         systemctl reload ssh; cut --delimiter=' ' --fields=1,2 authority.pub";
-const UNCERTIFIED: &str = "cd /etc/ssh; rm authority* *-cert.pub sshd_config.d/certificate.conf; systemctl reload ssh";
+                         systemctl restart ssh; cut --delimiter=' ' --fields=1,2 authority.pub";
+const UNCERTIFIED: &str = "cd /etc/ssh; rm authority* *-cert.pub sshd_config.d/certificate.conf; systemctl restart ssh";
 
 /// Operators trust an SSH CA instead of each host's key.
 pub(crate) fn host_certificate(site: &Site<'_>) -> Result<String> {

@@ -66,8 +66,11 @@ pub(crate) fn reboot(site: &Site<'_>) -> Result<String> {
         site.lab.hosts().iter().map(|host| host.run("cat /proc/sys/kernel/random/boot_id")).collect()
     };
     let before = boots()?;
-    let report = in_use(site, || done(site, "reboot", &[]))?;
+    let report = in_use(site, || done(site, "reboot", &DATABASES))?;
     ensure!(report.holds() && report.longest_gap < HANDOVER, "{report}");
+    // The clients have no other balancer, so they wait for its whole boot.
+    let balancer = in_use(site, || done(site, "reboot", &[BALANCER]))?;
+    ensure!(balancer.holds() && balancer.longest_gap < FAILOVER, "{balancer}");
     let same = boots()?.iter().zip(&before).filter(|(now, before)| now == before).count();
     ensure!(same == 1, "{same} hosts were not rebooted, and only {SPARE} is not in the inventory");
     Ok(format!("gap {:.2} s, {} rows lost", report.longest_gap, report.lost))
@@ -118,10 +121,10 @@ pub(crate) fn rotate_host_key(site: &Site<'_>) -> Result<String> {
     let host = cluster.host("lb1")?;
     let config = "/etc/ssh/sshd_config.d/pgha-lab.conf";
     host.run(&format!(
-            "ssh-keygen -q -t ecdsa -N '' -f /etc/ssh/another && echo HostKey /etc/ssh/another >> {config} && systemctl reload ssh"
+            "ssh-keygen -q -t ecdsa -N '' -f /etc/ssh/another && echo HostKey /etc/ssh/another >> {config} && systemctl restart ssh"
         ))?;
     done(site, "rotate", &["--host-keys"])?;
-    host.run(&format!("sed --in-place /ed25519/d {config} && systemctl reload ssh"))?;
+    host.run(&format!("sed --in-place /ed25519/d {config} && systemctl restart ssh"))?;
     done(site, "rotate", &["--host-keys"])?;
     let known = fs::read_to_string(site.lab.known_hosts())?;
     let keys: Vec<&str> = known.lines().filter(|line| line.contains(&host.address().to_string())).collect();

@@ -142,7 +142,7 @@ pub(crate) fn fail_each_step(
         let Some(step) = installer.await_new_step(&mut seen, &inner)? else { return Ok(seen.len()) };
         print(&format!("    at `{step}`: {}", fault(installer).with_context(|| format!("`{line}` at `{step}`"))?));
         // That last step is one rename, which can precede the fault. `VERB INVENTORY HOST` then refuses the unknown host.
-        if step.ends_with(" from the inventory") {
+        if step.ends_with(" the inventory") {
             let inventory: Table = fs::read_to_string(site.inventory())?.parse()?;
             let mut listed = inventory["hosts"].as_array().into_iter().flatten().filter_map(|it| it["name"].as_str());
             if listed.all(|name| Some(name) != line.split_whitespace().nth(2)) {

@@ -16,9 +16,10 @@ const SOME_ROWS: usize = 50;
 
 /// Waits for a complete cluster in which every member has this many logical slots.
 pub(crate) fn await_slots(cluster: &Cluster<'_>, slots: usize) -> Result<Complete> {
-    let query = "SELECT count(*) FROM pg_replication_slots WHERE confirmed_flush_lsn IS NOT NULL";
+    let query = "SELECT count(*) FROM pg_replication_slots WHERE confirmed_flush_lsn IS NOT NULL AND NOT temporary";
     for name in DATABASES {
-        until(&format!("{slots} logical slots on {name}"), CONVERGED, || {
+        // On 17, an idle consumer's slot is copied only by a restart, for which the standbys take turns after 45 s.
+        until(&format!("{slots} logical slots on {name}"), 2 * CONVERGED, || {
             Ok(match cluster.ask(name, query) {
                 Ok(rows) if rows == [[Some(slots.to_string())]] => Ok(()),
                 other => Err(format!("{other:?}")),

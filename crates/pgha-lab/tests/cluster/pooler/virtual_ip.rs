@@ -15,7 +15,7 @@ use pgha_lab::{
     workload::{Settings, Workload},
 };
 
-use super::setup::{DIRECT_PORT, READ_PORT, SECOND_BALANCER, VIRTUAL_IP, WRITE_PORT, application, libpq};
+use super::setup::{DIRECT_PORT, READ_PORT, SECOND_BALANCER, STATEMENT, VIRTUAL_IP, WRITE_PORT, application, libpq};
 use crate::site::Site;
 
 pub(super) const KEEPALIVED: &str = "pgha-keepalived.service";
@@ -57,7 +57,7 @@ pub(crate) fn stopped_services(site: &Site<'_>) -> Result<String> {
         let moved = await_holding(&backup).map(|()| stopped.elapsed());
         holder.run(&format!("systemctl start {unit}.service"))?;
         times.push(format!("{unit} {:.2} s", moved?.as_secs_f64()));
-        await_login(&at_virtual_ip(site, WRITE_PORT)?)?;
+        await_login(&at_virtual_ip(site, WRITE_PORT)?, STATEMENT)?;
         stays_on(site, &backup)?;
     }
     Ok(format!("moved after {}", times.join(", ")))
@@ -73,8 +73,9 @@ pub(crate) fn power_loss(site: &Site<'_>) -> Result<String> {
     let (holder, backup) = balancers(site)?;
     let cut = Instant::now();
     holder.power_off()?;
-    let connected = await_login(&direct).map(|()| cut.elapsed());
-    let resumed = await_login(&at_virtual_ip(site, WRITE_PORT)?).and_then(|()| Ok(workload.await_more(50, CONVERGED)?));
+    let connected = await_login(&direct, ATTEMPT).map(|()| cut.elapsed());
+    let resumed = await_login(&at_virtual_ip(site, WRITE_PORT)?, STATEMENT)
+        .and_then(|()| Ok(workload.await_more(50, CONVERGED)?));
     holder.power_on()?;
     let connected = connected?;
     resumed?;
@@ -148,8 +149,8 @@ fn await_keepalived(host: &Host) -> Result<()> {
 }
 
 /// Waits until a new connection gets an answer from PostgreSQL.
-fn await_login(server: &Server) -> Result<()> {
-    let check = || Ok(server.query("SELECT", ATTEMPT).map(drop).map_err(|error| error.to_string()));
+fn await_login(server: &Server, attempt: Duration) -> Result<()> {
+    let check = || Ok(server.query("SELECT", attempt).map(drop).map_err(|error| error.to_string()));
     Ok(until("a login at the virtual IP", CONVERGED, check)?)
 }
 

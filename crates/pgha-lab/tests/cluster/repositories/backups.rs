@@ -1,7 +1,10 @@
 //! `pghactl backup`, and the member from which a backup is taken.
 
+use std::time::Duration;
+
 use anyhow::{Result, ensure};
 use pgha_lab::cluster::BALANCER;
+use pgha_lab::sql::Server;
 use pgha_lab::wait::until;
 
 use super::support::{LIMIT, await_finding, await_first_backup, labels};
@@ -55,7 +58,9 @@ pub(crate) fn application_timeouts(site: &Site<'_>) -> Result<String> {
     await_first_backup(cluster, 1)?;
     cluster.write("ALTER DATABASE postgres SET idle_session_timeout = '500ms'")?;
     let output = cluster.host("db1")?.run("pghactl backup --full");
-    cluster.write("ALTER DATABASE postgres RESET idle_session_timeout")?;
+    // A session in that database could time out before its statement.
+    let exempt = Server { database: "template1".to_owned(), ..cluster.balancer.clone() };
+    exempt.query("ALTER DATABASE postgres RESET idle_session_timeout", Duration::from_secs(30))?;
     let output = output?;
     ensure!(!output.contains("failed"), "{output}");
     Ok("despite idle_session_timeout".to_owned())

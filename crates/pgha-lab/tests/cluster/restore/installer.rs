@@ -64,6 +64,14 @@ pub(super) fn restore(site: &Site<'_>, options: &[&str]) -> Result<Run> {
     run(site, options, |_| false)
 }
 
+/// The same, and passes each event to `on_event` at once.
+pub(super) fn watch(site: &Site<'_>, options: &[&str], on_event: impl Fn(&Value)) -> Result<Run> {
+    run(site, options, |event| {
+        on_event(event);
+        false
+    })
+}
+
 /// Kills the installer at the first event that `is_last` accepts.
 pub(super) fn kill_at(site: &Site<'_>, options: &[&str], is_last: impl Fn(&Value) -> bool) -> Result<Run> {
     let run = run(site, options, is_last)?;

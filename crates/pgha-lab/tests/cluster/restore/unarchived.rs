@@ -1,12 +1,12 @@
 //! Restores while the primary's archiver lags, and while it fails.
 
-use std::{thread, time::Duration};
+use std::{cell::OnceCell, thread, time::Duration};
 
 use anyhow::{Result, ensure};
 use pgha_lab::cluster::Cluster;
 
 use super::data::{LIMIT, Moment, create, insert};
-use super::installer::{expect, restore};
+use super::installer::{expect, restore, watch};
 use super::repository::{await_backup_after_restore, take_backup, with_changed_files};
 use crate::recovery::archived;
 use crate::site::Site;
@@ -26,11 +26,21 @@ pub(crate) fn lagging(site: &Site<'_>) -> Result<String> {
         expect(site, &moment.target(), 1, &["archiving does not catch up", "--yes"])?;
         Moment::of(cluster, "queued")
     };
-    let later = while_suspended();
-    primary.run(&format!("systemd-run --quiet --collect sh -c \"sleep 8; kill -CONT {ARCHIVER}\""))?;
-    let later = later?;
-    let run = restore(site, &moment.target())?.ended_with(0)?;
-    ensure!(run.event("step_waits")?["step"] == "archive the backlog", "{}", run.event("step_waits")?);
+    let resume = || primary.run(&format!("kill -CONT {ARCHIVER}"));
+    let resumed = OnceCell::new();
+    let outcome = while_suspended().and_then(|later| {
+        let run = watch(site, &moment.target(), |event| {
+            if event["event"] == "step_waits" && event["step"] == "archive the backlog" {
+                resumed.get_or_init(resume);
+            }
+        });
+        run?.ended_with(0).map(|_| later)
+    });
+    let has_waited = resumed.get().is_some();
+    let resumed = resumed.into_inner().unwrap_or_else(resume);
+    let later = outcome?;
+    ensure!(has_waited, "the restore did not wait for the backlog");
+    resumed?;
     moment.await_on_all_members(cluster)?;
     await_backup_after_restore(cluster)?;
     restore(site, &later.target())?.ended_with(0)?;

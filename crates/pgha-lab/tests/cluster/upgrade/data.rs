@@ -1,6 +1,10 @@
 //! Rows, settings, a backup and journals that the release has written, and that this version must open.
 
-use std::{env, fs, process::Command, time::Duration};
+use std::{
+    env, fs,
+    process::{Command, Output},
+    time::Duration,
+};
 
 use anyhow::{Context as _, Result, ensure};
 use pgha_lab::{
@@ -81,16 +85,23 @@ pub(crate) fn replay(site: &Site<'_>) -> Result<String> {
         let journal = site.lab.host(name)?.run("cat /var/lib/pgha/journal/*.jsonl")?;
         // The agent may be in the middle of a line.
         let journal = journal.rsplit_once('\n').map_or("", |(complete, _)| complete);
-        let turns = journal.lines().filter(|line| line.starts_with("{\"turn\"")).count();
-        let file = site.file(&format!("{name}.jsonl"));
-        fs::write(&file, format!("{journal}\n"))?;
-        let output = Command::new(&simulator).arg("replay").arg(file).output()?;
-        let story = String::from_utf8_lossy(&output.stdout);
-        let errors = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "{name}: {}\n{story}{errors}", output.status);
-        ensure!(turns > 0 && story.contains(&format!("turns {turns},")), "{name}: not {turns} turns in\n{story}");
-        ensure!(story.lines().count() > turns, "{name}: the story lacks turns:\n{story}");
-        all += turns;
+        let replay = |lines: &[&str], accepted: &[i32]| {
+            let turns = lines.iter().filter(|line| line.starts_with("{\"turn\"")).count();
+            let file = site.file(&format!("{name}.jsonl"));
+            fs::write(&file, format!("{}\n", lines.join("\n")))?;
+            let Output { status, stdout, stderr } = Command::new(&simulator).arg("replay").arg(file).output()?;
+            let (story, errors) = (String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr));
+            ensure!(status.code().is_some_and(|code| accepted.contains(&code)), "{name}: {status}\n{story}{errors}");
+            ensure!(turns > 0 && story.contains(&format!("turns {turns},")), "{name}: not {turns} turns in\n{story}");
+            ensure!(story.lines().count() > turns, "{name}: the story lacks turns:\n{story}");
+            Ok(turns)
+        };
+        let lines: Vec<&str> = journal.lines().collect();
+        let version = concat!("\"pgha\":\"", env!("CARGO_PKG_VERSION"));
+        let upgraded = lines.iter().position(|line| line.starts_with("{\"head\"") && line.contains(version));
+        replay(&lines[upgraded.with_context(|| format!("{name} has no journal of this version"))?..], &[0])?;
+        // Exit status 1: today's rules decide a turn of the release otherwise. Only the format is promised.
+        all += replay(&lines, &[0, 1])?;
     }
     Ok(format!("{all} turns"))
 }
