@@ -109,8 +109,11 @@ pub(super) fn run(groups: &[Group], section: Option<&str>, results: Option<&Resu
         groups = with_section(&groups, section, &suites)?;
     }
     let needs_release = groups.iter().any(|group| !matches!(group, Group::Slow | Group::Simulation | Group::Lab));
-    let binaries =
-        if needs_release { stages.run("release build", stage::build) } else { Some(suites.binaries.clone()) };
+    let build = || match results {
+        Some(results) => results.programs(&shell::target_directory()?.join("recorded"), stage::build),
+        None => stage::build(),
+    };
+    let binaries = if needs_release { stages.run("release build", build) } else { Some(suites.binaries.clone()) };
     if let Some(binaries) = binaries {
         for group in groups {
             group.run(&Run { stages: &stages, suites: &suites, binaries: &binaries, section, results });

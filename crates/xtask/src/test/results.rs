@@ -10,7 +10,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use pgha_lab::release::Debian;
 
-use crate::shell;
+use crate::{shell, stage::PROGRAMS};
 
 const PAGE: &str = "docs/internals/results.md";
 const HEAD: &str = "# Test results\n\n\
@@ -71,7 +71,7 @@ impl fmt::Display for Row {
 
 /// The rows that hold for the checked-out commit.
 pub(super) struct Results {
-    page: PathBuf,
+    root: PathBuf,
     commit: String,
     rows: Mutex<Vec<Row>>,
 }
@@ -83,12 +83,31 @@ impl Results {
         let changed = git(&["status", "--porcelain", "--", ".", ":!*.md"])?;
         ensure!(changed.is_empty(), "--record names a commit, so commit these changes first:\n{changed}");
         let commit = git(&["rev-parse", "--short=8", "HEAD"])?.trim().to_owned();
-        let is_current =
-            |row: &Row| git(&[&["diff", "--quiet", &row.commit, "HEAD", "--"], &PRODUCT[..]].concat()).is_ok();
-        let page = root.join(PAGE);
-        let text = fs::read_to_string(&page).with_context(|| format!("reading {PAGE}"))?;
-        let rows = text.lines().filter_map(Row::parse).filter(is_current).collect();
-        Ok(Self { page, commit, rows: Mutex::new(rows) })
+        let text = fs::read_to_string(root.join(PAGE)).with_context(|| format!("reading {PAGE}"))?;
+        let rows = text.lines().filter_map(Row::parse).filter(|row| has_same_product(root, &row.commit)).collect();
+        Ok(Self { root: root.to_owned(), commit, rows: Mutex::new(rows) })
+    }
+
+    /// The directory of the programs, which `cache` keeps while the product's code is the same. Their `--version` names the
+    /// commit, so cargo would build them again after each change to a test.
+    pub(super) fn programs(&self, cache: &Path, build: impl FnOnce() -> Result<PathBuf>) -> Result<PathBuf> {
+        let mut kept = fs::read_dir(cache).into_iter().flatten().flatten();
+        if let Some(found) = kept.find(|it| has_same_product(&self.root, &it.file_name().to_string_lossy())) {
+            return Ok(found.path());
+        }
+        let (built, unfinished, directory) = (build()?, cache.join("unfinished"), cache.join(&self.commit));
+        let keep = || {
+            if cache.exists() {
+                fs::remove_dir_all(cache)?;
+            }
+            fs::create_dir_all(&unfinished)?;
+            for program in PROGRAMS {
+                fs::copy(built.join(program), unfinished.join(program))?;
+            }
+            fs::rename(&unfinished, &directory)
+        };
+        keep().with_context(|| format!("copying the programs to {}", directory.display()))?;
+        Ok(directory)
     }
 
     pub(super) fn has_passed(&self, test: &Test) -> bool {
@@ -102,8 +121,13 @@ impl Results {
         rows.push(Row { test, commit: self.commit.clone(), minutes: took.as_secs().div_ceil(60), has_passed });
         rows.sort_by(|one, other| one.test.cmp(&other.test));
         let table: String = rows.iter().map(Row::to_string).collect();
-        fs::write(&self.page, format!("{HEAD}{table}")).with_context(|| format!("writing {PAGE}"))
+        fs::write(self.root.join(PAGE), format!("{HEAD}{table}")).with_context(|| format!("writing {PAGE}"))
     }
+}
+
+/// Whether the product's code in `commit` is that of HEAD.
+fn has_same_product(root: &Path, commit: &str) -> bool {
+    shell::read(shell::git().current_dir(root).args(["diff", "--quiet", commit, "HEAD", "--"]).args(PRODUCT)).is_ok()
 }
 
 #[cfg(test)]
@@ -111,7 +135,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pass_counts_until_the_product_changes() {
+    fn passes_and_programs_count_until_the_product_changes() {
         let repository = tempfile::tempdir().unwrap();
         let sh =
             |script: &str| shell::read(shell::command("sh").current_dir(&repository).args(["-ec", script])).unwrap();
@@ -122,8 +146,19 @@ mod tests {
         };
         let open = || Results::open(repository.path());
         let [passed, failed] = [Debian::Bookworm, Debian::Trixie].map(|debian| Test::new("faults", Some(debian)));
+        let target = tempfile::tempdir().unwrap();
+        // Each build writes its label into the programs.
+        let programs = |label: &str| {
+            let build = || {
+                PROGRAMS.iter().try_for_each(|program| fs::write(target.path().join(program), label))?;
+                Ok(target.path().to_owned())
+            };
+            let directory = open().unwrap().programs(&target.path().join("recorded"), build).unwrap();
+            fs::read_to_string(directory.join("pghactl")).unwrap()
+        };
         sh("git init");
         commit(PAGE);
+        assert_eq!(programs("first"), "first");
         for (test, has_passed) in [(&passed, true), (&failed, false)] {
             open().unwrap().add(test.clone(), Duration::from_secs(61), has_passed).unwrap();
         }
@@ -133,8 +168,10 @@ mod tests {
             commit(file);
             let results = open().unwrap();
             assert!(results.has_passed(&passed) && !results.has_passed(&failed), "{file}");
+            assert_eq!(programs(file), "first");
         }
         commit("crates/pgha-agent/src/main.rs");
+        assert_eq!(programs("second"), "second");
         assert!(!open().unwrap().has_passed(&passed));
         sh("echo >>crates/pgha-lab/src/a.rs");
         assert!(open().is_err());
