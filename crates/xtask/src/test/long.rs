@@ -283,7 +283,8 @@ impl Group {
             }),
             Self::Interrupt => stage(&|| {
                 let debian = format!("--debian={}", release::current().number());
-                shell::run(shell::command(run.suites.binaries.join("xtask")).args(["interrupt", "--rounds=2", &debian]))
+                let mut xtask = shell::command(run.suites.binaries.join("xtask"));
+                shell::run(xtask.args(["interrupt", "--rounds=2", &debian, "--programs"]).arg(run.binaries))
             }),
             Self::Upgrade => {
                 for release in RELEASES.iter().filter(|release| run.includes(release.name())) {
