@@ -51,6 +51,8 @@ pub enum ServerState {
     Unknown,
     /// Serving requests; `None` if it does not report its mode.
     Serves(Option<Mode>),
+    /// The last status query timed out, but the server may only be busy: it was serving before, or carries the session.
+    Late(Option<Mode>),
     /// Reachable, but not part of a quorum.
     Idle,
     /// Unreachable, with the error.
@@ -79,6 +81,17 @@ pub struct ServerStatus {
     pub connected: bool,
     /// It runs on the client's own host.
     pub is_local: bool,
+}
+
+impl ServerStatus {
+    /// The state after a status query that failed.
+    fn after(&self, error: &io::Error) -> ServerState {
+        match (&self.state, error.kind()) {
+            (ServerState::Serves(mode), io::ErrorKind::TimedOut) => ServerState::Late(*mode),
+            (ServerState::Late(mode), io::ErrorKind::TimedOut) if self.connected => ServerState::Late(*mode),
+            _ => ServerState::Unreachable(error.to_string()),
+        }
+    }
 }
 
 /// The address of a server.
@@ -141,9 +154,9 @@ impl Ensemble {
         lock(&self.statuses).clone()
     }
 
-    /// Whether the server was unreachable or not serving at the last check.
+    /// Whether the server was late, unreachable or not serving at the last check.
     pub(crate) fn is_bad(&self, server: usize) -> bool {
-        matches!(lock(&self.statuses)[server].state, ServerState::Idle | ServerState::Unreachable(_))
+        !matches!(lock(&self.statuses)[server].state, ServerState::Unknown | ServerState::Serves(_))
     }
 
     /// Whether the server is on the client's own host.
@@ -177,9 +190,13 @@ impl Ensemble {
     }
 
     /// Records the result of a status query.
-    fn asked(&self, server: usize, state: ServerState, took: Option<Duration>) {
+    fn asked(&self, server: usize, answer: io::Result<(ServerState, Duration)>) {
         self.change(|statuses| {
             let status = &mut statuses[server];
+            let (state, took) = match answer {
+                Ok((state, took)) => (state, Some(took)),
+                Err(error) => (status.after(&error), None),
+            };
             let misses = if state.serves() { 0 } else { status.misses.saturating_add(1) };
             (status.state, status.took, status.misses) = (state, took, misses);
             status.is_local = self.is_near(server);
@@ -222,7 +239,7 @@ impl Ensemble {
                 let connected = tokio::time::timeout(patience, ensemble.connect(server)).await;
                 match connected.unwrap_or_else(|_| Err(late(patience))) {
                     Ok(stream) => ensemble.ask(server, stream, begun, patience).await,
-                    Err(error) => ensemble.asked(server, ServerState::Unreachable(error.to_string()), None),
+                    Err(error) => ensemble.asked(server, Err(error)),
                 }
             });
         }
@@ -241,10 +258,8 @@ impl Ensemble {
                 _ => Ok(text),
             }
         });
-        match told.await.unwrap_or_else(|_| Err(late(patience))) {
-            Ok(text) => self.asked(server, state(&String::from_utf8_lossy(&text)), Some(begun.elapsed())),
-            Err(error) => self.asked(server, ServerState::Unreachable(error.to_string()), None),
-        }
+        let text = told.await.unwrap_or_else(|_| Err(late(patience)));
+        self.asked(server, text.map(|text| (state(&String::from_utf8_lossy(&text)), begun.elapsed())));
     }
 }
 
@@ -331,6 +346,32 @@ mod tests {
         assert_eq!(state("This ZooKeeper instance is not currently serving requests\n"), ServerState::Idle);
         assert_eq!(state("srvr is not executed because it is not in the whitelist.\n"), ServerState::Serves(None));
         assert!(matches!(state(""), ServerState::Unreachable(_)), "its host is up, and it is not");
+    }
+
+    #[test]
+    fn a_server_is_unreachable_after_a_refusal_or_a_second_timeout_unless_it_carries_the_session() {
+        let (serves, is_late) = (ServerState::Serves(Some(Mode::Leader)), ServerState::Late(Some(Mode::Leader)));
+        let ensemble = Ensemble::new(&["a", "b", "c", "d"].map(str::to_owned), None);
+        let [slow, connected, refusing, never_seen] = [0, 1, 2, 3];
+        let state = |server: usize| ensemble.statuses()[server].state.clone();
+        let is_unreachable = |server| matches!(state(server), ServerState::Unreachable(_));
+        let time_out = |server| ensemble.asked(server, Err(late(Duration::ZERO)));
+        for server in [slow, connected, refusing] {
+            ensemble.asked(server, Ok((serves.clone(), Duration::ZERO)));
+        }
+        ensemble.connected(Some(connected));
+
+        [slow, connected, never_seen].into_iter().for_each(time_out);
+        ensemble.asked(refusing, Err(io::ErrorKind::ConnectionRefused.into()));
+        assert!(state(slow) == is_late && state(connected) == is_late);
+        assert!(is_unreachable(refusing) && is_unreachable(never_seen));
+        assert!(ensemble.is_bad(slow), "a search prefers the servers that answered");
+
+        [slow, connected].into_iter().for_each(time_out);
+        assert!(is_unreachable(slow) && state(connected) == is_late);
+        ensemble.connected(None);
+        time_out(connected);
+        assert!(is_unreachable(connected));
     }
 
     #[tokio::test]

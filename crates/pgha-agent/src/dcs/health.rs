@@ -54,6 +54,7 @@ fn view(status: &ServerStatus) -> ServerView {
     let (state, mode, error) = match &status.state {
         ServerState::Unknown => (ServerHealth::Unknown, None, None),
         ServerState::Serves(mode) => (ServerHealth::Serving, *mode, None),
+        ServerState::Late(mode) => (ServerHealth::Serving, *mode, Some("the last status query timed out".to_owned())),
         ServerState::Idle => (ServerHealth::Idle, None, None),
         ServerState::Unreachable(why) => (ServerHealth::Unreachable, None, Some(why.clone())),
     };

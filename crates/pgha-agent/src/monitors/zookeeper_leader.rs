@@ -14,7 +14,7 @@ use pgha_core::decide::zookeeper_leader::{Attempts, Placement, Separation, StepD
 use pgha_core::diagnostics::finding::Finding;
 use pgha_core::observation::Observation;
 use pgha_core::types::time::{Instant, Millis};
-use pgha_core::wire::rest::ServerHealth;
+use pgha_core::wire::rest::{ServerHealth, ServerView};
 use pgha_host::{clock, files};
 use pgha_member::deadlines::PEERS;
 use pgha_member::decode::Documents;
@@ -118,7 +118,8 @@ async fn standbys_reach_all_servers(context: &Context, documents: &Documents) ->
     let answers = join_all(standbys.map(|(_, member)| peer_client::status(member, &config, PEERS.duration()))).await;
     answers.into_iter().all(|status| {
         let ensemble = status.and_then(|status| status.zookeeper);
-        ensemble.is_some_and(|it| it.servers.iter().all(|server| server.state == ServerHealth::Serving))
+        let has_answered = |server: &ServerView| server.state == ServerHealth::Serving && server.error.is_none();
+        ensemble.is_some_and(|it| it.servers.iter().all(has_answered))
     })
 }
 
