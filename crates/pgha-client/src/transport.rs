@@ -36,6 +36,7 @@ pub(crate) async fn connect(
             resolved.map_err(|source| ClientError::Resolve { address: address.text.clone(), source })?.collect();
         let connect = || async {
             let connected = TcpStream::connect(found.as_slice()).await;
+            let connected = connected.and_then(|stream| stream.set_nodelay(true).map(|()| stream));
             connected.map_err(|source| ClientError::Connect { address: address.text.clone(), source })
         };
         let stream = connect().await?;

@@ -44,6 +44,7 @@ fn ask(server: SocketAddr, path: &str, limit: Duration, encrypted: bool) -> io::
         let left = end.saturating_duration_since(Instant::now());
         if left.is_zero() { Err(io::Error::from(io::ErrorKind::TimedOut)) } else { Ok(Some(left)) }
     };
+    socket.set_nodelay(true)?;
     socket.set_write_timeout(left(end)?)?;
     socket.set_read_timeout(left(end)?)?;
     let timeouts = socket.try_clone()?;

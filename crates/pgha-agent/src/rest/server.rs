@@ -68,6 +68,10 @@ async fn answer(listener: TcpListener, router: Router, api: Api) {
             }
         };
         let Some(place) = limiter.enter(client.ip()) else { continue };
+        // Otherwise a response waits 40 ms for the client's delayed ACK of the TLS session tickets.
+        if let Err(error) = stream.set_nodelay(true) {
+            tracing::debug!(%error, %client, "cannot set TCP_NODELAY");
+        }
         let (http, router, api) = (http.clone(), router.clone(), api.clone());
         tokio::spawn(async move {
             let identity = api.context.reloadable.current().certificates.identity.clone();

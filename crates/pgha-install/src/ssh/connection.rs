@@ -100,7 +100,6 @@ pub(super) async fn establish(
     }
     let config = client::Config {
         preferred,
-        nodelay: true,
         keepalive_interval: Some(Duration::from_secs(15)),
         keepalive_max: 3,
         ..client::Config::default()

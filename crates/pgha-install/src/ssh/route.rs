@@ -60,6 +60,8 @@ async fn direct(address: &str, port: u16, limit: Duration) -> Result<Box<dyn Tra
     let stream = timeout(limit, tokio::net::TcpStream::connect((address, port)))
         .await
         .map_err(|_elapsed| unreachable(address, port, format!("timed out after {} s", limit.as_secs())))?
+        // russh's `nodelay` does not apply to a stream that it is given.
+        .and_then(|stream| stream.set_nodelay(true).map(|()| stream))
         .map_err(|error| unreachable(address, port, error.to_string()))?;
     Ok(Box::new(stream))
 }
