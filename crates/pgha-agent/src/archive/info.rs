@@ -13,7 +13,7 @@ use pgha_core::pgbackrest::{RepoFile, Stanza};
 use pgha_core::restore::{Cause, Refusal};
 use tokio::process::Command;
 
-/// pgBackRest itself gives up on an unreachable host after two minutes.
+/// pgBackRest itself gives up on an unreachable host after two minutes at most.
 const TIMEOUT: Duration = Duration::from_secs(150);
 
 /// For a recursive listing, which takes a request to S3 for every directory.

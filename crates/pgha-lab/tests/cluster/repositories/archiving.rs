@@ -30,8 +30,11 @@ pub(crate) fn tls_server(site: &Site<'_>) -> Result<String> {
         .run(&format!("grep -q '^SigBlk:.*14000$' /proc/{server}/status && ! pgrep --runstates Z --parent {server}"))?;
     archive.run("systemctl stop pgha-pgbackrest")?;
     let result = show("Result")?;
+    let listing = member.run("! pghactl backups 2>&1");
     archive.run("systemctl start pgha-pgbackrest")?;
     ensure!(result == "success", "the server stopped with the result {result}");
+    let listing = listing?;
+    ensure!(listing.contains("repo1 cannot be read"), "without the server, `pghactl backups` prints: {listing}");
     Ok("200 clients, 16 at a time".to_owned())
 }
 
