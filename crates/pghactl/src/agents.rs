@@ -87,12 +87,15 @@ impl Snapshot {
         site::leader_title(self.view.is_standby_cluster())
     }
 
-    /// Says on standard error which agents gave no usable answer.
-    pub(crate) fn warn_of_unanswered(&self) -> Result<(), Failure> {
-        for agent in &self.unanswered {
-            screen::warn(&agent.to_string())?;
-        }
-        Ok(())
+    /// The reasons not to rely on the view.
+    pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
+        const STALE: &str = "no agent reaches ZooKeeper, so this is the last known state; see `pghactl why`";
+        self.unanswered.iter().map(ToString::to_string).chain(self.is_stale.then(|| STALE.to_owned()))
+    }
+
+    /// Prints the warnings on standard error.
+    pub(crate) fn warn(&self) -> Result<(), Failure> {
+        Ok(self.warnings().try_for_each(|warning| screen::warn(&warning))?)
     }
 
     /// The member of that name; the failure lists those there are.

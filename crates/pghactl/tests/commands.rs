@@ -211,6 +211,17 @@ fn list_believes_the_agent_that_heard_from_zookeeper_last() {
 }
 
 #[test]
+fn list_warns_if_no_agent_reaches_zookeeper() {
+    let (cut_off, _) = agent(|line| match line {
+        "GET /patroni" => (200, STATUS.replace(r#""dcs_last_seen":7,"#, "")),
+        other => calm(other),
+    });
+    let outcome = Home::new("no-zookeeper", std::slice::from_ref(&cut_off)).run(&["list"]);
+    assert!(outcome.code == 0 && outcome.err.contains("this is the last known state"), "{outcome:?}");
+    assert_eq!(Home::new("some-zookeeper", &[cut_off, agent(calm).0]).run(&["list"]).err, "");
+}
+
+#[test]
 fn nobody_answers() {
     let home = Home::new("nobody", &[nobody(), nobody()]);
     for arguments in [&["list"][..], &["config", "show"], &["why"], &["version"], &["pause"]] {

@@ -17,7 +17,7 @@ use crate::settings::Settings;
 pub(super) async fn failover(settings: &Settings, arguments: &Failover) -> Result<(), Failure> {
     let credentials = settings.credentials()?;
     let before = Snapshot::take(settings).await?;
-    before.warn_of_unanswered()?;
+    before.warn()?;
     let candidate = follower(&before, &arguments.candidate)?;
     refuse_beside_a_primary(settings, &before, &arguments.candidate).await?;
     show_members(&before)?;

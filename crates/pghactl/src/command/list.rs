@@ -24,13 +24,13 @@ async fn again_and_again(settings: &Settings, watch: &Watch, style: Style) -> Re
     let Some(pause) = watch.pause() else {
         let snapshot = Snapshot::for_display(settings).await?;
         screen::say(&members::render(&snapshot.view, snapshot.system_id, style))?;
-        return snapshot.warn_of_unanswered();
+        return snapshot.warn();
     };
     loop {
         // An operator who watches an outage wants to see its end: a missing answer is shown, and does not end the command.
         let shown = match Snapshot::for_display(settings).await {
             Ok(snapshot) => {
-                let notes = snapshot.unanswered.iter().map(|agent| format!("\npghactl: {agent}"));
+                let notes = snapshot.warnings().map(|warning| format!("\npghactl: {warning}"));
                 members::render(&snapshot.view, snapshot.system_id, style) + &notes.collect::<String>()
             }
             Err(failure) => format!("pghactl: {failure}"),

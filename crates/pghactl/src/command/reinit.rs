@@ -12,7 +12,7 @@ use crate::settings::Settings;
 pub(super) async fn reinit(settings: &Settings, arguments: &Reinit) -> Result<(), Failure> {
     let credentials = settings.credentials()?;
     let snapshot = Snapshot::take(settings).await?;
-    snapshot.warn_of_unanswered()?;
+    snapshot.warn()?;
     let member = snapshot.member(arguments.member.as_str())?;
     if member.role.is_leader() {
         return Err(Failure::Refused(format!(

@@ -16,7 +16,7 @@ use crate::settings::Settings;
 pub(super) async fn restart(settings: &Settings, member: &NodeName, arguments: &Restart) -> Result<(), Failure> {
     let credentials = settings.credentials()?;
     let snapshot = Snapshot::take(settings).await?;
-    snapshot.warn_of_unanswered()?;
+    snapshot.warn()?;
     let member = snapshot.member(member.as_str())?;
     let agent = credentials.give_to(agent_of(settings, member)?);
     if arguments.cancel {

@@ -49,7 +49,7 @@ pub(super) async fn restart_cluster(settings: &Settings, arguments: &Restart) ->
         seen: None,
     };
     let Settled { step, snapshot, view } = run.first_step().await?;
-    snapshot.warn_of_unanswered()?;
+    snapshot.warn()?;
     if let Step::Finish { differences } = step {
         warn_of(&differences)?;
         return Ok(screen::say("No member has a pending restart; nothing was done.")?);

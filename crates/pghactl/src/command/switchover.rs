@@ -25,7 +25,7 @@ const ANSWERS_WITHIN: Duration = Duration::from_secs(3);
 pub(super) async fn switchover(settings: &Settings, arguments: &Switchover) -> Result<(), Failure> {
     let credentials = settings.credentials()?;
     let before = Snapshot::take(settings).await?;
-    before.warn_of_unanswered()?;
+    before.warn()?;
     let (scope, title) = (&before.view.scope, before.leader_title());
     if arguments.cancel {
         // What was scheduled is known to the leader first.
