@@ -65,6 +65,8 @@ pub(crate) struct Agent {
     pub(super) promotion_timer: promotion_timing::PromotionTimer,
     pub(super) findings: Arc<BTreeMap<Finding, jiff::Timestamp>>,
     pub(super) complained: Vec<String>,
+    /// The outcome of the last query of the other members, so that it is logged only once.
+    pub(super) peers_logged: Option<String>,
     pub(super) removal: Option<tokio::task::JoinHandle<()>>,
     pub(super) gaps: ArchiveGaps,
     pub(super) settings_tracker: settings::SettingsTracker,
@@ -152,6 +154,7 @@ impl Agent {
             publisher,
             reason: None,
             promotion_timer: promotion_timing::PromotionTimer::default(),
+            peers_logged: None,
             findings: Arc::default(),
             complained: Vec::new(),
             removal: None,

@@ -24,7 +24,7 @@ impl Agent {
     }
 
     /// Queries the positions of these members. If the leader is the only one, it is also probed.
-    pub(super) async fn ask_peers(&self, names: &BTreeSet<NodeName>, input: &LoopInput) -> PeerAnswers {
+    pub(super) async fn ask_peers(&mut self, names: &BTreeSet<NodeName>, input: &LoopInput) -> PeerAnswers {
         let asked = clock::now();
         let patience = self.member.acting().peers(asked).duration();
         let me = &self.member.settings().me;
@@ -55,12 +55,34 @@ impl Agent {
         let positions: BTreeMap<_, _> = answers.into_iter().flatten().collect();
         let silent: BTreeSet<_> = names.iter().filter(|name| !positions.contains_key(*name)).cloned().collect();
         let mute = leader.filter(|_| is_mute).cloned().into_iter().collect();
-        // A slightly late renewal is not worth a log line.
-        if leader.is_some() && !is_mute {
-            tracing::debug!(?leader, "the leader is reachable");
-        } else {
-            tracing::info!(?positions, ?silent, ?mute, ?contact, "queried the other members");
+        let answers = PeerAnswers { asked, positions, silent, mute, contact };
+        // A slightly late renewal is not worth a log line, and a long outage not one per second.
+        let summary = (leader.is_none() || is_mute).then(|| summarize(&answers));
+        if let Some(summary) = summary.as_ref().filter(|it| self.peers_logged.as_ref() != Some(it)) {
+            tracing::info!("queried the other members: {summary}");
         }
-        PeerAnswers { asked, positions, silent, mute, contact }
+        self.peers_logged = summary;
+        answers
     }
+}
+
+/// The decision journal has the complete answers.
+fn summarize(PeerAnswers { positions, silent, mute, contact, .. }: &PeerAnswers) -> String {
+    let positions = positions.iter().map(|(name, it)| {
+        let incomplete = if it.complete { "" } else { " or later" };
+        format!("{name} is on timeline {} at LSN {}{incomplete}", it.timeline, it.position)
+    });
+    let silent = silent.iter().map(|name| {
+        if mute.contains(name) {
+            format!("neither the agent nor PostgreSQL responds on {name}")
+        } else {
+            format!("{name} reports no position")
+        }
+    });
+    let controls = [
+        contact.is_some_and(|it| it.witness == Some(false)).then_some("no other standby responds"),
+        contact.is_some_and(|it| !it.zookeeper).then_some("ZooKeeper does not respond"),
+    ];
+    let controls = controls.into_iter().flatten().map(str::to_owned);
+    positions.chain(silent).chain(controls).collect::<Vec<_>>().join("; ")
 }
