@@ -79,7 +79,8 @@ pub(super) fn render(
         text.push_str("\n\nRecent runs that made changes:");
     }
     for RunRecord { at, by, verb, changes, hosts } in runs {
-        text.push_str(&format!("\n  {at}  {by}  {verb}: {changes} changes on {hosts} hosts"));
+        let [changes_s, hosts_s] = [changes, hosts].map(|count| if *count == 1 { "" } else { "s" });
+        text.push_str(&format!("\n  {at}  {by}  {verb}: {changes} change{changes_s} on {hosts} host{hosts_s}"));
     }
     match measured {
         Some(survey) => {

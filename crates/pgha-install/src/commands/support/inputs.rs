@@ -81,11 +81,7 @@ impl Context {
                 path.display()
             ))
         })?;
-        self.remark(format!(
-            "updated the hosts in {}; the previous version is saved as {}",
-            path.display(),
-            backup.display()
-        ));
+        self.remark(format!("updated {}; the previous version is saved as {}", path.display(), backup.display()));
         Ok(())
     }
 }
