@@ -41,7 +41,10 @@ impl Situation {
 
     /// Why a fault would be more than an exercise now.
     pub(super) fn obstacle(&self) -> Option<String> {
-        let is_down = |server: &&ServerView| matches!(server.state, ServerHealth::Idle | ServerHealth::Unreachable);
+        // A server that has just failed is still `serving`, with an error.
+        let is_down = |server: &&ServerView| {
+            matches!(server.state, ServerHealth::Idle | ServerHealth::Unreachable) || server.error.is_some()
+        };
         if self.view.pause {
             Some("the cluster is paused, so it would not fail over; run `pghactl resume`".to_owned())
         } else if let Some(scheduled) = &self.view.scheduled_switchover {
@@ -108,6 +111,8 @@ pub(super) mod tests {
             connected: false,
             error: None,
         };
+        let late = ServerView { state: ServerHealth::Serving, error: Some("timed out".to_owned()), ..server.clone() };
         assert!(obstacle(true, |it| it.zookeeper.push(server)).contains("db3:2281"));
+        assert!(obstacle(true, |it| it.zookeeper.push(late)).contains("db3:2281"));
     }
 }
