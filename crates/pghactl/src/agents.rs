@@ -25,7 +25,7 @@ pub(crate) struct Snapshot {
     pub(crate) system_id: Option<SystemId>,
     /// Agents that gave no usable answer.
     pub(crate) unanswered: Vec<Unanswered>,
-    /// No agent reaches ZooKeeper, so the view is the last known one.
+    /// No responding agent reaches ZooKeeper, so the view is the last known one.
     is_stale: bool,
 }
 
@@ -89,7 +89,7 @@ impl Snapshot {
 
     /// The reasons not to rely on the view.
     pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
-        const STALE: &str = "no agent reaches ZooKeeper, so this is the last known state; see `pghactl why`";
+        const STALE: &str = "no responding agent reaches ZooKeeper, so this is the last known state; see `pghactl why`";
         self.unanswered.iter().map(ToString::to_string).chain(self.is_stale.then(|| STALE.to_owned()))
     }
 
