@@ -65,7 +65,7 @@ pub(crate) struct Agent {
     pub(super) promotion_timer: promotion_timing::PromotionTimer,
     pub(super) findings: Arc<BTreeMap<Finding, jiff::Timestamp>>,
     pub(super) complained: Vec<String>,
-    /// The outcome of the last query of the other members, so that it is logged only once.
+    /// The outcome of the last query of the other members, so that it is logged only once per reason.
     pub(super) peers_logged: Option<String>,
     pub(super) removal: Option<tokio::task::JoinHandle<()>>,
     pub(super) gaps: ArchiveGaps,

@@ -215,6 +215,7 @@ impl Agent {
             Severity::Warning => tracing::warn!(code = reason.code(), epoch, "{reason}"),
         }
         self.reason = Some((reason.clone(), jiff::Timestamp::now()));
+        self.peers_logged = None;
     }
 
     /// Restores overridden settings, at most once per heartbeat because they can be overridden repeatedly. `before` is
