@@ -182,6 +182,7 @@ fn rules_that_mislead_are_reported() {
     for (postgres, expected) in [
         (r#"hba = ["host app app all reject", "local all all peer", "host all all 192.0.2.0/24 reject"]"#, None),
         (r#"superuser = ["192.0.2.0/24"]"#, None),
+        (r#"hba = ["host all all 127.0.0.1/32 md5", "host replication all ::1/128 md5"]"#, None),
         (r#"superuser = ["samenet"]"#, Some("postgres.superuser includes HAProxy on lb1")),
         (r#"hba = ["host app app 10.0.0.0/8 trust"]"#, Some("would get in without a password")),
         (r#"hba = ["host all all all reject"]"#, Some("would be rejected")),

@@ -82,6 +82,10 @@ fn proxied(addresses: Addresses<'_>, rule: &Rule) -> Option<String> {
     {
         return None;
     }
+    // `initdb` writes such rules, and they are plainly meant for clients on the member itself.
+    if !rule.rejects() && rule.network().is_some_and(Network::is_loopback) {
+        return None;
+    }
     if rule.network().is_some_and(|network| !cluster.families.serves(network)) {
         return Some("has no effect, because no service listens on IPv6 (cluster.ipv6)".to_owned());
     }
