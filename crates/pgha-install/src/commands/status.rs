@@ -135,8 +135,8 @@ impl HostStatus {
                 self.has_unhealthy_state |= matches!(state, Some(State::Unhealthy(_)));
                 self.states.insert(name, state.map(State::text));
             }
-            StatusColumn::Version(name, package) => {
-                self.versions.insert(name, facts.and_then(|facts| facts.packages.get(&package(cluster)).cloned()));
+            StatusColumn::Version(name, read) => {
+                self.versions.insert(name, facts.and_then(|facts| read(cluster, facts)));
             }
         }
     }

@@ -8,8 +8,8 @@ use crate::inventory::model::{Cluster, Host};
 pub enum StatusColumn {
     /// The role's state on a host.
     State(&'static str, fn(&Host, &Facts) -> State),
-    /// The installed version of this package.
-    Version(&'static str, fn(&Cluster) -> String),
+    /// The version that the role runs on a host, if it is installed.
+    Version(&'static str, fn(&Cluster, &Facts) -> Option<String>),
 }
 
 /// The state of a role on one host.

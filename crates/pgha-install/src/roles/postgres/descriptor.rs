@@ -233,10 +233,7 @@ impl Removal for Postgres {
 
 impl Reporting for Postgres {
     fn status_columns(&self) -> &'static [StatusColumn] {
-        &[
-            StatusColumn::State("member", state),
-            StatusColumn::Version("postgres", |cluster| cluster.version.server_package()),
-        ]
+        &[StatusColumn::State("member", state), StatusColumn::Version("postgres", version)]
     }
 
     fn connection_uris(&self, cluster: &Cluster, user: &str, database: &str) -> Vec<(&'static str, String)> {
@@ -277,5 +274,13 @@ fn state(host: &Host, facts: &Facts) -> State {
         State::Healthy("no reads")
     } else {
         State::Unhealthy("not ready")
+    }
+}
+
+/// During a major upgrade a member may run another version than the inventory's, whose package is not probed.
+fn version(cluster: &Cluster, facts: &Facts) -> Option<String> {
+    match upgrade_state::of(facts).map(|state| state.active().identity.version) {
+        Some(active) if active != cluster.version => Some(active.to_string()),
+        _ => facts.packages.get(&cluster.version.server_package()).cloned(),
     }
 }

@@ -20,6 +20,9 @@ pub(crate) fn back(site: &Site<'_>) -> Result<String> {
     let server = superuser(site, BALANCER)?;
     let before = query(&server, MARKS)?;
     query(&server, MARK)?;
+    let status = run(site, "status lab.toml")?;
+    let reserve = status.lines().find(|line| line.contains(" reserve "));
+    ensure!(reserve.is_some_and(|line| line.ends_with(&format!(" {OLD}"))), "no reserve standby on {OLD}:\n{status}");
     refused(site, &format!("{UPGRADE} --back"), "inventory")?;
     begin_at_old(site)?;
     ensure!(version(site)? == OLD && query(&server, MARKS)? == before, "this is not the old version's data");
