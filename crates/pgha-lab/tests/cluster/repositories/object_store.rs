@@ -53,8 +53,8 @@ pub(super) fn start(site: &Site<'_>) -> Result<()> {
         address = host.address()
     ))?;
     fs::write(site.file("s3-ca.crt"), host.run(&format!("cat {DIRECTORY}/s3.crt"))?)?;
-    // The first object also makes the server allocate its volumes.
-    for target in ["backups", "backups/first-object --data-binary x"] {
+    // The first object makes the server allocate its volumes. For 20 s after its start, the second one waits for that.
+    for target in ["backups", "backups/first-object --data-binary x", "backups/second-object --data-binary x"] {
         let put = format!(
             "curl --silent --show-error --fail --max-time 30 --noproxy '*' --cacert {DIRECTORY}/s3.crt --request PUT \
              --aws-sigv4 aws:amz:us-east-1:s3 --user {ACCESS_KEY}:{SECRET_KEY} \
