@@ -12,6 +12,7 @@ use pgha_core::types::lsn::Segment;
 use tokio::process::Command;
 
 use super::directory;
+use super::info::{ERRORS_TO_STDERR, printed_error};
 use crate::system::command;
 
 /// pgBackRest itself gives up on an unreachable host after two minutes.
@@ -70,7 +71,7 @@ pub(crate) async fn fetch_from(
                 .arg(format!("--stanza={stanza}"))
                 .arg(format!("--pg1-path={}", config.postgres.data_dir.display()))
                 .args(repository.map(|number| format!("--repo={number}")))
-                .args([super::info::ERRORS_TO_STDERR, "--no-archive-async", "archive-get", name])
+                .args([ERRORS_TO_STDERR, "--no-archive-async", "archive-get", name])
                 .arg(target)
                 .current_dir("/");
             let output = command::output(command, TIMEOUT).await.context("pgbackrest archive-get")?;
@@ -78,7 +79,7 @@ pub(crate) async fn fetch_from(
                 Some(0) => Ok(Fetched::Found),
                 Some(NOT_FOUND) => Ok(Fetched::Missing),
                 Some(FILE_READ_ERROR | ARCHIVE_DUPLICATE_ERROR) => Ok(Fetched::Damaged),
-                _ => bail!("pgbackrest archive-get {name}: {}", String::from_utf8_lossy(&output.stderr).trim()),
+                _ => bail!("pgbackrest archive-get {name}: {}", printed_error(&output)),
             }
         }
     }

@@ -6,10 +6,10 @@ use std::path::Path;
 use std::process::Output;
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, bail, ensure};
 use nix::sys::signal::Signal;
 use pgha_core::config::{Archive, Config};
-use pgha_core::pgbackrest::{RepoFile, Stanza};
+use pgha_core::pgbackrest::{LogLine, RepoFile, Stanza};
 use pgha_core::restore::{Cause, Refusal};
 use tokio::process::Command;
 
@@ -25,6 +25,17 @@ pub(crate) const DETAILED_LOG: [&str; 3] =
 
 /// Since version 2.53, pgBackRest prints errors and warnings on standard output by default.
 pub(crate) const ERRORS_TO_STDERR: &str = "--log-level-stderr=warn";
+
+/// Why a command with [`ERRORS_TO_STDERR`] has failed. An invalid configuration is reported before that option applies.
+pub(super) fn printed_error(output: &Output) -> String {
+    let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+    let early = stdout.lines().find(|line| LogLine::parse(line).error().is_some());
+    match (stderr.trim(), early) {
+        ("", Some(line)) => line.trim_start_matches("P00").trim().to_owned(),
+        ("", None) => format!("it printed no error and ended with {}", output.status),
+        (printed, _) => printed.to_owned(),
+    }
+}
 
 /// pgBackRest 2.45 corrupts its memory when a repository host fails to decrypt a file for it.
 fn crashed(signal: Signal) -> Refusal {
@@ -72,20 +83,14 @@ impl<'a> Pgbackrest<'a> {
 
     async fn output_within(self, timeout: Duration, arguments: &[&str]) -> anyhow::Result<Vec<u8>> {
         let ended = tokio::time::timeout(timeout, self.command().arg(ERRORS_TO_STDERR).args(arguments).output()).await;
-        let Output { status, stdout, stderr } =
-            ended.context("pgbackrest timed out")?.context("cannot run pgbackrest")?;
+        let output = ended.context("pgbackrest timed out")?.context("cannot run pgbackrest")?;
         if let Some(signal @ (Signal::SIGSEGV | Signal::SIGABRT | Signal::SIGBUS)) =
-            status.signal().and_then(|it| Signal::try_from(it).ok())
+            output.status.signal().and_then(|it| Signal::try_from(it).ok())
         {
             bail!(crashed(signal));
         }
-        if !status.success() {
-            match String::from_utf8_lossy(&stderr).trim() {
-                "" => bail!("pgbackrest failed with {status} and printed no error"),
-                printed => bail!("pgbackrest: {printed}"),
-            }
-        }
-        Ok(stdout)
+        ensure!(output.status.success(), "pgbackrest: {}", printed_error(&output));
+        Ok(output.stdout)
     }
 
     /// The result is empty if the stanza does not exist yet.
@@ -109,5 +114,27 @@ impl<'a> Pgbackrest<'a> {
         let output =
             self.output_within(TREE_TIMEOUT, &[&repo, "--recurse", "--output=json", "repo-ls", directory]).await?;
         Ok(tokio::task::spawn_blocking(move || RepoFile::parse_all(&output)).await??)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::ExitStatus;
+
+    use super::*;
+
+    #[test]
+    fn an_invalid_configuration_reads_the_same_on_either_stream() {
+        let printed = |stdout: &str, stderr: &str| {
+            printed_error(&Output {
+                status: ExitStatus::from_raw(37 << 8),
+                stdout: stdout.into(),
+                stderr: stderr.into(),
+            })
+        };
+        let error = "ERROR: [037]: info command requires option: repo1-host-cert-file";
+        assert_eq!(printed("", &format!("{error}\n")), error);
+        assert_eq!(printed(&format!("P00   WARN: unknown option\nP00  {error}\n"), ""), error);
+        assert_eq!(printed("part of a file", ""), "it printed no error and ended with exit status: 37");
     }
 }

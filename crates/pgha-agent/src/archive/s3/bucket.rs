@@ -9,7 +9,7 @@ use pgha_core::pgbackrest::Stanza;
 use tokio::io::AsyncWriteExt as _;
 
 use super::cause::explain;
-use crate::archive::info::{ERRORS_TO_STDERR, Pgbackrest};
+use crate::archive::info::{ERRORS_TO_STDERR, Pgbackrest, printed_error};
 
 /// The installer gives S3 this number, even if it is the only repository.
 pub(super) const NUMBER: u32 = 2;
@@ -62,7 +62,7 @@ impl Bucket<'_> {
             bail!("no response within {} s: check archive.s3.endpoint and port, and the firewall", TIMEOUT.as_secs());
         };
         let output = output?;
-        ensure!(output.status.success(), explain(&String::from_utf8_lossy(&output.stderr)));
+        ensure!(output.status.success(), explain(&printed_error(&output)));
         written?;
         Ok(output.stdout)
     }

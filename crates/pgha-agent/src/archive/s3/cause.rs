@@ -33,6 +33,9 @@ pub(super) fn explain(output: &str) -> String {
         None if has(&["unable to get address", "unable to connect", "timeout connecting"]) => {
             format!("{error}: check archive.s3.endpoint, port and uri_style, and that this host can reach the server")
         }
+        None if has(&["waiting for read", "waiting for write"]) => {
+            format!("{error}: the server accepts connections but responds too slowly; check its load and try again")
+        }
         None if has(&["unable to load info file"]) => {
             "its files cannot be read, so archive.s3.encrypt or repository_passphrase in the secrets file differs from \
              when it was created: restore both, or choose another archive.s3.path"
@@ -61,5 +64,6 @@ mod tests {
             assert!(text.contains(cause) && !text.contains("hunter1"), "{text}");
         }
         assert!(explain("[HostConnectError] unable to connect to 's3:443'").contains("archive.s3.endpoint"));
+        assert!(explain("ERROR: [042]: timeout after 4000ms waiting for read from 's3:443'").contains("try again"));
     }
 }
