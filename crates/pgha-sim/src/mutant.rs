@@ -82,6 +82,8 @@ pub enum Mutant {
     PromiseOfOne,
     /// A member that is not in the record of failsafe mode leads all the same.
     IgnoreFailsafeRecord,
+    /// A standby that was started before its first failsafe promise gets no upstream.
+    StayWithoutUpstream,
     /// A candidate counts every voter as behind it.
     IgnoreQuorum,
     /// A voter's answer counts however old it is.
@@ -469,7 +471,7 @@ impl Mutant {
             Self::HandOverWithoutSlots | Self::ElectWithoutSlots => scenario.focus == Some(Focus::SlotHandover),
             Self::ConsumersRunAhead | Self::NoSlotSync | Self::TouchSyncedSlots => scenario.has_failover_slots(),
             Self::CountUnanswered => !scenario.rides_out,
-            Self::PromiseBriefly | Self::ForgetElectorate => failsafe,
+            Self::PromiseBriefly | Self::ForgetElectorate | Self::StayWithoutUpstream => failsafe,
             Self::FollowStrayTimeline | Self::ReuseStrayTimeline | Self::GuessTimeline => {
                 has(|fault| *fault == Fault::StrayTimeline)
             }
@@ -813,6 +815,12 @@ impl Mutant {
             Self::RecreateInvalidatedSlots => recreate_invalidated(turn),
             Self::AbstainInPause if matches!(&turn.observation.dcs, Dcs::Seen(it) if it.settings().pause) => {
                 turn.actions.retain(|action| *action != Action::Follow(None));
+            }
+            Self::StayWithoutUpstream => {
+                if matches!((&turn.observation.dcs, &turn.reason), (Dcs::Silent { .. }, Reason::Redirecting { .. })) {
+                    turn.reason = Reason::SilentWaiting;
+                    turn.actions.clear();
+                }
             }
             Self::ConsumersRunAhead => turn.actions.retain(|action| !matches!(action, Action::SetAwaitedSlots(_))),
             Self::NoSlotSync => {

@@ -74,12 +74,10 @@ async fn count(world: &mut World, name: &str) -> i64 {
 
 async fn make_worms(world: &mut World, primary: &str, rows: usize) {
     let client = world.member(primary).connect().await.unwrap();
-    client
-        .batch_execute("CREATE TABLE IF NOT EXISTS worms (id uuid DEFAULT gen_random_uuid() PRIMARY KEY)")
-        .await
-        .unwrap();
-    for _ in 0..rows {
-        client.execute("INSERT INTO worms DEFAULT VALUES", &[]).await.unwrap();
+    let create = "CREATE TABLE IF NOT EXISTS worms (id uuid DEFAULT gen_random_uuid() PRIMARY KEY)";
+    for statement in std::iter::once(create).chain(std::iter::repeat_n("INSERT INTO worms DEFAULT VALUES", rows)) {
+        let committed = tokio::time::timeout(SOON, client.batch_execute(statement)).await;
+        committed.unwrap_or_else(|_| panic!("the commit hangs\n{}", world.logs())).unwrap();
     }
 }
 

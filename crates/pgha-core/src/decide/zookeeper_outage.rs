@@ -4,11 +4,12 @@ use super::early_failover::leader_probe;
 use super::memory::{Backoff, PendingOperation};
 use super::upgrade::version::runs_other_version;
 use super::view::{Verdict, View};
-use super::{failsafe, leader};
+use super::{failsafe, leader, standby};
 use crate::decide::action::{Action, StartAs};
 use crate::diagnostics::reason::Reason;
 use crate::lease::Lease;
 use crate::observation::{Control, JobKind, Postgres};
+use crate::types::upstream::Upstream;
 
 /// [`super::fencing::lease_over`] stops a primary when its lease expires.
 pub(super) fn decide(view: View<'_>) -> Verdict {
@@ -22,7 +23,7 @@ pub(super) fn decide(view: View<'_>) -> Verdict {
     match lease {
         Some(lease) if view.obs.may_accept_writes() => serving(view, lease),
         Some(lease) => waiting(view, lease),
-        None => leader_probe::without_zookeeper(view),
+        None => without_lease(view),
     }
 }
 
@@ -80,8 +81,24 @@ fn at_rest(view: View<'_>, control: &Control) -> Verdict {
     if let Some(reason) = view.backing_off(JobKind::Start).map(Backoff::reason) {
         return view.verdict(reason, vec![]);
     }
-    // A primary in failsafe mode is still the upstream.
-    let primary = view.obs.promise.as_ref().filter(|promise| promise.holds(view.now()));
-    let upstream = primary.map(|promise| promise.to.clone().into()).filter(|_| !view.memory.candidate.has_left());
+    let upstream = failsafe_primary(&view);
+    view.memory.following.awaits_upstream = upstream.is_none();
     view.verdict(Reason::SilentStarting, vec![Action::Start(StartAs::Standby(upstream))])
+}
+
+/// A standby that was started before its first promise gets its upstream now, because commits may wait for it. One that has
+/// disconnected in an election stays so: its vote may be in use.
+fn without_lease(view: View<'_>) -> Verdict {
+    let lacks_upstream = view.obs.postgres.standby().is_some_and(|standby| standby.upstream.is_none());
+    let is_due = lacks_upstream && view.memory.following.awaits_upstream && view.obs.job.is_none();
+    match failsafe_primary(&view).filter(|_| is_due) {
+        Some(primary) => standby::follow(view, Reason::Redirecting { leader: primary.clone() }, Some(primary)),
+        None => leader_probe::without_zookeeper(view),
+    }
+}
+
+/// The primary in failsafe mode, if this member may stream from it.
+fn failsafe_primary(view: &View<'_>) -> Option<Upstream> {
+    let promise = view.obs.promise.as_ref().filter(|promise| promise.holds(view.now()))?;
+    (!view.memory.candidate.has_left() && !view.settings.nostream).then(|| promise.to.clone().into())
 }

@@ -129,6 +129,8 @@ pub struct Agent {
     pub(super) late: Option<Late>,
     /// Work on slots is under way, beside its turns.
     pub(crate) works_on_slots: bool,
+    /// It has started its Postgres as a standby, and has not reached ZooKeeper since.
+    pub(crate) started_in_outage: bool,
     pub(super) last: Option<Reason>,
     /// What it says of itself, and by what.
     pub(super) announced: Option<(Standing, Arc<wire::Member>)>,

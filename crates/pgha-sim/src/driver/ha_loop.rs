@@ -91,6 +91,7 @@ impl World {
             looked_at: self.now,
             position_at: self.now,
             ids: 0,
+            started_in_outage: false,
             woken: false,
             seen: None,
             newest: None,
@@ -330,6 +331,7 @@ impl World {
         invariant::adoption::check_decision(self, host);
         invariant::delay::check_decision(self, host);
         invariant::paused_votes::check(self, host);
+        invariant::failsafe_upstream::check(self, host);
         invariant::drain::check_decision(self, who);
         self.reset_pooler(host);
         invariant::restore::check_readers(self, host);

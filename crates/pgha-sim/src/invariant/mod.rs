@@ -9,6 +9,7 @@ pub mod drain;
 pub mod durability;
 pub mod failover_slots;
 pub mod failsafe_promise;
+pub mod failsafe_upstream;
 pub mod fenced;
 pub mod fit_successor;
 pub mod former_leader;

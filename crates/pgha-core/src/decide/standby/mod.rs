@@ -10,3 +10,4 @@ mod stalled_replication;
 mod upstream;
 
 pub(super) use rules::decide;
+pub(super) use upstream::follow;

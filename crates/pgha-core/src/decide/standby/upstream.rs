@@ -7,6 +7,7 @@ use crate::{
         view::{SOON, Verdict, View},
     },
     diagnostics::reason::Reason,
+    types::upstream::Upstream,
 };
 
 /// Whether the upstream of a starting Postgres should be set again. A slow disk may have delayed the write or completed
@@ -16,8 +17,12 @@ pub(super) fn is_unsure_of_upstream(view: &View<'_>) -> bool {
 }
 
 pub(super) fn redirected(view: View<'_>, feed: &Feed<'_>) -> Verdict {
-    let (now, upstream) = (view.now(), feed.upstream.clone());
-    let reason = Reason::Redirecting { leader: upstream.clone().unwrap_or_else(|| feed.head.clone()) };
+    let reason = Reason::Redirecting { leader: feed.upstream.clone().unwrap_or_else(|| feed.head.clone()) };
+    follow(view, reason, feed.upstream.clone())
+}
+
+pub(in crate::decide) fn follow(view: View<'_>, reason: Reason, upstream: Option<Upstream>) -> Verdict {
+    let now = view.now();
     // A reload cannot override the command line, and a setting that keeps being overridden is not worth more frequent
     // attempts.
     let again = view.memory.following.followed == upstream

@@ -35,6 +35,30 @@ fn without_zookeeper_and_lease_postgres_runs_to_be_read() {
     assert_eq!(decided(&obs).reason, Reason::SilentWaiting, "it is here by mistake");
 }
 
+#[test]
+fn a_standby_that_started_before_its_first_promise_then_follows_the_primary() {
+    let mut crashed = silent(observe(cluster(Some("peer")), stopped(ControlState::InArchiveRecovery)));
+    crashed.lease = None;
+    crashed.data_dir_history.cluster = Some(SystemId(7));
+    let started = decided(&crashed);
+    assert_eq!(started.actions, [Action::Start(StartAs::Standby(None))]);
+
+    let detached = Standby { upstream: None, streaming: false, ..standby().standby().unwrap().clone() };
+    let mut obs = Observation { postgres: running(Role::Standby(detached)), ..crashed };
+    let follow = Action::Follow(Some(name("peer").into()));
+    let follows = |settings: &Settings, memory: &Memory, obs: &Observation| {
+        decide(settings, memory, obs).actions.contains(&follow)
+    };
+    assert!(!follows(&settings(), &started.memory, &obs), "it knows no primary");
+    obs.promise = Some(Promise { to: name("peer"), epoch: Epoch(3), until: NOW + Millis(1) });
+    assert!(follows(&settings(), &started.memory, &obs));
+    assert!(!follows(&Settings { nostream: true, ..settings() }, &started.memory, &obs));
+
+    let election = Observation { lease: None, ..observe(cluster(None), obs.postgres.clone()) };
+    let voted = decide(&settings(), &started.memory, &election).memory;
+    assert!(!follows(&settings(), &voted, &obs), "its vote may be in use");
+}
+
 fn overdue(obs: Observation) -> Observation {
     silent(Observation { now: lease().sent + Millis(1750), ..obs })
 }
