@@ -10,7 +10,7 @@ use pgha_core::wire::{Generation, Mode, SiteAction, SiteRecord, SiteRequest};
 
 use super::{SOON, count, make_worms, nothing_lost, settle, under_load};
 use crate::place::{as_postgres, give_to_postgres};
-use crate::server::postgres_bin;
+use crate::server::{postgres_bin, postgres_version};
 use crate::topology::{ask, await_answer};
 use crate::world::{self, MemberProcess, PASSWORD, World};
 
@@ -241,7 +241,11 @@ pub(super) async fn start_foreign_servers(world: &mut World) {
           GRANT EXECUTE ON FUNCTION pg_ls_dir(text, boolean, boolean), pg_stat_file(text, boolean),
               pg_read_binary_file(text), pg_read_binary_file(text, bigint, bigint, boolean) TO pgha_rewind"
     );
-    primary.connect().await.unwrap().batch_execute(&roles).await.unwrap();
+    let client = primary.connect().await.unwrap();
+    client.batch_execute(&roles).await.unwrap();
+    if postgres_version().has_login_triggers() {
+        client.batch_execute("GRANT SET ON PARAMETER event_triggers TO pgha_rewind").await.unwrap();
+    }
     let source = format!("--dbname=host=127.0.0.1 port={}", primary.postgres_port);
     let standby = world.member("east2");
     run(standby, "pg_basebackup", &[&source, "--checkpoint=fast", "--write-recovery-conf", "--no-sync"]);
