@@ -6,6 +6,8 @@ local CONNECT_TIMEOUT = 1 -- s
 local OUTAGE_LIMIT = tonumber(os.getenv("PGHA_OUTAGE_LIMIT") or 80) -- s
 -- The same for pooled connections to a standby, if another member can serve their clients.
 local LOST_STANDBY_LIMIT = tonumber(os.getenv("PGHA_LOST_STANDBY_LIMIT") or OUTAGE_LIMIT) -- s
+-- The longest that HAProxy tries one connection to a server, with a margin.
+local ATTEMPT = tonumber(os.getenv("PGHA_TIMEOUT_CONNECT_MS") or 250) / 1000 + 0.05 -- s
 -- The port of `frontend current_primary`.
 local RELAY_PORT = 18008
 local AGENT_PORT = 8008
@@ -44,9 +46,18 @@ local function every(pause, step)
     end)
 end
 
+-- By `backend/server`: the number of connection attempts, and when that was last seen to change.
+local attempts, attempted_at = {}, {}
+-- When a pooled login was last routed to each member.
+local routed_at = {}
+
 -- Returns UP, NOLB, DOWN or MAINT, the result of the last check, and the number of sessions.
 local function inspect(server)
     local stats = server:get_stats()
+    local key = stats.pxname .. "/" .. stats.svname
+    if stats.stot ~= (attempts[key] or 0) then
+        attempts[key], attempted_at[key] = stats.stot, now()
+    end
     local state = stats.status:match("^%u+")
     -- A drained server, or one whose checks are disabled ("no check"), can still be the primary.
     if state == nil or state == "DRAIN" then
@@ -87,7 +98,19 @@ local function count_sessions(backend, name)
     return select(3, inspect(servers_of(backend)[name])) + pooled_sessions(POOLED[backend], name)
 end
 
+-- HAProxy 3.0 leaves a client hanging whose session is shut while it connects. So the last attempt must end first, which moves
+-- that client to another server.
+local function await_attempts(backend, name)
+    if count_sessions(backend, name) > 0 then
+        local pause = math.max(attempted_at[backend .. "/" .. name] or 0, routed_at[name] or 0) + ATTEMPT - now()
+        if pause > 0 then
+            core.msleep(math.ceil(math.min(pause, ATTEMPT) * 1000))
+        end
+    end
+end
+
 local function close_sessions(backend, name, why)
+    await_attempts(backend, name)
     local sessions, pooled = count_sessions(backend, name), servers_of(POOLED[backend])[name]
     servers_of(backend)[name]:shut_sess()
     if pooled then
@@ -141,7 +164,7 @@ local held_at = 0
 
 -- A new primary ends the sessions of the former one, whose host may be lost and unable to close them.
 local function promote(name, servers)
-    local former = primary
+    local former, others = primary, {}
     primary = name
     for other, server in pairs(servers) do
         if other ~= name then
@@ -153,8 +176,11 @@ local function promote(name, servers)
                 server:check_force_down()
                 seen.primary[other] = "DOWN"
             end
-            close_sessions("primary", other, "is superseded by " .. name)
+            table.insert(others, other)
         end
+    end
+    for _, other in ipairs(others) do
+        close_sessions("primary", other, "is superseded by " .. name)
     end
 end
 
@@ -238,8 +264,6 @@ end, 1)
 
 -- Until when each member gets pooled logins although its check says that it is stopping.
 local admitted_until = {}
--- When a pooled login was last routed to each member.
-local routed_at = {}
 
 local function primary_takes_logins()
     local state = seen.primary[primary]

@@ -80,7 +80,7 @@ impl Balancer {
         let values = json!({
             "script": file("pgha.lua"), "clients": file("clients"), "servers": servers, "writers": servers,
             "has_site": false, "site_timeout": null, "sources": [],
-            "retries": 12, "timeout_connect": "250ms", "timeout_check": "1s", "idle_timeout": null,
+            "retries": 12, "timeout_connect_ms": 250, "timeout_check": "1s", "idle_timeout": null,
             "timeouts": {"primary_wait": 40, "outage_limit": 64, "server_probes": 32, "client_probes": 6},
             "rest_port": 1, "inter": "250ms", "fastinter": "100ms", "downinter": "50ms", "primary_fall": 8, "fall": 2,
             "read_balance": "leastconn", "max_read_lag": null, "encrypted": false, "port": free_port(),

@@ -216,6 +216,22 @@ fn administration_misroutes_nobody_and_failover_still_closes_sessions() {
 }
 
 #[test]
+fn a_client_that_is_connecting_to_a_lost_primary_reaches_its_successor() {
+    Site::run("a_client_that_is_connecting_to_a_lost_primary_reaches_its_successor", |site| {
+        site.set_timeout_connect(3000);
+        let writer = Session::open(WRITE).sleep();
+        filter("ip daddr 10.77.0.11 tcp dport 5432 drop");
+        let mut connecting = psql(CLIENT, WRITE, "app").args(["-c", "SHOW cluster_name"]).spawn().unwrap();
+        until("HAProxy connects", || admin("show sess").matches("be=primary srv=db1").count() == 2);
+        set_role("db1", "absent");
+        set_role("db2", "primary");
+        until("the client is served", || connecting.try_wait().unwrap().is_some());
+        assert_eq!(outcome(connecting), "db2");
+        writer.await_end("connection to server was lost");
+    });
+}
+
+#[test]
 #[ignore = "slow: cargo xtask test --long slow"]
 fn a_blocked_backend_keeps_its_session_and_a_lost_host_does_not() {
     Site::run("a_blocked_backend_keeps_its_session_and_a_lost_host_does_not", |site| {

@@ -225,6 +225,14 @@ impl Site {
         await_status("replicas/db2", "UP");
     }
 
+    /// Lengthens each attempt to connect to a server.
+    pub(crate) fn set_timeout_connect(&mut self, millis: u32) {
+        let edit = format!(r"s/\(PGHA_TIMEOUT_CONNECT_MS\|timeout connect\) 250/\1 {millis}/");
+        sh(&format!("sed -i '{edit}' /etc/haproxy/haproxy.cfg"));
+        self.reload();
+        await_status("primary/db1", "UP");
+    }
+
     /// Stops the balancer's workers for a time.
     pub(crate) fn pause(&self, seconds: u32) {
         sh(&format!(

@@ -50,7 +50,7 @@ struct Values<'a> {
     idle_timeout: Option<String>,
     max_read_lag: Option<String>,
     read_balance: ReadBalance,
-    timeout_connect: &'a str,
+    timeout_connect_ms: u32,
     retries: u32,
     timeouts: ClientTimeouts,
     timeout_check: &'a str,
@@ -139,10 +139,10 @@ pub(super) fn render(context: &HostContext<'_>, encrypted: bool) -> Result<Strin
         Profile::Wide => ("3s", "2s", "500ms", "500ms", 3),
     };
     // For an unresponsive server; one that refuses connections is marked down at once.
-    let (timeout_connect, retries) = match context.cluster.profile {
-        Profile::Fast => ("250ms", 12),
-        Profile::Balanced => ("250ms", 20),
-        Profile::Wide => ("2s", 5),
+    let (timeout_connect_ms, retries) = match context.cluster.profile {
+        Profile::Fast => (250, 12),
+        Profile::Balanced => (250, 20),
+        Profile::Wide => (2000, 5),
     };
     let timeouts = ClientTimeouts::of(context.cluster);
     let ports = &context.cluster.haproxy;
@@ -168,7 +168,7 @@ pub(super) fn render(context: &HostContext<'_>, encrypted: bool) -> Result<Strin
         idle_timeout: ports.idle_timeout.map(seconds),
         max_read_lag: ports.max_read_lag.map(seconds),
         read_balance: ports.read_balance,
-        timeout_connect,
+        timeout_connect_ms,
         retries,
         timeouts,
         timeout_check,
