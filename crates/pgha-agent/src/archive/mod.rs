@@ -9,6 +9,7 @@ pub(crate) mod info;
 pub(crate) mod listing;
 pub(crate) mod marker;
 pub(crate) mod other_site;
+pub(crate) mod padding;
 pub(crate) mod pgbackrest;
 pub(crate) mod s3;
 pub(crate) mod site_state;

@@ -19,8 +19,8 @@ use pgha_host::files;
 use pgha_host::postmaster::Postmaster;
 use tokio::task::{JoinHandle, spawn_blocking};
 
-use crate::archive::directory;
 use crate::archive::fetch::{Fetched, fetch};
+use crate::archive::{directory, padding};
 use crate::context::Context;
 use crate::postgres::client::connection::Connection;
 use crate::postgres::client::heartbeat::Heartbeat;
@@ -113,6 +113,7 @@ fn resolve(context: &Context, name: &str, fetched: Fetched, scratch: &Path) -> a
     let archived = match fetched {
         Fetched::Missing => ArchivedFile::Missing,
         Fetched::Found if directory::same(&ours, scratch)? => ArchivedFile::Identical,
+        Fetched::Found if padding::is_only_difference(&ours, scratch)? => ArchivedFile::SameWal,
         Fetched::Found | Fetched::Damaged => ArchivedFile::Different,
     };
     let directory = directory(context);

@@ -14,6 +14,8 @@ pub enum ArchivedFile {
     Missing,
     /// The same content.
     Identical,
+    /// A segment with the same WAL, and other bytes after its end.
+    SameWal,
     /// Other content, or a damaged file.
     Different,
 }
@@ -37,6 +39,7 @@ pub fn resolve(name: &str, archived: ArchivedFile, saved: usize) -> Resolution {
     let is_unread = Path::new(name).extension().is_some_and(|it| it == "partial" || it == "backup");
     match archived {
         ArchivedFile::Missing | ArchivedFile::Identical => Resolution::Retry,
+        ArchivedFile::SameWal => Resolution::Skip,
         ArchivedFile::Different if is_unread => Resolution::Skip,
         ArchivedFile::Different if saved < MAX_SAVED => Resolution::Save,
         ArchivedFile::Different => Resolution::Blocked,
@@ -53,6 +56,7 @@ mod tests {
         for (name, archived, saved, expected) in [
             (segment, ArchivedFile::Missing, 0, Resolution::Retry),
             (segment, ArchivedFile::Identical, 0, Resolution::Retry),
+            (segment, ArchivedFile::SameWal, MAX_SAVED, Resolution::Skip),
             (segment, ArchivedFile::Different, MAX_SAVED - 1, Resolution::Save),
             (segment, ArchivedFile::Different, MAX_SAVED, Resolution::Blocked),
             ("00000002.history", ArchivedFile::Different, 0, Resolution::Save),
