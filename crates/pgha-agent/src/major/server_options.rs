@@ -34,9 +34,14 @@ const RECORDED: [(&str, &str); 7] = [
     ("max_locks_per_xact", "max_locks_per_transaction"),
 ];
 
-/// What the new server needs to restore the schema, besides the parameters of extensions.
-const INHERITED: [&str; 4] =
-    ["shared_preload_libraries", "dynamic_library_path", "max_replication_slots", "max_stack_depth"];
+/// What the new server needs to restore the schema and the slots, besides the parameters of extensions.
+const INHERITED: [&str; 5] = [
+    "shared_preload_libraries",
+    "dynamic_library_path",
+    "output_plugin_libraries",
+    "max_replication_slots",
+    "max_stack_depth",
+];
 
 /// Writes the files into `work`, and returns the arguments for `pg_upgrade`.
 pub(super) async fn prepare(
