@@ -390,6 +390,7 @@ follow() {
     rewrite "$auto" "$text"
     if holds "$suffice"; then reload; else stop; fi
     start
+    [ -e "$state/head" ] || remove_synced_slots
     # Its xmin, from before the cutover, would hold back vacuum on the cluster.
     sql -c "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots
         WHERE slot_name = '$1' AND NOT active AND coalesce(xmin, catalog_xmin) IS NOT NULL"
@@ -402,6 +403,16 @@ follow() {
     fi
     systemctl enable --quiet --now pgha-source-slots.service
     sync "$units/multi-user.target.wants"
+}
+
+# A cascading standby cannot synchronize, advance or drop them, so they would retain WAL. It synchronizes them again after --back.
+remove_synced_slots() {
+    synced=$(sql -c "SELECT slot_name FROM pg_replication_slots s WHERE to_jsonb(s) ->> 'synced' = 'true' AND NOT temporary")
+    [ -n "$synced" ] || return 0
+    stop
+    # PostgreSQL deletes these directories when it starts.
+    for slot in $synced; do runuser -u postgres -- mv -T "$data/pg_replslot/$slot" "$data/pg_replslot/$slot.tmp"; done
+    start
 }
 
 setting() {

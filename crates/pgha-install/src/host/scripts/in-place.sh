@@ -196,9 +196,11 @@ restore_files() {
             set_status "$file" 'done' ready
         fi
     done
-    # Nothing would advance pgha's copies of slots on a standby.
+    # Nothing would advance pgha's copies of slots on a standby, nor those with the flag `synced`, which is at this offset.
     for slot in "$data"/pg_replslot/*; do
-        if [ ! -e "$state/head" ] && ! grep -qxF "${slot##*/}" "$state/slots"; then own rm -rf "$slot"; fi
+        [ ! -e "$state/head" ] || break
+        synced=$(own od -An -tu1 -j193 -N1 "$slot/state" 2>/dev/null | xargs)
+        if [ "$synced" = 1 ] || ! grep -qxF "${slot##*/}" "$state/slots"; then own rm -rf "$slot"; fi
     done
     sync "$data"/*.conf "$data" "$data/pg_wal" "$data/pg_wal/archive_status" "$data/pg_replslot"
 }
