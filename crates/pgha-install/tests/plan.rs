@@ -612,24 +612,6 @@ fn another_listen_address_restarts_postgres() {
 }
 
 #[test]
-fn a_delayed_standby_is_restarted_for_its_synchronized_slots_unless_the_cluster_is_paused() {
-    let keep = tempfile::tempdir().unwrap();
-    let mut blueprint = blueprint(example("lab"), keep.path());
-    let host = &mut blueprint.cluster.hosts[2];
-    host.tags = host.tags.clone().delayed_by("1h");
-    let mut all = in_use(&blueprint);
-    let restarts = |all: &BTreeMap<String, Facts>| {
-        let plan = HostPlan::make(&blueprint, &blueprint.cluster.hosts[2], all).unwrap();
-        summaries(&plan) == ["stop the standby; the new agent starts it", "restart pgha-agent.service"]
-    };
-    assert!(!restarts(&all));
-    all.get_mut("db3").unwrap().synced_slots.insert("orders".to_owned());
-    assert!(restarts(&all));
-    all.get_mut("db1").unwrap().paused = true;
-    assert!(!restarts(&all));
-}
-
-#[test]
 fn settings_of_the_cluster_restart_nobody() {
     let keep = tempfile::tempdir().unwrap();
     let mut blueprint = blueprint(example("lab"), keep.path());

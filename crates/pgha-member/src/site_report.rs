@@ -33,7 +33,9 @@ pub(crate) fn primary(
         position,
         checkpoint_pending,
         restored: cluster.restored_timeline(),
-        logical_slots: cluster.status.logical_slots.keys().map(|name| (name.clone(), confirmed(name))).collect(),
+        logical_slots: (cluster.status.logical_slots.keys().chain(&cluster.status.failover_slots))
+            .map(|name| (name.clone(), confirmed(name)))
+            .collect(),
     })
 }
 

@@ -208,6 +208,10 @@ pub enum Mutant {
     NoSlotSync,
     /// A standby takes synchronized slots for its own copies.
     TouchSyncedSlots,
+    /// A standby of a demoted site keeps its synchronized slots.
+    KeepSyncedSlots,
+    /// After the promotion of its site, a standby drops its copies of failover slots for the slot sync worker.
+    DropSlotCopies,
     /// The timeline of a restored copy is not reserved.
     SkipRestoreReservation,
     /// A member forgets that a copy has replaced its data when it loses the leader lock.
@@ -371,6 +375,8 @@ impl Mutant {
             Self::IgnoreZones => ZONE_SEEDS,
             Self::RewindDelayedStandby | Self::KeepDelayedTimeline | Self::FreezeDelayedSlot => DELAY_SEEDS,
             Self::ForgetMode
+            | Self::KeepSyncedSlots
+            | Self::DropSlotCopies
             | Self::IssueTokenEarly
             | Self::PromoteBeforeToken
             | Self::ReuseToken
@@ -470,6 +476,7 @@ impl Mutant {
             Self::KeepStaleSlotCopy => scenario.focus == Some(Focus::ChangedSlot),
             Self::HandOverWithoutSlots | Self::ElectWithoutSlots => scenario.focus == Some(Focus::SlotHandover),
             Self::ConsumersRunAhead | Self::NoSlotSync | Self::TouchSyncedSlots => scenario.has_failover_slots(),
+            Self::KeepSyncedSlots | Self::DropSlotCopies => scenario.sites.is_some() && scenario.has_failover_slots(),
             Self::CountUnanswered => !scenario.rides_out,
             Self::PromiseBriefly | Self::ForgetElectorate | Self::StayWithoutUpstream => failsafe,
             Self::FollowStrayTimeline | Self::ReuseStrayTimeline | Self::GuessTimeline => {
@@ -610,11 +617,13 @@ impl Mutant {
             {
                 cluster.members.values_mut().for_each(|member| member.logical_slots = None);
             }
-            Self::TouchSyncedSlots => {
+            Self::TouchSyncedSlots | Self::DropSlotCopies => {
                 if let Postgres::Running(running) = &mut observation.postgres
                     && let Role::Standby(standby) = &mut running.role
                 {
-                    standby.slots.logical.values_mut().for_each(|slot| slot.synced = false);
+                    for slot in standby.slots.logical.values_mut() {
+                        *if self == Self::TouchSyncedSlots { &mut slot.synced } else { &mut slot.failover } = false;
+                    }
                 }
             }
             Self::ForgetPromise => observation.promise = None,
@@ -728,6 +737,9 @@ impl Mutant {
             Self::KeepDelayedTimeline if turn.reason == Reason::RestartingForTimeline => {
                 turn.reason = Reason::ReplayingDelayed;
                 turn.actions.clear();
+            }
+            Self::KeepSyncedSlots if turn.reason == Reason::RestartingForSlots => {
+                turn.actions.retain(|action| !matches!(action, Action::Stop { .. }));
             }
             Self::FreezeDelayedSlot => turn.actions.retain(|action| !matches!(action, Action::AdvanceSlots(_))),
             Self::KeepUnfitStandby => memory.leading.unfit = UnfitStandbys::default(),

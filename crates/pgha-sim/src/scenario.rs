@@ -693,7 +693,9 @@ impl Scenario {
 
     /// Whether the servers are new enough for failover slots.
     pub fn has_failover_slots(&self) -> bool {
+        let has_calm_sites = matches!(self.sites, Some((Sites::Switchovers, _)));
         self.focus == Some(Focus::FailoverSlots)
+            || has_calm_sites && self.has_logical_slots() && self.seed.is_multiple_of(2)
     }
 
     /// Whether the cluster starts with a permanent slot for this member.

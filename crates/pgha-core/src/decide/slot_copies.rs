@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::failover_slots::{can_synchronize, is_synchronized};
 use super::memory::SlotCopying;
+use super::site::record;
 use super::view::View;
 use crate::observation::{Cluster, Dcs, JobKind, Observation, PermanentSlot, Slot, Standby};
 use crate::types::lsn::Lsn;
 use crate::types::name::{NodeName, SlotName};
 use crate::types::time::Millis;
+use crate::wire::Mode;
 
 /// How long the slot sync worker gets for a permanent slot before the standby copies it. The worker can create a slot only once the
 /// consumer has advanced it beyond the standby's oldest transaction, which takes up to two `xl_running_xacts` records, 15 s apart.
@@ -81,6 +83,32 @@ fn is_relieved(view: &mut View<'_>, cluster: &Cluster, leader: &NodeName) -> boo
     view.memory.following.relieved_since.is_some_and(|since| now.since(since) >= settled)
 }
 
+/// How long this member waits before a restart, so that the members restart one after the other.
+fn turn(view: &View<'_>, cluster: &Cluster) -> Millis {
+    let place = cluster.members.keys().filter(|name| *name < view.me()).count() as u64;
+    Millis(view.timing().base_ttl().0 * place)
+}
+
+/// Whether this standby should restart now for synchronized slots that it can no longer synchronize, because its site was demoted
+/// or its tags have changed. Nothing can advance or drop them until a start has turned them into copies.
+pub(super) fn must_convert(view: &mut View<'_>, cluster: &Cluster, leader: &NodeName, standby: &Standby) -> bool {
+    let is_stuck = !can_synchronize(view.settings, cluster) && standby.slots.logical.values().any(|slot| slot.synced);
+    let is_switching = cluster.request(view.obs.wall_clock).is_some()
+        || !matches!(cluster.mode(), Mode::Primary | Mode::Standby)
+        || record::is_switching(view, cluster);
+    let since = view.memory.following.stuck_slots_since.take();
+    if !is_stuck || is_switching || !view.can_start() || view.backing_off(JobKind::Stop).is_some() {
+        return false;
+    }
+    let since = since.unwrap_or(view.now());
+    let waits = view.now().since(since);
+    // The demoted primary restarts first.
+    let is_due = waits >= Millis(view.timing().base_ttl().0 + turn(view, cluster).0);
+    let is_due = (is_relieved(view, cluster, leader) || waits >= view.settings.stall_timeout) && is_due;
+    view.memory.following.stuck_slots_since = (!is_due).then_some(since);
+    is_due
+}
+
 /// The missing logical slots that this standby should copy now. Copying restarts Postgres, so members do it one after
 /// the other, not during a switchover or failover request, and not again if it did not help.
 pub(super) fn to_copy(
@@ -97,18 +125,14 @@ pub(super) fn to_copy(
     let leaders = positions(cluster, leader);
     let position = |slot: &SlotName| leaders.and_then(|it| it.get(slot));
     let (now, settings) = (view.now(), view.settings);
-    let place = cluster.members.keys().filter(|name| *name < view.me()).count() as u64;
-    let turn = Millis(view.timing().base_ttl().0 * place);
+    let turn = turn(view, cluster);
     let (pause, free) = (view.settings.stall_timeout, view.free_slots());
     let relieved = is_relieved(view, cluster, leader);
     let known = std::mem::take(&mut view.memory.slot_copies);
     view.memory.slot_copies = declared(cluster)
         .filter_map(|slot| {
             let known = known.get(slot).copied().unwrap_or_default();
-            // Nothing advances a synchronized slot after the member's tags have changed.
-            let is_stuck =
-                !can_synchronize(settings, cluster) && standby.slots.logical.get(slot).is_some_and(|it| it.synced);
-            let lacks = (!standby.slots.has(slot) || is_stuck) && position(slot).is_some();
+            let lacks = !standby.slots.has(slot) && position(slot).is_some();
             let missing = lacks.then(|| known.missing.unwrap_or(now));
             let ordered = known.ordered.filter(|ordered| now.since(*ordered) < pause);
             (missing.is_some() || ordered.is_some()).then(|| (slot.clone(), SlotCopying { missing, ordered }))
@@ -116,7 +140,9 @@ pub(super) fn to_copy(
         .collect();
     // A slot that is temporarily ahead of this standby does not lose its turn.
     let usable = |slot: &SlotName| position(slot).is_some_and(|position| standby.replayed >= *position);
-    let head_start = |slot: &SlotName| if is_synchronized(settings, cluster, slot) { SYNC_TIMEOUT } else { Millis(0) };
+    let head_start = |slot: &SlotName| {
+        if is_synchronized(settings, cluster, &standby.slots, slot) { SYNC_TIMEOUT } else { Millis(0) }
+    };
     let missing = |(slot, copying): &(&SlotName, &SlotCopying)| {
         copying.missing.is_some_and(|since| now.since(since) >= head_start(slot)) && usable(slot)
     };

@@ -172,7 +172,7 @@ pub(super) fn of_standby(view: &mut View<'_>, cluster: &Cluster, leader: &NodeNa
         // A delayed standby sends no feedback, so the catalog rows of its copies are not protected.
         view.settings.delayed
             || is_stale(cluster, name, copy)
-            || failover_slots::is_synchronized(view.settings, cluster, name)
+            || failover_slots::is_synchronized(view.settings, cluster, slots, name)
     };
     unused.extend(slots.logical.iter().filter(|(name, copy)| must_go(name, copy)).map(|(name, _)| name.clone()));
     let is_synced = |name: &SlotName| slots.logical.get(name).is_some_and(|slot| slot.synced);
@@ -180,7 +180,7 @@ pub(super) fn of_standby(view: &mut View<'_>, cluster: &Cluster, leader: &NodeNa
     let mut actions = exchange(unused, wanted, slots, view.free_slots());
     // Unused slots would retain WAL forever unless they are advanced. The slot of an absent member stays where it is.
     let behind: BTreeMap<SlotName, Lsn> = (permanent.into_keys().chain(kept_for_members(cluster, leader, view.me())))
-        .filter(|name| !is_synced(name) && !failover_slots::is_synchronized(view.settings, cluster, name))
+        .filter(|name| !is_synced(name) && !failover_slots::is_synchronized(view.settings, cluster, slots, name))
         .filter_map(|name| {
             let slot = slots.physical.get(name).or_else(|| slots.logical.get(name)).filter(|slot| !slot.active)?;
             let leaders = positions(cluster, leader)?.get(name).filter(|_| !slot.invalidated)?;

@@ -196,6 +196,8 @@ reasons! {
     /// Standby.
     CopyingSlots { leader: Upstream } = "copying_slots", Notice, "copying permanent logical slots from {leader}; this restarts PostgreSQL";
     /// Standby.
+    RestartingForSlots = "restarting_for_slots", Notice, "restarting PostgreSQL to advance or drop the failover slots that it can no longer synchronize";
+    /// Standby.
     Redirecting { leader: Upstream } = "redirecting", Notice, "changing the upstream to {leader}";
     /// Standby.
     NotStreaming { leader: Upstream } = "not_streaming", Warning, "running, but not streaming from {leader}";

@@ -58,6 +58,7 @@ impl World {
             }
             Action::DropSlots(slots) => {
                 invariant::failover_slots::check_untouched(self, host, slots.iter());
+                invariant::failover_slots::check_kept(self, host, &slots);
                 self.drop_slots(host, &slots);
             }
             Action::SetSlotSync(enabled) => self.configure_failover_slots(host, enabled, BTreeSet::new()),

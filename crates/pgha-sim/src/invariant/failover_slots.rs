@@ -3,6 +3,8 @@
 //!
 //! Source: docs/internals/safety.md, K4.
 
+use std::collections::BTreeSet;
+
 use pgha_core::types::name::SlotName;
 
 use crate::violation::Violation;
@@ -33,5 +35,14 @@ pub fn check_untouched<'a>(world: &mut World, host: usize, mut slots: impl Itera
     if let Some(slot) = slots.find(|slot| data.slots.is_synced(slot)) {
         let text = format!("{} advances or drops {slot}, which PostgreSQL synchronizes", world.names[host]);
         world.violate(Violation::new("synchronized slots", text));
+    }
+}
+
+/// The agent on `host` drops these slots. Site switchovers are no reason to give up a copy of a permanent failover slot.
+pub fn check_kept(world: &mut World, host: usize, slots: &BTreeSet<SlotName>) {
+    let Some(data) = world.hosts[host].pg.data.as_ref().filter(|_| world.scenario.sites.is_some()) else { return };
+    if let Some(slot) = slots.iter().find(|slot| data.slots.usable(slot).is_some_and(|copy| copy.failover)) {
+        let text = format!("{} drops its usable copy of {slot}", world.names[host]);
+        world.violate(Violation::new("slot copies", text));
     }
 }

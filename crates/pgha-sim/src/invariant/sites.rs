@@ -140,11 +140,11 @@ pub(super) fn problem(world: &World) -> Option<String> {
                 if upstream != Some(if member == leader { REMOTE + primary } else { leader }) {
                     return Some(format!("{name} does not follow the primary site"));
                 }
-                pg.data
-                    .as_ref()?
-                    .slots
-                    .usable(&site::slot())
-                    .map(|_| format!("{name} still retains WAL for the other site"))
+                let slots = &pg.data.as_ref()?.slots;
+                if let Some(consumer) = world.consumers.iter().find(|it| slots.is_synced(&it.slot)) {
+                    return Some(format!("nothing can advance or drop the slot {} of {name}", consumer.slot));
+                }
+                slots.usable(&site::slot()).map(|_| format!("{name} still retains WAL for the other site"))
             })
         }
         (own, theirs) => Some(format!("the sites are {own} and {theirs}")),

@@ -18,7 +18,9 @@ impl World {
     /// Before it starts a standby, the agent hands its failover slots to the slot sync worker, if that can run.
     pub(crate) fn prepare_failover_slots(&mut self, host: usize) {
         let member = self.member(host);
-        let can_synchronize = self.scenario.nostream != Some(member) && self.scenario.relayed(member).is_none();
+        let can_synchronize = !self.is_standby_site()
+            && self.scenario.nostream != Some(member)
+            && self.scenario.relayed(member).is_none();
         if let Some(data) = &mut self.hosts[host].pg.data {
             data.slots.mark_synced(can_synchronize);
         }
@@ -30,7 +32,8 @@ impl World {
             let pg = &self.hosts[host].pg;
             let (Some(data), Some(server)) = (&pg.data, &pg.server) else { continue };
             let Some((upstream, _)) = server.receiver.filter(|_| data.slots.sync_enabled) else { continue };
-            let theirs = &self.hosts[upstream].pg;
+            // The agent turns the worker off in a standby cluster.
+            let Some(theirs) = self.hosts.get(upstream).map(|it| &it.pg) else { continue };
             let is_reachable =
                 self.network.talks(host, upstream) && theirs.server.as_ref().is_some_and(Server::writable);
             let Some(remote) = theirs.data.as_ref().filter(|_| is_reachable).map(|it| it.slots.clone()) else {

@@ -155,7 +155,8 @@ fn ready_successor<'a>(
     }
     let is_usable =
         |slot| primary.slots.logical.get(slot).is_some_and(|it| !it.invalidated && it.position != Lsn::INVALID);
-    match cluster.settings().logical_slots().find(|slot| is_usable(*slot) && !leader.logical_slots.contains(*slot)) {
+    let mut protected = cluster.settings().logical_slots().chain(&cluster.status.failover_slots);
+    match protected.find(|slot| is_usable(*slot) && !leader.logical_slots.contains(*slot)) {
         // The installer copies the slots to a source without agents.
         Some(slot) if !record.force && !view.settings.adoption.source_follows => Err(format!(
             "{name} has no copy of the logical slot {slot}; declare it at both sites, or give it up with `--force`"

@@ -24,6 +24,12 @@ pub(in crate::decide) fn other_site<'a>(view: &View<'a>, cluster: &Cluster) -> R
     }
 }
 
+/// Whether the other site is handing over to this one.
+pub(in crate::decide) fn is_switching(view: &View<'_>, cluster: &Cluster) -> bool {
+    cluster.site.as_ref().is_some_and(|it| it.awaited.is_some())
+        || other_site(view, cluster).is_ok_and(|it| it.record.as_ref().is_some_and(|it| it.mode == Mode::Demoting))
+}
+
 /// Whether this agent has yet to ask for the other site's generation. Its host may have been down during a promotion there.
 pub(in crate::decide) fn is_unchecked(view: &View<'_>) -> bool {
     view.settings.paired && view.obs.other_site.as_ref().is_some_and(|it| it.checked < view.memory.site.online_since)

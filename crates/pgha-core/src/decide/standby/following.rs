@@ -116,6 +116,10 @@ pub(super) fn following(
         && !view.settings.adoption.keeps_data
         && (standby.streaming || leader != view.me())
         && (ordered || !settings.pause);
+    if !is_held && slot_copies::must_convert(&mut view, cluster, leader, standby) {
+        let stop = drain::best_effort_stop(&view, false);
+        return view.verdict(Reason::RestartingForSlots, vec![stop]);
+    }
     if let Some(primary) = if cluster.mode().is_standby() { feed.primary.as_ref() } else { Some(&feed.head) } {
         let missing = slot_copies::to_copy(&mut view, cluster, leader, standby);
         if !missing.is_empty() {

@@ -41,6 +41,9 @@ pub struct StandbyMemory {
     pub relay_suspended_since: Option<Instant>,
     /// For a synchronous standby: since when another one could replace it.
     pub relieved_since: Option<Instant>,
+    /// Since when it waits to restart for synchronized slots that nothing advances.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stuck_slots_since: Option<Instant>,
     /// Since when replay is paused because a parameter is lower than on the primary.
     pub short_since: Option<Instant>,
     /// How the running PostgreSQL of a delayed standby was started, if that was under a leader.

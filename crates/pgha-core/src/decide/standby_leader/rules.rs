@@ -5,7 +5,7 @@ use crate::{
     decide::{
         action::{Action, Write},
         leader,
-        site::{record::other_site, source},
+        site::{record::is_switching, source},
         slots, standby,
         view::{Verdict, View},
     },
@@ -29,9 +29,7 @@ pub(in crate::decide) fn decide(mut view: View<'_>, cluster: &Cluster, is_my_ses
         let actions = leader::leaving(&view, version);
         return view.verdict(Reason::ReleasingAgain, actions);
     }
-    let is_switching = cluster.site.as_ref().is_some_and(|it| it.awaited.is_some())
-        || other_site(&view, cluster).is_ok_and(|it| it.record.as_ref().is_some_and(|it| it.mode == Mode::Demoting));
-    let wake = if is_switching { SWITCHING } else { leader::next_wakeup(&view) };
+    let wake = if is_switching(&view, cluster) { SWITCHING } else { leader::next_wakeup(&view) };
     let mut actions = leader::renewal(&view);
     let verdict = promotion::decide(&mut view, cluster, version)
         .or_else(|| records::update(&view, cluster, version))

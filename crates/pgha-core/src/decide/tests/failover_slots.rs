@@ -57,9 +57,15 @@ fn a_synchronized_slot_is_neither_advanced_nor_dropped() {
 }
 
 #[test]
-fn a_copy_that_would_stop_the_worker_is_dropped() {
-    let obs = observe(with_failover_slot("peer", true), synchronizing(Some(Slot { synced: false, ..synced() })));
-    assert_eq!(decided(&obs).actions, [Action::DropSlots([cdc()].into())]);
+fn a_copy_is_kept_unless_it_would_stop_a_worker_that_is_needed() {
+    let actions = |all, copy| decided(&observe(all, synchronizing(Some(copy)))).actions;
+    let (mut all, copy) = (with_failover_slot("peer", true), Slot { synced: false, ..synced() });
+    let advance = Action::AdvanceSlots([(cdc(), Lsn(950))].into());
+    assert_eq!(actions(all.clone(), copy), [advance, Action::SetSlotSync(false)]);
+    let dropped = [Action::DropSlots([cdc()].into())];
+    assert_eq!(actions(all.clone(), Slot { failover: false, ..copy }), dropped);
+    all.status.failover_slots.insert(SlotName::parse("undeclared").unwrap());
+    assert_eq!(actions(all, copy), dropped);
 }
 
 #[test]
@@ -84,7 +90,29 @@ fn a_cascading_standby_keeps_using_copies() {
     };
     let advance = Action::AdvanceSlots([(cdc(), Lsn(950))].into());
     assert_eq!(actions(Slot { synced: false, ..synced() }), [advance, Action::SetSlotSync(false)]);
-    assert_eq!(actions(synced()), [Action::CopySlots(name("peer").into(), [cdc()].into())]);
+    assert_eq!(actions(synced()), [Action::SetSlotSync(false)]);
+}
+
+#[test]
+fn a_standby_restarts_in_its_turn_for_slots_that_it_can_no_longer_synchronize() {
+    let restarts_after = |seconds, settings: &Settings, all: &Cluster| {
+        let mut obs = observe(all.clone(), synchronizing(Some(synced())));
+        let mut memory = decide(settings, &Memory::default(), &obs).memory;
+        obs.now = NOW + Millis::from_secs(seconds);
+        memory.looked = Some(obs.now);
+        obs.last_renewal = None;
+        decide(settings, &memory, &obs).reason.code() == "restarting_for_slots"
+    };
+    let cascading = Settings { replicatefrom: Some(name("third")), ..settings() };
+    // The slot is permanent, undeclared, or dropped on the primary.
+    for mut all in [with_failover_slot("peer", true), with_failover_slot("peer", false), cluster(Some("peer"))] {
+        assert!(!restarts_after(1, &cascading, &all));
+        assert!(restarts_after(30, &cascading, &all));
+        assert!(restarts_after(30, &Settings { delayed: true, ..settings() }, &all));
+        assert!(!restarts_after(30, &settings(), &all));
+        all.config = configured(ClusterSettings { pause: true, ..all.settings().clone() });
+        assert!(!restarts_after(30, &cascading, &all));
+    }
 }
 
 #[test]

@@ -94,6 +94,15 @@ impl Site {
         self.cluster.config = configured(ClusterSettings { slots, ..self.cluster.settings().clone() });
     }
 
+    fn add_failover_slot(&mut self) {
+        let name = SlotName::parse("undeclared").unwrap();
+        self.primary()
+            .slots
+            .logical
+            .insert(name.clone(), Slot { position: Lsn(900), failover: true, ..Slot::default() });
+        self.cluster.status.failover_slots.insert(name);
+    }
+
     fn begin_restore(&mut self) {
         let request =
             RestoreRecord::requested(RestoreBody { member: name("peer"), copy: CopyId("a".to_owned()) }, None);
@@ -161,7 +170,7 @@ fn an_obstacle_at_this_site_cancels_a_demotion_at_once() {
 
 #[test]
 fn the_primary_serves_while_it_waits_30_seconds_for_the_other_site() {
-    let cases: [Case; 12] = [
+    let cases: [Case; 13] = [
         (|it| it.other = SiteReport::default(), "no database yet"),
         (|it| it.other.system_id = Some(SystemId(8)), "system identifier"),
         (|it| it.other.record = Some(record(Mode::Fenced, 1, Parity::Even)), "does not follow"),
@@ -174,6 +183,7 @@ fn the_primary_serves_while_it_waits_30_seconds_for_the_other_site() {
         (|it| it.primary().senders.truncate(1), "not streaming"),
         (|it| it.primary().flushed = Lsn(17 << 20), "replay lag of 17 MB"),
         (Site::add_logical_slot, "logical slot cdc"),
+        (Site::add_failover_slot, "logical slot undeclared"),
     ];
     for (change, cause) in cases {
         let mut site = Site::demoting();

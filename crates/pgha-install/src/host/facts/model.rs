@@ -122,8 +122,6 @@ pub struct Facts {
     pub postgres_ssl: bool,
     /// The cluster's settings, on the leader.
     pub settings: Option<ClusterConfig>,
-    /// The slots that the slot sync worker has created.
-    pub synced_slots: BTreeSet<String>,
     /// PostgreSQL roles, on the primary.
     pub roles: BTreeSet<String>,
     /// Databases, on the primary.

@@ -136,7 +136,6 @@ impl Facts {
                 ["role", name] => _ = facts.roles.insert((*name).to_owned()),
                 ["database", name] => _ = facts.databases.insert((*name).to_owned()),
                 ["pooler_lookup", name, works] => _ = facts.pooler_lookup.insert((*name).to_owned(), *works == "t"),
-                ["synced_slot", name] => _ = facts.synced_slots.insert((*name).to_owned()),
                 ["ssl", state] => facts.postgres_ssl = *state == "on",
                 ["done"] => complete = true,
                 _ => {}

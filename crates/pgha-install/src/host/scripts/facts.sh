@@ -172,7 +172,6 @@ export PGCONNECT_TIMEOUT=10
 [ -n "$port" ] && runuser -u postgres -- "$bin/psql" -XAtq -h /var/run/postgresql -p "$port" -d postgres \
     -c "select 'role', rolname from pg_roles where rolname !~ '[[:cntrl:]]'
         union all select 'database', datname from pg_database where datname !~ '[[:cntrl:]]'
-        union all select 'synced_slot', slot_name from pg_replication_slots s where to_jsonb(s) ->> 'synced' = 'true'
         union all select 'ssl', current_setting('ssl')::name" \
     -F "$tab" 2>/dev/null
 query() {

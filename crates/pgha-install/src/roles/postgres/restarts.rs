@@ -59,13 +59,6 @@ pub fn settings_awaiting_restart(
     awaiting_restart(&HostContext { blueprint, cluster: &blueprint.cluster, host, facts, all })
 }
 
-/// Whether a delayed standby must restart now to drop its synchronized slots, which nothing advances and which retain WAL. A paused
-/// agent would not start it again, and a change of the timing pauses the cluster, so then a later run does it.
-pub(super) fn must_drop_synced_slots(context: &HostContext<'_>) -> bool {
-    let is_paused = |facts: &Facts| facts.paused || changes_timing(context.blueprint, facts);
-    context.host.tags.is_delayed() && !context.facts.synced_slots.is_empty() && !context.all.values().any(is_paused)
-}
-
 /// Whether a member's lease timing differs from the inventory's.
 pub fn changes_timing(blueprint: &Blueprint, facts: &Facts) -> bool {
     installed_config(facts).is_some_and(|config| config.timing() != blueprint.cluster.timing())

@@ -9,7 +9,7 @@ use super::names::{
     AGENT_BINARY, AGENT_CERTIFICATE, AGENT_UNIT, CONFIG, GUARD_BINARY, GUARD_UNIT, POSTGRES_HOME, POSTGRES_UNIT,
     REHEARSAL_UNIT, SECRETS, ZOOKEEPER_CLIENT_CERTIFICATE,
 };
-use super::restarts::{FIXED, awaiting_restart, fixed_part, must_drop_synced_slots};
+use super::restarts::{FIXED, awaiting_restart, fixed_part};
 use super::tls::{TlsFiles, agent_files, postgres_files};
 use super::{agent_config, hba, in_place, upgrade_state};
 use crate::host::scripts::EMPTY_ARCHIVE;
@@ -115,8 +115,6 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         // It cannot stream under the new agent: it lacks `PGSERVICEFILE`, by which it finds its `application_name`. The primary
         // needs that only as a standby, and is restarted then.
         unit = restart_standby(unit, "the standby is stopped for the upgrade", steps);
-    } else if must_drop_synced_slots(context) {
-        unit = restart_standby(unit, "only a restart lets it drop its synchronized slots", steps);
     }
     if member_has_moved(context.host, context.facts) && context.facts.runs(AGENT_UNIT) {
         // It cannot stream yet, and would fail the health checks between the other hosts.

@@ -74,9 +74,11 @@ impl Drop for Consumer {
     }
 }
 
-/// Waits until every member has the slot and the consumer is connected.
+/// Waits until every member has a slot that is being advanced, and the consumer is connected.
 pub(super) fn await_ready(sites: &Sites<'_>) -> Result<()> {
-    let usable = format!("{SLOT} AND confirmed_flush_lsn IS NOT NULL AND NOT temporary");
+    const IS_STUCK: &str = "to_jsonb(pg_replication_slots) @> '{\"synced\": true}' AND pg_is_in_recovery() \
+                            AND current_setting('sync_replication_slots', true) = 'off'";
+    let usable = format!("{SLOT} AND confirmed_flush_lsn IS NOT NULL AND NOT temporary AND NOT ({IS_STUCK})");
     MEMBERS.iter().try_for_each(|member| await_result(&sites.superuser(member)?, &usable, "1"))?;
     await_result(&sites.superuser(MAIN.balancer)?, &format!("{SLOT} AND active"), "1")
         .with_context(|| errors(sites.controller))
