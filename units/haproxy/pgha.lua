@@ -98,20 +98,13 @@ local function count_sessions(backend, name)
     return select(3, inspect(servers_of(backend)[name])) + pooled_sessions(POOLED[backend], name)
 end
 
--- HAProxy 3.0 leaves a client hanging whose session is shut while it connects. So the last attempt must end first, which moves
--- that client to another server.
-local function await_attempts(backend, name)
-    if count_sessions(backend, name) > 0 then
-        local pause = math.max(attempted_at[backend .. "/" .. name] or 0, routed_at[name] or 0) + ATTEMPT - now()
-        if pause > 0 then
-            core.msleep(math.ceil(math.min(pause, ATTEMPT) * 1000))
-        end
-    end
-end
-
+-- HAProxy 3.0 leaves a client hanging whose session is shut while it connects. So this returns false until the last attempt
+-- has ended, which moves that client to another server.
 local function close_sessions(backend, name, why)
-    await_attempts(backend, name)
     local sessions, pooled = count_sessions(backend, name), servers_of(POOLED[backend])[name]
+    if sessions > 0 and now() - math.max(attempted_at[backend .. "/" .. name] or 0, routed_at[name] or 0) < ATTEMPT then
+        return false
+    end
     servers_of(backend)[name]:shut_sess()
     if pooled then
         pooled:shut_sess()
@@ -119,6 +112,7 @@ local function close_sessions(backend, name, why)
     if sessions > 0 then
         core.Warning(("%s/%s %s: closing %d sessions"):format(backend, name, why, sessions))
     end
+    return true
 end
 
 -- Whether this is the old process after a reload, which keeps its sessions and runs no checks.
@@ -159,12 +153,14 @@ local primary
 local superseded = {}
 -- The servers that went down after their agent had denied being the primary, as opposed to merely not answering.
 local denies = {}
+-- The superseded servers whose sessions have yet to be closed.
+local unclosed = {}
 -- When a pooled login last had to wait.
 local held_at = 0
 
 -- A new primary ends the sessions of the former one, whose host may be lost and unable to close them.
 local function promote(name, servers)
-    local former, others = primary, {}
+    local former = primary
     primary = name
     for other, server in pairs(servers) do
         if other ~= name then
@@ -176,11 +172,8 @@ local function promote(name, servers)
                 server:check_force_down()
                 seen.primary[other] = "DOWN"
             end
-            table.insert(others, other)
+            unclosed[other] = true
         end
-    end
-    for _, other in ipairs(others) do
-        close_sessions("primary", other, "is superseded by " .. name)
     end
 end
 
@@ -201,6 +194,11 @@ local function follow_primary()
             else
                 promote(name, servers)
             end
+        end
+    end
+    for name in pairs(unclosed) do
+        if name == primary or close_sessions("primary", name, "is superseded by " .. primary) then
+            unclosed[name] = nil
         end
     end
 end
@@ -420,7 +418,12 @@ local function refuses(server)
         return false
     end
     local started = now()
-    return not accepts(host, port) and now() - started < CONNECT_TIMEOUT / 4 and accepts(host, AGENT_PORT)
+    if accepts(host, port) then
+        return false
+    end
+    -- HAProxy 3.0 tries four times, and pauses for a second after a refusal. Four timeouts take longer than that.
+    local took = now() - started
+    return (took < CONNECT_TIMEOUT / 4 or math.abs(took - 3) < CONNECT_TIMEOUT / 4) and accepts(host, AGENT_PORT)
 end
 
 -- The kernel of a member whose PostgreSQL hangs or is frozen still accepts connections and answers keepalives.
@@ -442,10 +445,16 @@ local function close_pooled_readers(name, why)
     end
 end
 
+-- The seconds for which this host has run. A pause says nothing about a server.
+local awake, ticked_at = 0, now()
+every(500, function()
+    awake, ticked_at = awake + math.min(now() - ticked_at, 2), now()
+end)
+
 -- Sessions continue on a server that is down or in maintenance, and in the old process. Keepalives cover them only while they
 -- are idle, and `tcp-ut` would also end a session whose backend is too busy to read.
 local function watch_server(backend, name, server)
-    local failing_for, checked_at = 0, now()
+    local failing_for, checked_at = 0, awake
     every(1000, function()
         local state, is_old = inspect(server), is_old_process()
         local is_down = state == "DOWN" and not is_old
@@ -460,9 +469,7 @@ local function watch_server(backend, name, server)
                 failure = "unreachable"
             end
         end
-        -- A longer round means that this host was paused, which says nothing about the server.
-        local round = math.min(now() - checked_at, 1 + 4 * CONNECT_TIMEOUT)
-        failing_for, checked_at = failure and failing_for + round or 0, now()
+        failing_for, checked_at = failure and failing_for + awake - checked_at or 0, awake
         if failing_for >= OUTAGE_LIMIT and (is_old or inspect(server) ~= "UP") then
             close_sessions(backend, name, ("has been %s for %d s"):format(failure, OUTAGE_LIMIT))
         elseif failing_for >= LOST_STANDBY_LIMIT and is_down and backend == "replicas" then
