@@ -195,7 +195,8 @@ impl Site {
         write("/run/site/postgres", POSTGRES, 0o755);
         sh("runuser -u postgres -- bash /run/site/postgres");
         drop(spawn("agents", "haproxy", &["-f", "/run/site/agents.cfg"]));
-        let haproxy = spawn("haproxy", "haproxy", &["-W", "-f", "/etc/haproxy/haproxy.cfg"]);
+        let program = std::env::var("PGHA_HAPROXY").unwrap_or_else(|_| "haproxy".to_owned());
+        let haproxy = spawn("haproxy", &program, &["-W", "-f", "/etc/haproxy/haproxy.cfg"]);
         drop(spawn("resolve", "runuser", &["-u", "haproxy", "--", "bash", "/run/site/resolve"]));
         let site = Self { haproxy, reloads: 0 };
         await_status("primary/db1", "UP");

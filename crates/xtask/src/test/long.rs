@@ -28,6 +28,8 @@ const CARGO_INSTALL: &str = "cargo-install";
 /// The sections of the group `major` that do not share its cluster.
 const PAIRS: &str = "pairs";
 const DEBIAN_13: &str = "debian-13";
+/// A section of the group `versions`.
+const HAPROXY: &str = "haproxy-3";
 
 /// A long group.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -82,7 +84,7 @@ pub(super) enum Group {
     Monitoring,
     /// From each release to this version, under load
     Upgrade,
-    /// A cluster on Debian 13 with PostgreSQL 17, and the agent's process tests on 16, 17 and 18
+    /// A cluster on Debian 13 with PostgreSQL 17, and process tests on HAProxy 3.0 and on PostgreSQL 16, 17 and 18
     Versions,
     /// A cluster installed from the Debian package, and one from `cargo install --git`
     Package,
@@ -203,6 +205,7 @@ impl Group {
             Self::Upgrade => Ok(RELEASES.iter().map(|release| release.name().to_owned()).collect()),
             Self::Versions => {
                 let mut sections = suites.cluster()?.sections(&self.name())?;
+                sections.push(HAPROXY.to_owned());
                 sections.extend(POSTGRES.map(|postgres| postgres.name()));
                 Ok(sections)
             }
@@ -369,8 +372,11 @@ fn major(run: &Run<'_>) {
 
 fn versions(run: &Run<'_>) {
     let servers: Vec<_> = POSTGRES.iter().filter(|postgres| run.includes(&postgres.name())).collect();
-    if run.section.is_none() || servers.is_empty() {
+    if run.section.is_none() || servers.is_empty() && !run.includes(HAPROXY) {
         run.stage("versions", Some(Debian::Trixie), || shell::test(run.on_hosts("versions", Debian::Trixie)?));
+    }
+    if run.includes(HAPROXY) {
+        run.stage("versions-haproxy-3", None, || super::versions::test_haproxy(run.suites.balancer()?, run.binaries));
     }
     for postgres in servers {
         run.stage(&format!("versions-{}", postgres.name()), None, || postgres.test(run.suites.agent()?, run.binaries));

@@ -70,6 +70,11 @@ impl Suites {
         self.find("pgha-agent", "cluster")
     }
 
+    /// The process tests of HAProxy with the installer's files.
+    pub(super) fn balancer(&self) -> Result<&Suite> {
+        self.find("pgha-install", "balancer")
+    }
+
     /// The groups that install a cluster on lab hosts.
     pub(super) fn cluster(&self) -> Result<&Suite> {
         self.find("pgha-lab", "cluster")

@@ -1,6 +1,6 @@
-//! The parts of the groups `versions` and `major` that need no lab: the agent's process tests on newer PostgreSQL versions.
+//! The parts of the groups `versions` and `major` that need no lab: process tests on newer versions of PostgreSQL and HAProxy.
 
-mod pgbackrest;
+mod trixie;
 
 use std::{
     path::{Path, PathBuf},
@@ -37,7 +37,7 @@ impl Postgres {
     /// The agent's process tests on this version, with a pgBackRest that supports it.
     fn command(&self, agent: &Suite, binaries: &Path) -> Result<Command> {
         let mut test = agent.as_root(binaries);
-        test.env("PGHA_POSTGRES_BIN", self.programs()?).env("PGHA_PGBACKREST_BIN", pgbackrest::ensure()?);
+        test.env("PGHA_POSTGRES_BIN", self.programs()?).env("PGHA_PGBACKREST_BIN", trixie::pgbackrest()?);
         Ok(test)
     }
 
@@ -49,6 +49,13 @@ impl Postgres {
         }
         shell::test(test)
     }
+}
+
+/// The installer's tests of the load balancer, with the HAProxy of Debian 13.
+pub(super) fn test_haproxy(balancer: &Suite, binaries: &Path) -> Result<()> {
+    let mut test = balancer.as_root(binaries);
+    test.env("PGHA_HAPROXY", trixie::haproxy()?).arg("--include-ignored");
+    shell::test(test)
 }
 
 /// Upgrades from each version to every later one. 15 comes from conda-forge too, because `pg_upgrade` can fail if the old version

@@ -1,4 +1,4 @@
-//! Unpacks Debian 13's pgBackRest. That of Debian 12 supports no PostgreSQL after 15, and conda-forge has none.
+//! Unpacks programs of Debian 13 that conda-forge lacks.
 
 use std::path::{Path, PathBuf};
 
@@ -7,7 +7,7 @@ use pgha_lab::release::Debian;
 
 use crate::{packages, shell, test::conda::CACHE};
 
-/// Takes an apt source and the target directory. apt gets its own package lists, so that this machine's stay unchanged.
+/// Takes an apt source, the target directory and the packages. apt gets its own package lists, so that this machine's stay unchanged.
 /// The directory is renamed last, so that an interrupted run leaves no partial binary.
 const UNPACK: &str = r#"
     umask 022
@@ -22,23 +22,48 @@ const UNPACK: &str = r#"
             -o Dir::State::Lists="$work/lists" -o Dir::Cache="$work" -o Dir::State::status=/dev/null "$@"
     }
     private_apt update --error-on=any
-    private_apt download pgbackrest
-    dpkg-deb --extract pgbackrest_*.deb root
-    mv --no-target-directory root "$2"
+    target=$2
+    shift 2
+    private_apt download "$@"
+    for package in *.deb; do dpkg-deb --extract "$package" root; done
+    mv --no-target-directory root "$target"
     rm -rf "$work"
 "#;
 
-/// Returns the directory of the binary, and downloads it first if the cache lacks it.
-pub(super) fn ensure() -> Result<PathBuf> {
+/// Takes the directory of the unpacked packages. A wrapper would not do, because HAProxy executes itself at a reload.
+const RELINK: &str = r#"
+    libraries=$(echo "$1"/usr/lib/*-linux-gnu)
+    patchelf --set-interpreter "$libraries"/ld-linux-* --force-rpath --set-rpath "$libraries" \
+        --output "$1/haproxy" "$1/usr/sbin/haproxy"
+"#;
+/// HAProxy and its libraries.
+const HAPROXY: &str = "haproxy libc6 libcrypt1 libgcc-s1 libjemalloc2 liblua5.4-0 libopentracing-c-wrapper0t64 \
+                       libopentracing1 libpcre2-8-0 libssl3t64 libstdc++6 libzstd1 zlib1g";
+
+/// Returns the directory of the binary. Debian 12's pgBackRest supports no PostgreSQL after 15.
+pub(super) fn pgbackrest() -> Result<PathBuf> {
     // The binary runs with Debian 12's libraries. Only this one is not a dependency of Debian 12's pgBackRest.
     packages::ensure(&["libssh2-1"])?;
+    Ok(unpack("pgbackrest", "pgbackrest")?.join("usr/bin"))
+}
+
+/// Returns the binary, which runs with the libraries of Debian 13.
+pub(super) fn haproxy() -> Result<PathBuf> {
+    packages::ensure(&["patchelf"])?;
+    let root = unpack("haproxy", HAPROXY)?;
+    shell::run(shell::as_root("sh").args(["-euc", RELINK, "sh"]).arg(&root))?;
+    Ok(root.join("haproxy"))
+}
+
+/// Downloads the packages unless the cache has them.
+fn unpack(name: &str, packages: &str) -> Result<PathBuf> {
     let codename = Debian::Trixie.codename();
-    let root = Path::new(CACHE).join(format!("pgbackrest-{codename}"));
+    let root = Path::new(CACHE).join(format!("{name}-{codename}"));
     if !root.exists() {
         let source = format!("deb {} {codename} main", mirror()?);
-        shell::run(shell::as_root("sh").args(["-euc", UNPACK, "sh", &source]).arg(&root))?;
+        shell::run(shell::as_root("sh").args(["-euc", UNPACK, "sh", &source]).arg(&root).args(packages.split(' ')))?;
     }
-    Ok(root.join("usr/bin"))
+    Ok(root)
 }
 
 /// This machine's Debian mirror, which is expected to serve Debian 13 too.
