@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::settings::Settings;
 use super::view::View;
 use crate::decide::action::Action;
-use crate::observation::{Cluster, Primary, Slot, Slots, Standby};
+use crate::observation::{Cluster, Primary, Slots, Standby};
 use crate::sync::{StandbyNames, Step};
 use crate::types::name::{NodeName, SlotName, StreamName};
 
@@ -16,27 +16,44 @@ pub(super) fn can_synchronize(settings: &Settings, cluster: &Cluster) -> bool {
     !cluster.mode().is_standby() && settings.replicatefrom.is_none() && !settings.nostream && !settings.delayed
 }
 
-/// Whether a standby with these slots has a copy of every failover slot, as after the promotion of its site. It keeps them until its
-/// next start, because the slot sync worker cannot recreate a slot whose consumer is idle.
-fn has_copies(cluster: &Cluster, slots: &Slots) -> bool {
-    let is_permanent = |name: &SlotName| cluster.settings().logical_slots().any(|it| it == name);
-    let is_copy = |slot: &Slot| slot.failover && !slot.synced && !slot.invalidated;
-    cluster.status.failover_slots.iter().all(|name| is_permanent(name) && slots.logical.get(name).is_some_and(is_copy))
-        && !slots.logical.values().any(|slot| slot.synced)
+/// Whether a standby with these slots has its own copy of a permanent failover slot, as after the promotion of its site. It keeps
+/// that until its next start hands it to the slot sync worker, which could not recreate it while its consumer is idle.
+fn has_copy(cluster: &Cluster, slots: &Slots, name: &SlotName) -> bool {
+    cluster.settings().logical_slots().any(|it| it == name)
+        && slots.logical.get(name).is_some_and(|slot| slot.failover && !slot.synced && !slot.invalidated)
 }
 
 /// Whether a standby with these slots leaves `slot` to PostgreSQL's slot sync worker.
 pub(super) fn is_synchronized(settings: &Settings, cluster: &Cluster, slots: &Slots, slot: &SlotName) -> bool {
-    can_synchronize(settings, cluster) && cluster.status.failover_slots.contains(slot) && !has_copies(cluster, slots)
+    can_synchronize(settings, cluster)
+        && cluster.status.failover_slots.contains(slot)
+        && !has_copy(cluster, slots, slot)
+}
+
+/// The slot sync worker exits if it finds a copy.
+fn is_worker_blocked(cluster: &Cluster, slots: &Slots) -> bool {
+    cluster.status.failover_slots.iter().any(|name| has_copy(cluster, slots, name))
+}
+
+/// Whether only a start helps, which turns synchronized slots into copies or the other way round: nothing can advance or drop the
+/// former without the slot sync worker, and the latter keep it from synchronizing another slot.
+pub(super) fn needs_start(settings: &Settings, cluster: &Cluster, slots: &Slots) -> bool {
+    let has_synced = slots.logical.values().any(|slot| slot.synced);
+    if !can_synchronize(settings, cluster) {
+        return has_synced;
+    }
+    let lacks_slot = !settings.nofailover && cluster.status.failover_slots.iter().any(|name| !slots.has(name));
+    is_worker_blocked(cluster, slots) && (lacks_slot || has_synced)
 }
 
 /// Runs the slot sync worker only while it has work, because it needs `hot_standby_feedback`. Nothing else can drop a synchronized
 /// slot, so it runs until the last one is gone.
 pub(super) fn of_standby(view: &View<'_>, cluster: &Cluster, standby: &Standby) -> Option<Action> {
-    let needs_slots =
-        !view.settings.nofailover && !cluster.status.failover_slots.is_empty() && !has_copies(cluster, &standby.slots);
+    let needs_slots = !view.settings.nofailover && !cluster.status.failover_slots.is_empty();
     let has_slots = standby.slots.logical.values().any(|slot| slot.synced);
-    let wanted = can_synchronize(view.settings, cluster) && (needs_slots || has_slots);
+    let wanted = can_synchronize(view.settings, cluster)
+        && !is_worker_blocked(cluster, &standby.slots)
+        && (needs_slots || has_slots);
     (wanted != standby.slots.sync_enabled).then_some(Action::SetSlotSync(wanted))
 }
 

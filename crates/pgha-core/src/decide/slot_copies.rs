@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::failover_slots::{can_synchronize, is_synchronized};
+use super::failover_slots::{is_synchronized, needs_start};
 use super::memory::SlotCopying;
 use super::site::record;
 use super::view::View;
@@ -89,15 +89,21 @@ fn turn(view: &View<'_>, cluster: &Cluster) -> Millis {
     Millis(view.timing().base_ttl().0 * place)
 }
 
-/// Whether this standby should restart now for synchronized slots that it can no longer synchronize, because its site was demoted
-/// or its tags have changed. Nothing can advance or drop them until a start has turned them into copies.
-pub(super) fn must_convert(view: &mut View<'_>, cluster: &Cluster, leader: &NodeName, standby: &Standby) -> bool {
-    let is_stuck = !can_synchronize(view.settings, cluster) && standby.slots.logical.values().any(|slot| slot.synced);
+/// Whether this standby should restart now to convert its failover slots. Members do that one after the other, and not while
+/// they are `held` or a change of the primary is under way.
+pub(super) fn must_convert(
+    view: &mut View<'_>,
+    cluster: &Cluster,
+    leader: &NodeName,
+    standby: &Standby,
+    held: bool,
+) -> bool {
+    let is_stuck = needs_start(view.settings, cluster, &standby.slots);
     let is_switching = cluster.request(view.obs.wall_clock).is_some()
         || !matches!(cluster.mode(), Mode::Primary | Mode::Standby)
         || record::is_switching(view, cluster);
     let since = view.memory.following.stuck_slots_since.take();
-    if !is_stuck || is_switching || !view.can_start() || view.backing_off(JobKind::Stop).is_some() {
+    if !is_stuck || held || is_switching || !view.can_start() || view.backing_off(JobKind::Stop).is_some() {
         return false;
     }
     let since = since.unwrap_or(view.now());

@@ -196,7 +196,7 @@ reasons! {
     /// Standby.
     CopyingSlots { leader: Upstream } = "copying_slots", Notice, "copying permanent logical slots from {leader}; this restarts PostgreSQL";
     /// Standby.
-    RestartingForSlots = "restarting_for_slots", Notice, "restarting PostgreSQL to advance or drop the failover slots that it can no longer synchronize";
+    RestartingForSlots = "restarting_for_slots", Notice, "restarting PostgreSQL to turn the synchronization of its failover slots on or off";
     /// Standby.
     Redirecting { leader: Upstream } = "redirecting", Notice, "changing the upstream to {leader}";
     /// Standby.

@@ -116,7 +116,7 @@ pub(super) fn following(
         && !view.settings.adoption.keeps_data
         && (standby.streaming || leader != view.me())
         && (ordered || !settings.pause);
-    if !is_held && slot_copies::must_convert(&mut view, cluster, leader, standby) {
+    if slot_copies::must_convert(&mut view, cluster, leader, standby, is_held) {
         let stop = drain::best_effort_stop(&view, false);
         return view.verdict(Reason::RestartingForSlots, vec![stop]);
     }

@@ -41,7 +41,7 @@ pub struct StandbyMemory {
     pub relay_suspended_since: Option<Instant>,
     /// For a synchronous standby: since when another one could replace it.
     pub relieved_since: Option<Instant>,
-    /// Since when it waits to restart for synchronized slots that nothing advances.
+    /// Since when it waits for the restart that converts its failover slots.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stuck_slots_since: Option<Instant>,
     /// Since when replay is paused because a parameter is lower than on the primary.

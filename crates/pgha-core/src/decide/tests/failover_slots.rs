@@ -39,6 +39,15 @@ fn synced() -> Slot {
     Slot { position: Lsn(900), failover: true, synced: true, ..Slot::default() }
 }
 
+fn restarts_after(seconds: u64, settings: &Settings, all: &Cluster, slot: Slot) -> bool {
+    let mut obs = observe(all.clone(), synchronizing(Some(slot)));
+    let mut memory = decide(settings, &Memory::default(), &obs).memory;
+    obs.now = NOW + Millis::from_secs(seconds);
+    memory.looked = Some(obs.now);
+    obs.last_renewal = None;
+    decide(settings, &memory, &obs).reason.code() == "restarting_for_slots"
+}
+
 #[test]
 fn the_worker_runs_from_the_first_failover_slot_until_the_last_synchronized_one_is_gone() {
     let actions = |all, postgres| decided(&observe(all, postgres)).actions;
@@ -57,15 +66,16 @@ fn a_synchronized_slot_is_neither_advanced_nor_dropped() {
 }
 
 #[test]
-fn a_copy_is_kept_unless_it_would_stop_a_worker_that_is_needed() {
-    let actions = |all, copy| decided(&observe(all, synchronizing(Some(copy)))).actions;
+fn a_copy_of_a_failover_slot_is_kept_until_a_restart_hands_it_to_the_worker() {
     let (mut all, copy) = (with_failover_slot("peer", true), Slot { synced: false, ..synced() });
-    let advance = Action::AdvanceSlots([(cdc(), Lsn(950))].into());
-    assert_eq!(actions(all.clone(), copy), [advance, Action::SetSlotSync(false)]);
-    let dropped = [Action::DropSlots([cdc()].into())];
-    assert_eq!(actions(all.clone(), Slot { failover: false, ..copy }), dropped);
+    let actions = |all: &Cluster, copy| decided(&observe(all.clone(), synchronizing(Some(copy)))).actions;
+    let kept = [Action::AdvanceSlots([(cdc(), Lsn(950))].into()), Action::SetSlotSync(false)];
+    assert_eq!(actions(&all, copy), kept);
+    assert_eq!(actions(&all, Slot { failover: false, ..copy }), [Action::DropSlots([cdc()].into())]);
+    assert!(!restarts_after(30, &settings(), &all, copy));
     all.status.failover_slots.insert(SlotName::parse("undeclared").unwrap());
-    assert_eq!(actions(all, copy), dropped);
+    assert_eq!(actions(&all, copy), kept);
+    assert!(restarts_after(30, &settings(), &all, copy));
 }
 
 #[test]
@@ -95,14 +105,7 @@ fn a_cascading_standby_keeps_using_copies() {
 
 #[test]
 fn a_standby_restarts_in_its_turn_for_slots_that_it_can_no_longer_synchronize() {
-    let restarts_after = |seconds, settings: &Settings, all: &Cluster| {
-        let mut obs = observe(all.clone(), synchronizing(Some(synced())));
-        let mut memory = decide(settings, &Memory::default(), &obs).memory;
-        obs.now = NOW + Millis::from_secs(seconds);
-        memory.looked = Some(obs.now);
-        obs.last_renewal = None;
-        decide(settings, &memory, &obs).reason.code() == "restarting_for_slots"
-    };
+    let restarts_after = |seconds, settings: &Settings, all: &Cluster| restarts_after(seconds, settings, all, synced());
     let cascading = Settings { replicatefrom: Some(name("third")), ..settings() };
     // The slot is permanent, undeclared, or dropped on the primary.
     for mut all in [with_failover_slot("peer", true), with_failover_slot("peer", false), cluster(Some("peer"))] {
