@@ -163,8 +163,14 @@ struct Run<'a> {
 }
 
 impl Run<'_> {
+    /// A stage has a row only if all of it runs. A section is a whole stage if that is named after it.
+    fn results_for(&self, stage: &str) -> Option<&Results> {
+        let is_whole = |section| stage.strip_suffix(section).is_some_and(|group| group.ends_with(['-', ' ']));
+        self.results.filter(|_| self.section.is_none_or(is_whole))
+    }
+
     fn has_passed(&self, name: &str, hosts: Option<Debian>) -> bool {
-        self.results.is_some_and(|results| results.has_passed(&Test::new(name, hosts)))
+        self.results_for(name).is_some_and(|results| results.has_passed(&Test::new(name, hosts)))
     }
 
     /// Runs a stage and records its result, unless a pass is on record.
@@ -177,7 +183,7 @@ impl Run<'_> {
             let started = Instant::now();
             let outcome = work();
             let record = |it: &Results| it.add(Test::new(name, hosts), started.elapsed(), outcome.is_ok());
-            let recorded = self.results.map_or(Ok(()), record);
+            let recorded = self.results_for(name).map_or(Ok(()), record);
             outcome.and(recorded)
         });
     }

@@ -33,7 +33,7 @@ pub(crate) struct Options {
     #[arg(long, requires = "long", conflicts_with = "section")]
     list: bool,
     /// Add the results to docs/internals/results.md, and skip what has already passed on the same product code
-    #[arg(long, requires = "long", conflicts_with_all = ["section", "list"])]
+    #[arg(long, requires = "long", conflicts_with = "list")]
     record: bool,
 }
 
