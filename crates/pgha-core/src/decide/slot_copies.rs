@@ -116,7 +116,7 @@ pub(super) fn must_convert(
 }
 
 /// The missing logical slots that this standby should copy now. Copying restarts Postgres, so members do it one after
-/// the other, not during a switchover or failover request, and not again if it did not help.
+/// the other, not during a switchover, site switchover or failover request, and not again if it did not help.
 pub(super) fn to_copy(
     view: &mut View<'_>,
     cluster: &Cluster,
@@ -124,7 +124,7 @@ pub(super) fn to_copy(
     standby: &Standby,
 ) -> BTreeSet<SlotName> {
     let barred = view.settings.nofailover || view.settings.nostream || !view.can_start();
-    let asked = cluster.request(view.obs.wall_clock).is_some();
+    let asked = cluster.request(view.obs.wall_clock).is_some() || cluster.mode() == Mode::Demoting;
     if barred || cluster.settings().pause || asked || view.backing_off(JobKind::CopySlots).is_some() {
         return BTreeSet::new();
     }

@@ -1,6 +1,7 @@
 //! Tests of the management of replication slots.
 
 use super::*;
+use crate::wire::{Generation, Mode, Parity, SiteRecord};
 
 #[test]
 fn wal_is_kept_for_a_member_that_is_away_but_not_for_ever() {
@@ -162,6 +163,11 @@ fn logical_slots_wait_for_a_change_of_the_leader() {
     assert_eq!(asked(false), "following");
     // One that is due tomorrow keeps nobody from it.
     assert_eq!(asked(true), "copying_slots");
+    for (mode, reason) in [(Mode::Primary, "copying_slots"), (Mode::Demoting, "following")] {
+        let mut all = with_permanent_slots();
+        all.site = Document::new(Some(SiteRecord::new(mode, Generation(1), Parity::Odd)), 1);
+        assert_eq!(said(&observe(all, standby()))[0], reason);
+    }
     let mut behind = with_permanent_slots();
     behind.status.slots.insert(SlotName::parse("cdc").unwrap(), Lsn(1001));
     assert_eq!(said(&observe(behind, standby()))[0], "following");
