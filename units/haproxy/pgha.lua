@@ -8,7 +8,7 @@ local OUTAGE_LIMIT = tonumber(os.getenv("PGHA_OUTAGE_LIMIT") or 80) -- s
 local LOST_STANDBY_LIMIT = tonumber(os.getenv("PGHA_LOST_STANDBY_LIMIT") or OUTAGE_LIMIT) -- s
 -- The longest that HAProxy tries one connection to a server, with a margin.
 local ATTEMPT = tonumber(os.getenv("PGHA_TIMEOUT_CONNECT_MS") or 250) / 1000 + 0.05 -- s
--- The port of `frontend current_primary`.
+-- The port of `listen current_primary`.
 local RELAY_PORT = 18008
 local AGENT_PORT = 8008
 local BACKENDS = { "primary", "replicas", "isolated" }

@@ -8,6 +8,7 @@ mod plans;
 mod site;
 
 use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpStream;
 use std::process::{Child, Command};
 
 use site::{
@@ -228,6 +229,25 @@ fn a_client_that_is_connecting_to_a_lost_primary_reaches_its_successor() {
         until("the client is served", || connecting.try_wait().unwrap().is_some());
         assert_eq!(outcome(connecting), "db2");
         writer.await_end("connection to server was lost");
+    });
+}
+
+#[test]
+fn closed_connections_to_the_services_do_not_keep_the_old_process_alive() {
+    Site::run("closed_connections_to_the_services_do_not_keep_the_old_process_alive", |site| {
+        site.add_pooler();
+        let answer =
+            sh("coproc timeout 20 openssl s_client -quiet -connect 10.77.0.14:6434 -cert /run/site/db1-agent.pem
+            echo hold db1 >&${COPROC[1]}; head -n 1 <&${COPROC[0]}; kill $COPROC_PID");
+        assert_eq!(answer, "busy\n");
+        let listeners = sh("ss -Hltn src 127.0.0.2 | awk '{ print $4 }'");
+        let silent: Vec<_> = listeners.lines().map(|address| TcpStream::connect(address).unwrap()).collect();
+        until("the services read", || {
+            ["fe=current_primary", "fe=pooled_wait"].iter().all(|service| admin("show sess").contains(service))
+        });
+        drop(silent);
+        site.reload();
+        until("the old process exits", || site.workers() == 1);
     });
 }
 

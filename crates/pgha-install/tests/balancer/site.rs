@@ -219,6 +219,14 @@ impl Site {
         await_status("primary/db1", "UP");
     }
 
+    /// Adds the frontends for a pooler.
+    pub(crate) fn add_pooler(&mut self) {
+        let planned = Planned::new(&format!("{HOSTS}{SECTIONS}[pooler]\n"), "/run/site".as_ref());
+        write("/etc/haproxy/haproxy.cfg", &planned.files("lb1")["/etc/haproxy/haproxy.cfg"], 0o644);
+        self.reload();
+        await_status("primary/db1", "UP");
+    }
+
     /// Shortens the time for which sessions wait for their server.
     pub(crate) fn set_outage_limit(&mut self, seconds: u32) {
         sh(&format!("sed -i 's/PGHA_OUTAGE_LIMIT .*/PGHA_OUTAGE_LIMIT {seconds}/' /etc/haproxy/haproxy.cfg"));
@@ -232,6 +240,11 @@ impl Site {
         sh(&format!("sed -i '{edit}' /etc/haproxy/haproxy.cfg"));
         self.reload();
         await_status("primary/db1", "UP");
+    }
+
+    /// The current process and the old ones.
+    pub(crate) fn workers(&self) -> usize {
+        sh(&format!("pgrep -P {}", self.haproxy.id())).lines().count()
     }
 
     /// Stops the balancer's workers for a time.
