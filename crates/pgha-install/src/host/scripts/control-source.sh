@@ -380,6 +380,7 @@ follow() {
         awk 1 "$state/auto.conf" "$state/limits.conf"
         printf '%s\n' "restore_command = ''" "archive_cleanup_command = ''" "recovery_target_timeline = latest" hot_standby=on
         if [ "$(setting archive_mode)" = always ]; then printf '%s\n' "archive_library = ''" "archive_command = 'true'"; fi
+        if setting sync_replication_slots >/dev/null 2>&1; then echo sync_replication_slots=off; fi
         if [ -e "$state/head" ]; then
             printf '%s\n' "primary_conninfo = '$(cat "$state/conninfo") application_name=$2'" "primary_slot_name = '$1'" \
                 recovery_min_apply_delay=0 wal_retrieve_retry_interval=1s
@@ -390,7 +391,7 @@ follow() {
     rewrite "$auto" "$text"
     if holds "$suffice"; then reload; else stop; fi
     start
-    [ -e "$state/head" ] || remove_synced_slots
+    release_synced_slots
     # Its xmin, from before the cutover, would hold back vacuum on the cluster.
     sql -c "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots
         WHERE slot_name = '$1' AND NOT active AND coalesce(xmin, catalog_xmin) IS NOT NULL"
@@ -405,14 +406,34 @@ follow() {
     sync "$units/multi-user.target.wants"
 }
 
-# A cascading standby cannot synchronize, advance or drop them, so they would retain WAL. It synchronizes them again after --back.
-remove_synced_slots() {
+# A standby cannot advance or drop them, so they would retain WAL. The former primary has some if it was once promoted, and needs
+# them for --back. The other servers synchronize them again after that.
+release_synced_slots() {
     synced=$(sql -c "SELECT slot_name FROM pg_replication_slots s WHERE to_jsonb(s) ->> 'synced' = 'true' AND NOT temporary")
     [ -n "$synced" ] || return 0
     stop
-    # PostgreSQL deletes these directories when it starts.
-    for slot in $synced; do runuser -u postgres -- mv -T "$data/pg_replslot/$slot" "$data/pg_replslot/$slot.tmp"; done
+    for slot in $synced; do
+        if [ -e "$state/head" ]; then
+            clear_synced "$data/pg_replslot/$slot/state"
+        else
+            # PostgreSQL deletes this directory when it starts.
+            runuser -u postgres -- mv -T "$data/pg_replslot/$slot" "$data/pg_replslot/$slot.tmp"
+        fi
+    done
     start
+}
+
+# No SQL function clears the flag. In version 5 of a slot's state file it is at offset 193, and a CRC-32C covers all from offset 8.
+clear_synced() {
+    # shellcheck disable=SC2016 # Perl's variables
+    runuser -u postgres -- perl -0777 -pe '
+        unpack("x8 L") == 5 or die "$ARGV has an unknown format: go --back, and recreate that slot\n";
+        substr($_, 193, 1) = "\0";
+        $crc = 0xFFFFFFFF;
+        for $byte (unpack "x8 C*") { $crc ^= $byte; $crc = ($crc >> 1) ^ ($crc & 1) * 0x82F63B78 for 1 .. 8 }
+        substr($_, 4, 4) = pack "L", $crc ^ 0xFFFFFFFF' "$1" >"$state/slot"
+    put "$1" postgres <"$state/slot"
+    rm "$state/slot"
 }
 
 setting() {
