@@ -11,8 +11,10 @@ use sha2::{Digest, Sha256};
 use crate::{Error, Host, Result, command};
 
 const REQUIREMENTS: &str = include_str!("requirements.txt");
-/// The machine's own Python, not one of its user's: hosts run the same release of Debian, and so the same Python.
+/// The machine's own Python, not one of its user's: hosts have theirs at the same path.
 const PYTHON: &str = "/usr/bin/python3";
+/// That of Debian 13, which gets its own packages in the same environment.
+const NEWER_PYTHON: &str = "3.13";
 /// Where hosts have it.
 pub(super) const PLACE: &str = "/opt/patroni";
 
@@ -52,11 +54,14 @@ impl Programs {
         if !made.success() {
             return Err(missing("python3 cannot create a virtual environment", &made));
         }
-        let mut pip = Command::new(making.join("bin/python3"));
-        pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-deps", "--requirement"]);
-        let installed = command::capture(pip.arg(&requirements))?;
-        if !installed.success() {
-            return Err(missing("pip cannot install from PyPI", &installed));
+        let target = format!("--target={}/lib/python{NEWER_PYTHON}/site-packages", making.display());
+        for options in [&[][..], &["--python-version", NEWER_PYTHON, &target]] {
+            let mut pip = Command::new(making.join("bin/python3"));
+            pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-deps", "--requirement"]);
+            let installed = command::capture(pip.arg(&requirements).args(options))?;
+            if !installed.success() {
+                return Err(missing("pip cannot install from PyPI", &installed));
+            }
         }
         fs::rename(&making, &dir).map_err(Error::io("completing", &dir))?;
         Ok(Self { dir })
@@ -72,7 +77,7 @@ impl Programs {
 
 /// Changed versions are made anew.
 fn place(parent: &Path) -> PathBuf {
-    let digest = Sha256::digest(REQUIREMENTS);
+    let digest = Sha256::digest([REQUIREMENTS, NEWER_PYTHON].concat());
     parent.join(digest[..4].iter().fold("patroni-".to_owned(), |name, byte| format!("{name}{byte:02x}")))
 }
 

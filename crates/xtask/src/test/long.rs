@@ -317,9 +317,8 @@ impl Group {
                 packages::ensure(&["chromium", "fonts-dejavu-core"])?;
                 shell::test(run.on_hosts(&name, release::current())?)
             }),
-            // Patroni's virtual environment needs hosts with this machine's Python.
-            Self::Adoption => cases(run, &name, Debian::default(), &[Programs::PACKAGE]),
-            Self::Inventory | Self::Scale => cases(run, &name, release::current(), &[]),
+            Self::Adoption => cases(run, &name, &[Programs::PACKAGE]),
+            Self::Inventory | Self::Scale => cases(run, &name, &[]),
             Self::Major => major(run),
             Self::Versions => versions(run),
             Self::Package => packages(run),
@@ -346,14 +345,14 @@ impl Group {
 }
 
 /// Runs a group whose cases have hosts of their own. A section is `CASE` or `CASE/STEP`.
-fn cases(run: &Run<'_>, group: &str, debian: Debian, needed: &[&str]) {
+fn cases(run: &Run<'_>, group: &str, needed: &[&str]) {
     let prepare = || packages::ensure(needed).and_then(|()| run.suites.cluster()?.cases(group));
     let cases = run.stages.run(&format!("prepare {group}"), prepare).unwrap_or_default();
     let (only, step) = run.section.and_then(|section| section.split_once('/')).unzip();
     for case in cases.iter().filter(|case| run.includes(case) || only == Some(case)) {
         let name = format!("{group}-{case}");
         // This case selects its release itself.
-        let debian = if name == "inventory-offline-major" { Debian::Trixie } else { debian };
+        let debian = if name == "inventory-offline-major" { Debian::Trixie } else { release::current() };
         run.stage(&name, Some(debian), || {
             let mut test = run.suites.cluster()?.group(&name, debian, run.binaries);
             test.envs(step.map(|step| ("PGHA_SECTION", step)));

@@ -1,7 +1,7 @@
 //! The hosts of each case, and the logins to them.
 
 use anyhow::{Result, ensure};
-use pgha_lab::{Host, sql::Server};
+use pgha_lab::{Host, release, sql::Server};
 
 use crate::pooler::setup::WRITE_PORT;
 use crate::site::{Site, feed};
@@ -49,8 +49,8 @@ impl Case {
     }
 
     /// The unit that manages the source.
-    pub(super) fn unit(&self) -> &'static str {
-        if self.dcs.is_some() { "patroni" } else { "postgresql@15-main" }
+    pub(super) fn unit(&self) -> String {
+        release::current().adapt(if self.dcs.is_some() { "patroni" } else { "postgresql@15-main" })
     }
 }
 
@@ -83,7 +83,7 @@ impl Scene<'_> {
     /// Runs a psql script as the superuser over the Unix socket, which works under each manager.
     pub(super) fn sql(&self, host: &str, script: &str) -> Result<String> {
         let psql = "timeout 60 runuser -u postgres -- /usr/lib/postgresql/15/bin/psql -XAtq --set=ON_ERROR_STOP=1";
-        let said = feed(&self.host(host)?, psql, script)?;
+        let said = feed(&self.host(host)?, &release::current().adapt(psql), script)?;
         ensure!(said.code == Some(0), "`{script:.100}` on {host} exited with {:?}: {}", said.code, said.text.trim());
         Ok(said.text.trim().to_owned())
     }

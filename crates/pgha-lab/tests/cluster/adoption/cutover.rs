@@ -13,6 +13,7 @@ use super::case::Scene;
 use super::clients::{Clients, Errors};
 use super::health::{Side, await_both, begin_at, check_contents, primary, standby, switch, switch_over};
 use super::preparation::plain_apply;
+use super::slot;
 use super::source::{SCALE, resize, size};
 use crate::sections::print;
 use crate::sites::health::await_result;
@@ -115,5 +116,6 @@ fn measure(scene: &Scene<'_>, mut side: Side, count: usize) -> Result<String> {
         gaps.push(gap);
         check_contents(scene)?;
     }
+    slot::await_advanced(scene, primary(scene)?.0)?;
     Ok(format!("write gaps {gaps:.2?} with {size}; {}", clients.finish()?))
 }

@@ -2,8 +2,8 @@
 
 use anyhow::{Context as _, Result, ensure};
 use pgha_lab::faults::CONVERGED;
-use pgha_lab::quote;
 use pgha_lab::workload::{Settings, Workload};
+use pgha_lab::{quote, release};
 
 use super::case::{BALANCER_PORT, Scene};
 use super::inventory::{INVENTORY, init};
@@ -31,7 +31,8 @@ const USE: &str = "INSERT INTO orders DEFAULT VALUES RETURNING id; SELECT nextva
     SELECT count(*) FROM carts; SET ROLE readers; SELECT encode(lo_get(4242), 'escape')";
 
 pub(crate) fn install(scene: &Scene<'_>) -> Result<String> {
-    init(scene, &scene.host(scene.case.members[0])?.address().to_string())?;
+    let address = scene.host(scene.case.members[0])?.address();
+    init(scene, &format!("--postgres {} {address}", release::current().postgres()))?;
     run(scene.controller, &format!("{INVENTORY} --yes"))?;
     Ok("an empty cluster".to_owned())
 }

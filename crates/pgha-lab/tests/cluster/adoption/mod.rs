@@ -10,4 +10,5 @@ mod inventory;
 pub(crate) mod logical;
 pub(crate) mod preparation;
 pub(crate) mod section;
+mod slot;
 pub(crate) mod source;

@@ -3,6 +3,7 @@
 use std::fs;
 
 use anyhow::{Context as _, Result, ensure};
+use pgha_lab::release;
 use toml::{Table, Value};
 
 use super::case::Scene;
@@ -95,7 +96,7 @@ pub(crate) fn plain_apply(scene: &Scene<'_>) -> Result<String> {
 /// No host's configuration or packages may change during `work`, nor the source's roles, slots and dynamic configuration.
 fn without_changes(scene: &Scene<'_>, work: impl FnOnce() -> Result<()>) -> Result<()> {
     let snapshot = |name: &'static str| -> Result<String> {
-        let mut state = scene.host(name)?.run(FILES)?;
+        let mut state = scene.host(name)?.run(&release::current().adapt(FILES))?;
         if name == scene.case.sources[0] {
             state += &scene.sql(name, &format!("{STARTED} {OBJECTS}"))?;
             if scene.case.dcs.is_some() {

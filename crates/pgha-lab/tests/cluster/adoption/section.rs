@@ -3,6 +3,7 @@
 use std::{fs, time::UNIX_EPOCH};
 
 use anyhow::{Result, ensure};
+use pgha_lab::release;
 
 use super::case::{Case, Scene};
 use super::health::get;
@@ -56,7 +57,7 @@ fn print_state(scene: &Scene<'_>) {
         print(&format!("\nstate of {name}:"));
         let keys = ["code", "reason", "timeline", "position", "site", "findings"];
         let agent = get(scene, name, "/pgha").map(|status| keys.map(|key| format!("{key}={}", status[key])).join(" "));
-        let host = scene.host(name).and_then(|host| Ok(host.exec(HOST_STATE)?.stdout));
+        let host = scene.host(name).and_then(|host| Ok(host.exec(&release::current().adapt(HOST_STATE))?.stdout));
         for part in [agent, scene.sql(name, REPLICATION), host] {
             print(&part.unwrap_or_else(|error| format!("{error:#}")));
         }

@@ -3,12 +3,13 @@
 use std::path::Path;
 
 use anyhow::Result;
-use pgha_lab::Host;
 use pgha_lab::peer::Programs;
 use pgha_lab::peer::provision::{fill, packages, put};
+use pgha_lab::{Host, release};
 
 use super::case::Scene;
 use super::health::{Side, await_side, get, save_contents};
+use super::slot;
 use crate::sites::health::wait;
 
 /// pgbench's scale for 200 MB.
@@ -17,11 +18,11 @@ const CACHE: &str = "/var/cache/pgha-test";
 
 /// Also removes the server of an earlier run.
 const EMPTY: &str = "set -e; systemctl stop patroni || true
-    if [ -d /etc/postgresql/15/main ]; then pg_dropcluster --stop 15 main; fi
+    if [ -d /etc/postgresql/15/main ]; then pg_dropcluster --stop @VERSION@ main; fi
     rm -rf /var/lib/postgresql/15/patroni /srv/cold
     install --directory --owner=postgres --group=postgres /var/lib/postgresql/15
     install --directory --owner=postgres --group=postgres --mode=700 /srv/cold";
-const DEBIAN: &str = r#"set -e; pg_createcluster 15 main; cd /etc/postgresql/15/main
+const DEBIAN: &str = r#"set -e; pg_createcluster @VERSION@ main; cd /etc/postgresql/15/main
     pg_conftool set listen_addresses '*'
     pg_conftool set wal_level logical
     pg_conftool set wal_log_hints on
@@ -33,7 +34,7 @@ const DEBIAN: &str = r#"set -e; pg_createcluster 15 main; cd /etc/postgresql/15/
     echo 'host replication replicator 10.77.0.0/24 md5' >> pg_hba.conf
     systemctl daemon-reload"#;
 const STANDBY: &str = "set -e; rm -r /var/lib/postgresql/15/main
-    runuser -u postgres -- pg_basebackup --dbname='host=@PRIMARY@ user=replicator password=replicator-secret' \
+    runuser -u postgres -- pg_basebackup --dbname='host=@PRIMARY@ dbname=postgres user=replicator password=replicator-secret' \
         --pgdata=/var/lib/postgresql/15/main --write-recovery-conf --create-slot --slot=standby --checkpoint=fast --no-sync
     systemctl start postgresql@15-main";
 const ZOOKEEPER: &str = "[Service]
@@ -66,14 +67,20 @@ pub(crate) fn install(scene: &Scene<'_>) -> Result<String> {
         start_debian(scene, first)?;
         scene.sql(first, "CREATE ROLE replicator LOGIN REPLICATION PASSWORD 'replicator-secret'")?;
         fill_database(scene, first)?;
-        scene.sql(first, "\\connect shop\nSELECT pg_create_logical_replication_slot('cdc', 'test_decoding')")?;
         let standby = fill(STANDBY, &[("PRIMARY", &scene.host(first)?.address().to_string())]);
         for name in others {
-            scene.host(name)?.run(&format!("{DEBIAN}\n{standby}"))?;
+            scene.host(name)?.run(&adapt(&format!("{DEBIAN}\n{standby}")))?;
         }
+        slot::create(scene)?;
     }
     save_contents(scene, await_side(scene, Side::Source)?)?;
     Ok(format!("{} under {}", size(scene, first)?, scene.case.unit()))
+}
+
+/// Gives a script or file the hosts' version of PostgreSQL.
+fn adapt(text: &str) -> String {
+    let release = release::current();
+    fill(&release.adapt(text), &[("VERSION", &release.postgres().to_string())])
 }
 
 /// Leaves the source's hosts without a database.
@@ -89,13 +96,13 @@ pub(super) fn install_packages(scene: &Scene<'_>) -> Result<()> {
         if is_dcs {
             return packages(host, &["libzookeeper-java", "libslf4j-java", "default-jre-headless"]);
         }
-        packages(host, &["postgresql-15", "postgresql-15-pgaudit"])?;
-        host.run(EMPTY).map(drop)
+        packages(host, &[&adapt("postgresql-15"), &adapt("postgresql-15-pgaudit")])?;
+        host.run(&adapt(EMPTY)).map(drop)
     })?)
 }
 
 pub(super) fn start_debian(scene: &Scene<'_>, name: &str) -> Result<()> {
-    scene.host(name)?.run(&format!("{DEBIAN}\nsystemctl start postgresql@15-main"))?;
+    scene.host(name)?.run(&adapt(&format!("{DEBIAN}\nsystemctl start postgresql@15-main")))?;
     scene.sql(name, "ALTER ROLE postgres PASSWORD 'postgres-secret'").map(drop)
 }
 
@@ -112,7 +119,7 @@ fn start_patroni(host: &Host, dcs: &Host) -> Result<()> {
     install_patroni(host)?;
     let (address, dcs) = (host.address().to_string(), dcs.address().to_string());
     let values = [("NAME", host.name()), ("ADDRESS", address.as_str()), ("DCS", dcs.as_str())];
-    put(host, "/etc/patroni.yml", &fill(include_str!("fixtures/patroni.yml"), &values), ("postgres", "0600"))?;
+    put(host, "/etc/patroni.yml", &fill(&adapt(include_str!("fixtures/patroni.yml")), &values), ("postgres", "0600"))?;
     let unit = include_str!("../../../src/peer/patroni.service").replace(" pgha-zookeeper.service", "");
     put(host, "/etc/systemd/system/patroni.service", &unit, ("root", "0644"))?;
     host.run("systemctl daemon-reload && systemctl enable --now patroni")?;
@@ -126,7 +133,7 @@ fn fill_database(scene: &Scene<'_>, primary: &str) -> Result<()> {
 
 /// Recreates pgbench's tables, in a database that the consumer does not decode.
 pub(super) fn resize(scene: &Scene<'_>, primary: &str, scale: u32) -> Result<()> {
-    let pgbench = format!("/usr/lib/postgresql/15/bin/pgbench --initialize --quiet --scale={scale} postgres");
+    let pgbench = format!("{}/pgbench --initialize --quiet --scale={scale} postgres", release::current().bin_dir());
     scene.host(primary)?.run(&format!("timeout 900 runuser -u postgres -- {pgbench}"))?;
     Ok(())
 }
