@@ -1,7 +1,7 @@
 //! The cluster's two CAs, and how their certificates are created.
 
 use jiff::{SignedDuration, Timestamp};
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair, KeyUsagePurpose, SerialNumber};
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair, KeyUsagePurpose};
 use sha2::{Digest as _, Sha256};
 
 use super::pair::Pair;
@@ -52,15 +52,19 @@ impl Authority {
     }
 }
 
-/// The certificate of a CA.
+/// The certificate of a CA. `replaced` is an earlier one for the same key.
 pub(super) fn self_signed(
     name: &str,
     key: &KeyPair,
-    serial: Option<SerialNumber>,
+    replaced: Option<&str>,
     now: Timestamp,
 ) -> Result<String, rcgen::Error> {
     let mut params = CertificateParams::new(Vec::new())?;
-    params.serial_number = serial;
+    if let Some(replaced) = replaced {
+        // The default serial number depends on the key alone, and browsers reject two certificates with the same one.
+        params.serial_number = Some(fingerprint(replaced).into_bytes().into());
+        params.key_identifier_method = x509::key_identifier(replaced);
+    }
     params.distinguished_name.push(DnType::CommonName, name);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];

@@ -95,7 +95,11 @@ impl Pki {
             let until = lifetime::of_host(&ca, now);
             for subject in subjects.iter().filter(|subject| subject.kind.authority == authority) {
                 let label = subject.label(&signed_by);
-                let good = |pair: &Pair| pair.certificate.starts_with(&label) && lifetime::suffices(pair, &ca, now);
+                let good = |pair: &Pair| {
+                    pair.certificate.starts_with(&label)
+                        && lifetime::suffices(pair, &ca, now)
+                        && x509::has_authority_key_identifier(&pair.certificate)
+                };
                 let pair = match Pair::read(&directory, &subject.file)?.filter(good) {
                     Some(pair) => pair,
                     None => pki.issued(subject.certify(&label, &issuer, now, until).map_err(crypto)?),

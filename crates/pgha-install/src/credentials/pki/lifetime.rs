@@ -3,7 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 use rcgen::{KeyPair, date_time_ymd};
 
-use super::authority::{fingerprint, self_signed};
+use super::authority::self_signed;
 use super::pair::Pair;
 use super::subject::RENEW;
 use super::x509;
@@ -25,13 +25,11 @@ pub(super) fn suffices(host: &Pair, ca: &Pair, now: Timestamp) -> bool {
 
 /// A long-lived certificate for a CA that an earlier release created, which expires in 2050; `None` for any other CA.
 ///
-/// Key and subject stay, so the old and the new CA certificate each verify the old and the new host certificates.
+/// Key, key identifier and subject stay, so the old and the new CA certificate each verify the old and the new host certificates.
 pub(super) fn extended(ca: &Pair, now: Timestamp) -> Result<Option<Pair>, rcgen::Error> {
     let Some(name) = name_of_released(&ca.certificate) else { return Ok(None) };
     let key = KeyPair::from_pem(&ca.key)?;
-    // The default serial number depends on the key alone, and browsers reject two certificates with the same one.
-    let serial = fingerprint(&ca.certificate).into_bytes();
-    Ok(Some(Pair { certificate: self_signed(&name, &key, Some(serial.into()), now)?, key: ca.key.clone() }))
+    Ok(Some(Pair { certificate: self_signed(&name, &key, Some(&ca.certificate), now)?, key: ca.key.clone() }))
 }
 
 fn name_of_released(certificate: &str) -> Option<String> {

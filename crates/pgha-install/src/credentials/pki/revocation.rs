@@ -1,8 +1,8 @@
 //! Empty CRLs of the cluster CAs. With any `ssl_crl_file`, OpenSSL rejects a certificate whose CA has no CRL there, so members
 //! need one as soon as clients have one. It must never expire: replication would stop.
 
-use rcgen::{CertificateRevocationListParams, KeyIdMethod, SerialNumber, date_time_ymd};
-use x509_cert::ext::pkix::{KeyUsage, SubjectKeyIdentifier};
+use rcgen::{CertificateRevocationListParams, SerialNumber, date_time_ymd};
+use x509_cert::ext::pkix::KeyUsage;
 
 use super::authority::fingerprint;
 use super::pair::Pair;
@@ -33,14 +33,13 @@ fn sign(ca: &Pair) -> Option<String> {
     if content.get::<KeyUsage>().ok()?.is_some_and(|(_critical, usage)| !usage.crl_sign()) {
         return None;
     }
-    let key_id = content.get::<SubjectKeyIdentifier>().ok()?.map(|(_critical, id)| id.0.as_bytes().to_vec());
     let params = CertificateRevocationListParams {
         this_update: date_time_ymd(2020, 1, 1),
         next_update: date_time_ymd(9999, 1, 1),
         crl_number: SerialNumber::from(1_u64),
         issuing_distribution_point: None,
         revoked_certs: Vec::new(),
-        key_identifier_method: key_id.map_or(KeyIdMethod::Sha256, KeyIdMethod::PreSpecified),
+        key_identifier_method: x509::key_identifier(&ca.certificate),
     };
     params.signed_by(&x509::issuer(&ca.certificate, &ca.key).ok()?).ok()?.pem().ok()
 }

@@ -138,6 +138,8 @@ impl Subject {
     ) -> Result<Pair, rcgen::Error> {
         let key = KeyPair::generate()?;
         let mut params = self.params()?;
+        // RFC 5280 requires it, and so does Python since 3.13.
+        params.use_authority_key_identifier_extension = true;
         x509::set_validity(&mut params, now - BACKDATED, until);
         let certificate = params.signed_by(&key, issuer)?.pem();
         Ok(Pair { certificate: label.to_owned() + &certificate, key: key.serialize_pem() })

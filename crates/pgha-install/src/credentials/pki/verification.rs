@@ -1,11 +1,11 @@
-//! Verifies the issued certificates with OpenSSL, decades ahead.
+//! Verifies the issued certificates with OpenSSL's strict checks, decades ahead.
 
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
 use jiff::{SignedDuration, Timestamp};
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair, KeyUsagePurpose};
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyIdMethod, KeyPair, KeyUsagePurpose};
 
 use super::authority::{self, Authority, fingerprint};
 use super::error::PkiError;
@@ -37,7 +37,16 @@ fn verifies(ca: &str, host: &Pair, at: Timestamp) -> bool {
     fs::write(directory.path().join("host"), &host.certificate).unwrap();
     ["sslserver", "sslclient"].into_iter().all(|purpose| {
         let mut openssl = Command::new("openssl");
-        openssl.args(["verify", "-no-CApath", "-no-CAstore", "-CAfile", "ca", "-verify_ip", "10.0.0.1"]);
+        openssl.args([
+            "verify",
+            "-x509_strict",
+            "-no-CApath",
+            "-no-CAstore",
+            "-CAfile",
+            "ca",
+            "-verify_ip",
+            "10.0.0.1",
+        ]);
         openssl.args(["-purpose", purpose, "-attime", &at.as_second().to_string(), "host"]);
         openssl.current_dir(directory.path()).output().unwrap().status.success()
     })
@@ -55,6 +64,7 @@ fn ca(name: &str, until: Timestamp) -> Pair {
     params.distinguished_name.push(DnType::CommonName, name);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    params.key_identifier_method = KeyIdMethod::Sha512;
     x509::set_validity(&mut params, authority::VALID_FROM, until);
     Pair { certificate: params.self_signed(&key).unwrap().pem(), key: key.serialize_pem() }
 }
@@ -110,6 +120,23 @@ fn a_released_cluster_gets_long_lived_certificates_that_its_old_ca_file_verifies
     assert!(accepts(&old, &new, &cluster, in_years(0)), "during the rolling change");
     assert!(accepts(&old, &new, &cluster, "2049-12-31T00:00:00Z".parse().unwrap()), "a client with the old file");
     assert!(accepts(&new, &new, &cluster, in_years(99)));
+    assert!(!Pki::load(&inventory, &cluster, &certificates(&cluster)).unwrap().unsaved);
+}
+
+#[test]
+fn a_certificate_without_an_authority_key_identifier_is_reissued_once() {
+    let directory = tempfile::tempdir().unwrap();
+    let (inventory, cluster) = (directory.path().join("lab.toml"), cluster("a"));
+    let old = load(&inventory, &cluster);
+    for subject in certificates(&cluster) {
+        let (ca, key) = (&old.pairs[subject.kind.authority.file()], KeyPair::generate().unwrap());
+        let signed = subject.params().unwrap().signed_by(&key, &x509::issuer(&ca.certificate, &ca.key).unwrap());
+        let certificate = subject.label(&fingerprint(&ca.certificate)) + &signed.unwrap().pem();
+        let pair = Pair { certificate, key: key.serialize_pem() };
+        assert!(!verifies(&ca.certificate, &pair, in_years(0)));
+        pair.write(old.path(), &subject.file).unwrap();
+    }
+    assert!(accepts(&old, &load(&inventory, &cluster), &cluster, in_years(0)));
     assert!(!Pki::load(&inventory, &cluster, &certificates(&cluster)).unwrap().unsaved);
 }
 

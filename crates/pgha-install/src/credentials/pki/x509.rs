@@ -7,14 +7,15 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use rcgen::string::BmpString;
 use rcgen::{
-    CertificateParams, DistinguishedName, DnType, DnValue, Issuer, KeyPair, PublicKeyData as _, date_time_ymd,
+    CertificateParams, DistinguishedName, DnType, DnValue, Issuer, KeyIdMethod, KeyPair, PublicKeyData as _,
+    date_time_ymd,
 };
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use x509_cert::Certificate;
 use x509_cert::der::{Any, Decode as _, Tag, Tagged as _};
 use x509_cert::ext::pkix::name::GeneralName;
-use x509_cert::ext::pkix::{BasicConstraints, SubjectAltName};
+use x509_cert::ext::pkix::{AuthorityKeyIdentifier, BasicConstraints, SubjectAltName, SubjectKeyIdentifier};
 use x509_cert::time::Time;
 
 /// The first certificate of a PEM file.
@@ -92,14 +93,24 @@ pub(super) fn set_validity(params: &mut CertificateParams, from: Timestamp, unti
     });
 }
 
+/// The subject key identifier of a CA. A verifier skips the CA if what it has signed names another one.
+pub(super) fn key_identifier(ca: &str) -> KeyIdMethod {
+    let found = first(ca).and_then(|parsed| parsed.tbs_certificate.get::<SubjectKeyIdentifier>().ok()?);
+    found.map_or(KeyIdMethod::Sha256, |(_critical, id)| KeyIdMethod::PreSpecified(id.0.into_bytes()))
+}
+
+/// Whether the first certificate of a PEM file has an authority key identifier. Those of earlier releases lack it.
+pub(super) fn has_authority_key_identifier(pem: &str) -> bool {
+    first(pem).is_some_and(|parsed| matches!(parsed.tbs_certificate.get::<AuthorityKeyIdentifier>(), Ok(Some(_))))
+}
+
 /// Prepares a CA for signing, from its certificate and key in PEM.
-///
-/// Only the CA's subject goes into the certificates that it signs: they have no authority key identifier.
 pub(super) fn issuer(certificate: &str, key: &str) -> Result<Issuer<'static, KeyPair>, rcgen::Error> {
     let key = KeyPair::from_pem(key)?;
     let mut params = CertificateParams::default();
     params.distinguished_name =
         first(certificate).as_ref().and_then(subject).ok_or(rcgen::Error::CouldNotParseCertificate)?;
+    params.key_identifier_method = key_identifier(certificate);
     Ok(Issuer::new(params, key))
 }
 
