@@ -91,18 +91,20 @@ impl Pki {
                 continue;
             }
             let signed_by = fingerprint(&ca.certificate);
-            let issuer = x509::issuer(&ca.certificate, &ca.key).map_err(crypto)?;
+            // A damaged key must be reported before a certificate is needed.
+            x509::issuer(&ca.certificate, &ca.key).map_err(crypto)?;
+            let has_identifier = x509::has_subject_key_identifier(&ca.certificate);
             let until = lifetime::of_host(&ca, now);
             for subject in subjects.iter().filter(|subject| subject.kind.authority == authority) {
                 let label = subject.label(&signed_by);
                 let good = |pair: &Pair| {
                     pair.certificate.starts_with(&label)
                         && lifetime::suffices(pair, &ca, now)
-                        && x509::has_authority_key_identifier(&pair.certificate)
+                        && x509::has_authority_key_identifier(&pair.certificate) == has_identifier
                 };
                 let pair = match Pair::read(&directory, &subject.file)?.filter(good) {
                     Some(pair) => pair,
-                    None => pki.issued(subject.certify(&label, &issuer, now, until).map_err(crypto)?),
+                    None => pki.issued(subject.certify(&label, &ca, now, until).map_err(crypto)?),
                 };
                 pki.pairs.insert(subject.file.clone(), pair);
             }

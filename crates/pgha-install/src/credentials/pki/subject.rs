@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use jiff::{SignedDuration, Timestamp};
-use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, Issuer, KeyPair, KeyUsagePurpose, SanType};
+use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, KeyPair, KeyUsagePurpose, SanType};
 
 use super::authority::Authority;
 use super::pair::Pair;
@@ -132,16 +132,16 @@ impl Subject {
     pub(super) fn certify(
         &self,
         label: &str,
-        issuer: &Issuer<'_, KeyPair>,
+        ca: &Pair,
         now: Timestamp,
         until: Timestamp,
     ) -> Result<Pair, rcgen::Error> {
         let key = KeyPair::generate()?;
         let mut params = self.params()?;
         // RFC 5280 requires it, and so does Python since 3.13.
-        params.use_authority_key_identifier_extension = true;
+        params.use_authority_key_identifier_extension = x509::has_subject_key_identifier(&ca.certificate);
         x509::set_validity(&mut params, now - BACKDATED, until);
-        let certificate = params.signed_by(&key, issuer)?.pem();
+        let certificate = params.signed_by(&key, &x509::issuer(&ca.certificate, &ca.key)?)?.pem();
         Ok(Pair { certificate: label.to_owned() + &certificate, key: key.serialize_pem() })
     }
 

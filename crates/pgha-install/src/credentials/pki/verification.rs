@@ -89,9 +89,8 @@ fn released(inventory: &Path, cluster: &Cluster) -> Pki {
     }
     for subject in certificates(cluster) {
         let (_, ca) = cas.iter().find(|(of, _)| *of == subject.kind.authority).unwrap();
-        let issuer = x509::issuer(&ca.certificate, &ca.key).unwrap();
         let label = subject.label(&fingerprint(&ca.certificate));
-        let pair = subject.certify(&label, &issuer, Timestamp::now(), in_years(1)).unwrap();
+        let pair = subject.certify(&label, ca, Timestamp::now(), in_years(1)).unwrap();
         pair.write(&directory, &format!("{}{}", subject.kind.directory, cluster.hosts[0].name)).unwrap();
         pki.pairs.insert(subject.file, pair);
     }
@@ -138,6 +137,25 @@ fn a_certificate_without_an_authority_key_identifier_is_reissued_once() {
     }
     assert!(accepts(&old, &load(&inventory, &cluster), &cluster, in_years(0)));
     assert!(!Pki::load(&inventory, &cluster, &certificates(&cluster)).unwrap().unsaved);
+}
+
+#[test]
+fn an_operators_ca_can_get_its_first_key_identifier_when_it_is_renewed() {
+    let directory = tempfile::tempdir().unwrap();
+    let (inventory, cluster) = (directory.path().join("lab.toml"), cluster("a"));
+    make_private(&inventory.with_extension("pki")).unwrap();
+    let openssl = |line: &str| {
+        let output =
+            Command::new("openssl").args(line.split(' ')).current_dir(inventory.with_extension("pki")).output();
+        assert!(output.as_ref().unwrap().status.success(), "{output:?}");
+    };
+    let create = "req -x509 -key ca.key -subj /CN=Root -days 999 -out ca.crt";
+    openssl("genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out ca.key");
+    openssl(&format!("{create} -addext subjectKeyIdentifier=none -addext authorityKeyIdentifier=none"));
+    assert!(!x509::has_subject_key_identifier(load(&inventory, &cluster).authority(Authority::Cluster)));
+    assert!(!Pki::load(&inventory, &cluster, &certificates(&cluster)).unwrap().unsaved);
+    openssl(create);
+    openssl("verify -CAfile ca.crt a.crt");
 }
 
 #[test]

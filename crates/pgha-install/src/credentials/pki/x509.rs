@@ -99,6 +99,11 @@ pub(super) fn key_identifier(ca: &str) -> KeyIdMethod {
     found.map_or(KeyIdMethod::Sha256, |(_critical, id)| KeyIdMethod::PreSpecified(id.0.into_bytes()))
 }
 
+/// Whether the certificates of this CA can name its key. An invented identifier would not match the one that it gets when renewed.
+pub(super) fn has_subject_key_identifier(ca: &str) -> bool {
+    matches!(key_identifier(ca), KeyIdMethod::PreSpecified(_))
+}
+
 /// Whether the first certificate of a PEM file has an authority key identifier. Those of earlier releases lack it.
 pub(super) fn has_authority_key_identifier(pem: &str) -> bool {
     first(pem).is_some_and(|parsed| matches!(parsed.tbs_certificate.get::<AuthorityKeyIdentifier>(), Ok(Some(_))))
