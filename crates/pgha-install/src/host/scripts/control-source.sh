@@ -102,7 +102,7 @@ report() {
     fi
     "$bin/pg_controldata" "$data"
     grep -ls '^[0-9]' "$data"/pg_wal/*.history | sed -n 's|.*/\([0-9A-F]*\)\.history$|history:\1|p'
-    for file in "$data/standby.signal" "$state"/*; do
+    for file in "$data/standby.signal" "$units/multi-user.target.wants/pgha-source-slots.service" "$state"/*; do
         if [ -e "$file" ]; then echo "mark:${file##*/}"; fi
     done
 }
@@ -427,7 +427,7 @@ release_synced_slots() {
 clear_synced() {
     # shellcheck disable=SC2016 # Perl's variables
     runuser -u postgres -- perl -0777 -pe '
-        unpack("x8 L") == 5 or die "$ARGV has an unknown format: go --back, and recreate that slot\n";
+        unpack("x8 L") == 5 or next;
         substr($_, 193, 1) = "\0";
         $crc = 0xFFFFFFFF;
         for $byte (unpack "x8 C*") { $crc ^= $byte; $crc = ($crc >> 1) ^ ($crc & 1) * 0x82F63B78 for 1 .. 8 }
@@ -447,16 +447,18 @@ reserve() {
             EXCEPTION WHEN duplicate_object THEN NULL; END \$\$"
 }
 
-# Raised limits stay: a standby would not start without them.
+# unfollow [LINE]: raised limits stay, because a standby would not start without them.
 unfollow() {
     if [ -e "$state/following" ]; then
-        rewrite "$auto" "$(awk 1 "$state/auto.conf" "$state/limits.conf")"
+        rewrite "$auto" "$(awk 1 "$state/auto.conf" "$state/limits.conf" && echo "${1-}")"
         reload
     fi
 }
 
 promote() {
-    unfollow
+    # A promotion waits for the slot sync worker, and the original primary_conninfo may name a host that is gone.
+    no_worker=$(grep -xm1 sync_replication_slots=off "$auto" || true)
+    unfollow "$no_worker"
     if ! runs; then
         case $(cluster_state) in *'in recovery' | 'in archive recovery') ;; *) remove "$data/standby.signal" ;; esac
     fi
@@ -464,6 +466,7 @@ promote() {
     add_placeholders
     sql -c 'SELECT pg_promote(false) WHERE pg_is_in_recovery()'
     await 'NOT pg_is_in_recovery()'
+    [ -z "$no_worker" ] || unfollow
     remove "$data/standby.signal"
     remove "$state/following"
 }

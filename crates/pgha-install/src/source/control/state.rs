@@ -26,6 +26,8 @@ pub(crate) enum Mark {
     Head,
     /// It has the settings for following pgha.
     Following,
+    /// The service that advances its slots is enabled, which `follow` does last.
+    AdvancesSlots,
     /// `--finish` has begun to stop it.
     Retired,
 }
@@ -68,6 +70,7 @@ impl ServerState {
             "detached" => Some(Mark::Detached),
             "head" => Some(Mark::Head),
             "following" => Some(Mark::Following),
+            "pgha-source-slots.service" => Some(Mark::AdvancesSlots),
             "retired" => Some(Mark::Retired),
             _ => None,
         });

@@ -89,6 +89,17 @@ fn a_unit_stays_blocked_if_a_playbook_replaces_its_mask() {
 }
 
 #[test]
+fn slot_synchronization_stays_off_until_the_promotion_has_ended() {
+    let settings = on_source(
+        r#"
+        reload() { :; }; holds() { :; }; sql() { tail -n1 "$auto"; }
+        touch following limits.conf; echo sync_replication_slots=on >auto.conf; echo sync_replication_slots=off >"$auto"
+        promote; cat "$auto""#,
+    );
+    assert_eq!(settings, "sync_replication_slots=off\nsync_replication_slots=on\n");
+}
+
+#[test]
 fn patroni_starts_on_a_standby_only_after_the_primary() {
     for (files, expected) in [
         ("global/pg_control", "start\nawait-first-leader\nthen\n"),

@@ -37,9 +37,10 @@ impl Situation {
         }
     }
 
-    /// Whether every server of the source receives the cluster's WAL.
+    /// Whether every server of the source receives the cluster's WAL and advances its slots.
     pub(crate) fn source_follows(&self) -> bool {
-        self.site.mode() == Some(Mode::Primary) && self.servers.iter().all(|it| it.has(Mark::Following) && it.streams)
+        let follows = |it: &ServerState| it.has(Mark::Following) && it.has(Mark::AdvancesSlots) && it.streams;
+        self.site.mode() == Some(Mode::Primary) && self.servers.iter().all(follows)
     }
 
     /// The token of an interrupted cutover that lacks only the promotion.

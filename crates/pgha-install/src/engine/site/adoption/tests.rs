@@ -61,6 +61,16 @@ fn the_source_starts_only_beside_a_standby_cluster_and_retires_only_beside_a_pri
 }
 
 #[test]
+fn a_source_that_streams_follows_only_once_every_server_advances_its_slots() {
+    let mut now = situation(Some(Mode::Primary), Activity::Standby, FOLLOWING);
+    for index in [1, 0] {
+        assert!(!now.source_follows());
+        now.servers[index].marks.insert(Mark::AdvancesSlots);
+    }
+    assert!(now.source_follows());
+}
+
+#[test]
 fn a_second_primary_or_another_database_is_refused() {
     let healthy = situation(Some(Mode::Standby), Activity::Primary, &[]);
     let mut split = healthy.clone();
