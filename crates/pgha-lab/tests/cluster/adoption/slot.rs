@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use pgha_lab::release;
 
 use super::case::Scene;
-use super::health::SLOT;
+use super::health::{SLOT, same};
 use crate::sites::health::{await_result, wait};
 
 const SYNCHRONIZE: &str = "ALTER SYSTEM SET hot_standby_feedback = on; ALTER SYSTEM SET sync_replication_slots = on;
@@ -12,6 +12,7 @@ const SYNCHRONIZE: &str = "ALTER SYSTEM SET hot_standby_feedback = on; ALTER SYS
 /// A standby keeps its copy only once the slot has passed the WAL and the catalog rows that it lacks.
 const ADVANCE: &str = r"\connect shop
     SELECT pg_log_standby_snapshot(); SELECT pg_replication_slot_advance('cdc', pg_current_wal_flush_lsn())";
+const RETAINED: &str = "SELECT restart_lsn, catalog_xmin FROM pg_replication_slots WHERE slot_name = 'cdc'";
 /// A second server on the source's only host.
 const START_STANDBY: &str = "set -e; cd /tmp; cat > standby.sh <<'END'
     pg_basebackup --dbname=dbname=postgres --pgdata=standby --tablespace-mapping=/srv/cold=/tmp/cold --write-recovery-conf \
@@ -45,6 +46,10 @@ pub(super) fn create(scene: &Scene<'_>) -> Result<()> {
     }
     scene.host(primary)?.run(&release.adapt(START_STANDBY))?;
     await_synced(scene, primary, 5433)?;
+    // The primary keeps WAL only for its own slot.
+    wait("the copy to catch up", || {
+        same(&scene.sql(primary, RETAINED)?, &scene.sql(primary, &format!("\\connect - - - 5433\n{RETAINED}"))?)
+    })?;
     scene.host(primary)?.run(&release.adapt(TAKE_COPY))?;
     await_synced(scene, primary, 5432)
 }
