@@ -37,7 +37,9 @@ fn install(site: &Site<'_>) -> Result<String> {
 fn measure(site: &Site<'_>, connections: usize) -> Result<String> {
     let (_, most) = getrlimit(Resource::RLIMIT_NOFILE)?;
     setrlimit(Resource::RLIMIT_NOFILE, most, most)?;
-    let trial = Trial::new(site, &DATABASES)?;
+    let mut trial = Trial::new(site, &DATABASES)?;
+    // A writer that gave up would queue behind the other logins again and again, and report an outage while they commit.
+    (trial.writers.connect_timeout, trial.writers.statement_timeout) = (TIMEOUT, TIMEOUT);
     let login = trial.cluster.application(&site.secrets())?;
     let await_connected = || {
         until("a session of each client", LIMIT, || {
@@ -55,10 +57,8 @@ fn measure(site: &Site<'_>, connections: usize) -> Result<String> {
     trial.record(format!("{connections} connections"));
     let clients = Workload::start(Settings {
         writers: connections.try_into()?,
-        connect_timeout: TIMEOUT,
-        statement_timeout: TIMEOUT,
         think_time: Some(THINK_TIME),
-        ..Settings::new(login.clone())
+        ..trial.writers.clone()
     })?;
     let primary = trial.await_healthy()?.primary;
     trial.time("logins", || Ok(await_connected()?))?;

@@ -40,6 +40,8 @@ pub(super) struct Trial<'a> {
     pub(super) cluster: Cluster<'a>,
     /// The application's database behind HAProxy, as the superuser.
     pub(super) database: Server,
+    /// The clients of [`Self::under_load`].
+    pub(super) writers: Settings,
     members: &'a [&'a str],
     figures: RefCell<Vec<String>>,
 }
@@ -66,7 +68,8 @@ impl<'a> Trial<'a> {
     pub(super) fn new(site: &'a Site<'a>, members: &'a [&'a str]) -> Result<Self> {
         let cluster = site.cluster()?;
         let database = Server { database: "app".to_owned(), ..cluster.balancer.clone() };
-        Ok(Self { site, cluster, database, members, figures: RefCell::default() })
+        let writers = Settings::paced(cluster.application(&site.secrets())?);
+        Ok(Self { site, cluster, database, writers, members, figures: RefCell::default() })
     }
 
     pub(super) fn query(&self, statements: &str) -> Result<Rows> {
@@ -132,7 +135,7 @@ impl<'a> Trial<'a> {
 
     /// Runs `work` while four clients write, and checks that no acknowledged row is lost.
     pub(super) fn under_load(&self, work: impl FnOnce(&Workload) -> Result<()>) -> Result<()> {
-        let workload = Workload::start(Settings::paced(self.cluster.application(&self.site.secrets())?))?;
+        let workload = Workload::start(self.writers.clone())?;
         workload.await_more(ROWS, LIMIT)?;
         work(&workload)?;
         workload.await_more(ROWS, LIMIT)?;
