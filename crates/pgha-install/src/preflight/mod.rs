@@ -2,6 +2,7 @@
 //!
 //! The checks here apply to every host. Those of a single role are in its folder, behind its descriptor.
 
+mod authorities;
 mod clocks;
 mod credentials;
 mod disks;
@@ -48,6 +49,7 @@ pub fn check(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> Findings {
     credentials::check(blueprint, &reachable, &mut findings);
     ownership::check(blueprint, all, &mut findings);
     returned::check(blueprint, all, &mut findings);
+    authorities::check(blueprint, &reachable, &mut findings);
     for role in registry::in_start_order() {
         role.preflight().check_cluster(blueprint, all, &mut findings);
     }

@@ -6,9 +6,10 @@ use std::path::Path;
 use serde_json::json;
 
 use super::{check, check_version};
-use crate::credentials::pki::Pki;
+use crate::credentials::pki::{Authority, Pki};
 use crate::credentials::secrets::Secrets;
 use crate::host::content::Content;
+use crate::host::ensemble::Ensemble;
 use crate::host::facts::{ClockAhead, DiskFact, Facts, FileFact, ListenerFact, RepositoryError, Sources, UnitFact};
 use crate::host::manifest;
 use crate::inventory;
@@ -68,6 +69,38 @@ fn found(change: impl FnOnce(&mut Facts)) -> Vec<String> {
 #[test]
 fn good_hosts_pass() {
     assert_eq!(found(|_| {}), [""; 0]);
+}
+
+#[test]
+fn another_ca_is_refused_while_the_cluster_runs() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut blueprint = blueprint(inventory::parse("t", INVENTORY).unwrap());
+    let load = || Pki::load(&directory.path().join("t.toml"), &blueprint.cluster, &[]).unwrap();
+    load().save().unwrap();
+    let saved = load();
+    let other = std::mem::replace(&mut blueprint.pki, saved);
+    let reported = |installed: &Pki, (authority, path): (Authority, &str), agent: &str, servers| {
+        let mut facts = Facts { ensemble: Ensemble::read(servers), ..good("a") };
+        facts.units.insert("pgha-agent.service".into(), UnitFact { active: agent.into(), ..UnitFact::default() });
+        assert!(blueprint.probes(&blueprint.cluster.hosts[0]).unwrap().shown.contains(path));
+        let text = Some(installed.authority(authority).to_owned());
+        facts.files.insert(path.to_owned(), FileFact { text, ..FileFact::default() });
+        let findings = check(&blueprint, &BTreeMap::from([("a".to_owned(), facts)]));
+        (
+            findings.refusals.iter().any(|it| it.what.contains("another CA")),
+            findings.remarks.iter().any(|it| it.contains("another CA")),
+        )
+    };
+    let quorum = "server.1=10.0.0.1:2888:3888:participant\nversion=1";
+    for (file, concerns_clients) in [
+        ((Authority::Cluster, "/etc/pgha/tls/ca.crt"), true),
+        ((Authority::Ensemble, "/etc/pgha/tls/zookeeper-ca.crt"), false),
+    ] {
+        assert_eq!(reported(&blueprint.pki, file, "active", quorum), (false, false));
+        assert_eq!(reported(&other, file, "active", quorum), (true, false));
+        assert_eq!(reported(&other, file, "inactive", quorum), (false, concerns_clients));
+        assert_eq!(reported(&other, file, "active", ""), (false, concerns_clients));
+    }
 }
 
 /// A defect, and the expected message.

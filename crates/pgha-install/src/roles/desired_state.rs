@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use super::blueprint::{Blueprint, HostContext};
+use super::descriptor::Credential;
+use super::holdings::credential_files;
 use super::package_sources::repository;
 use super::pgbackrest::clone;
 use super::postgres::tls;
@@ -49,6 +51,11 @@ impl Blueprint {
         }
         for role in registry::ALL {
             role.preflight().probe(self, host, &mut probes);
+        }
+        for (credential, path) in credential_files(&self.cluster, host) {
+            if matches!(credential, Credential::Ca(_)) {
+                probes.read(path);
+            }
         }
         let peers = self.cluster.hosts.iter().filter(|peer| peer.name != host.name);
         let addresses = peers.map(|peer| &peer.cluster_address);

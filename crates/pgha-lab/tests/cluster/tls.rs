@@ -1,6 +1,6 @@
 //! Who reaches Postgres, by TLS and without it; and how a cluster in use comes by its certificates.
 
-use std::{fs, time::Duration};
+use std::{fs, process::Command, time::Duration};
 
 use anyhow::{Context as _, Result, ensure};
 use pgha_lab::cluster::{Cluster, DATABASES};
@@ -103,9 +103,14 @@ pub(crate) fn rotate_ca(site: &Site<'_>) -> Result<String> {
     let host = cluster.host("db1")?;
     let old = host.run(OWNED)?;
     host.run("cp --preserve /etc/pgha/tls/zookeeper.pem /root/old.pem")?;
+    let colleague = tempfile::tempdir()?;
+    ensure!(Command::new("cp").arg("-a").arg(site.file(".")).arg(colleague.path()).status()?.success(), "cp failed");
     let workload = Workload::start(Settings::paced(cluster.balancer.clone()))?;
     let said = site.order("rotate", &[])?;
     ensure!(said.code == Some(0), "exit status {:?}:\n{}", said.code, said.text);
+    let said = site.install(&colleague.path().join(site.inventory().file_name().unwrap_or_default()), &[])?;
+    let is_refused = said.code == Some(1) && said.text.contains("the hosts use another CA than");
+    ensure!(is_refused, "the copy from before the rotation, exit status {:?}:\n{}", said.code, said.text);
     let report = workload.finish()?;
     ensure!(report.holds() && report.longest_gap < GAP, "{report}");
     for name in DATABASES {

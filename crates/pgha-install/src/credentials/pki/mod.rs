@@ -2,6 +2,7 @@
 
 mod authority;
 mod collision;
+mod compatibility;
 mod error;
 mod issue;
 mod lifetime;
@@ -30,3 +31,4 @@ pub use rotation::Rotation;
 pub(crate) use sites::own_cas;
 pub use store::Pki;
 pub use subject::{AddressNames, CertificateKind, CommonName, Subject};
+pub(crate) use x509::is_ca;

@@ -59,14 +59,17 @@ fn accepts(trusting: &Pki, showing: &Pki, cluster: &Cluster, at: Timestamp) -> b
 }
 
 fn ca(name: &str, until: Timestamp) -> Pair {
-    let key = KeyPair::generate().unwrap();
+    ca_with(name, &KeyPair::generate().unwrap(), KeyIdMethod::Sha512, until)
+}
+
+fn ca_with(name: &str, key: &KeyPair, identifier: KeyIdMethod, until: Timestamp) -> Pair {
     let mut params = CertificateParams::new(Vec::new()).unwrap();
     params.distinguished_name.push(DnType::CommonName, name);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    params.key_identifier_method = KeyIdMethod::Sha512;
+    params.key_identifier_method = identifier;
     x509::set_validity(&mut params, authority::VALID_FROM, until);
-    Pair { certificate: params.self_signed(&key).unwrap().pem(), key: key.serialize_pem() }
+    Pair { certificate: params.self_signed(key).unwrap().pem(), key: key.serialize_pem() }
 }
 
 fn load(inventory: &Path, cluster: &Cluster) -> Pki {
@@ -115,8 +118,7 @@ fn a_released_cluster_gets_long_lived_certificates_that_its_old_ca_file_verifies
     let old = released(&inventory, &cluster);
     assert!(!accepts(&old, &old, &cluster, in_years(2)));
     let new = load(&inventory, &cluster);
-    assert!(accepts(&new, &old, &cluster, in_years(0)), "during the rolling change");
-    assert!(accepts(&old, &new, &cluster, in_years(0)), "during the rolling change");
+    assert!(is_compatible(&new, &old, &cluster), "during the rolling change");
     assert!(accepts(&old, &new, &cluster, "2049-12-31T00:00:00Z".parse().unwrap()), "a client with the old file");
     assert!(accepts(&new, &new, &cluster, in_years(99)));
     assert!(!Pki::load(&inventory, &cluster, &certificates(&cluster)).unwrap().unsaved);
@@ -156,6 +158,48 @@ fn an_operators_ca_can_get_its_first_key_identifier_when_it_is_renewed() {
     assert!(!Pki::load(&inventory, &cluster, &certificates(&cluster)).unwrap().unsaved);
     openssl(create);
     openssl("verify -CAfile ca.crt a.crt");
+}
+
+/// Whether the directory is compatible with hosts that have got `installed`. OpenSSL must agree.
+fn is_compatible(directory: &Pki, installed: &Pki, cluster: &Cluster) -> bool {
+    let verdict = Authority::ALL.into_iter().all(|ca| directory.is_compatible(ca, installed.authority(ca)));
+    let now = in_years(0);
+    assert_eq!(verdict, accepts(directory, installed, cluster, now) && accepts(installed, directory, cluster, now));
+    verdict
+}
+
+#[test]
+fn only_adjacent_stages_of_a_rotation_are_compatible() {
+    let directory = tempfile::tempdir().unwrap();
+    let (inventory, cluster) = (directory.path().join("lab.toml"), cluster("a"));
+    let stages = [(); 4].map(|()| {
+        let pki = load(&inventory, &cluster);
+        pki.rotate(&cluster).unwrap();
+        pki
+    });
+    for (m, copy) in stages.iter().enumerate() {
+        for (n, installed) in stages.iter().enumerate() {
+            assert_eq!(is_compatible(copy, installed, &cluster), m.abs_diff(n) <= 1, "{m} and {n}");
+        }
+    }
+}
+
+#[test]
+fn a_renewed_ca_is_compatible_if_it_keeps_its_key_subject_and_key_identifier() {
+    let directory = tempfile::tempdir().unwrap();
+    let (inventory, cluster) = (directory.path().join("lab.toml"), cluster("a"));
+    make_private(&inventory.with_extension("pki")).unwrap();
+    let renew = |name, key, identifier, years| {
+        let ca = ca_with(name, key, KeyIdMethod::PreSpecified(vec![identifier]), in_years(years));
+        ca.write(&inventory.with_extension("pki"), "ca").unwrap();
+        load(&inventory, &cluster)
+    };
+    let [key, other_key] = [(); 2].map(|()| KeyPair::generate().unwrap());
+    let installed = renew("Root", &key, 1, 2);
+    assert!(is_compatible(&renew("Root", &key, 1, 9), &installed, &cluster));
+    for (name, key, identifier) in [("Other", &key, 1), ("Root", &other_key, 1), ("Root", &key, 2)] {
+        assert!(!is_compatible(&renew(name, key, identifier, 9), &installed, &cluster));
+    }
 }
 
 #[test]

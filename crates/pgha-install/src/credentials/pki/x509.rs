@@ -28,12 +28,15 @@ pub(super) fn last(pem: &str) -> Option<Certificate> {
     Certificate::from_der(&CertificateDer::pem_slice_iter(pem.as_bytes()).filter_map(Result::ok).last()?).ok()
 }
 
+/// All certificates of a PEM file.
+pub(super) fn all(pem: &str) -> Vec<Certificate> {
+    CertificateDer::pem_slice_iter(pem.as_bytes()).filter_map(|der| Certificate::from_der(&der.ok()?).ok()).collect()
+}
+
 /// The subjects of all certificates of a PEM file. They are text, because a CA may encode its name with other string types when
 /// it signs.
 pub(super) fn subjects(pem: &str) -> Vec<String> {
-    let parsed =
-        CertificateDer::pem_slice_iter(pem.as_bytes()).filter_map(|der| Certificate::from_der(&der.ok()?).ok());
-    parsed.map(|certificate| certificate.tbs_certificate.subject.to_string()).collect()
+    all(pem).iter().map(|certificate| certificate.tbs_certificate.subject.to_string()).collect()
 }
 
 /// Whether a chain ends at a CA with one of these [`subjects`].
@@ -48,7 +51,7 @@ pub(super) fn has_key(pem: &str, key: &str) -> bool {
 }
 
 /// Whether the first certificate of a PEM file is that of a CA.
-pub(super) fn is_ca(pem: &str) -> bool {
+pub(crate) fn is_ca(pem: &str) -> bool {
     let constraints = first(pem).and_then(|parsed| parsed.tbs_certificate.get::<BasicConstraints>().ok()?);
     constraints.is_some_and(|(_critical, constraints)| constraints.ca)
 }

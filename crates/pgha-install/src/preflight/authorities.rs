@@ -1,0 +1,47 @@
+//! Checks that the PKI directory has the CAs that the hosts use. A copy from before a rotation would bring back a CA whose key may
+//! have leaked, and its rolling change would cut each host off from the others.
+
+use crate::credentials::pki::{Authority, is_ca};
+use crate::host::facts::Facts;
+use crate::inventory::model::Host;
+use crate::roles::descriptor::{Credential, Findings, Refusal};
+use crate::roles::holdings::credential_files;
+use crate::roles::legacy::is_format_1;
+use crate::roles::{Blueprint, registry};
+
+pub(super) fn check(blueprint: &Blueprint, known: &[(&Host, &Facts)], findings: &mut Findings) {
+    let any = |test: fn(&Facts) -> bool| known.iter().any(|(_, facts)| test(facts));
+    // An earlier refusal, as of another cluster's hosts, names the cause better. In format 1, only pgBackRest uses the CA.
+    if !findings.refusals.is_empty() || any(is_format_1) {
+        return;
+    }
+    let Some(authority) = Authority::ALL.into_iter().find(|ca| differs(blueprint, known, *ca)) else { return };
+    let what = format!("the hosts use another CA than {}", blueprint.pki.file(authority).display());
+    // `reclaim --offline` replaces CAs while no agent runs, and `recover` replaces ZooKeeper's while it has no quorum.
+    if any(registry::runs_agent) && any(|facts| facts.ensemble.is_some()) {
+        let help = "if the directory is an outdated copy, get the current one, or move it away and run `pgha-install reclaim \
+                    INVENTORY`. A renewed CA must keep its key, subject and subject key identifier. To change the CA, run \
+                    `pgha-install rotate INVENTORY` with the current directory, or first stop all agents";
+        findings.refusals.push(Refusal { host: None, what, help: help.to_owned() });
+    } else if authority == Authority::Cluster {
+        findings.remarks.push(format!("{what}, and a run replaces it: clients that verify the server need the new CA"));
+    }
+}
+
+/// One compatible host suffices, because the others may be left from an interrupted run.
+fn differs(blueprint: &Blueprint, known: &[(&Host, &Facts)], authority: Authority) -> bool {
+    let mut bundles = Vec::new();
+    for (host, facts) in known {
+        for (credential, path) in credential_files(&blueprint.cluster, host) {
+            if matches!(credential, Credential::Ca(ca) if ca == authority) {
+                bundles.extend(facts.files.get(path).and_then(|file| file.text.as_deref()));
+            }
+        }
+    }
+    // An earlier release may have installed the certificate of a host named "ca" instead.
+    bundles.retain(|bundle| is_ca(bundle));
+    // A missing CA has a message of its own.
+    !blueprint.pki.is_new_ca(authority)
+        && !bundles.is_empty()
+        && !bundles.iter().any(|bundle| blueprint.pki.is_compatible(authority, bundle))
+}
