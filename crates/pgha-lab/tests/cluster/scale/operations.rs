@@ -75,6 +75,18 @@ pub(super) fn clone(trial: &Trial<'_>) -> Result<()> {
     })
 }
 
+/// The baseline of [`clone`]: the same copy without the agent. It is not removed, because ext4 without a journal is slow
+/// to create files after many were deleted.
+pub(super) fn bare_base_backup(trial: &Trial<'_>) -> Result<()> {
+    const COPY: &str = r#"cd / && runuser -u postgres -- sh -ec '
+        copy=$(mktemp --directory --tmpdir=/var/lib/postgresql)
+        primary=$(psql -XAtc "SHOW primary_conninfo")
+        pg_basebackup --pgdata="$copy" --dbname="$primary application_name=baseline" --checkpoint=fast --no-sync
+        sync --file-system "$copy"'"#;
+    let standby = trial.settle()?.synchronous;
+    trial.under_load(|_| trial.time("bare pg_basebackup", || Ok(standby.run(COPY).map(drop)?)))
+}
+
 /// A full backup, and then a PITR that undoes `damage`. `contents` is a query whose result the damage changes.
 pub(super) fn backup_and_restore(trial: &Trial<'_>, contents: &str, damage: &str) -> Result<()> {
     let primary = trial.settle()?.primary;

@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use pgha_lab::cluster::DATABASES;
 
-use super::operations::{backup_and_restore, clone, failover_and_rejoin, first, idle, switchover};
+use super::operations::{backup_and_restore, bare_base_backup, clone, failover_and_rejoin, first, idle, switchover};
 use super::trial::{Trial, case};
 use crate::sections::Group;
 use crate::site::Site;
@@ -46,6 +46,7 @@ fn measure(site: &Site<'_>, tables: usize) -> Result<String> {
     idle(&trial)?;
     switchover(&trial)?;
     failover_and_rejoin(&trial)?;
+    bare_base_backup(&trial)?;
     clone(&trial)?;
     backup_and_restore(&trial, &format!("SELECT count(*) {TABLES}"), "DROP TABLE t1")?;
     Ok(trial.finish())
