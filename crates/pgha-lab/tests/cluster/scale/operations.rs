@@ -80,8 +80,8 @@ pub(super) fn clone(trial: &Trial<'_>) -> Result<()> {
 pub(super) fn bare_base_backup(trial: &Trial<'_>) -> Result<()> {
     const COPY: &str = r#"cd / && runuser -u postgres -- sh -ec '
         copy=$(mktemp --directory --tmpdir=/var/lib/postgresql)
-        primary=$(psql -XAtc "SHOW primary_conninfo")
-        pg_basebackup --pgdata="$copy" --dbname="$primary application_name=baseline" --checkpoint=fast --no-sync
+        primary=$(psql -XAtc "SHOW primary_conninfo" | sed s/service=pgha/application_name=baseline/)
+        pg_basebackup --pgdata="$copy" --dbname="$primary" --checkpoint=fast --no-sync
         sync --file-system "$copy"'"#;
     let standby = trial.settle()?.synchronous;
     trial.under_load(|_| trial.time("bare pg_basebackup", || Ok(standby.run(COPY).map(drop)?)))
