@@ -26,7 +26,8 @@ const MEMORY: &str = "2048";
 const PROCESSORS: &str = "2";
 /// What the boot loader of a real host would find on its disk.
 const BOOT: [&str; 2] = ["vmlinuz", "initrd.img"];
-/// Installs a member's packages natively, which takes an emulated CPU ten minutes.
+/// Installs a member's packages natively, which takes an emulated CPU ten minutes. polkitd brings `pam_systemd`, which
+/// is disabled: the lab's commands are logins, and must work while systemd is frozen.
 const PREINSTALL: &str = "export PATH=/usr/sbin:/usr/bin DEBIAN_FRONTEND=noninteractive
     printf '#!/bin/sh\\nexit 101\\n' >/usr/sbin/policy-rc.d; chmod +x /usr/sbin/policy-rc.d
     mkdir -p /usr/share/man/man1 /etc/postgresql-common/createcluster.d
@@ -35,6 +36,7 @@ const PREINSTALL: &str = "export PATH=/usr/sbin:/usr/bin DEBIAN_FRONTEND=noninte
     apt-get update
     apt-get install --yes --no-install-recommends default-jre-headless libslf4j-java libzookeeper-java pgbackrest polkitd \
         '^postgresql-[0-9]+-pgaudit$'
+    sed -i /pam_systemd/d /etc/pam.d/common-session
     rm /usr/sbin/policy-rc.d";
 
 /// Whether the process is a QEMU; the kernel keeps 15 bytes of its name.
