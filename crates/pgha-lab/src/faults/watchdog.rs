@@ -177,7 +177,8 @@ pub(super) fn prepare(cluster: &Cluster<'_>) -> Result<()> {
             "no database is on a virtual machine; `cargo xtask faults --machine` creates one".to_owned(),
         ));
     };
-    // Each forced segment switch sends 16 MB through emulated TLS, and commits wait behind them.
-    machine.run("pghactl config set postgresql.parameters.archive_timeout=1h")?;
+    // Each forced segment switch sends 16 MB through emulated TLS, and commits wait behind them. The timeout runs on
+    // the wall clock, so it must exceed the clock jumps.
+    machine.run("pghactl config set postgresql.parameters.archive_timeout=1d")?;
     lead(cluster, machine, BACK).map(drop)
 }
