@@ -132,11 +132,12 @@ impl Fault {
         Error::unless(workload.longest_gap < self.impact.max_outage() + allowance.as_secs_f64(), || {
             format!("the write outage was too long:\n{workload}")
         })?;
-        let allowed = |kind| if kind == Act::Takes { self.impact.max_overlap() } else { 0.0 };
+        let lease = if self.machine { Duration::from_secs(watchdog::MACHINE_TTL).as_secs_f64() } else { fault::LEASE };
+        let allowed = |kind| if kind == Act::Takes { self.impact.max_overlap(lease) } else { 0.0 };
         // On one timeline they need not even write at the same time.
         let is_bad = |it: &&probe::Overlap| it.seconds > allowed(it.kind) || it.old.1 == it.new.1;
-        let bad = probe.overlaps.iter().find(is_bad);
-        Error::unless(bad.is_none(), || format!("split brain: {}", bad.map(ToString::to_string).unwrap_or_default()))
+        let bad: Vec<_> = probe.overlaps.iter().filter(is_bad).map(ToString::to_string).collect();
+        Error::unless(bad.is_empty(), || format!("split brain: {}", bad.join("; ")))
     }
 }
 
