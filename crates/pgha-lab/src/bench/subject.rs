@@ -116,7 +116,7 @@ pub fn measure(subject: &Subject, cluster: &Cluster<'_>, software: &Software) ->
     let workload = Workload::start(clients(cluster.balancer.clone()))?;
     workload.await_more(MORE_ROWS, WRITES)?;
     let primary = before.primary.clone();
-    let measured = (subject.inject)(&Scene { cluster, workload: &workload, before }, software)?;
+    let measured = (subject.inject)(&Scene { cluster, workload: &workload, probe: None, before }, software)?;
     workload.await_more(MORE_ROWS, WRITES)?;
     let after = cluster.await_complete(COMPLETE)?;
     if is_series {

@@ -57,7 +57,7 @@ impl Impact {
     }
 
     /// How long two servers may accept writes while at most one acknowledges them, in seconds.
-    pub(super) fn max_overlap(self, lease: f64) -> f64 {
-        if matches!(self, Self::FailoverWithOverlap) { lease } else { 0.0 }
+    pub(super) fn max_overlap(self) -> f64 {
+        if matches!(self, Self::FailoverWithOverlap) { LEASE } else { 0.0 }
     }
 }

@@ -5,9 +5,10 @@ use std::{thread, time::Duration};
 
 use super::{
     fault::{Fault, Impact},
+    limits::MACHINE_TTL,
     power::freeze_until_failover,
     scene::Scene,
-    watchdog::{MACHINE_TTL, armed},
+    watchdog::armed,
 };
 use crate::{Host, Result, cluster::DATABASES, host::at_once, net};
 

@@ -32,12 +32,11 @@ pub(crate) use self::{
 pub use self::{
     ensemble::await_zookeeper,
     fault::Fault,
-    limits::CONVERGED,
+    limits::{CONVERGED, MACHINE_TIMING},
     outcome::{Outcome, reports_new_primary},
     report::{Entry, Report},
     separation::leave_zookeeper_alone,
     software::{PGHA, Software},
-    watchdog::MACHINE_TIMING,
 };
 use crate::{
     Error, Result, Target,
@@ -99,7 +98,7 @@ impl Fault {
         workload.await_more(MORE_ROWS, SOON)?;
         appends.await_more(A_FEW, SOON)?;
         let former = before.primary.clone();
-        let summary = (self.inject)(&Scene { cluster, workload: &workload, before })?;
+        let summary = (self.inject)(&Scene { cluster, workload: &workload, probe: Some(&probe), before })?;
         workload.await_more(MORE_ROWS, SOON)?;
         appends.await_more(A_FEW, SOON)?;
         let complete = |limit| {
@@ -132,8 +131,7 @@ impl Fault {
         Error::unless(workload.longest_gap < self.impact.max_outage() + allowance.as_secs_f64(), || {
             format!("the write outage was too long:\n{workload}")
         })?;
-        let lease = if self.machine { Duration::from_secs(watchdog::MACHINE_TTL).as_secs_f64() } else { fault::LEASE };
-        let allowed = |kind| if kind == Act::Takes { self.impact.max_overlap(lease) } else { 0.0 };
+        let allowed = |kind| if kind == Act::Takes { self.impact.max_overlap() } else { 0.0 };
         // On one timeline they need not even write at the same time.
         let is_bad = |it: &&probe::Overlap| it.seconds > allowed(it.kind) || it.old.1 == it.new.1;
         let bad: Vec<_> = probe.overlaps.iter().filter(is_bad).map(ToString::to_string).collect();

@@ -8,7 +8,7 @@ use super::{
     limits::{CONVERGED, SOON},
     scene::{Scene, writable},
 };
-use crate::{Host, Result, Target, cluster::DATABASES, host::at_once, wait::until};
+use crate::{Host, Kind, Result, Target, cluster::DATABASES, host::at_once, wait::until};
 
 pub(super) const FAULTS: &[Fault] = &[
     Fault {
@@ -94,6 +94,10 @@ pub(super) fn freeze_until_failover(scene: &Scene<'_>) -> Result<String> {
     host.freeze(&Target::Everything)?;
     let successor = scene.successor()?;
     scene.writes()?;
+    // A container's clock runs on, so its pause counts against its lease. A virtual machine's does not.
+    if let (Kind::Machine, Some(probe)) = (host.kind(), scene.probe) {
+        probe.resuming(&host);
+    }
     host.thaw(&Target::Everything)?;
     // It wakes up as the primary that it was.
     let started = Instant::now();

@@ -6,18 +6,20 @@ use std::{
 };
 
 use super::{
-    limits::{CONVERGED, MORE_ROWS, SOON},
+    limits::{CONVERGED, MACHINE_TTL, MORE_ROWS, SOON},
     software::{data_dir, lose_power},
 };
 use crate::{
-    Error, Host, Result,
+    Error, Host, Kind, Result,
     cluster::{Cluster, Complete, DATABASES},
     wait::until,
-    workload::Workload,
+    workload::{Workload, probe::Probe},
 };
 
 /// Longer than a session with `ZooKeeper` lasts: what an ended one does to the cluster has happened by then.
-pub(super) const SESSION: Duration = Duration::from_secs(8);
+const SESSION: Duration = Duration::from_secs(8);
+/// The same for the timing of a cluster with a virtual machine.
+const MACHINE_SESSION: Duration = Duration::from_secs(MACHINE_TTL + 3);
 
 /// In which members apply a setting, and write something.
 pub(super) const NOTICED: Duration = Duration::from_secs(3);
@@ -26,6 +28,8 @@ pub(super) const NOTICED: Duration = Duration::from_secs(3);
 pub(crate) struct Scene<'a> {
     pub(crate) cluster: &'a Cluster<'a>,
     pub(crate) workload: &'a Workload,
+    /// The benchmark runs without one.
+    pub(crate) probe: Option<&'a Probe>,
     pub(crate) before: Complete,
 }
 
@@ -103,7 +107,7 @@ impl Scene<'_> {
         let host = self.primary()?;
         let before = postmaster(&host)?;
         disturb(&host)?;
-        self.keeps_its_primary(SESSION)?;
+        self.keeps_its_primary(if host.kind() == Kind::Machine { MACHINE_SESSION } else { SESSION })?;
         let after = postmaster(&host)?;
         Error::unless(before == after, || format!("PostgreSQL was restarted: {before}, then {after}"))?;
         let complete = self.cluster.await_complete(CONVERGED)?;

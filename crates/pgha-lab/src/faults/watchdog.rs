@@ -8,7 +8,7 @@ use std::{
 
 use super::{
     fault::{Fault, Impact},
-    limits::SOON,
+    limits::{MACHINE_TTL, SOON},
     scene::{Scene, lead},
     software::data_dir,
 };
@@ -17,11 +17,6 @@ use crate::{
     cluster::{Cluster, DATABASES},
     wait::until,
 };
-
-/// The `[cluster]` keys for an emulated host. It needs half a second for a TLS handshake, which the defaults take for a failure.
-pub const MACHINE_TIMING: &str = "timing = \"wide\"\nfailover_delay = 5";
-/// The resulting `ttl` in seconds, within which the lease expires and the watchdog fires.
-pub(super) const MACHINE_TTL: u64 = 25;
 
 /// An emulated host boots for minutes beside others that work, and catches up after that.
 pub(super) const BACK: Duration = Duration::from_mins(8);

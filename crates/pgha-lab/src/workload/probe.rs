@@ -110,6 +110,7 @@ impl Report {
 #[derive(Debug)]
 pub struct Probe {
     seen: Arc<Mutex<Vec<Sighting>>>,
+    resumed: Mutex<BTreeMap<String, Instant>>,
     clients: Vec<Clients>,
 }
 
@@ -132,7 +133,12 @@ impl Probe {
             })
         };
         let clients = hosts.iter().map(start).collect::<Result<_>>()?;
-        Ok(Self { seen, clients })
+        Ok(Self { seen, resumed: Mutex::default(), clients })
+    }
+
+    /// Notes the end of a pause of `host` that began before the failover. The time for which it accepts writes counts from now.
+    pub(crate) fn resuming(&self, host: &Host) {
+        lock(&self.resumed).insert(host.name().to_owned(), Instant::now());
     }
 
     /// Stops looking and says what was seen.
@@ -140,7 +146,7 @@ impl Probe {
         for clients in self.clients {
             clients.end()?;
         }
-        Ok(judge(&lock(&self.seen)))
+        Ok(judge(&lock(&self.seen), &lock(&self.resumed)))
     }
 }
 
@@ -184,14 +190,14 @@ async fn insert(connected: &Connected, kind: Act) -> Result<Option<(u8, u32)>, t
     Ok(version.zip(timeline.and_then(|digits| u32::from_str_radix(&digits, 16).ok())))
 }
 
-/// No holder of the lock can leave the list half written.
-fn lock(seen: &Mutex<Vec<Sighting>>) -> MutexGuard<'_, Vec<Sighting>> {
-    seen.lock().unwrap_or_else(PoisonError::into_inner)
+/// No holder of the lock can leave the value half written.
+fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
+    shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// A server on an older timeline that wrote after one on a newer timeline had written, and any two on one timeline: for
 /// a timeline begins with a promotion, and those before it must have ended by then.
-fn judge(seen: &[Sighting]) -> Report {
+fn judge(seen: &[Sighting], resumed: &BTreeMap<String, Instant>) -> Report {
     let mut overlaps = Vec::new();
     for kind in [Act::Takes, Act::Acknowledges] {
         let mut servers: BTreeMap<(_, &str), (Instant, Instant)> = BTreeMap::new();
@@ -203,7 +209,9 @@ fn judge(seen: &[Sighting]) -> Report {
         }
         for ((old_timeline, old), (_, last)) in &servers {
             for ((new_timeline, new), (first, _)) in &servers {
-                let over = last.saturating_duration_since(*first);
+                // A pause never excuses an acknowledgment.
+                let resumed = resumed.get(*old).filter(|_| kind == Act::Takes);
+                let over = last.saturating_duration_since(*first.max(resumed.unwrap_or(first)));
                 let twins = old_timeline == new_timeline && old < new;
                 if twins || (old_timeline < new_timeline && old != new && !over.is_zero()) {
                     let old = ((*old).to_owned(), old_timeline.1);
@@ -219,6 +227,10 @@ fn judge(seen: &[Sighting]) -> Report {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn judge(seen: &[Sighting]) -> Report {
+        super::judge(seen, &BTreeMap::new())
+    }
 
     fn sighting(start: Instant, host: &str, timeline: u32, begun: u64, ended: u64) -> Sighting {
         let at = |millis| start + Duration::from_millis(millis);
@@ -248,6 +260,18 @@ mod tests {
             report.overlaps[0].to_string(),
             "a took writes on timeline 1 0.020 s after b had done so on timeline 2"
         );
+    }
+
+    #[test]
+    fn a_pause_shortens_only_the_time_for_which_that_host_accepts_writes() {
+        let now = Instant::now();
+        for (kind, paused, seconds) in [(Act::Takes, "a", 3.0), (Act::Takes, "b", 11.0), (Act::Acknowledges, "a", 11.0)]
+        {
+            let seen = [sighting(now, "b", 2, 900, 1000), sighting(now, "a", 1, 12_000, 12_100)]
+                .map(|it| Sighting { kind, ..it });
+            let report = super::judge(&seen, &[(paused.to_owned(), now + Duration::from_secs(9))].into());
+            assert!((report.longest_overlap(kind) - seconds).abs() < 1e-9, "{paused}: {report:?}");
+        }
     }
 
     #[test]
