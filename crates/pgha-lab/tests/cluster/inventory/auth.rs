@@ -185,7 +185,13 @@ fn switchover_and_clone(site: &Site<'_>) -> Result<String> {
     let host = cluster.host(&before.other)?;
     host.run(&format!("pghactl switchover --candidate {} --yes", before.sync))?;
     ensure!(cluster.await_complete(CONVERGED)?.primary == before.sync, "no switchover");
+    let clones = || host.run("journalctl --unit=pgha-agent --output=cat").map(|log| log.matches("cloned").count());
+    let earlier = clones()?;
     host.run(&format!("pghactl reinit {} --yes", before.other))?;
+    // The command only starts the clone, and the cluster looks healthy until the standby has stopped.
+    until("the end of the clone", CONVERGED, || {
+        Ok(if clones()? > earlier { Ok(()) } else { Err(host.journal("pgha-agent", 10)?) })
+    })?;
     cluster.await_complete(CONVERGED)?;
     logins(site)
 }
