@@ -1,6 +1,6 @@
 //! Host faults: power loss, freeze and reboot.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::{
     ensemble::apart,
@@ -100,7 +100,6 @@ pub(super) fn freeze_until_failover(scene: &Scene<'_>) -> Result<String> {
     }
     host.thaw(&Target::Everything)?;
     // It wakes up as the primary that it was.
-    let started = Instant::now();
     until("the fencing of the former primary", Duration::from_secs_f64(LEASE), || {
         Ok(match writable(&host) {
             Ok(false) => Ok(()),
@@ -108,7 +107,8 @@ pub(super) fn freeze_until_failover(scene: &Scene<'_>) -> Result<String> {
             Err(error) => Err(error.to_string()),
         })
     })?;
-    Ok(format!("{successor}, former primary fenced {:.1} s after it resumed", started.elapsed().as_secs_f64()))
+    // No time is reported: a frozen server shows only as a timeout. The probe times the last write that it accepted.
+    Ok(format!("{successor}, former primary fenced after it resumed"))
 }
 
 fn reboot(scene: &Scene<'_>) -> Result<String> {
