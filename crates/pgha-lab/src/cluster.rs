@@ -219,6 +219,20 @@ impl Roles {
     }
 }
 
+/// Runs `pghactl reinit` on `operator` and waits until `standby` has been cloned. The command only starts the clone, and
+/// the cluster looks healthy until the standby has stopped.
+pub fn reinit(operator: &Host, standby: &Host, limit: Duration) -> Result<()> {
+    let journal = "journalctl --unit=pgha-agent --boot --output=cat";
+    let clones = || standby.run(journal).map(|log| log.matches("cloned").count());
+    let earlier = clones()?;
+    operator.run(&format!("pghactl reinit {} --yes", standby.name()))?;
+    until("the end of the clone", limit, || {
+        // Each poll starts processes that compete with the clone for the CPU.
+        thread::sleep(Duration::from_millis(500));
+        Ok(if clones()? > earlier { Ok(()) } else { Err(standby.journal("pgha-agent", 10)?) })
+    })
+}
+
 /// What each host's units said last, for whoever must find the cause of a failure.
 pub fn journals(lab: &Lab, lines: usize) -> String {
     let mut all = String::new();

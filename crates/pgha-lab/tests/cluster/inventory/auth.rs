@@ -3,7 +3,7 @@
 use std::{fs, os::unix::fs::PermissionsExt as _, path::Path, time::Duration};
 
 use anyhow::{Result, ensure};
-use pgha_lab::cluster::{BALANCER, DATABASES};
+use pgha_lab::cluster::{BALANCER, DATABASES, reinit};
 use pgha_lab::faults::CONVERGED;
 use pgha_lab::wait::until;
 
@@ -185,13 +185,7 @@ fn switchover_and_clone(site: &Site<'_>) -> Result<String> {
     let host = cluster.host(&before.other)?;
     host.run(&format!("pghactl switchover --candidate {} --yes", before.sync))?;
     ensure!(cluster.await_complete(CONVERGED)?.primary == before.sync, "no switchover");
-    let clones = || host.run("journalctl --unit=pgha-agent --output=cat").map(|log| log.matches("cloned").count());
-    let earlier = clones()?;
-    host.run(&format!("pghactl reinit {} --yes", before.other))?;
-    // The command only starts the clone, and the cluster looks healthy until the standby has stopped.
-    until("the end of the clone", CONVERGED, || {
-        Ok(if clones()? > earlier { Ok(()) } else { Err(host.journal("pgha-agent", 10)?) })
-    })?;
+    reinit(&host, &host, CONVERGED)?;
     cluster.await_complete(CONVERGED)?;
     logins(site)
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use pgha_lab::bench::Usage;
-use pgha_lab::cluster::ask_zookeeper;
+use pgha_lab::cluster::{ask_zookeeper, reinit};
 use pgha_lab::faults::PGHA;
 use pgha_lab::sql::Rows;
 use pgha_lab::wait::until;
@@ -59,17 +59,9 @@ pub(super) fn failover_and_rejoin(trial: &Trial<'_>) -> Result<()> {
 
 pub(super) fn clone(trial: &Trial<'_>) -> Result<()> {
     let Roles { primary, synchronous } = trial.settle()?;
-    let has_cloned = || -> pgha_lab::Result<usize> {
-        Ok(synchronous.run("journalctl --unit=pgha-agent --boot --output=cat")?.matches("cloned").count())
-    };
-    let before = has_cloned()?;
     trial.under_load(|_| {
         trial.time("clone", || {
-            primary.run(&format!("pghactl reinit {} --yes", synchronous.name()))?;
-            until("the end of the clone", LIMIT, || {
-                thread::sleep(PAUSE);
-                Ok(if has_cloned()? > before { Ok(()) } else { Err(synchronous.journal("pgha-agent", 10)?) })
-            })?;
+            reinit(&primary, &synchronous, LIMIT)?;
             trial.await_healthy().map(drop)
         })
     })
