@@ -165,13 +165,16 @@ fn pooler(site: &Site<'_>) -> Result<String> {
 fn other_services(site: &Site<'_>) -> Result<String> {
     let host = site.lab.host("db1")?;
     feed(&host, "cat >/root/ada.pem", &fs::read_to_string(site.file("ada.pem"))?)?;
-    let succeeds = |port: u16, file: &str| -> Result<bool> {
-        let client = format!("timeout 10 openssl s_client -tls1_2 -connect 127.0.0.1:{port} -cert {file} -key {file}");
-        Ok(host.exec(&format!("{client} </dev/null"))?.success())
+    // With TLS 1.3, a client finishes its handshake before the server checks its certificate. Only an answer proves acceptance.
+    let ask = |port: u16, file: &str| -> Result<String> {
+        let client = format!("timeout 10 openssl s_client -quiet -connect 127.0.0.1:{port} -cert {file} -key {file}");
+        Ok(host.exec(&format!("echo srvr | {client} 2>&1"))?.stdout)
     };
-    for (port, own) in [(2281, "zookeeper.pem"), (8432, "agent.pem")] {
-        ensure!(succeeds(port, &format!("/etc/pgha/tls/{own}"))?, "port {port} rejects {own}");
-        ensure!(!succeeds(port, "/root/ada.pem")?, "port {port} accepts a certificate of the client CA");
+    for (port, own, answer) in [(2281, "zookeeper.pem", "Mode: "), (8432, "agent.pem", "pgBackRest")] {
+        let seen = ask(port, &format!("/etc/pgha/tls/{own}"))?;
+        ensure!(seen.contains(answer), "port {port} rejects {own}:\n{seen}");
+        let seen = ask(port, "/root/ada.pem")?;
+        ensure!(!seen.contains(answer), "port {port} accepts a certificate of the client CA:\n{seen}");
     }
     let status = "curl -sk -o /dev/null -w '%{http_code}' -X POST https://127.0.0.1:8008/reload --cert /root/ada.pem";
     let status = host.exec(status)?.stdout;
