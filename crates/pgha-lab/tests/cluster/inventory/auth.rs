@@ -166,15 +166,18 @@ fn other_services(site: &Site<'_>) -> Result<String> {
     let host = site.lab.host("db1")?;
     feed(&host, "cat >/root/ada.pem", &fs::read_to_string(site.file("ada.pem"))?)?;
     // With TLS 1.3, a client finishes its handshake before the server checks its certificate. Only an answer proves acceptance.
-    let ask = |port: u16, file: &str| -> Result<String> {
+    let ask = |port: u16, file: &str| {
         let client = format!("timeout 10 openssl s_client -quiet -connect 127.0.0.1:{port} -cert {file} -key {file}");
-        Ok(host.exec(&format!("echo srvr | {client} 2>&1"))?.stdout)
+        host.exec(&format!("echo srvr | {client} 2>&1"))
     };
     for (port, own, answer) in [(2281, "zookeeper.pem", "Mode: "), (8432, "agent.pem", "pgBackRest")] {
-        let seen = ask(port, &format!("/etc/pgha/tls/{own}"))?;
+        let seen = ask(port, &format!("/etc/pgha/tls/{own}"))?.stdout;
         ensure!(seen.contains(answer), "port {port} rejects {own}:\n{seen}");
-        let seen = ask(port, "/root/ada.pem")?;
+        let rejected = ask(port, "/root/ada.pem")?;
+        let seen = rejected.stdout;
         ensure!(!seen.contains(answer), "port {port} accepts a certificate of the client CA:\n{seen}");
+        ensure!(seen.contains("depth=0"), "port {port} starts no handshake:\n{seen}");
+        ensure!(rejected.code != 124, "port {port} keeps the connection open until the timeout:\n{seen}");
     }
     let status = "curl -sk -o /dev/null -w '%{http_code}' -X POST https://127.0.0.1:8008/reload --cert /root/ada.pem";
     let status = host.exec(status)?.stdout;
