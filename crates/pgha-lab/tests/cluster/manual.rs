@@ -6,7 +6,7 @@
 use std::{env, fs, process::Stdio, thread, time::Duration};
 
 use anyhow::{Context as _, Result, ensure};
-use pgha_lab::{cluster::DATABASES, quote, release};
+use pgha_lab::{Host, cluster::DATABASES, quote, release, wait::until};
 
 use crate::applications::guide::blocks;
 use crate::sections::{Group, Section};
@@ -61,7 +61,7 @@ fn follow(site: &Site<'_>, page: &'static str) -> Result<String> {
         let printed = if host.is_empty() {
             on_control_node(site, &adapt(site, line)?, shown.contains(&CONFIRMATION))?
         } else {
-            site.lab.host(host)?.run(&format!("{line} 2>&1"))?
+            on_host(&site.lab.host(host)?, line)?
         };
         record(site, line, &printed)?;
         let missing = missing(shown, &printed);
@@ -83,6 +83,19 @@ fn adapt(site: &Site<'_>, line: &str) -> Result<String> {
     }
     ensure!(!line.contains(EXAMPLE_NETWORK), "`{line}` has an address that is not in the lab");
     Ok(line)
+}
+
+/// As the quickstart says, `pghactl why` may report ZooKeeper's slow start for a minute. No other finding is waited out.
+fn on_host(host: &Host, line: &str) -> Result<String> {
+    Ok(until("the end of zookeeper_slow", Duration::from_secs(75), || {
+        let printed = host.run(&format!("{line} 2>&1"))?;
+        Ok(if line == "pghactl why" && has_only_zookeeper_slow(&printed) { Err(printed) } else { Ok(printed) })
+    })?)
+}
+
+fn has_only_zookeeper_slow(printed: &str) -> bool {
+    let mut findings = printed.lines().filter(|line| line.starts_with('!')).peekable();
+    findings.peek().is_some() && findings.all(|line| line.contains("(zookeeper_slow"))
 }
 
 /// With `confirms`, the command's input is a terminal, on which `yes` is typed. Its output is a pipe, so it has no progress bars.
@@ -119,4 +132,12 @@ fn a_changed_word_is_noticed_and_a_changed_number_is_not() {
     let printed = "verified: db2 is the primary, with 2 standbys (0.3 s)\n";
     assert!(missing(&["...", "verified: db1 is the primary, with 3 standbys"], printed).is_empty());
     assert_eq!(missing(&["verified: db2 is the leader"], printed).len(), 1);
+}
+
+#[test]
+fn no_other_finding_is_waited_out() {
+    let slow = "! db1: ZooKeeper took more than 500ms to respond (zookeeper_slow, for 21 s)\n  hint: check the disk\n";
+    assert!(has_only_zookeeper_slow(slow));
+    assert!(!has_only_zookeeper_slow(&format!("{slow}! db1: WAL archiving fails (archive_failing, for 2 s)\n")));
+    assert!(!has_only_zookeeper_slow("Cluster main is healthy\n"));
 }
