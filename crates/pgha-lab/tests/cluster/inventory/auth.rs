@@ -179,8 +179,14 @@ fn other_services(site: &Site<'_>) -> Result<String> {
         ensure!(seen.contains("depth=0"), "port {port} starts no handshake:\n{seen}");
         ensure!(rejected.code != 124, "port {port} keeps the connection open until the timeout:\n{seen}");
     }
-    let status = "curl -sk -o /dev/null -w '%{http_code}' -X POST https://127.0.0.1:8008/reload --cert /root/ada.pem";
-    let status = host.exec(status)?.stdout;
+    let reload = |file: &str| {
+        let curl = "curl -sk -o /dev/null -w '%{http_code}' -X POST https://127.0.0.1:8008/reload";
+        host.exec(&format!("{curl} --cert {file}")).map(|output| output.stdout)
+    };
+    let status = reload("/root/ada.pem")?;
+    // A server that is down also gives 000.
+    let own = reload("/etc/pgha/tls/agent.pem")?;
+    ensure!(own == "202", "the REST API answers {own} to a member's certificate");
     ensure!(["000", "401", "403"].contains(&status.as_str()), "the REST API answers {status}");
     Ok(format!("ZooKeeper, pgBackRest and the REST API ({status}) reject the client CA"))
 }
