@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use crate::median::median;
+
 /// The result of one or more trials.
 #[derive(Debug, Clone, PartialEq, serde::Serialize, serde::Deserialize)]
 pub struct Figures {
@@ -24,10 +26,8 @@ impl Figures {
     #[must_use]
     pub fn and(self, later: Self) -> Self {
         let trials = [self.trials, later.trials].concat();
-        let mut sorted = trials.clone();
-        sorted.sort_by(f64::total_cmp);
         Self {
-            seconds: sorted.get(sorted.len() / 2).copied().unwrap_or(later.seconds),
+            seconds: median(trials.iter().copied()).unwrap_or(later.seconds),
             trials,
             acknowledged: self.acknowledged + later.acknowledged,
             lost: self.lost + later.lost,

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fmt::Write as _};
 
 use super::{fault::Fault, outcome::Outcome};
-use crate::workload::probe::Act;
+use crate::{median::median, workload::probe::Act};
 
 /// One trial of a fault.
 #[derive(Debug, Clone, serde::Serialize)]
@@ -104,7 +104,7 @@ impl Report {
             .to_owned();
         for (name, mut gaps) in gaps {
             gaps.sort_by(f64::total_cmp);
-            let (trials, median) = (gaps.len(), gaps[gaps.len() / 2]);
+            let (trials, median) = (gaps.len(), median(gaps.iter().copied()).unwrap_or_default());
             let _infallible = writeln!(
                 text,
                 "| {name} | {trials} | {:.2} | {median:.2} | {:.2} | {} |",

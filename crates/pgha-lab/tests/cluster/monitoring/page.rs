@@ -168,7 +168,8 @@ fn health_check_times(agent: SocketAddr) -> Result<(Duration, Duration)> {
         times.push(started.elapsed());
     }
     times.sort_unstable();
-    Ok((times[times.len() / 2], times[times.len() - 1]))
+    let median = pgha_lab::median(times.iter().map(Duration::as_secs_f64)).unwrap_or_default();
+    Ok((Duration::from_secs_f64(median), times[times.len() - 1]))
 }
 
 /// Runs `measure` while threads poll the agent as open pages do.

@@ -72,7 +72,8 @@ pub(crate) fn many(sites: &Sites<'_>) -> Result<String> {
 fn spread(laps: &[[Duration; 2]], index: usize) -> (Duration, Duration) {
     let mut gaps: Vec<_> = laps.iter().map(|lap| lap[index]).collect();
     gaps.sort();
-    (gaps[gaps.len() / 2], gaps[gaps.len() - 1])
+    let median = pgha_lab::median(gaps.iter().map(Duration::as_secs_f64)).unwrap_or_default();
+    (Duration::from_secs_f64(median), gaps[gaps.len() - 1])
 }
 
 /// The agents complete or cancel the switchover by themselves, and the same command then finishes the workflow.
