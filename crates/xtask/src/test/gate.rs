@@ -67,27 +67,33 @@ fn all(stages: &Stages) -> Option<()> {
     stages.run("circles", circles::run)?;
     let packages = || {
         stages.run("packages", || suites::install_packages(&["shellcheck"]))?;
-        stages.run("cargo deny", deny::run)
+        stages.run("cargo deny", deny::run)?;
+        stages.run("shellcheck", shellcheck::run)
     };
-    beside(packages, || stages.run("clippy", clippy))?;
-    stages.run("shellcheck", shellcheck::run)?;
-    let suites = stages.run("build tests", Suites::build)?;
+    let suites = beside(packages, || stages.run("build tests", Suites::build))?;
     let image =
         || stages.run("lab image", || shell::run(shell::as_root(suites.binaries.join("pgha-lab")).arg("image")));
     let others = || unit(&suites, |suite| suite.package != INSTALLER).and_then(|()| doctests());
     beside(image, || stages.run("unit tests", others))?;
     // These mostly wait for PostgreSQL and SSH, while the simulator only computes.
     let installer = || stages.run("installer unit tests", || unit(&suites, |suite| suite.package == INSTALLER));
-    beside(installer, || stages.run("simulator", || integration(&suites, |suite| suite.package == SIMULATOR)))?;
-    stages.run("process tests", || process(&suites))?;
-    stages.run("agent process tests", || agent(&suites))?;
+    let tests = || {
+        beside(installer, || stages.run("simulator", || integration(&suites, |suite| suite.package == SIMULATOR)))?;
+        stages.run("process tests", || process(&suites))?;
+        stages.run("agent process tests", || agent(&suites))
+    };
+    // Not earlier: the doctests would wait for cargo's lock on the build directory.
+    beside(|| stages.run("clippy", clippy), tests)?;
     stages.run("story on lab hosts", || {
         shell::test(suites.cluster()?.group("story", release::current(), &suites.binaries))
     })
 }
 
+/// With `SCHED_IDLE`, so that it uses the CPU time that the tests leave while they wait.
 fn clippy() -> Result<()> {
-    shell::run(shell::cargo().args(["clippy", "--workspace", "--all-targets", "--quiet", "--", "-D", "warnings"]))
+    let mut cargo = shell::command("chrt");
+    cargo.args(["--idle", "0"]).arg(shell::cargo().get_program());
+    shell::run(cargo.args(["clippy", "--workspace", "--all-targets", "--quiet", "--", "-D", "warnings"]))
 }
 
 fn unit(suites: &Suites, wanted: impl Fn(&Suite) -> bool) -> Result<()> {

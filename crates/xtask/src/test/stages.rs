@@ -62,8 +62,8 @@ impl Stages {
     }
 }
 
-/// Runs `background`, which mostly waits for downloads, while `main` builds. Tests of a cluster never run this way: its
-/// leases would expire while it waits for a CPU.
+/// Runs both at once. Work beside the tests of a cluster needs `SCHED_IDLE`: leases would expire while the members wait
+/// for a CPU.
 pub(super) fn beside<T>(background: impl FnOnce() -> Option<()> + Send, main: impl FnOnce() -> Option<T>) -> Option<T> {
     thread::scope(|scope| {
         let background = scope.spawn(background);
