@@ -14,6 +14,7 @@ mod debian_upgrade;
 mod disturbances;
 mod ensemble;
 mod fitness;
+mod forbidden_jobs;
 mod groups;
 mod host_quirks;
 mod install;

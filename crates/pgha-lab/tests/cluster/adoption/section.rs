@@ -2,12 +2,13 @@
 
 use std::{fs, time::UNIX_EPOCH};
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, anyhow};
 use pgha_lab::release;
 
 use super::case::{Case, Scene};
 use super::health::get;
 use super::inventory::INVENTORY;
+use crate::forbidden_jobs;
 use crate::sections::{Section, print};
 use crate::site::Site;
 
@@ -42,8 +43,7 @@ pub(crate) fn new(
         let note = check(scene).inspect_err(|_| print_state(scene))?;
         for member in case.members {
             let log = scene.host(member)?.run(&journal)?;
-            let jobs: Vec<_> = log.lines().filter(|line| forbidden.iter().any(|job| line.contains(job))).collect();
-            ensure!(jobs.is_empty(), "{note}; but {member} was cloned or rewound:\n{}", jobs.join("\n"));
+            forbidden_jobs::check(member, &log, forbidden).map_err(|error| anyhow!("{note}; but {error}"))?;
         }
         Ok(note)
     })

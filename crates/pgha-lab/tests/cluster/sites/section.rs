@@ -6,6 +6,7 @@ use anyhow::{Result, anyhow, ensure};
 
 use super::health::{await_healthy, wait};
 use super::layout::{DR, FOREIGN_STANDBY, MAIN, MEMBERS, Sites};
+use crate::forbidden_jobs;
 use crate::sections::Section;
 use crate::site::Site;
 
@@ -23,17 +24,13 @@ impl Journal {
         Ok(Self { command: format!("journalctl --unit=pgha-agent --since=@{}", UNIX_EPOCH.elapsed()?.as_secs() + 1) })
     }
 
-    fn find(&self, sites: &Sites<'_>, member: &str, jobs: &[&str]) -> Result<Vec<String>> {
-        let log = sites.host(member)?.run(&self.command)?;
-        Ok(log.lines().filter(|line| jobs.iter().any(|job| line.contains(job))).map(str::to_owned).collect())
+    fn read(&self, sites: &Sites<'_>, member: &str) -> Result<String> {
+        Ok(sites.host(member)?.run(&self.command)?)
     }
 
     /// For a job that must have run. A pattern that never matches would let every section pass.
     pub(super) fn require(&self, sites: &Sites<'_>, member: &str, job: &str) -> Result<()> {
-        ensure!(
-            !self.find(sites, member, &[job])?.is_empty(),
-            "{member} has not logged `{job}`; has the message changed?"
-        );
+        ensure!(self.read(sites, member)?.contains(job), "{member} has not logged `{job}`; has the message changed?");
         Ok(())
     }
 }
@@ -49,8 +46,8 @@ pub(crate) fn new(
         let journal = Journal::from_now()?;
         let note = check(sites).map_err(|error| anyhow!("{error:#}\n{}", reasons(sites)))?;
         for member in MEMBERS {
-            let jobs = journal.find(sites, member, forbidden)?;
-            ensure!(jobs.is_empty(), "{note}; but {member} was cloned or rewound:\n{}", jobs.join("\n"));
+            let log = journal.read(sites, member)?;
+            forbidden_jobs::check(member, &log, forbidden).map_err(|error| anyhow!("{note}; but {error}"))?;
         }
         Ok(note)
     })
