@@ -15,7 +15,7 @@ use pgha_core::types::name::NodeName;
 use pgha_core::upgrade::UpgradeStatus;
 use pgha_core::wire::rest::{
     BackupBody, BackupId, BackupStatus, Backups, DiscardedList, FailsafeBody, HoldBody, LastRestoreTest, ReconnectBody,
-    RestartBody, RestorePoint, SiteReport, SourceReport, SwitchoverBody, Unlogged, WitnessBody,
+    RestartBody, RestorePoint, SiteReport, SourceReport, SwitchoverBody, UnanalyzedList, Unlogged, WitnessBody,
 };
 use pgha_core::wire::{
     ClusterConfig, ClusterView, History, PatroniStatus, PghaStatus, RestoreBody, RestoreRecord, SiteRecord,
@@ -185,6 +185,14 @@ impl Client {
     /// `GET /pgha/discarded`: transactions that were discarded when the member rejoined.
     pub async fn discarded(&self) -> Result<DiscardedList, ClientError> {
         self.read("/pgha/discarded", DiscardedList::parse).await
+    }
+
+    /// `GET /pgha/unanalyzed`: quarantined WAL that has no list of transactions. Empty if the agent predates the route.
+    pub async fn unanalyzed(&self) -> Result<UnanalyzedList, ClientError> {
+        match self.read("/pgha/unanalyzed", UnanalyzedList::parse).await {
+            Err(ClientError::Status { status: 404, .. }) => Ok(UnanalyzedList::default()),
+            answer => answer,
+        }
     }
 
     /// `POST /pgha/backup`: asks the archive host for a backup, without waiting for it.

@@ -89,6 +89,7 @@ fn released_rest_response_keys() {
         ("GET /cluster", "ClusterView"),
         ("GET /pgha", "PghaStatus"),
         ("GET /pgha/discarded", "DiscardedList"),
+        ("GET /pgha/unanalyzed", "UnanalyzedList"),
         ("GET /pgha/unlogged", "Unlogged"),
         ("GET /pgha/backup", "BackupStatus"),
         ("GET /pgha/backups", "Backups"),

@@ -129,23 +129,28 @@ pub(crate) fn agent_of(settings: &Settings, member: &MemberView) -> Result<Clien
     Ok(settings.client(&address)?)
 }
 
-/// The agent of one member, or those of all, by name.
+/// The agent of one member, or those of all, by name. With all come the configured agents that do not respond, because a member
+/// that is down is not in the cluster's view.
 pub(crate) async fn agents_of(
     settings: &Settings,
     member: Option<&NodeName>,
-) -> Result<BTreeMap<String, Client>, Failure> {
-    let Some(name) = member else { return Ok(every_agent(settings).await) };
-    let snapshot = Snapshot::take(settings).await?;
-    Ok(BTreeMap::from([(name.to_string(), agent_of(settings, snapshot.member(name.as_str())?)?)]))
+) -> Result<(BTreeMap<String, Client>, Vec<Unanswered>), Failure> {
+    let snapshot = Snapshot::take(settings).await;
+    let Some(name) = member else {
+        let (members, unanswered) = snapshot.map(|it| (it.view.members, it.unanswered)).unwrap_or_default();
+        return Ok((by_name(settings, &members), unanswered));
+    };
+    let agent = agent_of(settings, snapshot?.member(name.as_str())?)?;
+    Ok((BTreeMap::from([(name.to_string(), agent)]), Vec::new()))
 }
 
-/// The agents of all members; those of the configuration where the cluster says nothing.
+/// The agents of all members.
 pub(crate) async fn every_agent(settings: &Settings) -> BTreeMap<String, Client> {
-    let members = match Snapshot::take(settings).await {
-        Ok(snapshot) => snapshot.view.members,
-        // Each agent can still say why it knows of no cluster.
-        Err(_) => Vec::new(),
-    };
+    by_name(settings, &Snapshot::take(settings).await.map(|it| it.view.members).unwrap_or_default())
+}
+
+/// Without members, the configured agents: each can still say why it knows of no cluster.
+fn by_name(settings: &Settings, members: &[MemberView]) -> BTreeMap<String, Client> {
     let known: BTreeMap<String, Client> =
         members.iter().filter_map(|member| Some((member.name.clone(), agent_of(settings, member).ok()?))).collect();
     if known.is_empty() {

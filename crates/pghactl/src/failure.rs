@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use pgha_client::ClientError;
 
 /// An agent that gave no usable answer.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Unanswered(pub(crate) String);
 
 /// Why a command failed.

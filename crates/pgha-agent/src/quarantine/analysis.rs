@@ -2,19 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
 use std::sync::Arc;
 
-use anyhow::Context as _;
-use pgha_core::postgres::waldump::{Changes, CommitSummary};
+use pgha_core::postgres::waldump::Changes;
 use pgha_core::wire::rest::{Discarded, DiscardedTransaction};
 use pgha_host::files;
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 use tokio::task::JoinHandle;
 
 use super::divergence::DivergencePoint;
 use super::layout::directories;
 use super::table_names::names;
+use super::waldump::summarize;
 use crate::context::Context;
 use crate::system::runtime;
 
@@ -31,10 +29,11 @@ pub(crate) fn start_analysis(context: &Arc<Context>) -> JoinHandle<()> {
                 unread(&context.config.state_dir).into_iter().find(|(dir, _)| !tried.contains(dir))
             {
                 tried.insert(dir.clone());
-                if let Err(error) = read(&context, &dir, divergence).await {
-                    tracing::warn!(dir = %dir.display(), "cannot list the discarded transactions: {error:#}");
+                let failure = read(&context, &dir, divergence).await.err().map(|error| format!("{error:#}"));
+                if let Some(error) = &failure {
+                    tracing::warn!(dir = %dir.display(), "cannot list the discarded transactions: {error}");
                 }
-                context.quarantined.refresh();
+                context.quarantined.analyzed(dir, failure);
             }
         };
         match runtime::new() {
@@ -54,7 +53,7 @@ pub(super) fn unread(state_dir: &Path) -> Vec<(PathBuf, DivergencePoint)> {
 }
 
 async fn read(context: &Context, dir: &Path, divergence: DivergencePoint) -> anyhow::Result<()> {
-    let tally = tally(context, dir, divergence).await?;
+    let tally = summarize(&context.program("pg_waldump"), dir, divergence).await?;
     let names = names(context, &tally.changes).await;
     let by_table = |changes: &Changes| {
         let mut tables = BTreeMap::<String, u64>::new();
@@ -96,40 +95,4 @@ async fn read(context: &Context, dir: &Path, divergence: DivergencePoint) -> any
         "discarded transactions that were never replicated; `pghactl discarded` lists them"
     );
     Ok(())
-}
-
-/// Runs `pg_waldump` to the end of the WAL, which it reports as an error.
-async fn tally(context: &Context, dir: &Path, divergence: DivergencePoint) -> anyhow::Result<CommitSummary> {
-    // At low priority, because PostgreSQL is starting at the same time. The value is relative to the agent's.
-    let mut child = tokio::process::Command::new("nice")
-        .args(["-n", "39"])
-        .arg(context.program("pg_waldump"))
-        .arg(format!("--path={}", dir.display()))
-        .arg(format!("--timeline={}", divergence.timeline))
-        .arg(format!("--start={}", divergence.at))
-        .args(["--rmgr=Transaction", "--rmgr=Heap", "--rmgr=Heap2"])
-        .env("LC_ALL", "C")
-        .current_dir("/")
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .kill_on_drop(true)
-        .spawn()
-        .context("cannot run pg_waldump")?;
-    let mut tally = CommitSummary::default();
-    if let Some(stdout) = child.stdout.take() {
-        let mut lines = BufReader::new(stdout).split(b'\n');
-        while let Some(line) = lines.next_segment().await? {
-            tally.line(&String::from_utf8_lossy(&line));
-        }
-    }
-    let mut said = String::new();
-    if let Some(mut stderr) = child.stderr.take() {
-        stderr.read_to_string(&mut said).await?;
-    }
-    child.wait().await?;
-    // There may be no record after the fork point, which is no error either.
-    let nothing = said.contains("could not find a valid record");
-    anyhow::ensure!(tally.last.is_some() || nothing, "pg_waldump: {}", said.trim());
-    Ok(tally)
 }

@@ -5,56 +5,59 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use pgha_core::wire::rest::DiscardedList;
+use pgha_core::wire::rest::AnalysisState;
 use tokio::sync::watch;
 
-use super::layout;
+use super::listing::{Failures, Listing};
 
 /// How long a request waits for a fresh listing before it gets the previous one.
 const FRESH_WITHIN: Duration = Duration::from_millis(300);
-
-/// One listing of the quarantine.
-#[derive(Debug, Default)]
-pub(crate) struct Reading {
-    /// Bytes of WAL.
-    pub(crate) bytes: u64,
-    /// What was discarded, the oldest first.
-    pub(crate) discarded: DiscardedList,
-}
 
 /// The last reading, and how to get another.
 #[derive(Debug)]
 pub(crate) struct QuarantineIndex {
     state_dir: PathBuf,
-    last: watch::Sender<Arc<Reading>>,
+    last: watch::Sender<Arc<Listing>>,
     /// Held during a listing, so that an older one cannot replace a newer one.
-    reading: Mutex<()>,
+    failures: Mutex<Failures>,
     /// A fresh listing has been requested and is not complete.
     asked: AtomicBool,
 }
 
 impl QuarantineIndex {
-    /// The index of the quarantine in `state_dir`. It is empty until the first listing.
+    /// The index of the quarantine in `state_dir`.
     pub(crate) fn new(state_dir: PathBuf) -> Self {
-        Self { state_dir, last: watch::Sender::default(), reading: Mutex::default(), asked: AtomicBool::default() }
+        let last = watch::Sender::new(Arc::new(Listing::unknown(&state_dir, AnalysisState::Pending)));
+        Self { state_dir, last, failures: Mutex::default(), asked: AtomicBool::default() }
     }
 
     /// Reads it again; waits for the disk.
     pub(crate) fn refresh(&self) {
-        let _alone = self.reading.lock().unwrap_or_else(PoisonError::into_inner);
-        let reading = Reading { bytes: layout::bytes(&self.state_dir), discarded: layout::listed(&self.state_dir) };
+        let failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        let reading = Listing::read(&self.state_dir, &failures);
         // Reset before publishing, so that a later request starts another listing.
         self.asked.store(false, Ordering::Release);
         self.last.send_replace(Arc::new(reading));
     }
 
+    /// Records the outcome of a directory's analysis; waits for the disk.
+    pub(super) fn analyzed(&self, dir: PathBuf, failure: Option<String>) {
+        let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        match failure {
+            Some(error) => failures.insert(dir, error),
+            None => failures.remove(&dir),
+        };
+        drop(failures);
+        self.refresh();
+    }
+
     /// The last reading.
-    pub(crate) fn last(&self) -> Arc<Reading> {
+    pub(crate) fn last(&self) -> Arc<Listing> {
         self.last.borrow().clone()
     }
 
     /// A fresh listing if the disk is fast enough, or else the previous one. An operator may have deleted files.
-    pub(crate) async fn recent(self: &Arc<Self>) -> Arc<Reading> {
+    pub(crate) async fn recent(self: &Arc<Self>) -> Arc<Listing> {
         let mut readings = self.last.subscribe();
         // However many requests arrive, at most one thread waits for a hung disk.
         if !self.asked.swap(true, Ordering::AcqRel) {

@@ -2,11 +2,26 @@
 
 use std::path::{Path, PathBuf};
 
-use pgha_core::types::lsn::Segment;
-use pgha_core::wire::rest::{Discarded, DiscardedList};
+use pgha_core::types::lsn::{Lsn, Segment};
+
+use super::divergence::DivergencePoint;
+
+/// The prefix of a directory whose WAL has no fork point.
+pub(super) const UNARCHIVED: &str = "unarchived-";
 
 pub(super) fn place(state_dir: &Path) -> PathBuf {
     state_dir.join("quarantine")
+}
+
+/// The name for one timeline of a site. A failover within the site may have left another fork point in the same segment.
+pub(super) fn range_name(fork: DivergencePoint) -> String {
+    format!("{}-{:X}", fork.segment(), fork.at.0)
+}
+
+/// The fork point in a [`range_name`]. The one in `parting.json` is later if the first segments could not be fetched.
+pub(super) fn range_start(name: &str) -> Option<Lsn> {
+    let (segment, at) = name.split_once('-')?;
+    Segment::parse(segment).and(u64::from_str_radix(at, 16).ok()).map(Lsn)
 }
 
 /// By name, and so by timeline and position.
@@ -23,23 +38,4 @@ pub(super) fn wal_of(dir: &Path) -> Vec<(PathBuf, u64)> {
     let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
     let wal = entries.filter(|entry| is_wal(&entry.file_name().to_string_lossy()));
     wal.filter_map(|entry| Some((entry.path(), entry.metadata().ok()?.len()))).collect()
-}
-
-/// The total size of the WAL.
-pub(super) fn bytes(state_dir: &Path) -> u64 {
-    directories(state_dir).iter().flat_map(|dir| wal_of(dir)).map(|(_, bytes)| bytes).sum()
-}
-
-/// The results of the analysis, the oldest first.
-pub(super) fn listed(state_dir: &Path) -> DiscardedList {
-    let read = |dir: &PathBuf| {
-        let bytes = std::fs::read(dir.join("discarded.json")).ok()?;
-        let kept = !wal_of(dir).is_empty();
-        Discarded::parse(&bytes).ok().map(|discarded| Discarded {
-            kept,
-            quarantine: dir.display().to_string(),
-            ..discarded
-        })
-    };
-    DiscardedList(directories(state_dir).iter().filter_map(read).collect())
 }

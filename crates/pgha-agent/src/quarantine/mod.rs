@@ -9,9 +9,11 @@ pub(crate) mod analysis;
 pub(crate) mod divergence;
 pub(crate) mod index;
 mod layout;
+mod listing;
 mod retention;
 pub(crate) mod save;
 mod table_names;
 #[cfg(test)]
 mod tests;
 pub(crate) mod timelines;
+mod waldump;

@@ -8,7 +8,7 @@ use pgha_core::types::lsn::{Lsn, Segment};
 use pgha_host::files;
 
 use super::divergence::{Divergence, DivergencePoint};
-use super::layout::{place, wal_of};
+use super::layout::{UNARCHIVED, place, range_name, wal_of};
 use super::retention::make_room;
 use super::timelines::{self, DiscardedRange};
 use crate::archive::fetch::{Fetched, fetch};
@@ -33,8 +33,7 @@ pub(crate) async fn save_wal(context: &Context, divergence: Option<&Divergence>)
 
 /// Saves one timeline in a directory of its own, including the segments that only the archive still has.
 async fn save_range(context: &Context, range: &DiscardedRange) -> io::Result<()> {
-    // A failover within the site may have left another fork point in the same segment.
-    let dir = place(&context.config.state_dir).join(format!("{}-{:X}", range.from.segment(), range.from.at.0));
+    let dir = place(&context.config.state_dir).join(range_name(range.from));
     std::fs::create_dir_all(&dir)?;
     let before = wal_of(&dir).len();
     let mut new: Vec<_> = range.files.iter().map(|(segment, file)| (segment.to_string(), file)).collect();
@@ -119,7 +118,7 @@ async fn save_local(
     }
     // Repeated attempts to rewind use the same directory.
     segments.sort_unstable();
-    let name = first.map_or_else(|| format!("unarchived-{}", segments[0]), |first| first.to_string());
+    let name = first.map_or_else(|| format!("{UNARCHIVED}{}", segments[0]), |first| first.to_string());
     let dir = place(&context.config.state_dir).join(name);
     std::fs::create_dir_all(&dir)?;
     let length = |path: PathBuf| path.metadata().ok().map(|it| it.len());

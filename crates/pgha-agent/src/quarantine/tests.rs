@@ -4,12 +4,19 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use pgha_core::types::lsn::{Lsn, SegmentSize, Timeline};
+use pgha_core::wire::rest::AnalysisState::{Failed, NoForkPoint, Pending, Unsaved};
 use pgha_core::wire::rest::{Discarded, DiscardedList};
 
 use super::analysis::unread;
 use super::divergence::DivergencePoint;
-use super::layout::{listed, place, wal_of};
+use super::index::QuarantineIndex;
+use super::layout::{place, range_name, wal_of};
+use super::listing::{Failures, Listing};
 use super::retention::delete_oldest;
+
+fn listed(state_dir: &std::path::Path) -> DiscardedList {
+    Listing::read(state_dir, &Failures::new()).discarded
+}
 
 #[test]
 fn what_has_been_read_is_not_read_again() {
@@ -73,4 +80,46 @@ async fn the_oldest_wal_makes_room_for_the_newest_and_stays_listed() {
     assert_eq!(listed, [(2, true), (3, false), (4, true)]);
     delete_oldest(dir.path(), &newest, 0).await.unwrap();
     assert_eq!(sizes(), [0, 0, 100, 100, 0], "what is being read stays");
+}
+
+#[test]
+fn wal_without_a_list_of_transactions_is_reported() {
+    let dir = tempfile::tempdir().unwrap();
+    let index = QuarantineIndex::new(dir.path().to_owned());
+    let states = || index.last().unanalyzed.0.iter().map(|it| it.state.clone()).collect::<Vec<_>>();
+    assert_eq!(states(), [Pending], "before the first listing");
+    index.refresh();
+    assert_eq!(states(), []);
+    std::fs::write(place(dir.path()), "not a directory").unwrap();
+    index.refresh();
+    assert!(matches!(states()[..], [Failed { .. }]));
+    std::fs::remove_file(place(dir.path())).unwrap();
+
+    let segment = "000000010000000000000003";
+    for (name, file) in
+        [("1", segment), ("2", "discarded.json"), ("3", "parting.json"), ("4", "a note"), ("unarchived-1", segment)]
+    {
+        let place = place(dir.path()).join(name);
+        std::fs::create_dir_all(&place).unwrap();
+        std::fs::write(place.join(file), "{").unwrap();
+    }
+    index.refresh();
+    assert!(matches!(states()[..], [Unsaved, Failed { .. }, Failed { .. }, Unsaved, NoForkPoint]), "{:?}", states());
+    index.analyzed(place(dir.path()).join("1"), Some("EIO".to_owned()));
+    assert_eq!(states()[0], Failed { error: "EIO".to_owned() });
+}
+
+#[test]
+fn a_list_that_starts_after_the_fork_point_is_reported() {
+    for (fork, gaps) in [(0x0200_0000, 0), (0x0100_0100, 1)] {
+        let dir = tempfile::tempdir().unwrap();
+        let fork = DivergencePoint { timeline: Timeline(1), at: Lsn(fork), size: SegmentSize::USUAL };
+        let place = place(dir.path()).join(range_name(fork));
+        std::fs::create_dir_all(&place).unwrap();
+        let list = r#"{"quarantine":"x","timeline":1,"from":33554432,"committed":0,"unfinished":0,"tables":{},
+            "transactions":[]}"#;
+        std::fs::write(place.join("discarded.json"), list).unwrap();
+        let listing = Listing::read(dir.path(), &Failures::new());
+        assert_eq!((listing.discarded.0.len(), listing.unanalyzed.0.len()), (1, gaps));
+    }
 }

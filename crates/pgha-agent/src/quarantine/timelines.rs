@@ -51,7 +51,7 @@ pub(crate) fn discarded(wal: &Path, divergence: &Divergence) -> io::Result<Vec<D
 }
 
 /// Includes the last segment of a timeline, which a promotion renames, but no preallocated or recycled one.
-fn written_segments(wal: &Path, size: SegmentSize) -> io::Result<BTreeMap<Segment, PathBuf>> {
+pub(super) fn written_segments(wal: &Path, size: SegmentSize) -> io::Result<BTreeMap<Segment, PathBuf>> {
     let mut written = BTreeMap::new();
     for entry in fs::read_dir(wal)? {
         let entry = entry?;

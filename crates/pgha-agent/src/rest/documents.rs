@@ -23,6 +23,10 @@ pub(super) async fn discarded(State(api): State<Api>) -> Response {
     json(&api.context.quarantined.recent().await.discarded)
 }
 
+pub(super) async fn unanalyzed(State(api): State<Api>) -> Response {
+    json(&api.context.quarantined.recent().await.unanalyzed)
+}
+
 pub(super) async fn cluster(State(api): State<Api>, Now(published): Now) -> Response {
     json(&cluster_view(&api.context, &published))
 }

@@ -19,6 +19,7 @@ pub(super) fn router(api: Api) -> Router {
         ("/pgha/restore-test", get(backups::restore_test)),
         ("/pgha/wal", get(wal::file)),
         ("/pgha/discarded", get(documents::discarded)),
+        ("/pgha/unanalyzed", get(documents::unanalyzed)),
         ("/pgha/lost-hosts", get(lost_hosts::lost_hosts)),
         ("/pgha/unlogged", get(unlogged::unlogged)),
         ("/pgha/restore", get(restore::status)),

@@ -292,9 +292,11 @@ fn stop_commit(log: &str, side: &str) -> Option<Commit> {
 /// The first commit after `lsn` in its segment.
 async fn next_commit(config: &Config, segment: Segment, lsn: Lsn, size: SegmentSize) -> Option<Commit> {
     let mut command = Command::new(config.postgres.bin_dir.join("pg_waldump"));
-    command.arg("--path").arg(layout::data(config).join("pg_wal")).arg(format!("--timeline={}", segment.timeline));
+    command.arg("--path").arg(layout::data(config).join("pg_wal"));
     command.arg(format!("--start={lsn}")).arg(format!("--end={}", Lsn(segment.end(size).0 - 1)));
     command.args(["--rmgr=Transaction", "--limit=20"]).env("TZ", "UTC").env("LC_ALL", "C");
+    // Without a file name, it may read the segment size from a preallocated segment, and fail.
+    command.arg(segment.to_string());
     // It waits for the next segment after a WAL switch.
     let output = command::output(command, Duration::from_millis(500)).await.ok()?;
     let mut summary = CommitSummary::default();

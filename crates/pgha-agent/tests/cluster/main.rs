@@ -25,6 +25,7 @@ mod misconfiguration;
 mod operations;
 mod place;
 mod pooler;
+mod quarantine;
 mod readers;
 mod readiness;
 mod reaper;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use pgha_client::Client;
-use pgha_core::wire::rest::Discarded;
+use pgha_core::wire::rest::{AnalysisState, Discarded, Unanalyzed};
 
 use crate::agents::{agents_of, ask_each};
 use crate::cli;
@@ -14,29 +14,42 @@ use crate::settings::Settings;
 
 /// `pghactl discarded`.
 pub(super) async fn discarded(settings: &Settings, arguments: &cli::Discarded) -> Result<(), Failure> {
-    let agents = agents_of(settings, arguments.member.as_ref()).await?;
+    let (agents, mut unanswered) = agents_of(settings, arguments.member.as_ref()).await?;
     let names: BTreeMap<&str, &str> = agents.iter().map(|(name, agent)| (agent.address(), name.as_str())).collect();
     let clients: Vec<Client> = agents.values().cloned().collect();
-    let answers = ask_each(&clients, |agent| async move { agent.discarded().await }).await;
-    let (mut answered, mut told, mut unanswered) = (false, false, Vec::new());
+    // In this order, a directory whose analysis ends between the requests is in both lists rather than in neither.
+    let answers =
+        ask_each(&clients, |agent| async move { Ok((agent.unanalyzed().await?, agent.discarded().await?)) }).await;
+    let (mut answered, mut told) = (Vec::new(), false);
     for (agent, answer) in answers {
         match answer {
-            Ok(list) => {
-                answered = true;
+            Ok((mut unanalyzed, list)) => {
                 let name = names.get(agent.as_str()).copied().unwrap_or(&agent);
+                answered.push(name.to_owned());
                 for it in list.0.iter().filter(|it| it.committed + it.unfinished > 0) {
                     told = true;
                     screen::say(&describe(name, it, arguments.transactions))?;
                 }
+                unanalyzed.0.retain(|it| {
+                    matches!(it.state, AnalysisState::Failed { .. })
+                        || list.0.iter().all(|listed| listed.quarantine != it.quarantine)
+                });
+                for it in &unanalyzed.0 {
+                    told = true;
+                    screen::say(&describe_unanalyzed(name, it))?;
+                }
             }
+            Err(error) if unanswered.contains(&error) => {}
             Err(error) => unanswered.push(error),
         }
     }
-    if !answered {
+    if answered.is_empty() {
         return Err(Failure::NoAnswer(unanswered));
     }
-    if !told {
+    if !told && unanswered.is_empty() {
         screen::say("nothing was discarded")?;
+    } else if !told {
+        screen::say(&format!("no discarded transactions on {}; the others did not respond", answered.join(", ")))?;
     }
     for agent in unanswered {
         screen::warn(&agent.to_string())?;
@@ -66,6 +79,27 @@ fn describe(name: &str, discarded: &Discarded, one_by_one: bool) -> String {
         }
     }
     text
+}
+
+fn describe_unanalyzed(name: &str, Unanalyzed { quarantine, state }: &Unanalyzed) -> String {
+    match state {
+        AnalysisState::Unsaved => format!(
+            "{name}: the diverged WAL is not completely saved in {quarantine}\n    \
+             unless the member is still rejoining, `journalctl -u pgha-agent` on it has the cause"
+        ),
+        AnalysisState::Pending => format!(
+            "{name}: the WAL in {quarantine} is not analyzed yet\n    \
+             it may contain discarded transactions; run this again after the member has rejoined"
+        ),
+        AnalysisState::Failed { error } => format!(
+            "{name}: cannot analyze all WAL of {quarantine}: {error}\n    \
+             it may contain discarded transactions; read it with pg_waldump before you delete it"
+        ),
+        AnalysisState::NoForkPoint => format!(
+            "{name}: the unarchived WAL in {quarantine} has no known fork point, and is not analyzed\n    \
+             read it with pg_waldump before you delete it"
+        ),
+    }
 }
 
 fn rows_of(rows: u64) -> String {

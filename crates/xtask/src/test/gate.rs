@@ -39,6 +39,7 @@ const AGENT_TESTS: &[&str] = &[
     "misconfiguration::a_namesake_of_a_named_standby_does_not_count",
     "operations::a_reload_takes_up_agent_toml",
     "pooler::a_switchover_causes_no_error",
+    "quarantine::each_directory_is_analyzed_or_reported",
     "readers::a_standby_gets_readers_only_within_the_lag_bound",
     "readiness::the_primary_repairs_the_roles_that_members_need",
     "records::where_all_records_are_lost_only_the_last_primary_leads_again_by_itself",

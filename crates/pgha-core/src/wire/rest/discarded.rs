@@ -1,4 +1,4 @@
-//! `GET /pgha/discarded`: the transactions that were discarded when a former primary rejoined.
+//! `GET /pgha/discarded` and `/pgha/unanalyzed`: the transactions that were discarded when a former primary rejoined.
 
 use std::collections::BTreeMap;
 
@@ -53,4 +53,38 @@ pub struct DiscardedTransaction {
     pub at: String,
     /// Rows that it inserted, updated or deleted, by table.
     pub tables: BTreeMap<String, u64>,
+}
+
+/// The directories of a member's quarantine that [`DiscardedList`] does not cover completely.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct UnanalyzedList(pub Vec<Unanalyzed>);
+
+document!(UnanalyzedList, "the body of /pgha/unanalyzed", "a JSON array of objects with `quarantine` and `state`");
+
+/// WAL that may contain discarded transactions.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Unanalyzed {
+    /// The directory on the member's host.
+    pub quarantine: String,
+    /// Why it has no list of transactions.
+    #[serde(flatten)]
+    pub state: AnalysisState,
+}
+
+/// Why a directory has no list of transactions.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "state", rename_all = "snake_case")]
+pub enum AnalysisState {
+    /// The WAL is still being saved, or that has failed.
+    Unsaved,
+    /// The analysis is running, or follows the rewind or clone.
+    Pending,
+    /// The analysis has failed, a file cannot be read, or a part of the WAL is missing.
+    Failed {
+        /// The cause.
+        error: String,
+    },
+    /// The WAL was saved because it was not archived. It is not known to have diverged.
+    NoForkPoint,
 }

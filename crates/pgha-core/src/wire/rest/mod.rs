@@ -30,7 +30,7 @@ pub use backups::{Backups, LastRestoreTest};
 pub use cluster::{
     ClusterDocs, ClusterView, Lag, MemberView, Position, RefusedSwitchover, ScheduledSwitchover, ViewRole,
 };
-pub use discarded::{Discarded, DiscardedList, DiscardedTransaction};
+pub use discarded::{AnalysisState, Discarded, DiscardedList, DiscardedTransaction, Unanalyzed, UnanalyzedList};
 pub use drain_refusal::{drain_refusal, find_drain_refusal};
 pub use ensemble::{EnsembleView, ServerHealth, ServerView};
 pub use pgha::{DisturbanceView, FindingView, PghaStatus, Takeover};

@@ -195,8 +195,10 @@ fn failover(site: &Site<'_>) -> Result<String> {
     let found = sql(&delayed, &format!("{}; {}; {WITNESS}", has_table("later"), has_table("lost")))?;
     ensure!(found == "t\nf\nf", "later, lost, recloned: {found}");
     await_status(&delayed, "delayed_standby_kept", false)?;
-    let discarded = delayed.run("pghactl discarded")?;
-    ensure!(discarded.contains(DELAYED), "{discarded}");
+    until("the list of discarded transactions", CONVERGED, || {
+        let listed = delayed.run(&format!("pghactl discarded {DELAYED}"))?;
+        Ok(listed.contains(" committed and ").then_some(()).ok_or(listed))
+    })?;
     Ok(format!("it follows {}", standby.name()))
 }
 
