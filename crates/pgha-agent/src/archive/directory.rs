@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use pgha_host::files;
 
-use crate::postgres::datadir::timeline_reservation;
+use crate::postgres::datadir::{control, timeline_reservation};
 
 /// The subdirectory for incomplete files.
 const INCOMING: &str = ".incoming";
@@ -90,12 +90,11 @@ pub(crate) fn ensure_own(archive: &Path, data_dir: &Path) -> anyhow::Result<()> 
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         text => text.map_err(|error| anyhow::anyhow!("{}: {error}", marker.display()))?,
     };
-    // The control file starts with the system identifier. An operator may copy files outside a data directory.
-    let mut id = [0; 8];
-    let is_known = File::open(data_dir.join("global/pg_control")).and_then(|mut it| it.read_exact(&mut id)).is_ok();
-    let (current, id) = (current.trim(), u64::from_ne_bytes(id));
+    // An operator may copy files outside a data directory.
+    let Ok(id) = control::system_id(data_dir) else { return Ok(()) };
+    let current = current.trim();
     anyhow::ensure!(
-        !is_known || current.ends_with(&format!("-{id}")),
+        current.ends_with(&format!("-{id}")),
         "{} has the WAL of {current}, but this server's system identifier is {id}. After a revert, run `pgha-install \
          upgrade --major --back`. To restore an earlier version, use its subdirectory. If that cluster no longer exists, move \
          its WAL away and delete {CURRENT}",

@@ -9,9 +9,7 @@ use pgha_host::{files, upgrade_state};
 
 use super::layout::{FOR_WARM_UP, SAVED, at, found};
 use crate::postgres::datadir::{abandoned_wal, lineage, own_timeline};
-
-/// Sorts before the name of any segment, so that the quarantine stays ordered by age.
-const EARLIER: &str = "0-";
+use crate::quarantine::layout::earlier_name;
 
 fn marker(config: &Config, left: Identity) -> PathBuf {
     config.state_dir.join(format!("left-{}", left.system_id))
@@ -50,8 +48,10 @@ fn reset(Config { state_dir, run_dir, .. }: &Config, left: Identity) -> io::Resu
     found(fs::rename(&conflicts, unused(conflicts.with_added_extension(left.system_id.to_string()))))?;
     for entry in found(fs::read_dir(&quarantine))?.into_iter().flatten() {
         let name = entry?.file_name().to_string_lossy().into_owned();
-        if !name.starts_with(EARLIER) && quarantine.join(&name).is_dir() {
-            let renamed = unused(quarantine.join(format!("{EARLIER}{}-{name}", left.system_id)));
+        if let Some(earlier) = earlier_name(&name, left.system_id)
+            && quarantine.join(&name).is_dir()
+        {
+            let renamed = unused(quarantine.join(earlier));
             fs::rename(quarantine.join(name), &renamed)?;
             files::sync_parent(&renamed)?;
         }

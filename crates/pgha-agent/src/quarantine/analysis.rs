@@ -53,7 +53,7 @@ pub(super) fn unread(state_dir: &Path) -> Vec<(PathBuf, DivergencePoint)> {
 }
 
 async fn read(context: &Context, dir: &Path, divergence: DivergencePoint) -> anyhow::Result<()> {
-    let tally = summarize(&context.program("pg_waldump"), dir, divergence).await?;
+    let tally = summarize(&context.config, dir, divergence).await?;
     let names = names(context, &tally.changes).await;
     let by_table = |changes: &Changes| {
         let mut tables = BTreeMap::<String, u64>::new();

@@ -3,17 +3,32 @@
 use std::path::{Path, PathBuf};
 
 use pgha_core::types::lsn::{Lsn, Segment};
+use pgha_core::types::name::SystemId;
 
 use super::divergence::DivergencePoint;
 
 /// The prefix of a directory whose WAL has no fork point.
 pub(super) const UNARCHIVED: &str = "unarchived-";
 
+/// Sorts before the name of any segment, so that the quarantine stays ordered by age.
+const EARLIER: &str = "0-";
+
 pub(super) fn place(state_dir: &Path) -> PathBuf {
     state_dir.join("quarantine")
 }
 
-/// The name for one timeline of a site. A failover within the site may have left another fork point in the same segment.
+/// The name of a directory after a major upgrade, which reuses segment names. `None` if it has been renamed before.
+pub(crate) fn earlier_name(name: &str, left: SystemId) -> Option<String> {
+    (!name.starts_with(EARLIER)).then(|| format!("{EARLIER}{left}-{name}"))
+}
+
+/// Undoes [`earlier_name`], and drops an extension that has made the name unique.
+pub(super) fn original_name(name: &str) -> &str {
+    let name = name.split_once('.').map_or(name, |(stem, _)| stem);
+    name.strip_prefix(EARLIER).and_then(|rest| rest.split_once('-')).map_or(name, |(_, original)| original)
+}
+
+/// The name for one of several timelines. An earlier failover may have left another fork point in the same segment.
 pub(super) fn range_name(fork: DivergencePoint) -> String {
     format!("{}-{:X}", fork.segment(), fork.at.0)
 }

@@ -9,7 +9,7 @@ use pgha_core::wire::rest::{AnalysisState, Discarded, DiscardedList, Unanalyzed,
 use serde::de::DeserializeOwned;
 
 use super::divergence::DivergencePoint;
-use super::layout::{UNARCHIVED, directories, place, range_start, wal_of};
+use super::layout::{UNARCHIVED, directories, original_name, place, range_start, wal_of};
 
 /// The error of each directory whose last analysis has failed.
 pub(super) type Failures = BTreeMap<PathBuf, String>;
@@ -50,11 +50,12 @@ impl Listing {
         let wal = wal_of(dir);
         self.bytes += wal.iter().map(|(_, bytes)| bytes).sum::<u64>();
         let (kept, name) = (!wal.is_empty(), dir.file_name().unwrap_or_default().to_string_lossy());
+        let name = original_name(&name);
         if let Some(discarded) = read_json::<Discarded>(dir, "discarded.json")? {
             let from = discarded.from;
             self.discarded.0.push(Discarded { kept, quarantine: dir.display().to_string(), ..discarded });
-            if let Some(fork) = range_start(&name).filter(|fork| *fork < from) {
-                anyhow::bail!("the WAL from {fork} to {from} could not be fetched from the archive");
+            if let Some(fork) = range_start(name).filter(|fork| *fork < from) {
+                anyhow::bail!("the WAL from {fork} to {from} was not fetched from the archive");
             }
         } else if let Some(error) = failure {
             anyhow::bail!("{error}");

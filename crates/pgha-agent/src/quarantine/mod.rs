@@ -8,7 +8,7 @@
 pub(crate) mod analysis;
 pub(crate) mod divergence;
 pub(crate) mod index;
-mod layout;
+pub(crate) mod layout;
 mod listing;
 mod retention;
 pub(crate) mod save;

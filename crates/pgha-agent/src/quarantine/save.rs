@@ -21,38 +21,66 @@ const LEFT_FREE: u64 = 64 << 20;
 /// Durably copies the segments from the fork point on, and all unarchived ones. If space is short, the unarchived ones
 /// are skipped; it fails if the diverged ones do not fit.
 pub(crate) async fn save_wal(context: &Context, divergence: Option<&Divergence>) -> io::Result<()> {
-    let Some(divergence) = divergence.filter(|_| context.conf.has_site()) else {
-        return save_local(context, divergence.and_then(Divergence::point), &[]).await;
-    };
-    let ranges = timelines::discarded(&context.config.postgres.data_dir.join("pg_wal"), divergence)?;
-    for range in &ranges {
-        Box::pin(save_range(context, range)).await?;
+    let Some(divergence) = divergence else { return save_local(context, None, &[]).await };
+    let (wal, point) = (context.config.postgres.data_dir.join("pg_wal"), divergence.point());
+    let ranges = timelines::discarded(&wal, divergence);
+    // After the usual failover there is one timeline, an ancestor of the cluster's, and the file names are enough.
+    let has_others = ranges.iter().flatten().any(|range| Some(range.from) != point);
+    if !context.conf.has_site() && !has_others {
+        return save_local(context, point, &[]).await;
     }
-    save_local(context, None, &ranges).await
+    // Local files come first, because they may be the only copy. A clone continues after an error, so all of them are tried.
+    let (mut copied, mut outcome) = (Vec::new(), Ok(()));
+    for range in ranges? {
+        match copy_range(context, &range).await {
+            Ok(()) => copied.push(range),
+            Err(error) => outcome = Err(error),
+        }
+    }
+    let unarchived = save_local(context, None, &copied).await;
+    outcome.and(unarchived)?;
+    for range in &copied {
+        Box::pin(complete_range(context, range)).await?;
+    }
+    Ok(())
 }
 
-/// Saves one timeline in a directory of its own, including the segments that only the archive still has.
-async fn save_range(context: &Context, range: &DiscardedRange) -> io::Result<()> {
-    let dir = place(&context.config.state_dir).join(range_name(range.from));
+fn range_dir(context: &Context, range: &DiscardedRange) -> PathBuf {
+    place(&context.config.state_dir).join(range_name(range.from))
+}
+
+/// Copies one timeline from `pg_wal` into a directory of its own.
+async fn copy_range(context: &Context, range: &DiscardedRange) -> io::Result<()> {
+    let dir = range_dir(context, range);
     std::fs::create_dir_all(&dir)?;
-    let before = wal_of(&dir).len();
     let mut new: Vec<_> = range.files.iter().map(|(segment, file)| (segment.to_string(), file)).collect();
     new.retain(|(name, _)| !dir.join(name).exists());
     let bytes = new.len() as u64 * range.from.size.bytes();
     make_room(context, &dir, bytes).await;
     ensure_room(&dir, bytes)?;
     for (name, file) in new {
+        // The list from an earlier attempt is incomplete.
+        files::remove(&dir.join("discarded.json"))?;
         copy(file, &dir, &name).await?;
     }
+    // The fork point protects it from the size limit while the next timeline is copied.
+    let is_new = !range.files.is_empty() && !dir.join("parting.json").exists();
+    seal(context, &dir, is_new.then_some(range.from)).await
+}
+
+/// Adds the segments that only the archive still has.
+async fn complete_range(context: &Context, range: &DiscardedRange) -> io::Result<()> {
+    let dir = range_dir(context, range);
+    std::fs::create_dir_all(&dir)?;
+    let before = wal_of(&dir).len();
     let at = add_archived(context, range, &dir).await?;
     if wal_of(&dir).is_empty() {
         return Ok(());
     }
     if wal_of(&dir).len() != before {
-        // The list from an earlier attempt is incomplete.
         files::remove(&dir.join("discarded.json"))?;
-        tracing::warn!(timeline = %range.from.timeline, from = %at, dir = %dir.display(), "saved diverged WAL in quarantine");
     }
+    tracing::warn!(timeline = %range.from.timeline, from = %at, dir = %dir.display(), "saved diverged WAL in quarantine");
     seal(context, &dir, Some(DivergencePoint { at, ..range.from })).await
 }
 
@@ -61,12 +89,17 @@ async fn save_range(context: &Context, range: &DiscardedRange) -> io::Result<()>
 async fn add_archived(context: &Context, range: &DiscardedRange, dir: &Path) -> io::Result<Lsn> {
     let DivergencePoint { timeline, at, size } = range.from;
     let (reserve, mut from) = (room(dir)? / 2 + size.bytes(), range.to);
+    // A stray timeline can be of any size, and the rejoin waits.
+    let limit =
+        if context.conf.has_site() { u64::MAX } else { context.reloadable.current().settings.quarantine.max_bytes };
     while from > at {
         let segment = Segment::of(timeline, Lsn(from.0 - 1), size);
         let (name, is_partial) = (segment.to_string(), from < segment.end(size));
-        if !dir.join(&name).exists()
-            && let Err(error) = from_archive(context, dir, &name, reserve).await
-        {
+        let is_missing = !dir.join(&name).exists();
+        if is_missing && range.to.ahead_of(from) >= limit {
+            break;
+        }
+        if is_missing && let Err(error) = from_archive(context, dir, &name, reserve).await {
             tracing::error!(%segment, fork = %at, "cannot fetch diverged WAL, so `pghactl discarded` will be incomplete: {error:#}");
             files::remove(&dir.join(format!(".{name}")))?;
             if !is_partial {
@@ -88,7 +121,7 @@ async fn from_archive(context: &Context, dir: &Path, name: &str, reserve: u64) -
             return Ok(std::fs::rename(&fetched, dir.join(name))?);
         }
     }
-    anyhow::bail!("it is not in this site's archive")
+    anyhow::bail!("it is not in the archive")
 }
 
 /// Saves from `pg_wal` into one directory, except for what is `saved` already.

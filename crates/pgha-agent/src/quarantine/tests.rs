@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use pgha_core::types::lsn::{Lsn, SegmentSize, Timeline};
+use pgha_core::types::name::SystemId;
 use pgha_core::wire::rest::AnalysisState::{Failed, NoForkPoint, Pending, Unsaved};
 use pgha_core::wire::rest::{Discarded, DiscardedList};
 
 use super::analysis::unread;
 use super::divergence::DivergencePoint;
 use super::index::QuarantineIndex;
-use super::layout::{place, range_name, wal_of};
+use super::layout::{earlier_name, original_name, place, range_name, wal_of};
 use super::listing::{Failures, Listing};
 use super::retention::delete_oldest;
 
@@ -119,7 +120,21 @@ fn a_list_that_starts_after_the_fork_point_is_reported() {
         let list = r#"{"quarantine":"x","timeline":1,"from":33554432,"committed":0,"unfinished":0,"tables":{},
             "transactions":[]}"#;
         std::fs::write(place.join("discarded.json"), list).unwrap();
-        let listing = Listing::read(dir.path(), &Failures::new());
-        assert_eq!((listing.discarded.0.len(), listing.unanalyzed.0.len()), (1, gaps));
+        let upgraded = place.with_file_name(earlier_name(&range_name(fork), SystemId(7)).unwrap());
+        for path in [&place, &upgraded] {
+            std::fs::rename(&place, path).unwrap();
+            let listing = Listing::read(dir.path(), &Failures::new());
+            assert_eq!((listing.discarded.0.len(), listing.unanalyzed.0.len()), (1, gaps));
+        }
+    }
+}
+
+#[test]
+fn a_major_upgrade_renames_a_directory_once_and_reversibly() {
+    for name in ["000000010000000000000003", "000000010000000000000003-3000100", "unarchived-000000010000000000000003"]
+    {
+        let renamed = earlier_name(name, SystemId(7)).unwrap();
+        assert_eq!(earlier_name(&renamed, SystemId(8)), None);
+        assert_eq!([name, &renamed, &format!("{renamed}.1.1")].map(original_name), [name; 3]);
     }
 }

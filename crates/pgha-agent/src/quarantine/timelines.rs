@@ -1,4 +1,5 @@
-//! Finds the discarded WAL of each timeline in `pg_wal`. A site that is cut off can go through several failovers of its own.
+//! Finds the discarded WAL of each timeline in `pg_wal`. There are several after a promotion that the cluster has not followed,
+//! such as one by hand or in a site that is cut off.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};

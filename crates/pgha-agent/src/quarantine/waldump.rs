@@ -1,28 +1,34 @@
 //! Reads one directory of the quarantine with `pg_waldump`.
 
+use std::fs::File;
+use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::process::Stdio;
 
 use anyhow::Context as _;
+use pgha_core::config::Config;
 use pgha_core::postgres::waldump::CommitSummary;
 use pgha_core::types::lsn::Segment;
+use pgha_core::types::name::SystemId;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 use super::divergence::DivergencePoint;
 use super::layout::wal_of;
 use super::timelines::written_segments;
+use crate::postgres::datadir::control;
 
 /// How `pg_waldump` reports an invalid record. As in recovery, the first one is the end of the WAL.
 const INVALID_RECORD: [&str; 2] = ["could not find a valid record", "error in WAL record at"];
 
 /// The transactions from the fork point to the end of the WAL. It fails unless `pg_waldump` has reached that end.
-pub(super) async fn summarize(program: &Path, dir: &Path, fork: DivergencePoint) -> anyhow::Result<CommitSummary> {
+pub(super) async fn summarize(config: &Config, dir: &Path, fork: DivergencePoint) -> anyhow::Result<CommitSummary> {
     let mut summary = CommitSummary::default();
     let Some(last) = last_segment(dir, fork)? else { return Ok(summary) };
+    ensure_same_system(&dir.join(last.to_string()), &config.postgres.data_dir)?;
     // At low priority, because PostgreSQL is starting at the same time. The value is relative to the agent's.
     let mut child = tokio::process::Command::new("nice")
         .args(["-n", "39"])
-        .arg(program)
+        .arg(config.postgres.bin_dir.join("pg_waldump"))
         .arg(format!("--path={}", dir.display()))
         .arg(format!("--start={}", fork.at))
         .args(["--rmgr=Transaction", "--rmgr=Heap", "--rmgr=Heap2"])
@@ -45,6 +51,22 @@ pub(super) async fn summarize(program: &Path, dir: &Path, fork: DivergencePoint)
     let is_at_end = INVALID_RECORD.iter().any(|words| error.contains(words));
     anyhow::ensure!(output.status.success() || is_at_end, "pg_waldump failed ({}): {}", output.status, error.trim());
     Ok(summary)
+}
+
+/// To `pg_waldump`, WAL of another major version looks like the end of the WAL.
+fn ensure_same_system(segment: &Path, data_dir: &Path) -> anyhow::Result<()> {
+    // `xlp_sysid` in the header of its first page.
+    let mut bytes = [0; 8];
+    let read = File::open(segment).and_then(|file| file.read_exact_at(&mut bytes, 24));
+    read.with_context(|| format!("cannot read {}", segment.display()))?;
+    let found = SystemId(u64::from_ne_bytes(bytes));
+    let own = control::system_id(data_dir).context("cannot read the control file")?;
+    anyhow::ensure!(
+        found == own,
+        "the WAL has system identifier {found}, but this server has {own}, as after a major upgrade. Use pg_waldump of the \
+         version that wrote it"
+    );
+    Ok(())
 }
 
 /// The last segment to read. `None` if the WAL ends before the segment of the fork point, as after a WAL switch.

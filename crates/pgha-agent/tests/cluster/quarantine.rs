@@ -1,6 +1,7 @@
 //! The analysis of quarantined WAL, on segments that PostgreSQL has written.
 
 use std::fs::{self, File};
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 use pgha_core::types::lsn::{Lsn, Segment, SegmentSize, Timeline};
@@ -57,6 +58,19 @@ fn name(dir: &str) -> &str {
     dir.rsplit('/').next().unwrap()
 }
 
+pub(super) async fn await_discarded(world: &mut World, name: &str, rows: u64) {
+    let mut listed;
+    wait_while!(
+        {
+            listed = world.member(name).client().discarded().await.unwrap();
+            !listed.0.iter().any(|it| it.kept && it.tables.get("postgres.public.worms") == Some(&rows))
+        },
+        SOON,
+        "{name} does not list {rows} rows: {listed:?}\n{}",
+        world.logs()
+    );
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn each_directory_is_analyzed_or_reported() {
     if !world::is_possible() {
@@ -88,13 +102,18 @@ async fn each_directory_is_analyzed_or_reported() {
     quarantine.add("first-missing", before_rows, &[after_rows]);
     let truncated = quarantine.add("truncated", before_rows, &both).join(&file);
     File::options().write(true).open(truncated).unwrap().set_len(100).unwrap();
+    // Another major version has another `xlp_magic` and `xlp_sysid`.
+    let upgraded = quarantine.add("upgraded", after_rows, &[after_rows]).join(&file);
+    for (offset, bytes) in [(0, &0xD10D_u16.to_ne_bytes()[..]), (24, &7_u64.to_ne_bytes())] {
+        File::options().write(true).open(&upgraded).unwrap().write_all_at(bytes, offset).unwrap();
+    }
 
     let client = world.member("one").client();
     let pending = async || {
         let list = client.unanalyzed().await.ok()?;
         Some(list.0.iter().filter(|it| it.state == AnalysisState::Pending).count())
     };
-    wait_while!(pending().await != Some(8), SOON, "{:?}", client.unanalyzed().await);
+    wait_while!(pending().await != Some(9), SOON, "{:?}", client.unanalyzed().await);
     // An agent analyzes the quarantine when it starts.
     world.member("one").stop();
     world.member("one").start();
@@ -111,8 +130,11 @@ async fn each_directory_is_analyzed_or_reported() {
         ("switch-and-preallocated", None),
     ];
     assert_eq!(rows.collect::<Vec<_>>(), expected, "{failed:?}");
-    assert_eq!(failed.iter().map(|it| name(&it.quarantine)).collect::<Vec<_>>(), ["first-missing", "truncated"]);
-    for (it, segment) in failed.iter().zip(both.map(|at| quarantine.segment(at))) {
-        assert!(matches!(&it.state, AnalysisState::Failed { error } if error.contains(&segment)), "{it:?}");
+    assert_eq!(
+        failed.iter().map(|it| name(&it.quarantine)).collect::<Vec<_>>(),
+        ["first-missing", "truncated", "upgraded"]
+    );
+    for (it, cause) in failed.iter().zip([quarantine.segment(before_rows).as_str(), &file, "system identifier 7,"]) {
+        assert!(matches!(&it.state, AnalysisState::Failed { error } if error.contains(cause)), "{it:?}");
     }
 }

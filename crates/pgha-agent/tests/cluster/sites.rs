@@ -8,6 +8,7 @@ use nix::unistd::Pid;
 use pgha_core::wire::rest::SwitchoverBody;
 use pgha_core::wire::{Generation, Mode, SiteAction, SiteRecord, SiteRequest};
 
+use super::quarantine::await_discarded;
 use super::{SOON, count, make_worms, nothing_lost, settle, under_load};
 use crate::place::{as_postgres, give_to_postgres};
 use crate::server::{postgres_bin, postgres_version};
@@ -333,19 +334,6 @@ pub(super) async fn await_rows(world: &mut World, members: &[&str], rows: i64) {
     for name in members {
         await_answer(world, name, "SELECT count(*)::text FROM worms", &rows.to_string()).await;
     }
-}
-
-async fn await_discarded(world: &mut World, name: &str, rows: u64) {
-    let mut listed;
-    wait_while!(
-        {
-            listed = world.member(name).client().discarded().await.unwrap();
-            !listed.0.iter().any(|it| it.kept && it.tables.get("postgres.public.worms") == Some(&rows))
-        },
-        SOON,
-        "{name} does not list {rows} rows: {listed:?}\n{}",
-        world.logs()
-    );
 }
 
 /// How often the agents have logged a text.

@@ -11,6 +11,7 @@ use pgha_core::wire::rest::SwitchoverBody;
 
 use super::{SOON, count, make_worms, two_members};
 use crate::place::{as_postgres, give_to_postgres, write_for_postgres};
+use crate::quarantine::await_discarded;
 use crate::server::{postgres_bin, require_pgbackrest};
 use crate::topology::await_answer;
 use crate::world::{self, World};
@@ -141,6 +142,7 @@ async fn a_stray_timeline_is_reported_and_neither_followed_nor_reused() {
     world.member("spare").start();
     world.await_standbys(&["two", "spare"], SOON).await;
     await_answer(&mut world, "spare", WORMS, "4").await;
+    await_discarded(&mut world, "spare", 100).await;
     await_finding(&mut world, "one", "stray_timeline").await;
 
     world.member("spare").stop();

@@ -1,8 +1,6 @@
 //! The subcommands of `pgha-agent s3`. They need no `agent.toml`, because they run before a host has one.
 
-use std::fs::File;
-use std::io::Read as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use anyhow::{Context as _, ensure};
 use clap::{Args, Subcommand};
@@ -10,6 +8,7 @@ use clap::{Args, Subcommand};
 use super::bucket::Bucket;
 use super::owner::{self, Scope};
 use crate::archive::info::Pgbackrest;
+use crate::postgres::datadir::control;
 use crate::system::runtime;
 
 #[derive(Debug, Subcommand)]
@@ -56,7 +55,7 @@ async fn run(command: &Command) -> anyhow::Result<()> {
     let bucket = Bucket { pgbackrest, ca_file: arguments.ca_file.as_deref() };
     let known = bucket.system_ids().await?;
     ensure!(
-        known.is_empty() || system_id(&arguments.data_dir).is_none_or(|own| known.contains(&own)),
+        known.is_empty() || control::system_id(&arguments.data_dir).ok().is_none_or(|own| known.contains(&own.0)),
         "it belongs to another cluster named {}: choose another archive.s3.path",
         arguments.stanza
     );
@@ -71,11 +70,4 @@ async fn run(command: &Command) -> anyhow::Result<()> {
         Command::Claim(_) if needs_claim => owner::write(bucket, &arguments.owner, &arguments.host).await,
         Command::Claim(_) => Ok(()),
     }
-}
-
-/// The first field of the control file. The archive host has no `pg_controldata`.
-fn system_id(data_dir: &Path) -> Option<u64> {
-    let mut bytes = [0; 8];
-    File::open(data_dir.join("global/pg_control")).ok()?.read_exact(&mut bytes).ok()?;
-    Some(u64::from_ne_bytes(bytes))
 }

@@ -1,6 +1,8 @@
 //! Reads the control file with `pg_controldata`.
 
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::Read as _;
 use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
@@ -21,6 +23,13 @@ pub(crate) enum ControlError {
     Failed(String),
     #[error("the output of pg_controldata has no valid `{0}`")]
     Missing(&'static str),
+}
+
+/// The first field of the control file, read directly because the archive host has no `pg_controldata`.
+pub(crate) fn system_id(data_dir: &Path) -> std::io::Result<SystemId> {
+    let mut bytes = [0; 8];
+    File::open(data_dir.join("global/pg_control"))?.read_exact(&mut bytes)?;
+    Ok(SystemId(u64::from_ne_bytes(bytes)))
 }
 
 /// Reads the control file of a PostgreSQL, and how long its segments of WAL are.
