@@ -3,7 +3,7 @@
 use pgha_core::types::address::Address;
 use pgha_core::types::lsn::{Lsn, Timeline};
 use pgha_core::wire::rest::{SitePrimary, SiteReport, StandbyLeader, Xlog};
-use pgha_core::wire::{Generation, Mode, PatroniStatus, PghaStatus, SiteRecord, SiteRequest};
+use pgha_core::wire::{Generation, MemberState, Mode, PatroniStatus, PghaStatus, SiteRecord, SiteRequest};
 
 use crate::output::event::Failure;
 use crate::output::site::{SiteMember, SitePlan};
@@ -32,6 +32,12 @@ impl Member {
 
     pub(super) fn streams(&self) -> bool {
         self.decision.code == "standby_leading" || self.status.replication_state.as_deref() == Some("streaming")
+    }
+
+    /// Whether it runs `pg_rewind` or a clone, or is about to. If its source stops meanwhile, it needs a new clone.
+    pub(super) fn is_rejoining(&self) -> bool {
+        self.status.state == MemberState::CreatingReplica
+            || matches!(self.decision.code.as_str(), "waiting_for_checkpoint" | "rejoin_rewind" | "rejoin_clone")
     }
 
     /// Whether it receives the WAL of `timeline`, or of any if that is unknown.

@@ -110,6 +110,8 @@ fn plan(own: &Site, other: &Site, circumstances: &Circumstances) -> Result<SiteP
         return Err(refusal(cause, "run again when it has caught up"));
     }
     let mut warnings = vec![format!("{} stops: its sessions end, except those through a pooler", old.name())];
+    let rejoining = other.members.iter().filter(|member| member.is_rejoining());
+    warnings.extend(rejoining.map(|member| format!("{} is still rejoining, and may need a new clone", member.name())));
     if !own.members.iter().any(|member| !member.leads() && member.streams()) {
         if circumstances.is_strict {
             let cause = format!("no standby streams from {}, so commits would wait in strict mode", new.name());

@@ -275,3 +275,11 @@ fn a_rejoin_counts_from_the_earlier_of_both_sites_timeline_switches() {
     edit(&mut state.own, |record| (record.mode, record.rejoin) = (Mode::Standby, true));
     assert_eq!(rejoin::judge(&state, Some(&history)), Ok(Course::Underway));
 }
+
+#[test]
+fn a_switchover_warns_of_a_rewind_that_it_would_interrupt() {
+    let mut sites = healthy();
+    assert!(!plan(switch(&sites)).1.contains("rejoining"));
+    other(&mut sites).members[1].decision.code = "rejoin_rewind".to_owned();
+    assert!(plan(switch(&sites)).1.contains("main2 is still rejoining"));
+}

@@ -2,7 +2,7 @@ use std::collections::BTreeSet;
 
 use pgha_core::types::lsn::{Lsn, Timeline};
 use pgha_core::types::name::{SlotName, SystemId};
-use pgha_core::wire::{Mode, Token};
+use pgha_core::wire::{MemberState, Mode, Token};
 
 use super::course::{Task, tasks};
 use super::situation::{Situation, withdrawal};
@@ -117,4 +117,19 @@ fn a_logical_slot_is_given_up_only_by_force() {
     assert!(after.before_return(false).is_err() && after.before_return(true).is_ok());
     after.servers[0].logical_slots.insert("cdc".to_owned());
     assert_eq!(after.before_return(false), Ok(0));
+}
+
+#[test]
+fn the_way_back_waits_for_a_rewind_but_not_for_a_stopped_member() {
+    for (state, code, waits) in [
+        (MemberState::Stopped, "waiting_for_checkpoint", true),
+        (MemberState::CreatingReplica, "busy", true),
+        (MemberState::Stopped, "any", false),
+    ] {
+        let mut now = situation(Some(Mode::Primary), Activity::Standby, FOLLOWING);
+        let member = &mut now.site.members[1];
+        (member.status.state, member.decision.code) = (state, code.to_owned());
+        assert_eq!(now.before_return(false).is_err(), waits, "{code}");
+        assert_eq!(now.before_return(true), Ok(0));
+    }
 }
