@@ -2,11 +2,41 @@
 
 use std::path::{Path, PathBuf};
 
-use pgha_core::types::lsn::Segment;
-use pgha_core::wire::rest::{Discarded, DiscardedList};
+use pgha_core::types::lsn::{Lsn, Segment};
+use pgha_core::types::name::SystemId;
+
+use super::divergence::DivergencePoint;
+
+/// The prefix of a directory whose WAL has no fork point.
+pub(super) const UNARCHIVED: &str = "unarchived-";
+
+/// Sorts before the name of any segment, so that the quarantine stays ordered by age.
+const EARLIER: &str = "0-";
 
 pub(super) fn place(state_dir: &Path) -> PathBuf {
     state_dir.join("quarantine")
+}
+
+/// The name of a directory after a major upgrade, which reuses segment names. `None` if it has been renamed before.
+pub(crate) fn earlier_name(name: &str, left: SystemId) -> Option<String> {
+    (!name.starts_with(EARLIER)).then(|| format!("{EARLIER}{left}-{name}"))
+}
+
+/// Undoes [`earlier_name`], and drops an extension that has made the name unique.
+pub(super) fn original_name(name: &str) -> &str {
+    let name = name.split_once('.').map_or(name, |(stem, _)| stem);
+    name.strip_prefix(EARLIER).and_then(|rest| rest.split_once('-')).map_or(name, |(_, original)| original)
+}
+
+/// The name for one of several timelines. An earlier failover may have left another fork point in the same segment.
+pub(super) fn range_name(fork: DivergencePoint) -> String {
+    format!("{}-{:X}", fork.segment(), fork.at.0)
+}
+
+/// The fork point in a [`range_name`]. The one in `parting.json` is later if the first segments could not be fetched.
+pub(super) fn range_start(name: &str) -> Option<Lsn> {
+    let (segment, at) = name.split_once('-')?;
+    Segment::parse(segment).and(u64::from_str_radix(at, 16).ok()).map(Lsn)
 }
 
 /// By name, and so by timeline and position.
@@ -23,23 +53,4 @@ pub(super) fn wal_of(dir: &Path) -> Vec<(PathBuf, u64)> {
     let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
     let wal = entries.filter(|entry| is_wal(&entry.file_name().to_string_lossy()));
     wal.filter_map(|entry| Some((entry.path(), entry.metadata().ok()?.len()))).collect()
-}
-
-/// The total size of the WAL.
-pub(super) fn bytes(state_dir: &Path) -> u64 {
-    directories(state_dir).iter().flat_map(|dir| wal_of(dir)).map(|(_, bytes)| bytes).sum()
-}
-
-/// The results of the analysis, the oldest first.
-pub(super) fn listed(state_dir: &Path) -> DiscardedList {
-    let read = |dir: &PathBuf| {
-        let bytes = std::fs::read(dir.join("discarded.json")).ok()?;
-        let kept = !wal_of(dir).is_empty();
-        Discarded::parse(&bytes).ok().map(|discarded| Discarded {
-            kept,
-            quarantine: dir.display().to_string(),
-            ..discarded
-        })
-    };
-    DiscardedList(directories(state_dir).iter().filter_map(read).collect())
 }

@@ -1,4 +1,5 @@
-//! Finds the discarded WAL of each timeline in `pg_wal`. A site that is cut off can go through several failovers of its own.
+//! Finds the discarded WAL of each timeline in `pg_wal`. There are several after a promotion that the cluster has not followed,
+//! such as one by hand or in a site that is cut off.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -51,7 +52,7 @@ pub(crate) fn discarded(wal: &Path, divergence: &Divergence) -> io::Result<Vec<D
 }
 
 /// Includes the last segment of a timeline, which a promotion renames, but no preallocated or recycled one.
-fn written_segments(wal: &Path, size: SegmentSize) -> io::Result<BTreeMap<Segment, PathBuf>> {
+pub(super) fn written_segments(wal: &Path, size: SegmentSize) -> io::Result<BTreeMap<Segment, PathBuf>> {
     let mut written = BTreeMap::new();
     for entry in fs::read_dir(wal)? {
         let entry = entry?;
