@@ -93,6 +93,26 @@ fn the_schedules_reach_systemd_and_the_agent() {
 }
 
 #[test]
+fn an_interrupted_run_leaves_pgbackrest_a_matching_certificate_and_key() {
+    let blueprint = blueprint("", "");
+    for (host, config) in [(MEMBER, CONFIG), (MEMBER, "backup-requests.conf"), (ARCHIVE_HOST, CONFIG)] {
+        let plan = plan(&blueprint, host, None);
+        let settings = text(&plan, config);
+        for option in ["-cert-file=", "-key-file="] {
+            assert!(settings.contains(option), "{config} lacks {option}");
+            for line in settings.lines().filter(|line| line.contains(option)) {
+                assert!(line.ends_with("=/etc/pgbackrest/tls/host.pem"), "{config}: {line}");
+            }
+        }
+        assert_eq!(text(&plan, "host.pem"), [text(&plan, "host.crt"), text(&plan, "host.key")].concat());
+        // The configuration of an earlier release names the separate files.
+        let order = ["host.pem", config, "host.crt", "host.key"]
+            .map(|name| files(&plan).position(|file| file.path.ends_with(name)).unwrap());
+        assert!(order.is_sorted(), "{config}: {order:?}");
+    }
+}
+
+#[test]
 fn invalid_values_are_refused() {
     for (keys, cause) in [
         ("schedule = ['25:00']", "`25:00` is not a time of day"),

@@ -53,9 +53,11 @@ pub(super) async fn standby(settings: &Settings) -> Option<Source<'_>> {
 
 /// With the archive host's certificate.
 pub(super) fn encryption(settings: &Settings) -> Option<Encryption> {
-    let [ca, certificate, key] =
-        ["ca.crt", "host.crt", "host.key"].map(|name| settings.config.with_file_name("tls").join(name));
-    let config = tls::client(&ca, Some((certificate.as_path(), key.as_path()))).ok();
+    let [ca, pair, certificate, key] =
+        ["ca.crt", "host.pem", "host.crt", "host.key"].map(|name| settings.config.with_file_name("tls").join(name));
+    // An upgrade may install this program before host.pem.
+    let own = if pair.exists() { (pair.as_path(), pair.as_path()) } else { (certificate.as_path(), key.as_path()) };
+    let config = tls::client(&ca, Some(own)).ok();
     config.map(|config| Encryption { config: Arc::new(config), required: true })
 }
 

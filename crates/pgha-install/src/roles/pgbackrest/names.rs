@@ -19,6 +19,8 @@ pub(super) const OWNER_FILE: &str = "/var/lib/pgha-repository/owner";
 pub(in crate::roles) const S3_CA_FILE: &str = "/etc/pgbackrest/tls/s3-ca.crt";
 pub(super) const TLS: &str = "/etc/pgbackrest/tls";
 pub(super) const CA_FILE: &str = "/etc/pgbackrest/tls/ca.crt";
+/// The certificate and its key in one file, so that they are replaced together.
+pub(super) const PAIR_FILE: &str = "/etc/pgbackrest/tls/host.pem";
 pub(super) const CERTIFICATE_FILE: &str = "/etc/pgbackrest/tls/host.crt";
 pub(super) const KEY_FILE: &str = "/etc/pgbackrest/tls/host.key";
 

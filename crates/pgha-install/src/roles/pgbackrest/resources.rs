@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use super::names::{
-    CA_FILE, CERTIFICATE, CERTIFICATE_FILE, CONFIG, KEY_FILE, PASSPHRASE, REPOSITORY, STANZA_COMMAND, TLS, UNIT,
+    CA_FILE, CERTIFICATE, CERTIFICATE_FILE, CONFIG, KEY_FILE, PAIR_FILE, PASSPHRASE, REPOSITORY, STANZA_COMMAND, TLS,
+    UNIT,
 };
 use super::repository::archive_info;
 use super::{backup_schedule, clone, config, owner, restore_units, s3, session, web_identity};
@@ -34,9 +35,8 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     ));
     let pair = context.blueprint.pki.of(CERTIFICATE, context.host).cloned().unwrap_or_default();
     steps.file(File::public(CA_FILE, context.blueprint.pki.authority(Authority::Cluster)).without_diff());
-    steps.file(File::public(CERTIFICATE_FILE, pair.certificate).without_diff());
     // pgBackRest refuses a key that others may read.
-    steps.file(File::public(KEY_FILE, pair.key).without_diff().owned(0o600, "postgres", "postgres"));
+    steps.file(File::public(PAIR_FILE, pair.joined()).without_diff().owned(0o600, "postgres", "postgres"));
     // It takes the backups, and checks S3 settings before they are written.
     if !context.host.has(Role::Postgres) {
         let programs = &context.blueprint.programs;
@@ -64,7 +64,7 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         context.facts.pgbackrest.is_server_outdated().then_some("a different pgBackRest version is installed");
     let unit = Unit::new(UNIT)
         .restart_on([CONFIG, SERVER_ENVIRONMENT].map(str::to_owned))
-        .restart_on([CA_FILE, CERTIFICATE_FILE, KEY_FILE])
+        .restart_on([CA_FILE, PAIR_FILE])
         .restart_because(outdated);
     steps.add(Phase::Services, unit);
     if context.host.has(Role::Postgres) {
@@ -73,6 +73,10 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         clone::add(context, steps)?;
         restore_units::add(&backups.restore_test, steps)?;
     }
+    // For `reclaim`, the expiry check and operators' scripts. The configuration files of earlier releases name these two, so
+    // those are replaced first.
+    steps.file(File::public(CERTIFICATE_FILE, pair.certificate).without_diff());
+    steps.file(File::public(KEY_FILE, pair.key).without_diff().owned(0o600, "postgres", "postgres"));
     if context.host.has(Role::Archive) {
         steps.directory(REPOSITORY, 0o750, "postgres", "postgres");
         create_stanza(context, backups, steps);
