@@ -409,7 +409,7 @@ follow() {
 # A standby cannot advance or drop them, so they would retain WAL. The former primary has some if it was once promoted, and needs
 # them for --back. The other servers synchronize them again after that.
 release_synced_slots() {
-    synced=$(sql -c "SELECT slot_name FROM pg_replication_slots s WHERE to_jsonb(s) ->> 'synced' = 'true' AND NOT temporary")
+    synced=$(synced_slots)
     [ -n "$synced" ] || return 0
     stop
     for slot in $synced; do
@@ -421,9 +421,16 @@ release_synced_slots() {
         fi
     done
     start
+    # The installer warns of those that remain. An error would block --back.
+    synced_slots | sed 's/^/synced:/'
+}
+
+synced_slots() {
+    sql -c "SELECT slot_name FROM pg_replication_slots s WHERE to_jsonb(s) ->> 'synced' = 'true' AND NOT temporary"
 }
 
 # No SQL function clears the flag. In version 5 of a slot's state file it is at offset 193, and a CRC-32C covers all from offset 8.
+# A file of another version stays unchanged.
 clear_synced() {
     # shellcheck disable=SC2016 # Perl's variables
     runuser -u postgres -- perl -0777 -pe '

@@ -39,9 +39,23 @@ pub(crate) async fn introduce(server: &Control<'_>, members: &[&str], secrets: &
 }
 
 /// Runs the server as a standby that starts at boot and archives nothing. The former primary streams from the cluster.
-pub(crate) async fn follow(server: &Control<'_>) -> Result<(), Failure> {
+/// Returns a warning for each slot that is still marked as synchronized.
+pub(crate) async fn follow(server: &Control<'_>) -> Result<Vec<String>, Failure> {
     let (slot, name) = (site::slot(), site::stream_name(&site::follower()));
-    server.act("make the source a standby", &["follow", slot.as_str(), &name], ADVANCE_SLOTS).await.map(drop)
+    let output = server.act("make the source a standby", &["follow", slot.as_str(), &name], ADVANCE_SLOTS).await?;
+    Ok(synced_slot_warnings(&server.remote.name(), &server.server.data_dir, &output))
+}
+
+pub(super) fn synced_slot_warnings(host: &str, data_dir: &str, output: &str) -> Vec<String> {
+    let warning = |slot: &str| {
+        format!(
+            "{host}: the logical slot {slot} is still marked as synced, probably because pgha does not know the format of \
+             its state file. A standby cannot advance it, so it retains WAL, and after --back its consumer receives the \
+             changes since the cutover again. Watch the size of pg_wal there until --finish or --back. To give the slot up \
+             before then, stop that server, remove {data_dir}/pg_replslot/{slot}, and run `pgha-install adopt INVENTORY`"
+        )
+    };
+    output.lines().filter_map(|line| line.strip_prefix("synced:")).map(warning).collect()
 }
 
 /// Advances the logical slots now, so that their consumers receive few changes twice after the way back.

@@ -2,6 +2,8 @@
 
 use std::process::Command;
 
+use super::replication::synced_slot_warnings;
+
 const SOURCE: &str = include_str!("../../host/scripts/control-source.sh");
 const PATRONI: &str = include_str!("../../host/scripts/control-patroni.py");
 
@@ -109,4 +111,21 @@ fn patroni_starts_on_a_standby_only_after_the_primary() {
         let commands = format!("mkdir global; touch {files}; start_manager primary; echo then; start_manager standby");
         assert_eq!(on_source(&commands), expected, "{files}");
     }
+}
+
+#[test]
+fn a_slot_that_stays_synced_is_a_warning() {
+    let printed = on_source(
+        r#"
+        stop() { :; }; start() { :; }; runuser() { shift 3; "$@"; }
+        sql() { for name in v5 v6; do [ $(od -An -tu1 -j193 -N1 pg_replslot/$name/state) = 0 ] || echo $name; done; }
+        for version in 5 6; do
+            mkdir -p pg_replslot/v$version
+            perl -e 'print pack "x8 L x181 C x6", shift, 1' $version >pg_replslot/v$version/state
+        done
+        touch head; release_synced_slots"#,
+    );
+    let warnings = synced_slot_warnings("old1", "/data", &printed);
+    assert_eq!(warnings.len(), 1, "{printed}");
+    assert!(warnings[0].contains("remove /data/pg_replslot/v6,"), "{warnings:?}");
 }

@@ -44,8 +44,11 @@ pub(crate) async fn follow(run: &mut Move<'_>) -> Result<(), Failure> {
     let standbys = run.servers.iter().enumerate().filter(|(index, _)| *index != head);
     // A server that has diverged does not start again.
     let explain = |failure: Failure| Failure { hint: failure.hint.or_else(|| Some(REPAIR.to_owned())), ..failure };
-    try_join_all(standbys.map(|(_, server)| replication::follow(server))).await.map_err(explain)?;
-    replication::follow(&run.servers[head]).await.map_err(explain)?;
+    let mut warnings = try_join_all(standbys.map(|(_, server)| replication::follow(server))).await.map_err(explain)?;
+    warnings.push(replication::follow(&run.servers[head]).await.map_err(explain)?);
+    for warning in warnings.into_iter().flatten() {
+        run.remark(warning);
+    }
     admit(run).await?;
     run.catch_up(Situation::source_lag).await.map(drop)
 }
