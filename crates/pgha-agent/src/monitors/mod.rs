@@ -4,6 +4,7 @@
 pub(crate) mod archive_conflicts;
 pub(crate) mod archive_end;
 pub(crate) mod archive_timeout;
+mod backup_restartpoint;
 pub(crate) mod backups;
 pub(crate) mod balancers;
 pub(crate) mod databases;

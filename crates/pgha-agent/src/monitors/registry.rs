@@ -10,6 +10,7 @@ use pgha_member::decode::Documents;
 
 use super::archive_conflicts::ArchiveConflicts;
 use super::archive_timeout::ArchiveWait;
+use super::backup_restartpoint::BackupRestartpoint;
 use super::backups::BackupWatch;
 use super::databases::Databases;
 use super::disk::DiskProbe;
@@ -41,6 +42,7 @@ pub(crate) struct Monitors {
     pub(crate) stray_timelines: TimelineWatch,
     pub(crate) zookeeper_leader: ZooKeeperLeader,
     archive_conflicts: ArchiveConflicts,
+    backup_restartpoint: BackupRestartpoint,
     backups: BackupWatch,
     databases: Databases,
     failovers: FailoverWatch,
@@ -72,6 +74,7 @@ impl Monitors {
             stray_timelines: TimelineWatch::default(),
             zookeeper_leader: ZooKeeperLeader::resume(context),
             archive_conflicts: ArchiveConflicts::default(),
+            backup_restartpoint: BackupRestartpoint::default(),
             backups: BackupWatch::default(),
             databases: Databases::default(),
             failovers: FailoverWatch::default(),
@@ -98,6 +101,7 @@ impl Monitors {
         if self.failovers.observe(&context.config.name, documents.leader.as_ref(), is_requested) {
             context.measurements.count_failover();
         }
+        self.backup_restartpoint.poll(context, heartbeat);
         // Roles are repaired only under a valid lease, and not before the first leader has created them.
         let is_new = matches!(&observation.dcs, Dcs::Seen(it) if !matches!(it.initialize, Initialize::Done(_)));
         let is_full = observation.places.is_some_and(|places| places.is_full());

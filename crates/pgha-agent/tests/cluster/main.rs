@@ -9,6 +9,7 @@ mod access;
 mod adoption;
 mod alone;
 mod archive;
+mod backups;
 mod balancer;
 mod candidates;
 mod causes;

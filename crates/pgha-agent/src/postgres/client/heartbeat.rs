@@ -33,6 +33,8 @@ pub(crate) struct Heartbeat {
     /// A checkpoint waits for the walsender of a slot that it invalidates.
     pub(crate) invalidation_waits: bool,
     pub(crate) slot_sync_worker: Option<SlotSyncWorker>,
+    /// When pgBackRest queried this standby's restartpoint, if that is its last query.
+    pub(crate) backup_polled: Option<String>,
 }
 
 /// The process that synchronizes failover slots to a standby.

@@ -118,6 +118,7 @@ pub(super) fn read(state: &Row, senders: &[Row], slots: &[Row], settings: &[Row]
         slot_details,
         invalidation_waits: state.try_get("invalidation_waits")?,
         slot_sync_worker: worker.map(|pid| SlotSyncWorker { pid, is_retrying }),
+        backup_polled: state.try_get("backup_polled")?,
     })
 }
 

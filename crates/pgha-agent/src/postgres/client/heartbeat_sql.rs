@@ -9,7 +9,12 @@ use pgha_core::postgres::parameters::OWNED_PARAMETERS;
 use pgha_core::postgres::parameters::risks;
 
 /// Defines `activity` for a statement. Each call of the function takes time quadratic in the number of sessions (`BackendPidGetProc`).
-pub(crate) const WITH_ACTIVITY: &str = "WITH activity AS MATERIALIZED (SELECT pid, backend_type, wait_event_type, wait_event FROM pg_stat_get_activity(NULL))";
+/// Role 10 is the bootstrap superuser: any other client could use pgBackRest's `application_name` too.
+pub(crate) const WITH_ACTIVITY: &str =
+    "WITH activity AS MATERIALIZED (SELECT pid, backend_type, wait_event_type, wait_event,
+    CASE WHEN usesysid = 10 AND application_name LIKE 'pgBackRest%' AND query LIKE '%pg_control_checkpoint()%'
+         THEN query_start END AS backup_polled
+    FROM pg_stat_get_activity(NULL))";
 
 /// An SQL condition: replay is blocked by a client session (`standby.c`).
 pub(crate) const REPLAY_WAITS: &str = "EXISTS (SELECT FROM activity WHERE backend_type = 'startup'
@@ -58,6 +63,7 @@ SELECT pg_is_in_recovery() AS standby,
        coalesce(current_setting('synchronized_standby_slots', true), '') AS awaited_slots,
        (SELECT min(pid) FROM activity WHERE backend_type = 'slotsync worker') AS slot_sync_worker,
        EXISTS (SELECT FROM pg_get_replication_slots() WHERE temporary AND slot_type = 'logical') AS temporary_slots,
+       CASE WHEN pg_is_in_recovery() THEN (SELECT max(backup_polled)::text FROM activity) END AS backup_polled,
        $1 AS conflict,
        $2 AS fetches,
        CASE WHEN NOT pg_is_in_recovery() THEN pg_current_wal_flush_lsn()::text END AS flushed";

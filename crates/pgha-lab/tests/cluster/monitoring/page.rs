@@ -61,8 +61,7 @@ pub(crate) fn in_browser(site: &Site<'_>) -> Result<String> {
 
 /// The page would list a backup that completes after it was opened only minutes later.
 fn await_backup(host: &Host) -> Result<()> {
-    // If the standby has not replayed the checkpoint in time, pgBackRest fails after its `archive-timeout`, and the primary is used.
-    Ok(until("the first backup", TIMEOUT + Duration::from_secs(60), || {
+    Ok(until("the first backup", TIMEOUT, || {
         let body = http::get((host.address(), REST_PORT).into(), "/pgha/backups", TIMEOUT)?.body;
         Ok(if body.contains("from_lsn") { Ok(()) } else { Err(body) })
     })?)
