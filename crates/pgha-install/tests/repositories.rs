@@ -11,7 +11,7 @@ use pgha_install::credentials::pki::Pki;
 use pgha_install::credentials::secrets::Secrets;
 use pgha_install::engine::plan::HostPlan;
 use pgha_install::host::content::Content;
-use pgha_install::host::facts::{Facts, FileFact};
+use pgha_install::host::facts::{Facts, FileFact, UnitFact};
 use pgha_install::host::operation::{Operation, WriteFile};
 use pgha_install::inventory::model::Leaving;
 use pgha_install::roles::binaries::Programs;
@@ -266,6 +266,24 @@ fn an_invalid_clone_is_refused() {
     ] {
         let error = inventory::parse("t", &format!("{HOSTS}{keys}")).unwrap_err().to_string();
         assert!(error.contains(cause), "{keys}: {error}");
+    }
+}
+
+#[test]
+fn no_first_backup_is_planned_while_a_backup_runs() {
+    let blueprint = blueprint("", "");
+    let host = &blueprint.cluster.hosts[ARCHIVE_HOST];
+    let stanza = format!("/var/lib/pgbackrest/archive/{}/archive.info", blueprint.cluster.name.as_str());
+    for (unit, state, is_planned) in [
+        ("pgha-backup.service", "activating", false),
+        ("pgha-backup-full.service", "activating", false),
+        ("pgha-backup-full.service", "inactive", true),
+    ] {
+        let mut facts = Facts::default();
+        facts.files.insert(stanza.clone(), FileFact::default());
+        facts.units.insert(unit.to_owned(), UnitFact { active: state.to_owned(), ..UnitFact::default() });
+        let plan = HostPlan::make(&blueprint, host, &BTreeMap::from([(host.name.to_string(), facts)])).unwrap();
+        assert_eq!(plan.items.iter().any(|item| item.id == "command first-backup"), is_planned, "{unit} {state}");
     }
 }
 

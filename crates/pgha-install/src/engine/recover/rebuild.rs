@@ -44,6 +44,14 @@ pub(crate) async fn rebuild(hosts: &Hosts<'_>, candidate: Option<&str>) -> Resul
     let members: Vec<_> = hosts.remotes.iter().filter(|remote| remote.host.is_member()).collect();
     let survivors = hosts.require_all(join_all(members.iter().map(|member| survey::survivor(member, &all))).await)?;
     let mut plan = checked_plan(hosts, &all)?;
+    let takes_backup = !are_standby_site(&survivors);
+    if takes_backup {
+        // The full backup below covers a new repository too. The first backup could not replace it: in an existing S3
+        // repository, that one may be differential, and expires backups from before the loss.
+        for host in &mut plan.hosts {
+            host.items.retain(|item| item.id != "command first-backup");
+        }
+    }
     stages::show_plan(hosts, &all, &mut plan).await?;
     let run = stages::begin_apply(hosts, &all, &plan).await?;
     let fail = |failure: Failure| hosts.fail(failure);
@@ -68,7 +76,7 @@ pub(crate) async fn rebuild(hosts: &Hosts<'_>, candidate: Option<&str>) -> Resul
     let primary = run.await_members().await?;
     Box::pin(complete(&run, primary)).await?;
     if let Archive::Pgbackrest { host, .. } = &hosts.blueprint.cluster.archive
-        && !are_standby_site(&survivors)
+        && takes_backup
     {
         hosts.start_full_backup(host).await.map_err(fail)?;
     }

@@ -89,13 +89,15 @@ fn first_backup(context: &HostContext<'_>, backups: &Backups, steps: &mut StepBu
             "start the first full backup (it continues in the background)",
             format!("systemctl start --no-block {BACKUP}"),
             move |facts, before| {
-                let running = facts.units.get(BACKUP).is_some_and(|unit| unit.active == "activating");
+                let runs = |name: &str| facts.units.get(name).is_some_and(|unit| unit.active == "activating");
+                let running = runs(BACKUP) || runs(FULL_BACKUP);
                 let has_new_repository = before.changed.contains(&format!("command {STANZA_COMMAND}"));
                 let lacks_local = newest.as_ref().is_some_and(|newest| !facts.files.contains_key(newest));
                 !is_standby && (has_new_repository || (lacks_local && !running && !is_promoted))
             },
         )
         .reads_files(looked_at)
-        .unit(BACKUP),
+        .unit(BACKUP)
+        .unit(FULL_BACKUP),
     );
 }
