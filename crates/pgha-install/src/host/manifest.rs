@@ -38,6 +38,9 @@ pub struct Manifest {
     /// The cluster's major version of PostgreSQL. Releases that did not record it had only the default.
     #[serde(default)]
     pub postgres: PgVersion,
+    /// The generation of the secrets file, which each password rotation increases.
+    #[serde(default)]
+    pub secrets_generation: u32,
 }
 
 impl Manifest {
@@ -51,7 +54,15 @@ impl Manifest {
     ) -> Self {
         let postgres = cluster.version;
         let (installation, cluster) = (secrets.installation().to_owned(), cluster.name.to_string());
-        Self { installation, cluster, resources, legacy_access, defaults, postgres }
+        Self {
+            installation,
+            cluster,
+            resources,
+            legacy_access,
+            defaults,
+            postgres,
+            secrets_generation: secrets.generation(),
+        }
     }
 
     /// Keeps the masks and directories of earlier manifests. They stay on the host until it leaves the cluster.

@@ -9,6 +9,7 @@ mod disks;
 mod duplicates;
 mod families;
 mod format1;
+mod outdated;
 mod ownership;
 mod platform;
 mod ports;
@@ -20,6 +21,7 @@ mod version;
 
 use std::collections::BTreeMap;
 
+pub(crate) use outdated::check_other_site;
 pub(crate) use platform::is_supported;
 pub(crate) use version::check_version;
 
@@ -50,6 +52,7 @@ pub fn check(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> Findings {
     ownership::check(blueprint, all, &mut findings);
     returned::check(blueprint, all, &mut findings);
     authorities::check(blueprint, &reachable, &mut findings);
+    outdated::check_secrets(blueprint, &reachable, &mut findings);
     for role in registry::in_start_order() {
         role.preflight().check_cluster(blueprint, all, &mut findings);
     }

@@ -5,16 +5,17 @@ use std::path::Path;
 
 use serde_json::json;
 
-use super::{check, check_version};
+use super::{Findings, authorities, check, check_other_site, check_version, outdated};
 use crate::credentials::pki::{Authority, Pki};
-use crate::credentials::secrets::Secrets;
+use crate::credentials::secrets::{Renewal, Secrets};
 use crate::host::content::Content;
 use crate::host::ensemble::Ensemble;
 use crate::host::facts::{ClockAhead, DiskFact, Facts, FileFact, ListenerFact, RepositoryError, Sources, UnitFact};
 use crate::host::manifest;
 use crate::inventory;
-use crate::inventory::model::{Cluster, Leaving};
+use crate::inventory::model::{Cluster, Leaving, Pairing};
 use crate::roles::binaries::Programs;
+use crate::roles::pairing::Site;
 use crate::roles::{Blueprint, registry, source_query};
 
 const INVENTORY: &str = "hosts = [\n{ name = \"a\", roles = [\"postgres\", \"zookeeper\", \"archive\"] },\n\
@@ -101,6 +102,86 @@ fn another_ca_is_refused_while_the_cluster_runs() {
         assert_eq!(reported(&other, file, "inactive", quorum), (false, concerns_clients));
         assert_eq!(reported(&other, file, "active", ""), (false, concerns_clients));
     }
+}
+
+/// Three members, with saved CAs.
+fn three_members(directory: &Path) -> Blueprint {
+    let text = "hosts = [{ name = 'a', roles = ['postgres', 'zookeeper', 'archive'] },
+        { name = 'b', roles = ['postgres', 'zookeeper'] }, { name = 'c', roles = ['postgres', 'zookeeper'] }]";
+    let cluster = inventory::parse("t", text).unwrap();
+    let load = || Pki::load(&directory.join("t.toml"), &cluster, &[]).unwrap();
+    load().save().unwrap();
+    let pki = load();
+    Blueprint { pki, ..blueprint(cluster) }
+}
+
+fn manifest_file(blueprint: &Blueprint) -> FileFact {
+    let written = manifest::Manifest::new(&blueprint.cluster, &blueprint.secrets, BTreeMap::new(), BTreeSet::new(), 0);
+    FileFact { text: Some(written.text()), ..FileFact::default() }
+}
+
+/// The running members after a run of `blueprint`.
+fn running_members(blueprint: &Blueprint) -> BTreeMap<String, Facts> {
+    BTreeMap::from(["a", "b", "c"].map(|name| {
+        let ensemble = Ensemble::read("server.1=10.0.0.1:2888:3888:participant\nversion=1");
+        let mut facts = Facts { ensemble, ..good(name) };
+        facts.units.insert("pgha-agent.service".into(), UnitFact { active: "active".into(), ..UnitFact::default() });
+        let text = Some(blueprint.pki.authority(Authority::Cluster).to_owned());
+        facts.files.insert("/etc/pgha/tls/ca.crt".to_owned(), FileFact { text, ..FileFact::default() });
+        facts.files.insert(manifest::PATH.to_owned(), manifest_file(blueprint));
+        (name.to_owned(), facts)
+    }))
+}
+
+/// The numbers of refusals and warnings about outdated copies.
+fn objections(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> (usize, usize) {
+    let (known, mut findings) = (blueprint.reachable(all), Findings::default());
+    authorities::check(blueprint, &known, &mut findings);
+    outdated::check_secrets(blueprint, &known, &mut findings);
+    (findings.refusals.len(), findings.remarks.len())
+}
+
+#[test]
+fn a_host_that_missed_a_rotation_does_not_admit_the_old_ca() {
+    let [old, new] = [(); 2].map(|()| three_members(tempfile::tempdir().unwrap().path()));
+    let mut all = running_members(&new);
+    all.extend(running_members(&old).remove_entry("c"));
+    assert_eq!(objections(&new, &all), (0, 0));
+    assert_eq!(objections(&old, &all), (1, 0));
+    all.get_mut("c").unwrap().files.insert(manifest::BEGUN.to_owned(), manifest_file(&old));
+    assert_eq!(objections(&old, &all), (0, 0), "an interrupted run resumes");
+}
+
+#[test]
+fn a_secrets_file_from_before_a_rotation_is_refused_while_the_cluster_runs() {
+    let mut copy = three_members(tempfile::tempdir().unwrap().path());
+    let (old, before) = (copy.secrets.clone(), running_members(&copy));
+    copy.secrets = old.renewed(&Renewal::Members);
+    let [mut after, mut stopped] = [(); 2].map(|()| running_members(&copy));
+    assert_eq!(objections(&copy, &before), (0, 0));
+    assert_eq!(objections(&copy, &after), (0, 0));
+    copy.secrets = old;
+    assert_eq!(objections(&copy, &after), (1, 0));
+    for facts in stopped.values_mut() {
+        facts.ensemble = None;
+    }
+    assert_eq!(objections(&copy, &stopped), (0, 1));
+    for facts in after.values_mut() {
+        facts.files.insert(manifest::BEGUN.to_owned(), manifest_file(&copy));
+    }
+    assert_eq!(objections(&copy, &after), (0, 0), "an interrupted recovery resumes");
+}
+
+#[test]
+fn the_other_sites_hosts_judge_the_copy_of_its_files() {
+    let [mut here, old, new] = [(); 3].map(|()| three_members(tempfile::tempdir().unwrap().path()));
+    let cluster = Ok(Box::new(new.cluster.clone()));
+    here.cluster.pairing = Some(Pairing { own: "t.toml".into(), other: "dr.toml".into(), cluster });
+    let (ours, theirs, none) = (running_members(&here), running_members(&new), BTreeMap::new());
+    let own = Site { blueprint: &here, all: &ours };
+    assert!(check_other_site(own, Site { blueprint: &old, all: &theirs }).is_some());
+    assert_eq!(check_other_site(own, Site { blueprint: &new, all: &theirs }), None);
+    assert_eq!(check_other_site(own, Site { blueprint: &old, all: &none }), None, "it is unreachable");
 }
 
 /// A defect, and the expected message.

@@ -26,6 +26,7 @@ pub(crate) struct Holdings {
     pub(crate) has_member: bool,
     /// By their keys in the secrets file.
     pub(crate) secrets: BTreeMap<&'static str, String>,
+    pub(crate) secrets_generation: u32,
     /// Its files of trusted CAs.
     pub(crate) bundles: Vec<(Authority, String)>,
     /// Each certificate is followed by its key.
@@ -57,6 +58,7 @@ impl Holdings {
         held.secrets.extend(user.map(|user| (REPLICATION_USERNAME, user.to_owned())));
         let mut manifests = [manifest::PATH, manifest::BEGUN].into_iter().filter_map(text);
         if let Some(manifest) = manifests.find_map(|json| serde_json::from_str::<Manifest>(&json).ok()) {
+            held.secrets_generation = manifest.secrets_generation;
             held.cluster = Some(manifest.cluster);
             held.secrets.insert(INSTALLATION, manifest.installation);
         }

@@ -13,6 +13,7 @@ use crate::engine::outcome::Outcome;
 use crate::host::facts::{self, Facts};
 use crate::inventory::model::Leaving;
 use crate::inventory::{self, pairing};
+use crate::preflight::{Refusal, check_other_site};
 use crate::roles::pairing::Site;
 use crate::roles::{Blueprint, site};
 
@@ -28,6 +29,9 @@ pub(crate) async fn update(context: &Context, blueprint: &Blueprint) -> Result<O
 pub(crate) async fn prepare(context: &Context, blueprint: &Blueprint) -> Result<Outcome, CommandError> {
     let Some(other) = OtherSite::inspect(context, blueprint).await? else { return Ok(unchanged(context)) };
     let own = survey(context, blueprint).await?;
+    if let Some(Refusal { what, help, .. }) = check_other_site(Site { blueprint, all: &own }, other.site()) {
+        return Err(CommandError::Failed(format!("at the other site, {}, {what}: {help}", other.label())));
+    }
     let is_first = blueprint.cluster.standby_cluster.is_some() && !own.is_empty() && site::is_new(&own);
     if is_first && let Some(why) = other.site().obstacle_as_source(Site { blueprint, all: &own }) {
         return Err(CommandError::Failed(format!("{} cannot be the source: {why}", other.label())));

@@ -4,6 +4,7 @@ use x509_cert::Certificate;
 use x509_cert::ext::pkix::SubjectKeyIdentifier;
 
 use super::authority::Authority;
+use super::rotation::Rotation;
 use super::sites::own_cas;
 use super::store::Pki;
 use super::x509;
@@ -19,6 +20,14 @@ impl Pki {
         }
         own.first().is_some_and(|signer| trusts(&hosts, signer))
             && hosts.first().is_some_and(|signer| trusts(&own, signer))
+    }
+
+    /// Whether the host has completed the rotation that the directory is still in. A run would make it trust the old CA again.
+    pub(crate) fn restores_old_ca(&self, authority: Authority, bundle: &str) -> bool {
+        let [own, hosts] = [self.authority(authority), own_cas(bundle)].map(x509::all);
+        self.rotation == Rotation::Signing
+            && own.len() > 1
+            && !own.iter().skip(1).any(|old| hosts.iter().any(|ca| is_same_ca(ca, old)))
     }
 }
 

@@ -180,6 +180,9 @@ fn only_adjacent_stages_of_a_rotation_are_compatible() {
     for (m, copy) in stages.iter().enumerate() {
         for (n, installed) in stages.iter().enumerate() {
             assert_eq!(is_compatible(copy, installed, &cluster), m.abs_diff(n) <= 1, "{m} and {n}");
+            for of in Authority::ALL {
+                assert_eq!(copy.restores_old_ca(of, installed.authority(of)), (m, n) == (2, 3), "{m} and {n}");
+            }
         }
     }
 }

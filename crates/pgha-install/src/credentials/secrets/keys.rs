@@ -1,5 +1,7 @@
 //! The keys of the secrets file, and which values they accept.
 
+use std::collections::BTreeMap;
+
 use pgha_core::config::{REPLICATION_USER, REWIND_USER, SUPERUSER};
 
 use crate::inventory::backups::Backups;
@@ -13,6 +15,8 @@ pub(super) const ENSEMBLE: &str = "zookeeper_password";
 pub(crate) const INSTALLATION: &str = "installation";
 /// Lists the keys of the passwords that still have to be set in the database.
 pub(super) const TO_SET: &str = "to_set";
+/// Counts the password rotations. Hosts record it, which distinguishes an outdated copy of the file from an edited one.
+pub(super) const GENERATION: &str = "generation";
 /// The archive's passphrase. It never changes, because pgBackRest cannot re-encrypt a repository.
 pub(crate) const REPOSITORY: &str = "repository_passphrase";
 /// The access key ID for the S3 repository, which the operator adds to the file.
@@ -33,6 +37,11 @@ pub(super) const FIRST_INSTALLATION: &str = "first_installation";
 /// pgha's own database roles, and the keys of their passwords.
 pub(crate) const ROLES: [(&str, &str); 3] =
     [(SUPERUSER, "superuser_password"), (REPLICATION_USER, "replication_password"), (REWIND_USER, "rewind_password")];
+
+/// The value of [`GENERATION`], which is absent before the first rotation.
+pub(super) fn generation(values: &BTreeMap<String, String>) -> u32 {
+    values.get(GENERATION).and_then(|text| text.parse().ok()).unwrap_or(0)
+}
 
 /// The key of the password of an application's role.
 pub(super) fn owner_key(owner: &str) -> String {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 
 use super::error::SecretsError;
-use super::keys::{is_owner_key, keys};
+use super::keys::{GENERATION, generation, is_owner_key, keys};
 use super::{file, unknown};
 use crate::credentials::copies::Copies;
 use crate::inventory::model::Cluster;
@@ -32,6 +32,7 @@ impl ReclaimedSecrets {
         inventory: &Path,
         cluster: &Cluster,
         held: &[(&str, Copies<'_, &str>)],
+        held_generation: u32,
         is_complete: bool,
     ) -> Result<Self, SecretsError> {
         let path = file::beside(inventory);
@@ -49,6 +50,9 @@ impl ReclaimedSecrets {
         }
         if !differing.is_empty() {
             return Err(SecretsError::Differs { path, keys: differing });
+        }
+        if held_generation > generation(&values) {
+            values.insert(GENERATION.to_owned(), held_generation.to_string());
         }
         let missing = keys(cluster).into_iter().filter(|key| !values.contains_key(key));
         let (in_use, renewed): (Vec<String>, Vec<String>) =

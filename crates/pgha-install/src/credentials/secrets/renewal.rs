@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::io;
 
 use super::error::SecretsError;
-use super::keys::{ENSEMBLE, POOLER_AUTH, POOLER_CONSOLE, ROLES, SERVICES, TO_SET, owner_key, role_key};
+use super::keys::{
+    ENSEMBLE, GENERATION, POOLER_AUTH, POOLER_CONSOLE, ROLES, SERVICES, TO_SET, generation, owner_key, role_key,
+};
 use super::store::{Secrets, generate};
 use super::{key_list, unknown};
 use crate::inventory::model::Cluster;
@@ -46,7 +48,13 @@ impl Secrets {
         let tentative = self.tentative.clone();
         tentative.keys().retain(|key| !keys.contains(key));
         values.extend(keys.into_iter().map(|key| (key, generate())));
+        values.insert(GENERATION.to_owned(), self.generation().saturating_add(1).to_string());
         Self { values, tentative, unsaved: true, replaces: true, ..self.clone() }
+    }
+
+    /// The number of renewals so far.
+    pub(crate) fn generation(&self) -> u32 {
+        generation(&self.values)
     }
 
     /// Whether this is a renewal that has to write to the database.

@@ -169,6 +169,7 @@ mod tests {
             legacy_access: BTreeSet::new(),
             defaults: 0,
             postgres: PgVersion::DEFAULT,
+            secrets_generation: 0,
         };
         let before =
             manifest(&["directory /data", "file /etc/a", "file /etc/b", "packages", "unit a.service", "user u"]);

@@ -118,7 +118,8 @@ impl ReclaimPlan {
         }
         let held: Vec<_> =
             keys.into_iter().map(|key| (key, Copies::new(survey.secret(key), survey.preferred))).collect();
-        let secrets = ReclaimedSecrets::plan(inventory, cluster, &held, survey.is_complete)?;
+        let generation = survey.hosts.iter().map(|(_, it)| it.secrets_generation).max().unwrap_or(0);
+        let secrets = ReclaimedSecrets::plan(inventory, cluster, &held, generation, survey.is_complete)?;
         let mut plan = Self { secrets, files: Vec::new(), lost_cas: Vec::new() };
         for authority in Authority::ALL {
             let ca = ReclaimedCa::plan(inventory, authority, &survey.bundles(authority), &certificates)?;

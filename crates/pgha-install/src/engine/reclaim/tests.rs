@@ -199,6 +199,16 @@ fn an_owners_password_is_unknown_until_the_operator_adds_or_rotates_it() {
 }
 
 #[test]
+fn the_secrets_file_gets_the_newest_generation() {
+    let (old, new) = (ControlNode::prepared(), ControlNode::empty());
+    let mut hosts = old.install();
+    old.blueprint().secrets.renewed(&Renewal::Ensemble).save().unwrap();
+    hosts.extend(old.install().remove_entry("db2"));
+    new.reclaim(&hosts, &["db1".to_owned()]).unwrap();
+    assert_eq!(new.blueprint().secrets.generation(), 1);
+}
+
+#[test]
 fn what_is_not_lost_stays() {
     let node = ControlNode::prepared();
     let hosts = node.install();

@@ -33,7 +33,11 @@ fn with_manifest(path: &str, access: &[LegacyAccess]) -> Facts {
     let (installation, cluster) = ("i".to_owned(), "main".to_owned());
     let legacy_access = access.iter().copied().collect();
     let (resources, postgres) = (BTreeMap::new(), pgha_core::postgres::version::PgVersion::DEFAULT);
-    with_file(path, Manifest { installation, cluster, resources, legacy_access, defaults: 0, postgres }.text())
+    with_file(
+        path,
+        Manifest { installation, cluster, resources, legacy_access, defaults: 0, postgres, secrets_generation: 0 }
+            .text(),
+    )
 }
 
 fn hosts(facts: [Facts; 3]) -> BTreeMap<String, Facts> {
