@@ -19,7 +19,7 @@ use crate::system::cancellation::step;
 const LEFT_FREE: u64 = 64 << 20;
 
 /// Durably copies the segments from the fork point on, and all unarchived ones. If space is short, the unarchived ones
-/// are skipped; it fails if the diverged ones do not fit.
+/// are skipped; it fails if the diverged ones do not fit, except those of a stray timeline without a second site.
 pub(crate) async fn save_wal(context: &Context, divergence: Option<&Divergence>) -> io::Result<()> {
     let Some(divergence) = divergence else { return save_local(context, None, &[]).await };
     let (wal, point) = (context.config.postgres.data_dir.join("pg_wal"), divergence.point());
@@ -29,9 +29,16 @@ pub(crate) async fn save_wal(context: &Context, divergence: Option<&Divergence>)
     if !context.conf.has_site() && !has_others {
         return save_local(context, point, &[]).await;
     }
+    let ranges = ranges?;
+    if !context.conf.has_site() && !fits(context, &ranges)? {
+        tracing::error!(
+            "not enough disk space to keep a stray timeline in quarantine, so `pghactl discarded` will be incomplete"
+        );
+        return save_local(context, point, &[]).await;
+    }
     // Local files come first, because they may be the only copy. A clone continues after an error, so all of them are tried.
     let (mut copied, mut outcome) = (Vec::new(), Ok(()));
-    for range in ranges? {
+    for range in ranges {
         match copy_range(context, &range).await {
             Ok(()) => copied.push(range),
             Err(error) => outcome = Err(error),
@@ -45,6 +52,21 @@ pub(crate) async fn save_wal(context: &Context, divergence: Option<&Divergence>)
     Ok(())
 }
 
+/// Whether the segments that are not saved yet leave half of the free space to the rejoin.
+fn fits(context: &Context, ranges: &[DiscardedRange]) -> io::Result<bool> {
+    let quarantine = place(&context.config.state_dir);
+    std::fs::create_dir_all(&quarantine)?;
+    let bytes = |range: &DiscardedRange| unsaved(context, range).len() as u64 * range.from.size.bytes();
+    Ok(ranges.iter().map(bytes).sum::<u64>() <= room(&quarantine)? / 2)
+}
+
+/// The segments in `pg_wal` that the quarantine lacks, by name.
+fn unsaved<'a>(context: &Context, range: &'a DiscardedRange) -> Vec<(String, &'a PathBuf)> {
+    let dir = range_dir(context, range);
+    let files = range.files.iter().map(|(segment, file)| (segment.to_string(), file));
+    files.filter(|(name, _)| !dir.join(name).exists()).collect()
+}
+
 fn range_dir(context: &Context, range: &DiscardedRange) -> PathBuf {
     place(&context.config.state_dir).join(range_name(range.from))
 }
@@ -53,8 +75,7 @@ fn range_dir(context: &Context, range: &DiscardedRange) -> PathBuf {
 async fn copy_range(context: &Context, range: &DiscardedRange) -> io::Result<()> {
     let dir = range_dir(context, range);
     std::fs::create_dir_all(&dir)?;
-    let mut new: Vec<_> = range.files.iter().map(|(segment, file)| (segment.to_string(), file)).collect();
-    new.retain(|(name, _)| !dir.join(name).exists());
+    let new = unsaved(context, range);
     let bytes = new.len() as u64 * range.from.size.bytes();
     make_room(context, &dir, bytes).await;
     ensure_room(&dir, bytes)?;

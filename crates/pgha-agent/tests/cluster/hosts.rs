@@ -224,10 +224,10 @@ async fn wal_on_a_disk_of_its_own_stays_there() {
 }
 
 /// A file system in memory, with what `mke2fs` leaves in one.
-struct Disk(PathBuf);
+pub(super) struct Disk(PathBuf);
 
 impl Disk {
-    fn mount(at: &Path) -> Self {
+    pub(super) fn mount(at: &Path) -> Self {
         std::fs::create_dir_all(at).unwrap();
         let postgres = nix::unistd::User::from_name("postgres").unwrap().unwrap();
         let options = format!("size=300m,mode=700,uid={},gid={}", postgres.uid, postgres.gid);
@@ -240,7 +240,7 @@ impl Disk {
 }
 
 impl Disk {
-    fn remount(&self, how: &str) {
+    pub(super) fn remount(&self, how: &str) {
         let mut mount = Command::new("mount");
         assert!(mount.args(["-o", &format!("remount,{how}")]).arg(&self.0).status().unwrap().success());
     }

@@ -10,6 +10,7 @@ use nix::unistd::Pid;
 use pgha_core::wire::rest::SwitchoverBody;
 
 use super::{SOON, count, make_worms, two_members};
+use crate::hosts::Disk;
 use crate::place::{as_postgres, give_to_postgres, write_for_postgres};
 use crate::quarantine::await_discarded;
 use crate::server::{postgres_bin, require_pgbackrest};
@@ -110,6 +111,24 @@ async fn rehearse_restore(world: &mut World) {
     make_worms(world, "spare", 100).await;
     archive_all(world, "spare").await;
     pg_ctl("stop");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stray_timeline_that_does_not_fit_into_the_quarantine_is_rewound() {
+    if !world::is_possible() {
+        return;
+    }
+    let mut world = three_members(Archive::Directory).await;
+    make_worms(&mut world, "one", 1).await;
+    await_answer(&mut world, "spare", WORMS, "1").await;
+    rehearse_restore(&mut world).await;
+    let disk = Disk::mount(&world.member("spare").dir.join("state/quarantine"));
+    disk.remount("size=70m");
+    make_worms(&mut world, "one", 1).await;
+    world.member("spare").start();
+    await_answer(&mut world, "spare", WORMS, "2").await;
+    let log = world.member("spare").log();
+    assert!(log.contains("to keep a stray timeline") && !log.contains("there is no room"), "{log}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
