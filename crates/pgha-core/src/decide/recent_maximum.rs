@@ -30,8 +30,11 @@ impl RecentMaximum {
 
     /// Starts a new window if the current one is over.
     pub(super) fn pass(&mut self, now: Instant) {
-        if now.since(self.since) >= WINDOW {
-            *self = Self { since: now, newer: Millis(0), older: self.newer };
+        let age = now.since(self.since);
+        if age >= WINDOW + WINDOW {
+            *self = Self { since: now, ..Self::default() };
+        } else if age >= WINDOW {
+            *self = Self { since: self.since + WINDOW, newer: Millis(0), older: self.newer };
         }
     }
 
@@ -61,5 +64,17 @@ mod tests {
         longest.pass(at(180));
         longest.pass(at(240));
         assert_eq!(longest.length(), Millis(0));
+    }
+
+    #[test]
+    fn a_time_without_samples_does_not_prolong_an_old_one() {
+        for later in [&[500][..], &[110, 120]] {
+            let mut longest = RecentMaximum::default();
+            longest.lasted(Instant(1_000_000), Millis(3000));
+            for seconds in later {
+                longest.lasted(Instant(1_000_000 + seconds * 1000), Millis(1004));
+            }
+            assert_eq!(longest.length(), Millis(1050), "{later:?}");
+        }
     }
 }

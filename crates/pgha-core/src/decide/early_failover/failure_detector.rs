@@ -49,7 +49,7 @@ impl FailureDetector {
             self.blind = Some(obs.now);
         }
         match &obs.dcs {
-            Dcs::Seen(cluster) => self.learn_renewal(obs, cluster, votes),
+            Dcs::Seen(cluster) => self.learn_renewal(timing, obs, cluster, votes),
             Dcs::Silent { .. } => self.blind = Some(obs.now),
         }
         if let Some(standby) = obs.postgres.standby().filter(|standby| standby.streaming)
@@ -69,7 +69,7 @@ impl FailureDetector {
         }
     }
 
-    fn learn_renewal(&mut self, obs: &Observation, cluster: &Cluster, votes: bool) {
+    fn learn_renewal(&mut self, timing: &Timing, obs: &Observation, cluster: &Cluster, votes: bool) {
         self.fixed = cluster.settings().leader_patience;
         if self.renewal != obs.last_renewal {
             // An agent that has just started does not know since when its standby is disconnected.
@@ -81,7 +81,7 @@ impl FailureDetector {
             let usual = self.epoch == cluster.epoch.epoch
                 && self.renewal.is_some_and(|renewal| self.blind.is_none_or(|blind| blind < renewal.seen));
             if let (Some(old), Some(new)) = (self.renewal.filter(|_| usual), obs.last_renewal) {
-                self.pauses.lasted(obs.now, new.seen.since(old.seen));
+                self.pauses.lasted(obs.now, longest_interval(timing, old, new));
             }
             (self.renewal, self.epoch, self.silent_since) = (obs.last_renewal, cluster.epoch.epoch, None);
         }
@@ -123,4 +123,11 @@ impl FailureDetector {
     pub fn timeout(&self, timing: &Timing) -> Millis {
         wait_time::before_failover(timing, self.pauses.length(), self.fixed)
     }
+}
+
+/// A renewal does not wake the loop, so there may have been others between two that it observes. Those count as punctual.
+fn longest_interval(timing: &Timing, old: LastRenewal, new: LastRenewal) -> Millis {
+    let between = old.version.zip(new.version).map(|(old, new)| i64::from(new) - i64::from(old) - 1);
+    let unobserved = between.and_then(|count| u64::try_from(count).ok()).unwrap_or(0);
+    new.seen.since(old.seen).saturating_sub(Millis(timing.heartbeat.0.saturating_mul(unobserved)))
 }
