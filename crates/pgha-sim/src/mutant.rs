@@ -350,6 +350,8 @@ pub enum Mutant {
     KeepDelayedTimeline,
     /// The unused slot of a delayed standby is not advanced.
     FreezeDelayedSlot,
+    /// `pg_rewind` begins although a switchover is about to stop its source.
+    RewindDuringSwitchover,
 }
 
 impl Mutant {
@@ -742,6 +744,11 @@ impl Mutant {
                 turn.actions.retain(|action| !matches!(action, Action::Stop { .. }));
             }
             Self::FreezeDelayedSlot => turn.actions.retain(|action| !matches!(action, Action::AdvanceSlots(_))),
+            Self::RewindDuringSwitchover => {
+                if let Reason::RewindDeferred { leader } = &turn.reason {
+                    turn.actions.push_back(Action::Rewind(leader.clone()));
+                }
+            }
             Self::KeepUnfitStandby => memory.leading.unfit = UnfitStandbys::default(),
             Self::KeepSyncAfterFailure if turn.actions.contains(&Action::ForgetLease) && turn.observation.postgres.is_up() => {
                 turn.actions.retain(|action| !matches!(action, Action::Write(Write::WriteSync { .. })));

@@ -225,6 +225,8 @@ reasons! {
     WaitingForHistory { leader: Upstream } = "waiting_for_history", Info, "waiting for {leader} to record its timeline";
     /// Rejoin.
     WaitingForCheckpoint { leader: Upstream } = "waiting_for_checkpoint", Info, "waiting for the first checkpoint after the promotion of {leader}";
+    /// If its source stops, `pg_rewind` leaves a data directory that only a clone repairs.
+    RewindDeferred { leader: Upstream } = "rewind_deferred", Info, "pg_rewind waits for the end of the switchover that would stop {leader}";
     /// Rejoin.
     WaitingForLeader { leader: Upstream } = "waiting_for_leader", Info, "waiting for {leader} to run as the primary or standby leader";
     /// Rejoin.

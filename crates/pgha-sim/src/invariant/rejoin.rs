@@ -2,6 +2,11 @@
 //!
 //! Source: Patroni's incidents with wiped data directories (issues 2302, 2220, 1493), and docs/internals/safety.md, H2.
 
+use pgha_core::decide::action::Action;
+use pgha_core::observation::Dcs;
+use pgha_core::types::upstream::Upstream;
+use pgha_core::wire::Mode;
+
 use crate::model::wal::Position;
 use crate::violation::Violation;
 use crate::world::World;
@@ -79,6 +84,21 @@ pub fn check_behind(world: &mut World, host: usize, source: usize) {
     let is_current = world.wal.timeline(theirs.at.branch) == world.zk.committed.cluster.history.timeline();
     if is_current && !world.wal.contains(theirs.at, mine.at) {
         let text = format!("{} skips its rewind although it has diverged", world.names[host]);
+        world.violate(Violation::new("safe rejoin", text));
+    }
+}
+
+/// The agent on `host` has decided. It begins no rewind from a primary that it knows to be switching over.
+pub fn check_source_stays(world: &mut World, host: usize) {
+    let Some(turn) = world.hosts[host].agent.as_deref().and_then(|agent| agent.member.turn()) else { return };
+    let Dcs::Seen(cluster) = &turn.observation.dcs else { return };
+    let from = cluster.request(turn.observation.wall_clock).and_then(|(request, _)| request.leader.clone());
+    let is_doomed = |action: &Action| {
+        matches!(action, Action::Rewind(source)
+            if cluster.mode() == Mode::Demoting || from.clone().is_some_and(|from| *source == Upstream::from(from)))
+    };
+    if turn.actions.iter().any(is_doomed) {
+        let text = format!("{} begins a rewind although a switchover is about to stop its source", world.names[host]);
         world.violate(Violation::new("safe rejoin", text));
     }
 }

@@ -10,6 +10,7 @@ use crate::decide::view::{SOON, Verdict, View};
 use crate::diagnostics::failure::Class;
 use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, Control, JobKind, Member, Postgres};
+use crate::wire::Mode;
 use crate::{
     decide::action::{Action, Drain, StartAs},
     types::upstream::Upstream,
@@ -85,6 +86,9 @@ pub(super) fn rejoin(
             let start = Action::Start(StartAs::Standby(upstream));
             view.verdict(Reason::RejoinStart { leader: feed.head.clone() }, vec![start])
         }
+        Plan::Rewind if is_switching_over(&view, cluster, feed) => {
+            view.verdict(Reason::RewindDeferred { leader: name }, vec![]).within(SOON)
+        }
         Plan::Rewind => {
             let Some(waiting) = view.backing_off(JobKind::Rewind).map(Backoff::reason) else {
                 return view.verdict(Reason::RejoinRewind { leader: name.clone() }, vec![Action::Rewind(name)]);
@@ -107,6 +111,12 @@ pub(super) fn rejoin(
         }
         Plan::Clone => reclone(view, cluster, feed),
     }
+}
+
+/// Whether the primary is about to stop for a switchover, within the site or to the other one.
+fn is_switching_over(view: &View<'_>, cluster: &Cluster, feed: &Feed<'_>) -> bool {
+    let from = cluster.request(view.obs.wall_clock).and_then(|(request, _)| request.leader.as_ref());
+    cluster.mode() == Mode::Demoting || cluster.mode() == Mode::Primary && from == Some(feed.leader)
 }
 
 pub(super) fn reclone(view: View<'_>, cluster: &Cluster, feed: &Feed<'_>) -> Verdict {

@@ -1,6 +1,7 @@
 //! Tests of following a leader, and of rejoining by start, rewind or clone.
 
 use super::*;
+use crate::wire::{Generation, Mode, Parity, SiteRecord};
 
 #[test]
 fn a_healthy_standby_does_nothing() {
@@ -91,6 +92,25 @@ fn the_rejoin_ladder_is_climbed_one_rung_at_a_time() {
     obs.postgres = Postgres::NoData;
     obs.ended = None;
     assert_eq!(said(&obs), ["rejoin_clone", "Clone"]);
+}
+
+#[test]
+fn no_rewind_begins_during_a_switchover() {
+    let rejoin = |failover, mode| {
+        let mut all = Cluster { failover, ..cluster(Some("peer")) };
+        Arc::make_mut(&mut all.history).switches =
+            TimelineHistory(vec![Switch { parent: Timeline(1), switched_at: Lsn(950), reason: String::new() }]);
+        all.members.get_mut(&name("peer")).unwrap().timeline = Some(Timeline(2));
+        all.site = Document::new(Some(SiteRecord::new(mode, Generation(1), Parity::Odd)), 1);
+        said(&observe(all, stopped(ControlState::InProduction)))
+    };
+    let mut scheduled = asks(Some("peer"), None, 1);
+    assert_eq!(rejoin(scheduled.clone(), Mode::Primary), ["rewind_deferred"]);
+    assert_eq!(rejoin(Document::default(), Mode::Demoting), ["rewind_deferred"]);
+    scheduled.scheduled_at = Some(tomorrow());
+    for harmless in [scheduled, asks(Some("me"), None, 1)] {
+        assert_eq!(rejoin(harmless, Mode::Primary), ["rejoin_rewind", "Rewind"]);
+    }
 }
 
 /// A cluster whose sessions are read-only by default refused `pg_rewind` for ever.
@@ -430,4 +450,22 @@ fn a_replay_that_is_paused_for_want_of_a_setting_is_restarted_in_turn() {
     assert!(!stops(&all, 0), "another goes first");
     assert!(stops(&all, 2 * settings().timing.heartbeat.0));
     assert_eq!(said(&observe(paused(Some("peer")), short_standby())), ["paused"]);
+}
+
+#[test]
+fn only_a_late_renewal_lengthens_the_wait_before_an_early_failover() {
+    let timeout = |version, millis| {
+        let (mut memory, mut obs) = (Memory::default(), observe(cluster(Some("peer")), standby()));
+        obs.last_renewal = Some(LastRenewal { version: Some(7), seen: NOW });
+        for elapsed in (0..=millis).step_by(500) {
+            obs.now = NOW + Millis(elapsed);
+            if elapsed == millis {
+                obs.last_renewal = Some(LastRenewal { version: Some(version), seen: obs.now });
+            }
+            memory = decide(&settings(), &memory, &obs).memory;
+        }
+        memory.candidate.failure_detector.timeout(&settings().timing).0
+    };
+    assert_eq!([timeout(8, 1000), timeout(9, 2000), timeout(10, 3000)], [1250; 3]);
+    assert_eq!([timeout(8, 2000), timeout(9, 3000), timeout(0, 2000)], [2250; 3]);
 }
