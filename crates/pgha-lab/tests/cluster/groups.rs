@@ -379,6 +379,7 @@ pub(crate) fn adoption(case: &'static Case) -> Group {
         Some(with_power_cuts("all-powered-off", interruptions::all_powered_off)),
         Some(with_power_cuts("primary-powered-off", interruptions::primary_powered_off)),
         has_standby.then(|| with_power_cuts("standby-powered-off", interruptions::standby_powered_off)),
+        (case == case::DEBIAN).then(|| with_power_cuts("back-during-rewind", adoption::slow_rewind::back)),
         (case == case::DEBIAN).then(|| reversible("large", cutover::large)),
         Some(with_power_cuts("finish", afterwards::finish)),
         has_standby.then(|| finished("gaps", cutover::gaps)),

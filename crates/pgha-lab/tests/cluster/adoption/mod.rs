@@ -11,4 +11,5 @@ pub(crate) mod logical;
 pub(crate) mod preparation;
 pub(crate) mod section;
 mod slot;
+pub(crate) mod slow_rewind;
 pub(crate) mod source;

@@ -7,7 +7,7 @@ use pgha_core::types::lsn::Lsn;
 use pgha_core::wire::{Mode, SiteAction, SiteRequest, Token};
 
 use super::run::{DEMOTION, Move, RESUME};
-use super::situation::withdrawal;
+use super::situation::{Situation, withdrawal};
 use crate::engine::gates::{Schedule, Verdict, poll};
 use crate::engine::site::clients;
 use crate::engine::site::state::{Member, refusal};
@@ -20,6 +20,8 @@ const REPLAY: Duration = Duration::from_secs(15);
 /// Long enough for a failover within the cluster.
 const PROMOTION: Schedule = Schedule::timeout(Duration::from_secs(120), INTERVAL);
 const WITHDRAWAL: Schedule = Schedule::timeout(Duration::from_secs(60), Duration::from_millis(100));
+/// The way back may be urgent, and a clone can take hours.
+const REJOIN: Duration = Duration::from_secs(120);
 /// For how long after a request an agent may still report the cancellation of an earlier one.
 const REPORT_DELAY: Duration = Duration::from_secs(5);
 
@@ -125,7 +127,7 @@ pub(crate) async fn revive(run: &mut Move<'_>) -> Result<(), Failure> {
 pub(crate) async fn give_back(run: &mut Move<'_>) -> Result<(), Failure> {
     let force = run.options.force;
     let _locks = run.lock(run.agents.hosts.remotes).await?;
-    let situation = run.catch_up(|it| it.before_return(force)).await?;
+    let situation = Box::pin(await_return(run)).await?;
     let (head, generation) = (run.servers[situation.head()?], situation.site.require_record()?.generation);
     replication::advance_slots(&head).await?;
     run.request(SiteRequest { action: SiteAction::Demote, generation, force, token: None }).await?;
@@ -142,6 +144,28 @@ pub(crate) async fn give_back(run: &mut Move<'_>) -> Result<(), Failure> {
     };
     Box::pin(poll(Schedule::timeout(DEMOTION, INTERVAL), check)).await?.map_err(|unmet| refusal(unmet.why, RESUME))?;
     promote_source(run, head).await
+}
+
+/// Waits for the source to catch up, and for a while for members that read from the primary to rejoin.
+async fn await_return(run: &mut Move<'_>) -> Result<Situation, Failure> {
+    let (force, mut since) = (run.options.force, None);
+    loop {
+        let situation = run.catch_up(|it| it.before_return(force)).await?;
+        let rejoining = situation.site.members.iter().filter(|it| it.is_rejoining()).map(Member::name);
+        let names = rejoining.collect::<Vec<_>>().join(", ");
+        if names.is_empty() {
+            return Ok(situation);
+        }
+        if force || since.is_some_and(|since: Instant| since.elapsed() >= REJOIN) {
+            run.remark(format!("stopping the primary interrupts the rejoin of {names}, which may need a new clone"));
+            return Ok(situation);
+        }
+        if since.is_none() {
+            since = Some(Instant::now());
+            run.remark(format!("waiting up to {} s for the rewind or clone of {names}", REJOIN.as_secs()));
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
 }
 
 /// The only way in which a fenced source becomes writable.

@@ -100,12 +100,6 @@ impl Situation {
         if force {
             return Ok(lag);
         }
-        if let Some(member) = self.site.members.iter().find(|it| it.is_rejoining()) {
-            return Err(refusal(
-                format!("stopping the primary would interrupt the rejoin of {}", member.explain()),
-                "run again when it streams; with --force it may need a new clone",
-            ));
-        }
         // It may be the synchronous standby.
         if let Some(server) = self.servers.iter().find(|it| !it.streams) {
             return Err(not_streaming(server));

@@ -120,7 +120,7 @@ fn a_logical_slot_is_given_up_only_by_force() {
 }
 
 #[test]
-fn the_way_back_waits_for_a_rewind_but_not_for_a_stopped_member() {
+fn a_rejoin_is_recognized_and_does_not_prevent_the_way_back() {
     for (state, code, waits) in [
         (MemberState::Stopped, "waiting_for_checkpoint", true),
         (MemberState::CreatingReplica, "busy", true),
@@ -129,7 +129,7 @@ fn the_way_back_waits_for_a_rewind_but_not_for_a_stopped_member() {
         let mut now = situation(Some(Mode::Primary), Activity::Standby, FOLLOWING);
         let member = &mut now.site.members[1];
         (member.status.state, member.decision.code) = (state, code.to_owned());
-        assert_eq!(now.before_return(false).is_err(), waits, "{code}");
-        assert_eq!(now.before_return(true), Ok(0));
+        assert_eq!(member.is_rejoining(), waits, "{code}");
+        assert_eq!(now.before_return(false), Ok(0));
     }
 }
