@@ -12,6 +12,7 @@ mod members;
 mod pause;
 mod pooler;
 mod reinit;
+mod rejoining;
 mod restart;
 mod rolling_restart;
 mod strict;

@@ -781,3 +781,15 @@ fn nothing_was_discarded_only_if_all_wal_is_analyzed() {
         assert!(out.starts_with(expected) && !out.contains("nothing"), "{out}");
     }
 }
+
+#[test]
+fn stopping_the_primary_warns_of_a_rewind() {
+    let rewinding = |line: &str| {
+        let (status, body) = calm(line);
+        (status, body.replace(r#""sync_standby","state":"running""#, r#""replica","state":"creating replica""#))
+    };
+    for (address, warns) in [(agent(calm).0, false), (agent(rewinding).0, true)] {
+        let outcome = Home::new("rewind-warning", &[address]).run(&["switchover"]);
+        assert_eq!(outcome.err.contains("db2 is being rewound or cloned"), warns, "{outcome:?}");
+    }
+}

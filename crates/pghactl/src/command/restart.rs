@@ -5,6 +5,7 @@ use pgha_core::wire::rest::{RestartBody, ViewRole};
 
 use super::long_transaction;
 use super::members::show_members;
+use super::rejoining::warn_of_rejoins;
 use super::strict::warn_of_blocked_commits;
 use crate::agents::{Snapshot, agent_of};
 use crate::cli::Restart;
@@ -26,6 +27,9 @@ pub(super) async fn restart(settings: &Settings, member: &NodeName, arguments: &
     }
     show_members(&snapshot)?;
     warn_of_blocked_commits(&snapshot, member, &agent).await?;
+    if member.role.is_leader() {
+        warn_of_rejoins(&snapshot)?;
+    }
     let warning = match member.role {
         ViewRole::Leader => " It is the primary: writes are unavailable during the restart.",
         ViewRole::StandbyLeader => " It is the standby leader: the site receives no WAL during the restart.",

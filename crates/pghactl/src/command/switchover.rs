@@ -9,6 +9,7 @@ use pgha_core::wire::rest::{MemberView, SwitchoverBody};
 
 use super::long_transaction;
 use super::members::{leader_name, show_members};
+use super::rejoining::warn_of_rejoins;
 use super::unlogged::warn_of_unlogged;
 use crate::agents::{Snapshot, agent_of, ask_any};
 use crate::cli::Switchover;
@@ -47,6 +48,7 @@ pub(super) async fn switchover(settings: &Settings, arguments: &Switchover) -> R
     }
     show_members(&before)?;
     warn_of_unlogged(settings, &before).await?;
+    warn_of_rejoins(&before)?;
     let to = match &arguments.candidate {
         Some(candidate) => candidate.to_string(),
         None => "a standby that the cluster chooses".to_owned(),
