@@ -158,9 +158,10 @@ pub(crate) fn recover() -> Group {
         Section::new("recover-primary", recover::primary).undone_by(recover::is_intact),
         Section::new("recover-asynchronous", recover::asynchronous).undone_by(recover::is_intact),
         Section::new("secrets", install::secrets),
+        Section::new("recover-archive", recover::archive),
     ];
     let sections = first.into_iter().chain(sections.map(|section| section.after(FAILSAFE)));
-    recover::VOTERS.into_iter().fold(Group::new(sections.collect()), Group::with_host)
+    recover::VOTERS.into_iter().chain([recover::NEW_ARCHIVE]).fold(Group::new(sections.collect()), Group::with_host)
 }
 
 pub(crate) fn control_node() -> Group {

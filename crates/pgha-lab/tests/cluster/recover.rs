@@ -41,6 +41,9 @@ enum Case {
 /// Two of the three ZooKeeper servers are on these hosts at first.
 pub(crate) const VOTERS: [&str; 2] = ["host5", "host6"];
 
+/// Replaces the lost balancer and archive host.
+pub(crate) const NEW_ARCHIVE: &str = "host7";
+
 fn with_voters(site: &Site<'_>, inventory: &str) -> Result<()> {
     let mut text = format!("{inventory}\n[postgres.parameters]\nwal_level = \"logical\"\n");
     for name in VOTERS {
@@ -111,6 +114,27 @@ pub(crate) fn synchronous(site: &Site<'_>) -> Result<String> {
 
 pub(crate) fn asynchronous(site: &Site<'_>) -> Result<String> {
     survive(site, |roles| roles.other, LOSS, Case::Interrupted).with_context(|| diagnosis(site))
+}
+
+/// Only the primary survives. The new repository gets exactly one backup, and the other hosts stay lost.
+pub(crate) fn archive(site: &Site<'_>) -> Result<String> {
+    let (cluster, new) = (site.cluster()?, site.lab.host(NEW_ARCHIVE)?);
+    let survivor = cluster.await_complete(CONVERGED)?.primary;
+    let lost: Vec<&str> = DATABASES.into_iter().filter(|name| *name != survivor).chain([BALANCER]).collect();
+    site.lab.in_parallel(|host| if lost.contains(&host.name()) { host.power_off() } else { Ok(()) })?;
+    await_no_quorum(&cluster.host(&survivor)?)?;
+    let (text, address) = (fs::read_to_string(site.inventory())?.replace(", \"archive\"", ""), new.address());
+    let host = format!("\n[[hosts]]\nname = '{NEW_ARCHIVE}'\naddress = '{address}'\nroles = ['haproxy', 'archive']\n");
+    fs::write(site.inventory(), text + &host)?;
+    expect(&site.order("recover", &lost)?, 0, &[NO_LOSS]).with_context(|| diagnosis(site))?;
+    expect(&site.install(&site.inventory(), &["--plan", "--check"])?, 0, &[])?;
+    until("the end of the backups", Duration::from_secs(180), || {
+        let states = new.exec("systemctl is-active pgha-backup.service pgha-backup-full.service")?.stdout;
+        Ok(if states.lines().eq(["inactive"; 2]) { Ok(()) } else { Err(states) })
+    })?;
+    let info = new.run("runuser -u postgres -- pgbackrest --stanza=main info")?;
+    ensure!(info.contains("full backup: ") && info.matches(" backup: ").count() == 1, "not one full backup:\n{info}");
+    Ok("one full backup".to_owned())
 }
 
 /// After a failure, the next section runs only if the cluster is complete.
