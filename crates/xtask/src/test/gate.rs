@@ -26,6 +26,7 @@ const AGENT_TESTS: &[&str] = &[
     "adoption::existing_servers_become_a_cluster_without_a_clone",
     "alone::a_former_primary_keeps_to_its_own_timeline_until_it_knows_the_leader",
     "archive::an_archive_that_hangs_keeps_no_standby_from_taking_over",
+    "backups::a_backup_gets_the_restartpoint_that_it_requested_too_early",
     "candidates::a_primary_without_its_shared_memory_is_replaced",
     "causes::what_fails_is_told_in_its_own_words",
     "cleanup::a_killed_test_leaves_nothing_behind",
