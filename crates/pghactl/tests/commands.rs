@@ -789,7 +789,10 @@ fn stopping_the_primary_warns_of_a_rewind() {
         (status, body.replace(r#""sync_standby","state":"running""#, r#""replica","state":"creating replica""#))
     };
     for (address, warns) in [(agent(calm).0, false), (agent(rewinding).0, true)] {
-        let outcome = Home::new("rewind-warning", &[address]).run(&["switchover"]);
-        assert_eq!(outcome.err.contains("db2 is being rewound or cloned"), warns, "{outcome:?}");
+        let home = Home::new("rewind-warning", &[address]);
+        for command in [&["switchover"][..], &["failover", "--candidate", "db2"]] {
+            let outcome = home.run(command);
+            assert_eq!(outcome.err.contains("db2 is being rewound or cloned"), warns, "{outcome:?}");
+        }
     }
 }

@@ -5,6 +5,7 @@ use pgha_core::types::name::NodeName;
 use pgha_core::wire::rest::{PghaStatus, SwitchoverBody, ViewRole};
 
 use super::members::{leader_name, show_members};
+use super::rejoining::warn_of_rejoins;
 use super::switchover::{answer_or_outcome, finish, follower};
 use super::unlogged::warn_of_unlogged;
 use crate::agents::{Snapshot, agent_of, ask_any, ask_each, is_other_cluster};
@@ -22,6 +23,9 @@ pub(super) async fn failover(settings: &Settings, arguments: &Failover) -> Resul
     refuse_beside_a_primary(settings, &before, &arguments.candidate).await?;
     show_members(&before)?;
     warn_of_unlogged(settings, &before).await?;
+    if before.view.leader().is_some() {
+        warn_of_rejoins(&before)?;
+    }
     let warning = match candidate.role {
         _ if before.view.is_standby_cluster() => "The site stays read-only; `pgha-install site promote` changes that. ",
         ViewRole::SyncStandby => "",
