@@ -34,6 +34,12 @@ pub(crate) async fn save_wal(context: &Context, divergence: Option<&Divergence>)
         tracing::error!(
             "not enough disk space to keep a stray timeline in quarantine, so `pghactl discarded` will be incomplete"
         );
+        // An empty directory is listed as unsaved. A disk too full for it must not block the rejoin either.
+        for dir in ranges.iter().filter(|range| Some(range.from) != point).map(|range| range_dir(context, range)) {
+            if let Err(error) = std::fs::create_dir_all(&dir).and_then(|()| files::sync_parent(&dir)) {
+                tracing::error!(%error, dir = %dir.display(), "cannot record a stray timeline in quarantine");
+            }
+        }
         return save_local(context, point, &[]).await;
     }
     // Local files come first, because they may be the only copy. A clone continues after an error, so all of them are tried.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use pgha_core::wire::rest::SwitchoverBody;
+use pgha_core::wire::rest::{AnalysisState, SwitchoverBody};
 
 use super::{SOON, count, make_worms, two_members};
 use crate::hosts::Disk;
@@ -129,6 +129,8 @@ async fn a_stray_timeline_that_does_not_fit_into_the_quarantine_is_rewound() {
     await_answer(&mut world, "spare", WORMS, "2").await;
     let log = world.member("spare").log();
     assert!(log.contains("to keep a stray timeline") && !log.contains("there is no room"), "{log}");
+    let unanalyzed = world.member("spare").authorized().unanalyzed().await.unwrap().0;
+    assert!(unanalyzed.iter().any(|it| matches!(it.state, AnalysisState::Unsaved)), "{unanalyzed:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
