@@ -5,13 +5,17 @@
 //! what they confirmed since the slot was last advanced. The next start hands a copied failover slot to the slot sync worker.
 
 use std::collections::BTreeSet;
+use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use pgha_core::postgres::slot_files::{SLOT_FILES, snapshot_path};
 use pgha_core::types::lsn::{Lsn, Segment};
 use pgha_core::types::name::SlotName;
+use pgha_host::files;
 
 use super::error::JobError;
 use super::run::run;
@@ -23,8 +27,6 @@ use crate::postgres::config::upstream::UpstreamServer;
 use crate::postgres::datadir::slots::State;
 use crate::system::cancellation::step;
 
-/// The most bytes that are read of a state file (`ReplicationSlotOnDisk` has about 200).
-const LONGEST: i64 = 65_536;
 /// On a busy primary, a consumer that keeps up is always a little ahead of a standby's replay.
 const CATCH_UP: Duration = Duration::from_secs(5);
 
@@ -32,6 +34,19 @@ const CATCH_UP: Duration = Duration::from_secs(5);
 struct Copied {
     name: SlotName,
     state: State,
+    restart: Lsn,
+    /// Empty if the leader has none at `restart`.
+    snapshot: Vec<u8>,
+}
+
+impl Copied {
+    /// The snapshot comes first, so that a crash leaves no slot without it.
+    fn write(&self, data_dir: &Path) -> io::Result<()> {
+        if !self.snapshot.is_empty() {
+            files::replace(&data_dir.join(snapshot_path(self.restart)), &self.snapshot)?;
+        }
+        self.state.write(data_dir, &self.name)
+    }
 }
 
 /// Leaves PostgreSQL stopped; stops it only for slots that it will start with and can use.
@@ -68,7 +83,7 @@ pub(crate) async fn copy_slots(
     stop(context.clone(), Stop::OF_STANDBY).await?;
     let data_dir = &context.config.postgres.data_dir;
     for copied in &copies {
-        step(|| copied.state.write(data_dir, &copied.name)).await.map_err(JobError::file(data_dir))?;
+        step(|| copied.write(data_dir)).await.map_err(JobError::file(data_dir))?;
     }
     tracing::info!(source = %source.name, slots = copies.len(), "copied logical slots");
     Ok(())
@@ -95,25 +110,25 @@ async fn await_replay(context: &Context, wanted: Option<Lsn>) -> Result<Lsn, Job
     }
 }
 
-/// The slots and their state files, through the rights that `pg_rewind` needs.
 fn slots_query(slots: &BTreeSet<SlotName>) -> String {
     // Slot names are letters, digits and underscores.
     let names: Vec<String> = slots.iter().map(|slot| format!("'{slot}'")).collect();
     format!(
-        "SELECT slot_name, restart_lsn, confirmed_flush_lsn, \
-         encode(pg_catalog.pg_read_binary_file('pg_replslot/' || slot_name || '/state', 0, {LONGEST}, true), 'base64') \
-         FROM pg_catalog.pg_get_replication_slots() \
-         WHERE slot_type = 'logical' AND slot_name = ANY (ARRAY[{}]::text[]) \
-         AND restart_lsn IS NOT NULL AND confirmed_flush_lsn IS NOT NULL",
+        "SET search_path = pg_catalog; \
+         SELECT slot_name, restart_lsn, confirmed_flush_lsn, state, snapshot FROM {SLOT_FILES} \
+         WHERE slot_name = ANY (ARRAY[{}]::text[])",
         names.join(",")
     )
 }
 
 fn usable(context: &Context, row: &[String], replayed: Lsn) -> Result<Copied, String> {
-    let [name, restart, confirmed, encoded] = row else { return Err("its row has unexpected columns".to_owned()) };
+    let [name, restart, confirmed, state, snapshot] = row else {
+        return Err("its row has unexpected columns".to_owned());
+    };
     let lsn = |text: &str| text.parse::<Lsn>().map_err(|_| format!("{name}: {text} is not a valid LSN"));
     let (restart, confirmed) = (lsn(restart)?, lsn(confirmed)?);
-    let bytes = STANDARD.decode(encoded.replace('\n', "")).ok();
+    let snapshot = STANDARD.decode(snapshot).map_err(|_| format!("{name}: its snapshot is incomplete"))?;
+    let bytes = STANDARD.decode(state).ok();
     let state = bytes.and_then(State::parse).ok_or_else(|| format!("{name}: its state file is incomplete"))?;
     if !state.is_logical() || !state.is_persistent() {
         return Err(format!("{name}: it is still being created"));
@@ -127,7 +142,7 @@ fn usable(context: &Context, row: &[String], replayed: Lsn) -> Result<Copied, St
         return Err(format!("{name}: it needs WAL from {restart}, which this standby no longer has"));
     }
     let name = SlotName::parse(name).ok_or_else(|| format!("{name} is not a valid slot name"))?;
-    Ok(Copied { name, state })
+    Ok(Copied { name, state, restart, snapshot })
 }
 
 /// Whether the segment with that position is here, of whichever timeline.

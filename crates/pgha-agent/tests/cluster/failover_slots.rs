@@ -14,7 +14,7 @@ use crate::world::{self, World};
 const AWAITED: &str = "SHOW synchronized_standby_slots";
 
 /// `one` leads, and `two` is its synchronous standby. Only the agent's own lines are in `pg_hba.conf` for the replication role.
-async fn two_logical_members() -> World {
+pub(super) async fn two_logical_members() -> World {
     let mut world = World::new();
     for name in ["one", "two"] {
         world.add(name);
@@ -35,7 +35,7 @@ async fn declare_cdc(world: &mut World) {
     await_answer(world, "one", AWAITED, "two").await;
 }
 
-fn changes(slot: &str) -> String {
+pub(super) fn changes(slot: &str) -> String {
     format!(
         "SELECT count(*)::text FROM pg_logical_slot_get_changes('{slot}', NULL, NULL) WHERE data LIKE 'table public.worms%'"
     )

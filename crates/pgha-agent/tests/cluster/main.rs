@@ -36,6 +36,7 @@ mod restore;
 mod server;
 mod settings;
 mod sites;
+mod slot_copies;
 mod subscriptions;
 mod takeover;
 mod timelines;

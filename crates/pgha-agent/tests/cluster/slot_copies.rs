@@ -1,0 +1,44 @@
+//! A standby's copy of a logical slot decodes what the original would.
+
+use serde_json::json;
+
+use super::failover_slots::{changes, two_logical_members};
+use super::topology::ask;
+use super::{SOON, make_worms};
+use crate::world;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_slot_copied_amid_transactions_skips_no_commit() {
+    if !world::is_possible() {
+        return;
+    }
+    let mut world = two_logical_members().await;
+    make_worms(&mut world, "one", 1).await;
+    ask(&mut world, "one", "SELECT pg_create_logical_replication_slot('cdc', 'test_decoding')::text").await;
+    let start = ask(&mut world, "one", "SELECT pg_current_wal_lsn()::text").await;
+
+    // Overlapping transactions leave `restart_lsn` at a record from which decoding cannot begin without a snapshot.
+    let (first, second) = (world.member("one").connect().await.unwrap(), world.member("one").connect().await.unwrap());
+    first.batch_execute("BEGIN; SELECT pg_current_xact_id(); CHECKPOINT").await.unwrap();
+    second.batch_execute("BEGIN; SELECT pg_logical_emit_message(true, 'open', '')").await.unwrap();
+    first.batch_execute("COMMIT").await.unwrap();
+    for _ in 0..3 {
+        first.batch_execute("CHECKPOINT").await.unwrap();
+        assert_eq!(ask(&mut world, "one", &changes("cdc")).await, "0");
+    }
+    let has_moved =
+        format!("SELECT (restart_lsn >= '{start}')::text FROM pg_replication_slots WHERE slot_name = 'cdc'");
+    assert_eq!(ask(&mut world, "one", &has_moved).await, "true");
+    make_worms(&mut world, "one", 3).await;
+    second.batch_execute("COMMIT").await.unwrap();
+
+    let slots = json!({"cdc": {"type": "logical", "database": "postgres", "plugin": "test_decoding"}});
+    world.configure("one", json!({"slots": slots})).await;
+    // On PostgreSQL 17 and later, the standby first waits for the slot sync worker.
+    wait_while!(!world.member("two").log().contains("copied logical slots"), SOON * 3, "{}", world.logs());
+    world.await_standbys(&["two"], SOON).await;
+    world.await_heir("one", "two", SOON).await;
+    world.member("one").power_off();
+    assert_eq!(world.await_primary(&["one"], SOON).await, "two");
+    assert_eq!(ask(&mut world, "two", &changes("cdc")).await, "3");
+}
