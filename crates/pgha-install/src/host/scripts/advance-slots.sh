@@ -23,8 +23,13 @@ SELECT pg_drop_replication_slot(slot_name) FROM :idle AND slot_type = 'logical' 
 SELECT pg_drop_replication_slot(slot_name), pg_create_physical_replication_slot(slot_name, true)
 FROM :idle AND slot_type = 'physical' AND pg_last_wal_replay_lsn() - restart_lsn > 1073741824;
 SQL
+# The way back replaces the former primary's invalidated slots. The other servers then get new copies from it.
+if [ ! -e "$state/head" ]; then
+    echo "SELECT pg_drop_replication_slot(slot_name) FROM :idle AND slot_type = 'logical' AND wal_status = 'lost'" | sql >/dev/null
+fi
 # A copy whose WAL is missing (58P01) can never advance.
-echo "SELECT slot_name, database FROM :idle AND slot_type = 'logical'" | sql | while IFS='|' read -r slot PGDATABASE; do
+valid="SELECT slot_name, database FROM :idle AND slot_type = 'logical' AND wal_status IS DISTINCT FROM 'lost'"
+echo "$valid" | sql | while IFS='|' read -r slot PGDATABASE; do
     sql -v "slot=$slot" >/dev/null <<'SQL'
 SELECT pg_replication_slot_advance(slot_name, value::pg_lsn)
 FROM json_each_text(:'positions'), :idle AND slot_name = :'slot' AND key = slot_name

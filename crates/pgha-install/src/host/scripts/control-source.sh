@@ -95,8 +95,8 @@ report() {
             UNION ALL SELECT 'position:' || CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn()
                 ELSE pg_current_wal_flush_lsn() END
             UNION ALL SELECT 'receiver:' || status FROM pg_stat_wal_receiver
-            UNION ALL SELECT 'slot:' || slot_name FROM pg_replication_slots
-                WHERE slot_type = 'logical' AND NOT temporary AND wal_status <> 'lost'" || true
+            UNION ALL SELECT CASE wal_status WHEN 'lost' THEN 'invalidated:' ELSE 'slot:' END || slot_name
+                FROM pg_replication_slots WHERE slot_type = 'logical' AND NOT temporary AND wal_status IS NOT NULL" || true
     else
         echo postmaster:no
     fi
@@ -443,6 +443,30 @@ clear_synced() {
     rm "$state/slot"
 }
 
+# replace_slots <LINES: each has a slot's name, first WAL segment and state file, and the path and contents of its snapshot.
+replace_slots() {
+    copies=$(cat)
+    # Before the check, because the shutdown restartpoint removes WAL.
+    stop
+    printf '%s\n' "$copies" | while read -r slot segment content path snapshot; do
+        set -- "$data"/pg_wal/????????"$segment"
+        if [ -e "$1" ]; then
+            [ -z "$snapshot" ] || put_decoded "$data/$path" "$snapshot"
+            put_decoded "$data/pg_replslot/$slot/state" "$content"
+            clear_synced "$data/pg_replslot/$slot/state"
+        else
+            echo "without-wal:$slot"
+        fi
+    done
+    start
+}
+
+# put_decoded PATH BASE64
+put_decoded() {
+    printf '%s\n' "$2" | base64 -d >"$state/slot"
+    put "$1" postgres <"$state/slot"
+}
+
 setting() {
     runuser -u postgres -- "$bin/postgres" -C "$1" -D "$data" "--config-file=$config"
 }
@@ -507,6 +531,7 @@ case $action in
 state) report ;;
 is-detached) if [ -e "$state/detached" ]; then echo yes; fi ;;
 save | sql | admit | reserve | pause | detach | start | introduce | follow | promote) "$action" "$@" ;;
+replace-slots) replace_slots ;;
 drop-password-file) drop_password_file ;;
 skip) seq "$(($1 + 1))" "$2" | put "$state/skipped" root ;;
 advance) runuser -u postgres -- sh "$state/advance-slots" "$state" "$bin" "$data" ;;

@@ -1,6 +1,10 @@
 //! Replication between a source and new hosts, in both directions.
 
+use pgha_core::postgres::slot_files::snapshot_path;
+use pgha_core::types::lsn::Lsn;
+use pgha_core::types::name::SlotName;
 use pgha_core::wire::site;
+use serde::Deserialize;
 
 use super::manager::PATRONI_PROGRAM;
 use super::server::Control;
@@ -61,6 +65,31 @@ pub(super) fn synced_slot_warnings(host: &str, data_dir: &str, output: &str) -> 
 /// Advances the logical slots now, so that their consumers receive few changes twice after the way back.
 pub(crate) async fn advance_slots(server: &Control<'_>) -> Result<(), Failure> {
     server.act("advance the source's slots", &["advance"], "").await.map(drop)
+}
+
+/// A logical slot of the cluster's primary.
+#[derive(Debug, Deserialize)]
+pub(crate) struct SlotCopy {
+    pub(crate) name: SlotName,
+    /// The end of the primary's WAL at that time.
+    pub(crate) read_at: Lsn,
+    restart_lsn: Lsn,
+    /// The name of the WAL file with that position, without the timeline.
+    segment: String,
+    /// Its state file, in Base64.
+    state: String,
+    /// Its serialized snapshot, in Base64. It may be empty.
+    snapshot: String,
+}
+
+/// Restarts the server with these slots in place of its own. Returns those that it left out, because it lacks their WAL.
+pub(crate) async fn replace_slots(server: &Control<'_>, slots: &[SlotCopy]) -> Result<Vec<String>, Failure> {
+    let line = |SlotCopy { name, restart_lsn, segment, state, snapshot, .. }: &SlotCopy| {
+        format!("{name} {segment} {state} {} {snapshot}\n", snapshot_path(*restart_lsn))
+    };
+    let lines: Vec<String> = slots.iter().map(line).collect();
+    let output = server.act("replace the source's slots", &["replace-slots"], &lines.concat()).await?;
+    Ok(output.lines().filter_map(|line| line.strip_prefix("without-wal:")).map(str::to_owned).collect())
 }
 
 /// Stops the server and masks its manager. Its data stays.

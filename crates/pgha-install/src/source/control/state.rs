@@ -47,6 +47,8 @@ pub(crate) struct ServerState {
     pub(crate) streams: bool,
     /// The persistent logical slots that are not invalidated.
     pub(crate) logical_slots: BTreeSet<String>,
+    /// Those that are.
+    pub(crate) invalidated_slots: BTreeSet<String>,
 }
 
 impl ServerState {
@@ -84,6 +86,7 @@ impl ServerState {
             position: one("position").and_then(|it| it.parse().ok()),
             streams: one("receiver") == Some("streaming"),
             logical_slots: all("slot").map(str::to_owned).collect(),
+            invalidated_slots: all("invalidated").map(str::to_owned).collect(),
         })
     }
 

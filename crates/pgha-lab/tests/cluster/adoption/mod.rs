@@ -6,6 +6,7 @@ mod clients;
 pub(crate) mod cutover;
 mod health;
 pub(crate) mod interruptions;
+pub(crate) mod invalidated_slot;
 mod inventory;
 pub(crate) mod logical;
 pub(crate) mod preparation;

@@ -8,6 +8,7 @@ use pgha_core::wire::{Mode, SiteAction, SiteRequest, Token};
 
 use super::run::{DEMOTION, Move, RESUME};
 use super::situation::{Situation, withdrawal};
+use super::slots;
 use crate::engine::gates::{Schedule, Verdict, poll};
 use crate::engine::site::clients;
 use crate::engine::site::state::{Member, refusal};
@@ -129,6 +130,9 @@ pub(crate) async fn give_back(run: &mut Move<'_>) -> Result<(), Failure> {
     let _locks = run.lock(run.agents.hosts.remotes).await?;
     let situation = Box::pin(await_return(run)).await?;
     let (head, generation) = (run.servers[situation.head()?], situation.site.require_record()?.generation);
+    if !force {
+        Box::pin(slots::replace_invalidated(run, head)).await?;
+    }
     replication::advance_slots(&head).await?;
     run.request(SiteRequest { action: SiteAction::Demote, generation, force, token: None }).await?;
     let requested = Instant::now();

@@ -11,6 +11,7 @@ pub(crate) mod handover;
 pub(crate) mod preparation;
 mod run;
 mod situation;
+mod slots;
 #[cfg(test)]
 mod tests;
 

@@ -105,13 +105,22 @@ impl Situation {
             return Err(not_streaming(server));
         }
         let mut slots = self.site.primary().into_iter().flat_map(|(_, primary)| &primary.logical_slots);
-        if let Some((slot, _)) =
-            slots.find(|(slot, at)| **at != Lsn::INVALID && !head.logical_slots.contains(slot.as_str()))
-        {
+        // An invalidated one can be replaced.
+        let has = |slot: &str| head.logical_slots.contains(slot) || head.invalidated_slots.contains(slot);
+        if let Some((slot, _)) = slots.find(|(slot, at)| **at != Lsn::INVALID && !has(slot.as_str())) {
             return Err(refusal(
                 format!("{} lacks the logical slot {slot}", head.name),
                 "drop it, or give it up with --force",
             ));
+        }
+        Ok(lag)
+    }
+
+    /// Like [`Self::before_return`] without `force`, once the source's former primary has replayed up to `end`.
+    pub(super) fn after_replay(&self, end: Lsn) -> Result<u64, Failure> {
+        let (lag, head) = (self.before_return(false)?, &self.servers[self.head()?]);
+        if head.position < Some(end) {
+            return Err(refusal(format!("{} has not replayed up to {end}", head.name), "see its PostgreSQL log"));
         }
         Ok(lag)
     }

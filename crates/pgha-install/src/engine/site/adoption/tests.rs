@@ -27,6 +27,7 @@ fn situation(mode: Option<Mode>, activity: Activity, marks: &[Mark]) -> Situatio
         position: matches!(activity, Activity::Primary | Activity::Standby).then_some(END),
         streams: activity == Activity::Standby,
         logical_slots: BTreeSet::new(),
+        invalidated_slots: BTreeSet::new(),
     };
     let others = marks.iter().copied().filter(|mark| *mark != Mark::Head).chain([Mark::Signal]).collect();
     let servers =
@@ -117,6 +118,15 @@ fn a_logical_slot_is_given_up_only_by_force() {
     assert!(after.before_return(false).is_err() && after.before_return(true).is_ok());
     after.servers[0].logical_slots.insert("cdc".to_owned());
     assert_eq!(after.before_return(false), Ok(0));
+}
+
+#[test]
+fn an_invalidated_slot_is_replaced_only_after_the_replay() {
+    let mut after = situation(Some(Mode::Primary), Activity::Standby, FOLLOWING);
+    after.site.members[0].report.primary.as_mut().unwrap().logical_slots.insert(SlotName::parse("cdc").unwrap(), END);
+    after.servers[0].invalidated_slots.insert("cdc".to_owned());
+    assert_eq!(after.after_replay(END), Ok(0));
+    assert!(after.after_replay(Lsn(END.0 + 8)).is_err());
 }
 
 #[test]
