@@ -7,13 +7,14 @@ use crate::{
     decide::{
         action::{Action, Write},
         candidacy::{can_lead, why_ineligible},
+        failover_slots::needs_start,
         memory::Memory,
         settings::Settings,
         site::record::other_site,
         view::{SETTLING, Verdict, View},
     },
     diagnostics::reason::Reason,
-    observation::{Cluster, Observation, Postgres},
+    observation::{Cluster, Dcs, Observation, Postgres},
     types::lsn::{Lsn, Timeline},
     wire::{Initialize, Mode, SiteRecord},
 };
@@ -40,6 +41,16 @@ pub fn promotion_obstacle(settings: &Settings, memory: &Memory, obs: &Observatio
             (obs.job.is_some() || obs.request.is_some())
                 .then(|| "its PostgreSQL is being stopped or restarted".to_owned())
         })
+        .or_else(|| {
+            may_restart_in_cutover(settings, obs)
+                .then(|| "its PostgreSQL is about to restart to release its synchronized slots".to_owned())
+        })
+}
+
+/// A site's demotion defers that restart. A source stops unannounced, and a restarting standby would miss its last WAL.
+fn may_restart_in_cutover(settings: &Settings, obs: &Observation) -> bool {
+    let (Dcs::Seen(cluster), Some(standby)) = (&obs.dcs, obs.postgres.standby()) else { return false };
+    settings.adoption.source_follows && standby.streaming && needs_start(settings, cluster, &standby.slots)
 }
 
 pub(super) fn decide(view: &mut View<'_>, cluster: &Cluster, version: i32) -> Option<Verdict> {

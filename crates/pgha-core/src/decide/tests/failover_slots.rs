@@ -1,6 +1,7 @@
 //! Tests of the rules for slots that PostgreSQL synchronizes itself.
 
 use super::*;
+use crate::wire::{Generation, Mode, Parity, SiteRecord};
 
 fn cdc() -> SlotName {
     SlotName::parse("cdc").unwrap()
@@ -89,6 +90,24 @@ fn a_standby_restarts_only_for_a_permanent_slot_that_the_worker_does_not_synchro
         decide(&settings(), &memory, &obs).actions.contains(&Action::CopySlots(name("peer").into(), [cdc()].into()))
     };
     assert_eq!([copies_after(44, true), copies_after(45, true), copies_after(45, false)], [false, true, false]);
+}
+
+#[test]
+fn a_cutover_waits_for_the_restart_that_releases_synchronized_slots() {
+    let mut all = with_failover_slot("peer", true);
+    *all.site = Some(SiteRecord::new(Mode::Standby, Generation(1), Parity::Odd));
+    let waits = |source_follows, slot, streaming| {
+        let (mut settings, mut obs) = (settings(), observe(all.clone(), synchronizing(Some(slot))));
+        settings.adoption.source_follows = source_follows;
+        let Postgres::Running(running) = &mut obs.postgres else { unreachable!() };
+        let Role::Standby(standby) = &mut running.role else { unreachable!() };
+        standby.streaming = streaming;
+        crate::decide::promotion_obstacle(&settings, &Memory::default(), &obs).is_some()
+    };
+    assert!(waits(true, synced(), true));
+    assert!(!waits(true, Slot { synced: false, ..synced() }, true));
+    assert!(!waits(false, synced(), true), "a site switchover defers the restart");
+    assert!(!waits(true, synced(), false), "without the source, no restart follows");
 }
 
 #[test]
