@@ -10,17 +10,15 @@ use pgha_core::decide::action::{Action, Drain, StartAs};
 use pgha_core::diagnostics::reason::Reason;
 use pgha_core::observation::{Dcs, JobKind, Lineage, Postgres, Role};
 use pgha_core::types::name::SlotName;
-use pgha_core::types::upstream::Upstream;
 use pgha_core::wire::{Initialize, Member};
 use pgha_host::{cgroup, clock};
-use pgha_member::decode::Documents;
 use pgha_member::member::EffectResult;
 
 use super::agent::Agent;
 use super::config_writer::{ConfigTask, TaskOutput};
 use super::copy_promotion::CopyPromoter;
 use super::deadlines::fence_within;
-use super::observed::{LoopInput, upstream};
+use super::observed::{LoopInput, server};
 use super::settings::cluster_parameters;
 use crate::context::Context;
 use crate::jobs::{self, Job, LastWal, Permit, Promotion, Stop};
@@ -30,7 +28,6 @@ use crate::postgres::client::connection::Connection;
 use crate::postgres::client::recovery_conflict;
 use crate::postgres::config::application_name;
 use crate::postgres::config::restore_gate::Mark;
-use crate::postgres::config::upstream::UpstreamServer;
 use crate::postgres::datadir::external;
 use crate::quarantine::divergence::Divergence;
 use crate::system::io_worker::IoTimeout;
@@ -391,19 +388,6 @@ impl Agent {
                 Err(error) => tracing::warn!(%error, "the checkpoint after the promotion failed"),
             }
         });
-    }
-}
-
-fn server(context: &Context, documents: &Documents, wanted: &Upstream) -> anyhow::Result<UpstreamServer> {
-    match wanted {
-        Upstream::Member(name) => {
-            upstream(documents, name).with_context(|| format!("{name} has not published its PostgreSQL address"))
-        }
-        Upstream::Source(address) => {
-            let current = context.reloadable.current();
-            let site = current.settings.site.as_ref().context("agent.toml has no section [site]")?;
-            Ok(UpstreamServer::of_source(address, site))
-        }
     }
 }
 

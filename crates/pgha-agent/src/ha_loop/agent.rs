@@ -19,6 +19,7 @@ use pgha_member::schedule::Schedule;
 use tokio::sync::{Notify, watch};
 
 use super::copy_promotion::CopyPromoter;
+use super::inherited_slots::InheritedSlots;
 use super::postgres_exit::Exits;
 use super::snapshot::{FailedJob, StatusSnapshot};
 use super::{config_writer, member_settings, observed, probe, promotion_timing, reload, settings, slots, state_writer};
@@ -80,6 +81,7 @@ pub(crate) struct Agent {
     /// When overridden settings were last restored.
     pub(super) restored: Option<Instant>,
     pub(super) slots: slots::SlotWork,
+    pub(super) inherited_slots: InheritedSlots,
     pub(super) reading: Option<tokio::task::JoinHandle<()>>,
     pub(super) exits: Exits,
     /// The errors of recent iterations, so that each is logged only once.
@@ -166,6 +168,7 @@ impl Agent {
             force_reload: true,
             restored: None,
             slots: slots::SlotWork::default(),
+            inherited_slots: InheritedSlots::default(),
             reading: None,
             exits: Exits::default(),
             failed: BTreeMap::new(),

@@ -22,6 +22,7 @@ mod copy_promotion;
 mod deadlines;
 mod findings;
 mod hook_sample;
+mod inherited_slots;
 mod iteration;
 mod job_outcome;
 mod leader_probe;

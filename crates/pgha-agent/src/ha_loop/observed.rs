@@ -3,15 +3,18 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use anyhow::Context as _;
 use jiff::Timestamp;
 use pgha_core::observation::Observation;
 use pgha_core::types::name::NodeName;
 use pgha_core::types::time::Instant;
+use pgha_core::types::upstream::Upstream;
 use pgha_core::wire::ClusterConfig;
 use pgha_member::decode::Documents;
 use pgha_member::member::Look;
 use pgha_member::snapshot::Snapshot;
 
+use crate::context::Context;
 use crate::postgres::client::heartbeat::Heartbeat;
 use crate::postgres::config::upstream::UpstreamServer;
 
@@ -62,4 +65,18 @@ pub(crate) fn upstream(documents: &Documents, name: &NodeName) -> Option<Upstrea
     let member = documents.members.get(name)?;
     let (host, port) = member.postgres_address()?;
     Some(UpstreamServer { name: name.clone().into(), host, port, certified: member.pgha_tls, foreign: None })
+}
+
+/// The address of a member or of the source.
+pub(super) fn server(context: &Context, documents: &Documents, wanted: &Upstream) -> anyhow::Result<UpstreamServer> {
+    match wanted {
+        Upstream::Member(name) => {
+            upstream(documents, name).with_context(|| format!("{name} has not published its PostgreSQL address"))
+        }
+        Upstream::Source(address) => {
+            let current = context.reloadable.current();
+            let site = current.settings.site.as_ref().context("agent.toml has no section [site]")?;
+            Ok(UpstreamServer::of_source(address, site))
+        }
+    }
 }

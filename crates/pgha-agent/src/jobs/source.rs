@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use pgha_client::tls::TlsError;
 use pgha_core::diagnostics::failure::{Class, Failure};
-use tokio::task::JoinHandle;
+use tokio::task::{JoinError, JoinHandle};
 use tokio_postgres::config::{ChannelBinding, SslMode};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
@@ -17,7 +17,6 @@ use crate::context::Context;
 use crate::postgres::client::psql::{self, Rows};
 use crate::postgres::client::session;
 use crate::postgres::config::upstream::UpstreamServer;
-use crate::system::cancellation::step;
 
 /// Timeout of a query, including the connection.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -40,6 +39,8 @@ enum SourceError {
     /// Our own certificates cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
+    #[error("reading the certificates: {0}")]
+    Reader(#[from] JoinError),
     /// The connection, or the other PostgreSQL.
     #[error("{}", describe(.0))]
     Postgres(#[from] tokio_postgres::Error),
@@ -60,7 +61,9 @@ async fn connect(context: &Context, source: &UpstreamServer) -> Result<Source, S
         let (client, connection) = config.connect(NoTls).await?;
         return Ok(Source { client, connection: tokio::spawn(connection) });
     };
-    let connector = MakeRustlsConnect::new(step(|| tls::client(certificates)).await?);
+    // The caller may be a task on the HA loop's thread, which must not wait for a disk.
+    let certificates = certificates.clone();
+    let connector = MakeRustlsConnect::new(tokio::task::spawn_blocking(move || tls::client(&certificates)).await??);
     config.ssl_mode(SslMode::Require).channel_binding(ChannelBinding::Require);
     let (client, connection) = config.connect(connector).await?;
     Ok(Source { client, connection: tokio::spawn(connection) })

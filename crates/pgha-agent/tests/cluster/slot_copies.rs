@@ -1,17 +1,43 @@
 //! A standby's copy of a logical slot decodes what the original would.
 
+use std::fs;
+
 use serde_json::json;
 
 use super::failover_slots::{changes, two_logical_members};
 use super::topology::ask;
 use super::{SOON, make_worms};
-use crate::world;
+use crate::world::{self, World};
+
+const STARTED: &str = "SELECT pg_postmaster_start_time()::text";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_slot_copied_amid_transactions_skips_no_commit() {
     if !world::is_possible() {
         return;
     }
+    check_after_failover(copied_amid_transactions().await).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_inherited_copy_gets_its_snapshot_without_a_restart() {
+    if !world::is_possible() {
+        return;
+    }
+    let mut world = copied_amid_transactions().await;
+    let started = ask(&mut world, "two", STARTED).await;
+    world.member("two").kill_agent();
+    for snapshot in fs::read_dir(world.member("two").dir.join("data/pg_logical/snapshots")).unwrap() {
+        fs::remove_file(snapshot.unwrap().path()).unwrap();
+    }
+    world.member("two").start();
+    wait_while!(!world.member("two").log().contains("copied a logical slot's snapshot"), SOON, "{}", world.logs());
+    assert_eq!(ask(&mut world, "two", STARTED).await, started);
+    check_after_failover(world).await;
+}
+
+/// The slot has three changes that its consumer has not read.
+async fn copied_amid_transactions() -> World {
     let mut world = two_logical_members().await;
     make_worms(&mut world, "one", 1).await;
     ask(&mut world, "one", "SELECT pg_create_logical_replication_slot('cdc', 'test_decoding')::text").await;
@@ -37,6 +63,10 @@ async fn a_slot_copied_amid_transactions_skips_no_commit() {
     // On PostgreSQL 17 and later, the standby first waits for the slot sync worker.
     wait_while!(!world.member("two").log().contains("copied logical slots"), SOON * 3, "{}", world.logs());
     world.await_standbys(&["two"], SOON).await;
+    world
+}
+
+async fn check_after_failover(mut world: World) {
     world.await_heir("one", "two", SOON).await;
     world.member("one").power_off();
     assert_eq!(world.await_primary(&["one"], SOON).await, "two");

@@ -1,0 +1,77 @@
+//! Completes the logical slots that a standby already has when its agent starts.
+//!
+//! Patroni, and pgha before 1.0, copy a slot without its [snapshot](pgha_core::postgres::slot_files).
+
+use std::sync::Arc;
+
+use futures_util::FutureExt as _;
+use pgha_core::observation::{Dcs, Standby};
+use pgha_core::types::time::{Instant, Millis};
+use pgha_core::types::upstream::Upstream;
+use tokio::task::JoinHandle;
+
+use super::observed::{LoopInput, server};
+use crate::context::Context;
+use crate::jobs;
+
+const MIN_BACKOFF: Millis = Millis::from_secs(1);
+const MAX_BACKOFF: Millis = Millis::from_secs(60);
+
+#[derive(Debug, Default)]
+pub(super) struct InheritedSlots {
+    state: State,
+    backoff: Millis,
+}
+
+#[derive(Debug, Default)]
+enum State {
+    #[default]
+    Unchecked,
+    /// The task returns whether the slots are complete.
+    Copying(JoinHandle<bool>),
+    Incomplete {
+        since: Instant,
+    },
+    Complete,
+}
+
+impl InheritedSlots {
+    pub(super) fn poll(&mut self, context: &Arc<Context>, input: &LoopInput) {
+        // Only while it streams is its WAL known to be the leader's.
+        let standby = input.observation.postgres.standby().filter(|it| it.streaming);
+        self.state = match (&mut self.state, standby) {
+            (State::Copying(task), _) if task.is_finished() => {
+                self.backoff = Millis(self.backoff.0 * 2).clamp(MIN_BACKOFF, MAX_BACKOFF);
+                match task.now_or_never() {
+                    Some(Ok(true)) => State::Complete,
+                    _ => State::Incomplete { since: input.looked },
+                }
+            }
+            (State::Copying(task), None) => {
+                task.abort();
+                State::Unchecked
+            }
+            (State::Incomplete { since }, _) if input.looked.since(*since) >= self.backoff => State::Unchecked,
+            (State::Unchecked, Some(standby)) if standby.slots.logical.is_empty() => State::Complete,
+            (State::Unchecked, Some(standby)) => copy(context, input, standby).map_or(State::Unchecked, State::Copying),
+            _ => return,
+        };
+    }
+}
+
+/// Asks the leader, because the upstream of a cascading standby may lack the snapshots too.
+fn copy(context: &Arc<Context>, input: &LoopInput, standby: &Standby) -> Option<JoinHandle<bool>> {
+    let Dcs::Seen(cluster) = &input.observation.dcs else { return None };
+    let upstream = match standby.upstream.clone()? {
+        Upstream::Member(_) => cluster.leader.as_ref()?.name.clone().into(),
+        source @ Upstream::Source(_) => source,
+    };
+    let source = server(context, &input.documents, &upstream).ok()?;
+    let (context, replayed) = (context.clone(), standby.replayed);
+    Some(tokio::spawn(async move {
+        jobs::copy_snapshots(&context, &source, replayed).await.unwrap_or_else(|error| {
+            tracing::warn!(source = %source.name, %error, "cannot copy the snapshots of logical slots; retrying");
+            false
+        })
+    }))
+}
