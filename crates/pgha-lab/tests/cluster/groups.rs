@@ -375,7 +375,7 @@ pub(crate) fn adoption(case: &'static Case) -> Group {
         Some(reversible("back", cutover::back)),
         Some(reversible("second-cutover", cutover::second)),
         has_standby.then(|| reversible("back-after-switchover", cutover::back_after_switchover)),
-        (case == case::DEBIAN).then(|| reversible("back-with-invalidated-slot", adoption::invalidated_slot::back)),
+        (!case.is_in_place()).then(|| reversible("back-with-invalidated-slot", adoption::invalidated_slot::back)),
         Some(reversible("killed-and-resumed", interruptions::killed_and_resumed)),
         Some(reversible("killed-and-reversed", interruptions::killed_and_reversed)),
         Some(with_power_cuts("all-powered-off", interruptions::all_powered_off)),

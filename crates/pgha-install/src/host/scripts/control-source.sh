@@ -446,19 +446,24 @@ clear_synced() {
 # replace_slots <LINES: each has a slot's name, first WAL segment and state file, and the path and contents of its snapshot.
 replace_slots() {
     copies=$(cat)
-    # Before the check, because the shutdown restartpoint removes WAL.
+    if without_wal | grep .; then return; fi
     stop
-    printf '%s\n' "$copies" | while read -r slot segment content path snapshot; do
-        set -- "$data"/pg_wal/????????"$segment"
-        if [ -e "$1" ]; then
-            [ -z "$snapshot" ] || put_decoded "$data/$path" "$snapshot"
-            put_decoded "$data/pg_replslot/$slot/state" "$content"
-            clear_synced "$data/pg_replslot/$slot/state"
-        else
-            echo "without-wal:$slot"
-        fi
+    # Also if a copy cannot be written.
+    trap start EXIT
+    # The shutdown restartpoint removes WAL.
+    if without_wal | grep .; then return; fi
+    printf '%s\n' "$copies" | while read -r slot _ content path snapshot; do
+        [ -z "$snapshot" ] || put_decoded "$data/$path" "$snapshot"
+        put_decoded "$data/pg_replslot/$slot/state" "$content"
+        clear_synced "$data/pg_replslot/$slot/state"
     done
-    start
+}
+
+without_wal() {
+    printf '%s\n' "$copies" | while read -r slot segment _; do
+        set -- "$data"/pg_wal/????????"$segment"
+        [ -e "$1" ] || echo "without-wal:$slot"
+    done
 }
 
 # put_decoded PATH BASE64

@@ -82,7 +82,7 @@ pub(crate) struct SlotCopy {
     snapshot: String,
 }
 
-/// Restarts the server with these slots in place of its own. Returns those that it left out, because it lacks their WAL.
+/// Restarts the server with these slots in place of its own. Returns those whose WAL it lacks, and then replaces none.
 pub(crate) async fn replace_slots(server: &Control<'_>, slots: &[SlotCopy]) -> Result<Vec<String>, Failure> {
     let line = |SlotCopy { name, restart_lsn, segment, state, snapshot, .. }: &SlotCopy| {
         format!("{name} {segment} {state} {} {snapshot}\n", snapshot_path(*restart_lsn))

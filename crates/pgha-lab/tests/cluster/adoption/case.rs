@@ -39,7 +39,7 @@ impl Case {
         if self.is_in_place() { self.members.to_vec() } else { [self.sources, self.members].concat() }
     }
 
-    pub(super) fn is_in_place(&self) -> bool {
+    pub(crate) fn is_in_place(&self) -> bool {
         self.sources == self.members
     }
 

@@ -146,5 +146,22 @@ pub(crate) fn plan(goal: Goal, tasks: &[Task], situation: &Situation, bytes: Opt
         Goal::Back => format!("The source gets the primary, and {} follows it.", site.name),
         Goal::Finish => format!("{} goes on without the source.", site.name),
     };
-    SitePlan { summary, details, warnings: warnings.into_iter().map(str::to_owned).collect() }
+    let mut warnings: Vec<String> = warnings.into_iter().map(str::to_owned).collect();
+    if tasks.contains(&Task::Return) {
+        warnings.extend(slot_warnings(situation));
+    }
+    SitePlan { summary, details, warnings }
+}
+
+fn slot_warnings(situation: &Situation) -> Vec<String> {
+    let Ok(head) = situation.head().map(|index| &situation.servers[index]) else { return Vec::new() };
+    let (host, slots) = (&head.name, situation.unusable_slots(head));
+    let warnings = slots.map(|slot| {
+        if head.invalidated_slots.contains(slot.as_str()) {
+            format!("PostgreSQL on {host} restarts to replace the invalidated logical slot {slot}, unless --force gives it up")
+        } else {
+            format!("{host} lacks the logical slot {slot}: --back needs --force, which gives it up")
+        }
+    });
+    warnings.collect()
 }

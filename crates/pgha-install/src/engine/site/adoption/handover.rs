@@ -121,6 +121,7 @@ pub(crate) async fn revive(run: &mut Move<'_>) -> Result<(), Failure> {
     try_join_all(run.servers.iter().enumerate().filter(|(index, _)| starts(*index)).map(|(_, it)| it.start())).await?;
     let head = run.servers[head];
     promote_source(run, head).await?;
+    slots::report_lost(run, head, &situation).await;
     replication::reserve(&head).await
 }
 
@@ -147,7 +148,9 @@ pub(crate) async fn give_back(run: &mut Move<'_>) -> Result<(), Failure> {
         })
     };
     Box::pin(poll(Schedule::timeout(DEMOTION, INTERVAL), check)).await?.map_err(|unmet| refusal(unmet.why, RESUME))?;
-    promote_source(run, head).await
+    promote_source(run, head).await?;
+    slots::report_lost(run, head, &situation).await;
+    Ok(())
 }
 
 /// Waits for the source to catch up, and for a while for members that read from the primary to rejoin.

@@ -1,6 +1,7 @@
 //! What the source and the cluster report at one moment, and whether a handover is safe.
 
 use pgha_core::types::lsn::Lsn;
+use pgha_core::types::name::SlotName;
 use pgha_core::wire::{Mode, SiteRequest, Token};
 
 use crate::engine::site::state::{Member, Site, refusal};
@@ -93,6 +94,14 @@ impl Situation {
         Ok(primary.position.ahead_of(replayed))
     }
 
+    /// The valid logical slots of the cluster's primary that are missing or invalidated on `server`.
+    pub(super) fn unusable_slots(&self, server: &ServerState) -> impl Iterator<Item = &SlotName> {
+        let slots = self.site.primary().into_iter().flat_map(|(_, primary)| &primary.logical_slots);
+        let valid = slots.filter(|(_, at)| **at != Lsn::INVALID).map(|(slot, _)| slot);
+        // A server that does not answer reports no slots.
+        valid.filter(|slot| server.position.is_some() && !server.logical_slots.contains(slot.as_str()))
+    }
+
     /// Like [`Self::source_lag`], if nothing else prevents the way back.
     pub(super) fn before_return(&self, force: bool) -> Result<u64, Failure> {
         self.site.require_unpaused()?;
@@ -104,10 +113,8 @@ impl Situation {
         if let Some(server) = self.servers.iter().find(|it| !it.streams) {
             return Err(not_streaming(server));
         }
-        let mut slots = self.site.primary().into_iter().flat_map(|(_, primary)| &primary.logical_slots);
         // An invalidated one can be replaced.
-        let has = |slot: &str| head.logical_slots.contains(slot) || head.invalidated_slots.contains(slot);
-        if let Some((slot, _)) = slots.find(|(slot, at)| **at != Lsn::INVALID && !has(slot.as_str())) {
+        if let Some(slot) = self.unusable_slots(head).find(|slot| !head.invalidated_slots.contains(slot.as_str())) {
             return Err(refusal(
                 format!("{} lacks the logical slot {slot}", head.name),
                 "drop it, or give it up with --force",

@@ -6,7 +6,7 @@
 use pgha_core::postgres::slot_files::SLOT_FILES;
 
 use super::run::Move;
-use super::situation::no_primary;
+use super::situation::{Situation, no_primary};
 use crate::engine::site::state::refusal;
 use crate::host::sql::Psql;
 use crate::output::event::Failure;
@@ -32,7 +32,7 @@ pub(super) async fn replace_invalidated(run: &mut Move<'_>, head: Control<'_>) -
                 "see its PostgreSQL log, and run again with their consumers stopped; --force gives the slots up",
             ));
         }
-        run.remark(format!("restarting PostgreSQL on {host} to replace its invalidated logical slots: {names}"));
+        run.remark(format!("replacing the invalidated logical slots of {host}, which needs a restart: {names}"));
         let without_wal = replication::replace_slots(&head, &slots).await?;
         if !without_wal.is_empty() {
             return Err(refusal(
@@ -42,6 +42,21 @@ pub(super) async fn replace_invalidated(run: &mut Move<'_>, head: Control<'_>) -
         }
         copies += 1;
         run.catch_up(|it| it.before_return(false)).await?;
+    }
+}
+
+/// Names the slots that `--force` gave up, or that the last WAL invalidated. It cannot fail, because the source needs its manager.
+pub(super) async fn report_lost(run: &Move<'_>, head: Control<'_>, before: &Situation) {
+    let host = head.remote.name();
+    let state = match head.state().await {
+        Ok(state) => state,
+        Err(failure) => return run.remark(format!("{host}: cannot check its logical slots: {}", failure.cause)),
+    };
+    // A resumed run finds no primary in the cluster to compare with.
+    let mut lost = state.invalidated_slots.clone();
+    lost.extend(before.unusable_slots(&state).map(ToString::to_string));
+    for slot in lost {
+        run.remark(format!("{host}: the logical slot {slot} is lost; recreate it, and resynchronize its consumer"));
     }
 }
 

@@ -4,10 +4,10 @@ use pgha_core::types::lsn::{Lsn, Timeline};
 use pgha_core::types::name::{SlotName, SystemId};
 use pgha_core::wire::{MemberState, Mode, Token};
 
-use super::course::{Task, tasks};
+use super::course::{Task, plan, tasks};
 use super::situation::{Situation, withdrawal};
 use crate::engine::site::tests::{END, MODES, sites};
-use crate::source::control::{Activity, Goal, Mark, ServerState};
+use crate::source::control::{Activity, Goal, Mark, ServerState, WalRate};
 
 const ID: SystemId = SystemId(7312);
 const GOALS: [Goal; 4] = [Goal::Prepare, Goal::Cutover, Goal::Back, Goal::Finish];
@@ -127,6 +127,26 @@ fn an_invalidated_slot_is_replaced_only_after_the_replay() {
     after.servers[0].invalidated_slots.insert("cdc".to_owned());
     assert_eq!(after.after_replay(END), Ok(0));
     assert!(after.after_replay(Lsn(END.0 + 8)).is_err());
+}
+
+#[test]
+fn the_plan_of_the_way_back_names_each_unusable_slot() {
+    let mut now = situation(Some(Mode::Primary), Activity::Standby, FOLLOWING);
+    let slots = [("absent", END), ("broken", END), ("kept", END), ("lost", Lsn::INVALID)];
+    now.site.members[0].report.primary.as_mut().unwrap().logical_slots =
+        slots.map(|(name, at)| (SlotName::parse(name).unwrap(), at)).into();
+    now.servers[0].invalidated_slots.insert("broken".to_owned());
+    now.servers[0].logical_slots.insert("kept".to_owned());
+    let warnings = |goal, now: &Situation| -> Vec<String> {
+        let plan = plan(goal, &tasks(goal, now, ID).unwrap(), now, None, WalRate::default());
+        plan.warnings.into_iter().filter(|it| it.contains("logical slot")).collect()
+    };
+    let [absent, broken] = warnings(Goal::Back, &now).try_into().unwrap();
+    assert!(absent.starts_with("old1 lacks the logical slot absent"), "{absent}");
+    assert!(broken.contains("old1 restarts to replace the invalidated logical slot broken"), "{broken}");
+    assert!(warnings(Goal::Finish, &now).is_empty());
+    now.servers[0].position = None;
+    assert!(warnings(Goal::Back, &now).is_empty(), "a stopped server's slots are unknown");
 }
 
 #[test]
