@@ -1,6 +1,8 @@
 //! Cutting any single link between three hosts, in one direction or both, causes no failover and does not block
 //! commits.
 
+use std::ops::Range;
+
 use pgha_core::lease::timing::{Profile, Timing};
 use pgha_core::wire::SynchronousMode;
 use pgha_sim::history::play;
@@ -21,12 +23,22 @@ fn scenario(seed: u64, profile: Profile, synchrony: SynchronousMode, cuts: &[Fau
 
 #[test]
 fn no_single_link_costs_the_leadership_or_holds_commits_up() {
+    cut_each_link(0..8);
+}
+
+#[test]
+#[ignore = "slow: cargo xtask test --long slow"]
+fn single_links_with_more_seeds() {
+    cut_each_link(8..40);
+}
+
+fn cut_each_link(seeds: Range<u64>) {
     let pairs = [(0, 1), (0, 2), (1, 2)];
     let both = pairs.map(|(one, other)| Fault::Part(one, other));
     let there = pairs.map(|(one, other)| Fault::OneWayLink(one, other));
     let back = pairs.map(|(one, other)| Fault::OneWayLink(other, one));
     // Which member leads, and which server of ZooKeeper, is another with each seed.
-    for seed in 0..40 {
+    for seed in seeds {
         for profile in [Profile::Fast, Profile::Balanced, Profile::Wide] {
             for synchrony in [SynchronousMode::On, SynchronousMode::Quorum, SynchronousMode::Off] {
                 for cuts in [both, there, back] {

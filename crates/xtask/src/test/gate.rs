@@ -28,7 +28,7 @@ const AGENT_TESTS: &[&str] = &[
     "archive::an_archive_that_hangs_keeps_no_standby_from_taking_over",
     "backups::a_backup_gets_the_restartpoint_that_it_requested_too_early",
     "candidates::a_primary_without_its_shared_memory_is_replaced",
-    "causes::what_fails_is_told_in_its_own_words",
+    "causes::a_fence_by_the_guard_is_not_reported_as_a_crash",
     "cleanup::a_killed_test_leaves_nothing_behind",
     "consumers::stalled_replication_clients_do_not_delay_a_switchover",
     "disk::a_primary_is_fenced_in_time_while_its_data_directory_cannot_be_read",
