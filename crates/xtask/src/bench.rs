@@ -12,7 +12,7 @@ use pgha_lab::{
     bench::{self, Entry, Report, Rest, SUBJECTS, Side, Subject},
     cluster::{self, Cluster},
     faults::{PGHA, Software},
-    peer::{Model, PATRONI, Peer, Profile, Programs},
+    peer::{Model, PATRONI, Profile, Programs, install_patroni},
     release::{self, Debian},
 };
 
@@ -239,16 +239,16 @@ impl Bench<'_> {
         Ok(taken)
     }
 
-    /// Measures Patroni on new hosts, with its defaults and then with its shortest timeouts.
+    /// Measures Patroni with its defaults and then with its shortest timeouts, each on new hosts.
     fn theirs(&self, report: &mut Report, programs: &Programs, model: &Model) -> Result<()> {
-        println!("\ninstalling Patroni {}", Programs::version());
-        let lab = Lab::up(&cluster::HOSTS)?;
-        let mut peer = Peer::install(&lab, programs, model).context("Patroni could not be installed")?;
         for profile in self.options.profiles() {
-            peer.set(profile).context("Patroni could not be reconfigured")?;
-            self.side(report, profile.name(), &peer.cluster, &PATRONI, 1)?;
+            println!("\ninstalling Patroni {}", Programs::version());
+            let lab = Lab::up(&cluster::HOSTS)?;
+            let cluster = install_patroni(&lab, programs, model, profile).context("Patroni could not be installed")?;
+            self.side(report, profile.name(), &cluster, &PATRONI, 1)?;
+            lab.down()?;
         }
-        Ok(lab.down()?)
+        Ok(())
     }
 
     /// Measures one side. Fails only if the cluster cannot be restored after a failed trial.
@@ -261,12 +261,24 @@ impl Bench<'_> {
         times: u32,
     ) -> Result<()> {
         report.sides.push(Side::new(name));
+        // The faults come first, because one of them needs a new cluster.
+        if self.options.has_table(Table::Faults) {
+            self.faults(report, name, cluster, software, times)?;
+        }
         if self.options.has_table(Table::Disturbances) {
             self.disturbances(report, name, cluster, software)?;
         }
-        if !self.options.has_table(Table::Faults) {
-            return Ok(());
-        }
+        Ok(())
+    }
+
+    fn faults(
+        &self,
+        report: &mut Report,
+        name: &str,
+        cluster: &Cluster<'_>,
+        software: &Software,
+        times: u32,
+    ) -> Result<()> {
         if !self.options.skip_idle {
             println!("\n{name}: resource use when idle");
             match Rest::watch(cluster, software) {
@@ -307,11 +319,29 @@ impl Bench<'_> {
     }
 }
 
+/// The selected faults, in the order in which they run.
 fn chosen(only: &[String]) -> Result<Vec<&'static Subject>> {
     let all: &'static [Subject] = &SUBJECTS;
     if let Some(unknown) = only.iter().find(|slug| all.iter().all(|subject| subject.slug != **slug)) {
         let names: Vec<_> = all.iter().map(|subject| subject.slug).collect();
         bail!("there is no benchmark `{unknown}`; choose from {}", names.join(", "));
     }
-    Ok(all.iter().filter(|subject| only.is_empty() || only.iter().any(|slug| slug == subject.slug)).collect())
+    let mut chosen: Vec<_> =
+        all.iter().filter(|subject| only.is_empty() || only.iter().any(|slug| slug == subject.slug)).collect();
+    chosen.sort_by_key(|subject| !subject.needs_new_cluster());
+    Ok(chosen)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_rejoin_is_measured_before_any_other_failover() {
+        let order = |only: &[String]| chosen(only).unwrap().iter().map(|subject| subject.slug).collect::<Vec<_>>();
+        assert_eq!(order(&[])[0], "power-on");
+        assert_eq!(order(&[]).len(), SUBJECTS.len());
+        let only = ["blackout", "power-on", "switchover"].map(str::to_owned);
+        assert_eq!(order(&only), ["power-on", "switchover", "blackout"]);
+    }
 }

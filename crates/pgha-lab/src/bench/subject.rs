@@ -26,6 +26,8 @@ const MORE_ROWS: usize = 100;
 
 /// The subject whose trials follow each other without a pause.
 const SERIES: &str = "power-loss-series";
+/// The subject that times the rejoin of a former primary.
+const REJOIN: &str = "power-on";
 
 /// One fault of the benchmark.
 #[derive(Debug)]
@@ -38,6 +40,14 @@ pub struct Subject {
     ensemble_leader: EnsembleLeader,
     /// Injects the fault. Returns the measured seconds if they are not the write outage.
     inject: fn(&Scene<'_>, &Software) -> Result<Option<f64>>,
+}
+
+impl Subject {
+    /// Whether earlier trials would change its result. `pg_rewind` copies all of `pg_wal`, which grows with each failover,
+    /// and the compared clusters get different numbers of trials.
+    pub fn needs_new_cluster(&self) -> bool {
+        self.slug == REJOIN
+    }
 }
 
 /// All faults of the benchmark.
@@ -90,7 +100,7 @@ pub const SUBJECTS: [Subject; 13] = [
         inject: blackout,
     },
     Subject {
-        slug: "power-on",
+        slug: REJOIN,
         name: "time from power-on until a former primary streams",
         ensemble_leader: Anywhere,
         inject: power_on,

@@ -9,7 +9,7 @@ pub mod provision;
 
 pub use self::{
     model::Model,
-    patroni::{PATRONI, Peer},
+    patroni::{PATRONI, install_patroni},
     profile::Profile,
     programs::Programs,
 };

@@ -1,9 +1,6 @@
-//! Installs Patroni on fresh hosts and applies a timing profile.
+//! Installs Patroni with a timing profile on fresh hosts.
 
-use std::{
-    thread,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 use super::{
     haproxy,
@@ -41,59 +38,30 @@ pub const PATRONI: Software = Software {
     },
 };
 
-/// A running peer.
-#[derive(Debug)]
-pub struct Peer<'a> {
-    /// Its REST interface, its members' names and the balancer's port are those that a cluster of ours has.
-    pub cluster: Cluster<'a>,
-    profile: Profile,
-}
-
-impl<'a> Peer<'a> {
-    /// Installs it on bare hosts, with its defaults.
-    pub fn install(lab: &'a Lab, programs: &Programs, model: &Model) -> Result<Self> {
-        let password = format!("{:032x}", fastrand::u128(..));
-        let cluster = Cluster::with_password(lab, password)?;
-        lab.in_parallel(|host| {
-            let started = Instant::now();
-            if DATABASES.contains(&host.name()) {
-                member(&cluster, host, programs, model)?;
-            } else {
-                haproxy::install(&cluster)?;
-            }
-            tracing::info!("packages installed on {} ({:.0} s)", host.name(), started.elapsed().as_secs_f64());
-            Ok(())
-        })?;
-        haproxy::set(&cluster, Profile::Defaults)?;
-        for name in DATABASES {
-            cluster.host(name)?.run("systemctl enable --quiet --now patroni")?;
+/// Installs it on bare hosts. Its REST API, its members' names and the balancer's port are those of a pgha cluster.
+pub fn install_patroni<'a>(lab: &'a Lab, programs: &Programs, model: &Model, profile: Profile) -> Result<Cluster<'a>> {
+    let password = format!("{:032x}", fastrand::u128(..));
+    let cluster = Cluster::with_password(lab, password)?;
+    lab.in_parallel(|host| {
+        let started = Instant::now();
+        if DATABASES.contains(&host.name()) {
+            member(&cluster, host, programs, model, profile)?;
+        } else {
+            haproxy::install(&cluster)?;
         }
-        cluster.await_complete(COMPLETE)?;
-        Ok(Self { cluster, profile: Profile::Defaults })
+        tracing::info!("packages installed on {} ({:.0} s)", host.name(), started.elapsed().as_secs_f64());
+        Ok(())
+    })?;
+    haproxy::set(&cluster, profile)?;
+    for name in DATABASES {
+        cluster.host(name)?.run("systemctl enable --quiet --now patroni")?;
     }
-
-    /// Changes its settings and the balancer's while it runs.
-    pub fn set(&mut self, profile: Profile) -> Result<()> {
-        if profile == self.profile {
-            return Ok(());
-        }
-        haproxy::set(&self.cluster, profile)?;
-        let (ttl, loop_wait, retry_timeout) = profile.times();
-        let settings = serde_json::json!({ "ttl": ttl, "loop_wait": loop_wait, "retry_timeout": retry_timeout });
-        let host = self.cluster.host(DATABASES[0])?;
-        host.run(&format!(
-            "curl --silent --show-error --fail --request PATCH --data '{settings}' http://127.0.0.1:8008/config"
-        ))?;
-        // Each member takes them up when its present pause is over, and then begins a new session with ZooKeeper.
-        let (_, present, _) = self.profile.times();
-        thread::sleep(Duration::from_secs(2 * present + 5));
-        self.profile = profile;
-        self.cluster.await_complete(COMPLETE).map(drop)
-    }
+    cluster.await_complete(COMPLETE)?;
+    Ok(cluster)
 }
 
 /// A member with its part of the ensemble; Patroni itself is not started yet.
-fn member(cluster: &Cluster<'_>, host: &Host, programs: &Programs, model: &Model) -> Result<()> {
+fn member(cluster: &Cluster<'_>, host: &Host, programs: &Programs, model: &Model, profile: Profile) -> Result<()> {
     // Debian's package would make and start a database of its own.
     put(host, "/etc/postgresql-common/createcluster.d/peer.conf", "create_main_cluster = false\n", ("root", "0644"))?;
     host.run("systemctl mask --quiet postgresql.service postgresql@.service")?;
@@ -101,7 +69,7 @@ fn member(cluster: &Cluster<'_>, host: &Host, programs: &Programs, model: &Model
     model.install(host)?;
     programs.copy(host)?;
     host.run("install --directory --mode=0755 --owner=postgres --group=postgres /var/lib/postgresql/15")?;
-    put(host, CONFIG, &config(cluster, host, model)?, ("postgres", "0600"))?;
+    put(host, CONFIG, &config(cluster, host, model, profile)?, ("postgres", "0600"))?;
     put(host, "/etc/systemd/system/patroni.service", UNIT, ("root", "0644"))?;
     let seen = host.run(&format!("{PLACE}/bin/python3 -m patroni --version && systemctl daemon-reload"))?;
     if seen.contains(Programs::version()) {
@@ -111,10 +79,10 @@ fn member(cluster: &Cluster<'_>, host: &Host, programs: &Programs, model: &Model
     }
 }
 
-fn config(cluster: &Cluster<'_>, host: &Host, model: &Model) -> Result<String> {
+fn config(cluster: &Cluster<'_>, host: &Host, model: &Model, profile: Profile) -> Result<String> {
     let server = |name: &&str| Ok(format!("'{}:{PORT}'", cluster.host(name)?.address()));
     let ensemble = DATABASES.iter().map(server).collect::<Result<Vec<_>>>()?.join(", ");
-    let (ttl, loop_wait, retry_timeout) = Profile::Defaults.times();
+    let (ttl, loop_wait, retry_timeout) = profile.times();
     Ok(fill(
         TEMPLATE,
         &[
