@@ -79,3 +79,19 @@ impl Remote<'_> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_command_that_stops_reading_its_input_times_out() {
+        let (session, directory) = (crate::host::test_server::connect().await, tempfile::tempdir().unwrap());
+        let script = format!("while [ -d {} ]; do sleep 0.1; done", directory.path().display());
+        // More than the channel's window and all buffers.
+        let input = vec![0; 64 << 20];
+        let run = session.run(&script, &input, Duration::from_millis(500));
+        let result = tokio::time::timeout(Duration::from_secs(20), run).await.expect("the command hangs");
+        assert!(matches!(result, Err(SshError::Timeout(_))), "{result:?}");
+    }
+}

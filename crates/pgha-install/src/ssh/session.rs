@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use russh::client;
 use russh::{Channel, ChannelMsg, ChannelStream, Disconnect};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
@@ -117,10 +118,11 @@ impl Session {
         timeout: Duration,
         on_line: &impl Fn(&str),
     ) -> Result<Output, SshError> {
-        let (mut messages, requests) = self.start(script).await?.split();
+        let (channel, password) = self.start(script).await?;
+        let (mut messages, requests) = channel.split();
         let send = async {
             // A command that exits without reading its input closes the channel. Its exit status is the better error.
-            let _closed_early = requests.data(input).await;
+            let _closed_early = requests.data(password.as_bytes().chain(input)).await;
             let _closed_early = requests.eof().await;
         };
         let receive = async {
@@ -136,8 +138,7 @@ impl Session {
             }
             Ok::<_, SshError>(received)
         };
-        let ((), received) = tokio::join!(send, receive);
-        self.output(&received?)
+        self.output(&while_sending(send, receive).await?)
     }
 
     /// Runs a shell script as root that prints the line `held` and then waits for its standard input to end.
@@ -170,7 +171,20 @@ impl Session {
     }
 
     async fn start_until_once(&self, script: &str, line: &[u8], timeout: Duration) -> Result<Started, SshError> {
-        let mut channel = self.start(script).await?;
+        let (channel, password) = self.start(script).await?;
+        let mut input = Box::pin(channel.make_writer());
+        let send = async {
+            let _closed_early = input.write_all(password.as_bytes()).await;
+        };
+        while_sending(send, self.await_line(channel, line, timeout)).await
+    }
+
+    async fn await_line(
+        &self,
+        mut channel: Channel<client::Msg>,
+        line: &[u8],
+        timeout: Duration,
+    ) -> Result<Started, SshError> {
         let mut received = Received::default();
         let deadline = Instant::now() + timeout;
         loop {
@@ -210,7 +224,8 @@ impl Session {
         password.is_some_and(|password| self.password.set(password).is_ok())
     }
 
-    async fn start(&self, script: &str) -> Result<Channel<client::Msg>, SshError> {
+    /// Also returns what must precede the script's input: the line with the password, if `sudo` reads one.
+    async fn start(&self, script: &str) -> Result<(Channel<client::Msg>, String), SshError> {
         let channel = self.channel().await?;
         let password = self.password.get();
         let sudo = match password {
@@ -221,10 +236,7 @@ impl Session {
             Some(_) => "env LC_ALL=C sudo -k -S -p '' -- ",
         };
         channel.exec(true, format!("{sudo}/bin/sh -c {}", quote(&format!("{BEGIN}{script}")))).await?;
-        if let Some(password) = password {
-            channel.data(format!("{password}\n").as_bytes()).await?;
-        }
-        Ok(channel)
+        Ok((channel, password.map(|password| format!("{password}\n")).unwrap_or_default()))
     }
 
     /// Opens a channel, on an additional connection if sshd's `MaxSessions` allows no more on the existing ones.
@@ -265,6 +277,18 @@ impl Session {
         } else {
             SshError::NoCommands { user, why }
         }
+    }
+}
+
+/// Runs `send` until `receive` ends. russh never wakes a write that waits for the channel's window, even if the connection is lost.
+async fn while_sending<T>(send: impl Future<Output = ()>, receive: impl Future<Output = T>) -> T {
+    let send = async {
+        send.await;
+        std::future::pending().await
+    };
+    tokio::select! {
+        output = receive => output,
+        never = send => never,
     }
 }
 
