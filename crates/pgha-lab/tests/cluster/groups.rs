@@ -109,6 +109,7 @@ pub(crate) fn install() -> Group {
         Section::new("second-run", install::second_run),
         Section::new("extensions", install::extensions),
         Section::new("missing-secrets", host_quirks::missing_secrets),
+        Section::new("sudo-password", host_quirks::sudo_password),
         Section::new("rename-refused", rollout::rename_refused),
         Section::new("bad-setting", rollout::bad_setting),
         Section::new("rolling-change", rollout::rolling_change),

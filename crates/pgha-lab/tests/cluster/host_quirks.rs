@@ -4,6 +4,7 @@
 use std::fs;
 
 use anyhow::{Result, ensure};
+use pgha_lab::Host;
 
 use crate::site::Site;
 
@@ -60,6 +61,37 @@ pub(crate) fn prepare(site: &Site<'_>) -> Result<String> {
         site.lab.host(name)?.run(script)?;
     }
     Ok("one talks, one takes one command at a time, one does not know its name, one is being updated".to_owned())
+}
+
+/// `sudo` wants a password on two of the hosts. It precedes each command's input, and must not become part of an upload.
+pub(crate) fn sudo_password(site: &Site<'_>) -> Result<String> {
+    let hosts = [site.lab.host("db1")?, site.lab.host("db2")?];
+    for host in &hosts {
+        host.run("echo 'ops:open $esame' | chpasswd && sed -i s/NOPASSWD:/PASSWD:/ /etc/sudoers.d/ops")?;
+    }
+    let result = upload_with_password(site, &hosts[1]);
+    for host in &hosts {
+        host.run("sed -i 's/ PASSWD:/ NOPASSWD:/' /etc/sudoers.d/ops && usermod --password '!' ops")?;
+    }
+    result.map(|()| "a missing and a wrong one are refused; an upload arrives whole".to_owned())
+}
+
+fn upload_with_password(site: &Site<'_>, host: &Host) -> Result<()> {
+    const CHECKSUM: &str = "sha256sum /usr/local/bin/pghactl";
+    let (file, before) = (site.file("sudo-password"), host.run(CHECKSUM)?);
+    let path = file.display().to_string();
+    let said = site.install(&site.inventory(), &["--yes"])?;
+    ensure!(said.code == Some(1) && said.text.contains("--sudo-password-file"), "{:?}:\n{}", said.code, said.text);
+    host.run("rm /usr/local/bin/pghactl")?;
+    for (password, code, words) in [("guessed", 1, "incorrect password"), ("open $esame", 0, "pghactl")] {
+        fs::write(&file, format!("{password}\n"))?;
+        let said = site.install(&site.inventory(), &["--yes", "--sudo-password-file", &path])?;
+        let is_right = said.code == Some(code) && said.text.contains(words) && !said.text.contains(password);
+        ensure!(is_right, "with {password}, exit status {:?}:\n{}", said.code, said.text);
+    }
+    fs::remove_file(file)?;
+    ensure!(host.run(CHECKSUM)? == before, "the uploaded program differs");
+    Ok(())
 }
 
 /// A second operator has the inventory, but not the secrets file.
