@@ -52,8 +52,9 @@ pub(super) async fn run(context: &Context, goal: Goal) -> Result<Outcome, Comman
     let servers: Vec<Control<'_>> =
         sources.iter().zip(entries).map(|(remote, server)| Control { remote, server, cluster }).collect();
     let agents = Agents::new(SiteHosts { inventory: &context.options.inventory, cluster, secrets, remotes: &remotes });
-    let run = Move { agents, servers: &servers, options: context.run_options(), reporter: &reporter };
-    let mut adopt = Adopt { context, blueprint: &blueprint, section, goal, run, needs_attention: false };
+    let run =
+        Move { agents, servers: &servers, options: context.run_options(), reporter: &reporter, needs_attention: false };
+    let mut adopt = Adopt { context, blueprint: &blueprint, section, goal, run };
     let result = Box::pin(adopt.reach_goal(&sources)).await;
     stages::disconnect(&sources).await;
     stages::disconnect(&remotes).await;
@@ -70,8 +71,6 @@ struct Adopt<'a> {
     section: &'a Adoption,
     goal: Goal,
     run: Move<'a>,
-    /// A host of the cluster is unreachable, or the source does not follow.
-    needs_attention: bool,
 }
 
 impl Adopt<'_> {
@@ -113,7 +112,10 @@ impl Adopt<'_> {
             }
         }
         Box::pin(workflow::execute(schedule, self, &store, reporter)).await?;
-        Ok(if self.needs_attention { Outcome::SomeFailed } else { Outcome::Done(count) })
+        if self.run.needs_attention && goal == Goal::Back {
+            context.remark(closing_line(goal).to_owned());
+        }
+        Ok(if self.run.needs_attention { Outcome::SomeFailed } else { Outcome::Done(count) })
     }
 
     /// Everything that can refuse the adoption before its first change. Returns the size of the source.
@@ -138,7 +140,7 @@ impl Adopt<'_> {
         };
         match outcome {
             Outcome::Done(_) | Outcome::Planned(_) => {}
-            Outcome::Partly => self.needs_attention = true,
+            Outcome::Partly => self.run.needs_attention = true,
             outcome => return Err(CommandError::Stopped(outcome)),
         }
         Ok(())
@@ -182,7 +184,7 @@ impl Workflow for Adopt<'_> {
         let error = fail(self.run.reporter, [Failure { step, ..failure }]);
         // The primary has moved, and a cluster without a following source needs its backup all the more.
         if matches!((self.goal, task), (Goal::Cutover, Task::Follow) | (_, Task::Rejoin)) {
-            self.needs_attention = true;
+            self.run.needs_attention = true;
             return Ok(());
         }
         Err(error)

@@ -117,11 +117,14 @@ pub(crate) async fn revive(run: &mut Move<'_>) -> Result<(), Failure> {
     let situation = run.observe().await?;
     let head = situation.head()?;
     // A former primary that has followed must show how far it has replayed. Otherwise it keeps its timeline.
-    let starts = |index: usize| index != head || situation.servers[head].has(Mark::Following);
+    let has_followed = situation.servers[head].has(Mark::Following);
+    let starts = |index: usize| index != head || has_followed;
     try_join_all(run.servers.iter().enumerate().filter(|(index, _)| starts(*index)).map(|(_, it)| it.start())).await?;
     let head = run.servers[head];
     promote_source(run, head).await?;
-    slots::report_lost(run, head, &situation).await;
+    if has_followed {
+        slots::report_lost(run, head, &situation).await;
+    }
     replication::reserve(&head).await
 }
 

@@ -37,6 +37,8 @@ pub(crate) struct Move<'a> {
     pub(crate) servers: &'a [Control<'a>],
     pub(crate) options: RunOptions<'a>,
     pub(crate) reporter: &'a Reporter,
+    /// A host of the cluster is unreachable, the source does not follow, or a logical slot is lost.
+    pub(crate) needs_attention: bool,
 }
 
 impl Move<'_> {

@@ -1,5 +1,7 @@
 //! What the source and the cluster report at one moment, and whether a handover is safe.
 
+use std::collections::BTreeSet;
+
 use pgha_core::types::lsn::Lsn;
 use pgha_core::types::name::SlotName;
 use pgha_core::wire::{Mode, SiteRequest, Token};
@@ -94,12 +96,21 @@ impl Situation {
         Ok(primary.position.ahead_of(replayed))
     }
 
-    /// The valid logical slots of the cluster's primary that are missing or invalidated on `server`.
+    /// The valid logical slots of the cluster's leader that are missing or invalidated on `server`.
     pub(super) fn unusable_slots(&self, server: &ServerState) -> impl Iterator<Item = &SlotName> {
         let slots = self.site.primary().into_iter().flat_map(|(_, primary)| &primary.logical_slots);
         let valid = slots.filter(|(_, at)| **at != Lsn::INVALID).map(|(slot, _)| slot);
+        // After an interrupted demotion.
+        let copies = self.site.standby_leader().into_iter().flat_map(|(_, leader)| &leader.logical_slots);
         // A server that does not answer reports no slots.
-        valid.filter(|slot| server.position.is_some() && !server.logical_slots.contains(slot.as_str()))
+        valid.chain(copies).filter(|slot| server.position.is_some() && !server.logical_slots.contains(slot.as_str()))
+    }
+
+    /// The slots that consumers have lost now that `promoted` is the primary. While it followed, it dropped those that the cluster
+    /// lacked, so an invalidated one counts even if the cluster has no leader to compare with.
+    pub(super) fn lost_slots<'a>(&'a self, promoted: &'a ServerState) -> BTreeSet<&'a str> {
+        let invalidated = promoted.invalidated_slots.iter().map(String::as_str);
+        invalidated.chain(self.unusable_slots(promoted).map(SlotName::as_str)).collect()
     }
 
     /// Like [`Self::source_lag`], if nothing else prevents the way back.

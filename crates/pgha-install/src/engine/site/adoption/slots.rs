@@ -46,17 +46,19 @@ pub(super) async fn replace_invalidated(run: &mut Move<'_>, head: Control<'_>) -
 }
 
 /// Names the slots that `--force` gave up, or that the last WAL invalidated. It cannot fail, because the source needs its manager.
-pub(super) async fn report_lost(run: &Move<'_>, head: Control<'_>, before: &Situation) {
+pub(super) async fn report_lost(run: &mut Move<'_>, head: Control<'_>, before: &Situation) {
     let host = head.remote.name();
-    let state = match head.state().await {
-        Ok(state) => state,
-        Err(failure) => return run.remark(format!("{host}: cannot check its logical slots: {}", failure.cause)),
+    let problems = match head.state().await {
+        Ok(state) if state.position.is_none() => vec!["cannot check its logical slots: it does not answer".to_owned()],
+        Ok(state) => {
+            let lost = |slot| format!("the logical slot {slot} is lost; recreate it, and resynchronize its consumer");
+            before.lost_slots(&state).into_iter().map(lost).collect()
+        }
+        Err(failure) => vec![format!("cannot check its logical slots: {}", failure.cause)],
     };
-    // A resumed run finds no primary in the cluster to compare with.
-    let mut lost = state.invalidated_slots.clone();
-    lost.extend(before.unusable_slots(&state).map(ToString::to_string));
-    for slot in lost {
-        run.remark(format!("{host}: the logical slot {slot} is lost; recreate it, and resynchronize its consumer"));
+    run.needs_attention |= !problems.is_empty() && !run.options.force;
+    for problem in problems {
+        run.remark(format!("{host}: {problem}"));
     }
 }
 

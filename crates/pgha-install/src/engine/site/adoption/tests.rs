@@ -150,6 +150,25 @@ fn the_plan_of_the_way_back_names_each_unusable_slot() {
 }
 
 #[test]
+fn the_way_back_reports_the_slots_that_the_cluster_had() {
+    let (absent, broken) = (SlotName::parse("absent").unwrap(), SlotName::parse("broken").unwrap());
+    let mut promoted = situation(None, Activity::Primary, &[]).servers.remove(0);
+    promoted.invalidated_slots = ["broken".to_owned()].into();
+
+    let mut before = situation(Some(Mode::Primary), Activity::Standby, FOLLOWING);
+    let primary = before.site.members[0].report.primary.as_mut().unwrap();
+    primary.logical_slots = [(absent.clone(), END), (broken.clone(), END)].into();
+    assert_eq!(before.lost_slots(&promoted), ["absent", "broken"].into());
+
+    let mut resumed = situation(Some(Mode::Standby), Activity::Standby, FOLLOWING);
+    resumed.site.members[0].report.standby_leader.as_mut().unwrap().logical_slots = [absent, broken].into();
+    assert_eq!(resumed.lost_slots(&promoted), ["absent", "broken"].into());
+
+    resumed.site.members[0].report.standby_leader = None;
+    assert_eq!(resumed.lost_slots(&promoted), ["broken"].into());
+}
+
+#[test]
 fn a_rejoin_is_recognized_and_does_not_prevent_the_way_back() {
     for (state, code, waits) in [
         (MemberState::Stopped, "waiting_for_checkpoint", true),
