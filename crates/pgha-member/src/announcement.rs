@@ -40,6 +40,8 @@ pub struct Standing {
     pub makes_cluster: bool,
     /// Its promotion would first have to replay a backlog of WAL.
     pub replay_behind: bool,
+    /// It runs `pg_rewind`.
+    pub is_rewinding: bool,
     /// Its major version is not the cluster's.
     pub other_version: bool,
     /// The permanent logical slots that it has, if the cluster declares any.
@@ -97,6 +99,7 @@ impl Standing {
             epoch,
             makes_cluster,
             replay_behind,
+            is_rewinding: job == Some(JobKind::Rewind),
             // A member with converted data needs its slot.
             other_version: runs_other_version(memory, observation)
                 && observation.upgrade.as_ref().is_none_or(|it| it.stage != UpgradeStage::Converted),
@@ -116,6 +119,7 @@ impl Standing {
         member.pgha_epoch = self.epoch;
         member.pgha_makes_cluster = self.makes_cluster;
         member.pgha_replay_behind = self.replay_behind;
+        member.pgha_rewinding = self.is_rewinding;
         member.pgha_other_version = self.other_version;
         member.pgha_logical_slots.clone_from(&self.logical_slots);
     }

@@ -352,6 +352,10 @@ pub enum Mutant {
     FreezeDelayedSlot,
     /// `pg_rewind` begins although a switchover is about to stop its source.
     RewindDuringSwitchover,
+    /// A switchover does not wait for a running `pg_rewind`.
+    SwitchOverDuringRewind,
+    /// A copy of a logical slot counts although it lacks its snapshot.
+    TrustIncompleteCopies,
 }
 
 impl Mutant {
@@ -476,7 +480,9 @@ impl Mutant {
             }
             Self::KeepZookeeperLeader => scenario.is_undisturbed(),
             Self::KeepStaleSlotCopy => scenario.focus == Some(Focus::ChangedSlot),
-            Self::HandOverWithoutSlots | Self::ElectWithoutSlots => scenario.focus == Some(Focus::SlotHandover),
+            Self::HandOverWithoutSlots | Self::ElectWithoutSlots | Self::TrustIncompleteCopies => {
+                scenario.focus == Some(Focus::SlotHandover)
+            }
             Self::ConsumersRunAhead | Self::NoSlotSync | Self::TouchSyncedSlots => scenario.has_failover_slots(),
             Self::KeepSyncedSlots | Self::DropSlotCopies => scenario.sites.is_some() && scenario.has_failover_slots(),
             Self::CountUnanswered => !scenario.rides_out,
@@ -619,12 +625,16 @@ impl Mutant {
             {
                 cluster.members.values_mut().for_each(|member| member.logical_slots = None);
             }
-            Self::TouchSyncedSlots | Self::DropSlotCopies => {
+            Self::TouchSyncedSlots | Self::DropSlotCopies | Self::TrustIncompleteCopies => {
                 if let Postgres::Running(running) = &mut observation.postgres
                     && let Role::Standby(standby) = &mut running.role
                 {
                     for slot in standby.slots.logical.values_mut() {
-                        *if self == Self::TouchSyncedSlots { &mut slot.synced } else { &mut slot.failover } = false;
+                        *match self {
+                            Self::TouchSyncedSlots => &mut slot.synced,
+                            Self::DropSlotCopies => &mut slot.failover,
+                            _ => &mut slot.incomplete,
+                        } = false;
                     }
                 }
             }
@@ -748,6 +758,10 @@ impl Mutant {
                 if let Reason::RewindDeferred { leader } = &turn.reason {
                     turn.actions.push_back(Action::Rewind(leader.clone()));
                 }
+            }
+            Self::SwitchOverDuringRewind if matches!(turn.reason, Reason::AwaitingRewind { .. }) => {
+                turn.reason = Reason::HandingOver { to: "any standby".to_owned() };
+                turn.actions.push_back(Action::Stop { checkpoint: true, drain: Drain::Skip });
             }
             Self::KeepUnfitStandby => memory.leading.unfit = UnfitStandbys::default(),
             Self::KeepSyncAfterFailure if turn.actions.contains(&Action::ForgetLease) && turn.observation.postgres.is_up() => {

@@ -20,6 +20,7 @@ impl Agent {
         let found =
             found.chain(self.gaps.findings()).chain(self.context.conf.corrected()).chain(self.configuration.finding());
         let found = found.chain(self.lost_slots()).chain(self.slots.poll(input, self.decoder.config()));
+        let found = found.chain(self.inherited_slots.finding(&input.observation));
         let has_lease = self.member.service().is_primary(clock::now(), &self.member.settings().timing);
         let local = (&*input.observation, input.heartbeat.as_ref(), &*input.documents);
         let found = found.chain(self.monitors.findings(&self.context, local, self.decoder.config(), has_lease));

@@ -294,6 +294,7 @@ impl Agent {
             {
                 tracing::debug!(%error, "cannot write the streaming marker for restore_command; a failover may take longer");
             }
+            self.inherited_slots.mark_incomplete(&mut standby.slots);
             if self.config_writer.may_attach() {
                 // A task that is waiting for the disk may attach the standby at any time.
                 standby.attachment = Attachment::Attached;

@@ -1,6 +1,8 @@
 //! Which member is fit to be the primary: one that new clients can log in to, that has replayed its WAL, and that the tags prefer.
 
 use std::fs;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
@@ -12,7 +14,8 @@ use serde_json::json;
 use super::misconfiguration::await_finding;
 use super::topology::three_members;
 use super::{SOON, Writer, count, make_worms, settle, two_members};
-use crate::world::{self, World};
+use crate::server::postgres_bin;
+use crate::world::{self, MemberProcess, World};
 
 /// Longer than the agent takes to confirm any fault.
 const LONG: Duration = Duration::from_secs(8);
@@ -170,7 +173,7 @@ async fn fall_behind(world: &mut World, primary: &str, standby: &str) {
     run(world, primary, "CREATE TABLE backlog AS SELECT repeat('x', 1000) FROM generate_series(1, 60000)").await;
 }
 
-fn switchover(leader: &str, candidate: Option<&str>) -> SwitchoverBody {
+pub(super) fn switchover(leader: &str, candidate: Option<&str>) -> SwitchoverBody {
     let name = |text: &str| NodeName::try_from(text).unwrap();
     SwitchoverBody { leader: Some(name(leader)), candidate: candidate.map(name), scheduled_at: None, force: false }
 }
@@ -206,6 +209,56 @@ async fn a_primary_serves_until_the_candidate_has_replayed() {
     world.await_heir(&first, &second, SOON).await;
     let (rows, _) = writer.end().await;
     assert!(count(&mut world, &first).await >= rows_before + rows, "acknowledged rows were lost");
+}
+
+/// From the agent's next start, `pg_rewind` waits for as long as the returned file exists.
+fn hold_rewinds(member: &MemberProcess) -> PathBuf {
+    let (bin, real, hold) = (member.dir.join("bin"), postgres_bin(), member.dir.join("hold"));
+    fs::create_dir(&bin).unwrap();
+    for name in fs::read_dir(&real).unwrap().map(|it| it.unwrap().file_name()).filter(|name| name != "pg_rewind") {
+        symlink(real.join(&name), bin.join(&name)).unwrap();
+    }
+    let (held, original) = (hold.display(), real.display());
+    let script = format!("#!/bin/sh\nwhile [ -e {held} ]; do sleep 0.1; done\nexec {original}/pg_rewind \"$@\"\n");
+    fs::write(bin.join("pg_rewind"), script).unwrap();
+    fs::set_permissions(bin.join("pg_rewind"), fs::Permissions::from_mode(0o755)).unwrap();
+    fs::write(&hold, "").unwrap();
+    member.edit(|text| text.replace(real.to_str().unwrap(), bin.to_str().unwrap()));
+    hold
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_switchover_waits_for_a_running_rewind() {
+    if !world::is_possible() {
+        return;
+    }
+    let mut world = three_members(["", "[tags]\nfailover_priority = 2", ""]).await;
+    make_worms(&mut world, "one", 1).await;
+    world.await_heir("one", "two", SOON).await;
+    let client = world.member("one").connect().await.unwrap();
+    for sender in client.query("SELECT pid FROM pg_stat_replication", &[]).await.unwrap() {
+        kill(Pid::from_raw(sender.get(0)), Signal::SIGSTOP).unwrap();
+    }
+    client.batch_execute("SET synchronous_commit = local; CREATE TABLE diverged ()").await.unwrap();
+    world.member("one").power_off();
+    assert_eq!(world.await_primary(&["one"], SOON).await, "two", "{}", world.logs());
+    world.await_heir("two", "three", SOON).await;
+
+    let hold = hold_rewinds(world.member("one"));
+    world.member("one").start();
+    wait_while!(!world.member("one").log().contains("running pg_rewind"), SOON, "{}", world.logs());
+    let (client, body) = (world.member("two").client(), switchover("two", Some("three")));
+    let asked = tokio::spawn(async move { client.switchover(&body).await });
+    world.await_reason("two", "awaiting_rewind", SOON).await;
+    run(&mut world, "two", "CREATE TABLE meanwhile ()").await;
+    fs::remove_file(hold).unwrap();
+    asked.await.unwrap().unwrap();
+
+    assert_eq!(world.await_primary(&["two"], SOON).await, "three", "{}", world.logs());
+    world.await_standbys(&["one", "two"], SOON).await;
+    await_true(&mut world, "one", "SELECT to_regclass('diverged') IS NULL AND to_regclass('meanwhile') IS NOT NULL")
+        .await;
+    assert!(!world.member("one").log().contains("rejoin_clone"), "{}", world.logs());
 }
 
 #[tokio::test(flavor = "multi_thread")]

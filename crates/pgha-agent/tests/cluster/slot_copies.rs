@@ -1,12 +1,16 @@
 //! A standby's copy of a logical slot decodes what the original would.
 
-use std::fs;
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
 
+use pgha_core::wire::rest::PghaStatus;
 use serde_json::json;
 
+use super::candidates::switchover;
 use super::failover_slots::{changes, two_logical_members};
+use super::misconfiguration::await_finding;
 use super::topology::ask;
-use super::{SOON, make_worms};
+use super::{SOON, make_worms, settle};
 use crate::world::{self, World};
 
 const STARTED: &str = "SELECT pg_postmaster_start_time()::text";
@@ -20,19 +24,31 @@ async fn a_slot_copied_amid_transactions_skips_no_commit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_inherited_copy_gets_its_snapshot_without_a_restart() {
+async fn an_inherited_copy_counts_once_it_has_got_its_snapshot_without_a_restart() {
     if !world::is_possible() {
         return;
     }
     let mut world = copied_amid_transactions().await;
     let started = ask(&mut world, "two", STARTED).await;
     world.member("two").kill_agent();
-    for snapshot in fs::read_dir(world.member("two").dir.join("data/pg_logical/snapshots")).unwrap() {
+    let snapshots = world.member("two").dir.join("data/pg_logical/snapshots");
+    for snapshot in fs::read_dir(&snapshots).unwrap() {
         fs::remove_file(snapshot.unwrap().path()).unwrap();
     }
+    fs::set_permissions(&snapshots, Permissions::from_mode(0o500)).unwrap();
     world.member("two").start();
+    let finding = await_finding(&mut world, "two", "logical_slots_missing").await;
+    assert!(finding.contains("(cdc)") && finding.contains("Permission denied"), "{finding}");
+    world.await_heir("one", "two", SOON).await;
+    settle().await;
+    let refusal = world.member("one").client().switchover(&switchover("one", Some("two"))).await.unwrap_err();
+    assert!(refusal.to_string().contains("two has no copy of logical slots (cdc)"), "{refusal}");
+
+    fs::set_permissions(&snapshots, Permissions::from_mode(0o700)).unwrap();
     wait_while!(!world.member("two").log().contains("copied a logical slot's snapshot"), SOON, "{}", world.logs());
     assert_eq!(ask(&mut world, "two", STARTED).await, started);
+    let is_missing = |why: PghaStatus| why.findings.iter().any(|it| it.code == "logical_slots_missing");
+    wait_while!(world.member("two").why().await.is_none_or(is_missing), SOON, "{}", world.logs());
     check_after_failover(world).await;
 }
 

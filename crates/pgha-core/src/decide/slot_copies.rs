@@ -32,7 +32,8 @@ pub fn usable_logical_slots(obs: &Observation) -> Option<BTreeSet<SlotName>> {
     cluster.settings().logical_slots().next().or(cluster.status.failover_slots.first())?;
     let slots = obs.postgres.standby().map(|it| &it.slots).or(obs.postgres.primary().map(|it| &it.slots));
     let is_usable = |name: &&SlotName| {
-        slots.and_then(|slots| slots.logical.get(*name)).is_some_and(|copy| !is_stale(cluster, name, copy))
+        let copy = slots.and_then(|slots| slots.logical.get(*name));
+        copy.is_some_and(|copy| !copy.incomplete && !is_stale(cluster, name, copy))
     };
     Some(protected(cluster).into_iter().filter(is_usable).cloned().collect())
 }

@@ -104,6 +104,8 @@ reasons! {
     /// Leader.
     AwaitingReplay { standby: NodeName, megabytes: u64 } = "awaiting_replay", Notice, "running as the primary; the switchover is waiting for {standby} to replay {megabytes} MB of WAL";
     /// Leader.
+    AwaitingRewind { member: NodeName } = "awaiting_rewind", Notice, "running as the primary; the switchover is waiting for pg_rewind on {member}";
+    /// Leader.
     FailingOverForLogins { why: String } = "failing_over_for_logins", Warning, "new clients cannot log in: stopping PostgreSQL to fail over to a healthy standby; error: {why}";
     /// Any role.
     RestartingForLogins { why: String } = "restarting_for_logins", Warning, "new clients cannot log in: restarting PostgreSQL; error: {why}";

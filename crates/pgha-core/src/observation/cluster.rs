@@ -259,6 +259,9 @@ pub struct Member {
     pub knows_restore: bool,
     /// It has received so much more WAL than it has replayed that its promotion would be slow.
     pub replay_behind: bool,
+    /// It runs `pg_rewind`, and needs a clone if its source stops.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_rewinding: bool,
     /// The permanent logical slots that it has. `None` if none are declared, or if its agent is too old to publish them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub logical_slots: Option<BTreeSet<SlotName>>,
@@ -290,6 +293,7 @@ impl Default for Member {
             makes_cluster: false,
             knows_restore: false,
             replay_behind: false,
+            is_rewinding: false,
             logical_slots: None,
         }
     }

@@ -42,6 +42,9 @@ pub struct Slot {
     /// On a standby, only the slot sync worker can advance or drop it. It means nothing on a primary.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub synced: bool,
+    /// A standby's copy lacks its [snapshot](crate::postgres::slot_files), and the agent has failed to get it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub incomplete: bool,
 }
 
 impl Slots {

@@ -95,6 +95,9 @@ pub struct Member {
     /// pgha's own: it has received so much more WAL than it has replayed that its promotion would be slow.
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "codec::is_false")]
     pub pgha_replay_behind: bool,
+    /// pgha's own: it runs `pg_rewind`.
+    #[serde(default, deserialize_with = "or_default", skip_serializing_if = "codec::is_false")]
+    pub pgha_rewinding: bool,
     /// pgha's own: the permanent logical slots that it has, if the cluster declares any.
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "Option::is_none")]
     pub pgha_logical_slots: Option<BTreeSet<SlotName>>,
@@ -146,6 +149,7 @@ impl Member {
             pgha_epoch: None,
             pgha_makes_cluster: false,
             pgha_replay_behind: false,
+            pgha_rewinding: false,
             pgha_logical_slots: None,
             pgha_tls: false,
             pgha_knows_restore: false,

@@ -331,6 +331,7 @@ impl World {
         invariant::adoption::check_decision(self, host);
         invariant::delay::check_decision(self, host);
         invariant::rejoin::check_source_stays(self, host);
+        invariant::rejoin::check_rewind_finishes(self, host);
         invariant::paused_votes::check(self, host);
         invariant::failsafe_upstream::check(self, host);
         invariant::drain::check_decision(self, who);

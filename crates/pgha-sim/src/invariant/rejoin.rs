@@ -3,6 +3,7 @@
 //! Source: Patroni's incidents with wiped data directories (issues 2302, 2220, 1493), and docs/internals/safety.md, H2.
 
 use pgha_core::decide::action::Action;
+use pgha_core::diagnostics::reason::Reason;
 use pgha_core::observation::Dcs;
 use pgha_core::types::upstream::Upstream;
 use pgha_core::wire::Mode;
@@ -99,6 +100,18 @@ pub fn check_source_stays(world: &mut World, host: usize) {
     };
     if turn.actions.iter().any(is_doomed) {
         let text = format!("{} begins a rewind although a switchover is about to stop its source", world.names[host]);
+        world.violate(Violation::new("safe rejoin", text));
+    }
+}
+
+/// The agent on `host` has decided. Unless forced, it does not stop for a switchover while it knows of a running rewind.
+pub fn check_rewind_finishes(world: &mut World, host: usize) {
+    let Some(turn) = world.hosts[host].agent.as_deref().and_then(|agent| agent.member.turn()) else { return };
+    let (Dcs::Seen(cluster), Reason::HandingOver { .. }) = (&turn.observation.dcs, &turn.reason) else { return };
+    let request = cluster.request(turn.observation.wall_clock);
+    let is_optional = request.is_some_and(|(request, _)| request.leader.is_some() && !request.force);
+    if let Some((name, _)) = cluster.members.iter().find(|(_, member)| member.is_rewinding && is_optional) {
+        let text = format!("{} stops for a switchover while {name} runs pg_rewind", world.names[host]);
         world.violate(Violation::new("safe rejoin", text));
     }
 }

@@ -37,5 +37,9 @@ pub fn check_winner(world: &mut World, winner: usize) {
 
 fn has_slots(world: &World, host: usize) -> bool {
     let mut logical = world.consumers.iter().filter(|consumer| consumer.logical);
-    world.hosts[host].pg.data.as_ref().is_some_and(|data| logical.all(|it| data.slots.usable(&it.slot).is_some()))
+    world.hosts[host]
+        .pg
+        .data
+        .as_ref()
+        .is_some_and(|data| logical.all(|it| data.slots.usable(&it.slot).is_some_and(|slot| !slot.incomplete)))
 }

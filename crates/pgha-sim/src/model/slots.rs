@@ -41,6 +41,8 @@ pub struct Slot {
     pub failover: bool,
     /// It belongs to the slot sync worker.
     synced: bool,
+    /// It is a copy without its serialized snapshot.
+    pub incomplete: bool,
 }
 
 impl Slot {
@@ -56,6 +58,7 @@ impl Slot {
             source: 0,
             failover: false,
             synced: false,
+            incomplete: false,
         }
     }
 
@@ -121,6 +124,11 @@ impl Slots {
         if let Some(slot) = self.all.get_mut(name) {
             slot.lost = true;
         }
+    }
+
+    /// Takes the snapshots from all logical ones, or gives them back.
+    pub fn set_incomplete(&mut self, incomplete: bool) {
+        self.all.values_mut().filter(|slot| slot.kind == Kind::Logical).for_each(|slot| slot.incomplete = incomplete);
     }
 
     /// Drops one and creates it again.
@@ -238,6 +246,7 @@ impl Slots {
                 source: logical.then_some(slot.source),
                 failover: slot.failover,
                 synced: slot.synced,
+                incomplete: slot.incomplete && !is_primary,
             };
             let of_its_kind = if logical { &mut shown.logical } else { &mut shown.physical };
             of_its_kind.insert(name.clone(), seen);

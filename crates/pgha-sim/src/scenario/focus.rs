@@ -89,7 +89,11 @@ impl Focus {
                 }
                 Self::SlotHandover => {
                     let member = rng.usize(0..members);
-                    plan(0, 1, Fault::DropSlotCopies(member));
+                    if episode == 0 {
+                        plan(0, 1, Fault::DropSlotCopies(member));
+                    } else {
+                        plan(0, 45, Fault::IncompleteSlotCopies(member));
+                    }
                     plan(2, 1, Fault::Switchover((rng.u8(0..3) == 0).then_some(member)));
                 }
             }

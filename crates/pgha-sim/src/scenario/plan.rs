@@ -177,6 +177,8 @@ pub enum Fault {
     ChangeSlotPlugin,
     /// An operator drops a standby's copies of the logical slots: those of a synchronous one, if there is one.
     DropSlotCopies(usize),
+    /// The same copies lack their serialized snapshots, which the agent cannot get while this lasts.
+    IncompleteSlotCopies(usize),
     /// Crash recovery takes as long as this lasts.
     SlowRecovery(usize),
     /// A host's processes do not reach ZooKeeper, but everything else.

@@ -51,6 +51,7 @@ impl Fault {
             Self::DelayReplay(host) => Self::DelayReplay(aim(host)),
             Self::ThrottleWal(host) => Self::ThrottleWal(aim(host)),
             Self::DropSlotCopies(host) => Self::DropSlotCopies(aim(host)),
+            Self::IncompleteSlotCopies(host) => Self::IncompleteSlotCopies(aim(host)),
             Self::LoseSharedMemory(host) => Self::LoseSharedMemory(aim(host)),
             Self::MissingLibrary(host) => Self::MissingLibrary(host.map(aim)),
             Self::DiskFails(host, disk) => Self::DiskFails(aim(host), disk),
@@ -115,8 +116,11 @@ impl World {
         let mut planned = self.scenario.faults[index];
         let leader = self.zk.committed.leader.map_or(0, |(leader, _)| self.member(leader));
         planned.fault = planned.fault.aimed_at(leader);
-        if let Fault::PauseReplay(host) | Fault::DelayReplay(host) | Fault::DropSlotCopies(host) | Fault::Unfit(host, _) =
-            &mut planned.fault
+        if let Fault::PauseReplay(host)
+        | Fault::DelayReplay(host)
+        | Fault::DropSlotCopies(host)
+        | Fault::IncompleteSlotCopies(host)
+        | Fault::Unfit(host, _) = &mut planned.fault
             && !self.is_delayed(*host)
         {
             let waited_for = self.zk.committed.cluster.sync.standbys.first();
@@ -272,6 +276,7 @@ impl World {
             Fault::BlockArchiver(obstacle) => self.archive.block(obstacle),
             Fault::ChangeSlotPlugin => self.change_slot_plugin(),
             Fault::DropSlotCopies(host) => self.drop_slot_copies(host),
+            Fault::IncompleteSlotCopies(host) => self.set_copies_incomplete(host, true),
             Fault::SlowRecovery(host) => {
                 self.hosts[host].recovers_until = until;
                 self.kill_postgres(host, "a fault");
@@ -381,6 +386,7 @@ impl World {
                 self.later(Span::millis(500), Event::FaultEnd(index));
             }
             Fault::SlowPromotion(_) => self.slow_promotion = None,
+            Fault::IncompleteSlotCopies(host) => self.set_copies_incomplete(host, false),
             Fault::BlockArchiver(_) => self.archive.end_outage(),
             Fault::PauseReplay(host) => self.resume_replay(host),
             Fault::DelayReplay(host) => {

@@ -186,6 +186,16 @@ impl World {
         }
     }
 
+    /// A standby's copies lack their snapshots, or its agent has repaired them.
+    pub(crate) fn set_copies_incomplete(&mut self, host: usize, incomplete: bool) {
+        let pg = &mut self.hosts[host].pg;
+        let is_standby = pg.server.as_ref().is_some_and(|server| !server.primary);
+        if let Some(data) = &mut pg.data {
+            data.slots.set_incomplete(incomplete && is_standby);
+            self.nudge(host);
+        }
+    }
+
     /// Whether a consumer can go on reading from a server.
     fn is_read(&self, who: Who) -> bool {
         let at = &self.hosts[who.host];

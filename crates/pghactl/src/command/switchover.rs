@@ -85,14 +85,14 @@ pub(super) async fn hand_over(
     }
 }
 
-/// Shows how much the candidate has left to replay, for as long as the leader waits for it.
+/// Shows the replay or rewind that the leader waits for.
 async fn show_catch_up(settings: &Settings, leader: &MemberView) -> Infallible {
     let mut shown = String::new();
     loop {
         tokio::time::sleep(Duration::from_secs(1)).await;
         let Ok(agent) = agent_of(settings, leader) else { continue };
         let Ok(status) = agent.pgha().await else { continue };
-        if status.code == "awaiting_replay" && status.reason != shown {
+        if matches!(status.code.as_str(), "awaiting_replay" | "awaiting_rewind") && status.reason != shown {
             // A closed pipe must not hide the outcome of the switchover.
             let _ = screen::say(&format!("{}: {}", leader.name, status.reason));
             shown = status.reason;

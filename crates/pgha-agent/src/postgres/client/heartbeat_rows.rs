@@ -204,6 +204,7 @@ fn read_slots(rows: &[Row]) -> Result<(Slots, BTreeMap<SlotName, SlotDetails>), 
             source: row.try_get("source")?,
             failover: row.try_get("failover")?,
             synced: row.try_get("synced")?,
+            incomplete: false,
         };
         let (plugin, safe_bytes) = (row.try_get("plugin")?, row.try_get("safe_wal_size")?);
         details.insert(name.clone(), SlotDetails { plugin, safe_bytes, at_risk: row.try_get("at_risk")? });

@@ -1,4 +1,4 @@
-//! The progress of a switchover that waits for a standby to replay its WAL.
+//! The progress of a switchover that waits for a standby to replay its WAL, or for a rewind.
 
 use std::collections::BTreeSet;
 
@@ -31,15 +31,27 @@ pub struct CatchUp {
     pub(super) reported: (NodeName, u64, Instant),
     /// Lagging standbys that should be replaced as the synchronous standby.
     pub(super) replace: BTreeSet<NodeName>,
+    /// The member whose rewind is all that the switchover still waits for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) rewinding: Option<NodeName>,
 }
 
 impl CatchUp {
     pub(super) fn begin(request: Option<i32>, now: Instant, flushed: Lsn, standby: &NodeName, lag: u64) -> Self {
         let reported = (standby.clone(), lag, now);
-        Self { request, since: now, least: (lag, now), recent: (flushed, now), reported, replace: BTreeSet::new() }
+        Self {
+            request,
+            since: now,
+            least: (lag, now),
+            recent: (flushed, now),
+            reported,
+            replace: BTreeSet::new(),
+            rewinding: None,
+        }
     }
 
     pub(super) fn update(&mut self, now: Instant, flushed: Lsn, standby: &NodeName, lag: u64) {
+        self.rewinding = None;
         if lag < self.least.0 {
             self.least = (lag, now);
         }
@@ -49,6 +61,11 @@ impl CatchUp {
         if now.since(self.reported.2) >= REPORT {
             self.reported = (standby.clone(), lag, now);
         }
+    }
+
+    /// A candidate has caught up, so a later lag is judged anew.
+    pub(super) fn await_rewind(&mut self, now: Instant, lag: u64, member: &NodeName) {
+        (self.least, self.rewinding) = ((lag, now), Some(member.clone()));
     }
 
     /// Whether the handover is still wanted, and still possible.
@@ -62,6 +79,9 @@ impl CatchUp {
     }
 
     pub(super) fn reason(&self) -> Reason {
+        if let Some(member) = self.rewinding.clone() {
+            return Reason::AwaitingRewind { member };
+        }
         let (standby, lag, _) = self.reported.clone();
         Reason::AwaitingReplay { standby, megabytes: megabytes(lag) }
     }

@@ -1,4 +1,5 @@
-//! Whether a switchover can begin: its candidate must have replayed its WAL and copied the permanent logical slots.
+//! Whether a switchover can begin: its candidate must have replayed its WAL and copied the permanent logical slots, and no
+//! member may be in the middle of a rewind.
 
 use std::cmp::Reverse;
 
@@ -69,20 +70,25 @@ pub(super) fn check(
     wait.update(now, primary.flushed, standby, lag);
     let recent = wait.recent.0;
     let has_caught_up = |replayed: Lsn| primary.flushed.ahead_of(replayed) <= most || replayed >= recent;
-    let priority = |name: &NodeName| cluster.members.get(name).map(|member| member.failover_priority);
-    let ready = awaited.iter().copied().filter(|name| candidates.contains(name) && has_caught_up(slowest(name).0));
-    if let Some(candidate) = ready.min_by_key(|name| Reverse(priority(name))) {
-        return Readiness::Ready(candidate.clone());
-    }
+    // Also while only a rewind is awaited, or the replaced standby would return.
     if may_replace {
         let lags = |name: &&NodeName| replayed_by(cluster, primary, name).is_some_and(|at| !has_caught_up(at));
         let is_worse = |name: &&NodeName| lags(name) || !(gives_up_slots || has_slots(name));
         wait.replace = cluster.members.keys().filter(is_worse).cloned().collect();
     }
+    let priority = |name: &NodeName| cluster.members.get(name).map(|member| member.failover_priority);
+    let ready = awaited.iter().copied().filter(|name| candidates.contains(name) && has_caught_up(slowest(name).0));
     let is_awaited = request.is_none_or(|request| request.scheduled_at.is_none());
+    let is_overdue = is_awaited && now.since(wait.since) >= MAX_WAIT;
+    if let Some(candidate) = ready.min_by_key(|name| Reverse(priority(name))) {
+        let Some(member) = rewinding(cluster, request) else { return Readiness::Ready(candidate.clone()) };
+        wait.await_rewind(now, lag, member);
+        view.memory.leading.catch_up = Some(wait);
+        return if is_overdue { would_interrupt_rewind(member) } else { Readiness::Waiting };
+    }
     let trouble = if now.since(wait.least.1) >= STALLED {
         Some("is not catching up; check for paused replay, recovery_min_apply_delay or a recovery conflict")
-    } else if is_awaited && now.since(wait.since) >= MAX_WAIT {
+    } else if is_overdue {
         Some("is still catching up; try again when `pghactl list` shows less lag")
     } else {
         None
@@ -95,6 +101,19 @@ pub(super) fn check(
             Readiness::Refused(format!("{standby} has a replay lag of {} MB and {trouble}", megabytes(lag)))
         }
     }
+}
+
+/// A member whose rewind the switchover would interrupt. A shutdown and `--force` do not wait.
+fn rewinding<'a>(cluster: &'a Cluster, request: Option<&FailoverRequest>) -> Option<&'a NodeName> {
+    request.filter(|request| !request.force)?;
+    cluster.members.iter().find_map(|(name, member)| member.is_rewinding.then_some(name))
+}
+
+fn would_interrupt_rewind(member: &NodeName) -> Readiness {
+    Readiness::Refused(format!(
+        "{member} is still running pg_rewind, and would have to be cloned; try again when `pghactl list` shows it \
+         streaming, or add `--force`"
+    ))
 }
 
 /// Whether this member would be a candidate if it were the synchronous standby, and can become that.

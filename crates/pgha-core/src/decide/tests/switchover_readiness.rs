@@ -60,6 +60,26 @@ fn a_scheduled_switchover_waits_as_long_as_the_lag_shrinks() {
 }
 
 #[test]
+fn a_switchover_waits_for_a_running_rewind_unless_it_is_forced() {
+    let done = with_third(asked(Some("me"), Some("peer")));
+    let mut all = done.clone();
+    all.members.insert(name("third"), Member { is_rewinding: true, ..Member::default() });
+    let seen = |all: &Cluster, millis| at(all, millis, 1000, &[("peer", 1000)]);
+    assert_eq!(last(&[seen(&all, 0), seen(&all, 29_000)]).reason, Reason::AwaitingRewind { member: name("third") });
+    assert_eq!(last(&[seen(&all, 0), seen(&done, 29_000)]).reason.code(), "handing_over");
+    let refusal = last(&[seen(&all, 0), seen(&all, 30_000)]).reason.to_string();
+    assert!(refusal.contains("third is still running pg_rewind"), "{refusal}");
+    let burst = at(&all, 20_100, 2000, &[("peer", 900)]);
+    assert_eq!(last(&[seen(&all, 0), seen(&all, 20_000), burst]).reason.code(), "awaiting_replay");
+    let stopping = Observation { request: Some(Request::Shutdown), ..seen(&all, 0) };
+    assert_eq!(decided(&stopping).reason.code(), "shutting_down");
+    all.failover.scheduled_at = Some(IsoTime::utc(Timestamp::UNIX_EPOCH));
+    assert_eq!(last(&[seen(&all, 0), seen(&all, 600_000)]).reason.code(), "awaiting_rewind");
+    all.failover.force = true;
+    assert_eq!(decided(&seen(&all, 0)).reason.code(), "handing_over");
+}
+
+#[test]
 fn neither_heavy_load_nor_a_forced_failover_is_held_up() {
     let all = asked(Some("me"), Some("peer"));
     let loaded = [at(&all, 0, 1000, &[("peer", 950)]), at(&all, 200, 1050, &[("peer", 1000)])];
@@ -76,6 +96,15 @@ fn without_a_named_candidate_one_that_has_caught_up_is_chosen() {
     assert_eq!(decided(&at(&all, 0, 1000, &standbys)).reason, Reason::HandingOver { to: "third".to_owned() });
     all.sync.quorum = 1;
     assert_ne!(said(&at(&all, 0, 1000, &standbys))[0], "handing_over", "it needs the vote of peer");
+}
+
+#[test]
+fn a_replaced_synchronous_standby_does_not_return_while_a_rewind_is_awaited() {
+    let mut all = with_third(asked(Some("me"), None));
+    all.members.get_mut(&name("third")).unwrap().sync_priority = 2;
+    let without_slot = |all| with_slot(all, &[("peer", Some(true)), ("third", Some(false))]);
+    all.members.insert(name("fourth"), Member { is_rewinding: true, ..Member::default() });
+    assert_eq!(said(&without_slot(all))[0], "awaiting_rewind");
 }
 
 #[test]
