@@ -9,12 +9,13 @@ use crate::{
 };
 
 /// Commands the lab calls and the Debian packages that bring them.
-const TOOLS: [(&str, &str); 12] = [
+const TOOLS: [(&str, &str); 13] = [
     ("systemd-nspawn", "systemd-container"),
     ("mmdebstrap", "mmdebstrap"),
     ("apt-ftparchive", "apt-utils"),
     ("ip", "iproute2"),
     ("nft", "nftables"),
+    ("iptables-restore", "iptables"),
     ("ssh-keygen", "openssh-client"),
     ("ssh", "openssh-client"),
     ("nsenter", "util-linux"),

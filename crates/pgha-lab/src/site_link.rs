@@ -19,7 +19,7 @@ use crate::{
 /// No host listens on it, so the kernel answers at once.
 const CLOSED_PORT: u16 = 9;
 
-/// It outlasts power cycles of the hosts, and needs the package `iptables`. Dropping it ends the delay and any cut.
+/// It outlasts power cycles of the hosts. Dropping it ends the delay and any cut.
 #[derive(Debug)]
 pub struct SiteLink {
     /// The addresses of each site, separated by commas.

@@ -309,10 +309,6 @@ impl Group {
                 packages::ensure(&["libpostgresql-jdbc-java"])?;
                 shell::test(run.on_hosts(&name, Debian::Trixie)?)
             }),
-            Self::Sites => stage(&|| {
-                packages::ensure(&["iptables"])?;
-                shell::test(run.on_hosts(&name, release::current())?)
-            }),
             Self::Monitoring => stage(&|| {
                 packages::ensure(&["chromium", "fonts-dejavu-core"])?;
                 shell::test(run.on_hosts(&name, release::current())?)
@@ -336,6 +332,7 @@ impl Group {
             | Self::ControlNode
             | Self::Recover
             | Self::Recovery
+            | Self::Sites
             | Self::Manual
             | Self::Applications => {
                 stage(&|| shell::test(run.on_hosts(&name, release::current())?));
