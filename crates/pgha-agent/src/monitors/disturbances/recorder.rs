@@ -12,7 +12,7 @@ use super::store::DisturbanceStore;
 
 /// Longer than the default heartbeat, so that the thread of an idle agent wakes only once per iteration.
 const LONGEST_WAIT: Millis = Millis(1100);
-/// A wait that took this long included a pause.
+/// A wait, or a save to the run directory's tmpfs, that took this long included a pause.
 const PAUSE: Millis = Millis(1900);
 const EXIT_TIMEOUT: Duration = Duration::from_millis(200);
 
@@ -59,15 +59,23 @@ fn run(store: &DisturbanceStore, queue: &Receiver<Task>) {
             tracing::warn!(path = %store.path.display(), %error, "cannot save the disturbances, so an agent restart will lose them; check the directory's free space and owner");
         }
     };
-    loop {
-        let before = clock::now();
-        let task = queue.recv_timeout(LONGEST_WAIT.duration());
+    // Each check starts where the last one ended, because a pause can begin at any moment.
+    let mut checked = clock::now();
+    let mut detect_pause = |usual: Millis| {
         let now = clock::now();
+        let before = std::mem::replace(&mut checked, now);
         if now.since(before) >= PAUSE {
-            store.lock().tracker.paused(before + Millis(LONGEST_WAIT.0 / 2), now);
+            store.lock().tracker.paused(before + Millis(usual.0 / 2), now);
         }
+    };
+    loop {
+        let task = queue.recv_timeout(LONGEST_WAIT.duration());
+        detect_pause(LONGEST_WAIT);
         match task {
-            Ok(Task::Save) => save(),
+            Ok(Task::Save) => {
+                save();
+                detect_pause(Millis(0));
+            }
             Ok(Task::Exit(done)) => {
                 store.lock().tracker.stopped();
                 save();
