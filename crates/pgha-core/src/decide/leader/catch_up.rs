@@ -63,7 +63,7 @@ impl CatchUp {
         }
     }
 
-    /// A candidate has caught up, so a later lag is judged anew.
+    /// A candidate has caught up, so a later lag is measured from now.
     pub(super) fn await_rewind(&mut self, now: Instant, lag: u64, member: &NodeName) {
         (self.least, self.rewinding) = ((lag, now), Some(member.clone()));
     }
