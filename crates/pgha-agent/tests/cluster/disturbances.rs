@@ -1,13 +1,17 @@
 //! Disturbances that were ridden out are reported afterwards.
 
+use std::fs::{self, File};
+use std::io::{Read as _, Write as _};
+use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::time::Duration;
 
 use jiff::Timestamp;
+use nix::{fcntl::OFlag, sys::stat::Mode};
 use pgha_core::wire::rest::DisturbanceView;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::{SOON, allow_failsafe, two_members};
-use crate::world::{self, World};
+use crate::world::{self, MemberProcess, World};
 
 const LENGTH: Duration = Duration::from_secs(4);
 
@@ -37,6 +41,37 @@ async fn counter(world: &mut World, name: &str, metric: &str, cause: &str) -> u6
     stream.read_to_string(&mut text).await.unwrap();
     let sample = format!("{metric}{{scope=\"test\",name=\"{name}\",cause=\"{cause}\"}} ");
     text.lines().find_map(|line| line.strip_prefix(&sample)).unwrap().parse().unwrap()
+}
+
+/// Puts a full FIFO in the place of the agent's temporary file, and waits until a save blocks on it. Reading it ends the save.
+async fn block_save(member: &MemberProcess) -> File {
+    let (prepared, temporary) = (member.dir.join("run/fifo"), member.dir.join("run/disturbances.json.new"));
+    nix::unistd::mkfifo(&prepared, Mode::S_IRWXU).unwrap();
+    fs::set_permissions(&prepared, fs::Permissions::from_mode(0o666)).unwrap();
+    let mut fifo =
+        File::options().read(true).write(true).custom_flags(OFlag::O_NONBLOCK.bits()).open(&prepared).unwrap();
+    while fifo.write(&[0; 4096]).is_ok() {}
+    wait_for!(fs::hard_link(&prepared, &temporary).ok(), SOON, "{} stays", temporary.display());
+    let is_open = |pid: &i32| {
+        let mut files = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
+        files.any(|file| fs::read_link(file.path()).is_ok_and(|path| path == temporary))
+    };
+    wait_while!(!member.processes().iter().any(is_open), SOON, "{} saves no disturbances", member.name);
+    fifo
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pause_that_begins_during_a_save_is_reported() {
+    if !world::is_possible() {
+        return;
+    }
+    let (mut world, _, standby) = two_members().await;
+    let mut fifo = block_save(world.member(&standby)).await;
+    world.member(&standby).freeze_agent();
+    let paused = last().await;
+    while fifo.read(&mut [0; 4096]).is_ok() {}
+    world.member(&standby).thaw_agent();
+    assert_eq!(await_report(&mut world, &standby, paused).await.cause, "paused");
 }
 
 #[tokio::test(flavor = "multi_thread")]
