@@ -28,7 +28,8 @@ impl World {
         self.is_delayed(host) && !self.delayed.backlog.is_empty()
     }
 
-    /// Replays what is due. Now and then an operator reinitializes a standby that asks for it.
+    /// Replays what is due. Now and then an operator reinitializes a standby that asks for it: at once when the faults
+    /// are over, because the time for healing is limited.
     pub(super) fn replay_due(&mut self, host: usize) {
         if !self.is_delayed(host) {
             return;
@@ -45,7 +46,8 @@ impl World {
             data.catch_up(&self.wal);
         }
         let turn = at.agent.as_deref().and_then(|agent| agent.member.turn());
-        if turn.is_some_and(|turn| matches!(turn.reason, Reason::DelayedStandbyKept { .. })) && self.rng.u8(..32) == 0 {
+        let is_kept = turn.is_some_and(|turn| matches!(turn.reason, Reason::DelayedStandbyKept { .. }));
+        if is_kept && (self.rng.u8(..32) == 0 || self.faults_over) {
             self.delayed.may_be_replaced = true;
             self.request(host, Request::Reinitialize);
         }
