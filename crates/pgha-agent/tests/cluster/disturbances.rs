@@ -43,7 +43,7 @@ async fn counter(world: &mut World, name: &str, metric: &str, cause: &str) -> u6
     text.lines().find_map(|line| line.strip_prefix(&sample)).unwrap().parse().unwrap()
 }
 
-/// Puts a full FIFO in the place of the agent's temporary file, and waits until a save blocks on it. Reading it ends the save.
+/// Creates the agent's temporary file as a full FIFO, and waits until a save blocks on it. Reading it ends the save.
 async fn block_save(member: &MemberProcess) -> File {
     let (prepared, temporary) = (member.dir.join("run/fifo"), member.dir.join("run/disturbances.json.new"));
     nix::unistd::mkfifo(&prepared, Mode::S_IRWXU).unwrap();
