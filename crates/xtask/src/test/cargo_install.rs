@@ -9,14 +9,15 @@ use crate::{shell, stage};
 /// Returns the directory of the installed programs, each of which names the commit in its `--version`.
 pub(super) fn install() -> Result<PathBuf> {
     let root = shell::target_directory()?.join("cargo-install");
-    // Cargo takes a git checkout for immutable, and would reuse crates that it has built from another commit.
-    let target = root.join("build");
-    if target.exists() {
-        fs::remove_dir_all(&target).with_context(|| format!("removing {}", target.display()))?;
-    }
-    fs::create_dir_all(&root).with_context(|| format!("creating {}", root.display()))?;
     let commit = shell::read(shell::git().args(["rev-parse", "HEAD"]))?;
     let commit = commit.trim();
+    // Cargo takes a git checkout for immutable, and would reuse crates that it has built from another commit.
+    let builds = root.join("build");
+    let target = builds.join(commit);
+    if builds.exists() && !target.exists() {
+        fs::remove_dir_all(&builds).with_context(|| format!("removing {}", builds.display()))?;
+    }
+    fs::create_dir_all(&root).with_context(|| format!("creating {}", root.display()))?;
 
     let mut cargo = shell::cargo();
     // Outside the checkout, whose cargo configuration a user does not have.
