@@ -153,7 +153,11 @@ impl Workflow for Adopt<'_> {
 
     /// Ctrl-C does not leave the source without its primary or its manager.
     async fn precondition(&mut self, task: &Task) -> Result<(), CommandError> {
-        if matches!(task, Task::Revive | Task::Switch | Task::Attach) { Ok(()) } else { self.context.check_interrupt() }
+        if matches!(task, Task::Revive | Task::Switch | Task::CheckSlots | Task::Attach) {
+            Ok(())
+        } else {
+            self.context.check_interrupt()
+        }
     }
 
     async fn action(&mut self, task: &Task) -> Result<(), CommandError> {
@@ -168,6 +172,10 @@ impl Workflow for Adopt<'_> {
             Task::Follow => Box::pin(preparation::follow(run)).await,
             Task::Backup => Box::pin(aftercare::back_up(run)).await,
             Task::Return => Box::pin(handover::give_back(run)).await,
+            Task::CheckSlots => {
+                Box::pin(handover::check_slots(run)).await;
+                Ok(())
+            }
             Task::Attach => control::attach(run.servers).await,
             Task::Rejoin => Box::pin(preparation::rejoin(run)).await,
             Task::Retire => aftercare::retire(run).await,

@@ -365,6 +365,7 @@ follow() {
     if [ ! -e "$state/following" ]; then
         put "$state/auto.conf" root <"$auto"
         put "$state/limits.conf" root </dev/null
+        mark followed
         mark following
     fi
     # A standby stops replaying if one of these is lower than on the primary.
@@ -513,7 +514,7 @@ let_go() {
     if [ -e "$units/pgha-source-slots.service" ]; then systemctl disable --quiet --now pgha-source-slots.service; fi
     if [ -e "$units/pgha-source.service" ]; then systemctl disable --quiet pgha-source.service; fi
     sync "$units/multi-user.target.wants"
-    rm -f "$units/pgha-source-slots.service" "$state/pgpass" "$state/head" "$state/skipped"
+    rm -f "$units/pgha-source-slots.service" "$state/pgpass" "$state/head" "$state/followed" "$state/skipped"
     sync "$state"
 }
 

@@ -26,6 +26,8 @@ pub(crate) enum Mark {
     Head,
     /// It has the settings for following pgha.
     Following,
+    /// It has followed pgha since the last cutover. Unlike [`Self::Following`], this outlasts its promotion.
+    Followed,
     /// The service that advances its slots is enabled, which `follow` does last.
     AdvancesSlots,
     /// `--finish` has begun to stop it.
@@ -71,6 +73,7 @@ impl ServerState {
             "standby.signal" => Some(Mark::Signal),
             "detached" => Some(Mark::Detached),
             "head" => Some(Mark::Head),
+            "followed" => Some(Mark::Followed),
             "following" => Some(Mark::Following),
             "pgha-source-slots.service" => Some(Mark::AdvancesSlots),
             "retired" => Some(Mark::Retired),

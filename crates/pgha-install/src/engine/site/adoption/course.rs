@@ -27,6 +27,7 @@ pub(crate) enum Task {
     Apply,
     Backup,
     Return,
+    CheckSlots,
     Attach,
     Rejoin,
     Retire,
@@ -50,6 +51,7 @@ impl Task {
             Self::Apply => "apply the inventory",
             Self::Backup => "take a backup",
             Self::Return => "demote the cluster and promote the source",
+            Self::CheckSlots => "check the source's logical slots",
             Self::Attach => "give the source back to its manager",
             Self::Rejoin => "wait for the cluster to follow",
             Self::Retire => "stop the source permanently",
@@ -104,6 +106,10 @@ fn before_cutover(goal: Goal, situation: &Situation) -> Result<Vec<Task>, Failur
     let is_intact =
         serves && !head.has(Mark::Signal) && situation.servers.iter().all(|it| it.activity != Activity::Stopped);
     match (goal, is_detached) {
+        // The interrupted run has promoted the source, and may not have reported what that lost.
+        (Goal::Back, true) if is_intact && head.has(Mark::Followed) => {
+            Ok(vec![Task::CheckSlots, Task::Attach, Task::Rejoin])
+        }
         (Goal::Back, true) if is_intact => Ok(vec![Task::Attach, Task::Rejoin]),
         (_, true) if situation.site.mode().is_none() => {
             Err(refusal("no agent answers, so the cluster may have been promoted", "start its hosts, and run again"))

@@ -117,8 +117,8 @@ pub(crate) async fn revive(run: &mut Move<'_>) -> Result<(), Failure> {
     let situation = run.observe().await?;
     let head = situation.head()?;
     // A former primary that has followed must show how far it has replayed. Otherwise it keeps its timeline.
-    let has_followed = situation.servers[head].has(Mark::Following);
-    let starts = |index: usize| index != head || has_followed;
+    let has_followed = situation.servers[head].has(Mark::Followed);
+    let starts = |index: usize| index != head || situation.servers[head].has(Mark::Following);
     try_join_all(run.servers.iter().enumerate().filter(|(index, _)| starts(*index)).map(|(_, it)| it.start())).await?;
     let head = run.servers[head];
     promote_source(run, head).await?;
@@ -126,6 +126,17 @@ pub(crate) async fn revive(run: &mut Move<'_>) -> Result<(), Failure> {
         slots::report_lost(run, head, &situation).await;
     }
     replication::reserve(&head).await
+}
+
+/// After an interruption that followed the source's promotion. It cannot fail, because the source needs its manager.
+pub(crate) async fn check_slots(run: &mut Move<'_>) {
+    match run.observe().await.and_then(|situation| Ok((run.servers[situation.head()?], situation))) {
+        Ok((head, situation)) => slots::report_lost(run, head, &situation).await,
+        Err(failure) => {
+            run.needs_attention |= !run.options.force;
+            run.remark(format!("cannot check the source's logical slots: {}", failure.cause));
+        }
+    }
 }
 
 /// The way back. If the agents cancel the demotion, the cluster keeps its primary.

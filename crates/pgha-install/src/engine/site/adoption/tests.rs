@@ -51,6 +51,14 @@ fn both_directions_complete_after_any_interruption() {
 }
 
 #[test]
+fn a_resumed_way_back_checks_the_slots_of_a_promoted_source_only_if_that_has_followed() {
+    let back =
+        |marks: &[Mark]| tasks(Goal::Back, &situation(Some(Mode::Standby), Activity::Primary, marks), ID).unwrap();
+    assert_eq!(back(&[Mark::Detached, Mark::Head, Mark::Followed]), [Task::CheckSlots, Task::Attach, Task::Rejoin]);
+    assert_eq!(back(&[Mark::Detached, Mark::Head]), [Task::Attach, Task::Rejoin]);
+}
+
+#[test]
 fn the_source_starts_only_beside_a_standby_cluster_and_retires_only_beside_a_primary() {
     for mode in MODES {
         let now = situation(mode, Activity::Stopped, FENCED);
