@@ -54,8 +54,13 @@ fn keeps_from(request: Request, reason: &Reason) -> bool {
 }
 
 /// Writes a znode if it still has the version that was `seen`. See [`RequestWrite`] for its repetition.
+///
+/// Returns when this agent has read the new version, so that the caller's next request neither shows the previous one nor conflicts.
 pub(super) async fn write(api: &Api, znode: Znode, data: Vec<u8>, seen: Option<i32>) -> Result<(), Refusal> {
-    commit(api, Transaction::of([Step::put(znode.clone(), &*data, seen)]), &znode, &data, seen).await
+    commit(api, Transaction::of([Step::put(znode.clone(), &*data, seen)]), &znode, &data, seen).await?;
+    let is_newer = |znodes: &Arc<Snapshot>| znodes.get(&znode).map(|stored| stored.version) != seen;
+    snapshot_when(api, |now| now.znodes.as_ref().is_some_and(is_newer)).await;
+    Ok(())
 }
 
 /// The same for a transaction that includes such a write.

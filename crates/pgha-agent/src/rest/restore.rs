@@ -55,12 +55,8 @@ pub(super) async fn cancel(State(api): State<Api>, Now(published): Now) -> Answe
     Ok("restore canceled".into_response())
 }
 
-/// Returns when this agent has read the new record, so that the caller's next `GET` does not show the previous one.
 async fn replace(api: &Api, published: &StatusSnapshot, record: &RestoreRecord) -> Result<(), Refusal> {
-    let seen = published.documents.restore.version;
-    write(api, Znode::Restore, record.render(), seen).await?;
-    snapshot_when(api, |now| now.documents.restore.version != seen).await;
-    Ok(())
+    write(api, Znode::Restore, record.render(), published.documents.restore.version).await
 }
 
 /// An outdated record could make a caller believe that a restore has not happened.

@@ -137,6 +137,20 @@ async fn a_setting_takes_effect_or_says_where_it_does_not() {
     await_shown(&mut world, "one", "maintenance_work_mem", "70MB").await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn each_request_sees_the_change_before_it() {
+    if !world::is_possible() {
+        return;
+    }
+    let (mut world, primary, _) = super::two_members().await;
+    let agent = world.member(&primary).authorized();
+    for lag in 1..=50 {
+        let patch = json!({"maximum_lag_on_failover": lag << 20});
+        agent.patch_config(patch.as_object().unwrap()).await.unwrap();
+        assert_eq!(agent.config().await.unwrap().raw()["maximum_lag_on_failover"], lag << 20);
+    }
+}
+
 /// Somebody has written the znode without asking, as `patronictl edit-config` does.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_stored_wrong_keeps_no_member_down() {
