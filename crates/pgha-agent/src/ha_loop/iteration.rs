@@ -10,7 +10,8 @@ use pgha_core::decide::action::Action;
 use pgha_core::diagnostics::overrides::OverrideHistory;
 use pgha_core::diagnostics::reason::{Reason, Severity};
 use pgha_core::observation::RunningSetting;
-use pgha_core::observation::{Observation, Postgres, Request};
+use pgha_core::observation::{Attachment, Dcs, Observation, Postgres, Request};
+use pgha_core::wire::Mode;
 use pgha_host::clock;
 use pgha_member::member::{Effect, EffectResult, Rest};
 use pgha_member::transaction::Transaction;
@@ -165,13 +166,14 @@ impl Agent {
     }
 
     /// See [`crate::monitors::archive_timeout`]. A standby without an upstream, or with neither a leader nor a source,
-    /// depends on the archive, and is left alone.
+    /// depends on the archive, and is left alone unless a promotion waits for it.
     async fn skip_silent_archive(&mut self, input: &LoopInput) {
         let Some(ServerRole::Standby { standby, conninfo, fetches, .. }) = input.heartbeat.as_ref().map(|it| &it.role)
         else {
             return self.monitors.archive_wait.ends(false);
         };
-        if !fetches || conninfo.is_empty() {
+        let is_awaited = self.is_end_of_wal_awaited(&input.observation);
+        if !fetches || conninfo.is_empty() && !is_awaited {
             return self.monitors.archive_wait.ends(standby.streaming);
         }
         let now = input.observation.now;
@@ -179,13 +181,26 @@ impl Agent {
             || input.observation.promise.as_ref().is_some_and(|promise| promise.holds(now))
             || input.observation.other_site.as_ref().is_some_and(|it| it.report.primary.is_some());
         // The wait also counts in iterations that cannot act, which in a network outage are all of them.
-        let can_skip = is_led && self.may_order();
+        let can_skip = (is_led || is_awaited) && self.may_order();
         if let Some(waited) = self.monitors.archive_wait.goes_on(standby.replayed, now, can_skip) {
-            tracing::warn!(%waited, replayed = %standby.replayed, "the archive does not respond; switching to streaming replication");
+            let next =
+                if is_awaited { "continuing with the WAL in pg_wal" } else { "switching to streaming replication" };
+            tracing::warn!(%waited, replayed = %standby.replayed, "the archive does not respond; {next}");
             if let Err(error) = self.write_config(ConfigTask::SkipArchive).await {
                 self.warn_once("cannot cancel restore_command", &error);
             }
         }
+    }
+
+    /// Whether the promotion of its site, or its vote in an election, waits until this standby is at the end of its WAL. That shows
+    /// only while recovery does not run `restore_command`. The promotion itself tries the archive again.
+    fn is_end_of_wal_awaited(&self, observation: &Observation) -> bool {
+        let (Dcs::Seen(cluster), Some(standby)) = (&observation.dcs, observation.postgres.standby()) else {
+            return false;
+        };
+        let votes =
+            cluster.leader.is_none() && cluster.sync.quorum > 0 && cluster.sync.has_standby(&self.member.settings().me);
+        votes && standby.attachment == Attachment::Detaching || cluster.mode() == Mode::Promoting && !standby.complete
     }
 
     fn outcome<E: Into<anyhow::Error>>(&mut self, what: &'static str, came: Result<EffectResult, E>) -> EffectResult {

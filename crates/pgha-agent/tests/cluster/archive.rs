@@ -1,5 +1,6 @@
 //! How a slow or unreachable WAL archive affects a change of primary.
 
+use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use nix::sys::stat::Mode;
@@ -8,7 +9,7 @@ use pgha_core::wire::rest::SwitchoverBody;
 use super::{SOON, count, make_worms, two_members};
 use crate::place::write_for_postgres;
 use crate::repository;
-use crate::topology::await_answer;
+use crate::topology::{ask, await_answer, three_members};
 use crate::world::{self, World};
 
 /// A pipe that nobody writes stands for an archive that does not answer. The standby asks for it as soon as its stream ends.
@@ -21,6 +22,46 @@ async fn hang_archive(world: &mut World, primary: &str, standby: &str) {
     let asked = world.member(standby).dir.join("run/received");
     std::fs::write(&asked, format!("{segment}\n")).unwrap();
     std::fs::File::open(&asked).unwrap().set_modified(SystemTime::now() - Duration::from_secs(6)).unwrap();
+}
+
+/// The same for running standbys without an upstream. Returns once the recovery of each waits for the archive.
+pub(super) async fn hang_recovery(world: &mut World, archive: &Path, segment: &str, standbys: &[&str]) {
+    let event = "SELECT coalesce(wait_event, '') FROM pg_stat_activity WHERE backend_type = 'startup'";
+    for name in standbys {
+        await_answer(world, name, "SHOW primary_conninfo", "").await;
+    }
+    nix::unistd::mkfifo(&archive.join(segment), Mode::from_bits_truncate(0o644)).unwrap();
+    for name in standbys {
+        await_answer(world, name, event, "RestoreCommand").await;
+    }
+}
+
+pub(super) const CURRENT_SEGMENT: &str = "SELECT pg_walfile_name(pg_current_wal_lsn())";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_archive_that_hangs_keeps_no_restarted_standby_from_voting() {
+    if !world::is_possible() {
+        return;
+    }
+    let (mut world, standbys) = (three_members([""; 3]).await, ["two", "three"]);
+    world.configure("one", serde_json::json!({"synchronous_mode": "quorum"})).await;
+    for name in standbys {
+        wait_while!(world.member(name).probe("/quorum").await != Some(200), SOON, "no vote\n{}", world.logs());
+    }
+    make_worms(&mut world, "one", 5).await;
+    let (segment, archive) = (ask(&mut world, "one", CURRENT_SEGMENT).await, world.archive());
+    // No election begins before the archive hangs.
+    world.stop_zookeeper();
+    for name in ["two", "three", "one"] {
+        world.member(name).power_off();
+    }
+    for name in standbys {
+        world.member(name).start();
+    }
+    hang_recovery(&mut world, &archive, &segment, &standbys).await;
+    world.continue_zookeeper();
+    let primary = world.await_primary(&["one"], 3 * SOON).await;
+    assert_eq!(count(&mut world, &primary).await, 5);
 }
 
 #[tokio::test]

@@ -8,6 +8,7 @@ use nix::unistd::Pid;
 use pgha_core::wire::rest::SwitchoverBody;
 use pgha_core::wire::{Generation, Mode, SiteAction, SiteRecord, SiteRequest};
 
+use super::archive::{CURRENT_SEGMENT, hang_recovery};
 use super::quarantine::await_discarded;
 use super::{SOON, count, make_worms, nothing_lost, settle, under_load};
 use crate::place::{as_postgres, give_to_postgres};
@@ -87,6 +88,27 @@ async fn a_site_that_returns_after_a_promotion_is_fenced_until_it_rejoins() {
     let primary = switch(&mut world, &["west1"], EAST).await;
     make_worms(&mut world, &primary, 1).await;
     await_rows(&mut world, &["east1", "east2", "west1"], 13).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_archive_that_hangs_keeps_no_restarted_site_from_its_promotion() {
+    if !world::is_possible() {
+        return;
+    }
+    let mut world = two_sites(&["east1"], &["west1"]).await;
+    let segment = ask(&mut world, "east1", CURRENT_SEGMENT).await;
+    for name in ["west1", "east1"] {
+        world.member(name).power_off();
+    }
+    world.member("west1").start();
+    world.await_reason("west1", "awaiting_source", SOON).await;
+    let archive = world.archive().with_file_name("archive-west");
+    hang_recovery(&mut world, &archive, &segment, &["west1"]).await;
+
+    let known = record(&mut world, "west1").await;
+    request(&mut world, "west1", SiteAction::Promote, known.parity.generation_after(known.generation)).await;
+    world.await_primary(&["east1"], 3 * SOON).await;
+    assert_eq!(count(&mut world, "west1").await, 10);
 }
 
 #[tokio::test(flavor = "multi_thread")]
