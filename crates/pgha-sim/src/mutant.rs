@@ -84,6 +84,8 @@ pub enum Mutant {
     IgnoreFailsafeRecord,
     /// A standby that was started before its first failsafe promise gets no upstream.
     StayWithoutUpstream,
+    /// A standby that reaches ZooKeeper gets a new `application_name` although the primary is in failsafe mode.
+    RenameInFailsafe,
     /// A candidate counts every voter as behind it.
     IgnoreQuorum,
     /// A voter's answer counts however old it is.
@@ -486,7 +488,9 @@ impl Mutant {
             Self::ConsumersRunAhead | Self::NoSlotSync | Self::TouchSyncedSlots => scenario.has_failover_slots(),
             Self::KeepSyncedSlots | Self::DropSlotCopies => scenario.sites.is_some() && scenario.has_failover_slots(),
             Self::CountUnanswered => !scenario.rides_out,
-            Self::PromiseBriefly | Self::ForgetElectorate | Self::StayWithoutUpstream => failsafe,
+            Self::PromiseBriefly | Self::ForgetElectorate | Self::StayWithoutUpstream | Self::RenameInFailsafe => {
+                failsafe
+            }
             Self::FollowStrayTimeline | Self::ReuseStrayTimeline | Self::GuessTimeline => {
                 has(|fault| *fault == Fault::StrayTimeline)
             }

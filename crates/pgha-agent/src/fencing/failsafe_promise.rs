@@ -8,6 +8,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use pgha_core::types::address::Address;
 use pgha_core::types::name::{Epoch, NodeName};
 use pgha_core::types::time::{Instant, Millis};
 use pgha_host::files;
@@ -21,6 +22,14 @@ pub(crate) struct Promises {
     path: PathBuf,
     boot: Boot,
     state: Mutex<promise::Promises>,
+    primary: Mutex<Option<FailsafePrimary>>,
+}
+
+/// The sender of a failsafe request, with the address of its PostgreSQL.
+#[derive(Debug, Clone)]
+pub(crate) struct FailsafePrimary {
+    pub(crate) name: NodeName,
+    pub(crate) address: Address,
 }
 
 /// Why a failsafe request is rejected.
@@ -47,7 +56,7 @@ impl Promises {
         };
         if let (Some(boot), Ok(promise)) = (known, &promise) {
             let state = Mutex::new(promise::Promises::remembering(promise.clone()));
-            return Ok(Self { path, boot, state });
+            return Ok(Self { path, boot, state, primary: Mutex::default() });
         }
         if let Err(error) = promise {
             tracing::warn!(path = %path.display(), %error, "the failsafe promise file is invalid; proceeding as after a reboot");
@@ -55,7 +64,7 @@ impl Promises {
         // Any earlier promise is unknown, as it is after a reboot.
         let boot = Boot::begin(run_dir)?;
         files::remove(&path)?;
-        Ok(Self { path, boot, state: Mutex::default() })
+        Ok(Self { path, boot, state: Mutex::default(), primary: Mutex::default() })
     }
 
     /// Locks the state. Hold it only briefly, because the REST API waits for it.
@@ -66,6 +75,16 @@ impl Promises {
     /// The host's, in which all of this was promised.
     pub(crate) fn boot(&self) -> &Boot {
         &self.boot
+    }
+
+    /// The primary that has a valid promise, once this process has accepted a request from it.
+    pub(crate) fn primary(&self, now: Instant) -> Option<FailsafePrimary> {
+        let primary = self.primary.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
+        self.lock().given().is_some_and(|promise| promise.holds(now) && promise.to == primary.name).then_some(primary)
+    }
+
+    pub(crate) fn set_primary(&self, primary: FailsafePrimary) {
+        *self.primary.lock().unwrap_or_else(PoisonError::into_inner) = Some(primary);
     }
 
     /// Promises not to lead for `length` from `now`.

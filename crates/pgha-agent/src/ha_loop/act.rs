@@ -18,7 +18,7 @@ use super::agent::Agent;
 use super::config_writer::{ConfigTask, TaskOutput};
 use super::copy_promotion::CopyPromoter;
 use super::deadlines::fence_within;
-use super::observed::{LoopInput, server};
+use super::observed::LoopInput;
 use super::settings::cluster_parameters;
 use crate::context::Context;
 use crate::jobs::{self, Job, LastWal, Permit, Promotion, Stop};
@@ -66,7 +66,7 @@ impl Agent {
                 })?;
             }
             Action::Follow(leader) => {
-                let upstream = leader.map(|name| server(&self.context, &input.documents, &name)).transpose()?;
+                let upstream = leader.map(|name| self.known.upstreams.server(&self.context, &name)).transpose()?;
                 self.write_config(ConfigTask::Follow(upstream)).await?;
             }
             Action::LeaveArchive => {
@@ -80,7 +80,7 @@ impl Agent {
             Action::CreateLogicalSlots(slots) => self.slots.create_logical(&self.context, slots),
             Action::AdvanceSlots(slots) => self.slots.advance(&self.context, slots, input),
             Action::CopySlots(leader, slots) => {
-                let (context, source) = (self.context.clone(), server(&self.context, &input.documents, &leader)?);
+                let (context, source) = (self.context.clone(), self.known.upstreams.server(&self.context, &leader)?);
                 self.begin(JobKind::CopySlots, false, |_| jobs::copy_slots(context, source, slots))?;
             }
             Action::SetSlotSync(enabled) => {
@@ -104,14 +104,14 @@ impl Agent {
             }
             Action::Checkpoint => self.checkpoint_in_background(),
             Action::Rewind(leader) => {
-                let (context, source) = (self.context.clone(), server(&self.context, &input.documents, &leader)?);
+                let (context, source) = (self.context.clone(), self.known.upstreams.server(&self.context, &leader)?);
                 let (parted, parameters) =
                     (divergence(&self.context, input), cluster_parameters(&self.context, self.decoder.config()));
                 let agent = self.agent_of(input, &leader);
                 self.begin(JobKind::Rewind, false, |_| jobs::rewind(context, parameters, source, agent, parted))?;
             }
             Action::Clone(leader) => {
-                let (context, source) = (self.context.clone(), server(&self.context, &input.documents, &leader)?);
+                let (context, source) = (self.context.clone(), self.known.upstreams.server(&self.context, &leader)?);
                 let parted = divergence(&context, input);
                 let member = input.documents.members.iter().filter(|(name, _)| leader.is(name));
                 let tablespaces = member.flat_map(|(_, it)| &it.pgha_tablespaces).map(PathBuf::from).collect();
@@ -258,22 +258,22 @@ impl Agent {
     }
 
     fn start(&mut self, how: StartAs, input: &LoopInput) -> anyhow::Result<()> {
-        let is_silent = matches!(input.observation.dcs, Dcs::Silent { .. });
+        let has_leader = matches!(&input.observation.dcs, Dcs::Seen(cluster) if cluster.leader.is_some());
         let has_primary = !self.site_mode().is_standby();
         let has_diverged = matches!(self.reason, Some((Reason::DelayedStandbyKept { .. }, _)));
         let mode = match how {
             StartAs::Primary { epoch, not_after } => jobs::Mode::Primary { epoch, not_after },
-            StartAs::Standby(Some(leader)) if is_silent => {
-                let upstream = server(&self.context, &self.publisher.borrow().documents, &leader).ok();
-                jobs::Mode::Standby { upstream, has_primary, has_diverged }
-            }
             StartAs::Standby(leader) => {
-                let upstream = leader.map(|name| server(&self.context, &input.documents, &name)).transpose()?;
-                jobs::Mode::Standby { upstream, has_primary, has_diverged }
+                let upstream = leader.map(|name| self.known.upstreams.server(&self.context, &name)).transpose()?;
+                let is_led = upstream.is_some() && has_leader;
+                jobs::Mode::Standby { upstream, is_led, has_primary, has_diverged }
             }
         };
-        // Without ZooKeeper, a new application_name could not be published.
-        let name = if is_silent { application_name::Name::Kept } else { application_name::Name::Drawn };
+        let name = if input.observation.keeps_application_name() {
+            application_name::Name::Kept
+        } else {
+            application_name::Name::Drawn
+        };
         let writes = matches!(mode, jobs::Mode::Primary { .. });
         let (context, parameters, ceilings) = (
             self.context.clone(),

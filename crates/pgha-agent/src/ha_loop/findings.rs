@@ -22,15 +22,14 @@ impl Agent {
         let found = found.chain(self.lost_slots()).chain(self.slots.poll(input, self.decoder.config()));
         let found = found.chain(self.inherited_slots.finding(&input.observation));
         let has_lease = self.member.service().is_primary(clock::now(), &self.member.settings().timing);
-        let local = (&*input.observation, input.heartbeat.as_ref(), &*input.documents);
+        let local = (&*input.observation, input.heartbeat.as_ref(), &*input.last_documents);
         let found = found.chain(self.monitors.findings(&self.context, local, self.decoder.config(), has_lease));
         let leads = matches!(input.heartbeat.as_ref().map(|it| &it.role), Some(ServerRole::Primary(_)));
-        let held = if leads { self.held_back(&input.documents) } else { Vec::new() };
+        let held = if leads { self.held_back(&input.last_documents) } else { Vec::new() };
         let found =
             found.chain((leads && self.context.conf.is_archive_suspended()).then_some(Finding::ArchiveSuspended));
-        // As they were when ZooKeeper last answered.
-        let documents = &self.publisher.borrow().documents;
-        let of_settings = self.settings_tracker.findings(&self.context, input, self.decoder.config(), documents);
+        let of_settings =
+            self.settings_tracker.findings(&self.context, input, self.decoder.config(), &input.last_documents);
         let current = self.context.reloadable.current();
         let identity =
             current.certificates.identity.as_ref().and_then(|identity| identity.finding(jiff::Timestamp::now()));
@@ -64,7 +63,7 @@ impl Agent {
 
     /// Lost logical slots that are neither permanent nor failover slots. Those come back, or are no longer wanted.
     fn lost_slots(&self) -> Option<Finding> {
-        let lost = self.context.lost_slots(&self.publisher.borrow().documents.status.failover_slots);
+        let lost = self.context.lost_slots(&self.known.documents.status.failover_slots);
         let permanent = &self.member.memory().permanent;
         let lost: Vec<_> = lost.difference(permanent).map(pgha_core::types::name::SlotName::as_str).collect();
         (!lost.is_empty()).then(|| Finding::LogicalSlotsDropped { slots: lost.join(", ") })

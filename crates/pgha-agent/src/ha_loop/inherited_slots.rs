@@ -13,7 +13,8 @@ use pgha_core::types::time::{Instant, Millis};
 use pgha_core::types::upstream::Upstream;
 use tokio::task::JoinHandle;
 
-use super::observed::{LoopInput, server};
+use super::observed::LoopInput;
+use super::upstreams::Upstreams;
 use crate::context::Context;
 use crate::jobs::{self, Repair};
 
@@ -41,7 +42,7 @@ enum State {
 }
 
 impl InheritedSlots {
-    pub(super) fn poll(&mut self, context: &Arc<Context>, input: &LoopInput) {
+    pub(super) fn poll(&mut self, context: &Arc<Context>, input: &LoopInput, upstreams: &Upstreams) {
         // Only while it streams is its WAL known to be the leader's.
         let standby = input.observation.postgres.standby().filter(|it| it.streaming);
         self.state = match (&mut self.state, standby) {
@@ -65,7 +66,9 @@ impl InheritedSlots {
                 self.failed.clear();
                 State::Complete
             }
-            (State::Unchecked, Some(standby)) => copy(context, input, standby).map_or(State::Unchecked, State::Copying),
+            (State::Unchecked, Some(standby)) => {
+                copy(context, input, upstreams, standby).map_or(State::Unchecked, State::Copying)
+            }
             _ => return,
         };
     }
@@ -87,13 +90,18 @@ impl InheritedSlots {
 }
 
 /// Asks the leader, because the upstream of a cascading standby may lack the snapshots too.
-fn copy(context: &Arc<Context>, input: &LoopInput, standby: &Standby) -> Option<JoinHandle<Option<Repair>>> {
+fn copy(
+    context: &Arc<Context>,
+    input: &LoopInput,
+    upstreams: &Upstreams,
+    standby: &Standby,
+) -> Option<JoinHandle<Option<Repair>>> {
     let Dcs::Seen(cluster) = &input.observation.dcs else { return None };
     let upstream = match standby.upstream.clone()? {
         Upstream::Member(_) => cluster.leader.as_ref()?.name.clone().into(),
         source @ Upstream::Source(_) => source,
     };
-    let source = server(context, &input.documents, &upstream).ok()?;
+    let source = upstreams.server(context, &upstream).ok()?;
     let (context, replayed) = (context.clone(), standby.replayed);
     Some(tokio::spawn(async move {
         let repair = jobs::copy_snapshots(&context, &source, replayed).await;

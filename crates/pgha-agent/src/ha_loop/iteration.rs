@@ -117,7 +117,7 @@ impl Agent {
         }
         let surroundings = (&self.context, &self.wake);
         self.reload |= self.settings_tracker.poll(surroundings, input, &self.known, self.decoder.config());
-        self.inherited_slots.poll(&self.context, input);
+        self.inherited_slots.poll(&self.context, input, &self.known.upstreams);
         let found = self.findings(input);
         self.report(found);
         self.monitors.disturbances.observe(&input.observation, &input.documents, self.probe.postmaster());

@@ -44,6 +44,7 @@ mod slots;
 mod snapshot;
 mod state_writer;
 mod upgrade;
+mod upstreams;
 
 pub(crate) use agent::Agent;
 pub(crate) use command::Command;

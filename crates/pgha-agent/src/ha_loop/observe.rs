@@ -23,8 +23,9 @@ use pgha_member::schedule::Due;
 
 use super::agent::Agent;
 use super::copy_promotion::CopyPromoter;
-use super::observed::{LoopInput, upstream};
+use super::observed::LoopInput;
 use super::probe::BRIEF;
+use super::upstreams::Upstreams;
 use crate::jobs;
 use crate::monitors::logins::Hints;
 use crate::postgres::client::heartbeat::{Heartbeat, ServerRole};
@@ -59,6 +60,7 @@ impl Agent {
             Ok(snapshot) => {
                 self.dcs_seen = Some(now);
                 let (cluster, documents) = self.decoder.decode(&snapshot, &self.member.settings().me);
+                let documents = Arc::new(documents);
                 self.learn_documents(&documents);
                 if let Some(lineage) = cluster.lineage().filter(|_| !self.has_other_history(&cluster)) {
                     self.context.lineage.learn(lineage);
@@ -69,15 +71,19 @@ impl Agent {
             }
             Err(error) => {
                 self.complain(vec![error.to_string()]);
-                (Dcs::Silent { since: self.dcs_seen.unwrap_or_default() }, Documents::default(), None)
+                (Dcs::Silent { since: self.dcs_seen.unwrap_or_default() }, Arc::default(), None)
             }
         };
+        let last_documents = self.known.documents.clone();
+        if let Some(primary) = self.context.promises.primary(now) {
+            self.known.upstreams.add_if_unknown(primary);
+        }
         let promoted = match (&heartbeat, &mut postgres) {
             (Some(heartbeat), Postgres::Running(running)) => self.learn_running(heartbeat, running, &documents),
             _ => None,
         };
         self.state_writer.write(&self.context, promoted);
-        self.learn_ceilings(heartbeat.as_ref(), &documents);
+        self.learn_ceilings(heartbeat.as_ref(), &last_documents);
         self.learn_floors(heartbeat.as_ref(), &documents);
         let death = self.unexpected_exit().await;
         let failing =
@@ -117,7 +123,7 @@ impl Agent {
             ensemble: self.zookeeper.health().observed(),
             ..self.member.observation(now, dcs, postgres, &self.context.promises.lock())
         };
-        LoopInput { observation: Arc::new(observation), documents: Arc::new(documents), snapshot, heartbeat, looked }
+        LoopInput { observation: Arc::new(observation), documents, last_documents, snapshot, heartbeat, looked }
     }
 
     fn obstacles(&mut self, postgres: &Postgres, documents: &Documents) -> Obstacles {
@@ -245,7 +251,7 @@ impl Agent {
     }
 
     /// Saves the values that replace an unparsable znode, and logs each such znode once.
-    fn learn_documents(&mut self, documents: &Documents) {
+    fn learn_documents(&mut self, documents: &Arc<Documents>) {
         let known = std::mem::replace(&mut self.known.config, documents.config.content.clone());
         let is_news = !Arc::ptr_eq(&known, &self.known.config) && known != self.known.config;
         if let Some(config) = documents.config.as_ref().filter(|_| is_news) {
@@ -260,6 +266,8 @@ impl Agent {
                 self.known.addresses.insert(name.clone(), address);
             }
         }
+        self.known.documents = documents.clone();
+        self.known.upstreams = Upstreams::published_in(documents);
         self.complain(documents.garbage.clone());
     }
 
@@ -281,9 +289,8 @@ impl Agent {
     ) -> Option<Timeline> {
         self.decoder.learn_system_id(heartbeat.system_id);
         if let (ServerRole::Standby { conninfo, .. }, Role::Standby(standby)) = (&heartbeat.role, &mut running.role) {
-            let member = documents.members.keys().find_map(|name| {
-                let upstream = upstream(documents, name)?;
-                (self.context.conf.conninfo(&upstream) == without_timeout(conninfo)).then_some(upstream.name)
+            let member = self.known.upstreams.members().find_map(|upstream| {
+                (self.context.conf.conninfo(upstream) == without_timeout(conninfo)).then(|| upstream.name.clone())
             });
             standby.upstream = member.or_else(|| {
                 let slot = heartbeat.settings.iter().find(|setting| setting.name == "primary_slot_name")?;

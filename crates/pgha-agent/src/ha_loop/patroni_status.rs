@@ -23,7 +23,6 @@ pub(super) fn status(
     watchdog: Watchdog,
 ) -> PatroniStatus {
     let heartbeat = input.heartbeat.as_ref();
-    let settings = input.documents.config.as_ref().map(|config| config.settings().clone()).unwrap_or_default();
     let replication_state = match heartbeat.map(|it| &it.role) {
         Some(ServerRole::Standby { standby, .. }) if standby.paused => Some("replay paused"),
         Some(ServerRole::Standby { standby, .. }) if standby.streaming => Some("streaming"),
@@ -36,8 +35,7 @@ pub(super) fn status(
     status.timeline = timeline(input);
     status.sync_standby = input.documents.sync.has_standby(&config.name);
     status.replication_state = replication_state.map(str::to_owned);
-    status.replication = heartbeat.map(|heartbeat| replication(heartbeat, &input.documents)).unwrap_or_default();
-    status.pause = settings.pause;
+    status.replication = heartbeat.map(|heartbeat| replication(heartbeat, &input.last_documents)).unwrap_or_default();
     status.cluster_unlocked = input.documents.leader.is_none();
     status.dcs_last_seen = match &input.observation.dcs {
         pgha_core::observation::Dcs::Seen(_) => u64::try_from(jiff::Timestamp::now().as_second()).ok(),

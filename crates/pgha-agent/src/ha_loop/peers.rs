@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::{OptionFuture, join, join_all};
 use pgha_client::Client;
-use pgha_core::observation::{Dcs, PeerAnswers, PeerPosition};
+use pgha_core::observation::{PeerAnswers, PeerPosition};
 use pgha_core::types::name::NodeName;
 use pgha_core::types::time::Millis;
 use pgha_core::types::upstream::Upstream;
@@ -29,12 +29,7 @@ impl Agent {
         let patience = self.member.acting().peers(asked).duration();
         let me = &self.member.settings().me;
         let live = self.context.reloadable.current();
-        // While ZooKeeper is unreachable, use the members that it last listed.
-        let documents = match &input.observation.dcs {
-            Dcs::Seen(_) => input.documents.clone(),
-            Dcs::Silent { .. } => self.publisher.borrow().documents.clone(),
-        };
-        let members = &documents.members;
+        let members = &input.last_documents.members;
         let answers = names.iter().map(|name| async {
             let status = status(members.get(name)?, &live, patience).await?;
             // The position is at least this recent, because the response came after the request.

@@ -36,9 +36,11 @@ impl Agent {
             pgha_core::observation::Dcs::Silent { .. } => None,
         };
         let (settings, memory) = (self.member.settings(), self.member.memory());
-        let standing = Standing::of(settings, memory, observation, &input.documents, job);
+        let recent = input.recent_documents(&settings.timing);
+        let standing = Standing::of(settings, memory, observation, recent, job);
         let mut status =
             status(config, &self.context.reloadable.current().settings.tags, input, &standing, self.watchdog.state());
+        status.pause = recent.config.as_ref().is_some_and(|config| config.settings().pause);
         for row in &mut status.replication {
             if let Some(name) = self.settings_tracker.role(&row.usename) {
                 row.usename.clone_from(name);
@@ -54,10 +56,7 @@ impl Agent {
         member.pgha_boot.clone_from(&self.boot);
         member.pgha_own_settings = own_settings(config, &self.context.reloadable.current().settings, observation);
         member.pgha_tablespaces.clone_from(self.probe.tablespaces());
-        let documents = match leader {
-            Some(_) => input.documents.clone(),
-            None => self.publisher.borrow().documents.clone(),
-        };
+        let documents = input.last_documents.clone();
         let published = StatusSnapshot {
             at: clock::now(),
             name: settings.me.clone(),

@@ -40,7 +40,8 @@ pub(crate) enum Mode {
     /// On the same timeline, accepting writes under `epoch`; not begun after `not_after`, unless the lease is renewed.
     Primary { epoch: Epoch, not_after: Instant },
     /// Read-only. `has_primary` is false in a standby cluster. A delayed standby that `has_diverged` stays on its own timeline.
-    Standby { upstream: Option<UpstreamServer>, has_primary: bool, has_diverged: bool },
+    /// `is_led`: it has an upstream, and ZooKeeper shows a leader.
+    Standby { upstream: Option<UpstreamServer>, is_led: bool, has_primary: bool, has_diverged: bool },
 }
 
 /// A postmaster that has not appeared by then does not come.
@@ -95,11 +96,10 @@ pub(crate) async fn start(
             let recorded = step(|| context.data_dir_history.record(|it| it.leads(*epoch))).await;
             recorded.map_err(JobError::failed("recording the epoch"))?;
         }
-        Mode::Standby { upstream, has_primary, has_diverged } => {
+        &Mode::Standby { ref upstream, is_led, has_primary, has_diverged } => {
             let control = control::read(&context.config.postgres.bin_dir, data_dir, APPEARANCE).await;
             let (control, size) = control.map_err(JobError::failed("reading the control file"))?;
             let state_dir = &context.config.state_dir;
-            let is_led = upstream.is_some() && matches!(name, application_name::Name::Drawn);
             // Streaming does not need the list, so a full state disk must not prevent the start.
             if let Err(error) = step(|| context.lineage.flush(state_dir)).await {
                 tracing::warn!(%error, directory = %state_dir.display(), "cannot write the list of timelines");
@@ -116,7 +116,7 @@ pub(crate) async fn start(
                     step(|| timeline_reservation::forget_above(data_dir, control.timeline)).await.map_err(writing())?;
                 }
             }
-            if (!*has_primary || *has_diverged) && !control.backup_label {
+            if (!has_primary || has_diverged) && !control.backup_label {
                 let reached = control.min_recovery_end.max(Lsn(control.checkpoint.0.saturating_add(1)));
                 let disowned =
                     step(|| timeline_reservation::disown_diverged(data_dir, control.timeline, reached)).await;
@@ -131,7 +131,7 @@ pub(crate) async fn start(
             }
             step(|| timeline_reservation::forget_dangling(data_dir, control.timeline)).await.map_err(writing())?;
             timeline_reservation::forget_order(&context.config.run_dir).map_err(writing())?;
-            let stays = *has_diverged || step(|| own_timeline::must_stay(state_dir, &control, is_led)).await;
+            let stays = has_diverged || step(|| own_timeline::must_stay(state_dir, &control, is_led)).await;
             step(|| conf.write_upstream(upstream.as_ref())).await.map_err(writing())?;
             step(|| own_timeline::stay(state_dir, stays)).await.map_err(JobError::file(state_dir))?;
             step(|| conf.write_sync_names("")).await.map_err(writing())?;
@@ -141,7 +141,7 @@ pub(crate) async fn start(
             if !removed.is_empty() {
                 tracing::warn!(slots = ?removed, logical_wal, "removed replication slots that would prevent PostgreSQL from starting");
             }
-            step(|| prepare_failover_slots(&context, *has_primary)).await.map_err(writing())?;
+            step(|| prepare_failover_slots(&context, has_primary)).await.map_err(writing())?;
         }
     }
     application_name::prepare(&context.config.run_dir, &context.config.name, name)

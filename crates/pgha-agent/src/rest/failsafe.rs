@@ -8,6 +8,7 @@ use pgha_core::wire::rest::FailsafeBody;
 use pgha_host::clock;
 
 use super::api::{Answer, Api, Now, Refusal};
+use crate::fencing::failsafe_promise::FailsafePrimary;
 
 /// Answered without the loop: it may be waiting for ZooKeeper itself.
 pub(super) async fn promise(State(api): State<Api>, Now(published): Now, body: Bytes) -> Answer {
@@ -22,6 +23,9 @@ pub(super) async fn promise(State(api): State<Api>, Now(published): Now, body: B
     match api.context.promises.give(asked.name.clone(), epoch, clock::now(), published.timing.ttl) {
         Ok(()) => {
             tracing::debug!(to = %asked.name, %epoch, "accepted a failsafe request");
+            if let Some(address) = asked.postgres_address() {
+                api.context.promises.set_primary(FailsafePrimary { name: asked.name, address });
+            }
             let lsn = published.position.map_or(0, |position| position.at.lsn.0);
             Ok(([("lsn", lsn.to_string())], "Accepted").into_response())
         }

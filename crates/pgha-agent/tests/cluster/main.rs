@@ -19,6 +19,7 @@ mod disk;
 mod disturbances;
 mod exhaustion;
 mod failover_slots;
+mod failsafe;
 mod hosts;
 mod journals;
 mod major;
@@ -58,9 +59,15 @@ use world::{MemberProcess, World};
 const SOON: Duration = Duration::from_secs(30);
 
 async fn two_members() -> (World, String, String) {
+    two_members_with(str::to_owned).await
+}
+
+/// `change` edits the `agent.toml` of each.
+async fn two_members_with(change: impl Fn(&str) -> String) -> (World, String, String) {
     let mut world = World::new();
     for name in ["one", "two"] {
         world.add(name);
+        world.member(name).edit(&change);
         world.member(name).start();
     }
     let primary = world.await_primary(&[], SOON).await;

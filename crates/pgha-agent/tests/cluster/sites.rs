@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use pgha_core::wire::rest::SwitchoverBody;
-use pgha_core::wire::{Generation, Mode, SiteAction, SiteRecord, SiteRequest};
+use pgha_core::wire::{Generation, MemberRole, Mode, SiteAction, SiteRecord, SiteRequest};
 
 use super::archive::{CURRENT_SEGMENT, hang_recovery};
 use super::quarantine::await_discarded;
@@ -134,6 +134,30 @@ async fn a_standby_site_that_is_ahead_of_the_new_source_rewinds() {
     let leader = await_following(&mut world, WEST).await;
     await_discarded(&mut world, leader, 7).await;
     assert_eq!(logged(&world, "cloned source="), clones, "a member was cloned\n{}", world.logs());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_standby_leader_without_zookeeper_keeps_its_role_until_another_may_have_the_lock() {
+    if !world::is_possible() {
+        return;
+    }
+    let mut world = two_sites(&["east1"], &["west1"]).await;
+    world.configure("west1", serde_json::json!({"pause": true})).await;
+    wait_while!(world.member("west1").status().await.is_none_or(|it| !it.pause), SOON, "no pause\n{}", world.logs());
+    world.stop_zookeeper();
+    let mut status;
+    wait_while!(
+        {
+            status = world.member("west1").status().await.unwrap();
+            status.dcs_last_seen.is_some()
+        },
+        SOON,
+        "it reaches ZooKeeper\n{}",
+        world.logs()
+    );
+    assert_eq!((status.role, status.pause), (MemberRole::StandbyLeader, true), "{}", world.logs());
+    wait_while!(world.member("west1").probe("/standby-leader").await != Some(503), SOON, "it leads\n{}", world.logs());
+    world.continue_zookeeper();
 }
 
 #[tokio::test(flavor = "multi_thread")]

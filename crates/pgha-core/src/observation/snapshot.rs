@@ -121,4 +121,10 @@ impl Observation {
                 Postgres::NoData | Postgres::Unusable(_) | Postgres::Stopped(_) => false,
             }
     }
+
+    /// Whether a PostgreSQL that starts now keeps its `application_name`. Commits may wait for that name, and the primary
+    /// learns a new one only through ZooKeeper, which this member or a primary in failsafe mode does not reach.
+    pub fn keeps_application_name(&self) -> bool {
+        matches!(self.dcs, Dcs::Silent { .. }) || self.promise.as_ref().is_some_and(|promise| promise.holds(self.now))
+    }
 }

@@ -101,6 +101,17 @@ fn rest_bodies() {
     golden!(FailsafeBody, r#"{"name":"db1","conn_url":"postgres://a/","api_url":"http://a/","slots":{"db2":5}}"#);
 }
 
+#[test]
+fn the_address_in_a_failsafe_request_cannot_add_connection_options() {
+    let address = |url: &str| {
+        let body = json!({"name": "db1", "conn_url": url, "api_url": "http://a/"}).to_string();
+        FailsafeBody::parse(body.as_bytes()).unwrap().postgres_address().map(String::from)
+    };
+    assert_eq!(address("postgres://[2001:db8::1]:5433/postgres").as_deref(), Some("[2001:db8::1]:5433"));
+    assert_eq!(address("postgres://db1/postgres").as_deref(), Some("db1:5432"));
+    assert_eq!(address("postgres://db1 sslmode=disable:5432/postgres"), None);
+}
+
 /// Three members, of which db2 is synchronous and db3 has said nothing of its positions.
 fn three_members() -> (ClusterName, BTreeMap<NodeName, Arc<Member>>, Status, SyncRecord) {
     let parse = |text: &str| Member::parse(text.as_bytes()).unwrap();

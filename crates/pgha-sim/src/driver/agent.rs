@@ -13,7 +13,7 @@ use pgha_core::observation::{
     Contact, CopyPromotion, Dcs, EndedJob, JobKind, Outcome, PeerPosition, Postgres, RunningJob, WarmUp,
 };
 use pgha_core::types::lsn::Timeline;
-use pgha_core::types::name::{Epoch, NodeName, SlotName};
+use pgha_core::types::name::{Epoch, NodeName, SlotName, StreamName};
 use pgha_core::types::time::{Instant, Millis};
 use pgha_core::wire;
 use pgha_core::{
@@ -131,6 +131,8 @@ pub struct Agent {
     pub(crate) works_on_slots: bool,
     /// It has started its Postgres as a standby, and has not reached ZooKeeper since.
     pub(crate) started_in_outage: bool,
+    /// Its standby's `application_name` at the last decision, if a failsafe promise was valid then.
+    pub(crate) promised_as: Option<StreamName>,
     pub(super) last: Option<Reason>,
     /// What it says of itself, and by what.
     pub(super) announced: Option<(Standing, Arc<wire::Member>)>,
@@ -181,6 +183,11 @@ impl Agent {
     /// Whether ZooKeeper did not answer when it last looked.
     pub fn is_in_silence(&self) -> bool {
         self.member.turn().is_some_and(|turn| matches!(turn.observation.dcs, Dcs::Silent { .. }))
+    }
+
+    /// Whether a PostgreSQL that it starts keeps the previous `application_name`.
+    pub fn keeps_application_name(&self) -> bool {
+        self.member.turn().is_some_and(|turn| turn.observation.keeps_application_name())
     }
 
     /// Whether it has seen the seat empty for less than `ttl`.

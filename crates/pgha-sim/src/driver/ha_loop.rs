@@ -92,6 +92,7 @@ impl World {
             position_at: self.now,
             ids: 0,
             started_in_outage: false,
+            promised_as: None,
             woken: false,
             seen: None,
             newest: None,

@@ -1,4 +1,5 @@
-//! A standby that was started during a ZooKeeper outage streams from the primary that has its failsafe promise.
+//! A standby that was started during a ZooKeeper outage streams from the primary that has its failsafe promise, under
+//! the `application_name` that commits wait for.
 //!
 //! Source: docs/internals/safety.md, F2.
 
@@ -10,6 +11,23 @@ use crate::world::World;
 
 /// The agent on `host` has decided.
 pub fn check(world: &mut World, host: usize) {
+    check_name(world, host);
+    check_upstream(world, host);
+}
+
+fn check_name(world: &mut World, host: usize) {
+    let at = &mut world.hosts[host];
+    let Some(agent) = at.agent.as_deref_mut() else { return };
+    let Some(obs) = agent.member.turn().map(|turn| &turn.observation) else { return };
+    let has_promised = obs.promise.as_ref().is_some_and(|promise| promise.holds(obs.now));
+    let before = std::mem::replace(&mut agent.promised_as, at.pg.stream.clone().filter(|_| has_promised));
+    if before.is_some() && agent.promised_as.is_some() && before != agent.promised_as {
+        let text = format!("{} gives a failsafe promise, and has changed its application_name", world.names[host]);
+        world.violate(Violation::new("failsafe upstream", text));
+    }
+}
+
+fn check_upstream(world: &mut World, host: usize) {
     let Some(agent) = world.hosts[host].agent.as_deref_mut() else { return };
     let member = &agent.member;
     let Some(turn) = member.turn() else { return };

@@ -27,9 +27,9 @@ impl World {
         let pg = &mut self.hosts[host].pg;
         pg.starts += 1;
         let number = pg.starts;
-        // Nobody could be told of another name while ZooKeeper is silent.
-        let silent = self.hosts[host].agent.as_deref().is_some_and(Agent::is_in_silence);
-        if !silent || self.hosts[host].pg.stream.is_none() {
+        let keeps =
+            if self.is(Mutant::RenameInFailsafe) { Agent::is_in_silence } else { Agent::keeps_application_name };
+        if !self.hosts[host].agent.as_deref().is_some_and(keeps) || self.hosts[host].pg.stream.is_none() {
             self.hosts[host].pg.stream = self.stream_of(self.member(host), host, number);
         }
         let pg = &mut self.hosts[host].pg;

@@ -35,6 +35,7 @@ const AGENT_TESTS: &[&str] = &[
     "disturbances::stalls_and_pauses_are_reported_and_outlive_the_agent",
     "exhaustion::a_member_without_a_place_for_its_slot_is_named",
     "failover_slots::a_consumer_waits_for_the_standby_until_that_has_failed",
+    "failsafe::a_standby_that_starts_before_its_first_promise_is_redirected_once",
     "hosts::wal_on_a_disk_of_its_own_stays_there",
     "major::an_upgrade_that_is_not_staged_stops_nothing",
     "misconfiguration::a_namesake_of_a_named_standby_does_not_count",

@@ -7,11 +7,13 @@ use serde_json::{Map, Value};
 
 use crate::diagnostics::suggestion::nearest;
 use crate::postgres::parameters::did_you_mean;
+use crate::types::address::{Address, join_host_port};
 use crate::types::lsn::Lsn;
 use crate::types::name::{Epoch, NodeName};
 use crate::types::time::Millis;
 use crate::wire::codec::{self, document};
 use crate::wire::error::WireError;
+use crate::wire::member::host_and_port;
 
 /// `POST /switchover` and `POST /failover`.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -113,6 +115,14 @@ pub struct FailsafeBody {
     /// Confirmed positions of slots.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slots: Option<BTreeMap<String, Lsn>>,
+}
+
+impl FailsafeBody {
+    /// The address in `conn_url`, if it is a valid one.
+    pub fn postgres_address(&self) -> Option<Address> {
+        let (host, port) = host_and_port(&self.conn_url, 5432)?;
+        Address::try_from(join_host_port(&host, port)).ok()
+    }
 }
 
 document!(FailsafeBody, "the request body", "a JSON object with `name`, `conn_url` and `api_url`");
