@@ -15,9 +15,16 @@ pub fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
     sync_parent(path)
 }
 
-/// Writes `content` over what is there. That needs no more room than the file has, also where the file system is full; a reader
-/// may see half of it.
-pub fn overwrite(path: &Path, content: &[u8]) -> io::Result<()> {
+/// [`replace`], but in place if the file system is full. A reader may then see half of the content.
+pub fn replace_even_if_full(path: &Path, content: &[u8]) -> io::Result<()> {
+    match replace(path, content) {
+        Err(error) if error.kind() == io::ErrorKind::StorageFull => overwrite(path, content),
+        written => written,
+    }
+}
+
+/// Needs no more space than the file has.
+fn overwrite(path: &Path, content: &[u8]) -> io::Result<()> {
     let mut file = OpenOptions::new().write(true).open(path)?;
     file.write_all(content)?;
     file.set_len(content.len() as u64)?;

@@ -22,7 +22,7 @@ fn file(run_dir: &Path) -> PathBuf {
 
 /// Writes the guard's heartbeat: it checked the lease at this time.
 pub fn give(run_dir: &Path, at: Instant) -> io::Result<()> {
-    files::replace(&file(run_dir), format!("{} {}", at.0, std::process::id()).as_bytes())
+    files::replace_even_if_full(&file(run_dir), format!("{} {}", at.0, std::process::id()).as_bytes())
 }
 
 /// The time and the process ID of the last heartbeat.

@@ -74,11 +74,7 @@ impl LeaseFile {
     ///
     /// If `/run` is full, the file is overwritten in place. A guard that reads half a record uses the previous one.
     pub fn write(&self, record: &impl Serialize) -> io::Result<()> {
-        let bytes = serde_json::to_vec(record)?;
-        match files::replace(&self.path, &bytes) {
-            Err(error) if error.kind() == io::ErrorKind::StorageFull => files::overwrite(&self.path, &bytes),
-            written => written,
-        }
+        files::replace_even_if_full(&self.path, &serde_json::to_vec(record)?)
     }
 
     /// The content; `None` if there is no lease.

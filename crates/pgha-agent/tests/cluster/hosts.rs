@@ -252,6 +252,29 @@ impl Drop for Disk {
     }
 }
 
+/// Without that heartbeat, the agent would not ask the guard to thaw a frozen primary.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_guard_keeps_its_heartbeat_in_a_full_run_directory() {
+    if !world::is_possible() {
+        return;
+    }
+    let mut world = World::new();
+    world.add("one");
+    let run_dir = world.member("one").dir.join("run");
+    let disk = Disk::mount(&run_dir);
+    disk.remount("size=1m");
+    world.member("one").start();
+    world.await_primary(&[], SOON).await;
+    // Each replaced file frees a page for a moment.
+    for round in 0..50 {
+        let full = std::fs::write(run_dir.join(format!("ballast{round}")), vec![0; 1 << 20]).unwrap_err();
+        assert_eq!(full.kind(), std::io::ErrorKind::StorageFull);
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    assert!(pgha_host::heartbeat::is_alive(&run_dir), "{}", world.logs());
+    make_worms(&mut world, "one", 1).await;
+}
+
 /// As the agent's unit shows it directories that nobody has named: `pg_rewind` would find out halfway.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rewind_does_not_begin_where_it_cannot_write() {
