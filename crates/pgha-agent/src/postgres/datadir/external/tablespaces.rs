@@ -40,6 +40,12 @@ pub(crate) enum TablespaceError {
     Empty(PathBuf, PgVersion),
     #[error("{} contains a tablespace that does not belong to this member: move it away", .0.display())]
     Foreign(PathBuf),
+    #[error(
+        "the tablespace directory {} is inside the data directory, so it cannot be cloned: on the primary, move its objects to \
+         another tablespace and drop it",
+        .0.display()
+    )]
+    Nested(PathBuf),
 }
 
 /// For `map_err`.
@@ -123,7 +129,12 @@ pub(crate) fn prepare(
         known.extend(of(data_dir).map_err(at(data_dir))?);
     }
     let mut places = Vec::new();
+    let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
     for directory in wanted {
+        // The clone's contents would move aside with the old data directory.
+        if own.iter().any(|data_dir| directory.starts_with(data_dir) || real(directory).starts_with(real(data_dir))) {
+            return Err(TablespaceError::Nested(directory.clone()));
+        }
         if !directory.is_dir() {
             return Err(TablespaceError::Missing(directory.clone()));
         }
@@ -222,6 +233,18 @@ mod tests {
     use std::os::unix::fs::symlink;
 
     use super::*;
+
+    #[test]
+    fn a_tablespace_inside_the_data_directory_is_not_cloned() {
+        let member = Member::new();
+        let (data, link) = (member.dir("data"), member.dir("link"));
+        std::fs::create_dir(data.join("space")).unwrap();
+        symlink(data.join("space"), &link).unwrap();
+        for directory in [data.join("space"), data.join("missing"), link] {
+            let prepared = prepare(&[directory], &[&data], PgVersion::V15);
+            assert!(matches!(prepared, Err(TablespaceError::Nested(_))), "{prepared:?}");
+        }
+    }
 
     /// A member with one tablespace, and a copy of it made beside.
     struct Member {
