@@ -74,6 +74,7 @@ pub(crate) struct Agent {
     pub(super) monitors: Monitors,
     pub(super) site_monitor: SiteMonitor,
     pub(super) site_lag: LagTracker,
+    pub(super) freeing_slot: Option<tokio::task::JoinHandle<()>>,
     pub(super) site_status: Option<SiteStatus>,
     pub(super) configuration: reload::Configuration,
     /// The next reload is sent even if the agent's files have not changed.
@@ -135,6 +136,7 @@ impl Agent {
             site_monitor: SiteMonitor::new(wake.clone()),
             site_lag: LagTracker::default(),
             site_status: None,
+            freeing_slot: None,
             probe: probe::PostgresProbe::new(&context, &wake),
             lease_file,
             watchdog,

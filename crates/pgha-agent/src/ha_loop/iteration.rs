@@ -10,8 +10,7 @@ use pgha_core::decide::action::Action;
 use pgha_core::diagnostics::overrides::OverrideHistory;
 use pgha_core::diagnostics::reason::{Reason, Severity};
 use pgha_core::observation::RunningSetting;
-use pgha_core::observation::{Attachment, Dcs, Observation, Postgres, Request};
-use pgha_core::wire::Mode;
+use pgha_core::observation::{Observation, Postgres, Request};
 use pgha_host::clock;
 use pgha_member::member::{Effect, EffectResult, Rest};
 use pgha_member::transaction::Transaction;
@@ -150,7 +149,7 @@ impl Agent {
         }
         self.skip_silent_archive(input).await;
         if self.may_order() {
-            self.free_site_slot(input).await;
+            self.free_site_slot(input);
         }
         self.monitors.zookeeper_leader.poll(&self.context, &self.member, &self.zookeeper);
         if !std::mem::take(&mut self.troubled) {
@@ -172,7 +171,7 @@ impl Agent {
         else {
             return self.monitors.archive_wait.ends(false);
         };
-        let is_awaited = self.is_end_of_wal_awaited(&input.observation);
+        let is_awaited = input.observation.is_end_of_wal_awaited(&self.member.settings().me);
         if !fetches || conninfo.is_empty() && !is_awaited {
             return self.monitors.archive_wait.ends(standby.streaming);
         }
@@ -190,17 +189,6 @@ impl Agent {
                 self.warn_once("cannot cancel restore_command", &error);
             }
         }
-    }
-
-    /// Whether the promotion of its site, or its vote in an election, waits until this standby is at the end of its WAL. That shows
-    /// only while recovery does not run `restore_command`. The promotion itself tries the archive again.
-    fn is_end_of_wal_awaited(&self, observation: &Observation) -> bool {
-        let (Dcs::Seen(cluster), Some(standby)) = (&observation.dcs, observation.postgres.standby()) else {
-            return false;
-        };
-        let votes =
-            cluster.leader.is_none() && cluster.sync.quorum > 0 && cluster.sync.has_standby(&self.member.settings().me);
-        votes && standby.attachment == Attachment::Detaching || cluster.mode() == Mode::Promoting && !standby.complete
     }
 
     fn outcome<E: Into<anyhow::Error>>(&mut self, what: &'static str, came: Result<EffectResult, E>) -> EffectResult {

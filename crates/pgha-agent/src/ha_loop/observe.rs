@@ -93,7 +93,7 @@ impl Agent {
         let data_dir_history =
             DataDirHistory { old_data_kept: self.probe.leftovers, ..self.context.data_dir_history.read() };
         self.keep_schedule(&documents, heartbeat.as_ref(), namesake.is_some());
-        let other_site = self.observe_site(&dcs, &documents, &postgres);
+        let other_site = self.observe_site(&dcs, &documents, &postgres, failing.as_ref());
         let now = clock::now();
         let observation = Observation {
             wall_clock: Timestamp::now(),

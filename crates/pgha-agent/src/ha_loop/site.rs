@@ -1,19 +1,21 @@
 //! The loop's part in watching another site: its mode, what it publishes, and who may use the site's slot.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use pgha_core::config::DataOrigin;
-use pgha_core::observation::{Dcs, OtherSite, Postgres};
+use pgha_core::observation::{Dcs, Failing, OtherSite, Postgres};
 use pgha_core::types::address::Address;
 use pgha_core::wire::rest::{SiteReport, SiteStatus};
 use pgha_core::wire::{Mode, SiteRecord, site};
 use pgha_host::clock;
 use pgha_member::decode::Documents;
-use postgres_protocol::escape::escape_literal;
 
 use super::agent::Agent;
 use super::observed::LoopInput;
+use crate::postgres::client::connection::Connection;
 use crate::site::lag::LagTracker;
+use crate::site::slot::Source;
 
 impl Agent {
     /// The last known record, if ZooKeeper does not respond.
@@ -30,12 +32,18 @@ impl Agent {
     }
 
     /// Returns the other site, and updates this site's status.
-    pub(super) fn observe_site(&mut self, dcs: &Dcs, documents: &Documents, postgres: &Postgres) -> Option<OtherSite> {
+    pub(super) fn observe_site(
+        &mut self,
+        dcs: &Dcs,
+        documents: &Documents,
+        postgres: &Postgres,
+        failing: Option<&Failing>,
+    ) -> Option<OtherSite> {
         let first =
             if self.context.config.bootstrap.origin == DataOrigin::Source { Mode::Standby } else { Mode::Primary };
         let record = self.site_record(dcs, documents);
         let (mode, generation) = (record.map_or(first, |it| it.mode), record.map(|it| it.generation));
-        let other = self.site_monitor.poll(&self.context, mode, documents);
+        let other = self.site_monitor.poll(&self.context, mode, documents, failing);
         let source = other.as_ref().and_then(|other| other.report.primary.as_ref());
         let lag = if mode.is_standby() {
             let is_related = other.as_ref().and_then(|it| it.report.system_id) == postgres.system_id();
@@ -70,22 +78,21 @@ impl Agent {
     }
 
     /// A former standby leader that is cut off from its site would keep the slot from its successor.
-    pub(super) async fn free_site_slot(&mut self, input: &LoopInput) {
+    pub(super) fn free_site_slot(&mut self, input: &LoopInput) {
         let leader = input.observation.other_site.as_ref().and_then(|other| other.report.standby_leader.as_ref());
         let (Some(leader), Some(primary)) = (leader, input.observation.postgres.primary()) else { return };
         let wanted = site::stream_name(&leader.name);
-        let mut names = primary.senders.iter().map(|sender| &sender.name);
-        let Some(former) = names.find(|name| name.starts_with(site::STREAM_PREFIX) && **name != wanted) else { return };
-        tracing::debug!(%former, leader = %leader.name, "terminating the walsender of a former standby leader");
-        let sql = format!(
-            "SELECT pg_terminate_backend(pid) FROM pg_stat_get_activity(NULL) \
-             JOIN pg_get_replication_slots() ON active_pid = pid WHERE slot_name = '{}' AND application_name = {}",
-            site::slot(),
-            escape_literal(former)
-        );
-        let timeout = self.member.acting().patience(clock::now()).duration();
-        if let Err(error) = self.probe.connection().execute(&sql, timeout).await {
-            self.warn_once("cannot terminate the walsender of a former standby leader", &error.into());
+        let is_former = |name: &String| name.starts_with(site::STREAM_PREFIX) && *name != wanted;
+        let is_running = self.freeing_slot.as_ref().is_some_and(|task| !task.is_finished());
+        if is_running || !primary.senders.iter().any(|sender| is_former(&sender.name)) {
+            return;
         }
+        let source = Source::Local(Box::new(Connection::new(&self.context.config, Duration::from_secs(2))));
+        let leader = leader.name.clone();
+        self.freeing_slot = Some(tokio::spawn(async move {
+            if let Err(why) = source.free(&site::slot(), &leader).await {
+                tracing::warn!(%why, "cannot terminate the walsender of a former standby leader");
+            }
+        }));
     }
 }

@@ -5,6 +5,7 @@
 //! | [`monitor`] | runs one task for each address in `[site]` |
 //! | [`agents`] | the task for an agent of another pgha cluster |
 //! | [`servers`] | the task for a server that pgha does not manage |
+//! | [`slot`] | keeps the source's replication slot usable |
 //! | [`responses`] | their latest results, and which of them wake the HA loop |
 //! | [`routing`], [`source_primary`] | where the balancers send writers during an adoption |
 //! | [`lag`] | how far this member is behind the source |
@@ -15,4 +16,5 @@ pub(crate) mod monitor;
 mod responses;
 pub(crate) mod routing;
 mod servers;
+pub(crate) mod slot;
 pub(crate) mod source_primary;

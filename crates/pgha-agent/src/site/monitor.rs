@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use pgha_client::Client;
 use pgha_core::config::Site;
-use pgha_core::observation::OtherSite;
+use pgha_core::diagnostics::failure::SlotError;
+use pgha_core::observation::{Failing, OtherSite};
 use pgha_core::types::address::Address;
 use pgha_core::wire::Mode;
 use pgha_host::clock;
@@ -31,7 +32,13 @@ impl SiteMonitor {
     }
 
     /// The other site as it was last reached; `None` without `[site]`.
-    pub(crate) fn poll(&mut self, context: &Arc<Context>, mode: Mode, documents: &Documents) -> Option<OtherSite> {
+    pub(crate) fn poll(
+        &mut self,
+        context: &Arc<Context>,
+        mode: Mode,
+        documents: &Documents,
+        failing: Option<&Failing>,
+    ) -> Option<OtherSite> {
         let current = context.reloadable.current();
         let site = current.settings.site.as_ref();
         // A promoted cluster leaves a foreign source alone, unless that follows it.
@@ -51,6 +58,10 @@ impl SiteMonitor {
             replay: mode == Mode::Demoting && leads,
             shutdown: leads && documents.site.as_ref().is_some_and(|it| it.awaited.is_some()),
             slot: mode == Mode::Standby && leads && is_related,
+            slot_error: match failing {
+                Some(Failing::Streaming(failure)) => SlotError::of(&failure.why),
+                _ => None,
+            },
         });
         Some(other)
     }

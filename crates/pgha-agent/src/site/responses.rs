@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use pgha_core::diagnostics::failure::SlotError;
 use pgha_core::observation::OtherSite;
 use pgha_core::types::address::Address;
 use pgha_core::types::time::Instant;
@@ -18,6 +19,8 @@ pub(super) struct Needs {
     pub(super) shutdown: bool,
     /// This member keeps the replication slot on a foreign source.
     pub(super) slot: bool,
+    /// Why this member cannot stream from that slot.
+    pub(super) slot_error: Option<SlotError>,
 }
 
 #[derive(Debug)]

@@ -10,21 +10,20 @@ use pgha_core::postgres::version::major_of_number;
 use pgha_core::types::address::Address;
 use pgha_core::types::lsn::{Lsn, Timeline, TimelineHistory};
 use pgha_core::types::name::{SlotName, SystemId};
-use pgha_core::types::time::{Instant, Millis};
+use pgha_core::types::time::Instant;
 use pgha_core::wire::rest::{SitePrimary, SiteReport, StandbyLeader};
 use pgha_core::wire::site;
 use pgha_host::clock;
 
 use super::responses::Responses;
+use super::slot::SlotKeeper;
 use crate::context::Context;
-use crate::postgres::client::psql::{self, Rows};
+use crate::postgres::client::psql::{self, REFUSED_INTERVAL, Rows};
 use crate::postgres::config::upstream::UpstreamServer;
 
 const INTERVAL: Duration = Duration::from_secs(2);
 /// The interval while clients wait for a change of this server.
 const SWITCHING: Duration = Duration::from_millis(30);
-/// The pause after a refused login of the rewind role, which the source logs each time.
-const REFUSED_INTERVAL: Millis = Millis::from_secs(60);
 
 const IDENTIFY: [&str; 3] = ["SHOW server_version_num", "SHOW in_hot_standby", "IDENTIFY_SYSTEM"];
 const DETAILS: [&str; 2] = [
@@ -71,8 +70,9 @@ struct Poller {
 /// Runs until it is aborted.
 pub(super) async fn watch(context: Arc<Context>, site: Site, address: Address, responses: Arc<Responses>) {
     let server = UpstreamServer::of_source(&address, &site);
+    let mut slot = SlotKeeper::new(context.clone(), server.clone(), site.slot);
     let mut poller = Poller { context, address, server, details_due: Instant(0) };
-    let (mut last, mut slot_failure) = (SiteReport::default(), None);
+    let mut last = SiteReport::default();
     loop {
         let changed = responses.needs_changed.notified();
         let (sent, needs) = (clock::now(), responses.needs());
@@ -80,11 +80,7 @@ pub(super) async fn watch(context: Arc<Context>, site: Site, address: Address, r
         last = outcome.clone().unwrap_or_default();
         // Before the report, so that a new primary has the slot when it is followed.
         if last.primary.is_some() && responses.needs().slot {
-            let failure = poller.keep_slot(&site.slot).await.err();
-            if let Some(why) = failure.as_ref().filter(|_| slot_failure.is_none()) {
-                tracing::warn!(source = %poller.address, slot = %site.slot, %why, "cannot create the replication slot");
-            }
-            slot_failure = failure;
+            slot.keep(responses.needs().slot_error).await;
         }
         responses.record(&poller.address, sent, outcome);
         let is_awaited = last.standby_leader.as_ref().is_some_and(|it| it.obstacle.is_none())
@@ -187,21 +183,5 @@ impl Poller {
                 }
             }
         }
-    }
-
-    /// Creates the slot if it is missing, or if it retains no WAL, as after its invalidation.
-    async fn keep_slot(&self, slot: &SlotName) -> Result<(), String> {
-        let read = format!("READ_REPLICATION_SLOT \"{slot}\"");
-        let remove = format!("DROP_REPLICATION_SLOT \"{slot}\"");
-        let create = format!("CREATE_REPLICATION_SLOT \"{slot}\" PHYSICAL RESERVE_WAL");
-        let rows = self.run(&[read.as_str()]).await?;
-        let commands = match rows.first().map(Vec::as_slice) {
-            Some([kind, ..]) if kind.is_empty() => vec![create.as_str()],
-            Some([_, restart, ..]) if restart.is_empty() => vec![remove.as_str(), create.as_str()],
-            _ => return Ok(()),
-        };
-        self.run(&commands).await?;
-        tracing::info!(source = %self.address, %slot, "created the replication slot on the source");
-        Ok(())
     }
 }

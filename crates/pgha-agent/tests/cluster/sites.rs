@@ -198,14 +198,7 @@ async fn a_standby_cluster_follows_the_failover_of_a_foreign_source() {
     if !world::is_possible() {
         return;
     }
-    let mut world = World::new();
-    start_foreign_servers(&mut world).await;
-    make_worms(&mut world, "east1", 10).await;
-    add_standby_cluster(&mut world, WEST);
-    // The standby first: the order must not matter.
-    let hosts = addresses(&mut world, &["east2", "east1"], |member| member.postgres_port);
-    start_with_site(&mut world, WEST, &format!("hosts = {hosts:?}\nsslmode = 'disable'"));
-    await_following(&mut world, WEST).await;
+    let mut world = foreign_source(WEST).await;
     make_worms(&mut world, "east1", 1).await;
     await_rows(&mut world, &[EAST, WEST].concat(), 11).await;
     let clones = logged(&world, "cloned source=");
@@ -224,6 +217,65 @@ async fn a_standby_cluster_follows_the_failover_of_a_foreign_source() {
     make_worms(&mut world, &primary, 1).await;
     await_rows(&mut world, WEST, 14).await;
     assert_eq!(logged(&world, "cloned source="), clones, "a member was cloned\n{}", world.logs());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_standby_leader_without_its_agent_loses_the_slot_to_its_successor() {
+    if !world::is_possible() {
+        return;
+    }
+    for is_paired in [false, true] {
+        let mut world = if is_paired { two_sites(&["east1"], WEST).await } else { foreign_source(WEST).await };
+        let former = await_following(&mut world, WEST).await;
+        let successor = *WEST.iter().find(|name| **name != former).unwrap();
+        world.member(former).kill_agent();
+        let holder = "SELECT application_name FROM pg_stat_replication JOIN pg_replication_slots ON active_pid = pid \
+                      WHERE slot_name = '_pgha_site'";
+        await_answer(&mut world, "east1", holder, &format!("_pgha_site_{successor}")).await;
+        make_worms(&mut world, "east1", 1).await;
+        await_rows(&mut world, &[successor], 11).await;
+    }
+}
+
+/// Before PostgreSQL 18 there is no such timeout, and an operator drops the slot instead.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_idle_slot_that_a_foreign_source_gives_up_is_recreated_once() {
+    if !world::is_possible() {
+        return;
+    }
+    let mut world = foreign_source(&["west1"]).await;
+    world.member("west1").stop();
+    let source = world.member("east1").connect().await.unwrap();
+    let execute = async |sql: &str| source.batch_execute(sql).await.unwrap();
+    if postgres_version().has_idle_slot_timeout() {
+        execute("ALTER SYSTEM SET idle_replication_slot_timeout = '1s'").await;
+        execute("SELECT pg_reload_conf()").await;
+        settle().await;
+        execute("CHECKPOINT").await;
+        await_answer(&mut world, "east1", "SELECT invalidation_reason FROM pg_replication_slots", "idle_timeout").await;
+    } else {
+        execute("SELECT pg_drop_replication_slot('_pgha_site')").await;
+    }
+    let created = logged(&world, "created the replication slot");
+    make_worms(&mut world, "east1", 1).await;
+    world.member("west1").start();
+    await_rows(&mut world, &["west1"], 11).await;
+    settle().await;
+    assert_eq!(logged(&world, "created the replication slot"), created + 1, "{}", world.logs());
+}
+
+/// [`EAST`] runs without agents, and every server has ten rows.
+async fn foreign_source(west: &[&'static str]) -> World {
+    let mut world = World::new();
+    start_foreign_servers(&mut world).await;
+    make_worms(&mut world, "east1", 10).await;
+    add_standby_cluster(&mut world, west);
+    // The standby first: the order must not matter.
+    let hosts = addresses(&mut world, &["east2", "east1"], |member| member.postgres_port);
+    start_with_site(&mut world, west, &format!("hosts = {hosts:?}\nsslmode = 'disable'"));
+    await_following(&mut world, west).await;
+    await_rows(&mut world, west, 10).await;
+    world
 }
 
 /// The first member of `east` is the primary, and every member has ten rows.

@@ -85,6 +85,11 @@ impl Cluster {
         self.settings().is_synchronous() && !self.mode().is_standby()
     }
 
+    /// Whether an election may need this member's vote, as with quorum commit.
+    pub fn is_voter(&self, name: &NodeName) -> bool {
+        self.is_synchronous() && self.sync.quorum > 0 && self.sync.standbys.contains(name)
+    }
+
     /// Whether a pause suspends elections. An operator who promotes a site wants its best member.
     pub fn is_election_paused(&self) -> bool {
         self.settings().pause && self.mode() != Mode::Promoting

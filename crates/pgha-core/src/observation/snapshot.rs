@@ -16,6 +16,7 @@ use super::peers::{PeerAnswers, Promise};
 use super::postgres::{Postgres, Role};
 use super::request::Request;
 use super::settings::RunningSetting;
+use super::standby::Attachment;
 use super::upgrade::LocalUpgrade;
 use super::watchdog::Watchdog;
 use super::{capacity::Capacity, other_site::OtherSite};
@@ -23,7 +24,9 @@ use crate::diagnostics::failure::Failure;
 use crate::lease::Lease;
 use crate::lease::renewal::LastRenewal;
 use crate::types::lsn::Timeline;
+use crate::types::name::NodeName;
 use crate::types::time::Instant;
+use crate::wire::Mode;
 
 /// Everything that a member knows when it decides.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -126,5 +129,13 @@ impl Observation {
     /// learns a new one only through ZooKeeper, which this member or a primary in failsafe mode does not reach.
     pub fn keeps_application_name(&self) -> bool {
         matches!(self.dcs, Dcs::Silent { .. }) || self.promise.as_ref().is_some_and(|promise| promise.holds(self.now))
+    }
+
+    /// Whether the promotion of its site, or its vote in an election, waits until this standby is at the end of its WAL. That shows
+    /// only while recovery does not run `restore_command`. The promotion itself tries the archive again.
+    pub fn is_end_of_wal_awaited(&self, me: &NodeName) -> bool {
+        let (Dcs::Seen(cluster), Some(standby)) = (&self.dcs, self.postgres.standby()) else { return false };
+        cluster.leader.is_none() && cluster.is_voter(me) && standby.attachment == Attachment::Detaching
+            || cluster.mode() == Mode::Promoting && !standby.complete
     }
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use pgha_core::config::Config;
 use pgha_core::diagnostics::failure::{self, Class, Failure};
+use pgha_core::types::time::Millis;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::process::{Child, Command};
 
@@ -15,6 +16,8 @@ use crate::system::command;
 
 /// For the connection and all commands.
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// The pause after a refused login, which the server logs each time.
+pub(crate) const REFUSED_INTERVAL: Millis = Millis::from_secs(60);
 /// ASCII's unit separator. Values can contain tabs and newlines.
 const SEPARATOR: char = '\x1f';
 

@@ -140,6 +140,11 @@ impl ConfigFiles {
         self.replication(upstream, "application_name=pgha replication=true", SITE_TCP)
     }
 
+    /// Connection string for SQL as the replication role.
+    pub(crate) fn query_source(&self, upstream: &UpstreamServer) -> String {
+        self.replication(upstream, "application_name=pgha dbname=postgres options=-csearch_path=pg_catalog", SITE_TCP)
+    }
+
     fn replication(&self, upstream: &UpstreamServer, named: &str, tcp: &str) -> String {
         let timeout = self.config.timing().base_ttl().0.div_ceil(1000);
         format!(

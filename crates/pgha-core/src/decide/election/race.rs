@@ -63,15 +63,11 @@ pub(super) fn race(view: View<'_>, cluster: &Cluster, running: &Running, standby
 pub(super) fn vote<'v>(view: View<'v>, cluster: &Cluster) -> CheckResult<'v> {
     let postgres = &view.obs.postgres;
     match (postgres, postgres.standby()) {
-        (Postgres::Running(running), Some(standby)) if is_voter(&view, cluster) => {
+        (Postgres::Running(running), Some(standby)) if cluster.is_voter(view.me()) => {
             Race::new(&view, cluster, running, standby).vote(view)
         }
         _ => Continue(view),
     }
-}
-
-fn is_voter(view: &View<'_>, cluster: &Cluster) -> bool {
-    cluster.is_synchronous() && cluster.sync.quorum > 0 && cluster.sync.standbys.contains(view.me())
 }
 
 impl<'a> Race<'a> {
@@ -134,7 +130,7 @@ impl<'a> Race<'a> {
     /// with a valid lease may run for longer, so the disconnection must be verified.
     fn detach_from_primary<'v>(&self, view: View<'v>) -> CheckResult<'v> {
         let may_live = self.may_live;
-        if !is_voter(&view, self.cluster) && !may_live {
+        if !self.cluster.is_voter(view.me()) && !may_live {
             return Continue(view);
         }
         if may_live {

@@ -15,5 +15,5 @@ mod tests;
 pub use cause::Failure;
 pub use class::{Class, classify};
 pub use exit::{SILENT, from_program_output, from_server_log};
-pub use message::{WalReceiverError, archive_command_error, walreceiver_error};
+pub use message::{SlotError, WalReceiverError, archive_command_error, walreceiver_error};
 pub use records::{csvlog_to_text, jsonlog_to_text};

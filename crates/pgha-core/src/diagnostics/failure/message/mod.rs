@@ -5,6 +5,6 @@ mod processes;
 mod program;
 mod server;
 
-pub use processes::{WalReceiverError, archive_command_error, walreceiver_error};
+pub use processes::{SlotError, WalReceiverError, archive_command_error, walreceiver_error};
 pub(super) use program::program_error;
 pub(super) use server::{server_error, was_shut_down};

@@ -14,6 +14,28 @@ pub struct WalReceiverError {
     pub failure: Failure,
 }
 
+/// Why the upstream does not let a standby use its replication slot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SlotError {
+    /// It does not exist.
+    Missing,
+    /// Another client streams from it.
+    Active,
+    /// It is invalidated (PostgreSQL 18 and later).
+    Invalidated,
+}
+
+impl SlotError {
+    /// Recognizes it in the error of a WAL receiver.
+    pub fn of(message: &str) -> Option<Self> {
+        [("does not exist", Self::Missing), ("is active", Self::Active), ("can no longer access", Self::Invalidated)]
+            .into_iter()
+            .find_map(|(words, error)| {
+                (message.contains("replication slot") && message.contains(words)).then_some(error)
+            })
+    }
+}
+
 /// How the errors of a walreceiver begin (walreceiver.c and libpqwalreceiver.c).
 const WALRECEIVER_ERRORS: &[&str] = &[
     "could not connect to the primary server",
@@ -59,11 +81,9 @@ pub fn walreceiver_error(log: &str) -> Option<WalReceiverError> {
 /// The class depends on the error that the upstream or the network returned.
 fn class(message: &str) -> Class {
     let cause = message.split_once(": ").map_or(message, |(_, cause)| cause);
-    let slot = cause.contains("replication slot")
-        && ["does not exist", "is active", "can no longer access"].iter().any(|it| cause.contains(it));
     if WAL_UNAVAILABLE.iter().any(|sign| message.contains(sign)) {
         Class::Data
-    } else if slot {
+    } else if SlotError::of(cause).is_some() {
         Class::Refused
     } else if message.contains("due to timeout") {
         Class::Unreachable
