@@ -19,7 +19,7 @@ use crate::postgres::config::upstream::UpstreamServer;
 use crate::postgres::config::validation::member::validate;
 use crate::postgres::config::validation::validator::Reader;
 use crate::postgres::datadir::external::{self, tablespaces};
-use crate::postgres::datadir::{abandoned_wal, own_files, slots, wal_end};
+use crate::postgres::datadir::{abandoned_wal, control, own_files, slots, wal_end};
 use crate::postgres::process::supervisor;
 use crate::quarantine::divergence::Divergence;
 use crate::quarantine::save::save_wal;
@@ -44,6 +44,10 @@ pub(crate) async fn rewind(
     }
     if let Some(why) = step(|| external::missing(data_dir, context.config.postgres.version)).await {
         return Err(JobError::environment(why));
+    }
+    let is_inconsistent = control::is_inconsistent_standby(&context.config.postgres.bin_dir, data_dir).await;
+    if is_inconsistent.map_err(JobError::failed("reading the control file"))? {
+        return Err(JobError::data("recovery has not reached a consistent state since the last rewind or clone"));
     }
     foreign_config::adopt(&context).await?;
     // A promotion that the control file does not show may have written WAL on another timeline.

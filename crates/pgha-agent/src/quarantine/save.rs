@@ -24,7 +24,7 @@ pub(crate) async fn save_wal(context: &Context, divergence: Option<&Divergence>)
     let Some(divergence) = divergence else { return save_local(context, None, &[]).await };
     let (wal, point) = (context.config.postgres.data_dir.join("pg_wal"), divergence.point());
     let ranges = timelines::discarded(&wal, divergence);
-    // After the usual failover there is one timeline, an ancestor of the cluster's, and the file names are enough.
+    // After the usual failover there is one timeline, an ancestor of the cluster's, and one directory is enough.
     let has_others = ranges.iter().flatten().any(|range| Some(range.from) != point);
     if !context.conf.has_site() && !has_others {
         return save_local(context, point, &[]).await;
@@ -164,12 +164,15 @@ async fn save_local(
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         entries => entries?,
     };
+    // Up to `max_wal_size` of recycled segments already have names after the fork point.
+    let written =
+        divergence.map(|point| timelines::written_segments(&wal, point.size)).transpose()?.unwrap_or_default();
     for entry in entries {
         let name = entry?.file_name().to_string_lossy().into_owned();
         let Some(segment) = Segment::parse(&name) else { continue };
         let unarchived = wal.join("archive_status").join(format!("{name}.ready")).exists()
             && !saved.iter().any(|range| range.files.contains_key(&segment));
-        if unarchived || first.is_some_and(|first| segment >= first) {
+        if unarchived || written.contains_key(&segment) && first.is_some_and(|first| segment >= first) {
             segments.push(name);
         }
     }

@@ -32,6 +32,7 @@ mod readers;
 mod readiness;
 mod reaper;
 mod records;
+mod rejoin;
 mod repository;
 mod restore;
 mod server;

@@ -79,7 +79,7 @@ async fn execute(world: &mut World, name: &str, sql: &str) {
     world.member(name).connect().await.unwrap().batch_execute(sql).await.unwrap();
 }
 
-async fn archive_all(world: &mut World, name: &str) {
+pub(super) async fn archive_all(world: &mut World, name: &str) {
     execute(world, name, "SELECT pg_switch_wal()").await;
     await_answer(world, name, UNARCHIVED, "0").await;
 }

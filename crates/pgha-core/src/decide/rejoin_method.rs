@@ -126,10 +126,11 @@ fn has_diverged(
         // all of it.
         ControlState::ShutDown => control.checkpoint >= end,
         ControlState::ShutDownInRecovery | ControlState::InArchiveRecovery => control.min_recovery_end > end,
-        // It may have written WAL that no standby received; pg_rewind finds out after crash recovery. A clone that was
-        // never started shows its source's state, and has a backup label.
+        // A clone that was never started shows its source's state. On the new timeline it would never reach the end of its backup.
+        ControlState::InProduction | ControlState::Other if control.backup_label => control.min_recovery_end > end,
+        // It may have written WAL that no standby received; pg_rewind finds out after crash recovery.
         ControlState::InProduction | ControlState::Other => {
-            !control.backup_label && data_dir_history.ends_before.is_none_or(|limit| limit > end)
+            data_dir_history.ends_before.is_none_or(|limit| limit > end)
         }
     }
 }
@@ -238,6 +239,16 @@ mod tests {
     fn a_standby_behind_the_switch_just_starts() {
         assert_eq!(plan_for(&control(1, ControlState::InArchiveRecovery, 100)), Plan::Start);
         assert_eq!(plan_for(&control(1, ControlState::InArchiveRecovery, 101)), Plan::Rewind);
+    }
+
+    #[test]
+    fn a_clone_whose_backup_ends_after_the_switch_is_rewound() {
+        let clone = |end| Control {
+            backup_label: true,
+            min_recovery_end: Lsn(end),
+            ..control(2, ControlState::InProduction, 150)
+        };
+        assert_eq!([200, 201].map(|end| plan_for(&clone(end))), [Plan::Start, Plan::Rewind]);
     }
 
     #[test]

@@ -16,7 +16,7 @@ pub struct Control {
     pub state: ControlState,
     /// Start of the newest checkpoint record.
     pub checkpoint: Lsn,
-    /// A standby must replay up to here to be consistent.
+    /// A standby must replay up to here to be consistent. For a new clone, this is the end of its base backup.
     pub min_recovery_end: Lsn,
     /// `standby.signal` exists.
     pub standby_signal: bool,

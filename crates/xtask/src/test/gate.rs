@@ -45,6 +45,7 @@ const AGENT_TESTS: &[&str] = &[
     "readers::a_standby_gets_readers_only_within_the_lag_bound",
     "readiness::the_primary_repairs_the_roles_that_members_need",
     "records::where_all_records_are_lost_only_the_last_primary_leads_again_by_itself",
+    "rejoin::recycled_segments_need_no_space_in_the_quarantine",
     "restore::a_new_cluster_is_restored_from_the_repository",
     "settings::a_typing_error_is_refused_by_name_and_a_unit_is_taken",
     "settings::postgres_and_the_catalog_agree",

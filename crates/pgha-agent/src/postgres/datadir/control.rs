@@ -12,6 +12,8 @@ use pgha_core::types::lsn::{Lsn, SegmentSize, Timeline};
 use pgha_core::types::name::SystemId;
 use tokio::process::Command;
 
+use super::backup_manifest;
+
 /// Why there is no [`Control`].
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ControlError {
@@ -39,13 +41,31 @@ pub(crate) async fn read(
     timeout: Duration,
 ) -> Result<(Control, SegmentSize), ControlError> {
     let text = tokio::time::timeout(timeout, text(bin_dir, data_dir)).await;
-    let (control, size) = parse(&text.map_err(|_| ControlError::Timeout(timeout))??)?;
+    let text = text.map_err(|_| ControlError::Timeout(timeout))??;
+    let (control, size) = parse(&text)?;
+    let backup_end = is_recovering_backup(data_dir, &text).then(|| backup_manifest::end(data_dir)).flatten();
     let control = Control {
         standby_signal: data_dir.join("standby.signal").exists(),
         backup_label: data_dir.join("backup_label").exists(),
+        min_recovery_end: control.min_recovery_end.max(backup_end.unwrap_or(Lsn::INVALID)),
         ..control
     };
     Ok((control, size))
+}
+
+/// Whether this is a standby that has not been consistent since its rewind or clone. Its pages can have changes from beyond the
+/// WAL that `pg_rewind` would read, and its crash recovery would forget the minimum recovery point (`StartupXLOG`).
+pub(crate) async fn is_inconsistent_standby(bin_dir: &Path, data_dir: &Path) -> Result<bool, ControlError> {
+    let text = text(bin_dir, data_dir).await?;
+    let is_standby =
+        matches!(parse(&text)?.0.state, ControlState::InArchiveRecovery | ControlState::ShutDownInRecovery);
+    Ok(is_standby && is_recovering_backup(data_dir, &text))
+}
+
+/// A start moves the backup's start from `backup_label` to the control file, and consistency clears it.
+fn is_recovering_backup(data_dir: &Path, text: &str) -> bool {
+    let start = field(text, "Backup start location").ok().and_then(|it| it.parse::<Lsn>().ok());
+    data_dir.join("backup_label").exists() || start.is_some_and(|start| start != Lsn::INVALID)
 }
 
 /// Settings of the primary that wrote the WAL; a standby with less refuses to start
@@ -59,7 +79,7 @@ pub(crate) async fn floors(bin_dir: &Path, data_dir: &Path) -> Result<BTreeMap<&
         ("max_prepared_xacts setting", "max_prepared_transactions"),
         ("max_locks_per_xact setting", "max_locks_per_transaction"),
     ];
-    let value = |label| text.lines().find_map(|line| line.strip_prefix(label)?.strip_prefix(':')?.trim().parse().ok());
+    let value = |label| field(&text, label).ok()?.parse().ok();
     Ok(known.into_iter().filter_map(|(label, name)| Some((name, value(label)?))).collect())
 }
 
@@ -86,11 +106,13 @@ pub(crate) async fn text(bin_dir: &Path, data_dir: &Path) -> Result<String, Cont
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
+fn field<'a>(text: &'a str, label: &'static str) -> Result<&'a str, ControlError> {
+    let line = text.lines().find_map(|line| line.strip_prefix(label)?.strip_prefix(':'));
+    line.map(str::trim).ok_or(ControlError::Missing(label))
+}
+
 fn parse(text: &str) -> Result<(Control, SegmentSize), ControlError> {
-    let field = |label: &'static str| {
-        let line = text.lines().find_map(|line| line.strip_prefix(label)?.strip_prefix(':'));
-        line.map(str::trim).ok_or(ControlError::Missing(label))
-    };
+    let field = |label| field(text, label);
     let number = |label: &'static str| field(label)?.parse().map_err(|_| ControlError::Missing(label));
     let position = |label: &'static str| field(label)?.parse::<Lsn>().map_err(|_| ControlError::Missing(label));
     let timeline = |label: &'static str| field(label)?.parse::<u32>().map_err(|_| ControlError::Missing(label));

@@ -2,6 +2,7 @@
 
 pub(crate) mod abandoned_wal;
 pub(crate) mod archive_status;
+mod backup_manifest;
 pub(crate) mod control;
 pub(crate) mod external;
 pub(crate) mod history;
