@@ -82,6 +82,7 @@ pub fn renew(
         status.slots = cluster.positions_from(*timeline, senders.chain([own]).chain(permanent));
         status.logical_slots = cluster.established_slots(*timeline, slots);
         status.failover_slots = slots.failover().cloned().collect();
+        status.unarchived = primary.unarchived;
         status.timeline = Some(*timeline);
     }
     status.retain_slots.clone_from(retain);

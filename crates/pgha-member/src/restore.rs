@@ -42,7 +42,13 @@ pub(crate) fn completion(
     }
     if documents.status.version.is_some() {
         // Logical slots stay listed, so that they are not created again: their consumers are ahead of the restored data.
-        let status = Status { optime: end, slots: BTreeMap::new(), timeline: None, ..Status::clone(&documents.status) };
+        let status = Status {
+            optime: end,
+            slots: BTreeMap::new(),
+            timeline: None,
+            unarchived: None,
+            ..Status::clone(&documents.status)
+        };
         transaction.steps.push(Step::Set { znode: Znode::Status, data: status.render().into(), version: None });
     }
     Some(transaction)

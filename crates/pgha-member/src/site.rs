@@ -92,8 +92,12 @@ pub(crate) fn adoption(
 
 /// `status` as a standby leader renews it: its own position and physical slots, and the source's logical slots.
 pub(crate) fn status(retain: &BTreeSet<SlotName>, observation: &Observation, cluster: &Cluster) -> Status {
-    let mut status =
-        Status { retain_slots: retain.clone(), failover_slots: BTreeSet::new(), ..Status::clone(&cluster.status) };
+    let mut status = Status {
+        retain_slots: retain.clone(),
+        failover_slots: BTreeSet::new(),
+        unarchived: None,
+        ..Status::clone(&cluster.status)
+    };
     let (Postgres::Running(running), Some(standby)) = (&observation.postgres, observation.postgres.standby()) else {
         return status;
     };

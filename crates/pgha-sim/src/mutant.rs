@@ -25,8 +25,8 @@ use pgha_member::transaction::{Step, Transaction};
 use crate::model::pooler::LONGEST_DRAIN;
 use crate::model::zookeeper::Damage;
 use crate::scenario::{
-    DELAY_SEEDS, DISTURBANCE_SEEDS, Edit, FITNESS_SEEDS, Fault, Focus, LEADER, POOLER_SEEDS, Planned, RESTORE_SEEDS,
-    SEPARATION_SEEDS, Scenario, ZONE_SEEDS,
+    DELAY_SEEDS, DISTURBANCE_SEEDS, Edit, FITNESS_SEEDS, Fault, Focus, LEADER, Moment, POOLER_SEEDS, Planned,
+    RESTORE_SEEDS, SEPARATION_SEEDS, Scenario, ZONE_SEEDS,
 };
 use crate::{
     mistake::Mistake,
@@ -288,6 +288,14 @@ pub enum Mutant {
     NameDivergedSuccessor,
     /// The WAL of any crashed primary is taken to end before the fork point.
     AssumeBehindFork,
+    /// A standby recycles WAL that the primary has not archived.
+    RecycleUnarchivedWal,
+    /// A standby writes the copy of a slot whose WAL its stop has recycled.
+    CopySlotsWithoutWal,
+    /// The end of a clone's base backup is not known.
+    IgnoreBackupEnd,
+    /// `pg_rewind` runs on a standby that has not been consistent since its last rewind.
+    RewindInconsistent,
     /// A standby cluster whose `pgha/site` is lost has a primary.
     ForgetMode,
     /// The token is issued without waiting for the other site's replay.
@@ -467,6 +475,7 @@ impl Mutant {
             }
             // Where other faults are, there are other reasons to wait.
             Self::TryServersInTurn | Self::AskNoWitness => scenario.one_link,
+            Self::IgnoreBackupEnd => has(|fault| matches!(fault, Fault::Ambush(Moment::NewData, _))),
             Self::TrustOldSession => has(|fault| matches!(fault, Fault::LoseSharedMemory(_))),
             Self::IgnoreReplayLag => has(|fault| matches!(fault, Fault::DelayReplay(_))),
             Self::TrustStandbyLogins | Self::OutrunPreferred => scenario.calm,

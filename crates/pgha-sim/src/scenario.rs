@@ -627,9 +627,10 @@ impl Scenario {
         let mut rng = fastrand::Rng::with_seed(seed ^ 0x5EED_F98D_F59D_C887);
         let is_focused = rng.u32(0..24) == 0 && wanted > 0 && !one_link && !calm;
         let focus = is_focused.then(|| Focus::draw(&mut rng, members));
-        // No seed that was in seeds.txt or mutants.txt before has this remainder.
-        let has_failover_slots = seed % 34 == 16 && focus.is_none() && wanted > 0 && !one_link && !calm;
-        let focus = focus.or(has_failover_slots.then_some(Focus::FailoverSlots));
+        // No seed that was in seeds.txt or mutants.txt before has these remainders.
+        let by_remainder =
+            (seed % 34 == 16).then_some(Focus::FailoverSlots).or((seed % 69 == 15).then_some(Focus::NewData));
+        let focus = focus.or(by_remainder.filter(|_| wanted > 0 && !one_link && !calm));
         let is_isolated = focus.is_some_and(|focus| rng.bool() || focus.excludes_other_faults());
         if is_isolated {
             faults.clear();

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
@@ -13,13 +14,14 @@ use std::time::{Duration, SystemTime};
 use pgha_core::config::Archive;
 use pgha_core::diagnostics::finding::Finding;
 use pgha_core::diagnostics::overrides::Unarchived;
-use pgha_core::types::lsn::{Segment, SegmentSize, Timeline};
+use pgha_core::restore::Listing;
+use pgha_core::types::lsn::{Lsn, Segment, SegmentSize, Switch, Timeline, TimelineHistory};
 use pgha_host::postmaster::Postmaster;
 use pgha_host::{clock, files};
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
 
-use super::pgbackrest::{self, Backup};
+use super::{listing, pgbackrest};
 use crate::context::Context;
 use crate::postgres::config::upstream::COPY;
 use crate::postgres::datadir::archive_status::{self, SuspectRange};
@@ -131,14 +133,35 @@ impl ArchiveGaps {
         let again = archive_status::requeue(data_dir, size, suspect)?;
         wake_archiver(data_dir)?;
         tracing::info!(again, from = %suspect.from, to = %suspect.to, "requeued WAL that was not archived");
-        if let Some(gap) = Gap::between(data_dir, size, suspect) {
-            tracing::error!(first = gap.first, last = gap.last, "WAL is missing from the archive");
-            self.remember(&mut self.keeping(), |known| known.extend([gap]));
-            // Another member may have archived it. The check can be slow, so it runs in the background.
-            let gaps = self.clone();
-            drop(tokio::task::spawn_blocking(move || gaps.look()));
+        if let Some(gap) = Gap::between(data_dir, size, suspect.from..suspect.to) {
+            self.report(gap);
         }
         Ok(waited)
+    }
+
+    /// In the background: reports the WAL that the primary of `timeline` lacks of its predecessor's backlog, which began at `from`.
+    pub(crate) fn inherit(&self, timeline: Timeline, from: Lsn) {
+        let (Some(size), gaps) = (self.context.segment_size(), self.clone()) else { return };
+        tokio::task::spawn_blocking(move || {
+            let data_dir = &gaps.context.config.postgres.data_dir;
+            match archive_status::history(data_dir, timeline) {
+                Ok(history) => Gap::since(data_dir, size, &history, from).into_iter().for_each(|gap| gaps.report(gap)),
+                Err(error) => {
+                    tracing::error!(%error, %from, "cannot check the former primary's unarchived WAL; take a backup");
+                }
+            }
+        });
+    }
+
+    fn report(&self, gap: Gap) {
+        if self.known().contains(&gap) {
+            return;
+        }
+        tracing::error!(first = gap.first, last = gap.last, "WAL is missing from the archive");
+        self.remember(&mut self.keeping(), |known| known.extend([gap]));
+        // Another member may have archived it. The check can be slow, so it runs in the background.
+        let gaps = self.clone();
+        drop(tokio::task::spawn_blocking(move || gaps.look()));
     }
 
     fn known(&self) -> MutexGuard<'_, BTreeSet<Gap>> {
@@ -192,10 +215,7 @@ impl ArchiveGaps {
         let closed = match self.context.conf.archive() {
             None => return,
             Some(Archive::Pgbackrest { stanza, config }) => {
-                let contents = Handle::current().block_on(pgbackrest::look(stanza, config));
-                let is_closed =
-                    |gap: &Gap, backups: &[Backup]| backups.iter().any(|backup| gap.is_before(&backup.start));
-                contents.map(|contents| known.into_iter().filter(|gap| is_closed(gap, &contents.backups)).collect())
+                Handle::current().block_on(self.closed_in_repositories(stanza, config, known))
             }
             Some(Archive::Directory { path }) => {
                 closed_in(path, self.context.segment_size(), known).map_err(anyhow::Error::from)
@@ -212,17 +232,50 @@ impl ArchiveGaps {
             Err(error) => tracing::debug!(%error, "cannot check whether a gap in the archive is closed"),
         }
     }
+
+    /// The gaps before a backup, and those whose WAL every repository has: a backlog can consist of requeued segments.
+    async fn closed_in_repositories(
+        &self,
+        stanza: &str,
+        config: &Path,
+        gaps: BTreeSet<Gap>,
+    ) -> anyhow::Result<BTreeSet<Gap>> {
+        let backups = pgbackrest::look(stanza, config).await?.backups;
+        let (mut closed, open): (BTreeSet<_>, BTreeSet<_>) =
+            gaps.into_iter().partition(|gap| backups.iter().any(|backup| gap.is_before(&backup.start)));
+        if let Some(size) = self.context.segment_size().filter(|_| !open.is_empty())
+            && let Ok(Listing { repositories, .. }) = Box::pin(listing::read(&self.context.config)).await
+        {
+            let has = |name: String| {
+                Segment::parse(&name)
+                    .is_some_and(|segment| repositories.iter().all(|it| it.segments.contains_key(&segment)))
+            };
+            closed.extend(open.into_iter().filter(|gap| gap.segments(size).all(has)));
+        }
+        Ok(closed)
+    }
 }
 
 impl Gap {
     /// The segments of the range that are no longer in `pg_wal`.
-    fn between(data_dir: &Path, size: SegmentSize, suspect: &SuspectRange) -> Option<Self> {
+    fn between(data_dir: &Path, size: SegmentSize, range: Range<Segment>) -> Option<Self> {
         let next = |it: &Segment| Some(Segment::of(it.timeline, it.end(size), size));
-        let segments = std::iter::successors(Some(suspect.from), next).take_while(|it| *it < suspect.to);
+        let segments = std::iter::successors(Some(range.start), next).take_while(|it| *it < range.end);
         let is_gone = |name: &String| !data_dir.join("pg_wal").join(name).exists();
         let mut gone = segments.map(|it| it.to_string()).filter(is_gone);
         let first = gone.next()?;
         Some(Self { last: gone.last().unwrap_or_else(|| first.clone()), first })
+    }
+
+    /// The same for each earlier timeline, from a position on. The segment in which one ends belongs to the next.
+    fn since(data_dir: &Path, size: SegmentSize, history: &TimelineHistory, mut from: Lsn) -> Vec<Self> {
+        let gap = |switch: &Switch| {
+            let ended = history.end_of(switch.parent)?;
+            let [start, end] = [from, ended].map(|at| Segment::of(switch.parent, at, size));
+            from = from.max(ended);
+            Self::between(data_dir, size, start..end)
+        };
+        history.0.iter().filter_map(gap).collect()
     }
 
     /// Whether a backup that starts at this segment needs nothing of the gap. Compares positions, without the timeline.
@@ -286,6 +339,22 @@ mod tests {
     use super::*;
 
     #[test]
+    fn an_inherited_backlog_has_a_gap_for_each_timeline() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::create_dir_all(dir.path().join("pg_wal")).unwrap();
+        std::fs::write(dir.path().join("pg_wal/000000040000000000000008"), "").unwrap();
+        // A restore has abandoned the end of timeline 1.
+        let history =
+            TimelineHistory::parse("1\t0/C000100\tx\n2\t0/2000100\tx\n3\t0/6000100\tx\n4\t0/9000100\tx\n").unwrap();
+        let since = |segment: u64| {
+            let gaps = Gap::since(dir.path(), SegmentSize::USUAL, &history, Lsn(segment << 24));
+            gaps.iter().map(|gap| format!("{}-{}", gap.first, gap.last).replace('0', "")).collect::<Vec<_>>()
+        };
+        assert_eq!(since(4), ["34-35", "46-47"]);
+        assert_eq!([since(8), since(10)], [[""; 0]; 2]);
+    }
+
+    #[test]
     fn what_is_not_there_any_more_is_named() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::create_dir_all(dir.path().join("pg_wal")).unwrap();
@@ -294,8 +363,7 @@ mod tests {
         }
         let between = |from, to| {
             let segment = |number| Segment::parse(&gap(number, number).first).unwrap();
-            let suspect = SuspectRange { from: segment(from), to: segment(to), since: SystemTime::UNIX_EPOCH };
-            Gap::between(dir.path(), SegmentSize::USUAL, &suspect)
+            Gap::between(dir.path(), SegmentSize::USUAL, segment(from)..segment(to))
         };
         assert_eq!(between(5, 7), None, "what is being written is missing nowhere");
         assert_eq!(between(3, 7), Some(gap(3, 4)));

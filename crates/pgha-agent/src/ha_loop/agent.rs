@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::os::fd::RawFd;
 use std::sync::Arc;
 
+use pgha_core::decide::wal_retention::WalRetention;
 use pgha_core::decide::{LeaderMemory, Memory};
 use pgha_core::diagnostics::finding::Finding;
 use pgha_core::diagnostics::reason::Reason;
@@ -70,6 +71,7 @@ pub(crate) struct Agent {
     pub(super) peers_logged: Option<String>,
     pub(super) removal: Option<tokio::task::JoinHandle<()>>,
     pub(super) gaps: ArchiveGaps,
+    pub(super) wal_retention: WalRetention,
     pub(super) settings_tracker: settings::SettingsTracker,
     pub(super) monitors: Monitors,
     pub(super) site_monitor: SiteMonitor,
@@ -163,6 +165,7 @@ impl Agent {
             complained: Vec::new(),
             removal: None,
             gaps: ArchiveGaps::open(&context),
+            wal_retention: WalRetention::default(),
             settings_tracker: settings::SettingsTracker::new(),
             monitors: Monitors::start(&context)?,
             configuration: reload::Configuration::default(),

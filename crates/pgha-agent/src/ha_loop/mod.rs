@@ -16,6 +16,7 @@
 
 mod act;
 mod agent;
+mod backlog;
 mod command;
 mod config_writer;
 mod copy_promotion;

@@ -83,6 +83,7 @@ impl Agent {
             _ => None,
         };
         self.state_writer.write(&self.context, promoted);
+        self.observe_backlog(&dcs, &mut postgres, now);
         self.learn_ceilings(heartbeat.as_ref(), &last_documents);
         self.learn_floors(heartbeat.as_ref(), &documents);
         let death = self.unexpected_exit().await;

@@ -82,6 +82,18 @@ pub(crate) async fn copy_slots(
     }
     stop(context.clone(), Stop::OF_STANDBY).await?;
     let data_dir = &context.config.postgres.data_dir;
+    // No slot has retained that WAL during the restartpoints of the stop, and PostgreSQL would not invalidate the copy.
+    let (copies, outdated): (Vec<_>, Vec<_>) =
+        step(|| copies.into_iter().partition(|it| has_wal(&context, it.restart))).await;
+    for Copied { name, restart, .. } in &outdated {
+        tracing::warn!(slot = %name, %restart, "not copying a logical slot whose WAL the restartpoint has recycled");
+    }
+    if copies.is_empty() {
+        return Err(JobError::other(format!(
+            "this standby no longer has the WAL that the slots of {} need",
+            source.name
+        )));
+    }
     for copied in &copies {
         step(|| copied.write(data_dir)).await.map_err(JobError::file(data_dir))?;
     }

@@ -1,6 +1,7 @@
 //! Background checks. Each runs beside the HA loop, never blocks it, and contributes findings or a part of the
 //! observation. [`registry`] lists them.
 
+pub(crate) mod archive_backlog;
 pub(crate) mod archive_conflicts;
 pub(crate) mod archive_end;
 pub(crate) mod archive_timeout;

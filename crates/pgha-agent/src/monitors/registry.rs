@@ -8,6 +8,7 @@ use pgha_core::observation::{Dcs, Observation};
 use pgha_core::wire::{ClusterConfig, Initialize, UpgradePhase};
 use pgha_member::decode::Documents;
 
+use super::archive_backlog::ArchiveBacklog;
 use super::archive_conflicts::ArchiveConflicts;
 use super::archive_timeout::ArchiveWait;
 use super::backup_restartpoint::BackupRestartpoint;
@@ -33,6 +34,7 @@ use crate::postgres::client::heartbeat::Heartbeat;
 
 /// The background checks of one agent. The HA loop polls the public ones itself.
 pub(crate) struct Monitors {
+    pub(crate) archive_backlog: ArchiveBacklog,
     pub(crate) archive_wait: ArchiveWait,
     pub(crate) disk: DiskProbe,
     pub(crate) disturbances: DisturbanceWatch,
@@ -61,6 +63,7 @@ impl Monitors {
         context.fitness.clone().start(context.config.clone())?;
         context.hooks.clone().start(&context.file, &context.config.run_dir)?;
         Ok(Self {
+            archive_backlog: ArchiveBacklog::default(),
             archive_wait: ArchiveWait::new(),
             disk: DiskProbe::begin(
                 &context.config.postgres.data_dir,

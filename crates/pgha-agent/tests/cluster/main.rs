@@ -9,6 +9,7 @@ mod access;
 mod adoption;
 mod alone;
 mod archive;
+mod archive_backlog;
 mod backups;
 mod balancer;
 mod candidates;

@@ -6,6 +6,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use pgha_core::wire::rest::PghaStatus;
 use serde_json::json;
 
+use super::archive_backlog::{fill_segments, replay_checkpoint};
 use super::candidates::switchover;
 use super::failover_slots::{changes, two_logical_members};
 use super::misconfiguration::await_finding;
@@ -50,6 +51,26 @@ async fn an_inherited_copy_counts_once_it_has_got_its_snapshot_without_a_restart
     let is_missing = |why: PghaStatus| why.findings.iter().any(|it| it.code == "logical_slots_missing");
     wait_while!(world.member("two").why().await.is_none_or(is_missing), SOON, "{}", world.logs());
     check_after_failover(world).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_slot_is_not_copied_if_the_stop_recycles_its_wal() {
+    if !world::is_possible() {
+        return;
+    }
+    let mut world = two_logical_members().await;
+    ask(&mut world, "one", "SELECT pg_create_logical_replication_slot('cdc', 'test_decoding')::text").await;
+    fill_segments(&mut world, "one", 8).await;
+    replay_checkpoint(&mut world, "one", "two").await;
+    let slots = json!({"cdc": {"type": "logical", "database": "postgres", "plugin": "test_decoding"}});
+    world.configure("one", json!({"slots": slots})).await;
+    wait_while!(!world.member("two").log().contains("the restartpoint has recycled"), SOON * 3, "{}", world.logs());
+    world.await_heir("one", "two", SOON).await;
+    assert_eq!(
+        ask(&mut world, "two", "SELECT count(*)::text FROM pg_replication_slots WHERE slot_name = 'cdc'").await,
+        "0"
+    );
+    await_finding(&mut world, "two", "logical_slots_missing").await;
 }
 
 /// The slot has three changes that its consumer has not read.

@@ -44,6 +44,7 @@ mod topology;
 mod update_memory;
 mod upgrade;
 mod view;
+pub mod wal_retention;
 pub mod zookeeper_leader;
 mod zookeeper_outage;
 

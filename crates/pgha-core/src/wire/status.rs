@@ -42,6 +42,9 @@ pub struct Status {
         skip_serializing_if = "BTreeSet::is_empty"
     )]
     pub failover_slots: BTreeSet<SlotName>,
+    /// Where the primary's archive backlog begins. Patroni does not have this key.
+    #[serde(default, rename = "pgha_unarchived", skip_serializing_if = "Option::is_none")]
+    pub unarchived: Option<Lsn>,
 }
 
 impl Status {

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use pgha_core::decide::job_timeout::StallTimer;
+use pgha_core::decide::wal_retention::WalRetention;
 use pgha_core::decide::zookeeper_leader::Separation;
 use pgha_core::diagnostics::failure::{Class, Failure};
 use pgha_core::diagnostics::reason::Reason;
@@ -94,6 +95,8 @@ pub struct Agent {
     pub(super) promises: Promises,
     /// The state of the rule that moves ZooKeeper's leader.
     pub(crate) separation: Separation,
+    /// The WAL that its standby retains for an archive backlog.
+    pub(crate) wal_retention: WalRetention,
     /// Its way to ZooKeeper.
     pub connection: Connection,
     pub(super) phase: Phase,

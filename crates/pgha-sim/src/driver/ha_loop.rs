@@ -4,12 +4,14 @@ use std::{rc::Rc, sync::Arc};
 
 use pgha_core::config::Tags;
 use pgha_core::decide::action::Action;
+use pgha_core::decide::wal_retention::WalRetention;
 use pgha_core::decide::zookeeper_leader::Separation;
 use pgha_core::decide::{LeaderMemory, Memory, Settings};
 use pgha_core::diagnostics::reason::{Reason, Severity};
 use pgha_core::lease::Lease;
 use pgha_core::lease::renewal::RenewalTracker;
 use pgha_core::lease::timing::FREEZE_LIMIT;
+use pgha_core::observation::Dcs;
 use pgha_core::types::time::{Instant, Millis};
 use pgha_core::wire;
 use pgha_member::acknowledgement::Acknowledgement;
@@ -84,6 +86,7 @@ impl World {
         }
         host_state.agent = Some(Box::new(Agent {
             member,
+            wal_retention: WalRetention::default(),
             connection: Connection::default(),
             phase: Phase::Resting,
             turn: 0,
@@ -312,6 +315,9 @@ impl World {
             at.known.clone_from(known);
         }
         let turn = agent.member.turn()?;
+        if let Dcs::Seen(cluster) = &turn.observation.dcs {
+            agent.wal_retention.observe(turn.observation.now, &cluster.status);
+        }
         let reason = turn.reason.clone();
         let news = agent.last.as_ref() != Some(&reason);
         if news {
@@ -332,6 +338,7 @@ impl World {
         invariant::adoption::check_decision(self, host);
         invariant::delay::check_decision(self, host);
         invariant::rejoin::check_source_stays(self, host);
+        invariant::rejoin::check_backup_end(self, host);
         invariant::rejoin::check_rewind_finishes(self, host);
         invariant::paused_votes::check(self, host);
         invariant::failsafe_upstream::check(self, host);

@@ -349,6 +349,11 @@ impl World {
         if self.hosts[host].pg.data_dir_history.rewind_unfinished && step == 0 {
             return failed(Class::Data, "an earlier pg_rewind was interrupted");
         }
+        let is_inconsistent = self.hosts[host].pg.data.as_ref().is_some_and(Data::is_newly_rewound);
+        if is_inconsistent && step == 0 && !self.is(Mutant::RewindInconsistent) {
+            self.reached.mark("inconsistent standby is not rewound");
+            return failed(Class::Data, "recovery has not reached a consistent state");
+        }
         if !self.is_source(host, source, true) {
             if step > 0 {
                 // It has begun to change the directory.
@@ -362,6 +367,7 @@ impl World {
         }
         if step == 0 {
             invariant::rejoin::check_whole(self, host, "rewinds");
+            invariant::rejoin::check_consistent(self, host);
         }
         let (Some(target), Some(theirs)) = (self.hosts[host].pg.data.clone(), self.host_at(source).pg.data.clone())
         else {
@@ -420,6 +426,7 @@ impl World {
         if let Some(data) = &mut self.hosts[host].pg.data {
             data.standby_signal = true;
         }
+        self.spring(Moment::NewData, host);
     }
 
     fn copy(&mut self, host: usize, step: u8, source: usize) -> Step {
@@ -440,6 +447,7 @@ impl World {
         let old = self.hosts[host].pg.data.take();
         self.hosts[host].pg.old = old;
         self.hosts[host].pg.data = Some(Data {
+            recovered: (self.wal.timeline(theirs.at.branch), theirs.at.lsn),
             state: ControlState::InProduction,
             standby_signal: true,
             backup_label: true,
@@ -481,10 +489,16 @@ impl World {
     }
 
     /// Slots are written once Postgres has stopped; it is left so.
-    fn write_slots(&mut self, host: usize, step: u8, copies: Vec<(SlotName, Slot)>, waited: u64) -> Step {
+    fn write_slots(&mut self, host: usize, step: u8, mut copies: Vec<(SlotName, Slot)>, waited: u64) -> Step {
         match self.stop(host, step - READ, true, waited) {
             Step::Again(after, step) => Step::Again(after, step + READ),
             Step::End(outcome) => {
+                let kept = self.hosts[host].pg.data.as_ref().map_or(0, |data| data.kept);
+                copies.retain(|(_, slot)| slot.position >= kept || self.is(Mutant::CopySlotsWithoutWal));
+                if copies.is_empty() {
+                    return failed(Class::Other, "the WAL of the slots is recycled");
+                }
+                invariant::permanent_slots::check_copies(self, host, &copies);
                 self.say(|world| format!("{}: has copied {copies:?}", world.names[host]));
                 let ahead = self.is(Mutant::CopySlotsAtReplayed);
                 if let Some(data) = &mut self.hosts[host].pg.data {

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use pgha_core::lease::Lease;
 use pgha_core::lease::renewal::Renewal;
 use pgha_core::observation::{
-    Attachment, Cluster, DataDirHistory, Dcs, EndedJob, Failing, Freezer, JobKind, Observation, Outcome, Postgres,
-    Primary, Refusal, Role, Running, Sender, Shortage, Standby, SynchronousCommit, UpgradeStage, Watchdog,
+    Attachment, Cluster, Control, DataDirHistory, Dcs, EndedJob, Failing, Freezer, JobKind, Observation, Outcome,
+    Postgres, Primary, Refusal, Role, Running, Sender, Shortage, Standby, SynchronousCommit, UpgradeStage, Watchdog,
 };
 use pgha_core::types::lsn::Lsn;
 use pgha_core::{
@@ -290,6 +290,9 @@ impl World {
                     Postgres::Unusable("it is between two major versions".to_owned())
                 }
                 Some(_) if host.unreadable_until > self.now => Postgres::Unusable("permission denied".to_owned()),
+                Some(data) if data.is_new_clone() && self.mutant == Some(Mutant::IgnoreBackupEnd) => {
+                    Postgres::Stopped(Control { min_recovery_end: Lsn::INVALID, ..data.control() })
+                }
                 Some(data) => Postgres::Stopped(data.control()),
             };
         };
@@ -364,6 +367,7 @@ impl World {
                 senders: senders.collect(),
                 slots: data.slots.shown(server, server.primary),
                 checkpoint_pending: data.checkpoint_timeline < branch,
+                unarchived: self.archive.obstacle.map(|_| Lsn(self.archive.end(&self.wal, data.at.branch))),
             })
         } else {
             // A walreceiver is started at the end of what is there.

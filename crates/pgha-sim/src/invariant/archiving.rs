@@ -1,6 +1,8 @@
 //! A conflicting file does not block WAL archiving permanently, and no WAL that a recovery may need is discarded.
 //!
-//! Source: docs/internals/safety.md, H5.
+//! Source: docs/internals/safety.md, H5 and H6.
+
+use pgha_core::observation::Dcs;
 
 use crate::model::archive::Obstacle;
 use crate::violation::Violation;
@@ -14,6 +16,19 @@ pub fn check_skipped(world: &mut World, host: usize, obstacle: Obstacle, is_save
         Obstacle::OtherSegment | Obstacle::OtherPartial => return,
     };
     world.violate(Violation::new("archiving", format!("{} {problem}", world.names[host])));
+}
+
+/// The server on `host`, whose WAL began at `kept`, has finished a checkpoint or restartpoint. It has recycled nothing of the archive
+/// backlog that its agent knows of.
+pub fn check_retained(world: &mut World, host: usize, kept: u64) {
+    let Some(turn) = world.hosts[host].agent.as_deref().and_then(|agent| agent.member.turn()) else { return };
+    let (Dcs::Seen(cluster), Some(data)) = (&turn.observation.dcs, &world.hosts[host].pg.data) else { return };
+    let archived = world.archive.end(&world.wal, data.at.branch);
+    if cluster.status.unarchived.is_some() && data.kept > kept.max(archived) {
+        let text =
+            format!("{} recycles WAL up to {}, but the archive ends at {archived}", world.names[host], data.kept);
+        world.violate(Violation::new("archiving", text));
+    }
 }
 
 /// What is wrong at the end of a history.

@@ -6,7 +6,18 @@
 
 use pgha_core::types::name::SlotName;
 
+use crate::model::slots::Slot;
+use crate::violation::Violation;
 use crate::world::World;
+
+/// `host` writes these copies. PostgreSQL would not notice one that lacks its WAL before a consumer reads it.
+pub fn check_copies(world: &mut World, host: usize, copies: &[(SlotName, Slot)]) {
+    let kept = world.hosts[host].pg.data.as_ref().map_or(0, |data| data.kept);
+    if let Some((name, _)) = copies.iter().find(|(_, slot)| slot.position < kept) {
+        let text = format!("{} copies the slot {name} without its WAL", world.names[host]);
+        world.violate(Violation::new("permanent slots", text));
+    }
+}
 
 /// What is wrong, at the end of a history, under a leader that serves.
 pub fn problem(world: &World, leader: usize) -> Option<String> {

@@ -8,6 +8,7 @@ use pgha_core::observation::Dcs;
 use pgha_core::types::upstream::Upstream;
 use pgha_core::wire::Mode;
 
+use crate::model::postgres::Data;
 use crate::model::wal::Position;
 use crate::violation::Violation;
 use crate::world::World;
@@ -75,6 +76,30 @@ pub fn check_given_up(world: &mut World, host: usize) {
 pub fn check_whole(world: &mut World, host: usize, what: &str) {
     if world.hosts[host].pg.data.as_ref().is_some_and(|data| data.damaged) {
         let text = format!("{} {what} a data directory that an interrupted rewind has left", world.names[host]);
+        world.violate(Violation::new("safe rejoin", text));
+    }
+}
+
+/// `host` runs `pg_rewind`, whose crash recovery would make inconsistent data look consistent.
+pub fn check_consistent(world: &mut World, host: usize) {
+    if world.hosts[host].pg.data.as_ref().is_some_and(Data::is_newly_rewound) {
+        let text = format!("{} rewinds data that is not consistent", world.names[host]);
+        world.violate(Violation::new("safe rejoin", text));
+    }
+}
+
+/// The agent on `host` has decided. It does not join with a clone whose base backup ends after the fork point: on the new timeline, that
+/// would never be consistent.
+pub fn check_backup_end(world: &mut World, host: usize) {
+    let Some(turn) = world.hosts[host].agent.as_deref().and_then(|agent| agent.member.turn()) else { return };
+    let (Dcs::Seen(cluster), Reason::RejoinStart { .. }) = (&turn.observation.dcs, &turn.reason) else { return };
+    let Some(data) = world.hosts[host].pg.data.as_ref().filter(|data| data.is_new_clone()) else { return };
+    let timeline = world.wal.timeline(data.at.branch);
+    let leader = cluster.leader.as_ref().and_then(|leader| cluster.members.get(&leader.name));
+    if leader.is_some_and(|it| it.timeline > Some(timeline))
+        && cluster.history.switches.end_of(timeline).is_some_and(|fork| fork.0 < data.at.lsn)
+    {
+        let text = format!("{} starts a clone whose base backup ends after the fork point", world.names[host]);
         world.violate(Violation::new("safe rejoin", text));
     }
 }

@@ -92,6 +92,16 @@ impl Data {
         self.kept = self.kept.max(needed);
     }
 
+    /// Whether it was cloned and has not been consistent since. It has the WAL up to the end of its base backup.
+    pub fn is_new_clone(&self) -> bool {
+        self.backup_label && self.state == ControlState::InProduction
+    }
+
+    /// Whether it was rewound and has not been consistent since. It lacks WAL before its minimum recovery point.
+    pub fn is_newly_rewound(&self) -> bool {
+        self.backup_label && self.state == ControlState::InArchiveRecovery
+    }
+
     /// As `pg_controldata` tells it.
     pub fn control(&self) -> Control {
         Control {

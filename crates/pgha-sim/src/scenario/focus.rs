@@ -4,7 +4,7 @@ use pgha_core::observation::PermanentSlot;
 use pgha_core::types::name::SlotName;
 use pgha_core::wire::{ClusterSettings, SynchronousMode};
 
-use super::plan::{FIRST_FAULT, Fault, LEADER, Planned, Replay};
+use super::plan::{FIRST_FAULT, Fault, LEADER, Moment, Planned, Replay, Strike};
 use crate::model::archive::Obstacle;
 use crate::time::Span;
 
@@ -23,6 +23,8 @@ pub enum Focus {
     SlotHandover,
     /// PostgreSQL synchronizes the logical slots, and holds their consumers back.
     FailoverSlots,
+    /// A lagging standby is promoted before a rewound or cloned member has started.
+    NewData,
 }
 
 impl Focus {
@@ -54,6 +56,10 @@ impl Focus {
                 let logical = PermanentSlot::Logical { database: "app".to_owned(), plugin: "pgoutput".to_owned() };
                 settings.slots.extend(SlotName::parse("cdc").map(|name| (name, logical)));
             }
+            Self::NewData => {
+                settings.synchronous_mode = SynchronousMode::Off;
+                settings.maximum_lag_on_failover = 1 << 20;
+            }
             Self::SlowPromotion | Self::ArchiveConflict => {}
         }
     }
@@ -77,6 +83,12 @@ impl Focus {
                     let obstacle = [Obstacle::Outage, Obstacle::OtherPartial, Obstacle::OtherSegment][rng.usize(0..3)];
                     plan(0, 20, Fault::Power(LEADER));
                     plan(rng.u64(0..15), 30, Fault::BlockArchiver(obstacle));
+                }
+                Self::NewData => {
+                    (0..members).for_each(|member| plan(0, 60, Fault::ThrottleWal(member)));
+                    plan(0, 1, Fault::Ambush(Moment::NewData, Strike::PowerWithLeader));
+                    let member = rng.usize(0..members);
+                    plan(1, 15, if rng.bool() { Fault::Power(LEADER) } else { Fault::Reinitialize(member) });
                 }
                 Self::ChangedSlot => plan(0, 1, Fault::ChangeSlotPlugin),
                 Self::FailoverSlots => {

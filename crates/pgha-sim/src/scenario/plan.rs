@@ -43,6 +43,8 @@ pub enum Moment {
     Rewind,
     /// A copy has begun.
     Copy,
+    /// A rewind or a clone has ended, and its data has not been started.
+    NewData,
     /// The record of synchronous standbys was written.
     SyncRecord,
     /// Somebody took the leadership.
@@ -68,6 +70,8 @@ pub enum Moment {
 pub enum Strike {
     /// It loses its power.
     Power,
+    /// It and the leader's host lose their power at once.
+    PowerWithLeader,
     /// It stands still.
     Freeze,
     /// It is cut off from everything.

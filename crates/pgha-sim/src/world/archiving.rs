@@ -22,6 +22,7 @@ impl World {
             return;
         }
         self.examine_archiver(host);
+        let retained = self.retained_from(host);
         let pg = &mut self.hosts[host].pg;
         let (Some(server), Some(data)) = (&mut pg.server, &mut pg.data) else { return };
         if server.life != Life::Running {
@@ -36,9 +37,18 @@ impl World {
         }
         if server.checkpoint_due <= now {
             server.checkpoint_due = now + CHECKPOINT;
-            let archived = if server.primary { self.archive.end(&self.wal, data.at.branch) } else { u64::MAX };
+            let archived = if server.primary { self.archive.end(&self.wal, data.at.branch) } else { retained };
+            let kept = data.kept;
             data.checkpointed(archived);
+            invariant::archiving::check_retained(self, host, kept);
         }
+    }
+
+    /// The position from which a standby retains WAL for the primary's archive backlog.
+    pub(super) fn retained_from(&self, host: usize) -> u64 {
+        let agent = self.hosts[host].agent.as_deref().filter(|_| !self.is(Mutant::RecycleUnarchivedWal));
+        let end = self.hosts[host].pg.data.as_ref().map_or(0, |data| data.at.lsn);
+        end.saturating_sub(agent.map_or(0, |agent| agent.wal_retention.bytes()))
     }
 
     /// The agent of a primary compares the file that the archiver fails on with the archive's version.

@@ -413,6 +413,7 @@ impl World {
             Moment::Promotion => "struck at a promotion",
             Moment::Rewind => "struck in a rewind",
             Moment::Copy => "struck in a copy",
+            Moment::NewData => "struck after a rewind or a clone",
             Moment::SyncRecord => "struck at a change of the synchronous record",
             Moment::Take => "struck after taking the leadership",
             Moment::Stop => "struck at a handover",
@@ -425,6 +426,10 @@ impl World {
         // A process that is killed at the very moment leaves other things behind than one that has a moment more.
         match strike {
             Strike::Power => self.strike(Fault::Power(host), 400),
+            Strike::PowerWithLeader => {
+                self.strike(Fault::Power(LEADER), 2);
+                self.strike(Fault::Power(host), 2);
+            }
             Strike::Freeze => self.strike(Fault::Freeze(host), 400),
             Strike::Isolate => self.strike(Fault::Isolate(host), 400),
             Strike::KillAgent => self.strike(Fault::KillAgent(host), 4),

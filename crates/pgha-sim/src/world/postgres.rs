@@ -208,13 +208,14 @@ impl World {
         invariant::ridden_out::check_sessions_ended(self, host);
         // Elsewhere the standbys have the last segment anyway, and it would change what the seeds are known for.
         let archives = primary && self.archive.obstacle.is_none() && self.has_defect(host, Defect::PortClosed);
+        let retained = self.retained_from(host);
         if let Some(data) = &mut self.hosts[host].pg.data
             && clean
         {
             if archives {
                 self.archive.add(&self.wal, data.at.branch, data.checkpoint);
             }
-            let archived = if primary { self.archive.end(&self.wal, data.at.branch) } else { u64::MAX };
+            let archived = if primary { self.archive.end(&self.wal, data.at.branch) } else { retained };
             data.checkpointed(archived);
             data.state = if primary { ControlState::ShutDown } else { ControlState::ShutDownInRecovery };
             if !primary {

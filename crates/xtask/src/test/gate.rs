@@ -26,6 +26,7 @@ const AGENT_TESTS: &[&str] = &[
     "adoption::existing_servers_become_a_cluster_without_a_clone",
     "alone::a_former_primary_keeps_to_its_own_timeline_until_it_knows_the_leader",
     "archive::an_archive_that_hangs_keeps_no_standby_from_taking_over",
+    "archive_backlog::the_backlog_is_archived_after_a_switchover_and_a_failover",
     "backups::a_backup_gets_the_restartpoint_that_it_requested_too_early",
     "candidates::a_primary_without_its_shared_memory_is_replaced",
     "causes::a_fence_by_the_guard_is_not_reported_as_a_crash",

@@ -86,6 +86,7 @@ pub(super) fn read(state: &Row, senders: &[Row], slots: &[Row], settings: &[Row]
             senders: senders.iter().map(sender).collect::<Result<_, _>>()?,
             slots,
             checkpoint_pending: u32::try_from(checkpoint_timeline).unwrap_or_default() < timeline,
+            unarchived: None,
         };
         (timeline, ServerRole::Primary(primary))
     };

@@ -20,17 +20,24 @@ pub(crate) struct Bounds {
     pub(super) logical: BTreeSet<SlotName>,
     /// The size of the file system of `pg_wal`, in bytes; 0 if it is unknown.
     pub(super) wal_disk: u64,
+    /// A primary retains unarchived WAL by itself.
+    pub(super) is_standby: bool,
 }
 
 impl Bounds {
     pub(crate) fn of_primary(most: BTreeMap<String, u64>, data_dir: &Path) -> Self {
-        Self { most, logical: slots::logical(data_dir), ..Self::of_standby(BTreeMap::new(), data_dir) }
+        Self {
+            most,
+            logical: slots::logical(data_dir),
+            is_standby: false,
+            ..Self::of_standby(BTreeMap::new(), data_dir)
+        }
     }
 
     pub(crate) fn of_standby(mut least: BTreeMap<&'static str, u64>, data_dir: &Path) -> Self {
         least.insert("max_replication_slots", slots::count(data_dir));
         let wal_disk = statvfs(&data_dir.join("pg_wal")).map_or(0, |disk| disk.blocks() * disk.fragment_size());
-        Self { least, wal_disk, ..Self::default() }
+        Self { least, wal_disk, is_standby: true, ..Self::default() }
     }
 
     /// Why a start would fail with this value.

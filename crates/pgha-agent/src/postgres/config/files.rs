@@ -31,6 +31,8 @@ pub(crate) struct ConfigFiles {
 pub(super) struct WriteState {
     /// The number of walsenders and slots that the members need. It never shrinks, because each change costs a restart.
     pub(super) needed: u32,
+    /// The bytes of WAL that a standby retains for the primary's archive backlog; `None` until ZooKeeper has been read.
+    pub(super) retained_wal: Option<u64>,
     /// Findings for values that were too low and have been raised.
     pub(super) raised: BTreeSet<Finding>,
     pub(super) asked: RequestedCapacity,
@@ -107,6 +109,11 @@ impl ConfigFiles {
         let known = state.needed.max(LEAST);
         state.needed = state.needed.max(needed);
         state.needed > known
+    }
+
+    /// Raises a standby's `wal_keep_size` to this many bytes. Returns whether that is a change.
+    pub(crate) fn retain_wal(&self, bytes: u64) -> bool {
+        self.state().retained_wal.replace(bytes) != Some(bytes)
     }
 
     /// The WAL segment size; `None` until the control file has been read.

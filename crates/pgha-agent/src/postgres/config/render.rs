@@ -30,6 +30,20 @@ const BUILT_IN: [(&str, u64); 5] = [
     ("max_worker_processes", 8),
 ];
 
+/// `None` also for -1.
+fn megabytes(value: &str) -> Option<u64> {
+    u64::try_from(parse_int(value, Some(Unit::Bytes(1 << 20))).ok()?).ok()
+}
+
+/// Raises `wal_keep_size` to `bytes`, but not above `max_slot_wal_keep_size`, which it would override (`KeepLogSeg`).
+fn retain_wal(values: &mut BTreeMap<String, String>, bytes: u64) {
+    let megabytes = |name: &str| megabytes(values.get(name)?);
+    let retained = (bytes >> 20).min(megabytes("max_slot_wal_keep_size").unwrap_or(u64::MAX));
+    if megabytes("wal_keep_size").is_some_and(|configured| configured < retained) {
+        values.insert("wal_keep_size".to_owned(), format!("{retained}MB"));
+    }
+}
+
 impl ConfigFiles {
     /// The effective settings: the defaults, then `settings`, then those that the agent owns.
     pub(crate) fn effective(&self, settings: &BTreeMap<String, String>) -> BTreeMap<String, String> {
@@ -49,6 +63,13 @@ impl ConfigFiles {
         values
             .entry("max_slot_wal_keep_size".to_owned())
             .or_insert_with(|| defaults::slot_wal_keep_size(bounds.wal_disk));
+        if bounds.is_standby {
+            let retained = self.state().retained_wal;
+            retain_wal(
+                &mut values,
+                retained.or_else(|| self.written_keep_size()).unwrap_or(0).min(bounds.wal_disk / 10),
+            );
+        }
         let mut raised = self.raise(&mut values);
         if let Some(level) = values.get_mut("wal_level").filter(|level| bounds.refuse("wal_level", level).is_some()) {
             raised.insert(Finding::WalLevelKept { value: level.clone(), slots: listed(&bounds.logical) });
@@ -68,6 +89,13 @@ impl ConfigFiles {
             text.push_str(&format!("include_if_exists '{SLOTS}'\n"));
         }
         Rendered { text, raised, asked }
+    }
+
+    /// The bytes of `wal_keep_size` that an earlier agent process has written.
+    fn written_keep_size(&self) -> Option<u64> {
+        let text = std::fs::read_to_string(self.data("postgresql.conf")).ok()?;
+        let line = text.lines().find(|line| setting_in(line) == "wal_keep_size")?;
+        Some(megabytes(&auto_conf::value_in(line))? << 20)
     }
 
     /// Raises settings that leave no connection, walsender or slot for the members or the agent. Returns findings for

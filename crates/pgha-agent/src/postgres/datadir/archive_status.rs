@@ -32,12 +32,7 @@ pub(crate) fn waiting(data_dir: &Path) -> io::Result<BTreeSet<String>> {
 /// archiving forever.
 pub(crate) fn requeue(data_dir: &Path, size: SegmentSize, suspect: &SuspectRange) -> io::Result<usize> {
     let timeline = suspect.from.timeline;
-    let history = match std::fs::read_to_string(data_dir.join(format!("pg_wal/{:08X}.history", timeline.0))) {
-        Ok(history) => TimelineHistory::parse(&history).map_err(io::Error::other)?,
-        // The first timeline has none.
-        Err(error) if error.kind() == io::ErrorKind::NotFound => TimelineHistory(Vec::new()),
-        Err(error) => return Err(error),
-    };
+    let history = history(data_dir, timeline)?;
     let is_own = |name: &str| name.starts_with(&format!("{:08X}", timeline.0));
     let mut again = 0;
     for name in marked(data_dir, "done") {
@@ -50,6 +45,16 @@ pub(crate) fn requeue(data_dir: &Path, size: SegmentSize, suspect: &SuspectRange
         }
     }
     Ok(again)
+}
+
+/// The history of a timeline in `pg_wal`.
+pub(crate) fn history(data_dir: &Path, timeline: Timeline) -> io::Result<TimelineHistory> {
+    match std::fs::read_to_string(data_dir.join(format!("pg_wal/{:08X}.history", timeline.0))) {
+        Ok(history) => TimelineHistory::parse(&history).map_err(io::Error::other),
+        // The first timeline has none.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(TimelineHistory(Vec::new())),
+        Err(error) => Err(error),
+    }
 }
 
 /// Requeues the file that the archiver was working on when `waited` was listed. Returns whether it has finished that

@@ -89,6 +89,11 @@ impl Segment {
         let begin = u64::from(self.high) << 32 | u64::from(self.low) << size.bits;
         Lsn(begin.saturating_add(size.bytes()))
     }
+
+    /// Its first position.
+    pub fn start(self, size: SegmentSize) -> Lsn {
+        Lsn(self.end(size).0.saturating_sub(size.bytes()))
+    }
 }
 
 impl fmt::Display for Segment {
