@@ -9,7 +9,7 @@ use pgha_core::types::lsn::{Lsn, Segment, SegmentSize};
 use pgha_core::wire::rest::SwitchoverBody;
 
 use super::misconfiguration::await_finding;
-use super::{SOON, make_worms};
+use super::{SOON, make_worms, two_members};
 use crate::server::postgres_bin;
 use crate::world::{self, World};
 
@@ -221,6 +221,27 @@ async fn wal_on_a_disk_of_its_own_stays_there() {
     await_log(&mut world, "one", "rewound source=two", 1).await;
     world.await_standbys(&["one"], SOON).await;
     assert_eq!(place(&mut world, "one"), "pg_wal.1");
+}
+
+/// As after an adoption in place.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_clone_keeps_its_wal_if_wal_dir_was_pg_wal_itself() {
+    if !world::is_possible() {
+        return;
+    }
+    let (mut world, _, second) = two_members().await;
+    world.member(&second).stop();
+    let [link, wal] = ["data/pg_wal", "wal"].map(|path| world.member(&second).dir.join(path));
+    std::fs::rename(&link, &wal).unwrap();
+    std::os::unix::fs::symlink(&wal, &link).unwrap();
+    set(&mut world, &second, &format!("wal_dir = \"{}\"", wal.display()));
+    world.member(&second).start();
+    world.await_standbys(&[&second], SOON).await;
+    reinit(&mut world, &second).await;
+    await_log(&mut world, &second, "cloned source=", 2).await;
+    world.await_standbys(&[&second], SOON).await;
+    await_tidy(&mut world, &second, &[wal], 1).await;
+    assert!(link.join("archive_status").exists(), "{}", world.logs());
 }
 
 /// A file system in memory, with what `mke2fs` leaves in one.

@@ -1,12 +1,18 @@
 //! `pg_wal` on a separate disk: a symbolic link to a numbered directory, of which each clone gets a new one.
 
-use std::io;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
+
+use pgha_host::files;
 
 use super::link::target;
 
 /// The prefix of the numbered directories.
 const NAME: &str = "pg_wal.";
+
+/// Why an emptied WAL directory may have to stay.
+const STAYS: [ErrorKind; 4] =
+    [ErrorKind::DirectoryNotEmpty, ErrorKind::ResourceBusy, ErrorKind::PermissionDenied, ErrorKind::ReadOnlyFilesystem];
 
 /// The target of `pg_wal`, if it is a symbolic link.
 pub(super) fn place(data_dir: &Path) -> Option<PathBuf> {
@@ -34,16 +40,35 @@ pub(super) fn missing(data_dir: &Path) -> Option<String> {
         Ok(false) => {
             Some(format!("{} If the contents are lost, reclone the member (`pghactl reinit`)", ask("is empty")))
         }
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Some(ask("does not exist")),
+        Err(error) if error.kind() == ErrorKind::NotFound => Some(ask("does not exist")),
         Err(error) => Some(ask(&format!("cannot be read ({error})"))),
     }
 }
 
 /// Removes the WAL of a data directory that is about to go, unless one that stays has it.
+///
+/// A directory that pgha has not created can be `wal_dir` itself, or a mount point. So it stays if it has anything but its own WAL.
 pub(super) fn remove(dir: &Path, kept: &[&Path]) -> io::Result<()> {
-    match place(dir).filter(|own| kept.iter().all(|kept| place(kept).as_ref() != Some(own))) {
-        Some(own) => pgha_host::files::remove(&own),
-        None => Ok(()),
+    let own = match place(dir).map(|own| own.canonicalize()) {
+        None => return Ok(()),
+        Some(Err(error)) if error.kind() == ErrorKind::NotFound => return Ok(()),
+        Some(own) => own?,
+    };
+    let kept: Vec<PathBuf> = kept.iter().filter_map(|kept| kept.join("pg_wal").canonicalize().ok()).collect();
+    if kept.contains(&own) {
+        return Ok(());
+    }
+    for entry in own.read_dir()? {
+        let entry = entry?;
+        let (name, path) = (entry.file_name(), entry.path());
+        let is_foreign = name == "lost+found" || name.to_string_lossy().starts_with(NAME);
+        if !is_foreign && !kept.iter().any(|kept| kept.starts_with(&path)) {
+            files::remove(&path)?;
+        }
+    }
+    match std::fs::remove_dir(&own) {
+        Err(error) if STAYS.contains(&error.kind()) => Ok(()),
+        removed => removed,
     }
 }
 
@@ -54,6 +79,32 @@ mod tests {
     use pgha_core::postgres::version::PgVersion;
 
     use super::*;
+
+    /// As after an adoption in place, with `wal_dir` set to the target of the existing link.
+    #[test]
+    fn wal_inside_the_directory_of_the_removed_wal_stays() {
+        let dir = tempfile::tempdir().unwrap();
+        let [old, new, disk, alias] = ["old", "new", "disk", "alias"].map(|name| dir.path().join(name));
+        let inner = fresh(Some(&disk), &[&old]).unwrap();
+        for dir in [&old, &new, &inner, &disk.join("archive_status")] {
+            std::fs::create_dir_all(dir).unwrap();
+        }
+        symlink(&disk, &alias).unwrap();
+        symlink(&alias, old.join("pg_wal")).unwrap();
+        symlink(&disk, new.join("pg_wal")).unwrap();
+        let segments = [&disk, &inner].map(|wal| wal.join("000000010000000000000001"));
+        for segment in &segments {
+            std::fs::write(segment, "").unwrap();
+        }
+        remove(&old, &[&new]).unwrap();
+        assert_eq!(segments.each_ref().map(|it| it.exists()), [true, true], "both links lead to one directory");
+
+        std::fs::remove_file(new.join("pg_wal")).unwrap();
+        symlink(&inner, new.join("pg_wal")).unwrap();
+        remove(&old, &[&new]).unwrap();
+        assert_eq!(segments.each_ref().map(|it| it.exists()), [false, true]);
+        assert_eq!(disk.read_dir().unwrap().count(), 1);
+    }
 
     #[test]
     fn each_copy_has_its_own_and_takes_nobody_elses() {
