@@ -75,6 +75,11 @@ pub(super) async fn replay(config: &Config, record: &Record) -> anyhow::Result<R
         report(config, &mut progress, &fetched, route.backup.start_lsn, size);
         let position = if server::is_open(config) { position(&mut connection).await } else { None };
         last_commit = position.and_then(|position| position.last_commit).or(last_commit);
+        // Without hot standby PostgreSQL does not pause at the target, but ends recovery (`recoveryPausesHere`).
+        if !layout::data(config).join("standby.signal").try_exists()? {
+            server::kill(config).await?;
+            return Err(without_hot_standby(record).into());
+        }
         let has_exited = child.try_wait()?.is_some();
         if has_exited || position.is_some_and(|position| position.is_paused) {
             let log = server::log(config);
@@ -141,7 +146,15 @@ pub(super) async fn replay(config: &Config, record: &Record) -> anyhow::Result<R
                     _ => tokio::time::sleep(20 * POLL).await,
                 }
             }
-            (Stall::Missing | Stall::Closed, None) if is_overdue => return Err(gap("is missing").into()),
+            (Stall::Missing | Stall::Closed, None) if is_overdue => {
+                let is_inconsistent =
+                    control::is_inconsistent_standby(&config.postgres.bin_dir, &layout::data(config)).await?;
+                let is_gap = is_inconsistent
+                    || server::is_open(config)
+                    || route.ends_at_gap
+                    || segment.end(size) <= route.wal_end;
+                return Err(if is_gap { gap("is missing") } else { without_hot_standby(record) }.into());
+            }
             (Stall::Missing | Stall::Closed, None) => {}
         }
     }
@@ -223,6 +236,17 @@ fn not_reached(record: &Record, segment: Segment, is_awaited: bool) -> Refusal {
     Refusal::new(Cause::AfterWindow, message).with_nearest(Some(Target::Lsn(route.wal_end)))
 }
 
+/// Hot standby waits for the end of a transaction whose subtransactions had overflowed at the backup's checkpoint
+/// (`STANDBY_SNAPSHOT_PENDING`). A recovery from an earlier backup has seen that transaction begin.
+fn without_hot_standby(record: &Record) -> Refusal {
+    let (target, label) = (&record.state.plan.request.target, &record.state.plan.route.backup.label);
+    let message = format!(
+        "a transaction with more than 64 subtransactions runs from the start of the backup {label} to {target}, so recovery \
+         cannot pause there; choose a target after that transaction, or use the manual recovery"
+    );
+    Refusal::new(Cause::BeforeWindow, message)
+}
+
 /// Why PostgreSQL has exited.
 fn stopped(config: &Config, record: &Record, log: &str, last_commit: Option<Timestamp>) -> Refusal {
     let (target, backup) = (&record.state.plan.request.target, &record.state.plan.route.backup);
@@ -233,6 +257,9 @@ fn stopped(config: &Config, record: &Record, log: &str, last_commit: Option<Time
         let message = format!("{stop} is before the end of the backup {}", backup.label);
         let nearest = record.stop_before.is_none().then_some(Target::Lsn(backup.stop_lsn));
         return Refusal::new(Cause::BeforeWindow, message).with_nearest(nearest);
+    }
+    if log.contains("because hot standby is not active") {
+        return without_hot_standby(record);
     }
     if log.contains("for Tablespace/CREATE") {
         let message = format!(

@@ -116,6 +116,31 @@ async fn a_copy_has_the_rows_of_its_target() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_backup_amid_many_subtransactions_gives_way_to_an_earlier_one() {
+    if !world::is_possible() {
+        return;
+    }
+    let (mut world, repository, primary, _) = repository::cluster(&["one"]).await;
+    let member = world.member(&primary);
+    let (client, batch) = (member.connect().await.unwrap(), member.connect().await.unwrap());
+    client.batch_execute("CREATE TABLE t (n int)").await.unwrap();
+    let savepoints = format!("BEGIN; {}", "SAVEPOINT s; INSERT INTO t VALUES (0); ".repeat(100));
+    for row in [1, 2] {
+        batch.batch_execute(&savepoints).await.unwrap();
+        repository.backup(member);
+        client.batch_execute(&format!("INSERT INTO t VALUES ({row})")).await.unwrap();
+        let request = Request::to(Target::Time(now(&client).await));
+        client.batch_execute("INSERT INTO t VALUES (-1); DELETE FROM t WHERE n = -1").await.unwrap();
+        batch.batch_execute("ROLLBACK").await.unwrap();
+        match repository::copy(member, &request).await {
+            Ok(copy) => assert_eq!((row, on_copy(&copy, ROWS).await.as_str()), (2, "1,2")),
+            Err(refusal) => assert!(row == 1 && refusal.message.contains("64 subtransactions"), "{refusal}"),
+        }
+        ask::<bool>(member, "remove", &[]).unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_copy_ends_before_what_no_rollback_undoes() {
     if !world::is_possible() {
         return;
