@@ -254,6 +254,7 @@ async fn probe(context: &Context, cluster: &Cluster, host: &Host) -> Result<Host
         Err(SshError::Unreachable { .. }) => return Ok(HostState::Unreachable),
         Err(error) => return Err(failed(error)),
     };
-    let readiness = Agent::new(&session, PROBE_TIMEOUT).probe("/readiness").await.map_err(failed)?;
+    // A standby confirms commits however far its replay lags.
+    let readiness = Agent::new(&session, PROBE_TIMEOUT).probe("/readiness?lag=1024TB").await.map_err(failed)?;
     Ok(if readiness == Reply::Answer(200) { HostState::InUse } else { HostState::Idle })
 }

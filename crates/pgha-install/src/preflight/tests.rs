@@ -142,6 +142,37 @@ fn objections(blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> (usize, u
 }
 
 #[test]
+fn the_last_standby_is_not_removed_in_strict_mode() {
+    let is_refused = |mode: &str, tags: &str, standby_runs: bool| {
+        let parse = |more: &str| {
+            let text = format!(
+                "cluster = {{ synchronous = '{mode}' }}\nhosts = [{more}{{ name = 'a', roles = ['postgres', 'zookeeper', 'archive'] }},
+                {{ name = 'b', roles = ['postgres'], tags = {{ {tags} }} }}]"
+            );
+            inventory::parse("t", &text).unwrap()
+        };
+        let leaving = Leaving::of(&parse("{ name = 'c', roles = ['postgres'] }, "), &["c".to_owned()], false);
+        let blueprint = Blueprint { leaving, ..blueprint(parse("")) };
+        let all = [("a", "primary", true), ("b", "replica", true), ("c", "replica", standby_runs)].map(
+            |(name, check, runs)| {
+                (
+                    name.to_owned(),
+                    Facts { agent: [(check.to_owned(), if runs { 200 } else { 503 })].into(), ..good(name) },
+                )
+            },
+        );
+        let mut findings = Findings::default();
+        for role in registry::ALL {
+            role.preflight().check_cluster(&blueprint, &all.clone().into(), &mut findings);
+        }
+        findings.refusals.iter().any(|refusal| refusal.what.contains("strict mode"))
+    };
+    assert!(is_refused("strict", "nosync = true", true));
+    assert!(!is_refused("strict", "", true) && !is_refused("on", "nosync = true", true));
+    assert!(!is_refused("strict", "nosync = true", false), "commits wait already");
+}
+
+#[test]
 fn a_host_that_missed_a_rotation_does_not_admit_the_old_ca() {
     let [old, new] = [(); 2].map(|()| three_members(tempfile::tempdir().unwrap().path()));
     let mut all = running_members(&new);

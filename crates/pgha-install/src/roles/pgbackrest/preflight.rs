@@ -2,6 +2,7 @@
 
 use super::repository::{newest_backup, passphrase};
 use crate::host::facts::Facts;
+use crate::host::manifest;
 use crate::inventory::Role;
 use crate::inventory::backups::Repository;
 use crate::inventory::model::{Archive, Cluster, Host};
@@ -41,7 +42,7 @@ pub(super) fn check_encryption(blueprint: &Blueprint, known: &[(&Host, &Facts)],
     }
 }
 
-/// Announces the restore from backup that happens if all database hosts are new.
+/// Announces the restore from backup that happens if all database hosts are new, or that there is no backup.
 pub(super) fn announce_restore(cluster: &Cluster, known: &[(&Host, &Facts)], findings: &mut Findings) {
     let Archive::Pgbackrest { host: repository_host, backups } = &cluster.archive else { return };
     let has = |facts: &Facts, path: &str| facts.files.contains_key(path);
@@ -52,6 +53,11 @@ pub(super) fn announce_restore(cluster: &Cluster, known: &[(&Host, &Facts)], fin
         return;
     }
     if !has_backups {
+        if backups.s3.is_none() && known.iter().any(|(_, facts)| has(facts, manifest::PATH)) {
+            findings.remarks.push(format!(
+                "all database hosts are new, and {repository_host} has no backup of this cluster: ITS DATABASES WILL BE EMPTY"
+            ));
+        }
         findings.remarks.extend(backups.s3.as_ref().map(|s3| {
             format!(
                 "all database hosts are new: if {} has backups of the cluster {}, it will be restored from the latest backup \
@@ -102,6 +108,7 @@ mod tests {
         let ensemble = Ensemble::read("server.1=a:2888:3888:participant\nversion=1\n");
         assert_eq!(remarks([&new, &Facts { ensemble, ..backups.clone() }]), 2, "ZooKeeper was elsewhere");
         assert_eq!(remarks([&new, &new]), 0, "a first run");
+        assert_eq!(remarks([&new, &having(manifest::PATH)]), 1, "an existing cluster starts empty");
         assert_eq!(remarks([&having(SECRETS), &backups]), 0);
     }
 }

@@ -2,9 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use pgha_core::wire::ClusterConfig;
+
 use crate::host::facts::Facts;
 use crate::host::manifest::Manifest;
 use crate::inventory::Role;
+use crate::inventory::Synchronous;
 use crate::inventory::model::Host;
 use crate::roles::blueprint::Blueprint;
 use crate::roles::descriptor::Findings;
@@ -38,6 +41,33 @@ pub(super) fn check_leaving(blueprint: &Blueprint, all: &BTreeMap<String, Facts>
                 "add a host with the role `postgres` to the inventory first, and run `pgha-install`",
             );
         }
+    }
+}
+
+/// Refuses to remove the last working member that could be the synchronous standby in strict mode.
+pub(super) fn check_strict(blueprint: &Blueprint, all: &BTreeMap<String, Facts>, findings: &mut Findings) {
+    let cluster = &blueprint.cluster;
+    let is = |host: &Host, what: fn(&Facts) -> bool| all.get(host.name.as_str()).is_some_and(what);
+    let Some(primary) = all.values().find(|facts| facts.is_primary()).filter(|_| !cluster.hosts.is_empty()) else {
+        return;
+    };
+    let stored = primary.settings.as_ref().map(ClusterConfig::settings);
+    let is_strict = match cluster.synchronous {
+        Some(synchronous) => synchronous == Synchronous::Strict,
+        None => stored.is_some_and(|it| it.is_synchronous() && it.synchronous_mode_strict),
+    };
+    let may_confirm = |host: &&Host| {
+        let tags = &host.tags;
+        is(host, Facts::is_primary)
+            || !(tags.nosync || tags.sync_priority == Some(0) || tags.nostream || tags.is_delayed())
+    };
+    let leaving = blueprint.leaving.hosts.iter().filter(may_confirm).find(|host| is(host, Facts::is_in_use));
+    if let Some(host) = leaving.filter(|_| is_strict && cluster.with(Role::Postgres).filter(may_confirm).count() < 2) {
+        findings.refuse(
+            host,
+            "no other member could be the synchronous standby, so in strict mode no commit would complete",
+            "add a member first, or set `synchronous = \"on\"` in [cluster]",
+        );
     }
 }
 

@@ -40,6 +40,7 @@ pub(super) fn check_cluster(blueprint: &Blueprint, all: &BTreeMap<String, Facts>
     logins::check(&blueprint.cluster, all, findings);
     membership::check_roles(&reachable, findings);
     membership::check_leaving(blueprint, all, findings);
+    membership::check_strict(blueprint, all, findings);
     membership::check_unlisted(blueprint, all, findings);
     findings.remarks.extend(access_warnings(blueprint, all));
 }
