@@ -64,8 +64,8 @@ async fn a_clone_whose_backup_ends_after_the_fork_point_is_rewound() {
     assert!(backup.wait().unwrap().success());
     write_for_postgres(&data.join("standby.signal"), "");
     world.member("one").power_off();
-    // The primary has failed before it could archive the end of the backup.
-    fs::remove_file(world.archive().join(last)).unwrap();
+    // `pg_basebackup` does not wait for the archive, so the end of the backup may be there or not.
+    pgha_host::files::remove(&world.archive().join(last)).unwrap();
 
     promote(&mut world, "two").await;
     archive_all(&mut world, "two").await;
