@@ -290,7 +290,7 @@ pub enum Mutant {
     AssumeBehindFork,
     /// A standby recycles WAL that the primary has not archived.
     RecycleUnarchivedWal,
-    /// A standby writes the copy of a slot whose WAL its stop has recycled.
+    /// A standby lets its stop recycle the WAL of a slot, and writes the copy nevertheless.
     CopySlotsWithoutWal,
     /// The end of a clone's base backup is not known.
     IgnoreBackupEnd,

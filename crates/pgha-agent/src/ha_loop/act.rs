@@ -80,6 +80,10 @@ impl Agent {
             Action::CreateLogicalSlots(slots) => self.slots.create_logical(&self.context, slots),
             Action::AdvanceSlots(slots) => self.slots.advance(&self.context, slots, input),
             Action::CopySlots(leader, slots) => {
+                // The stop needs the raised `wal_keep_size`, and nothing is reloaded during a job.
+                if self.reload {
+                    self.reload_postgres().await;
+                }
                 let (context, source) = (self.context.clone(), self.known.upstreams.server(&self.context, &leader)?);
                 self.begin(JobKind::CopySlots, false, |_| jobs::copy_slots(context, source, slots))?;
             }

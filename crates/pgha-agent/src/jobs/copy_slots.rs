@@ -82,7 +82,7 @@ pub(crate) async fn copy_slots(
     }
     stop(context.clone(), Stop::OF_STANDBY).await?;
     let data_dir = &context.config.postgres.data_dir;
-    // No slot has retained that WAL during the restartpoints of the stop, and PostgreSQL would not invalidate the copy.
+    // `wal_keep_size` may have been too small for the restartpoints of the stop, and PostgreSQL would not invalidate the copy.
     let (copies, outdated): (Vec<_>, Vec<_>) =
         step(|| copies.into_iter().partition(|it| has_wal(&context, it.restart))).await;
     for Copied { name, restart, .. } in &outdated {

@@ -53,17 +53,38 @@ async fn an_inherited_copy_counts_once_it_has_got_its_snapshot_without_a_restart
     check_after_failover(world).await;
 }
 
+/// Its consumer is further behind than the default `wal_keep_size`, and has three changes to read.
+async fn declare_lagging_slot(world: &mut World) {
+    make_worms(world, "one", 1).await;
+    ask(world, "one", "SELECT pg_create_logical_replication_slot('cdc', 'test_decoding')::text").await;
+    make_worms(world, "one", 3).await;
+    fill_segments(world, "one", 8).await;
+    replay_checkpoint(world, "one", "two").await;
+    let slots = json!({"cdc": {"type": "logical", "database": "postgres", "plugin": "test_decoding"}});
+    world.configure("one", json!({"slots": slots})).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_stop_for_a_copy_keeps_the_wal_of_a_lagging_slot() {
+    if !world::is_possible() {
+        return;
+    }
+    let mut world = two_logical_members().await;
+    declare_lagging_slot(&mut world).await;
+    wait_while!(!world.member("two").log().contains("copied logical slots"), SOON * 3, "{}", world.logs());
+    world.await_standbys(&["two"], SOON).await;
+    check_after_failover(world).await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_slot_is_not_copied_if_the_stop_recycles_its_wal() {
     if !world::is_possible() {
         return;
     }
     let mut world = two_logical_members().await;
-    ask(&mut world, "one", "SELECT pg_create_logical_replication_slot('cdc', 'test_decoding')::text").await;
-    fill_segments(&mut world, "one", 8).await;
-    replay_checkpoint(&mut world, "one", "two").await;
-    let slots = json!({"cdc": {"type": "logical", "database": "postgres", "plugin": "test_decoding"}});
-    world.configure("one", json!({"slots": slots})).await;
+    let standby = world.member("two").connect().await.unwrap();
+    standby.batch_execute("ALTER SYSTEM SET wal_keep_size = '64MB'").await.unwrap();
+    declare_lagging_slot(&mut world).await;
     wait_while!(!world.member("two").log().contains("the restartpoint has recycled"), SOON * 3, "{}", world.logs());
     world.await_heir("one", "two", SOON).await;
     assert_eq!(

@@ -65,7 +65,7 @@ pub use restore::memory::RestoreMemory;
 pub use rules::{Decision, decide, decide_with};
 pub use settings::{Adoption, Settings};
 pub use site::memory::SiteMemory;
-pub use slot_copies::usable_logical_slots;
+pub use slot_copies::{oldest_uncopied, usable_logical_slots};
 pub use stall::Stall;
 pub use standby::memory::StandbyMemory;
 pub use standby_leader::promotion_obstacle;

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::failover_slots::{is_synchronized, needs_start};
 use super::memory::SlotCopying;
+use super::settings::Settings;
 use super::site::record;
 use super::view::View;
-use crate::observation::{Cluster, Dcs, JobKind, Observation, PermanentSlot, Slot, Standby};
+use crate::observation::{Cluster, Dcs, JobKind, Observation, PermanentSlot, Postgres, Slot, Standby};
 use crate::types::lsn::Lsn;
 use crate::types::name::{NodeName, SlotName};
 use crate::types::time::Millis;
@@ -36,6 +37,20 @@ pub fn usable_logical_slots(obs: &Observation) -> Option<BTreeSet<SlotName>> {
         copy.is_some_and(|copy| !copy.incomplete && !is_stale(cluster, name, copy))
     };
     Some(protected(cluster).into_iter().filter(is_usable).cloned().collect())
+}
+
+/// The oldest position of the leader's permanent logical slots that this standby has yet to copy.
+pub fn oldest_uncopied(settings: &Settings, cluster: &Cluster, postgres: &Postgres) -> Option<Lsn> {
+    let standby = postgres.standby().filter(|_| keeps_copies(settings))?;
+    declared(cluster)
+        .filter(|slot| !standby.slots.has(slot))
+        .filter_map(|slot| cluster.status.slots.get(slot))
+        .min()
+        .copied()
+}
+
+fn keeps_copies(settings: &Settings) -> bool {
+    !settings.nofailover && !settings.nostream
 }
 
 /// The slots that a promotion of `member` would lose, of those that are usable `on_primary`. An agent of an older version does not
@@ -124,7 +139,7 @@ pub(super) fn to_copy(
     leader: &NodeName,
     standby: &Standby,
 ) -> BTreeSet<SlotName> {
-    let barred = view.settings.nofailover || view.settings.nostream || !view.can_start();
+    let barred = !keeps_copies(view.settings) || !view.can_start();
     let asked = cluster.request(view.obs.wall_clock).is_some() || cluster.mode() == Mode::Demoting;
     if barred || cluster.settings().pause || asked || view.backing_off(JobKind::CopySlots).is_some() {
         return BTreeSet::new();

@@ -4,6 +4,7 @@ use std::{rc::Rc, sync::Arc};
 
 use pgha_core::config::Tags;
 use pgha_core::decide::action::Action;
+use pgha_core::decide::oldest_uncopied;
 use pgha_core::decide::wal_retention::WalRetention;
 use pgha_core::decide::zookeeper_leader::Separation;
 use pgha_core::decide::{LeaderMemory, Memory, Settings};
@@ -316,7 +317,9 @@ impl World {
         }
         let turn = agent.member.turn()?;
         if let Dcs::Seen(cluster) = &turn.observation.dcs {
-            agent.wal_retention.observe(turn.observation.now, &cluster.status);
+            let uncopied = oldest_uncopied(agent.member.settings(), cluster, &turn.observation.postgres)
+                .filter(|_| self.mutant != Some(Mutant::CopySlotsWithoutWal));
+            agent.wal_retention.observe(turn.observation.now, &cluster.status, uncopied);
         }
         let reason = turn.reason.clone();
         let news = agent.last.as_ref() != Some(&reason);

@@ -44,7 +44,7 @@ impl World {
         }
     }
 
-    /// The position from which a standby retains WAL for the primary's archive backlog.
+    /// The position from which a standby retains WAL with `wal_keep_size`.
     pub(super) fn retained_from(&self, host: usize) -> u64 {
         let agent = self.hosts[host].agent.as_deref().filter(|_| !self.is(Mutant::RecycleUnarchivedWal));
         let end = self.hosts[host].pg.data.as_ref().map_or(0, |data| data.at.lsn);

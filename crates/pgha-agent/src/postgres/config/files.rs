@@ -31,7 +31,7 @@ pub(crate) struct ConfigFiles {
 pub(super) struct WriteState {
     /// The number of walsenders and slots that the members need. It never shrinks, because each change costs a restart.
     pub(super) needed: u32,
-    /// The bytes of WAL that a standby retains for the primary's archive backlog; `None` until ZooKeeper has been read.
+    /// The bytes of WAL that a standby retains beyond its slots; `None` until ZooKeeper has been read.
     pub(super) retained_wal: Option<u64>,
     /// Findings for values that were too low and have been raised.
     pub(super) raised: BTreeSet<Finding>,
