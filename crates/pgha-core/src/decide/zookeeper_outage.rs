@@ -82,15 +82,15 @@ fn at_rest(view: View<'_>, control: &Control) -> Verdict {
         return view.verdict(reason, vec![]);
     }
     let upstream = failsafe_primary(&view);
-    view.memory.following.awaits_upstream = upstream.is_none();
+    view.memory.following.started_in_outage = true;
     view.verdict(Reason::SilentStarting, vec![Action::Start(StartAs::Standby(upstream))])
 }
 
-/// A standby that was started before its first promise gets its upstream now, because commits may wait for it. One that has
-/// disconnected in an election stays so: its vote may be in use.
+/// A standby that was started in this outage gets an upstream once it has given a promise, because commits may wait for it. One
+/// that has disconnected in an election stays so: its vote may be in use.
 fn without_lease(view: View<'_>) -> Verdict {
     let lacks_upstream = view.obs.postgres.standby().is_some_and(|standby| standby.upstream.is_none());
-    let is_due = lacks_upstream && view.memory.following.awaits_upstream && view.obs.job.is_none();
+    let is_due = lacks_upstream && view.memory.following.started_in_outage && view.obs.job.is_none();
     match failsafe_primary(&view).filter(|_| is_due) {
         Some(primary) => standby::follow(view, Reason::Redirecting { leader: primary.clone() }, Some(primary)),
         None => leader_probe::without_zookeeper(view),

@@ -34,9 +34,9 @@ pub struct StandbyMemory {
     pub followed: Option<Upstream>,
     /// When that was.
     pub follow_ordered: Option<Instant>,
-    /// It was started without an upstream during the current ZooKeeper outage.
+    /// It was started during the current ZooKeeper outage.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub awaits_upstream: bool,
+    pub started_in_outage: bool,
     /// Since when it streams from the leader because its `replicatefrom` upstream sent no WAL.
     pub relay_suspended_since: Option<Instant>,
     /// For a synchronous standby: since when another one could replace it.
@@ -73,7 +73,7 @@ impl StandbyMemory {
         if !matches!(obs.postgres, Postgres::Running(_) | Postgres::Starting { .. }) {
             self.stall = None;
         }
-        self.awaits_upstream &= matches!(obs.dcs, Dcs::Silent { .. });
+        self.started_in_outage &= matches!(obs.dcs, Dcs::Silent { .. });
         if obs.job.is_none() {
             self.kept = None;
             self.delayed_start.take_if(|_| matches!(obs.postgres, Postgres::Stopped(_)));
