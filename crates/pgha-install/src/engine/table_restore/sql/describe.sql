@@ -93,7 +93,9 @@ SELECT jsonb_build_object(
                         '<last_value>(-?[0-9]+)')::numeric, CASE WHEN seqincrement > 0 THEN seqmin ELSE seqmax END) - seqincrement))
                     FROM pg_class s JOIN pg_sequence ON seqrelid = s.oid
                     WHERE s.relpersistence = 'p' AND s.oid IN (
-                        SELECT pg_get_serial_sequence(t.name, attname)::regclass::oid
+                        -- The sequence of a partition's identity column belongs to an ancestor.
+                        SELECT pg_get_serial_sequence(holder::text, attname)::regclass::oid
+                        FROM unnest(t.oid::regclass || ARRAY(SELECT pg_partition_ancestors(t.oid))) holder
                         UNION SELECT refobjid FROM pg_depend WHERE (classid, objid) = ('pg_attrdef'::regclass, d.oid))))
             FROM pg_attribute JOIN pg_type y ON y.oid = atttypid
             LEFT JOIN pg_attrdef d ON (adrelid, adnum) = (attrelid, attnum)

@@ -20,10 +20,9 @@ BEGIN
     INTO list FROM pgha_restore.column_map(source_id, rel) WHERE NOT is_generated;
     EXECUTE format(checksum, list.staged, staging) INTO total, hash;
     EXECUTE format('GRANT SELECT ON %s TO %s', staging, pgha_restore.owner(rel));
-    -- The owner's functions may rely on the database's search path.
-    CALL pgha_restore.as_owner(rel, format('RESET search_path; INSERT INTO %s %s OVERRIDING SYSTEM VALUE SELECT %s FROM %s; ANALYZE %1$s',
+    CALL pgha_restore.as_application(rel, format('INSERT INTO %s %s OVERRIDING SYSTEM VALUE SELECT %s FROM %s; ANALYZE %1$s',
         rel, '(' || list.live || ')', list.casts, staging));
-    -- Planning needs that path too, but a regclass must be printed without it, as on the copy.
+    -- Planning needs the database's search path too, but a regclass must be printed without it, as on the copy.
     CALL pgha_restore.as_owner(rel, format(
         'RESET search_path; SELECT pgha_restore.fail(%L) WHERE CASE '
         'WHEN set_config(''search_path'', ''pg_catalog'', true) IS NOT NULL THEN (%s::int8, %s::numeric) <> (%s) END',

@@ -32,8 +32,10 @@ WITH used AS MATERIALIZED (
     SELECT seqrelid::regclass AS name, seqincrement, c.last_value
     FROM pgha_restore.target t, pgha_restore.column_map(t.id, live) m, pgha_restore.old_column c, pg_sequence
     WHERE (c.id, c.number) = (t.id, m.number) AND c.last_value BETWEEN seqmin AND seqmax AND (was_dropped OR NOT seqcycle)
-        AND seqrelid = ANY (pg_get_serial_sequence(live::text, m.name)::regclass::oid || ARRAY(
-            SELECT refobjid FROM pg_attribute JOIN pg_attrdef d ON (adrelid, adnum) = (attrelid, attnum)
+        AND seqrelid = ANY (ARRAY(
+            SELECT pg_get_serial_sequence(holder::text, m.name)::regclass::oid
+            FROM unnest(live || ARRAY(SELECT pg_partition_ancestors(live))) holder
+            UNION SELECT refobjid FROM pg_attribute JOIN pg_attrdef d ON (adrelid, adnum) = (attrelid, attnum)
             JOIN pg_depend ON (classid, objid) = ('pg_attrdef'::regclass, d.oid)
             WHERE attrelid = live AND attname = m.name))
 )

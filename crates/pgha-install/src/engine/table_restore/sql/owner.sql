@@ -38,3 +38,10 @@ BEGIN
     REFRESH MATERIALIZED VIEW pgha_restore.sandbox;
     DROP MATERIALIZED VIEW pgha_restore.sandbox;
 END $$;
+
+-- The same for statements that compute stored values. Functions of generated columns, indexes and partition keys are often
+-- declared immutable although they depend on the database's settings. The staged text parses alike under all of these.
+CREATE PROCEDURE pgha_restore.as_application(rel regclass, statements text) LANGUAGE sql AS $$
+    CALL pgha_restore.as_owner(rel, 'RESET search_path; RESET TimeZone; RESET DateStyle; RESET IntervalStyle; '
+        'RESET extra_float_digits; RESET bytea_output; ' || statements)
+$$;

@@ -49,7 +49,7 @@ WHERE NOT was_dropped AND generated IS NULL
 UNION SELECT 2, format('%s: the new child table %s keeps its rows', part, inhrelid::regclass)
 FROM pgha_restore.part JOIN pg_inherits ON inhparent = part WHERE inhrelid NOT IN (TABLE pgha_restore.part)
 UNION SELECT 2, format('%s: the detached partition %s stays as it is; its rows of the target go to the current partitions', parent, oid::regclass)
-FROM pgha_restore.old_partition JOIN pg_class ON oid = objid WHERE NOT relispartition
+FROM pgha_restore.old_partition JOIN pg_class ON oid = objid WHERE NOT relispartition OR NOT was_dropped AND oid NOT IN (TABLE pgha_restore.part)
 UNION SELECT 2, format('%s: the new partition %s loses its current rows too', name, relid)
 FROM pgha_restore.target, pg_partition_tree(live)
 WHERE level > 0 AND relid NOT IN (SELECT objid FROM pgha_restore.old_partition)

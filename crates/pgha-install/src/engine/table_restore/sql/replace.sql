@@ -95,7 +95,7 @@ BEGIN
         RETURN NEXT pgha_restore.load(it.id, it.staging, it.live);
     END LOOP;
     FOR it IN SELECT * FROM pgha_restore.deferrable_index WHERE relkind = 'i' LOOP
-        CALL pgha_restore.as_owner(it.part, format('RESET search_path; REINDEX INDEX %s', it.name));
+        CALL pgha_restore.as_application(it.part, format('REINDEX INDEX %s', it.name));
     END LOOP;
     FOR it IN SELECT oid FROM pgha_restore.foreign_key WHERE convalidated ORDER BY conname LOOP
         CALL pgha_restore.check_foreign_key(it.oid);
@@ -106,9 +106,7 @@ BEGIN
     EXECUTE array_to_string(resume, ';');
     CALL pgha_restore.advance_sequences();
     FOR it IN SELECT name FROM pgha_restore.stale_view ORDER BY depth LOOP
-        CALL pgha_restore.as_owner(it.name, format(
-            'RESET search_path; RESET TimeZone; RESET DateStyle; RESET IntervalStyle; RESET lc_monetary; '
-            'RESET extra_float_digits; RESET bytea_output; REFRESH MATERIALIZED VIEW %s', it.name));
+        CALL pgha_restore.as_application(it.name, format('RESET lc_monetary; REFRESH MATERIALIZED VIEW %s', it.name));
     END LOOP;
 END $$;
 
