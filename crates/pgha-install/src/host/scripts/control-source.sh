@@ -477,6 +477,14 @@ setting() {
     runuser -u postgres -- "$bin/postgres" -C "$1" -D "$data" "--config-file=$config"
 }
 
+# A primary ignores the target that an old point-in-time recovery has left. As a standby, it would be promoted there.
+clear_recovery_target() {
+    for name in recovery_target recovery_target_lsn recovery_target_name recovery_target_time recovery_target_xid; do
+        target=$(setting "$name")
+        [ -z "$target" ] || rewrite "$auto" "$(awk 1 "$auto" && echo "$name = ''")"
+    done
+}
+
 reserve() {
     sql -c "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots
             WHERE slot_name = '$1' AND wal_status = 'lost'" \
@@ -550,6 +558,7 @@ sql-everywhere)
     ;;
 stop)
     if [ "$1" = fence ]; then
+        clear_recovery_target
         mark head
         put "$data/standby.signal" postgres </dev/null
     fi

@@ -33,6 +33,10 @@ const DEBIAN: &str = r#"set -e; pg_createcluster @VERSION@ main; cd /etc/postgre
     echo 'host all all 10.77.0.0/24 md5' >> pg_hba.conf
     echo 'host replication replicator 10.77.0.0/24 md5' >> pg_hba.conf
     systemctl daemon-reload"#;
+/// What an old point-in-time recovery has left. The source becomes a standby at the cutover, and must stay one.
+const RECOVERED: &str = "set -e; pg_conftool set recovery_target_time '2020-01-01 00:00+00'
+    pg_conftool set recovery_target_action promote
+    systemctl restart postgresql@15-main";
 const STANDBY: &str = "set -e; rm -r /var/lib/postgresql/15/main
     runuser -u postgres -- pg_basebackup --dbname='host=@PRIMARY@ dbname=postgres user=replicator password=replicator-secret' \
         --pgdata=/var/lib/postgresql/15/main --write-recovery-conf --create-slot --slot=standby --checkpoint=fast --no-sync
@@ -65,6 +69,9 @@ pub(crate) fn install(scene: &Scene<'_>) -> Result<String> {
         }
     } else {
         start_debian(scene, first)?;
+        if !scene.case.is_in_place() {
+            scene.host(first)?.run(&adapt(RECOVERED))?;
+        }
         scene.sql(first, "CREATE ROLE replicator LOGIN REPLICATION PASSWORD 'replicator-secret'")?;
         fill_database(scene, first)?;
         let standby = fill(STANDBY, &[("PRIMARY", &scene.host(first)?.address().to_string())]);
