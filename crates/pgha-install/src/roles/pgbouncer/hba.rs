@@ -15,7 +15,7 @@ use crate::inventory::network::{AllowedNetwork, Network};
 use crate::inventory::{Role, Tls};
 use crate::resource::MARK;
 use crate::roles::addresses::Addresses;
-use crate::roles::postgres::hba::{Lines, Rule};
+use crate::roles::postgres::hba::{Lines, Rule, may_cover_balancer};
 use crate::roles::postgres::tls::postgres_tls;
 
 const CONSOLE_USER: &str = Pooler::CONSOLE_USER;
@@ -34,7 +34,7 @@ enum Translation {
 /// The rules of `postgres.hba` that do not hold on the pooled ports as they are written.
 #[derive(Debug, Default)]
 pub(super) struct Limits {
-    /// The pooler is at least as strict as the rule.
+    /// The pooler is at least as strict as the rule, once it has new server connections.
     pub(super) stricter: Vec<String>,
     /// The pooler would admit clients that the rule keeps out.
     pub(super) weaker: Vec<String>,
@@ -99,13 +99,25 @@ pub(super) fn limits(addresses: Addresses<'_>) -> Limits {
                 limits.stricter.push(format!("`{line}` still requires a password on the pooled ports"));
             }
             Translation::Lines(_) if !admits && !rule.rejects() => limits.stricter.push(only_passwords()),
+            Translation::Lines(_) if rule.method == "password" && may_cover_balancer(addresses.cluster, &rule) => {
+                limits.stricter.push(format!(
+                    "`{line}` rejects the roles that it matches on the pooled ports, because PgBouncer has no cleartext password \
+                     for PostgreSQL: use scram-sha-256 or md5"
+                ));
+            }
             Translation::Lines(_) => {}
             Translation::Unsupported(part) if admits => limits
                 .stricter
                 .push(format!("`{line}` admits no client on the pooled ports: PgBouncer cannot evaluate `{part}`")),
             // PostgreSQL applies such a rule to the pooler's connections, unless an earlier one admits the balancer.
             Translation::Unsupported(_) if is_for_every_address && !admits_by_address => {
-                limits.stricter.extend((!rule.rejects()).then(only_passwords));
+                let when_reconnected = || {
+                    format!(
+                        "`{line}` holds on the pooled ports only for new server connections: run `pghactl pooler reconnect` after \
+                         you have changed the rule or whom it matches"
+                    )
+                };
+                limits.stricter.push(if rule.rejects() { when_reconnected() } else { only_passwords() });
             }
             Translation::Unsupported(part) => limits
                 .weaker

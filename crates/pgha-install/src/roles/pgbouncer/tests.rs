@@ -225,6 +225,19 @@ fn certificate_and_ldap_rules_admit_no_password_and_the_plan_names_them() {
 }
 
 #[test]
+fn the_plan_names_the_rules_that_meet_the_server_connections() {
+    for (rule, expected) in [
+        ("host all app 10.0.0.0/8 password", Some("no cleartext password")),
+        ("host all app 192.0.2.0/24 password", None),
+        ("host all +staff all reject", Some("pghactl pooler reconnect")),
+    ] {
+        let remarks = findings(&format!("[pooler]\n[postgres]\nhba = ['{rule}']"), &facts(DEBIAN_13)).remarks;
+        assert_eq!(remarks.len(), usize::from(expected.is_some()), "{remarks:?}");
+        assert!(remarks.iter().zip(expected).all(|(remark, text)| remark.contains(text)), "{remarks:?}");
+    }
+}
+
+#[test]
 fn a_restriction_that_would_not_hold_is_refused() {
     let refusals =
         |rules: &str| findings(&format!("[pooler]\n[postgres]\nhba = [{rules}]"), &facts(DEBIAN_13)).refusals;

@@ -80,7 +80,8 @@ fn pooler(cluster: &Cluster, kind: &str) -> Vec<String> {
     allowed.chain([format!("host all +{POOLER_ROLE} all reject")]).collect()
 }
 
-fn may_cover_balancer(cluster: &Cluster, rule: &Rule) -> bool {
+/// Whether the rule may apply to connections that come from a balancer.
+pub(crate) fn may_cover_balancer(cluster: &Cluster, rule: &Rule) -> bool {
     let covers = |address: Option<Network>| match (rule.network(), address) {
         (Some(network), Some(address)) => network.contains(address),
         (Some(network), None) => !network.is_loopback() && cluster.families.serves(network),
