@@ -116,8 +116,9 @@ impl Workflow for Recovery<'_> {
                         .remark("--unpair: the other site is not fenced if it returns; keep its hosts off".to_owned());
                 }
                 let confirm = |dangers: &[String]| context.confirm(dangers);
-                let run = context
-                    .with_hosts(&blueprint, async |hosts| retire_ensemble(hosts, lost, &answering, &confirm).await);
+                let run = context.with_hosts(&blueprint, async |hosts| {
+                    retire_ensemble(hosts, lost, &answering, candidate, &confirm).await
+                });
                 Box::pin(run).await?
             }
             Task::Rebuild => {

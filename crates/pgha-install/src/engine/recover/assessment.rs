@@ -21,6 +21,12 @@ pub(super) struct Survivor {
     pub(super) is_strict: bool,
 }
 
+impl Survivor {
+    fn may_be_ahead_of(&self, other: &Self) -> bool {
+        self.name != other.name && (self.position.is_none() || self.position > other.position)
+    }
+}
+
 impl fmt::Display for Survivor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: epoch {}, ", self.name, self.known.epoch.0)?;
@@ -38,7 +44,7 @@ pub(super) fn are_standby_site(survivors: &[Survivor]) -> bool {
 }
 
 /// Says whether commits may be lost. `archived` is the archive's highest timeline.
-pub(super) fn loss(survivors: &[Survivor], archived: Option<Timeline>) -> String {
+pub(super) fn loss(survivors: &[Survivor], archived: Option<Timeline>, candidate: Option<&str>) -> String {
     if let Some(primary) = survivors.iter().find(|it| it.serves) {
         return format!("no acknowledged commit is lost: {} is still the primary", primary.name);
     }
@@ -66,6 +72,14 @@ pub(super) fn loss(survivors: &[Survivor], archived: Option<Timeline>) -> String
                 archive are lost"
             .to_owned();
     };
+    let chosen = survivors.iter().find(|it| Some(it.name.as_str()) == candidate);
+    let is_last_primary =
+        |name: &str| latest().all(|it| it.known.leader.as_ref().is_some_and(|leader| leader.as_str() == name));
+    if let Some(chosen) = chosen.filter(|it| !is_last_primary(&it.name))
+        && let Some(other) = survivors.iter().find(|it| it.may_be_ahead_of(chosen))
+    {
+        return format!("COMMITS MAY BE LOST: the candidate {} may lack commits that {} has", chosen.name, other.name);
+    }
     format!(
         "no acknowledged commit is lost, unless the lost hosts kept serving while the survivors were down or cut off: \
          {holder} survives"
@@ -104,7 +118,8 @@ mod tests {
 
     #[test]
     fn commits_are_safe_only_with_the_last_primary_or_its_synchronous_standbys() {
-        let is_safe = |survivors: &[Survivor], archived| loss(survivors, Some(Timeline(archived))).starts_with("no ");
+        let is_safe =
+            |survivors: &[Survivor], archived| loss(survivors, Some(Timeline(archived)), None).starts_with("no ");
         assert!(is_safe(&[survivor("a", 1, "a", &["b"])], 2));
         assert!(is_safe(&[survivor("b", 1, "a", &["b"])], 2));
         assert!(!is_safe(&[survivor("c", 1, "a", &["b"])], 2));
@@ -113,6 +128,21 @@ mod tests {
         assert!(!is_safe(&[survivor("a", 1, "a", &["c"]), survivor("c", 2, "b", &["d"])], 2), "a later epoch");
         assert!(!is_safe(&[survivor("a", 1, "a", &["b"])], 3), "the others have failed over");
         assert!(is_safe(&[Survivor { serves: true, ..survivor("a", 1, "a", &[]) }], 3));
+    }
+
+    #[test]
+    fn a_candidate_loses_commits_unless_it_has_all_wal_of_the_survivors() {
+        let is_safe = |leader: &str, positions: [Option<u64>; 2]| {
+            let at = |(name, lsn): (&str, Option<u64>)| Survivor {
+                position: lsn.map(|lsn| (Timeline(2), Lsn(lsn))),
+                ..survivor(name, 1, leader, &["b"])
+            };
+            loss(&["b", "c"].into_iter().zip(positions).map(at).collect::<Vec<_>>(), None, Some("c")).starts_with("no ")
+        };
+        assert!(is_safe("a", [Some(5), Some(5)]) && is_safe("c", [Some(5), None]));
+        for positions in [[Some(5), Some(4)], [Some(5), None], [None, Some(5)]] {
+            assert!(!is_safe("a", positions), "{positions:?}");
+        }
     }
 
     #[test]

@@ -31,6 +31,7 @@ pub(crate) async fn retire_ensemble(
     hosts: &Hosts<'_>,
     lost: &[Host],
     answering: &[&Host],
+    candidate: Option<&str>,
     confirm: &dyn Fn(&[String]) -> bool,
 ) -> Result<Outcome, Outcome> {
     let _locks = stages::lock(hosts).await?;
@@ -40,7 +41,7 @@ pub(crate) async fn retire_ensemble(
         return Ok(Outcome::Done(0));
     }
     hosts.require_none(refusals(hosts, &all, lost, answering).await)?;
-    let mut dangers = consequences(hosts, &all, &names).await?;
+    let mut dangers = consequences(hosts, &all, &names, candidate).await?;
     all.values_mut().for_each(retirement::anticipate);
     let mut plan = checked_plan(hosts, &all)?;
     if hosts.options.read_only {
@@ -100,7 +101,12 @@ async fn refusals(
 }
 
 /// Reports the survivors' positions and what the operator must accept, and returns the latter.
-async fn consequences(hosts: &Hosts<'_>, all: &BTreeMap<String, Facts>, lost: &str) -> Result<Vec<String>, Outcome> {
+async fn consequences(
+    hosts: &Hosts<'_>,
+    all: &BTreeMap<String, Facts>,
+    lost: &str,
+    candidate: Option<&str>,
+) -> Result<Vec<String>, Outcome> {
     let members = || hosts.remotes.iter().filter(|remote| remote.host.is_member());
     let survivors = hosts.require_all(join_all(members().map(|member| survey::survivor(member, all))).await)?;
     for survivor in &survivors {
@@ -111,7 +117,7 @@ async fn consequences(hosts: &Hosts<'_>, all: &BTreeMap<String, Facts>, lost: &s
         None => None,
     };
     let mut dangers = vec![
-        loss(&survivors, archived),
+        loss(&survivors, archived, candidate),
         format!("{lost} must be powered off: lost hosts that run and cannot reach a survivor elect a second primary"),
         "ZooKeeper gets a new, empty ensemble and a new CA, which pgha generates; this cannot be undone".to_owned(),
     ];
