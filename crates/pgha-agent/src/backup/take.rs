@@ -81,6 +81,8 @@ impl<'a> Job<'a> {
         };
         let mut command = Pgbackrest { stanza, config }.command();
         command.arg(format!("--repo={}", self.repository)).arg(format!("--type={}", self.kind.as_str()));
+        // A full backup resumes by size and time, even across a restore, and would keep pages of the abandoned timeline.
+        command.arg("--no-resume");
         command.args(members.get(1).map(|_| "--backup-standby"));
         command.args((!self.expires).then_some("--no-expire-auto"));
         let outcome = attempt::run(command, self.progress).await;

@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use pgha_core::observation::DataDirHistory;
 use pgha_core::pgbackrest::Repo;
-use pgha_core::restore::{Backup, Branch, Cause, CloneRequest, Refusal};
+use pgha_core::restore::{Backup, Branch, Cause, CloneRequest, HistoryFile, Refusal};
+use pgha_core::types::lsn::Timeline;
 use pgha_host::files;
 
 use super::error::JobError;
@@ -64,6 +65,7 @@ struct NewestBackup<'a> {
     backup: Backup,
     /// The branch that the cluster was on last. A newer backup may be on one that a restore has abandoned.
     branch: Branch,
+    histories: Vec<(Timeline, HistoryFile)>,
     pgbackrest: Pgbackrest<'a>,
 }
 
@@ -83,7 +85,8 @@ async fn newest_backup(context: &Context) -> Result<Option<NewestBackup<'_>>, Jo
     }
     let (branch, backups) = (listing.current_branch(), listing.repositories.iter().flat_map(|it| &it.backups));
     if let Some(backup) = backups.filter(|backup| branch.follows(backup)).max_by_key(|backup| backup.stop_lsn) {
-        return Ok(Some(NewestBackup { backup: backup.clone(), branch, pgbackrest }));
+        let histories = listing.history_files(&branch);
+        return Ok(Some(NewestBackup { backup: backup.clone(), branch, histories, pgbackrest }));
     }
     let stanza = pgbackrest.info(&[]).await.map_err(|error| JobError::environment(format!("{error:#}")))?;
     if let Some(why) = stanza.repo.iter().find_map(Repo::error) {
@@ -131,6 +134,11 @@ impl NewestBackup<'_> {
         let args: Vec<&str> = args.iter().map(String::as_str).collect();
         run(Path::new("pgbackrest"), &args).await?;
         source_version::check_copy(context, &format!("the backup {}", self.backup.label), new).await?;
+        // PostgreSQL takes a failed fetch for a missing file (`existsTimeLineHistory`), and would replay an abandoned timeline.
+        for (timeline, history) in &self.histories {
+            let path = new.join("pg_wal").join(format!("{:08X}.history", timeline.0));
+            step(|| files::replace(&path, history.to_string().as_bytes())).await.map_err(JobError::file(&path))?;
+        }
         let follow_later_timelines = [("recovery_target_timeline".to_owned(), None)].into();
         step(|| auto_conf::change(new, &follow_later_timelines)).await.map_err(JobError::file(new))
     }

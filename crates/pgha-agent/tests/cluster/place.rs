@@ -83,11 +83,15 @@ pub(crate) fn as_postgres(program: &Path) -> Command {
     let user = postgres();
     let mut command = Command::new(program);
     command.uid(user.uid.as_raw()).gid(user.gid.as_raw()).current_dir("/");
-    // The agent and its `archive_command` find pgBackRest through `PATH`.
-    let pgbackrest = env::var("PGHA_PGBACKREST_BIN").map(|directory| directory + ":").unwrap_or_default();
-    command.env_clear().env("PATH", pgbackrest + "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin");
+    command.env_clear().env("PATH", search_path());
     reaper::mark(&mut command);
     command
+}
+
+/// The agent and its `archive_command` find pgBackRest through `PATH`.
+pub(crate) fn search_path() -> String {
+    let pgbackrest = env::var("PGHA_PGBACKREST_BIN").map(|directory| directory + ":").unwrap_or_default();
+    pgbackrest + "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 }
 
 /// Makes a file or a directory that of Postgres' own user.

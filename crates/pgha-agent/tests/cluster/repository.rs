@@ -62,6 +62,25 @@ impl Repository {
         self.path.join("backup/test/latest").canonicalize().unwrap()
     }
 
+    /// Takes a full backup as the archive host does.
+    pub(crate) fn scheduled_backup(&self, primary: &MemberProcess) {
+        let mut command = as_postgres(&primary.program);
+        command.args(["backup", "take"]).env("CONFIG", primary.dir.join("pgbackrest.conf")).env("STANZA", "test");
+        command.env("REPOSITORIES", format!("1={}", self.path.display())).env("BACKUP_TYPE", "full");
+        let output = command.output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    }
+
+    /// Leaves a full backup that was aborted after its last file.
+    pub(crate) fn aborted_backup(&self, primary: &MemberProcess) {
+        let infos = ["backup.info", "backup.info.copy"].map(|name| self.path.join("backup/test").join(name));
+        let before = fs::read(&infos[0]).unwrap();
+        fs::remove_file(self.backup(primary).join("backup.manifest")).unwrap();
+        for info in infos {
+            fs::write(info, &before).unwrap();
+        }
+    }
+
     /// The file of a segment, once it is archived.
     pub(crate) async fn segment(&self, name: &str) -> PathBuf {
         let entries = |path: &Path| fs::read_dir(path).into_iter().flatten().map(|entry| entry.unwrap().path());

@@ -359,6 +359,30 @@ async fn a_restore_in_place_keeps_the_wal_that_the_archive_lacks() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_backup_keeps_no_page_of_an_aborted_one() {
+    if !world::is_possible() {
+        return;
+    }
+    let (mut world, repository, primary, _) = repository::cluster(&["one"]).await;
+    let member = world.member(&primary);
+    let client = member.connect().await.unwrap();
+    // Too large for a bundle.
+    let create = "CREATE TABLE t WITH (autovacuum_enabled = off) AS SELECT generate_series(1, 100000) AS n";
+    client.batch_execute(create).await.unwrap();
+    repository.aborted_backup(member);
+    let file = member.dir.join("data").join(value(&client, "pg_relation_filepath('t')").await);
+    let file = fs::File::options().write(true).open(file).unwrap();
+    let modified = file.metadata().unwrap().modified().unwrap();
+    client.batch_execute("DELETE FROM t WHERE n > 1").await.unwrap();
+    client.batch_execute("CHECKPOINT").await.unwrap();
+    // A restore also leaves other pages under the same size and time.
+    file.set_modified(modified).unwrap();
+    repository.scheduled_backup(member);
+    let copy = ready_copy(member, &Request::to(Target::Latest)).await;
+    assert_eq!(on_copy(&copy, "SELECT count(*) FROM t").await, "1");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_new_cluster_is_restored_from_the_repository() {
     if !world::is_possible() {
         return;
@@ -372,6 +396,29 @@ async fn a_new_cluster_is_restored_from_the_repository() {
     repository.add_member(&mut world, "new");
     world.member("new").edit(|text| text.replace("cluster = \"test\"", "cluster = \"other\""));
     world.member("new").start();
+    world.await_primary(&[], 3 * SOON).await;
+    assert_eq!(value(&world.member("new").connect().await.unwrap(), ROWS).await, "1");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_cluster_follows_the_last_timeline_although_its_history_file_cannot_be_fetched() {
+    if !world::is_possible() {
+        return;
+    }
+    let (mut world, repository, primary, standbys) = repository::cluster(&["one", "two"]).await;
+    repository.backup(world.member(&primary));
+    world.await_heir(&primary, &standbys[0], SOON).await;
+    world.member(&primary).power_off();
+    world.await_primary(&[&primary], SOON).await;
+    let client = world.member(&standbys[0]).connect().await.unwrap();
+    client.batch_execute("CREATE TABLE t AS SELECT 1 AS n").await.unwrap();
+    repository.segment(&value(&client, "pg_walfile_name(pg_switch_wal())").await).await;
+    world.member(&standbys[0]).stop();
+    repository.add_member(&mut world, "new");
+    let member = world.member("new");
+    member.edit(|text| text.replace("cluster = \"test\"", "cluster = \"other\""));
+    member.wrap("pgbackrest", "case \"$*\" in *archive-get*.history*) exit 42 ;; esac");
+    member.start();
     world.await_primary(&[], 3 * SOON).await;
     assert_eq!(value(&world.member("new").connect().await.unwrap(), ROWS).await, "1");
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::TcpListener;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::Arc;
@@ -360,10 +361,21 @@ impl MemberProcess {
             }
         };
         command.arg("run").arg("--config").arg(self.dir.join("agent.toml")).env("PGHA_LOG", "info,pgha_agent=debug");
+        command.env("PATH", format!("{}:{}", self.dir.join("wrappers").display(), place::search_path()));
         // The unit lowers the default stack size. With this one, any thread that relies on the default overflows.
         reaper::mark(&mut command).env("RUST_MIN_STACK", "16384");
         let child = command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap();
         self.agent = Some(child);
+    }
+
+    /// Runs a shell script before each call of `program` by this member.
+    pub(crate) fn wrap(&self, program: &str, script: &str) {
+        let wrappers = self.dir.join("wrappers");
+        fs::create_dir_all(&wrappers).unwrap();
+        give_to_postgres(&wrappers);
+        let text = format!("#!/bin/sh\n{script}\nPATH={} exec {program} \"$@\"\n", place::search_path());
+        write_for_postgres(&wrappers.join(program), &text);
+        fs::set_permissions(wrappers.join(program), fs::Permissions::from_mode(0o755)).unwrap();
     }
 
     /// Runs a subcommand of the agent to its end.

@@ -5,7 +5,7 @@ use std::iter;
 use jiff::{SignedDuration, Timestamp};
 
 use super::catalog::Backup;
-use super::history_file::RestoreMark;
+use super::history_file::{HistoryFile, RestoreMark};
 use super::listing::Listing;
 use crate::types::lsn::{Lsn, Segment, SegmentSize, Switch, Timeline, TimelineHistory};
 
@@ -71,6 +71,15 @@ impl Listing {
     /// The timeline that the cluster is on, even if its history file is not archived yet.
     pub fn current_timeline(&self) -> Timeline {
         self.own_timelines.iter().copied().max().unwrap_or_else(|| self.current_branch().timeline)
+    }
+
+    /// The history file of each timeline of `branch` but the first, also of those whose own file no repository has.
+    pub fn history_files(&self, branch: &Branch) -> Vec<(Timeline, HistoryFile)> {
+        let file = |(index, (timeline, _))| {
+            let history = TimelineHistory(branch.history.0[..=index].to_vec());
+            (timeline, HistoryFile { history, mark: self.histories.get(&timeline).and_then(|(file, _)| file.mark) })
+        };
+        branch.switches().enumerate().map(file).collect()
     }
 
     /// The branches that have been the cluster's, newest first.
