@@ -202,6 +202,9 @@ impl World {
         let host = who.host;
         let Some(server) = self.server(who) else { return };
         let (clean, primary) = (server.life == Life::Stopping, server.primary);
+        if let Some((source, _)) = server.receiver.filter(|_| clean) {
+            self.close_site_stream(host, source);
+        }
         self.hosts[host].pg.server = None;
         self.unpark();
         self.arm_guard(host);

@@ -90,6 +90,15 @@ impl World {
         }
     }
 
+    /// The WAL receiver of `member` ends its connection, so a source at the other site need not wait for [`SILENCE`].
+    pub(super) fn close_site_stream(&mut self, member: usize, source: usize) {
+        let Some(index) = source.checked_sub(REMOTE).filter(|_| self.reaches(member, source)) else { return };
+        let name = site::stream_name(&self.names[member]);
+        if let Some(primary) = self.other.as_mut().and_then(|other| other.hosts[index].pg.server.as_mut()) {
+            primary.site_sender.take_if(|(sender, _)| sender.name == name);
+        }
+    }
+
     /// A standby that does not stream also fetches from the other site's archive, through any agent there.
     pub(super) fn restore_from_other_site(&mut self, member: usize) {
         let Some(other) = &self.other else { return };
