@@ -133,7 +133,7 @@ fn parameters(site: &Site<'_>) -> Result<String> {
 fn rescue(site: &Site<'_>) -> Result<String> {
     let ((primary, _), delayed) = (healthy(site)?, site.lab.host(DELAYED)?);
     let blocks = GUIDE.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
-    let [pause, replay, dump, load, resume, ..] = blocks.collect::<Vec<_>>()[..] else {
+    let [pause, next_record, replay, dump, load, resume, ..] = blocks.collect::<Vec<_>>()[..] else {
         anyhow::bail!("the guide has too few commands");
     };
     let run = |host: &Host, commands: &str, input: &str| {
@@ -151,6 +151,8 @@ fn rescue(site: &Site<'_>) -> Result<String> {
     run(&delayed, pause, "")?;
     ensure!(sql(&delayed, &has_table("orders"))? == "f", "the replay is not delayed");
     let (_, replay) = replay.split_once('\n').context("the guide sets no target")?;
+    let next = run(&delayed, next_record, "")?;
+    ensure!(next.contains("desc: COMMIT"), "a delayed standby waits at a commit: {next}");
     run(&delayed, &format!("target='{target}' seconds=10\n{replay}"), "")?;
     let refused = primary.exec("pghactl wait --timeout 3s 2>&1")?;
     ensure!(refused.stdout.contains("replay is paused on db3"), "a restart would resume it: {}", refused.stdout);
