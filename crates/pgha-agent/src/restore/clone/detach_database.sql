@@ -9,5 +9,11 @@ SELECT $$UPDATE cron.job SET active = false WHERE active
          RETURNING format('deactivated the pg_cron job %s in %I', jobid, current_database())$$
 FROM pg_extension WHERE extname = 'pg_cron' \gexec
 
+-- Its workers would take the source's slots, and dropping a subscription would drop them.
+SELECT $$UPDATE pglogical.node_interface SET if_dsn = 'host=/nonexistent'$$,
+       $$UPDATE pglogical.subscription SET sub_enabled = false
+         RETURNING format('disabled the pglogical subscription %I in %I', sub_name, current_database())$$
+FROM pg_extension WHERE extname = 'pglogical' \gexec
+
 SELECT format('the foreign server %I in %I is unchanged from the source; check where it leads', srvname, current_database())
 FROM pg_foreign_server ORDER BY srvname;
