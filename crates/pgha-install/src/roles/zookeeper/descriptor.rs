@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::names::{CA_FILE, CERTIFICATE, CERTIFICATE_FILE, DATA, RUNNING_CONFIG, UNIT};
-use super::{address_change, preflight, resources};
+use super::{address_change, membership, preflight, resources};
 use crate::credentials::pki::{Authority, Subject};
 use crate::host::facts::{Facts, Probes};
 use crate::inventory::Role;
@@ -102,6 +102,8 @@ impl Preflight for Zookeeper {
 
     fn check_cluster(&self, blueprint: &Blueprint, all: &BTreeMap<String, Facts>, findings: &mut Findings) {
         preflight::check_quorum(&blueprint.cluster, &blueprint.reachable(all), findings);
+        let wanted = membership::planned_voters(blueprint, all);
+        preflight::check_overlap(&blueprint.cluster, &blueprint.reachable(all), &wanted, findings);
         address_change::check(blueprint, all, findings);
         preflight::check_session_limit(&blueprint.cluster, &blueprint.reachable(all), findings);
     }

@@ -1,7 +1,8 @@
-//! Refuses to add ZooKeeper servers while the existing ones have no quorum, and a session timeout that they do not grant.
+//! Refuses changes of the ensemble that would cost its quorum or its clients, and a session timeout that it does not grant.
 
 use super::membership::has_joined_ensemble;
 use super::names::{RUNNING_CONFIG, UNIT};
+use crate::host::ensemble::{Ensemble, Voters};
 use crate::host::facts::Facts;
 use crate::host::manifest::Manifest;
 use crate::inventory::Role;
@@ -30,6 +31,25 @@ pub(super) fn check_quorum(cluster: &Cluster, known: &[(&Host, &Facts)], finding
     }
 }
 
+/// The agents learn the new servers only after the reconfiguration. Until then they need an old one, which cannot follow a leader
+/// whose firewall admits only the inventory's servers. A new host gets its firewall last.
+pub(super) fn check_overlap(cluster: &Cluster, known: &[(&Host, &Facts)], wanted: &Voters, findings: &mut Findings) {
+    let Some(Ensemble { voters, .. }) = known.iter().find_map(|(_, facts)| facts.ensemble.as_ref()) else { return };
+    if !cluster.firewall || wanted.0.keys().any(|number| voters.0.contains_key(number)) {
+        return;
+    }
+    let is_installed_server = |(host, facts): &&(&Host, &Facts)| {
+        wanted.number_at(&host.cluster_address).is_some() && Manifest::of(facts).is_some()
+    };
+    if let Some((host, _)) = known.iter().find(is_installed_server) {
+        findings.refuse(
+            host,
+            "cannot replace all ZooKeeper servers at once: its firewall would cut the agents off from the ensemble",
+            "keep one of the current servers in this run, and move it in the next; a single server needs two more meanwhile",
+        );
+    }
+}
+
 /// Hosts change one at a time, so an agent with the new timing meets servers that still have an earlier release's limit.
 pub(super) fn check_session_limit(cluster: &Cluster, known: &[(&Host, &Facts)], findings: &mut Findings) {
     let needed = cluster.timing().session().0;
@@ -49,7 +69,6 @@ pub(super) fn check_session_limit(cluster: &Cluster, known: &[(&Host, &Facts)], 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::host::ensemble::Ensemble;
     use crate::host::facts::{FileFact, UnitFact};
     use crate::host::manifest;
 
@@ -84,6 +103,30 @@ mod tests {
         let serving =
             Facts { ensemble: Ensemble::read("server.1=a:2888:3888:participant\nversion=1\n"), ..old.clone() };
         assert!(!refuses([&serving, &new, &new, &new]));
+    }
+
+    #[test]
+    fn behind_a_firewall_one_server_must_stay() {
+        let server = |number: usize, name: &str| format!("server.{number}={name}:2888:3888:participant\n");
+        let old = Facts { ensemble: Ensemble::read(&format!("{}version=1\n", server(1, "a"))), ..Facts::default() };
+        let text = Some(r#"{ "installation": "i", "cluster": "t", "resources": {} }"#.to_owned());
+        let mut installed = Facts::default();
+        installed.files.insert(manifest::PATH.to_owned(), FileFact { text, ..FileFact::default() });
+        let (moved, grown) = (server(2, "b"), [server(1, "a"), server(2, "b"), server(3, "c")].concat());
+        for (firewall, wanted, target, refusals) in [
+            (true, &moved, &installed, 1),
+            (false, &moved, &installed, 0),
+            (true, &grown, &installed, 0),
+            (true, &moved, &Facts::default(), 0),
+        ] {
+            let hosts =
+                "hosts = [{ name = 'a', roles = ['postgres', 'archive'] }, { name = 'b', roles = ['zookeeper'] }]";
+            let cluster = Cluster { firewall, ..crate::inventory::parse("t", hosts).unwrap() };
+            let (known, mut findings) =
+                (cluster.hosts.iter().zip([&old, target]).collect::<Vec<_>>(), Findings::default());
+            check_overlap(&cluster, &known, &Voters::read(wanted), &mut findings);
+            assert_eq!(findings.refusals.len(), refusals, "{firewall} {wanted}");
+        }
     }
 
     #[test]
