@@ -207,6 +207,24 @@ async fn an_existing_database_is_taken_over_safely() {
 }
 
 #[tokio::test]
+async fn the_plan_warns_of_an_owners_other_password_and_of_grants_on_extensions() {
+    with_operator(async |it| {
+        let keys = "roles = [{ name = 'api' }]\n[[databases]]\nname = 'crm'\nowner = 'crm'\n\
+                    [[databases]]\nname = 'shop'\nwriters = ['api']";
+        it.sql("postgres", "CREATE DATABASE shop").await;
+        it.apply(keys).await;
+        assert_eq!(it.plan(keys).await.warnings, [""; 0]);
+        it.sql("postgres", "ALTER ROLE crm PASSWORD 'own'").await;
+        let warnings = it.plan(&format!("{keys}\nextensions = ['pg_buffercache']")).await.warnings;
+        let [password, extension] = &warnings[..] else { panic!("{warnings:?}") };
+        assert!(
+            password.starts_with("crm has another password") && extension.contains("default privileges of postgres")
+        );
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn an_owner_a_newer_extension_and_the_search_path_stay() {
     with_operator(async |it| {
         it.sql("postgres", "CREATE ROLE app LOGIN; CREATE ROLE old; CREATE DATABASE shop OWNER old").await;

@@ -1,5 +1,7 @@
 //! What a database contains: its schemas and extensions, and then the privileges of its readers and writers.
 
+use pgha_core::config::SUPERUSER;
+
 use super::change::{Difference, Name, Statement};
 use super::grants;
 use crate::host::catalog::{Catalog, Contents, ExtensionFact};
@@ -82,6 +84,12 @@ fn create_extension(
         difference
             .warnings
             .push(format!("the primary has no extension {name} yet: the run fails unless postgres.packages brings it"));
+    }
+    if contents.default_privileges.iter().any(|it| it.creator == SUPERUSER) {
+        difference.warnings.push(format!(
+            "the objects of the extension {name} in {} get the default privileges of {SUPERUSER}: revoke what its grantees must not have",
+            Name(&database.name)
+        ));
     }
     let version = extension.version.as_ref().map(|it| format!(" VERSION {}", literal(it))).unwrap_or_default();
     // Without `SCHEMA` the search path would decide. With `CASCADE`, a schema that the extension prescribes takes precedence.

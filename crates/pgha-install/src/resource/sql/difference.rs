@@ -10,7 +10,7 @@ use crate::inventory::model::Cluster;
 pub(crate) fn difference(cluster: &Cluster, secrets: &Secrets, catalog: &Catalog) -> Difference {
     let mut difference = Difference::default();
     for owner in cluster.undeclared_owners() {
-        role::owner(owner, catalog, &mut difference);
+        role::owner(owner, secrets, catalog, &mut difference);
     }
     for declared in &cluster.roles {
         role::attributes(declared, catalog, &mut difference);

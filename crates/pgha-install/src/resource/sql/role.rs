@@ -10,8 +10,16 @@ use crate::inventory::sql_objects::{Attribute, DatabaseRole, Expiry};
 use crate::resource::change::ChangeKind;
 
 /// The owner of a database that has no entry in `[[roles]]` is created, and never altered.
-pub(super) fn owner(name: &str, catalog: &Catalog, difference: &mut Difference) {
+pub(super) fn owner(name: &str, secrets: &Secrets, catalog: &Catalog, difference: &mut Difference) {
     attributes(&DatabaseRole { name: name.to_owned(), ..DatabaseRole::default() }, catalog, difference);
+    let verifier = catalog.roles.get(name).and_then(|actual| actual.verifier.as_ref());
+    let is_known = secrets.knows_password(name) && !secrets.is_rotating(name);
+    if is_known && verifier.is_some_and(|it| !it.matches(name, secrets.role_password(name))) {
+        difference.warnings.push(format!(
+            "{} has another password than the secrets file, and a restore would set that of the file: enter the role's password there",
+            Name(name)
+        ));
+    }
 }
 
 /// Creates the role, or alters the attributes that differ.
