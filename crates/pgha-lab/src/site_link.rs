@@ -1,6 +1,7 @@
 //! The link between two sites: the bridge delays or drops their packets. The controller is close to both.
 
 use std::{
+    fs,
     io::ErrorKind,
     net::TcpStream,
     process::Command,
@@ -63,6 +64,16 @@ impl Drop for SiteLink {
             tracing::error!("the link between the sites may still be cut: {error}");
         }
     }
+}
+
+/// Sets `net.ipv4.tcp_rmem` of a host, and returns the former value. A new connection receives at most one buffer per round trip.
+pub fn replace_receive_buffer(host: &Host, sizes: &str) -> Result<String> {
+    const FILE: &str = "/proc/sys/net/ipv4/tcp_rmem";
+    netns::within(|| {
+        host.enter()?;
+        let former = fs::read_to_string(FILE).and_then(|former| fs::write(FILE, sizes).map(|()| former));
+        former.map_err(|source| Error::Io { what: format!("writing {FILE} of {}", host.name()), source })
+    })?
 }
 
 /// The shortest of five round trips between two hosts.

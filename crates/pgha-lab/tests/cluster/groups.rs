@@ -341,6 +341,7 @@ pub(crate) fn sites() -> Group {
         section("site-second-runs", sites::install::second_runs, &[CLONE, REWIND]),
         section("site-status", sites::install::ports_and_status, &[CLONE, REWIND]),
         section("site-reversed", sites::switchover::reversed, &[CLONE, REWIND]),
+        section("site-slow-link", sites::switchover::over_slow_link, &[CLONE, REWIND]),
         section("site-pitr", sites::restore::before_switchover, &[CLONE, REWIND]),
         section("site-switchovers", sites::switchover::many, &[CLONE, REWIND]),
         section("site-installer-killed", sites::switchover::installer_killed, &[CLONE, REWIND]),

@@ -1,4 +1,4 @@
-//! Site switchovers under pooled clients: many in a row, and with an installer that is killed.
+//! Site switchovers under pooled clients: many in a row, over a slow link, and with an installer that is killed.
 
 use std::{
     env,
@@ -9,12 +9,12 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
-use pgha_lab::{faults::CONVERGED, wait::until};
+use pgha_lab::{faults::CONVERGED, site_link::replace_receive_buffer, wait::until};
 use serde_json::Value;
 
 use super::clients::{Clients, with_one_writer};
 use super::consumer::{self, Consumer};
-use super::health::{Roles, await_healthy, await_primary_at};
+use super::health::{Roles, await_healthy, await_primary_at, wait};
 use super::install::{ports_and_status, second_runs};
 use super::layout::{Layout, Sites};
 use crate::sections::print;
@@ -32,6 +32,41 @@ pub(crate) fn reversed(sites: &Sites<'_>) -> Result<String> {
     ensure!(switch(sites, primary.site)? == (primary, standby), "a switchover to the primary site has moved a leader");
     switch(sites, standby.site)?;
     Ok(format!("{}; {}", second_runs(sites)?, ports_and_status(sites)?))
+}
+
+/// A small receive buffer limits the stream to about 1.5 MB/s, and almost a whole segment precedes the shutdown checkpoint.
+pub(crate) fn over_slow_link(sites: &Sites<'_>) -> Result<String> {
+    let (primary, standby) = await_healthy(sites)?;
+    let received = |lsn: &str| {
+        let sql =
+            format!("SELECT count(*) FROM pg_stat_wal_receiver WHERE status = 'streaming' AND flushed_lsn >= '{lsn}'");
+        wait("the standby leader to stream", || {
+            ensure!(sites.sql(standby.leader, &sql)? == "1", "it has not received {lsn}");
+            Ok(())
+        })
+    };
+    let mark = || sites.sql(primary.leader, "CHECKPOINT; SELECT pg_current_wal_flush_lsn()");
+    sites.sql(primary.leader, "SELECT pg_switch_wal()")?;
+    received(&mark()?)?;
+
+    let host = sites.host(standby.leader)?;
+    let usual = replace_receive_buffer(&host, "4096 65536 65536")?;
+    let reconnect = || {
+        let receiver = sites.sql(standby.leader, "SELECT pid FROM pg_stat_wal_receiver")?;
+        host.run(&format!("kill {receiver}"))?;
+        received(&mark()?)?;
+        await_healthy(sites)
+    };
+    let switched = reconnect().and_then(|_| {
+        let clients = Clients::at(sites, &[primary.site])?;
+        clients.lap(primary.site)?;
+        switch(sites, standby.site)?;
+        Ok((clients.lap(primary.site)?[0], clients.finish()?))
+    });
+    replace_receive_buffer(&host, &usual)?;
+    let (gap, outcome) = switched?;
+    ensure!(gap > Duration::from_secs(6), "the link was not slow: the write gap was {gap:.1?}");
+    Ok(format!("write gap {gap:.1?}; {outcome}"))
 }
 
 pub(crate) fn many(sites: &Sites<'_>) -> Result<String> {
