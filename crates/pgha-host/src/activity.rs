@@ -1,14 +1,12 @@
-//! Whether recovery or a checkpoint makes progress, judged by the kernel's I/O counters (`proc(5)`). This also works while
-//! PostgreSQL accepts no connections.
+//! Whether processes of PostgreSQL make progress, judged by the kernel's I/O counters (`proc(5)`). This also works while it
+//! accepts no connections.
 
 use std::collections::BTreeMap;
-
-use crate::postmaster::Postmaster;
 
 /// One page. An idle process reads a few bytes for each signal.
 const MIN_BYTES: u64 = 8192;
 
-/// The last sample of the startup process and the checkpointer, by process ID.
+/// The last sample of each process, by its ID.
 #[derive(Debug, Default)]
 pub struct Activity(BTreeMap<i32, Sample>);
 
@@ -21,9 +19,9 @@ struct Sample {
 }
 
 impl Activity {
-    /// Whether they have done I/O since the last call.
-    pub fn has_advanced(&mut self, postmaster: Postmaster) -> bool {
-        let samples = postmaster.recovery_and_checkpointer().into_iter().map(|pid| (pid, Sample::of(pid))).collect();
+    /// Whether any of these processes has done I/O since the last call.
+    pub fn has_advanced(&mut self, pids: impl IntoIterator<Item = i32>) -> bool {
+        let samples = pids.into_iter().map(|pid| (pid, Sample::of(pid))).collect();
         let before = std::mem::replace(&mut self.0, samples);
         self.0.iter().any(|(pid, sample)| before.get(pid).is_some_and(|before| sample.follows(*before)))
     }

@@ -161,7 +161,7 @@ impl Postmaster {
     }
 
     /// The process IDs of its startup process and its checkpointer.
-    pub(crate) fn recovery_and_checkpointer(self) -> Vec<i32> {
+    pub fn recovery_and_checkpointer(self) -> Vec<i32> {
         let is_one = |child: &Self| child.title().is_some_and(|it| is(&it, "startup") || is(&it, "checkpointer"));
         self.children().into_iter().filter(is_one).map(|child| child.pid).collect()
     }

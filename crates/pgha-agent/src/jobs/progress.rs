@@ -30,7 +30,8 @@ impl Progress {
         if is_due {
             self.sampled = Instant::now();
         }
-        let has_advanced = is_due && postmaster.is_some_and(|postmaster| self.activity.has_advanced(postmaster));
+        let has_advanced =
+            is_due && postmaster.is_some_and(|it| self.activity.has_advanced(it.recovery_and_checkpointer()));
         self.record(has_advanced)
     }
 

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use pgha_core::decide::action::Drain;
 use pgha_core::observation::ControlState;
+use pgha_host::activity::Activity;
 use pgha_host::postmaster::{Archiver, Postmaster};
 
 use super::error::JobError;
@@ -51,8 +52,11 @@ const DRAIN_NOTICE: Duration = Duration::from_millis(3500);
 /// How long the archiver may delay a site switchover or a major upgrade after the standbys have all WAL.
 const LAST_PUSH: Duration = Duration::from_secs(5);
 
-/// How long the other site may take to confirm the shutdown checkpoint. Up to two segments can precede that on the link.
+/// How long the other site may take to confirm the shutdown checkpoint after its walsender has last read WAL.
 const SITE_GRACE: Duration = Duration::from_secs(5);
+
+/// Its time in all, because clients wait. Up to two segments can precede the checkpoint on the link. Less than [`TIMEOUT`].
+const SITE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How PostgreSQL is stopped.
 #[derive(Debug, Clone, Copy)]
@@ -218,7 +222,9 @@ async fn terminate_senders(
             while !is_shut_down(context).await {
                 tokio::time::sleep(CONTROL_PAUSE).await;
             }
-            tokio::time::sleep(SITE_GRACE).await;
+            let mut activity = Activity::default();
+            let sends = |_| activity.has_advanced(members.site());
+            unless_stalled(None, SITE_GRACE, sends, tokio::time::sleep(SITE_TIMEOUT)).await;
         };
         tokio::select! {
             () = grace => {}

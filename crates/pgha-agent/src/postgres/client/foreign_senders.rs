@@ -61,6 +61,14 @@ impl Members {
         }
     }
 
+    /// The process ID of the other site's walsender.
+    pub(crate) fn site(&self) -> Option<i32> {
+        match self {
+            Self::Known { site, .. } => *site,
+            Self::WithRole(_) => None,
+        }
+    }
+
     fn include(&self, sender: &Walsender) -> bool {
         match self {
             Self::Known { members, .. } => members.contains(&sender.pid()),
@@ -77,10 +85,7 @@ impl Members {
             let begun = tokio::time::Instant::now();
             let mut others = postmaster.walsenders();
             let next_scan = begun + begun.elapsed() * SCAN_PAUSE;
-            let spared = match self {
-                Self::Known { site, .. } if spares_site => *site,
-                _ => None,
-            };
+            let spared = self.site().filter(|_| spares_site);
             others.retain(|sender| !self.include(sender) && Some(sender.pid()) != spared);
             for pid in others.iter().map(Walsender::pid).filter(|pid| logged.insert(*pid)) {
                 tracing::info!(pid, "terminating a walsender that serves no member, because the shutdown waits for it");
