@@ -34,7 +34,10 @@ async fn an_inherited_copy_counts_once_it_has_got_its_snapshot_without_a_restart
     world.member("two").kill_agent();
     let snapshots = world.member("two").dir.join("data/pg_logical/snapshots");
     for snapshot in fs::read_dir(&snapshots).unwrap() {
-        fs::remove_file(snapshot.unwrap().path()).unwrap();
+        // The running server removes old snapshots at a restartpoint.
+        if let Err(error) = fs::remove_file(snapshot.unwrap().path()) {
+            assert_eq!(error.kind(), std::io::ErrorKind::NotFound, "{error}");
+        }
     }
     fs::set_permissions(&snapshots, Permissions::from_mode(0o500)).unwrap();
     world.member("two").start();
