@@ -10,8 +10,8 @@ use tokio_postgres::{Client, NoTls};
 
 use super::SOON;
 use crate::place::give_to_postgres;
-use crate::repository::{self, ask, await_copy, now, ready_copy, start_worker};
-use crate::world::{self, MemberProcess};
+use crate::repository::{self, Repository, ask, await_copy, now, ready_copy, start_worker};
+use crate::world::{self, MemberProcess, World};
 
 async fn value(client: &Client, query: &str) -> String {
     client.query_one(&format!("SELECT ({query})::text"), &[]).await.unwrap().get(0)
@@ -36,6 +36,23 @@ fn plan(member: &MemberProcess, target: Target) -> Result<Plan, Refusal> {
 fn remove(member: &MemberProcess) {
     assert_eq!(ask(member, "remove", &[]), Ok(true));
     assert!(!member.dir.join("data.restore").exists());
+}
+
+/// Leaves the only backup on the first timeline and the row on the second. Returns a session on the new primary.
+async fn archive_a_row_after_failover(
+    world: &mut World,
+    repository: &Repository,
+    primary: &str,
+    standby: &str,
+) -> Client {
+    repository.backup(world.member(primary));
+    world.await_heir(primary, standby, SOON).await;
+    world.member(primary).power_off();
+    world.await_primary(&[primary], SOON).await;
+    let client = world.member(standby).connect().await.unwrap();
+    client.batch_execute("CREATE TABLE t AS SELECT 1 AS n").await.unwrap();
+    repository.segment(&value(&client, "pg_walfile_name(pg_switch_wal())").await).await;
+    client
 }
 
 fn test(member: &MemberProcess, arguments: &[String]) -> Option<TestResult> {
@@ -278,13 +295,7 @@ async fn a_member_that_has_missed_a_failover_restores_the_latest_rows() {
         return;
     }
     let (mut world, repository, primary, standbys) = repository::cluster(&["one", "two"]).await;
-    repository.backup(world.member(&primary));
-    world.await_heir(&primary, &standbys[0], SOON).await;
-    world.member(&primary).power_off();
-    world.await_primary(&[&primary], SOON).await;
-    let client = world.member(&standbys[0]).connect().await.unwrap();
-    client.batch_execute("CREATE TABLE t AS SELECT 1 AS n").await.unwrap();
-    repository.segment(&value(&client, "pg_walfile_name(pg_switch_wal())").await).await;
+    let client = archive_a_row_after_failover(&mut world, &repository, &primary, &standbys[0]).await;
     client.batch_execute("INSERT INTO t VALUES (2)").await.unwrap();
     let copy = ready_copy(world.member(&primary), &Request::to(Target::Latest)).await;
     assert_eq!(on_copy(&copy, ROWS).await, "1,2");
@@ -406,13 +417,7 @@ async fn a_new_cluster_follows_the_last_timeline_although_its_history_file_canno
         return;
     }
     let (mut world, repository, primary, standbys) = repository::cluster(&["one", "two"]).await;
-    repository.backup(world.member(&primary));
-    world.await_heir(&primary, &standbys[0], SOON).await;
-    world.member(&primary).power_off();
-    world.await_primary(&[&primary], SOON).await;
-    let client = world.member(&standbys[0]).connect().await.unwrap();
-    client.batch_execute("CREATE TABLE t AS SELECT 1 AS n").await.unwrap();
-    repository.segment(&value(&client, "pg_walfile_name(pg_switch_wal())").await).await;
+    archive_a_row_after_failover(&mut world, &repository, &primary, &standbys[0]).await;
     world.member(&standbys[0]).stop();
     repository.add_member(&mut world, "new");
     let member = world.member("new");
