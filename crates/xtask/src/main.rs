@@ -5,6 +5,7 @@ mod circles;
 mod coverage;
 mod demo;
 mod disturb;
+mod durable;
 mod faults;
 mod interrupt;
 mod operator;

@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 use clap::Args;
 use serde::{Deserialize, Serialize};
 
-use crate::{provenance::Provenance, shell};
+use crate::{durable, provenance::Provenance, shell};
 
 /// The name of the report's JSON form.
 pub(crate) const JSON: &str = "report.json";
@@ -48,8 +48,7 @@ pub(crate) fn write(directory: &Path, markdown: String, results: &impl Serialize
     let run = Provenance::current()?;
     let json = serde_json::to_string_pretty(&Document { run, results }).context("serializing the report")?;
     for (name, text) in [("report.md", markdown + &format!("\n## Run\n\n{run}\n")), (JSON, json)] {
-        let file = directory.join(name);
-        fs::write(&file, text).with_context(|| format!("writing {}", file.display()))?;
+        durable::write(&directory.join(name), &text)?;
     }
     Ok(())
 }

@@ -21,6 +21,7 @@ use serde_json::Value;
 
 use self::faults::Hosts;
 use crate::{
+    durable,
     provenance::Provenance,
     report::{self, Document},
     shell,
@@ -64,7 +65,7 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
         pages.insert(path, text);
     }
     for (path, text) in pages {
-        fs::write(&path, text).with_context(|| format!("writing {}", path.display()))?;
+        durable::write(&path, &text)?;
         println!("updated {}", path.display());
     }
     Ok(ExitCode::SUCCESS)

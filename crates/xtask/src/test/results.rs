@@ -10,7 +10,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use pgha_lab::release::Debian;
 
-use crate::{shell, stage::PROGRAMS};
+use crate::{durable, shell, stage::PROGRAMS};
 
 const PAGE: &str = "docs/internals/results.md";
 const HEAD: &str = "# Test results\n\n\
@@ -103,6 +103,7 @@ impl Results {
             fs::create_dir_all(&unfinished)?;
             for program in PROGRAMS {
                 fs::copy(built.join(program), unfinished.join(program))?;
+                fs::File::open(unfinished.join(program))?.sync_all()?;
             }
             fs::rename(&unfinished, &directory)
         };
@@ -121,7 +122,7 @@ impl Results {
         rows.push(Row { test, commit: self.commit.clone(), minutes: took.as_secs().div_ceil(60), has_passed });
         rows.sort_by(|one, other| one.test.cmp(&other.test));
         let table: String = rows.iter().map(Row::to_string).collect();
-        fs::write(self.root.join(PAGE), format!("{HEAD}{table}")).with_context(|| format!("writing {PAGE}"))
+        durable::write(&self.root.join(PAGE), &format!("{HEAD}{table}"))
     }
 }
 
