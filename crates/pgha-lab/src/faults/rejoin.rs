@@ -26,6 +26,8 @@ const STATEMENTS: u32 = 200;
 const ROWS: u32 = 10_000;
 /// Restartpoints come often enough for members to keep little WAL.
 const SMALL_WAL: &str = "128MB";
+/// In MB: `SMALL_WAL`, the default `wal_keep_size`, and as much again as the latter.
+const SMALL_PG_WAL: u64 = 256;
 /// Where a segment is in WAL, whatever its timeline.
 const CURRENT: &str = "select substr(pg_walfile_name(pg_current_wal_lsn()), 9)";
 const OLDEST: &str = "select min(substr(name, 9)) from pg_ls_waldir() where name ~ '^[0-9A-F]{24}$'";
@@ -126,18 +128,17 @@ fn grown_and_parted(scene: &Scene<'_>) -> Result<String> {
     for _ in 0..STATEMENTS {
         scene.cluster.write(&format!("insert into pgha_ballast {rows}"))?;
     }
+    let host = scene.primary()?;
+    for standby in DATABASES.into_iter().filter(|name| *name != host.name()) {
+        await_small_pg_wal(scene.cluster, standby)?;
+    }
     // pg_rewind copies every block that has changed since the last checkpoint before the histories parted.
     scene.cluster.write("checkpoint")?;
-    let host = scene.primary()?;
     host.cut()?;
     thread::sleep(ALONE);
     let successor = scene.successor_of_lost(&host)?;
     scene.writes()?;
-    let number = |query| {
-        let text = value(scene.cluster.write(query)?)?;
-        text.parse::<u64>().map_err(|error| Error::Broken(format!("`{query}` returned {text}: {error}")))
-    };
-    let (database, wal) = (number(DATABASE_SIZE)?, number(WAL_SIZE)?);
+    let (database, wal) = (number(scene.cluster.write(DATABASE_SIZE)?)?, number(scene.cluster.write(WAL_SIZE)?)?);
     let back = come_back(scene, &host)?;
     let log = said(&host, "pgha-agent")?;
     let Some(moved) = moved(&log) else {
@@ -153,6 +154,22 @@ fn grown_and_parted(scene: &Scene<'_>) -> Result<String> {
         host.name(),
         Way::Rewound
     ))
+}
+
+/// If a load outruns the archiver, standbys raise `wal_keep_size` to at least 1 GB until a minute after the backlog is gone.
+fn await_small_pg_wal(cluster: &Cluster<'_>, standby: &str) -> Result<()> {
+    let after_restartpoint = || {
+        cluster.write("checkpoint")?;
+        cluster.ask(standby, "checkpoint")?;
+        Ok::<_, Error>((number(cluster.ask(standby, WAL_SIZE)?)?, value(cluster.ask(standby, "show wal_keep_size")?)?))
+    };
+    until(&format!("a pg_wal of at most {SMALL_PG_WAL} MB on {standby}"), RECYCLED, || {
+        Ok(match after_restartpoint() {
+            Ok((size, _)) if size <= SMALL_PG_WAL => Ok(()),
+            Ok((size, kept)) => Err(format!("it has {size} MB, and wal_keep_size is {kept}")),
+            Err(error) => Err(error.to_string()),
+        })
+    })
 }
 
 /// How many committed transactions a member says that it has discarded; what tables they were in it must say, too.
@@ -222,6 +239,11 @@ fn said(host: &Host, unit: &str) -> Result<String> {
 /// The first value of an answer.
 fn value(rows: crate::sql::Rows) -> Result<String> {
     rows.into_iter().flatten().flatten().next().ok_or_else(|| Error::Broken("the query returned no value".to_owned()))
+}
+
+fn number(rows: crate::sql::Rows) -> Result<u64> {
+    let text = value(rows)?;
+    text.parse().map_err(|error| Error::Broken(format!("the query returned {text}, not a number: {error}")))
 }
 
 #[cfg(test)]
