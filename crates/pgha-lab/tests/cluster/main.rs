@@ -43,6 +43,7 @@ mod tls;
 mod upgrade;
 mod workflows;
 mod zones;
+mod zookeeper;
 
 use anyhow::Result;
 

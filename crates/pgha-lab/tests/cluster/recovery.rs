@@ -7,16 +7,11 @@ use pgha_lab::cluster::{BALANCER, Cluster, DATABASES};
 use pgha_lab::wait::until;
 use pgha_lab::{Host, release};
 
-use crate::site::Site;
+use crate::{site::Site, zookeeper};
 
 /// The manual, whose commands are run as they stand.
 const MANUAL: &str = include_str!("../../../../docs/guides/manual-recovery.md");
 /// ZooKeeper's own client, with the certificate of the host's agent.
-const ZOOKEEPER: &str = "java -cp '/usr/share/java/*' \
-    -Dzookeeper.client.secure=true -Dzookeeper.clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty \
-    -Dzookeeper.ssl.keyStore.location=/etc/pgha/tls/zookeeper.pem -Dzookeeper.ssl.keyStore.type=PEM \
-    -Dzookeeper.ssl.trustStore.location=/etc/pgha/tls/zookeeper-ca.crt -Dzookeeper.ssl.trustStore.type=PEM \
-    org.apache.zookeeper.ZooKeeperMain -server 10.77.0.11:2281";
 /// What `zookeeper-java` keeps for the next start.
 const CLASSES: &str = "/var/lib/pgha-zookeeper/classes.jsa";
 /// Copies, rewinds and starts included.
@@ -54,8 +49,8 @@ pub(crate) fn zookeeper_data_loss(site: &Site<'_>) -> Result<String> {
     ensure!(after.primary == before.primary, "{} took over from {}", after.primary, before.primary);
     ensure!(cluster.write("SELECT row FROM kept")? == [[Some("1".to_owned())]]);
     // An agent would also tell what it remembers.
-    let config = host.run(&format!("{ZOOKEEPER} get /service/main/config 2> /dev/null"))?;
-    ensure!(config.contains("\"maximum_lag_on_failover\":2097152"), "a setting was lost: {config}");
+    let config = zookeeper::get(&host, "config")?;
+    ensure!(config["maximum_lag_on_failover"] == 2_097_152, "a setting was lost: {config}");
     // Renewals begin anew with the znode: nobody may take them for old ones.
     thread::sleep(Duration::from_secs(15));
     let said = host.run("pghactl why")?;

@@ -9,6 +9,8 @@ use pgha_lab::{
     workload::{Settings, Workload},
 };
 
+use crate::zookeeper;
+
 /// The longest write gap, in seconds. Coarse, because the hosts share their CPUs; the notes have the measured ratios.
 const GAP: f64 = 8.0;
 /// Rows that show that clients write.
@@ -22,6 +24,14 @@ pub(crate) fn await_slots(cluster: &Cluster<'_>, slots: usize) -> Result<Complet
         until(&format!("{slots} logical slots on {name}"), 2 * CONVERGED, || {
             Ok(match cluster.ask(name, query) {
                 Ok(rows) if rows == [[Some(slots.to_string())]] => Ok(()),
+                other => Err(format!("{other:?}")),
+            })
+        })?;
+        // The primary judges a candidate by its znode, which follows PostgreSQL by up to a heartbeat.
+        let host = cluster.host(name)?;
+        until(&format!("{slots} logical slots in the znode of {name}"), CONVERGED, || {
+            Ok(match zookeeper::get(&host, &format!("members/{name}")) {
+                Ok(member) if member["pgha_logical_slots"].as_array().map(Vec::len) == Some(slots) => Ok(()),
                 other => Err(format!("{other:?}")),
             })
         })?;
