@@ -14,7 +14,7 @@ use crate::site::Site;
 /// For a line to reach the journal.
 const LOGGED: Duration = Duration::from_secs(10);
 /// Sends its argument to the admin socket, and prints the answer.
-const ADMIN_SOCKET: &str = "perl -MIO::Socket::UNIX -e \
+pub(crate) const ADMIN_SOCKET: &str = "perl -MIO::Socket::UNIX -e \
     '$s = IO::Socket::UNIX->new(q(/run/haproxy/admin.sock)) or die $!; print $s qq(@ARGV\\n); print <$s>'";
 
 /// The port in PostgreSQL's log line leads to the line of HAProxy that has the client's address.

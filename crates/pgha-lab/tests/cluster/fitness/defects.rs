@@ -5,12 +5,12 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use pgha_lab::{
     Host,
-    cluster::DATABASES,
+    cluster::{BALANCER, DATABASES},
     faults::{self, CONVERGED},
     wait::until,
 };
 
-use crate::{disturbances, site::Site};
+use crate::{applications::balancer::ADMIN_SOCKET, disturbances, site::Site};
 
 /// Sets `data`, `bin` and `key` for a script.
 pub(super) const PATHS: &str = "set -e; cd /; . /run/pgha/postgres.env; data=$PGDATA; bin=$(echo /usr/lib/postgresql/*/bin); \
@@ -147,6 +147,7 @@ pub(crate) fn others(site: &Site<'_>) -> Result<String> {
     let cluster = site.cluster()?;
     let roles = cluster.await_complete(CONVERGED)?;
     let (host, healthy) = (cluster.host(&roles.other)?, cluster.host(&roles.sync)?);
+    await_no_write_sessions(&cluster.host(BALANCER)?, healthy.name())?;
     let (since, mut slowest) = (healthy.run("date +%s")?, Duration::ZERO);
     for defect in &OTHERS {
         defect.cause(&host)?;
@@ -159,6 +160,16 @@ pub(crate) fn others(site: &Site<'_>) -> Result<String> {
     // The kernel completes the handshake of a check that is held up for 200 ms.
     ensure!(log.matches("connection received: host=10.").count() < OTHERS.len(), "the checks are logged:\n{log}");
     Ok(format!("{} defects, each reported within {slowest:.1?}", OTHERS.len()))
+}
+
+/// HAProxy probes the port of a former primary for as long as it has sessions there, and PostgreSQL logs those probes. A session
+/// whose client left during a power loss cannot be shut down: it lasts until the next TCP retransmission, at most 120 s.
+fn await_no_write_sessions(balancer: &Host, standby: &str) -> Result<()> {
+    let script = format!("{ADMIN_SOCKET} show stat | grep '^primary,{standby},' | cut -d, -f5");
+    Ok(until(&format!("the end of the write port's sessions on {standby}"), Duration::from_secs(130), || {
+        let sessions = balancer.run(&script)?;
+        Ok(if sessions.trim() == "0" { Ok(()) } else { Err(format!("{} sessions", sessions.trim())) })
+    })?)
 }
 
 /// Undoes what a failed section may have left.
