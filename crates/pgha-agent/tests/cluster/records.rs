@@ -7,18 +7,29 @@ use zookeeper_client::{Client, Error};
 use super::{SOON, count, make_worms, two_members};
 use crate::world::{self, World};
 
-/// Deletes all that is known of the cluster.
+/// Deletes all that is known of the cluster in one transaction. A running agent would otherwise report the loss, and announce
+/// itself again, while parts of the tree are still to be deleted.
 async fn forget(world: &World) {
     let zookeeper = Client::connect(&world.zookeeper_address()).await.unwrap();
-    let mut left = vec!["/service/test".to_owned()];
-    while let Some(path) = left.last().cloned() {
-        match zookeeper.delete(&path, None).await {
-            Ok(()) | Err(Error::NoNode) => drop(left.pop()),
-            Err(Error::NotEmpty) => {
-                let children = zookeeper.list_children(&path).await.unwrap();
-                left.extend(children.iter().map(|child| format!("{path}/{child}")));
+    loop {
+        let (mut unlisted, mut parents_first) = (vec!["/service/test".to_owned()], Vec::new());
+        while let Some(path) = unlisted.pop() {
+            match zookeeper.list_children(&path).await {
+                Ok(children) => unlisted.extend(children.iter().map(|child| format!("{path}/{child}"))),
+                Err(Error::NoNode) => continue,
+                Err(error) => panic!("{path}: {error}"),
             }
-            Err(error) => panic!("{path}: {error}"),
+            parents_first.push(path);
+        }
+        let mut transaction = zookeeper.new_multi_writer();
+        for path in parents_first.iter().rev() {
+            transaction.add_delete(path, None).unwrap();
+        }
+        match transaction.commit().await.map_err(Error::from) {
+            Ok(_) => return,
+            // The tree has changed since it was listed.
+            Err(Error::NoNode | Error::NotEmpty) => {}
+            Err(error) => panic!("{error}"),
         }
     }
 }
