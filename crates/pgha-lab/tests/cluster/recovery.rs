@@ -11,7 +11,6 @@ use crate::{site::Site, zookeeper};
 
 /// The manual, whose commands are run as they stand.
 const MANUAL: &str = include_str!("../../../../docs/guides/manual-recovery.md");
-/// ZooKeeper's own client, with the certificate of the host's agent.
 /// What `zookeeper-java` keeps for the next start.
 const CLASSES: &str = "/var/lib/pgha-zookeeper/classes.jsa";
 /// Copies, rewinds and starts included.
