@@ -383,13 +383,17 @@ fn a_run_that_was_broken_off_before_a_restart_is_finished_by_the_next() {
 
 /// Three members that serve, the first of which leads.
 fn in_use(blueprint: &Blueprint) -> BTreeMap<String, Facts> {
+    in_use_of(blueprint, &[("db1", "primary"), ("db2", "replica"), ("db3", "replica")])
+}
+
+fn in_use_of(blueprint: &Blueprint, roles: &[(&str, &str)]) -> BTreeMap<String, Facts> {
     let installed = |host: &Host| {
         let mut fake = Fake::default();
         fake.install(blueprint, host);
         (host.name.to_string(), fake.facts)
     };
     let mut all: BTreeMap<String, Facts> = blueprint.cluster.hosts.iter().map(installed).collect();
-    for (name, role) in [("db1", "primary"), ("db2", "replica"), ("db3", "replica")] {
+    for &(name, role) in roles {
         all.get_mut(name).unwrap().agent.insert(role.to_owned(), 200);
     }
     all
@@ -523,6 +527,43 @@ fn a_host_that_becomes_a_member_is_a_new_one() {
     assert_eq!(rollout.agents.len(), 2, "it cannot be waited for yet");
 }
 
+/// The leader rejects its replication connection until then, so that the health gate of every other host would fail.
+#[test]
+fn a_joining_member_starts_after_the_leader_is_changed_whatever_its_host_has() {
+    let keep = tempfile::tempdir().unwrap();
+    let mut blueprint = blueprint(example("lab"), keep.path());
+    let installed = in_use(&blueprint).remove("db3").unwrap();
+    let db3 = blueprint.cluster.hosts.remove(2);
+    let mut all = in_use_of(&blueprint, &[("db1", "primary"), ("db2", "replica")]);
+    blueprint.cluster.hosts.insert(2, db3);
+    let cases = [
+        ("a new host", false, false, ["db2", "db1"].as_slice()),
+        ("a new host after an interrupted run", false, true, &["db2", "db1"]),
+        ("a host that was removed while it was down", true, false, &["db2", "db1"]),
+        ("the same, with a service to restart", true, true, &["db2", "db1", "db3"]),
+    ];
+    for (case, has_manifest, needs_restart, rolling) in cases {
+        let mut facts = Facts { agent: BTreeMap::new(), ..installed.clone() };
+        facts.units.retain(|unit, _| unit == "pgha-zookeeper.service");
+        if !has_manifest {
+            facts.files.remove(manifest::PATH);
+        }
+        if needs_restart {
+            facts.files.remove(&script::started("pgha-zookeeper.service"));
+        }
+        all.insert("db3".to_owned(), facts);
+        let plan = Plan::make(&blueprint, &all).unwrap();
+        assert_eq!(plan.hosts[2].interrupts(), needs_restart, "{case}");
+        let rollout = Rollout::of(&plan, &blueprint.cluster, &all);
+        let members = |group: &[&HostPlan]| {
+            group.iter().map(|plan| plan.host.clone()).filter(|host| host != "lb1").collect::<Vec<_>>()
+        };
+        assert_eq!(members(&rollout.rolling), rolling, "{case}");
+        assert_eq!(members(&rollout.new).len(), 3 - rolling.len(), "{case}");
+        assert!(members(&rollout.undisturbed).is_empty() && rollout.agents.len() == 2, "{case}");
+    }
+}
+
 #[test]
 fn a_server_that_leaves_the_ensemble_runs_until_the_others_do_without_it() {
     let keep = tempfile::tempdir().unwrap();
@@ -537,6 +578,7 @@ fn a_server_that_leaves_the_ensemble_runs_until_the_others_do_without_it() {
     assert_eq!(plan.ensemble.as_ref().unwrap().after, ["db1", "db2", "lb1"]);
     let stop = plan.hosts[2].items.iter().find(|item| item.id == "unit pgha-zookeeper.service").unwrap();
     assert_eq!(stop.phase, Phase::Cluster);
+    assert_eq!(plan.hosts.iter().map(HostPlan::has_late_removals).collect::<Vec<_>>(), [false, false, true, false]);
     // A server that knows nothing has no vote of its own.
     let begins = plan.hosts[3].items.iter().find(|item| item.id == "file /etc/pgha/zookeeper/servers").unwrap();
     let Operation::WriteFile(file) = &begins.change.operation else { panic!("{begins:?}") };

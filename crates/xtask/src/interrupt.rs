@@ -17,6 +17,10 @@ use crate::{report, shell, stage};
 /// The hosts that change places: three of them have one.
 const HOSTS: [&str; 4] = ["db1", "db2", "db3", SPARE];
 
+/// Lists pgha's running services and its configuration files.
+const INSTALLED: &str = "systemctl list-units --no-legend --state=running 'pgha-*'; \
+    if [ -d /etc/pgha ]; then find /etc/pgha -type f; fi";
+
 /// How often.
 #[derive(Args)]
 pub(crate) struct Options {
@@ -142,9 +146,18 @@ impl Rounds<'_> {
         )?;
         self.interrupt("add", "", &[], |_| false)?;
         self.interrupt("remove", "remove", &[free], |text| !names(text, free))?;
+        self.require_uninstalled(free)?;
         let others: Vec<&str> = HOSTS.into_iter().filter(|name| *name != free).collect();
         let old = self.random.choice(others).context("no other host")?;
-        self.interrupt("replace", "replace", &[old, free, "--address", &address], |text| !names(text, old))
+        self.interrupt("replace", "replace", &[old, free, "--address", &address], |text| !names(text, old))?;
+        self.require_uninstalled(old)
+    }
+
+    /// No plan shows what is left on a host that the inventory no longer lists.
+    fn require_uninstalled(&self, host: &str) -> Result<()> {
+        let left = self.operator.lab.host(host)?.run(INSTALLED)?;
+        ensure!(left.trim().is_empty(), "{host} has left the cluster, but still has:\n{left}");
+        Ok(())
     }
 
     fn upgrade(&mut self, round: usize) -> Result<()> {
@@ -189,7 +202,9 @@ impl Rounds<'_> {
         }
         let done = is_done(&fs::read_to_string(self.operator.inventory())?);
         let (verb, words) = if done { ("", &[][..]) } else { (verb, words) };
-        let took = finish(&self.operator, verb, words)?;
+        let before = fs::read_to_string(&log)?;
+        let took = finish(&self.operator, verb, words)
+            .with_context(|| format!("after a run of {:.1} s that printed:\n{before}", after.as_secs_f64()))?;
         let what = if killed { "killed" } else { "finished" };
         println!("{title}: {what} after {:.1} s; the next run took {:.1} s", after.as_secs_f64(), took.as_secs_f64());
         tally.finished_after.push(took.as_secs_f64());

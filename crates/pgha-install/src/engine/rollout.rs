@@ -11,7 +11,7 @@ use crate::host::manifest::Manifest;
 use crate::inventory::model::{Cluster, Host, REST_PORT};
 use crate::roles::descriptor::Importance;
 use crate::roles::legacy::{Order, is_format_1};
-use crate::roles::{Phase, member_has_moved, registry};
+use crate::roles::{Phase, leader_rejects, member_has_moved, registry};
 
 /// The hosts that have changes, in three consecutive groups.
 #[derive(Debug, Default)]
@@ -32,14 +32,25 @@ impl<'a> Rollout<'a> {
         let mut rollout = Self::default();
         let is_running = all.values().any(Facts::is_in_use);
         let find = |name: &str| cluster.hosts.iter().find(|host| host.name.as_str() == name).zip(all.get(name));
+        // Such a member cannot stream before the leader has been changed. If it started earlier, no health gate would pass.
+        let joins = |plan: &HostPlan| {
+            find(&plan.host).is_some_and(|(host, facts)| {
+                let is_unknown = is_new(cluster, host, facts) || leader_rejects(cluster, host, all);
+                host.is_member() && !registry::runs_agent(facts) && is_unknown
+            })
+        };
         for plan in plan.hosts.iter().filter(|host| host.items.iter().any(|item| item.phase < Phase::Cluster)) {
             let found = find(&plan.host);
             // The other hosts already reject such a host, so restarting its services disturbs nothing.
             let has_expired = found.is_some_and(|(_, facts)| facts.certificates_expired);
             let has_moved = found.is_some_and(|(host, facts)| member_has_moved(host, facts));
-            if is_running && plan.interrupts() && !has_expired && !has_moved {
+            // An interrupted run may have started services on a new host, but nothing depends on them yet.
+            let is_unused = joins(plan) && found.is_some_and(|(_, facts)| Manifest::of(facts).is_none());
+            if !is_running || has_moved || is_unused {
+                rollout.new.push(plan);
+            } else if plan.interrupts() && !has_expired {
                 rollout.rolling.push(plan);
-            } else if is_running && !has_moved && found.is_some_and(|(host, facts)| !is_new(cluster, host, facts)) {
+            } else if !joins(plan) && found.is_some_and(|(host, facts)| !is_new(cluster, host, facts)) {
                 rollout.undisturbed.push(plan);
             } else {
                 rollout.new.push(plan);
@@ -54,6 +65,7 @@ impl<'a> Rollout<'a> {
         if let Some((primary, change)) = &plan.lease_change {
             rollout.rolling.sort_by_key(|plan| if plan.host == *primary { *change } else { Ordering::Equal });
         }
+        rollout.rolling.sort_by_key(|plan| joins(plan));
         // An unreachable member counts: while it is missing, no other may be interrupted.
         let is_expected = |host: &&Host| {
             all.get(host.name.as_str())

@@ -70,5 +70,5 @@ pub(super) async fn rolling_change<'a>(
             check_settings_applied(remote, &findings).await?;
         }
     }
-    write_manifest((remote, plan)).await
+    if plan.has_late_removals() { Ok(()) } else { write_manifest((remote, plan)).await }
 }

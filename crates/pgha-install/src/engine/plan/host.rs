@@ -102,6 +102,11 @@ impl HostPlan {
         self.items.iter().filter(move |item| item.phase == phase)
     }
 
+    /// Whether the last phase removes something. Until then the host needs its old manifest, which alone lists that.
+    pub fn has_late_removals(&self) -> bool {
+        self.in_phase(Phase::Cluster).any(|item| item.change.kind == ChangeKind::Remove)
+    }
+
     /// Whether it interrupts a running service.
     pub fn interrupts(&self) -> bool {
         self.items.iter().any(|item| item.change.kind == ChangeKind::Restart)

@@ -21,6 +21,19 @@ pub(crate) fn member_has_moved(host: &Host, facts: &Facts) -> bool {
     config.is_some_and(|config| config.rest.advertise != host.endpoint(REST_PORT))
 }
 
+/// Whether the leader's `pg_hba.conf` lists the members by address, and has no entry for this host yet.
+pub(crate) fn leader_rejects(cluster: &Cluster, host: &Host, all: &BTreeMap<String, Facts>) -> bool {
+    cluster.members().any(|leader| {
+        let facts = all.get(leader.name.as_str()).filter(|facts| facts.is_leader());
+        let Some(config) = facts.and_then(installed_config) else { return false };
+        let lists = |member: &Host| {
+            let network = member.cluster_address.network();
+            network.is_some_and(|network| config.postgres.replication_networks.contains(&network.to_string()))
+        };
+        lists(leader) && !lists(host)
+    })
+}
+
 /// Whether the agent was started with the current configuration.
 pub(crate) fn runs_with_installed_config(facts: &Facts) -> bool {
     let started = facts.files.get(&script::started(AGENT_UNIT)).and_then(|file| file.text.as_deref());
