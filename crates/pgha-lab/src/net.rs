@@ -150,11 +150,18 @@ pub(crate) fn drop_packets(node: &Node, direction: Direction, peers: &[Node], po
 /// Makes the bridge drop this percentage of the frames between hosts, as a faulty switch does. The controller still
 /// reaches every host.
 pub(crate) fn lose_between_hosts(percent: u8) -> Result<()> {
+    lose_between_hosts_except(percent, &[])
+}
+
+/// The same, but packets from and to these TCP ports pass.
+pub(crate) fn lose_between_hosts_except(percent: u8, ports: &[u16]) -> Result<()> {
     let table = "bridge pgha-loss";
+    let spare = |port| ["sport", "dport"].map(|end| format!("tcp {end} {port} accept; "));
+    let spared = ports.iter().flat_map(spare).collect::<String>();
     let rules = match percent {
         0 => String::new(),
-        1..100 => chain("forward", &format!("numgen random mod 100 < {percent} drop; ")),
-        100.. => chain("forward", "drop; "),
+        1..100 => chain("forward", &format!("{spared}numgen random mod 100 < {percent} drop; ")),
+        100.. => chain("forward", &format!("{spared}drop; ")),
     };
     nft_in(NAMESPACE, &format!("table {table} {{}}\ndelete table {table}\ntable {table} {{\n{rules}}}\n"))
 }

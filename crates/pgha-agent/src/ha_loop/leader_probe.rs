@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use futures_util::future::{join, join3};
+use futures_util::future::{join, join4};
 use pgha_core::observation::Contact;
 use pgha_core::types::name::NodeName;
 use pgha_core::wire::Member;
@@ -13,6 +13,7 @@ use pgha_host::clock;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::agent::Agent;
+use super::packet_loss;
 use crate::peer_client::{agent_at, any, client, lives, status};
 
 #[derive(Debug, Clone, Copy)]
@@ -20,6 +21,8 @@ pub(super) struct LeaderProbe {
     /// The leader's agent or its PostgreSQL responded to this member or to another one.
     pub(super) responded: bool,
     pub(super) contact: Contact,
+    /// The network loses packets, so that no contact counts.
+    pub(super) is_lossy: bool,
 }
 
 impl Agent {
@@ -32,7 +35,7 @@ impl Agent {
         let patience = acting.peers(now).duration();
         let live = &self.context.reloadable.current();
         let others = members.iter().filter(|(name, _)| *name != leader && **name != self.member.settings().me);
-        let witnesses: Vec<&Member> = others.map(|(_, member)| &**member).collect();
+        let (names, witnesses): (Vec<&NodeName>, Vec<&Member>) = others.map(|(name, it)| (name, &**it)).unzip();
         let responds =
             |patience| self.leader_responds(leader, members.get(leader).map(Arc::as_ref), &witnesses, patience);
         // On a lossy network one request can succeed by chance while all those to the leader fail.
@@ -41,7 +44,12 @@ impl Agent {
             first.is_some() && second.is_some()
         }));
         let commit = self.zookeeper.commits().map(|committed| committed.then(|| begun.elapsed())).shared();
-        let (mut responded, witness, _) = join3(responds(patience), witness, timeout(patience, commit.clone())).await;
+        let loss = self.loses_packets(leader, &names, patience);
+        let (mut responded, witness, is_lossy, _) =
+            join4(responds(patience), witness, loss, timeout(patience, commit.clone())).await;
+        if is_lossy {
+            return LeaderProbe { responded, contact: Contact { witness: Some(false), zookeeper: false }, is_lossy };
+        }
         // If all depends on ZooKeeper, it gets more time. Its response may mark the end of an outage or a slow network, so
         // the leader does too.
         let is_alone = !responded && !witness;
@@ -51,7 +59,14 @@ impl Agent {
             responded = responds((after * 3).min(limit)).await;
         }
         let witness = (!witnesses.is_empty()).then_some(witness);
-        LeaderProbe { responded, contact: Contact { witness, zookeeper: committed_after.is_some() } }
+        LeaderProbe { responded, contact: Contact { witness, zookeeper: committed_after.is_some() }, is_lossy }
+    }
+
+    async fn loses_packets(&self, leader: &NodeName, standbys: &[&NodeName], patience: Duration) -> bool {
+        let address = |name: &NodeName| self.known.addresses.get(name).map(String::as_str);
+        let Some(leader) = address(leader) else { return false };
+        let standbys: Vec<&str> = standbys.iter().filter_map(|name| address(name)).collect();
+        Box::pin(packet_loss::explains_silence(leader, &standbys, patience)).await
     }
 
     /// `znode` is missing if the leader's ZooKeeper session has expired.

@@ -52,7 +52,11 @@ impl Agent {
         let mute = leader.filter(|_| is_mute).cloned().into_iter().collect();
         let answers = PeerAnswers { asked, positions, silent, mute, contact };
         // A slightly late renewal is not worth a log line, and a long outage not one per second.
-        let summary = (leader.is_none() || is_mute).then(|| summarize(&answers));
+        let summary = if probe.is_some_and(|it| it.is_lossy) {
+            Some("the network between the members loses packets".to_owned())
+        } else {
+            (leader.is_none() || is_mute).then(|| summarize(&answers))
+        };
         if let Some(summary) = summary.as_ref().filter(|it| self.peers_logged.as_ref() != Some(it)) {
             tracing::info!("queried the other members: {summary}");
         }

@@ -49,6 +49,7 @@ pub struct PeerAnswers {
 }
 
 /// The control of a probe of the leader: its silence means something only if others responded at the same time.
+/// While the network loses packets, responses arrive by chance, and none counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Contact {
     /// Whether another standby's agent responded; `None` if there is no other standby.

@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::slow_fsync::SlowFsync;
-use crate::{Error, Host, Result, Target, host::at_once, net};
+use crate::{Error, Host, Result, Target, faults::ENSEMBLE, host::at_once, net};
 
 const ZOOKEEPER: &str = "pgha-zookeeper";
 
@@ -60,7 +60,7 @@ pub const PRIMARY_PAUSED: Disturbance = Disturbance {
 };
 
 /// In the order in which they run.
-pub static ALL: [Disturbance; 12] = [
+pub static ALL: [Disturbance; 13] = [
     Disturbance {
         slug: "zookeeper-stalled",
         name: "all ZooKeeper servers stalled",
@@ -98,6 +98,18 @@ pub static ALL: [Disturbance; 12] = [
         benchmarked: false,
         expectation: Expectation::SessionsSurvive,
         inject: |_, length| packet_loss(30, length),
+    },
+    Disturbance {
+        slug: "network-lossy-worst-case",
+        name: "30% packet loss, which spares the standbys' ZooKeeper quorum and cuts the primary off from it",
+        benchmarked: false,
+        expectation: Expectation::SessionsSurvive,
+        inject: |hosts, length| {
+            let (primary, standbys) = (&hosts.databases[0], hosts.standbys().iter().map(Host::name));
+            let begun = net::lose_between_hosts_except(30, &ENSEMBLE)
+                .and_then(|()| primary.cut_ports(&standbys.collect::<Vec<_>>(), &ENSEMBLE));
+            end(begun, length, || net::lose_between_hosts(0).and(primary.heal()))
+        },
     },
     Disturbance {
         slug: "databases-paused",

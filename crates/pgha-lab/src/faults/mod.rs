@@ -26,8 +26,8 @@ use std::time::{Duration, Instant};
 
 use self::limits::{MORE_ROWS, SOON};
 pub(crate) use self::{
-    ensemble::EnsembleLeader, power::power_cycle_databases, scene::Scene, separation::await_separation,
-    software::lose_power,
+    ensemble::EnsembleLeader, network::ENSEMBLE, power::power_cycle_databases, scene::Scene,
+    separation::await_separation, software::lose_power,
 };
 pub use self::{
     ensemble::await_zookeeper,

@@ -13,7 +13,7 @@ use super::{
 use crate::{Direction, Error, Host, Result, cluster::BALANCER, wait::until};
 
 /// Of `ZooKeeper`: clients, followers, elections.
-const ENSEMBLE: [u16; 3] = [2281, 2888, 3888];
+pub(crate) const ENSEMBLE: [u16; 3] = [2281, 2888, 3888];
 /// Of Postgres.
 const DATABASE: [u16; 1] = [5432];
 /// What a cut lasts where nobody takes over meanwhile: longer than a session with `ZooKeeper`.
