@@ -536,31 +536,55 @@ fn a_joining_member_starts_after_the_leader_is_changed_whatever_its_host_has() {
     let db3 = blueprint.cluster.hosts.remove(2);
     let mut all = in_use_of(&blueprint, &[("db1", "primary"), ("db2", "replica")]);
     blueprint.cluster.hosts.insert(2, db3);
-    let cases = [
-        ("a new host", false, false, ["db2", "db1"].as_slice()),
-        ("a new host after an interrupted run", false, true, &["db2", "db1"]),
-        ("a host that was removed while it was down", true, false, &["db2", "db1"]),
-        ("the same, with a service to restart", true, true, &["db2", "db1", "db3"]),
-    ];
-    for (case, has_manifest, needs_restart, rolling) in cases {
+    let members = |group: &[&HostPlan]| {
+        group.iter().map(|plan| plan.host.as_str()).filter(|host| *host != "lb1").collect::<Vec<_>>().join(" ")
+    };
+    // Each with a ZooKeeper server that needs a restart.
+    for (case, has_manifest, runs_agent) in [
+        ("a new host after an interrupted run", false, false),
+        ("a host that was removed while it was down", true, false),
+        ("the same after it has booted", true, true),
+    ] {
         let mut facts = Facts { agent: BTreeMap::new(), ..installed.clone() };
-        facts.units.retain(|unit, _| unit == "pgha-zookeeper.service");
-        if !has_manifest {
-            facts.files.remove(manifest::PATH);
-        }
-        if needs_restart {
-            facts.files.remove(&script::started("pgha-zookeeper.service"));
-        }
+        facts.units.retain(|unit, _| runs_agent || unit == "pgha-zookeeper.service");
+        facts.files.remove(&script::started("pgha-zookeeper.service"));
+        facts.files.retain(|path, _| has_manifest || path != manifest::PATH);
         all.insert("db3".to_owned(), facts);
         let plan = Plan::make(&blueprint, &all).unwrap();
-        assert_eq!(plan.hosts[2].interrupts(), needs_restart, "{case}");
-        let rollout = Rollout::of(&plan, &blueprint.cluster, &all);
-        let members = |group: &[&HostPlan]| {
-            group.iter().map(|plan| plan.host.clone()).filter(|host| host != "lb1").collect::<Vec<_>>()
-        };
-        assert_eq!(members(&rollout.rolling), rolling, "{case}");
-        assert_eq!(members(&rollout.new).len(), 3 - rolling.len(), "{case}");
-        assert!(members(&rollout.undisturbed).is_empty() && rollout.agents.len() == 2, "{case}");
+        let Rollout { undisturbed, rolling, new, agents } = Rollout::of(&plan, &blueprint.cluster, &all);
+        assert_eq!([&undisturbed, &rolling, &new].map(|it| members(it)), ["", "db2 db1", "db3"], "{case}");
+        assert!(plan.hosts[2].interrupts() && agents.len() == 2, "{case}");
+        let has = |phase, id: &str| plan.hosts[2].in_phase(phase).any(|item| item.id == id);
+        assert_eq!(has(Phase::Prepare, "command stop-moved-member"), runs_agent, "{case}");
+        assert!(has(Phase::Agents, "unit pgha-agent.service"), "{case}");
+    }
+    // A host in use that gains the role has its restart alone, after the leader.
+    blueprint.cluster.hosts[2].roles.remove(&Role::Postgres);
+    let mut all = in_use_of(&blueprint, &[("db1", "primary"), ("db2", "replica")]);
+    blueprint.cluster.hosts[2].roles.insert(Role::Postgres);
+    blueprint.programs.guard = Content::new(b"newer guard".to_vec());
+    all.get_mut("db3").unwrap().files.remove(&script::started("pgha-zookeeper.service"));
+    let plan = Plan::make(&blueprint, &all).unwrap();
+    assert_eq!(members(&Rollout::of(&plan, &blueprint.cluster, &all).rolling), "db2 db1 db3");
+}
+
+#[test]
+fn what_an_interrupted_run_has_left_outlasts_a_second_interruption() {
+    let keep = tempfile::tempdir().unwrap();
+    let mut blueprint = blueprint(example("lab"), keep.path());
+    let (mut fake, mut host) = (Fake::default(), blueprint.cluster.hosts[3].clone());
+    fake.install(&blueprint, &host);
+    host.roles.insert(Role::Zookeeper);
+    blueprint.cluster.hosts[3] = host.clone();
+    let first = HostPlan::make(&blueprint, &host, &fake.known(&host)).unwrap();
+    first.begun.iter().chain(first.items.iter().map(|item| &item.change)).for_each(|change| fake.apply(change));
+    host.roles.remove(&Role::Zookeeper);
+    blueprint.cluster.hosts[3] = host.clone();
+    blueprint.programs.agent = Content::new(b"newer agent".to_vec());
+    for run in ["second", "third"] {
+        let plan = HostPlan::make(&blueprint, &host, &fake.known(&host)).unwrap();
+        assert!(summaries(&plan).contains(&"stop and disable pgha-zookeeper.service"), "{run}");
+        fake.apply(&plan.begun.unwrap());
     }
 }
 

@@ -11,7 +11,7 @@ use crate::host::manifest::Manifest;
 use crate::inventory::model::{Cluster, Host, REST_PORT};
 use crate::roles::descriptor::Importance;
 use crate::roles::legacy::{Order, is_format_1};
-use crate::roles::{Phase, leader_rejects, member_has_moved, registry};
+use crate::roles::{Phase, member_has_moved, member_has_returned, registry};
 
 /// The hosts that have changes, in three consecutive groups.
 #[derive(Debug, Default)]
@@ -20,7 +20,7 @@ pub struct Rollout<'a> {
     pub undisturbed: Vec<&'a HostPlan>,
     /// Hosts on which a running service is interrupted, one at a time.
     pub rolling: Vec<&'a HostPlan>,
-    /// New hosts and members with a new address, in parallel. If no cluster is running, all hosts count as new.
+    /// New hosts and members that the others must admit first, in parallel. If no cluster is running, all hosts count as new.
     pub new: Vec<&'a HostPlan>,
     /// The agents that must respond before and after each host of the rolling change.
     pub agents: Vec<String>,
@@ -34,23 +34,21 @@ impl<'a> Rollout<'a> {
         let find = |name: &str| cluster.hosts.iter().find(|host| host.name.as_str() == name).zip(all.get(name));
         // Such a member cannot stream before the leader has been changed. If it started earlier, no health gate would pass.
         let joins = |plan: &HostPlan| {
-            find(&plan.host).is_some_and(|(host, facts)| {
-                let is_unknown = is_new(cluster, host, facts) || leader_rejects(cluster, host, all);
-                host.is_member() && !registry::runs_agent(facts) && is_unknown
-            })
+            let found = find(&plan.host).filter(|(host, facts)| host.is_member() && !registry::runs_agent(facts));
+            found.is_some_and(|(host, facts)| is_new(cluster, host, facts))
         };
         for plan in plan.hosts.iter().filter(|host| host.items.iter().any(|item| item.phase < Phase::Cluster)) {
             let found = find(&plan.host);
             // The other hosts already reject such a host, so restarting its services disturbs nothing.
             let has_expired = found.is_some_and(|(_, facts)| facts.certificates_expired);
-            let has_moved = found.is_some_and(|(host, facts)| member_has_moved(host, facts));
+            let is_rejected = found.is_some_and(|(host, _)| awaits_admission(cluster, host, all));
             // An interrupted run may have started services on a new host, but nothing depends on them yet.
             let is_unused = joins(plan) && found.is_some_and(|(_, facts)| Manifest::of(facts).is_none());
-            if !is_running || has_moved || is_unused {
+            if !is_running || is_rejected || is_unused {
                 rollout.new.push(plan);
             } else if plan.interrupts() && !has_expired {
                 rollout.rolling.push(plan);
-            } else if !joins(plan) && found.is_some_and(|(host, facts)| !is_new(cluster, host, facts)) {
+            } else if found.is_some_and(|(host, facts)| !is_new(cluster, host, facts)) {
                 rollout.undisturbed.push(plan);
             } else {
                 rollout.new.push(plan);
@@ -69,12 +67,18 @@ impl<'a> Rollout<'a> {
         // An unreachable member counts: while it is missing, no other may be interrupted.
         let is_expected = |host: &&Host| {
             all.get(host.name.as_str())
-                .is_none_or(|facts| registry::runs_agent(facts) && !member_has_moved(host, facts))
+                .is_none_or(|facts| registry::runs_agent(facts) && !awaits_admission(cluster, host, all))
                 || rollout.undisturbed.iter().any(|plan| plan.host == host.name.as_str())
         };
         rollout.agents = cluster.members().filter(is_expected).map(|host| host.endpoint(REST_PORT)).collect();
         rollout
     }
+}
+
+/// Whether an installed member has an address that the others do not accept yet. It is stopped until they do.
+pub(crate) fn awaits_admission(cluster: &Cluster, host: &Host, all: &BTreeMap<String, Facts>) -> bool {
+    all.get(host.name.as_str()).is_some_and(|facts| member_has_moved(host, facts))
+        || member_has_returned(cluster, host, all)
 }
 
 /// Whether a host is not installed yet, or gains a role for which the other hosts must be reconfigured first.

@@ -37,7 +37,7 @@ pub(crate) use package_sources::lookup::source_query;
 pub(crate) use package_sources::repository::PACKAGED_KEY as PACKAGED_REPOSITORY_KEY;
 pub use pgbouncer::lookup::LookupChange;
 pub use postgres::hba::warnings::access_warnings;
-pub(crate) use postgres::installed::{leader_rejects, member_has_moved};
+pub(crate) use postgres::installed::{member_has_moved, member_has_returned};
 pub(crate) use postgres::installed_version::InstalledVersion;
 pub(crate) use postgres::restarts::compare_lease;
 pub use postgres::restarts::{changes_timing, settings_awaiting_restart};

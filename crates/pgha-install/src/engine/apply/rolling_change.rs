@@ -2,7 +2,7 @@
 
 use super::context::{Run, Work};
 use super::health::{HEALTH_AFTER, HEALTH_BEFORE, SETTLE};
-use super::steps::{mark_restarts, write_manifest};
+use super::steps::{mark_restarts, write_manifest_early};
 use super::virtual_ip::{WithoutBackup, move_virtual_ip};
 use crate::engine::gates::{
     await_healthy, await_pending_restart, await_zookeeper, check_settings_applied, is_cut_off, is_out_of_service,
@@ -70,5 +70,5 @@ pub(super) async fn rolling_change<'a>(
             check_settings_applied(remote, &findings).await?;
         }
     }
-    if plan.has_late_removals() { Ok(()) } else { write_manifest((remote, plan)).await }
+    write_manifest_early((remote, plan)).await
 }

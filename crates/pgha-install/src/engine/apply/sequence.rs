@@ -14,7 +14,7 @@ use crate::engine::outcome::Outcome;
 use crate::engine::passwords::change_passwords;
 use crate::engine::plan::HostPlan;
 use crate::engine::reconfigure::reconfigure;
-use crate::engine::rollout::Rollout;
+use crate::engine::rollout::{Rollout, awaits_admission};
 use crate::engine::verify::verify;
 use crate::host::ensemble::Progress;
 use crate::host::manifest::PAUSED;
@@ -23,7 +23,7 @@ use crate::inventory::model::Host;
 use crate::output::event::{Event, Failure};
 use crate::resource::ChangeKind;
 use crate::roles::base::firewall;
-use crate::roles::{Phase, member_has_moved, registry};
+use crate::roles::{Phase, registry};
 
 /// Applies the plan, and verifies the result.
 pub(crate) async fn apply_and_verify(run: &Run<'_>) -> Result<(), Outcome> {
@@ -80,11 +80,11 @@ async fn roll_out<'a>(run: &Run<'a>, rollout: &Rollout<'a>) -> Result<&'a Remote
     let all = [&rollout.undisturbed, &rollout.rolling, &rollout.new].into_iter().flat_map(|group| run.work(group));
     run.judge(&join_all(all.map(open_firewall)).await)?;
     in_parallel(run, &run.work(&rollout.undisturbed), &HOST_PHASES).await?;
-    // A new ZooKeeper server joins before any other restarts, because it may replace a lost one. A member that has moved
-    // stops before them.
+    // A new ZooKeeper server joins before any other restarts, because it may replace a lost one. A member that the
+    // others do not admit yet stops before them.
     let joins = |(remote, plan): &Work<'a>| {
-        let has_moved = run.facts.get(&plan.host).is_some_and(|facts| member_has_moved(remote.host, facts));
-        !rolling.is_empty() && (has_moved || plan.in_phase(Phase::Ensemble).next().is_some())
+        let is_rejected = awaits_admission(&run.blueprint.cluster, remote.host, run.facts);
+        !rolling.is_empty() && (is_rejected || plan.in_phase(Phase::Ensemble).next().is_some())
     };
     let (joining, new): (Vec<Work<'a>>, Vec<Work<'a>>) = run.work(&rollout.new).into_iter().partition(joins);
     let (join, rest) = HOST_PHASES.split_at(2);

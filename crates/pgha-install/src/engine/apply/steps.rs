@@ -54,10 +54,15 @@ impl Run<'_> {
 }
 
 /// Records on a host what is now installed there.
-pub(crate) async fn write_manifest((remote, plan): Work<'_>) -> Result<(), Failure> {
+pub(super) async fn write_manifest((remote, plan): Work<'_>) -> Result<(), Failure> {
     let Some(manifest) = &plan.manifest else { return Ok(()) };
     apply_change(remote, manifest, |_| {}).await?;
     remote.run_checked("clear the unfinished-run marker", &format!("rm -f {BEGUN}")).await
+}
+
+/// The same before the last phase, unless the host still needs its old manifest.
+pub(crate) async fn write_manifest_early(work: Work<'_>) -> Result<(), Failure> {
+    if work.1.has_late_removals() { Ok(()) } else { write_manifest(work).await }
 }
 
 /// Marks the units that `phases` will start or restart, so that the next run does it if this one is interrupted.

@@ -7,7 +7,7 @@ use super::judgment;
 use super::member::change;
 use super::members::{Members, all_of, refusal};
 use crate::engine::apply::sequence::in_parallel;
-use crate::engine::apply::write_manifest;
+use crate::engine::apply::write_manifest_early;
 use crate::engine::outcome::Outcome;
 use crate::engine::plan::{HostPlan, Item, Plan};
 use crate::engine::reconfigure::reconfigure;
@@ -64,7 +64,7 @@ impl Installation {
         let work = run.work(&self.plan.hosts.iter().collect::<Vec<_>>());
         Box::pin(in_parallel(&run, &work, &[Phase::Prepare, Phase::Ensemble])).await?;
         reconfigure(&run, Progress::Complete).await.map_err(fail)?;
-        all_of(work.iter().copied().map(write_manifest)).await.map_err(fail)?;
+        all_of(work.iter().copied().map(write_manifest_early)).await.map_err(fail)?;
         // HAProxy's package has started it.
         stop_services(hosts).await?;
         let states = members.states().await.map_err(fail)?;

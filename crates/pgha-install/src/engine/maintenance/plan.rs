@@ -120,6 +120,7 @@ impl Maintenance {
                 host: host.name.to_string(),
                 items: self.items(cluster, host, facts, updates),
                 manifest: None,
+                begun: None,
             })
         });
         Plan::of_hosts(hosts.collect())
@@ -242,7 +243,7 @@ mod tests {
     fn a_host_is_not_skipped_if_an_update_needs_the_restart_again() {
         let change = restart_change("restart", String::new(), "haproxy.service");
         let items = vec![Item { phase: Phase::Services, id: String::new(), change }];
-        let plan = HostPlan { host: "a".to_owned(), items, manifest: None };
+        let plan = HostPlan { host: "a".to_owned(), items, manifest: None, begun: None };
         let step = |kind, output: &str| {
             let maintenance = Maintenance { kind, hosts: Vec::new(), roles: BTreeSet::new() };
             let step = maintenance.step(&plan, Some(&UpdateStatus::parse(output)));

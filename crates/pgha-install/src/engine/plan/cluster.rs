@@ -57,7 +57,7 @@ impl Plan {
         let leaving = blueprint.leaving.hosts.iter().filter_map(|host| {
             let changes = removal::changes(cluster, all.get(host.name.as_str())?, blueprint.leaving.with_data);
             let items = changes.into_iter().map(|(phase, id, change)| Item { phase, id, change }).collect();
-            Some(HostPlan { host: host.name.to_string(), items, manifest: None })
+            Some(HostPlan { host: host.name.to_string(), items, manifest: None, begun: None })
         });
         let current = all.values().find_map(|facts| facts.settings.as_ref());
         let named = current.into_iter().flat_map(|config| cluster_settings::changes(cluster, config));

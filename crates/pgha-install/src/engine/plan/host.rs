@@ -25,6 +25,9 @@ pub struct HostPlan {
     /// Writes the new manifest at the end, if it differs. It does not count as a change.
     #[serde(skip)]
     pub manifest: Option<Change>,
+    /// Records the new manifest before the first change, so that a later run knows what an interrupted one may have left.
+    #[serde(skip)]
+    pub begun: Option<Change>,
 }
 
 /// The change of one resource.
@@ -86,15 +89,15 @@ impl HostPlan {
         for (id, change) in scripts {
             plan(Phase::Cluster, id, change, &mut before);
         }
-        let manifest = (installed.as_ref() != Some(&wanted)).then(|| write_manifest(&wanted));
-        Ok(Self { host: host.name.to_string(), items, manifest })
-    }
-
-    /// Records the new manifest before the first change, so that a later run knows what an interrupted one may have left.
-    pub(crate) fn begun(&self) -> Option<Change> {
-        let Operation::WriteFile(manifest) = &self.manifest.as_ref()?.operation else { return None };
-        let file = WriteFile { path: manifest::BEGUN.to_owned(), ..manifest.clone() };
-        Some(Change::new(ChangeKind::Update, Operation::WriteFile(file)))
+        // This run may be interrupted too, before it has removed what an earlier one has left.
+        let mut intended = wanted.clone();
+        for (id, sum) in begun.iter().flat_map(|begun| &begun.resources).filter(|(id, _)| !known(id)) {
+            intended.resources.entry(id.clone()).or_insert_with(|| sum.clone());
+        }
+        let differs = installed.as_ref() != Some(&wanted);
+        let manifest = differs.then(|| write_manifest(manifest::PATH, &wanted));
+        let begun = differs.then(|| write_manifest(manifest::BEGUN, &intended));
+        Ok(Self { host: host.name.to_string(), items, manifest, begun })
     }
 
     /// The items of one phase.
@@ -146,9 +149,9 @@ fn leftovers(installed: &Manifest, wanted: &Manifest) -> Vec<(String, Change)> {
     first.into_iter().chain(others).chain(files).collect()
 }
 
-fn write_manifest(manifest: &Manifest) -> Change {
+fn write_manifest(path: &str, manifest: &Manifest) -> Change {
     let file = WriteFile {
-        path: manifest::PATH.to_owned(),
+        path: path.to_owned(),
         content: Content::new(manifest.text().into_bytes()),
         access: Access::new(0o600, "root", "root"),
         check: None,

@@ -8,7 +8,7 @@ use super::hosts::Hosts;
 use crate::engine::apply::{Run, apply_change};
 use crate::engine::gates::CopyProgress;
 use crate::engine::outcome::Outcome;
-use crate::engine::plan::{HostPlan, Plan};
+use crate::engine::plan::Plan;
 use crate::host::facts::Facts;
 use crate::host::remote::Remote;
 use crate::host::run_log;
@@ -67,8 +67,8 @@ async fn record_start(
         return Ok(());
     }
     logged?;
-    match plan.hosts.iter().find(|plan| plan.host == remote.name()).and_then(HostPlan::begun) {
-        Some(begun) => apply_change(remote, &begun, |_| {}).await,
+    match plan.hosts.iter().find(|plan| plan.host == remote.name()).and_then(|plan| plan.begun.as_ref()) {
+        Some(begun) => apply_change(remote, begun, |_| {}).await,
         None => Ok(()),
     }
 }

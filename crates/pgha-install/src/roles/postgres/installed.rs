@@ -6,6 +6,7 @@ use pgha_core::config::Config;
 
 use super::names::{AGENT_UNIT, CONFIG};
 use crate::host::facts::Facts;
+use crate::host::manifest::Manifest;
 use crate::host::script;
 use crate::inventory::Role;
 use crate::inventory::model::{Cluster, Host, REST_PORT};
@@ -21,8 +22,17 @@ pub(crate) fn member_has_moved(host: &Host, facts: &Facts) -> bool {
     config.is_some_and(|config| config.rest.advertise != host.endpoint(REST_PORT))
 }
 
-/// Whether the leader's `pg_hba.conf` lists the members by address, and has no entry for this host yet.
-pub(crate) fn leader_rejects(cluster: &Cluster, host: &Host, all: &BTreeMap<String, Facts>) -> bool {
+/// Whether the host has a member that cannot stream until the leader admits it, as after its removal while it was down.
+pub(crate) fn member_has_returned(cluster: &Cluster, host: &Host, all: &BTreeMap<String, Facts>) -> bool {
+    let Some(facts) = all.get(host.name.as_str()).filter(|_| host.has(Role::Postgres)) else { return false };
+    let has_member = facts.runs(AGENT_UNIT) || Manifest::of(facts).is_some_and(|it| it.has_unit(AGENT_UNIT));
+    // A connection outlasts its entry in `pg_hba.conf`.
+    let is_streaming = facts.agent.get("readiness") == Some(&200);
+    has_member && !is_streaming && leader_rejects(cluster, host, all)
+}
+
+/// Whether the leader's `pg_hba.conf` lists the members by address, and has no entry for this host.
+fn leader_rejects(cluster: &Cluster, host: &Host, all: &BTreeMap<String, Facts>) -> bool {
     cluster.members().any(|leader| {
         let facts = all.get(leader.name.as_str()).filter(|facts| facts.is_leader());
         let Some(config) = facts.and_then(installed_config) else { return false };

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::authentication::{client_ca, ldap};
-use super::installed::member_has_moved;
+use super::installed::{member_has_moved, member_has_returned};
 use super::names::{
     AGENT_BINARY, AGENT_CERTIFICATE, AGENT_UNIT, CONFIG, GUARD_BINARY, GUARD_UNIT, POSTGRES_HOME, POSTGRES_UNIT,
     REHEARSAL_UNIT, SECRETS, ZOOKEEPER_CLIENT_CERTIFICATE,
@@ -116,9 +116,12 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         // needs that only as a standby, and is restarted then.
         unit = restart_standby(unit, "the standby is stopped for the upgrade", steps);
     }
-    if member_has_moved(context.host, context.facts) && context.facts.runs(AGENT_UNIT) {
+    let has_moved = member_has_moved(context.host, context.facts);
+    if (has_moved || member_has_returned(context.cluster, context.host, context.all)) && context.facts.runs(AGENT_UNIT)
+    {
         // It cannot stream yet, and would fail the health checks between the other hosts.
-        let summary = "stop the member until the others admit its new address";
+        let summary = "stop the member until the others admit its address";
+        unit = unit.restart_because(Some("it is stopped first"));
         let stop = Command::new("stop-moved-member", summary, format!("systemctl stop {AGENT_UNIT}"), |_, _| true);
         steps.add(Phase::Prepare, stop.timeout(Duration::from_secs(300)));
     }
