@@ -12,6 +12,7 @@ mod jobs;
 mod journal;
 mod major;
 mod monitors;
+mod packet_loss;
 mod peer_client;
 mod pooler;
 mod postgres;

@@ -13,7 +13,7 @@ use pgha_host::clock;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::agent::Agent;
-use super::packet_loss;
+use crate::packet_loss;
 use crate::peer_client::{agent_at, any, client, lives, status};
 
 #[derive(Debug, Clone, Copy)]
@@ -63,9 +63,9 @@ impl Agent {
     }
 
     async fn loses_packets(&self, leader: &NodeName, standbys: &[&NodeName], patience: Duration) -> bool {
-        let address = |name: &NodeName| self.known.addresses.get(name).map(String::as_str);
-        let Some(leader) = address(leader) else { return false };
-        let standbys: Vec<&str> = standbys.iter().filter_map(|name| address(name)).collect();
+        let Some(leader) = self.known.addresses.get(leader) else { return false };
+        let standbys: Vec<String> =
+            standbys.iter().filter_map(|name| self.known.addresses.get(*name)).cloned().collect();
         Box::pin(packet_loss::explains_silence(leader, &standbys, patience)).await
     }
 

@@ -31,7 +31,6 @@ mod lease;
 mod member_settings;
 mod observe;
 mod observed;
-mod packet_loss;
 mod patroni_status;
 mod peers;
 mod postgres_exit;

@@ -18,7 +18,7 @@ use pgha_member::deadlines::PEERS;
 use super::api::Api;
 use super::requests::write;
 use crate::ha_loop::StatusSnapshot;
-use crate::peer_client;
+use crate::{packet_loss, peer_client};
 
 /// Between two checks.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -75,8 +75,10 @@ async fn successor(api: &Api, published: &StatusSnapshot, patience: Millis) -> O
     if !settled || !published.is_primary(clock::now()) || lost().is_empty() {
         return None;
     }
-    let found = reached(api, published, &lost()).await;
-    found.filter(|_| !lost().is_empty())
+    let found = reached(api, published, &lost()).await?;
+    let others = packet_loss::other_agents(&published.documents, &published.name);
+    let is_chance = packet_loss::affects_all(&others, PEERS.duration()).await;
+    (!is_chance && !lost().is_empty()).then_some(found)
 }
 
 /// A failover candidate that one of these load balancers reaches.

@@ -6,10 +6,11 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use pgha_core::types::name::NodeName;
 use pgha_core::types::time::{Instant, Millis};
 use pgha_core::wire::{MemberState, Unreachable};
+use pgha_member::deadlines::PEERS;
 use pgha_member::decode::Documents;
 use socket2::SockRef;
 use tokio::net::{TcpSocket, lookup_host};
@@ -17,6 +18,7 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use crate::context::Context;
+use crate::packet_loss;
 
 /// Between two probes while all ports are open.
 const INTERVAL: Millis = Millis::from_secs(3);
@@ -28,9 +30,11 @@ const CONFIRMATION_TIME: Millis = Millis::from_secs(3);
 
 #[derive(Debug, Default)]
 pub(crate) struct PortWatch {
-    probe: Option<JoinHandle<BTreeSet<NodeName>>>,
+    probe: Option<JoinHandle<(BTreeSet<NodeName>, bool)>>,
     started: Instant,
     closed: BTreeSet<NodeName>,
+    /// The network loses packets, so that this member's probes and the balancers' checks fail by chance.
+    is_lossy: bool,
     since: BTreeMap<NodeName, Instant>,
 }
 
@@ -45,7 +49,7 @@ impl PortWatch {
         let running = documents.members.iter().filter(|(_, it)| it.state == MemberState::Running);
         let others = running.clone().filter(|(name, _)| **name != context.config.name);
         if let Some(probe) = self.probe.take_if(|probe| probe.is_finished()) {
-            self.closed = probe.now_or_never().and_then(Result::ok).unwrap_or_default();
+            (self.closed, self.is_lossy) = probe.now_or_never().and_then(Result::ok).unwrap_or_default();
         }
         if self.probe.is_none()
             && now.since(self.started) >= if self.closed.is_empty() { INTERVAL } else { RETRY_INTERVAL }
@@ -54,11 +58,16 @@ impl PortWatch {
                 let (name, postgres, agent) = (name.clone(), member.postgres_address()?, member.api_address()?);
                 Some(async move { is_closed(&postgres, &agent).await.then_some(name) })
             }));
-            self.probe = Some(tokio::spawn(async { probes.await.into_iter().flatten().collect() }));
+            let is_in_doubt = self.is_lossy || !self.since.is_empty();
+            let agents = if is_in_doubt { packet_loss::other_agents(documents, &context.config.name) } else { vec![] };
+            self.probe = Some(tokio::spawn(async move {
+                let (closed, is_lossy) = join(probes, packet_loss::affects_all(&agents, PEERS.duration())).await;
+                (closed.into_iter().flatten().collect(), is_lossy)
+            }));
             self.started = now;
         }
         let mut found = BTreeMap::new();
-        for (name, _) in running {
+        for (name, _) in running.filter(|_| !self.is_lossy) {
             if context.balancers.none_reaches(name, self.since.contains_key(name), now) {
                 found.insert(name.clone(), Unreachable::FromBalancers);
             } else if self.closed.contains(name) {
