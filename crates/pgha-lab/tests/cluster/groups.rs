@@ -131,6 +131,7 @@ pub(crate) fn lifecycle() -> Group {
         Section::new("replace-primary", life::replace_primary),
         Section::new("unlisted-member", life::unlisted_member).after("replace-primary"),
         Section::new("replace-dead-host", life::replace_dead_host).after("replace-primary"),
+        Section::new("replace-with-returned-host", life::replace_with_returned_host).after("replace-dead-host"),
     ]);
     sections.push(Section::new("destroy", life::destroy).after(INSTALL));
     Group::new(sections).with_host(life::SPARE)

@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, anyhow, ensure};
 use pgha_lab::cluster::{BALANCER, Cluster, DATABASES};
 use pgha_lab::upkeep;
+use pgha_lab::wait::until;
 use pgha_lab::workload::{Report, Settings, Workload};
 
 use crate::site::Site;
@@ -171,6 +172,23 @@ pub(crate) fn replace_dead_host(site: &Site<'_>) -> Result<String> {
     })?;
     batch.join().map_err(|_| anyhow!("the batch panicked"))??;
     ensure!(report.holds() && report.longest_gap < FAILOVER, "{report}");
+    Ok(format!("gap {:.2} s, {} rows lost", report.longest_gap, report.lost))
+}
+
+/// The dead host boots with its old installation. Its member runs, but the primary no longer accepts it.
+pub(crate) fn replace_with_returned_host(site: &Site<'_>) -> Result<String> {
+    let cluster = &site.cluster()?;
+    let primary = cluster.await_complete(WHOLE)?.primary;
+    let old = DATABASES.into_iter().find(|name| *name != primary).context("no standby")?;
+    let returned = cluster.host(SPARE)?;
+    returned.power_on()?;
+    until("the returned member", WHOLE, || {
+        let active = returned.exec("systemctl is-active pgha-agent")?;
+        Ok(if active.success() { Ok(()) } else { Err(active.stdout) })
+    })?;
+    let report = in_use(site, || replace(site, old, SPARE, ADDRESS))?;
+    ensure!(report.holds() && report.longest_gap < HANDOVER, "{report}");
+    cleared(cluster, old)?;
     Ok(format!("gap {:.2} s, {} rows lost", report.longest_gap, report.lost))
 }
 
