@@ -7,7 +7,7 @@ pub(crate) mod interrupted;
 pub(crate) mod large;
 pub(crate) mod point_in_time;
 pub(crate) mod pooled;
-mod repository;
+pub(crate) mod repository;
 pub(crate) mod restore_test;
 pub(crate) mod side_copy;
 pub(crate) mod tables;

@@ -29,7 +29,7 @@ pub(super) fn take_backup(cluster: &Cluster<'_>) -> Result<()> {
 }
 
 /// Waits until no backup is running.
-pub(super) fn await_backups(cluster: &Cluster<'_>) -> Result<()> {
+pub(crate) fn await_backups(cluster: &Cluster<'_>) -> Result<()> {
     let host = cluster.host(BALANCER)?;
     Ok(until("the end of the backup", LIMIT, || {
         let jobs = host.run("systemctl list-jobs")?;

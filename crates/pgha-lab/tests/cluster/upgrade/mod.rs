@@ -18,6 +18,7 @@ use pgha_lab::{
     workload::{Settings, Workload},
 };
 
+use crate::restore::repository::await_backups;
 use crate::site::{Said, Site};
 
 /// Restarts of agents, of ZooKeeper and of HAProxy must cost less than a lease.
@@ -46,6 +47,8 @@ pub(crate) fn install_release(site: &Site<'_>) -> Result<String> {
 }
 
 pub(crate) fn no_changes_before(site: &Site<'_>) -> Result<String> {
+    // 0.3 reads files before units, and so takes a first backup that ends in between for missing.
+    await_backups(&site.cluster()?)?;
     runs_without_changes(site, &release()?)
 }
 
