@@ -128,7 +128,13 @@ async fn a_member_without_a_place_for_its_slot_is_named() {
     assert_eq!(world.member(&primary).probe("/primary").await, Some(200));
 
     session.batch_execute("SELECT pg_drop_replication_slot('stranger_3')").await.unwrap();
+    // A walreceiver shows `streaming` once it has connected, also in an attempt that then fails for lack of its slot.
+    let active = "SELECT FROM pg_replication_slots WHERE slot_name = $1 AND active";
+    wait_while!(
+        session.query_opt(active, &[&standby]).await.unwrap().is_none(),
+        SOON,
+        "the standby does not stream from its slot\n{}",
+        world.logs()
+    );
     world.await_standbys(&[&standby], SOON).await;
-    let slot = "SELECT active FROM pg_replication_slots WHERE slot_name = $1";
-    assert!(session.query_one(slot, &[&standby]).await.unwrap().get::<_, bool>(0));
 }
