@@ -322,19 +322,20 @@ async fn a_backup_that_cannot_be_restored_is_reported_and_replaced() {
     assert!(await_finding(&mut world, "two", "repository_unusable").await.contains("repo1-host-cert-file"));
 }
 
-/// The CPU time of the threads that run the checks.
-fn cpu_time(world: &mut World, name: &str) -> Duration {
+/// The CPU time of one of the agent's threads since it started.
+fn cpu_time(world: &mut World, name: &str, thread_name: &str) -> Duration {
     let processes = world.member(name).processes().into_iter();
     let threads = processes.filter_map(|pid| fs::read_dir(format!("/proc/{pid}/task")).ok()).flatten().flatten();
     let nanoseconds = threads.filter_map(|thread| {
         let read = |file: &str| fs::read_to_string(thread.path().join(file)).ok();
-        read("comm").filter(|name| name.starts_with("readiness"))?;
+        read("comm").filter(|name| name.trim_end() == thread_name)?;
         read("schedstat")?.split(' ').next()?.parse::<u64>().ok()
     });
     Duration::from_nanos(nanoseconds.sum())
 }
 
-/// Measures one cycle: from the scan that reports a file to the one that finds it gone.
+/// Measures one cycle: the scan that reports a file, and the pause that follows it. The next scan does not count,
+/// because its CPU time varies with the machine's load and determines only the next pause.
 #[tokio::test(flavor = "multi_thread")]
 async fn checking_100_000_files_takes_less_than_one_percent_of_a_core() {
     if !world::is_possible() {
@@ -349,7 +350,8 @@ async fn checking_100_000_files_takes_less_than_one_percent_of_a_core() {
     create_as_root(&database.join("stray"), 0o600);
     restart_agent(&mut world, "one");
     await_finding(&mut world, "one", "file_blocks_recovery").await;
-    let (begun, before) = (Instant::now(), cpu_time(&mut world, "one"));
+    let begun = Instant::now();
+    let (scan, before) = (cpu_time(&mut world, "one", "readiness-files"), cpu_time(&mut world, "one", "readiness"));
     fs::remove_file(database.join("stray")).unwrap();
     let is_reported =
         |why: pgha_core::wire::PghaStatus| why.findings.iter().any(|it| it.code == "file_blocks_recovery");
@@ -358,7 +360,7 @@ async fn checking_100_000_files_takes_less_than_one_percent_of_a_core() {
         assert!(begun.elapsed() < 10 * SOON, "no second scan\n{}", world.logs());
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
-    let (cycle, used) = (begun.elapsed(), cpu_time(&mut world, "one").saturating_sub(before));
+    let (cycle, used) = (begun.elapsed(), scan + cpu_time(&mut world, "one", "readiness").saturating_sub(before));
     eprintln!("{used:?} of CPU time in {cycle:?}");
-    assert!(!used.is_zero() && used * 100 < cycle, "{used:?} of CPU time in {cycle:?}");
+    assert!(!scan.is_zero() && used * 100 < cycle, "{used:?} of CPU time in {cycle:?}");
 }
