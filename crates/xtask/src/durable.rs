@@ -33,7 +33,7 @@ mod tests {
     #[test]
     fn the_former_content_is_never_truncated() {
         let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("results.md");
+        let path = directory.path().join("report.md");
         write(&path, "former").unwrap();
         let former = File::open(&path).unwrap();
         write(&path, "new").unwrap();

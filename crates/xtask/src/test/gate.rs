@@ -62,10 +62,10 @@ const AGENT_TESTS: &[&str] = &[
 ];
 
 /// Stops at the first failed stage.
-pub(super) fn run() -> ExitCode {
-    let stages = Stages::new();
+pub(super) fn run() -> Result<ExitCode> {
+    let stages = Stages::new(&shell::target_directory()?)?;
     let _stopped = all(&stages);
-    stages.finish()
+    Ok(stages.finish())
 }
 
 fn all(stages: &Stages) -> Option<()> {

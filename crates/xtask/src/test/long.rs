@@ -4,7 +4,6 @@ use std::{
     path::Path,
     process::{Command, ExitCode},
     thread,
-    time::Instant,
 };
 
 use anyhow::{Context, Result, ensure};
@@ -15,7 +14,6 @@ use pgha_lab::release::{self, Debian};
 use super::{
     cargo_install, conda,
     releases::{RELEASES, Release},
-    results::{Results, Test},
     stages::{Stages, beside},
     suites::{self, Suite, Suites},
     versions::POSTGRES,
@@ -97,9 +95,9 @@ pub(super) enum Group {
 }
 
 /// Runs all groups, also after a failed one.
-pub(super) fn run(groups: &[Group], section: Option<&str>, results: Option<&Results>) -> Result<ExitCode> {
+pub(super) fn run(groups: &[Group], section: Option<&str>) -> Result<ExitCode> {
     let mut groups = or_all(groups);
-    let stages = Stages::new();
+    let stages = Stages::new(&shell::target_directory()?)?;
     let machines =
         if groups.contains(&Group::Lab) { pgha_lab::requirements::missing_machine_packages() } else { Vec::new() };
     let packages = || stages.run("packages", || suites::install_packages(&machines));
@@ -111,14 +109,11 @@ pub(super) fn run(groups: &[Group], section: Option<&str>, results: Option<&Resu
         groups = with_section(&groups, section, &suites)?;
     }
     let needs_release = groups.iter().any(|group| !matches!(group, Group::Slow | Group::Simulation | Group::Lab));
-    let build = || match results {
-        Some(results) => results.programs(&shell::target_directory()?.join("recorded"), stage::build),
-        None => stage::build(),
-    };
-    let binaries = if needs_release { stages.run("release build", build) } else { Some(suites.binaries.clone()) };
+    let binaries =
+        if needs_release { stages.run("release build", stage::build) } else { Some(suites.binaries.clone()) };
     if let Some(binaries) = binaries {
         for group in groups {
-            group.run(&Run { stages: &stages, suites: &suites, binaries: &binaries, section, results });
+            group.run(&Run { stages: &stages, suites: &suites, binaries: &binaries, section });
         }
     }
     Ok(stages.finish())
@@ -159,33 +154,11 @@ struct Run<'a> {
     suites: &'a Suites,
     binaries: &'a Path,
     section: Option<&'a str>,
-    results: Option<&'a Results>,
 }
 
 impl Run<'_> {
-    /// A stage has a row only if all of it runs. A section is a whole stage if that is named after it.
-    fn results_for(&self, stage: &str) -> Option<&Results> {
-        let is_whole = |section| stage.strip_suffix(section).is_some_and(|group| group.ends_with(['-', ' ']));
-        self.results.filter(|_| self.section.is_none_or(is_whole))
-    }
-
-    fn has_passed(&self, name: &str, hosts: Option<Debian>) -> bool {
-        self.results_for(name).is_some_and(|results| results.has_passed(&Test::new(name, hosts)))
-    }
-
-    /// Runs a stage and records its result, unless a pass is on record.
-    fn stage(&self, name: &str, hosts: Option<Debian>, work: impl FnOnce() -> Result<()>) {
-        if self.has_passed(name, hosts) {
-            eprintln!("\n── {name}: has passed on this code");
-            return;
-        }
-        self.stages.run(name, || {
-            let started = Instant::now();
-            let outcome = work();
-            let record = |it: &Results| it.add(Test::new(name, hosts), started.elapsed(), outcome.is_ok());
-            let recorded = self.results_for(name).map_or(Ok(()), record);
-            outcome.and(recorded)
-        });
+    fn stage(&self, name: &str, work: impl FnOnce() -> Result<()>) {
+        self.stages.run(name, work);
     }
 
     fn includes(&self, section: &str) -> bool {
@@ -277,13 +250,7 @@ impl Group {
 
     fn run(self, run: &Run<'_>) {
         let name = self.name();
-        let hosts = match self {
-            Self::Agent | Self::Slow | Self::Simulation => None,
-            Self::Pooler => Some(Debian::Trixie),
-            Self::Lab => Some(Debian::default()),
-            _ => Some(release::current()),
-        };
-        let stage = |work: &dyn Fn() -> Result<()>| run.stage(&name, hosts, work);
+        let stage = |work: &dyn Fn() -> Result<()>| run.stage(&name, work);
         match self {
             Self::Agent => stage(&|| {
                 let mut test = run.suites.agent()?.as_root(run.binaries);
@@ -350,7 +317,7 @@ fn cases(run: &Run<'_>, group: &str, needed: &[&str]) {
         let name = format!("{group}-{case}");
         // This case selects its release itself.
         let debian = if name == "inventory-offline-major" { Debian::Trixie } else { release::current() };
-        run.stage(&name, Some(debian), || {
+        run.stage(&name, || {
             let mut test = run.suites.cluster()?.group(&name, debian, run.binaries);
             test.envs(step.map(|step| ("PGHA_SECTION", step)));
             shell::test(test)
@@ -360,13 +327,13 @@ fn cases(run: &Run<'_>, group: &str, needed: &[&str]) {
 
 fn major(run: &Run<'_>) {
     if !matches!(run.section, Some(PAIRS | DEBIAN_13)) {
-        run.stage("major", Some(Debian::Trixie), || shell::test(run.on_hosts("major", Debian::Trixie)?));
+        run.stage("major", || shell::test(run.on_hosts("major", Debian::Trixie)?));
     }
     if run.includes(PAIRS) {
-        run.stage("major-pairs", None, || super::versions::upgrade_each_pair(run.suites.agent()?, run.binaries));
+        run.stage("major-pairs", || super::versions::upgrade_each_pair(run.suites.agent()?, run.binaries));
     }
     if run.includes(DEBIAN_13) {
-        run.stage("major-debian-13", Some(Debian::default()), || {
+        run.stage("major-debian-13", || {
             shell::test(run.suites.cluster()?.group("major-debian", Debian::default(), run.binaries))
         });
     }
@@ -375,19 +342,19 @@ fn major(run: &Run<'_>) {
 fn versions(run: &Run<'_>) {
     let servers: Vec<_> = POSTGRES.iter().filter(|postgres| run.includes(&postgres.name())).collect();
     if run.section.is_none() || servers.is_empty() && !run.includes(HAPROXY) {
-        run.stage("versions", Some(Debian::Trixie), || shell::test(run.on_hosts("versions", Debian::Trixie)?));
+        run.stage("versions", || shell::test(run.on_hosts("versions", Debian::Trixie)?));
     }
     if run.includes(HAPROXY) {
-        run.stage("versions-haproxy-3", None, || super::versions::test_haproxy(run.suites.balancer()?, run.binaries));
+        run.stage("versions-haproxy-3", || super::versions::test_haproxy(run.suites.balancer()?, run.binaries));
     }
     for postgres in servers {
-        run.stage(&format!("versions-{}", postgres.name()), None, || postgres.test(run.suites.agent()?, run.binaries));
+        run.stage(&format!("versions-{}", postgres.name()), || postgres.test(run.suites.agent()?, run.binaries));
     }
 }
 
 fn packages(run: &Run<'_>) {
     if run.includes(DEB) {
-        run.stage("package-deb", Some(release::current()), || {
+        run.stage("package-deb", || {
             let deb = package::build(run.binaries, &shell::target_directory()?.join("package"))?;
             let mut test = run.suites.cluster()?.group("package", release::current(), run.binaries);
             test.env("PGHA_PACKAGE", deb);
@@ -395,7 +362,7 @@ fn packages(run: &Run<'_>) {
         });
     }
     if run.includes(CARGO_INSTALL) {
-        run.stage("package-cargo-install", Some(release::current()), || {
+        run.stage("package-cargo-install", || {
             shell::test(run.suites.cluster()?.group("story", release::current(), &cargo_install::install()?))
         });
     }
@@ -403,12 +370,8 @@ fn packages(run: &Run<'_>) {
 
 /// The releases know only the default version of PostgreSQL.
 fn upgrade(run: &Run<'_>, release: &Release) {
-    let (name, hosts) = (format!("upgrade from {}", release.name()), Some(Debian::default()));
-    if run.has_passed(&name, hosts) {
-        return;
-    }
     let Some(directory) = run.stages.run(&format!("build {}", release.name()), || release.build()) else { return };
-    run.stage(&name, hosts, || {
+    run.stage(&format!("upgrade from {}", release.name()), || {
         let mut test = run.suites.cluster()?.group("upgrade", Debian::default(), run.binaries);
         test.env("PGHA_RELEASE", directory).env("PGHA_SIM", run.suites.binaries.join("pgha-sim"));
         shell::test(test)

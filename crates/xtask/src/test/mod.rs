@@ -6,7 +6,6 @@ mod deny;
 mod gate;
 mod long;
 mod releases;
-mod results;
 mod shellcheck;
 mod stages;
 mod suites;
@@ -17,8 +16,7 @@ use std::process::ExitCode;
 use anyhow::Result;
 use clap::Args;
 
-use self::{long::Group, results::Results};
-use crate::shell;
+use self::long::Group;
 
 /// Which tests to run.
 #[derive(Args)]
@@ -32,19 +30,13 @@ pub(crate) struct Options {
     /// List the sections of the groups, and run nothing
     #[arg(long, requires = "long", conflicts_with = "section")]
     list: bool,
-    /// Add the results to docs/internals/results.md, and skip what has already passed on the same product code
-    #[arg(long, requires = "long", conflicts_with = "list")]
-    record: bool,
 }
 
 pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     pgha_lab::requirements::check_system()?;
     match &options.long {
-        None => Ok(gate::run()),
+        None => gate::run(),
         Some(groups) if options.list => long::list(groups).map(|()| ExitCode::SUCCESS),
-        Some(groups) => {
-            let results = options.record.then(|| Results::open(&shell::root())).transpose()?;
-            long::run(groups, options.section.as_deref(), results.as_ref())
-        }
+        Some(groups) => long::run(groups, options.section.as_deref()),
     }
 }

@@ -11,10 +11,11 @@ use pgha_lab::release::Debian;
 use crate::{shell, stage};
 
 /// Oldest first. Add each new release here, and the group `upgrade` tests the upgrade from it.
-pub(super) const RELEASES: [Release; 3] = [
+pub(super) const RELEASES: [Release; 4] = [
     Release("0.1", "d199420ea9b81fbe1084d50ad3ca4ca6969f16ac"),
     Release("0.2", "ee7ee44987f97f13feb51f6e3f0ae25732a68ed7"),
     Release("0.3", "cb8a17f91825004c2f13cda26a0ec82c67fb0185"),
+    Release("1.0", "23d0fc109bd3541cbee86cfcdd7f2ecfd2ca1b81"),
 ];
 
 /// Link-time optimization would double the build time, and changes no behaviour.

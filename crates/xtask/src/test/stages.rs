@@ -1,19 +1,26 @@
-//! Runs the stages of a test run, and prints how long each took.
+//! Runs the stages of a test run, and reports the duration and the result of each.
 
 use std::{
+    fs::{self, File},
+    io::Write as _,
     panic,
+    path::Path,
     process::ExitCode,
     sync::{Mutex, PoisonError},
     thread,
     time::{Duration, Instant},
 };
 
-use anyhow::Result;
+use anyhow::{Context, Result};
+
+use crate::provenance::Provenance;
 
 /// The stages that have run.
 pub(super) struct Stages {
     started: Instant,
     rows: Mutex<Vec<Row>>,
+    /// Only appended to, so that it keeps a failure after a later pass, and what an interrupted run has done.
+    report: File,
 }
 
 struct Row {
@@ -23,8 +30,16 @@ struct Row {
 }
 
 impl Stages {
-    pub(super) fn new() -> Self {
-        Self { started: Instant::now(), rows: Mutex::default() }
+    /// Adds this run to `test/report.md` in the build directory.
+    pub(super) fn new(target: &Path) -> Result<Self> {
+        let (run, path) = (Provenance::current()?, target.join("test/report.md"));
+        let open = || {
+            fs::create_dir_all(target.join("test"))?;
+            let mut report = File::options().create(true).append(true).open(&path)?;
+            writeln!(report, "\n## Run\n\n{run}\n\n| Stage | Seconds | Result |\n|---|---:|---|").map(|()| report)
+        };
+        let report = open().with_context(|| format!("writing {}", path.display()))?;
+        Ok(Self { started: Instant::now(), rows: Mutex::default(), report })
     }
 
     /// Runs a stage; `None` if it has failed, so that `?` stops the run.
@@ -39,6 +54,11 @@ impl Stages {
             }
         };
         let row = Row { name: name.to_owned(), took: started.elapsed(), error };
+        let result = row.error.as_ref().map_or_else(|| "ok".to_owned(), |error| format!("FAILED: {error:#}"));
+        let line = format!("| {name} | {} | {} |\n", row.took.as_secs(), result.replace(['\n', '|'], " "));
+        if let Err(error) = (&self.report).write_all(line.as_bytes()) {
+            eprintln!("cannot add {name} to the report: {error}");
+        }
         self.rows.lock().unwrap_or_else(PoisonError::into_inner).push(row);
         value
     }
@@ -79,8 +99,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failed_stage_stops_and_fails_the_run() {
-        let stages = Stages::new();
+    fn a_failed_stage_stops_and_fails_the_run_and_stays_in_the_report() {
+        let target = tempfile::tempdir().unwrap();
+        let stages = Stages::new(target.path()).unwrap();
         let run = || {
             beside(|| stages.run("broken", || Err(anyhow!("no"))), || stages.run("sound", || Ok(())))?;
             stages.run("later", || Ok(()))
@@ -88,5 +109,11 @@ mod tests {
         assert_eq!(run(), None);
         assert!(stages.rows.lock().unwrap().iter().all(|row| row.name != "later"));
         assert_eq!(stages.finish(), ExitCode::FAILURE);
+        Stages::new(target.path()).unwrap().run("broken", || Ok(()));
+        let report = fs::read_to_string(target.path().join("test/report.md")).unwrap();
+        assert!(
+            report.contains("| broken | 0 | FAILED: no |") && report.ends_with("| broken | 0 | ok |\n"),
+            "{report}"
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! Responses recorded from real agents, for tests: one file for each release, and one for the version that follows them.
+//! Responses recorded from real agents, for tests: each file is named after the commit of a release.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use serde::Deserialize;
 const VERSIONS: [(&str, &str); 3] = [
     ("d199420", include_str!("d199420.json")),
     ("ee7ee44", include_str!("ee7ee44.json")),
-    ("unreleased", include_str!("unreleased.json")),
+    ("23d0fc10", include_str!("23d0fc10.json")),
 ];
 
 /// The status codes of the health checks and the bodies of the status documents, by path.
