@@ -279,12 +279,22 @@ local function standbys_in(backend)
     return names
 end
 
+-- Whether no member can be a primary that this balancer does not know of. `frontend read` has the same condition.
+local function is_surely_without_primary()
+    for name in pairs(core.backends.primary.servers) do
+        if seen.primary[name] == "UP" or not servers_of("ports")[name] or inspect(servers_of("ports")[name]) ~= "UP" then
+            return false
+        end
+    end
+    return os.getenv("PGHA_HAS_SITE") ~= "true"
+end
+
 -- The backend and the members for a login of `pool`, by the same rules as on the direct ports.
 local function targets(pool)
     local has_primary = primary_takes_logins()
     if pool == "read" then
         local standbys = standbys_in("replicas")
-        if #standbys == 0 and not has_primary then
+        if #standbys == 0 and not has_primary and is_surely_without_primary() then
             standbys = standbys_in("isolated")
         end
         if #standbys > 0 then
@@ -435,6 +445,11 @@ local function is_unhealthy(backend, name)
     return health and inspect(health) == "DOWN"
 end
 
+-- A standby that serves, but fails its `health` check, has been without ZooKeeper and a primary for longer than a disturbance.
+local function is_long_isolated(backend, name)
+    return backend ~= "primary" and seen.replicas[name] == "DOWN" and seen.isolated[name] == "UP" and is_unhealthy(backend, name)
+end
+
 -- Frees the places that a lost standby takes in the pools. Without another target, this host may be the one that is cut off.
 local function close_pooled_readers(name, why)
     local sessions = pooled_sessions(POOLED.replicas, name)
@@ -459,7 +474,11 @@ local function watch_server(backend, name, server)
         local state, is_old = inspect(server), is_old_process()
         local is_down = state == "DOWN" and not is_old
         local failure
-        if count_sessions(backend, name) > 0 and (state ~= "UP" or is_old) then
+        if not is_old and is_long_isolated(backend, name) then
+            if count_sessions(backend, name) > 0 and not is_surely_without_primary() then
+                close_sessions(backend, name, "is isolated, and there may be a primary")
+            end
+        elseif count_sessions(backend, name) > 0 and (state ~= "UP" or is_old) then
             local unhealthy = is_down and is_unhealthy(backend, name)
             if (unhealthy or (is_down and backend == "primary")) and refuses(server) and inspect(server) == "DOWN" then
                 close_sessions(backend, name, "refuses connections")

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use pgha_install::inventory::model::Cluster;
+use pgha_install::inventory::model::{ClientPath, Cluster};
 use pgha_install::inventory::{self, Role};
 use serde_json::Value;
 
@@ -41,8 +41,17 @@ fn each_number_of_hosts_has_its_layout_and_warnings() {
         ("db1:pz db2:pz db3:pz lb1:h lb2:h backup1:a", 0),
         ("db1:pz db2:pz db3:pz db4:p lb1:h lb2:h backup1:a", 0),
         ("db1:pz db2:pz db3:pz db4:pz db5:pz db6:p lb1:h lb2:h backup1:a", 0),
+        ("db1:p db2:pza app1:h", 2),
+        ("db1:pz db2:pz db3:pza app1:h app2:h", 1),
+        ("db1:pz db2:pz db3:pz db4:p backup1:a app1:h", 0),
     ] {
-        let (cluster, output) = init(&addresses(layout.split(' ').count()));
+        let applications = layout.matches("app").count();
+        let path = match applications {
+            0 => "--virtual-ip 192.0.2.100".to_owned(),
+            _ => (1..=applications).map(|n| format!("--app-host 192.0.2.20{n}")).collect::<Vec<_>>().join(" "),
+        };
+        let (cluster, output) = init(&format!("{path} {}", addresses(layout.split(' ').count() - applications)));
+        assert_eq!((cluster.haproxy.is_local, cluster.virtual_ip.is_some()), (applications > 0, applications == 0));
         let hosts = cluster.hosts.iter().map(|host| {
             format!("{}:{}", host.name, host.roles.iter().map(|role| &role.as_str()[..1]).collect::<String>())
         });
@@ -50,6 +59,13 @@ fn each_number_of_hosts_has_its_layout_and_warnings() {
         assert_eq!(output.matches("warning: ").count(), warnings, "{output}");
         assert!(output.contains("--postgres") && output.ends_with("pgha-install inventory.toml --accept-host-key\n"));
     }
+}
+
+#[test]
+fn a_list_of_balancers_is_written_only_with_a_warning() {
+    let (cluster, output) = init(&addresses(4));
+    assert_eq!(cluster.client_path(), ClientPath::MultiHost);
+    assert!(output.contains("warning: clients must list all balancers") && output.contains("--app-host"), "{output}");
 }
 
 #[test]
@@ -85,6 +101,9 @@ fn invalid_arguments_write_nothing() {
         ("db1:ssh", "`ssh` is not an SSH port"),
         ("db1=", "expected [NAME=]"),
         ("a\nb=192.0.2.1", "invalid host name"),
+        ("db1 --virtual-ip 192.0.2.9/24", "without a prefix length"),
+        ("db1 --virtual-ip 192.0.2.9 --app-host web", "cannot be used with"),
+        ("192.0.2.1 --app-host 192.0.2.1", "two hosts have the address"),
         ("db1 --postgres 14", "PostgreSQL 14 is not supported"),
         ("db1 --database postgres", "not a valid database name"),
         ("db1 --clients everyone", "is not a network"),

@@ -1,6 +1,6 @@
 //! The routing table of the REST API. Health checks are matched earlier, in [`super::health`].
 
-use axum::routing::{MethodRouter, get, patch, post};
+use axum::routing::{MethodRouter, get, options, patch, post};
 use axum::{Router, middleware};
 
 use super::api::Api;
@@ -26,6 +26,7 @@ pub(super) fn router(api: Api) -> Router {
         ("/pgha/site", get(site::report)),
         ("/pgha/site/primary", get(adoption::check).options(adoption::check)),
         ("/pgha/upgrade", get(upgrade::status)),
+        ("/witness", options(witness::probe)),
         ("/cluster", get(documents::cluster)),
         ("/config", get(documents::config)),
         ("/failsafe", get(documents::failsafe)),

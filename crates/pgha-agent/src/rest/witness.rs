@@ -1,8 +1,8 @@
-//! `POST /witness`: checks on behalf of another member whether the leader is reachable, since only the link between
+//! `/witness`: checks on behalf of another member or a balancer whether a member is reachable, since only the link between
 //! those two may have failed.
 
 use axum::body::Bytes;
-use axum::extract::State;
+use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::IntoResponse as _;
 use pgha_core::wire::rest::WitnessBody;
@@ -11,9 +11,14 @@ use pgha_member::deadlines::PEERS;
 use super::api::{Answer, Api, Now, Refusal};
 use crate::peer_client;
 
-/// Probes the leader's agent and its PostgreSQL now.
-pub(super) async fn witness(State(api): State<Api>, Now(published): Now, body: Bytes) -> Answer {
-    let WitnessBody { member: name } = WitnessBody::parse(&body).map_err(Refusal::bad)?;
+/// The request of another member.
+pub(super) async fn witness(api: State<Api>, now: Now, body: Bytes) -> Answer {
+    probe(api, now, Query(WitnessBody::parse(&body).map_err(Refusal::bad)?)).await
+}
+
+/// Probes a member's agent and its PostgreSQL now. Balancers may send only `OPTIONS`, so they name the member in the query.
+pub(super) async fn probe(State(api): State<Api>, Now(published): Now, Query(subject): Query<WitnessBody>) -> Answer {
+    let name = subject.member;
     let Some(member) = published.documents.members.get(&name) else {
         return Err(Refusal(StatusCode::NOT_FOUND, format!("{name} is not a known member")));
     };

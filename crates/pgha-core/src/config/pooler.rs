@@ -51,8 +51,8 @@ impl Pooler {
     pub const HOLD: Duration = Duration::from_secs(60);
     /// `server_lifetime` of the pooler for writes, except during a drain.
     pub const WRITE_LIFETIME: Duration = Duration::from_secs(3600);
-    /// The same for reads. It is short, so that readers return to a standby that has restarted.
-    pub const READ_LIFETIME: Duration = Duration::from_secs(60);
+    /// The same for reads. It is short, because readers leave a stale standby only with their connection to it.
+    pub const READ_LIFETIME: Duration = Duration::from_secs(10);
 
     /// `drain_timeout_ms`.
     pub fn drain_timeout(&self) -> Duration {

@@ -18,9 +18,12 @@ LAYOUTS (roles are assigned in the order of the arguments)
   5 hosts    three members with ZooKeeper, two HAProxy hosts; archive on the last
   6 or more  members, then two HAProxy hosts, then an archive host;
              ZooKeeper on three members, or on five if there are that many
+  With --app-host, HAProxy runs only there. Up to 3 hosts are all members;
+  of more, the last is the archive host.
 
 EXAMPLES
-  pgha-install init --postgres 17 192.0.2.11 192.0.2.12 192.0.2.13
+  pgha-install init --postgres 17 --virtual-ip 192.0.2.100 192.0.2.11 192.0.2.12 192.0.2.13
+  pgha-install init --app-host 192.0.2.21 --app-host 192.0.2.22 HOST...    in a cloud
   pgha-install init --ssh-user admin pg1.example.org pg2.example.org pg3.example.org
   pgha-install init --plan a=root@192.0.2.11 b=192.0.2.12:2222    only print it
   pgha-install init --from 192.0.2.1                              adopt it in place
@@ -71,6 +74,14 @@ pub(crate) struct Init {
     #[arg(long, value_name = "NETWORK")]
     clients: Vec<String>,
 
+    /// Clients connect to this unused address in the hosts' subnet, which follows a healthy HAProxy. Not for most clouds
+    #[arg(long, value_name = "ADDRESS")]
+    virtual_ip: Option<String>,
+
+    /// A host with applications, which gets a HAProxy for them at 127.0.0.1; may be repeated. Works in any network
+    #[arg(long, value_name = "HOST", value_hint = ValueHint::Hostname, conflicts_with_all = ["virtual_ip", "from"])]
+    app_host: Vec<HostArgument>,
+
     /// Install the connection pooler, whose clients wait during a switchover or cutover
     #[arg(long)]
     pooler: bool,
@@ -97,6 +108,8 @@ impl Init {
         };
         Request {
             hosts: &self.hosts,
+            app_hosts: &self.app_host,
+            virtual_ip: self.virtual_ip.as_deref(),
             name: self.name.as_deref(),
             postgres: self.postgres,
             ssh_user: self.ssh_user.as_deref(),

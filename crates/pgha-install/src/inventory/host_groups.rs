@@ -1,6 +1,6 @@
 //! The groups of hosts that every procedure distinguishes: members, ZooKeeper servers and balancers.
 
-use super::model::{Cluster, Host};
+use super::model::{ClientPath, Cluster, Host};
 use super::role::Role;
 
 impl Host {
@@ -34,5 +34,15 @@ impl Cluster {
     /// The balancers, in the order of the inventory.
     pub fn balancers(&self) -> impl Iterator<Item = &Host> {
         self.with(Role::Haproxy)
+    }
+
+    /// How clients reach one of them.
+    pub fn client_path(&self) -> ClientPath {
+        match &self.virtual_ip {
+            Some(virtual_ip) => ClientPath::VirtualIp(virtual_ip.address),
+            None if self.haproxy.is_local => ClientPath::Local,
+            None if self.balancers().count() > 1 => ClientPath::MultiHost,
+            None => ClientPath::Single,
+        }
     }
 }

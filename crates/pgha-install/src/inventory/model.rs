@@ -188,6 +188,21 @@ pub struct Haproxy {
     pub max_read_lag: Option<u32>,
     /// How readers are distributed over the standbys.
     pub read_balance: ReadBalance,
+    /// Whether each application connects to the balancer on its own host.
+    pub is_local: bool,
+}
+
+/// How clients reach a balancer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ClientPath {
+    /// At an address that moves to a healthy one.
+    VirtualIp(std::net::IpAddr),
+    /// On their own host.
+    Local,
+    /// By trying each in turn.
+    MultiHost,
+    /// There is only one.
+    Single,
 }
 
 /// Access to the agents' REST API.

@@ -239,6 +239,8 @@ pub struct HaproxySection {
     /// How readers are distributed over the standbys.
     #[serde(default)]
     pub read_balance: ReadBalance,
+    /// Whether each application runs on a host with the role `haproxy`, and connects to that balancer at 127.0.0.1.
+    pub local: Option<Spanned<bool>>,
     /// An unused IP address in the balancers' subnet, which keepalived keeps on a healthy balancer.
     pub virtual_ip: Option<Spanned<String>>,
     /// The network interface for `virtual_ip`. Defaults to the one whose subnet contains the address.

@@ -15,8 +15,10 @@ pub(super) struct ClientTimeouts {
     pub(super) outage_limit: u64,
     /// The number of lost keepalives, 2 s apart, after which a connection to a server ends.
     pub(super) server_probes: u64,
-    /// The number of lost keepalives, 10 s apart, after which a client's connection ends.
-    pub(super) client_probes: u64,
+    /// Those that HAProxy and PgBouncer send to clients.
+    pub(super) client_keepalives: Keepalives,
+    /// How long one host may be silent before its clients are moved, in milliseconds. The primary gets about as long.
+    pub(super) patience_ms: u64,
     /// One lease, plus the time that a promotion takes.
     pub(super) failover: u64,
     /// How long a new client waits for a primary.
@@ -27,6 +29,14 @@ pub(super) struct ClientTimeouts {
     pub(super) queue_wait: u64,
 }
 
+/// TCP keepalives, in seconds.
+#[derive(Debug, Clone, Copy, Serialize)]
+pub(super) struct Keepalives {
+    idle: u64,
+    interval: u64,
+    count: u64,
+}
+
 impl ClientTimeouts {
     pub(super) fn of(cluster: &Cluster) -> Self {
         let timing = cluster.timing();
@@ -34,10 +44,18 @@ impl ClientTimeouts {
         let outage_limit = (timing.ttl + FREEZE_LIMIT).duration().as_secs();
         let failover = delay + if cluster.profile == Profile::Wide { 30 } else { 10 };
         let pooled_wait = cluster.pooler.as_ref().and_then(|it| it.hold).unwrap_or(Pooler::HOLD).as_secs() + delay;
+        // A client answers a former holder's probe to the new holder, which resets the connection. So a driver without
+        // keepalives of its own notices the move too.
+        let client_keepalives = match cluster.virtual_ip {
+            Some(_) => Keepalives { idle: 1, interval: 1, count: 120 },
+            None => Keepalives { idle: 60, interval: 10, count: 6 + delay.div_ceil(10) },
+        };
         Self {
             outage_limit,
             server_probes: outage_limit.div_ceil(2),
-            client_probes: 6 + delay.div_ceil(10),
+            client_keepalives,
+            // TCP repeats a lost SYN only after a second.
+            patience_ms: timing.heartbeat.0.max(1000) + timing.failover_delay.0,
             failover,
             primary_wait: TOLERATED_DISTURBANCE.duration().as_secs() + failover,
             pooled_wait,
@@ -82,7 +100,8 @@ mod tests {
         for (timing, delay) in [("fast", 0), ("fast", 60), ("balanced", 31), ("wide", 0), ("wide", 60)] {
             let text = format!("cluster = {{ timing = '{timing}', failover_delay = {delay} }}\n{hosts}");
             let it = ClientTimeouts::of(&crate::inventory::parse("t", &text).unwrap());
-            let keepalives = [2 * (it.server_probes - 1), 10 * (it.client_probes - 1)];
+            let keepalives =
+                [2 * (it.server_probes - 1), it.client_keepalives.interval * (it.client_keepalives.count - 1)];
             for seconds in [it.outage_limit, it.primary_wait, it.pooled_wait].into_iter().chain(keepalives) {
                 assert!(seconds >= delay.max(30) + 10, "{it:?}");
             }

@@ -5,14 +5,12 @@ use std::fmt::Write as _;
 
 use super::blueprint::Blueprint;
 use super::client_timeouts::ClientTimeouts;
+use super::haproxy::names::CA_FILE;
 use super::postgres::tls::postgres_tls;
 use crate::host::facts::Facts;
 use crate::inventory::address::HostAddress;
-use crate::inventory::model::{Cluster, Database};
+use crate::inventory::model::{ClientPath, Cluster, Database};
 use crate::inventory::{Role, Tls};
-
-/// Unlike libpq's timeout, it covers only the TCP handshake. The driver leaves the timing of keepalives to the kernel.
-const JDBC_TIMEOUTS: &str = "connectTimeout=2&tcpKeepAlive=true";
 
 /// Connection strings for the first database of the inventory.
 pub(crate) struct ConnectionStrings<'a> {
@@ -29,44 +27,64 @@ impl<'a> ConnectionStrings<'a> {
         cluster.with(Role::Haproxy).next()?;
         // Until an adoption is finished, the source may answer, which has no certificate of the cluster.
         let has_tls = postgres_tls(cluster, all) != Tls::Off && cluster.adopt.is_none();
-        let ca_file = has_tls.then(|| percent_encoded(&blueprint.pki.file_for_clients().to_string_lossy()));
+        let ca_file = if cluster.haproxy.is_local { CA_FILE.into() } else { blueprint.pki.file_for_clients() };
+        let ca_file = has_tls.then(|| percent_encoded(&ca_file.to_string_lossy()));
         Some(Self { cluster, database: example_database(cluster)?, ca_file })
     }
 
     /// The labelled strings for HAProxy's own ports.
     pub(crate) fn direct(&self) -> Vec<(&'static str, String)> {
-        let ports = &self.cluster.haproxy;
+        let (ports, path) = (&self.cluster.haproxy, self.cluster.client_path());
         let mut lines = vec![("Connect", self.libpq(ports.port)), ("Read only", self.libpq(ports.read_port))];
-        lines.extend(self.has_failover().then(|| ("JDBC", self.jdbc(ports.port, &[]))));
+        lines.extend((path != ClientPath::Single).then(|| ("JDBC", self.jdbc(ports.port, &[]))));
+        // Linux also applies `tcp_user_timeout` while the server is too busy to read.
+        lines.extend((path == ClientPath::MultiHost).then(|| ("Bulk load", self.uri(ports.port, None))));
         lines
-    }
-
-    /// Whether clients can survive the loss of a balancer, for which they need timeouts.
-    fn has_failover(&self) -> bool {
-        self.cluster.virtual_ip.is_some() || self.cluster.with(Role::Haproxy).count() > 1
     }
 
     /// A URI for `psql` and all drivers that are based on libpq.
     pub(crate) fn libpq(&self, port: u16) -> String {
+        let timeouts = ClientTimeouts::of(self.cluster);
+        let silence_ms = match self.cluster.client_path() {
+            // Only its own timeout tells a client that a balancer is lost. On Linux, it also limits the TCP handshake.
+            ClientPath::MultiHost => Some(timeouts.patience_ms),
+            // The next holder resets the connection at the first keepalive.
+            ClientPath::VirtualIp(_) => Some(timeouts.outage_limit * 1000),
+            ClientPath::Local | ClientPath::Single => None,
+        };
+        self.uri(port, silence_ms)
+    }
+
+    /// With `silence_ms`, the client gives up on a balancer that has been silent for so long.
+    fn uri(&self, port: u16, silence_ms: Option<u64>) -> String {
         let [name, owner] = [&self.database.name, &self.database.owner].map(|name| uri_component(name));
         let uri = format!("postgresql://{owner}@{}/{name}", endpoints(self.cluster, port));
-        if !self.has_failover() {
+        if self.cluster.client_path() == ClientPath::Single {
             return uri;
         }
-        let ClientTimeouts { failover, outage_limit, server_probes, .. } = ClientTimeouts::of(self.cluster);
-        // It covers the whole login, so it must outlast a failover. It is also the cost of trying a lost balancer.
-        let connect_timeout = failover + 5;
-        // A lost balancer closes no connections, and they do not move with a virtual IP.
-        let keepalives = format!("keepalives_idle=5&keepalives_interval=2&keepalives_count={server_probes}");
-        let user_timeout = outage_limit * 1000;
-        format!("{uri}?connect_timeout={connect_timeout}&{keepalives}&tcp_user_timeout={user_timeout}{}", self.tls())
+        let keepalives = silence_ms.map(|millis| {
+            let count = millis.div_ceil(1000);
+            format!("&keepalives_idle=1&keepalives_interval=1&keepalives_count={count}&tcp_user_timeout={millis}")
+        });
+        format!("{uri}?connect_timeout={}{}{}", self.login_timeout(), keepalives.unwrap_or_default(), self.tls())
+    }
+
+    /// In seconds. It must outlast a failover.
+    fn login_timeout(&self) -> u64 {
+        ClientTimeouts::of(self.cluster).failover + 5
     }
 
     /// A URL for the JDBC driver, with further `options` such as `prepareThreshold=0`.
     pub(crate) fn jdbc(&self, port: u16, options: &[&str]) -> String {
         let [name, owner] = [&self.database.name, &self.database.owner].map(|name| uri_component(name));
         let hosts = endpoints(self.cluster, port);
-        let url = format!("jdbc:postgresql://{hosts}/{name}?user={owner}&{JDBC_TIMEOUTS}{}", self.tls());
+        // Unlike libpq's timeout, it covers only the TCP handshake. The driver leaves the timing of keepalives to the kernel.
+        let timeout = match self.cluster.client_path() {
+            ClientPath::MultiHost => ClientTimeouts::of(self.cluster).patience_ms.div_ceil(1000),
+            _ => self.login_timeout(),
+        };
+        let timeouts = format!("connectTimeout={timeout}&tcpKeepAlive=true");
+        let url = format!("jdbc:postgresql://{hosts}/{name}?user={owner}&{timeouts}{}", self.tls());
         options.iter().fold(url, |url, option| format!("{url}&{option}"))
     }
 
@@ -81,11 +99,14 @@ pub(crate) fn example_database(cluster: &Cluster) -> Option<Database> {
     cluster.databases.first().cloned().or(cluster.keeps_superuser_password().then_some(placeholders))
 }
 
-/// Where clients reach a port of the balancers: at the virtual IP, or else at each balancer in turn.
-pub(crate) fn endpoints(cluster: &Cluster, port: u16) -> String {
-    match &cluster.virtual_ip {
-        Some(virtual_ip) => HostAddress::from(virtual_ip.address).with_port(port),
-        None => cluster.with(Role::Haproxy).map(|host| host.endpoint(port)).collect::<Vec<_>>().join(","),
+/// Where clients reach a port of the balancers.
+fn endpoints(cluster: &Cluster, port: u16) -> String {
+    match cluster.client_path() {
+        ClientPath::VirtualIp(address) => HostAddress::from(address).with_port(port),
+        ClientPath::Local => format!("127.0.0.1:{port}"),
+        ClientPath::MultiHost | ClientPath::Single => {
+            cluster.balancers().map(|host| host.endpoint(port)).collect::<Vec<_>>().join(",")
+        }
     }
 }
 
@@ -109,7 +130,9 @@ fn percent_encoded(path: &str) -> String {
 mod tests {
     use super::*;
 
-    const KEEPALIVES: &str = "keepalives_idle=5&keepalives_interval=2&keepalives_count=33&tcp_user_timeout=66000";
+    fn keepalives(seconds: u32) -> String {
+        format!("keepalives_idle=1&keepalives_interval=1&keepalives_count={seconds}&tcp_user_timeout={seconds}000")
+    }
 
     fn strings(balancers: u8, keys: &str, ca_file: Option<&str>) -> [String; 2] {
         let member = "{ name = 'db', address = '10.0.0.9', roles = ['postgres', 'zookeeper', 'archive'] }".to_owned();
@@ -126,14 +149,28 @@ mod tests {
         let tls = "sslmode=verify-full&sslrootcert=a%20%26%20b.pki/ca.crt";
         let [libpq, jdbc] = strings(2, "", Some("a & b.pki/ca.crt"));
         let hosts = "10.0.0.1:6432,10.0.0.2:6432";
-        assert_eq!(libpq, format!("postgresql://app@{hosts}/shop?connect_timeout=15&{KEEPALIVES}&{tls}"));
-        assert_eq!(jdbc, format!("jdbc:postgresql://{hosts}/shop?user=app&{JDBC_TIMEOUTS}&{tls}&prepareThreshold=0"));
+        assert_eq!(libpq, format!("postgresql://app@{hosts}/shop?connect_timeout=15&{}&{tls}", keepalives(1)));
+        let timeouts = "connectTimeout=1&tcpKeepAlive=true";
+        assert_eq!(jdbc, format!("jdbc:postgresql://{hosts}/shop?user=app&{timeouts}&{tls}&prepareThreshold=0"));
     }
 
     #[test]
     fn a_virtual_ip_replaces_the_list() {
         let [libpq, _] = strings(2, "[haproxy]\nvirtual_ip = '10.0.0.100'", None);
-        assert_eq!(libpq, format!("postgresql://app@10.0.0.100:6432/shop?connect_timeout=15&{KEEPALIVES}"));
+        assert_eq!(libpq, format!("postgresql://app@10.0.0.100:6432/shop?connect_timeout=15&{}", keepalives(66)));
+    }
+
+    #[test]
+    fn the_timeouts_of_a_list_follow_the_failover_delay() {
+        let [libpq, jdbc] = strings(2, "[cluster]\nfailover_delay = 20", None);
+        assert!(libpq.ends_with(&format!("?connect_timeout=35&{}", keepalives(21))), "{libpq}");
+        assert!(jdbc.contains("&connectTimeout=21&"), "{jdbc}");
+    }
+
+    #[test]
+    fn a_local_balancer_is_reached_over_loopback() {
+        let [libpq, _] = strings(2, "[haproxy]\nlocal = true", None);
+        assert_eq!(libpq, "postgresql://app@127.0.0.1:6432/shop?connect_timeout=15");
     }
 
     #[test]

@@ -4,6 +4,7 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on says where")]
 
 mod ipv6;
+mod partitions;
 mod plans;
 mod site;
 

@@ -88,7 +88,7 @@ pub(crate) fn await_status(server: &str, status: &str) {
     });
 }
 
-/// Makes a member's agent answer as a `primary`, a `replica`, a `frozen` primary or anything else; an `absent` one does not answer.
+/// Makes a member's agent answer as a `primary`, a `replica`, a `frozen` primary, an `isolated` standby or anything else; an `absent` one does not answer.
 pub(crate) fn set_role(member: &str, role: &str) {
     assert_eq!(command("/run/site/agents.sock", &format!("set map /run/site/roles {member} {role}")).trim(), "");
 }
@@ -185,6 +185,11 @@ impl Site {
                  http-request set-var(txn.role) str({member}),map(/run/site/roles)\n \
                  http-after-response set-header x-pgha-generation %[str({member}),map(/run/site/generations)]\n \
                  http-request reject if {{ var(txn.role) -m str absent }}\n \
+                 http-request set-var(txn.subject) urlp(member),map(/run/site/roles)\n \
+                 http-request return status 504 if {{ var(txn.subject) -m str absent }}\n \
+                 http-request return status 200 if {{ path /witness }}\n \
+                 http-request return status 200 if {{ var(txn.role) -m str isolated }} {{ path /replica }} !{{ urlp(max_isolation) -m found }}\n \
+                 http-request return status 200 if {{ var(txn.role) -m str primary replica lagging }} {{ path /health }}\n \
                  http-request return status 200 if {{ path,field(2,/),strcmp(txn.role) eq 0 }}\n \
                  http-request return status 404 if {{ req.fhdr(x-haproxy-server-state) -m beg UP }}\n \
                  http-request return status 404 if {{ var(txn.role) -m str frozen }} {{ req.fhdr(x-haproxy-server-state) -m beg NOLB }}\n \
@@ -223,6 +228,16 @@ impl Site {
     pub(crate) fn add_pooler(&mut self) {
         let planned = Planned::new(&format!("{HOSTS}{SECTIONS}[pooler]\n"), "/run/site".as_ref());
         write("/etc/haproxy/haproxy.cfg", &planned.files("lb1")["/etc/haproxy/haproxy.cfg"], 0o644);
+        self.reload();
+        await_status("primary/db1", "UP");
+    }
+
+    /// Adds a second balancer to the inventory, on `db1`, and these keys to `[haproxy]`.
+    pub(crate) fn add_balancer(&mut self, keys: &str) {
+        let hosts = HOSTS.replacen("\"postgres\"", "\"haproxy\", \"postgres\"", 1);
+        let sections = SECTIONS.replace("[postgres]", &format!("{keys}\n[postgres]"));
+        let files = Planned::new(&format!("{hosts}{sections}"), "/run/site".as_ref()).files("lb1");
+        write("/etc/haproxy/haproxy.cfg", &files["/etc/haproxy/haproxy.cfg"], 0o644);
         self.reload();
         await_status("primary/db1", "UP");
     }

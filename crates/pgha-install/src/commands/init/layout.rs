@@ -19,21 +19,33 @@ pub(super) struct PlacedHost<'a> {
 
 impl<'a> Layout<'a> {
     pub(super) fn of(arguments: &'a [HostArgument]) -> Self {
-        let hosts = arguments.len();
-        Self::with_members(arguments, if hosts <= 3 { hosts } else { (hosts - 3).max(3) })
+        Self::with_applications(arguments, 0)
+    }
+
+    /// The last `applications` hosts run applications, and are the only balancers.
+    pub(super) fn with_applications(arguments: &'a [HostArgument], applications: usize) -> Self {
+        let hosts = arguments.len() - applications;
+        let others = if applications == 0 { 3 } else { 1 };
+        Self::new(arguments, if hosts <= 3 { hosts } else { (hosts - others).max(3) }, applications)
     }
 
     /// Every host is a member.
     pub(super) fn of_members(arguments: &'a [HostArgument]) -> Self {
-        Self::with_members(arguments, arguments.len())
+        Self::new(arguments, arguments.len(), 0)
     }
 
-    fn with_members(arguments: &'a [HostArgument], members: usize) -> Self {
+    fn new(arguments: &'a [HostArgument], members: usize, applications: usize) -> Self {
         let wanted: Vec<Option<&str>> = arguments.iter().map(|host| own_name(host, arguments)).collect();
         let mut taken: BTreeSet<String> = wanted.iter().flatten().map(|name| name.to_ascii_lowercase()).collect();
         let place = |(index, argument): (usize, _)| {
-            let roles = roles(index, members, arguments.len());
-            let name = wanted[index].map_or_else(|| numbered_name(&roles, &mut taken), str::to_owned);
+            let roles = roles(index, members, arguments.len() - applications, applications);
+            let prefix = match roles.first() {
+                Some(Role::Postgres) => "db",
+                Some(Role::Haproxy) if applications > 0 => "app",
+                Some(Role::Haproxy) => "lb",
+                _ => "backup",
+            };
+            let name = wanted[index].map_or_else(|| numbered_name(prefix, &mut taken), str::to_owned);
             PlacedHost { name, argument, roles }
         };
         Self { hosts: arguments.iter().enumerate().map(place).collect() }
@@ -61,7 +73,8 @@ impl<'a> Layout<'a> {
 
     /// The failures that this layout does not survive.
     pub(super) fn warnings(&self) -> Vec<String> {
-        let availability = match &self.hosts[..] {
+        let members: Vec<_> = self.hosts.iter().filter(|host| host.roles.contains(&Role::Postgres)).collect();
+        let availability = match &members[..] {
             [_] => Some("one host cannot fail over; use at least 3 hosts in production".to_owned()),
             [first, second] => Some(format!(
                 "the cluster survives the loss of {}, but not of {}, which runs the only ZooKeeper server; use at least \
@@ -85,15 +98,19 @@ impl<'a> Layout<'a> {
 }
 
 /// Redundancy comes first: three members with ZooKeeper, then an archive apart from them, then two HAProxy hosts.
-fn roles(index: usize, members: usize, hosts: usize) -> Vec<Role> {
+fn roles(index: usize, members: usize, hosts: usize, applications: usize) -> Vec<Role> {
     let zookeeper = match members {
         // A second server would tolerate no failure either. The first host becomes the primary, so it gets none.
         ..=2 => members - 1..members,
         3 | 4 => 0..3,
         _ => 0..5,
     };
-    // A single HAProxy host would be a single point of failure.
-    let haproxy = if hosts - members >= 2 { members..members + 2 } else { 0..members };
+    let haproxy = match hosts - members {
+        _ if applications > 0 => hosts..hosts + applications,
+        // A single HAProxy host would be a single point of failure.
+        ..=1 => 0..members,
+        _ => members..members + 2,
+    };
     let ranges = [
         (Role::Postgres, 0..members),
         (Role::Zookeeper, zookeeper),
@@ -116,12 +133,7 @@ fn own_name<'a>(host: &'a HostArgument, all: &[HostArgument]) -> Option<&'a str>
 }
 
 /// The first free name such as `db1`, `lb1` or `backup1`.
-fn numbered_name(roles: &[Role], taken: &mut BTreeSet<String>) -> String {
-    let prefix = match roles.first() {
-        Some(Role::Postgres) => "db",
-        Some(Role::Haproxy) => "lb",
-        _ => "backup",
-    };
+fn numbered_name(prefix: &str, taken: &mut BTreeSet<String>) -> String {
     let mut number = 1;
     while !taken.insert(format!("{prefix}{number}")) {
         number += 1;

@@ -13,7 +13,8 @@ use crate::inventory;
 
 /// With `is_plan`, prints the inventory instead of writing it to `path`.
 pub(crate) fn run(request: &Request<'_>, path: &Path, is_plan: bool) -> Result<Outcome, CommandError> {
-    let layout = Layout::of(request.hosts);
+    let all = [request.hosts, request.app_hosts].concat();
+    let layout = Layout::with_applications(&all, request.app_hosts.len());
     let text = text::render(request, &layout, installed_schema().as_deref());
     inventory::parse(&path.display().to_string(), &text).map_err(|report| {
         CommandError::Usage(format!("the arguments do not give a valid inventory; nothing was written\n\n{report}"))
@@ -68,7 +69,8 @@ fn summary(request: &Request<'_>, layout: &Layout<'_>, path: &Path) -> String {
     let (file, version) = (path.to_string_lossy(), request.postgres.unwrap_or_default());
     let mut text = format!("Wrote {file}: cluster {}, PostgreSQL {version}\n\n", request.name());
     text.push_str(&layout.table());
-    let mut notes: Vec<String> = layout.warnings().iter().map(|warning| format!("warning: {warning}\n")).collect();
+    let mut notes: Vec<String> =
+        text::warnings(request, layout).iter().map(|warning| format!("warning: {warning}\n")).collect();
     if request.postgres.is_none() {
         notes.push(format!("note: {SHIPPED_VERSIONS}; set `postgres` in the file to match the hosts (--postgres)\n"));
     }

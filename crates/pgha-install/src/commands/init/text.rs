@@ -11,6 +11,9 @@ use crate::inventory::network::{Families, Network};
 /// What the operator asked for.
 pub(crate) struct Request<'a> {
     pub(crate) hosts: &'a [HostArgument],
+    /// Hosts that get a balancer for their own applications.
+    pub(crate) app_hosts: &'a [HostArgument],
+    pub(crate) virtual_ip: Option<&'a str>,
     pub(crate) name: Option<&'a str>,
     pub(crate) postgres: Option<PgVersion>,
     pub(crate) ssh_user: Option<&'a str>,
@@ -30,25 +33,34 @@ impl Request<'_> {
 /// Which version needs no additional package source.
 pub(super) const SHIPPED_VERSIONS: &str = "Debian 12 ships PostgreSQL 15, and Debian 13 ships 17";
 
-const HAPROXY_PORTS: &str = "
+const HAPROXY_PORTS: &str = "\
 # PostgreSQL uses port 5432 on the same hosts, so HAProxy needs other ports: one for the primary, one for the standbys.
-[haproxy]
 port = 5000
 read_port = 5001
-# An unused address in the hosts' subnet that follows a healthy HAProxy. It does not work in most cloud networks.
-# virtual_ip = \"192.0.2.100\"
 ";
+
+const LOCAL: &str =
+    "# Applications connect to the HAProxy on their own host. Give each such host the role `haproxy`.\nlocal = true\n";
+
+/// The failures that the cluster or its clients do not survive.
+pub(super) fn warnings(request: &Request<'_>, layout: &Layout<'_>) -> Vec<String> {
+    let is_multi_host = request.virtual_ip.is_none() && request.app_hosts.is_empty() && layout.balancers().count() > 1;
+    let multi_host = "clients must list all balancers, and some wait for a minute or more if theirs is lost or isolated; \
+                      use --virtual-ip if the hosts share a subnet, or else --app-host";
+    layout.warnings().into_iter().chain(is_multi_host.then(|| multi_host.to_owned())).collect()
+}
 
 /// `schema` is the path of the JSON Schema, for editors.
 pub(super) fn render(request: &Request<'_>, layout: &Layout<'_>, schema: Option<&str>) -> String {
     let schema = schema.map(|path| format!("#:schema {path}\n")).unwrap_or_default();
     // Names are not validated yet, and must not end the comment.
     let warnings: String =
-        layout.warnings().iter().map(|text| format!("# Warning: {}.\n", text.escape_debug())).collect();
+        warnings(request, layout).iter().map(|text| format!("# Warning: {}.\n", text.escape_debug())).collect();
     let (name, postgres, database) =
         (quote(request.name()), request.postgres.unwrap_or_default(), quote(request.database));
     let (ssh, pooler) = (ssh(request), if request.pooler { "[pooler]" } else { "# [pooler]" });
-    let haproxy = if layout.has_haproxy_on_members() { HAPROXY_PORTS } else { "" };
+    let ports = if layout.has_haproxy_on_members() { HAPROXY_PORTS } else { "" };
+    let path = if request.app_hosts.is_empty() { virtual_ip(request) } else { LOCAL.to_owned() };
     let clients = (!request.clients.is_empty()).then(|| list(request.clients.iter().map(String::as_str)));
     let clients = setting("clients", clients, r#"["192.0.2.0/24"]"#);
     let is_ipv6 = |network: &String| Network::parse(network).is_some_and(|it| !Families::Ipv4.serves(it));
@@ -70,7 +82,9 @@ postgres = {postgres}
 # ("quorum"), or none ("off").
 # synchronous = "on"
 {ipv6}
-{ssh}{haproxy}
+{ssh}
+[haproxy]
+{ports}{path}
 # PgBouncer beside each HAProxy, on ports 6432 (writes) and 6433 (reads). Its clients wait during a switchover.
 {pooler}
 
@@ -91,6 +105,14 @@ name = {database}
 
 # Keep the number of ZooKeeper hosts odd. The host with the role `archive` stores the backups and the WAL archive.
 # Add `cluster_address` if the hosts reach each other at another address than the one for SSH.{hosts}"#
+    )
+}
+
+/// The key `virtual_ip` of `[haproxy]`.
+pub(super) fn virtual_ip(request: &Request<'_>) -> String {
+    let key = setting("virtual_ip", request.virtual_ip.map(quote), r#""192.0.2.100""#);
+    format!(
+        "# An unused address in the hosts' subnet that follows a healthy HAProxy. It does not work in most cloud networks.\n{key}\n"
     )
 }
 

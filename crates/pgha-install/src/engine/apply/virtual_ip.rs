@@ -51,7 +51,7 @@ pub(crate) async fn move_virtual_ip<'a>(
     // keepalived resigns when it stops, and returns as a backup. So an interrupted run leaves nothing stopped.
     let handover = async {
         remote.run_checked(STEP, &format!("systemctl restart {UNIT}")).await?;
-        await_holder(&others, address, Duration::ZERO).await
+        await_holder(&others, address, Duration::ZERO, Duration::ZERO).await
     };
     let holder = run.timed_step(remote, STEP, handover).await?;
     run.verified(format!("{} holds the virtual IP {address}", holder.name()));

@@ -11,11 +11,12 @@ use crate::output::event::Failure;
 use crate::roles::keepalived::names::{CHECK, ENVIRONMENT, UNIT};
 
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
-const ELECTION: Schedule = Schedule::timeout(Duration::from_secs(15), Duration::from_millis(200));
+const ELECTION: Duration = Duration::from_secs(15);
+const PAUSE: Duration = Duration::from_millis(200);
 const CONNECTION: Schedule = Schedule::attempts(3, Duration::from_millis(500));
 
-/// Within this time, keepalived has run its health check and has claimed the address if it hears no holder.
-pub(crate) const TAKEOVER: Duration = Duration::from_secs(4);
+/// Within this time and `failover_delay`, keepalived has run its checks and has claimed the address if it hears no holder.
+pub(crate) const TAKEOVER: Duration = Duration::from_secs(6);
 
 /// Whether `address` is on an interface of this host.
 pub(crate) async fn holds_address(remote: &Remote<'_>, address: IpAddr) -> Result<bool, Failure> {
@@ -60,10 +61,12 @@ impl Settling {
     }
 }
 
-/// Waits until exactly one of `balancers` has held the address for `settle`, and returns it.
+/// Waits until exactly one of `balancers` has held the address for `settle`, and returns it. The first election
+/// takes `failover_delay` longer.
 pub(crate) async fn await_holder<'a>(
     balancers: &[&'a Remote<'a>],
     address: IpAddr,
+    failover_delay: Duration,
     settle: Duration,
 ) -> Result<&'a Remote<'a>, Failure> {
     let mut settling = Settling { required: settle, since: None };
@@ -77,7 +80,7 @@ pub(crate) async fn await_holder<'a>(
             _ => Err(format!("{} all hold it, so they do not receive each other's advertisements", names(&holders))),
         }))
     };
-    poll(ELECTION, check).await?.map_err(|unmet| Failure {
+    poll(Schedule::timeout(ELECTION + failover_delay, PAUSE), check).await?.map_err(|unmet| Failure {
         host: None,
         step: format!("wait for one holder of the virtual IP {address}"),
         cause: unmet.why,
@@ -99,7 +102,7 @@ pub(crate) async fn await_backup(balancers: &[&Remote<'_>]) -> Result<Result<(),
         let all_faults: Option<Vec<String>> = faults.into_iter().collect();
         Ok(settling.judge(all_faults.map_or(Ok(()), |faults| Err(faults.join("; ")))))
     };
-    Ok(poll(ELECTION, check).await?.map_err(|unmet| unmet.why))
+    Ok(poll(Schedule::timeout(ELECTION, PAUSE), check).await?.map_err(|unmet| unmet.why))
 }
 
 /// Returns the first of `clients` that can connect to the address. Not every host needs a route to it.
@@ -117,10 +120,11 @@ pub(crate) async fn await_reachable<'a>(
         Ok(Verdict::Pending(()))
     };
     poll(CONNECTION, check).await?.map_err(|_| {
-        let cause = format!("this host holds {address}, but port {port} is not reachable there from {}", names(clients));
+        let cause =
+            format!("this host holds {address}, but port {port} is not reachable there from {}", names(clients));
         let hint = "cloud networks, and hypervisors that filter addresses, ignore an address that moves between hosts. \
-                    Allow it for all balancers there, or remove haproxy.virtual_ip and use a multi-host connection string \
-                    or the provider's load balancer: see docs/guides/connecting.md";
+                    Allow it for all balancers there, or replace haproxy.virtual_ip with a balancer on each \
+                    application host (`init --app-host`): see docs/guides/connecting.md";
         Failure { hint: Some(hint.to_owned()), ..holder.failure("connect to the virtual IP", cause) }
     })
 }

@@ -16,7 +16,9 @@ pub(super) async fn verify_virtual_ip<'a>(run: &Run<'a>) -> Result<(), Failure> 
     let mut items = run.plan.hosts.iter().flat_map(|plan| &plan.items);
     let has_changed = items.any(|item| item.change.operation.journal() == Some(UNIT));
     let address = virtual_ip.address;
-    let holder = await_holder(&balancers, address, if has_changed { TAKEOVER } else { Duration::ZERO }).await?;
+    let delay = cluster.timing().failover_delay.duration();
+    let settle = if has_changed { TAKEOVER + delay } else { Duration::ZERO };
+    let holder = await_holder(&balancers, address, delay, settle).await?;
     let mut verified = format!("{} holds the virtual IP {address}", holder.name());
     // The holder reaches its own address in any network.
     let clients: Vec<&'a Remote<'a>> = run.remotes.iter().filter(|it| it.name() != holder.name()).collect();

@@ -24,7 +24,17 @@ pub(super) fn haproxy(
     } else {
         networks.extend(PRIVATE_NETWORKS.into_iter().filter_map(parse_cidr).filter(|it| families.serves((*it).into())));
     }
+    let local = section.local.as_ref().filter(|local| *local.get_ref());
+    if let Some(local) = local.filter(|_| section.virtual_ip.is_some()) {
+        problems.at(
+            local.span(),
+            "haproxy.local and haproxy.virtual_ip are both set",
+            "this key",
+            "applications connect either to the balancer on their own host or to the virtual IP: remove one of the keys",
+        );
+    }
     Haproxy {
+        is_local: local.is_some(),
         port: values::port(section.port.as_ref(), 5432, "haproxy.port", problems),
         read_port: values::port(section.read_port.as_ref(), 5433, "haproxy.read_port", problems),
         stats_port: values::port(section.stats_port.as_ref(), 7000, "haproxy.stats_port", problems),

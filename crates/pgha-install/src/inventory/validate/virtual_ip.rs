@@ -142,6 +142,7 @@ mod tests {
             ("[haproxy]\nvirtual_ip_interface = 'eth0 }'", 2, "not an interface name"),
             ("[haproxy]\nvirtual_ip_router_id = 256", 2, "from 1 to 255"),
             ("[cluster]\nvirtual_ip = '10.0.0.100'", 2, "`virtual_ip` in the section [haproxy]"),
+            ("[haproxy]\nlocal = true\nvirtual_ip = '10.0.0.100'", 2, "are both set"),
             ("[haproxy]\nvip = '10.0.0.100'", 2, "`virtual_ip` in the section [haproxy]"),
         ] {
             let error = parse(keys, balancers).unwrap_err();

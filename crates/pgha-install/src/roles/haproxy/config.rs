@@ -10,6 +10,7 @@ use serde::Serialize;
 use super::clients;
 use super::names::{CA_FILE, CERTIFICATE_FILE, SCRIPT};
 use super::pooled::Pooled;
+use super::reach::Reach;
 use crate::host::facts::Facts;
 use crate::inventory::model::{Cluster, REST_PORT};
 use crate::inventory::{LegacyAccess, ReadBalance, Role};
@@ -49,7 +50,13 @@ struct Values<'a> {
     cancel_request: &'a str,
     idle_timeout: Option<String>,
     max_read_lag: Option<String>,
+    /// The isolation after which a standby's open sessions are closed too.
+    max_read_isolation: Option<String>,
     read_balance: ReadBalance,
+    reach: Reach<'a>,
+    /// The interval and the timeout of its probes. Two of them and a witness must fit into the patience.
+    probe_ms: u32,
+    ttl: u64,
     timeout_connect_ms: u32,
     retries: u32,
     timeouts: ClientTimeouts,
@@ -167,7 +174,11 @@ pub(super) fn render(context: &HostContext<'_>, encrypted: bool) -> Result<Strin
         cancel_request: CANCEL_REQUEST,
         idle_timeout: ports.idle_timeout.map(seconds),
         max_read_lag: ports.max_read_lag.map(seconds),
+        max_read_isolation: ports.max_read_lag.map(|lag| format!("{}s", timeouts.primary_wait.max(lag.into()))),
         read_balance: ports.read_balance,
+        reach: Reach::of(context.cluster, context.host),
+        probe_ms: if context.cluster.profile == Profile::Wide { 500 } else { 150 },
+        ttl: context.cluster.timing().ttl.duration().as_secs(),
         timeout_connect_ms,
         retries,
         timeouts,

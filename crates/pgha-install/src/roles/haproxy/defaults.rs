@@ -17,8 +17,8 @@ pub const HAPROXY_DEFAULTS: &[(&str, &str)] = &[
         "Probes, 2 s apart, end an idle session once its server's host has rebooted, or after the outage limit. A busy or blocked backend still answers them.",
     ),
     (
-        "clitcpka-idle 1m",
-        "Six probes, 10 s apart, release the locks and the connection slot of a lost client after 2 minutes.",
+        "clitcpka-idle 60s",
+        "Six probes, 10 s apart, release the locks and the connection slot of a lost client after 2 minutes. With a virtual IP they are 1 s apart, so that clients notice when it has moved.",
     ),
     ("timeout client-fin 1h", "Frees a connection that PostgreSQL has closed and the client has not."),
     (

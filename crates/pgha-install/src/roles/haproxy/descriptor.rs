@@ -10,7 +10,6 @@ use crate::host::facts::{Facts, Probes};
 use crate::inventory::Role;
 use crate::inventory::model::{Cluster, Host, POOLER_RELAY_PORTS};
 use crate::roles::blueprint::{Blueprint, HostContext};
-use crate::roles::connection_strings::endpoints;
 use crate::roles::descriptor::{
     Credential, Descriptor, Interruption, Port, Preflight, Refresh, Removal, Reporting, Restarts, Security, Service,
 };
@@ -130,11 +129,6 @@ impl Removal for Haproxy {
 }
 
 impl Reporting for Haproxy {
-    fn connection_uris(&self, cluster: &Cluster, user: &str, database: &str) -> Vec<(&'static str, String)> {
-        let uri = format!("postgresql://{user}@{}/{database}", endpoints(cluster, cluster.haproxy.port));
-        cluster.with(Role::Haproxy).next().map(|_| ("Connect", uri)).into_iter().collect()
-    }
-
     fn next_steps(&self, blueprint: &Blueprint, all: &BTreeMap<String, Facts>) -> Vec<(&'static str, String)> {
         let cluster = &blueprint.cluster;
         let Some(balancer) = cluster.with(Role::Haproxy).next() else { return Vec::new() };

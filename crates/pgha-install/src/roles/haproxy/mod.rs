@@ -7,6 +7,7 @@ mod descriptor;
 pub(super) mod installed;
 pub(crate) mod names;
 mod pooled;
+mod reach;
 mod resources;
 
 pub(crate) use config::has_stats_tls;

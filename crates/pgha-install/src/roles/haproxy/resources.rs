@@ -39,7 +39,11 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
         .cluster
         .adoption_to_new_hosts()
         .map_or("", |_| include_str!("../../../../../units/haproxy/adoption.lua"));
-    steps.file(File::public(SCRIPT, [include_str!("../../../../../units/haproxy/pgha.lua"), sites, adoption].concat()));
+    let (main, partitions) = (
+        include_str!("../../../../../units/haproxy/pgha.lua"),
+        include_str!("../../../../../units/haproxy/partitions.lua"),
+    );
+    steps.file(File::public(SCRIPT, [main, partitions, sites, adoption].concat()));
     steps.file(
         File::public(CONFIG, config)
             .without_diff()

@@ -5,12 +5,13 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use ipnet::IpNet;
 use serde::Serialize;
 
-use super::names::{CHECK, CONFIG, WATCH};
+use super::names::{CHECK, CONFIG, TAKEOVER, WATCH};
 use super::network::{client_device, vrrp_device};
 use crate::host::facts::Device;
 use crate::inventory::model::{Cluster, Host};
 use crate::inventory::{Role, VirtualIp};
 use crate::roles::blueprint::HostContext;
+use crate::roles::client_timeouts::ClientTimeouts;
 use crate::roles::pgbouncer::names::{READ_UNIT, WRITE_UNIT};
 use crate::roles::template::{RenderError, Template};
 
@@ -20,7 +21,9 @@ static KEEPALIVED_CONF: Template =
 #[derive(Serialize)]
 struct Values<'a> {
     check: String,
+    takeover: String,
     watch: String,
+    advertisements: Advertisements,
     priority: usize,
     clients_weight: usize,
     router_id: u8,
@@ -35,6 +38,24 @@ struct Values<'a> {
 struct Peer<'a> {
     name: &'a str,
     address: IpAddr,
+}
+
+/// How often the holder advertises, and after how many missed advertisements a backup takes over.
+#[derive(Debug, PartialEq, Eq, Serialize)]
+pub(super) struct Advertisements {
+    /// In seconds, with VRRP's resolution of 10 ms.
+    pub(super) interval: String,
+    pub(super) missed: u64,
+}
+
+impl Advertisements {
+    /// Many short intervals tolerate packet loss, and keep a planned move short. keepalived counts up to 100. The last interval
+    /// is left for the stagger between the backups, so that the address has moved when a client repeats its SYN after a second.
+    pub(super) fn within(patience_ms: u64) -> Self {
+        let centiseconds = patience_ms.div_ceil(1000).max(10);
+        let interval = format!("{}.{:02}", centiseconds / 100, centiseconds % 100);
+        Self { interval, missed: patience_ms.div_ceil(centiseconds * 10) - 1 }
+    }
 }
 
 /// Interfaces are unknown until the facts are gathered; the preflight checks then refuse a host without them.
@@ -55,6 +76,8 @@ pub(super) fn render(context: &HostContext<'_>, virtual_ip: &VirtualIp) -> Resul
     KEEPALIVED_CONF.render(&Values {
         check: format!("{CHECK} {}", check_arguments(cluster)),
         watch: format!("{WATCH} {} {interface} {}", virtual_ip.address, check_arguments(cluster)),
+        takeover: format!("{TAKEOVER} {}", virtual_ip.address),
+        advertisements: Advertisements::within(ClientTimeouts::of(cluster).patience_ms),
         priority,
         clients_weight,
         router_id: virtual_ip.router_id,

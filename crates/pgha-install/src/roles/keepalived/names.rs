@@ -9,6 +9,8 @@ pub(crate) const CONFIG: &str = "/etc/pgha/keepalived.conf";
 pub(crate) const ENVIRONMENT: &str = "/etc/pgha/virtual-ip.env";
 /// The health check of a balancer.
 pub(crate) const CHECK: &str = "/usr/local/lib/pgha/check-balancer";
+/// Asks HAProxy whether this balancer may have the address.
+pub(super) const TAKEOVER: &str = "/usr/local/lib/pgha/check-takeover";
 /// Reports the state to HAProxy, and tells keepalived whether the address has clients.
 pub(super) const WATCH: &str = "/usr/local/lib/pgha/watch-virtual-ip";
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::Keepalived;
-use super::config::priority_and_weight;
+use super::config::{Advertisements, priority_and_weight};
 use super::names::{CONFIG, UNIT};
 use super::preflight::OPERATORS_CONFIG;
 use crate::credentials::pki::Pki;
@@ -123,6 +123,17 @@ fn any_holder_with_clients_outranks_all_without() {
         let ((first, weight), (last, _)) = (priority_and_weight(0, count), priority_and_weight(count - 1, count));
         assert!(last > 0 && last + weight > first && first + weight <= 254, "{count} balancers");
     }
+}
+
+#[test]
+fn the_address_moves_after_the_failover_delay() {
+    for (patience_ms, interval, missed) in
+        [(1000, "0.10", 9), (3000, "0.10", 29), (16_000, "0.16", 99), (63_000, "0.63", 99)]
+    {
+        assert_eq!(Advertisements::within(patience_ms), Advertisements { interval: interval.to_owned(), missed });
+    }
+    let config = Site::new(&format!("{INVENTORY}[cluster]\nfailover_delay = 5\n")).file(CONFIG);
+    assert!(config.contains("advert_int 0.10\n    down_timer_adverts 59\n"), "{config}");
 }
 
 #[test]

@@ -49,6 +49,8 @@ fn init(servers: Vec<ServerFacts>, new_host: Option<Platform>) -> (Cluster, Tran
     let hosts: Vec<HostArgument> = new_host.iter().map(|_| "192.0.2.11".parse().unwrap()).collect();
     let request = Request {
         hosts: &hosts,
+        app_hosts: &[],
+        virtual_ip: None,
         name: None,
         postgres: None,
         ssh_user: None,

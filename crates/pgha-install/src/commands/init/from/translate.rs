@@ -173,6 +173,7 @@ fn ports(
     };
     let port = if layout.has_haproxy_on_members() { 5000 } else { 5432 };
     let haproxy = choose("[haproxy]", [("port", port), ("read_port", port + 1), ("stats_port", 7000)]);
+    let haproxy = haproxy + &text::virtual_ip(request);
     let pooler = choose("[pooler]", [("port", 6432), ("read_port", 6433), ("drain_port", 6434)]);
     let prefix = if request.pooler { "" } else { "# " };
     let pooler: String = pooler.trim_start().lines().map(|line| format!("{prefix}{line}\n")).collect();

@@ -1,0 +1,100 @@
+//! A balancer tells a lost host from a broken link and from its own isolation.
+
+use std::net::TcpStream;
+use std::process::Command;
+
+use crate::site::{CLIENT, READ, Site, WRITE, await_status, reached, set_role, sh, until};
+use crate::{Session, filter};
+
+const CHECK_TAKEOVER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../units/lib/check-takeover");
+
+fn heal() {
+    sh("nft delete table ip test");
+}
+
+/// Whether keepalived would let this balancer have `address`.
+fn may_have(address: &str) -> bool {
+    Command::new(CHECK_TAKEOVER).arg(address).status().unwrap().success()
+}
+
+#[test]
+fn an_isolated_balancer_refuses_new_clients_and_keeps_its_sessions() {
+    Site::run("partitions::an_isolated_balancer_refuses_new_clients_and_keeps_its_sessions", |site| {
+        site.add_balancer("");
+        let mut sessions = [WRITE, READ].map(Session::open);
+        let accepts = || [WRITE, READ].map(|port| TcpStream::connect((CLIENT, port)).is_ok());
+        filter("ip daddr 10.77.0.11-10.77.0.13 drop");
+        until("both ports refuse", || accepts() == [false; 2]);
+        site.reload();
+        until("the new process refuses", || accepts() == [false; 2]);
+        heal();
+        until("both ports accept", || accepts() == [true; 2]);
+        assert_eq!(reached(CLIENT, WRITE, "app"), "db1");
+        assert!(sessions.iter_mut().all(Session::is_alive));
+    });
+}
+
+#[test]
+fn the_virtual_ip_is_taken_only_from_a_lost_host() {
+    Site::run("partitions::the_virtual_ip_is_taken_only_from_a_lost_host", |site| {
+        // An address that this host has stands for the virtual IP on its holder.
+        let (as_backup, as_holder) = (|| may_have("10.77.0.100"), || may_have("10.77.0.14"));
+        site.add_balancer("virtual_ip = '10.77.0.100'");
+        site.set_outage_limit(5);
+        assert!(as_backup());
+
+        filter("ip daddr 10.77.0.11 drop");
+        until("the broken link is noticed", || !as_backup());
+        set_role("db1", "absent");
+        until("the witnesses confirm the loss", as_backup);
+
+        filter("ip daddr 10.77.0.12-10.77.0.13 drop");
+        until("the isolation is noticed", || !as_backup());
+        assert!(as_holder() && TcpStream::connect((CLIENT, WRITE)).is_ok());
+        until("the holder gives up", || !as_holder());
+        heal();
+        until("the links are steady", as_backup);
+    });
+}
+
+#[test]
+fn readers_leave_a_lost_standby_but_wait_for_a_broken_link() {
+    Site::run("partitions::readers_leave_a_lost_standby_but_wait_for_a_broken_link", |_| {
+        let mut reader = Session::open(READ);
+        assert_eq!(reader.member, "db2");
+        filter("ip daddr 10.77.0.12 drop");
+        sh("sleep 3");
+        heal();
+        assert!(reader.is_alive());
+
+        let reader = reader.sleep();
+        set_role("db2", "absent");
+        filter("ip daddr 10.77.0.12 drop");
+        reader.await_end("connection to server was lost");
+    });
+}
+
+#[test]
+fn an_isolated_standby_serves_only_while_no_member_can_be_the_primary() {
+    Site::run("partitions::an_isolated_standby_serves_only_while_no_member_can_be_the_primary", |_| {
+        Site::resolve_name();
+        for member in ["db1", "db2", "db3"] {
+            set_role(member, if member == "db2" { "isolated" } else { "stopped" });
+        }
+        for (server, status) in [("primary/db1", "DOWN"), ("replicas/db2", "DOWN"), ("replicas/db3", "DOWN")] {
+            await_status(server, status);
+        }
+        for (server, status) in [("ports/db3", "UP"), ("isolated/db3", "DOWN"), ("health/db2", "DOWN")] {
+            await_status(server, status);
+        }
+        let mut reader = Session::open(READ);
+        assert_eq!(reader.ask("SELECT current_setting('cluster_name') FROM pg_sleep(2)"), "db2");
+
+        let reader = reader.sleep();
+        filter("ip daddr 10.77.0.11 drop");
+        reader.await_end("connection to server was lost");
+        let waiting =
+            format!("PGPASSWORD=secret psql 'host={CLIENT} port={READ} user=app connect_timeout=2' -l 2>&1 || true");
+        assert!(sh(&waiting).contains("timeout expired"));
+    });
+}
