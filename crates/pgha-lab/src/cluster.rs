@@ -84,7 +84,7 @@ pub struct Complete {
 impl<'a> Cluster<'a> {
     /// Reads the superuser's password from the secrets that the installer keeps beside its inventory.
     pub fn open(lab: &'a Lab, secrets: &Path) -> Result<Self> {
-        Self::with_password(lab, secret(secrets, "superuser_password")?)
+        Ok(Self::at(lab, (lab.host(BALANCER)?.address(), DATABASE_PORT).into(), secret(secrets, "superuser_password")?))
     }
 
     /// The balancer as an application sees it: the role `app`, in its own database.
@@ -93,15 +93,12 @@ impl<'a> Cluster<'a> {
         Ok(Server { password: secret(secrets, "app_password")?, user, database, ..self.balancer.clone() })
     }
 
-    /// The same by the superuser's password.
-    pub(crate) fn with_password(lab: &'a Lab, password: String) -> Result<Self> {
-        let balancer = Server {
-            address: (lab.host(BALANCER)?.address(), DATABASE_PORT).into(),
-            user: "postgres".to_owned(),
-            password,
-            database: "postgres".to_owned(),
-        };
-        Ok(Self { lab, balancer })
+    /// A cluster with its write port at `address`, and this password of the superuser.
+    pub(crate) fn at(lab: &'a Lab, address: SocketAddr, password: String) -> Self {
+        Self {
+            lab,
+            balancer: Server { address, user: "postgres".to_owned(), password, database: "postgres".to_owned() },
+        }
     }
 
     /// One of its hosts.

@@ -39,6 +39,7 @@ pub mod disturbances;
 pub mod faults;
 pub mod http;
 pub mod peer;
+pub mod quickstart;
 pub mod release;
 pub mod requirements;
 pub mod site_link;

@@ -9,7 +9,7 @@ use crate::{
 };
 
 /// The host's end of its cable.
-const INTERFACE: &str = "host0";
+pub(crate) const INTERFACE: &str = "host0";
 /// The table of our rules in a container's namespace, apart from whatever the host itself filters.
 pub(crate) const TABLE: &str = "inet pgha-lab";
 

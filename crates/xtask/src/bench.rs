@@ -1,4 +1,4 @@
-//! `cargo xtask bench`: measures the same faults and disturbances on a pgha cluster and on one of Patroni, or of another build of pgha.
+//! `cargo xtask bench`: measures the same faults and disturbances on the README's cluster and on one of Patroni, or of another build of pgha.
 
 use std::{
     path::{Path, PathBuf},
@@ -9,11 +9,14 @@ use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, ValueEnum};
 use pgha_lab::{
     Lab,
-    bench::{self, Entry, Report, Rest, SUBJECTS, Side, Subject},
-    cluster::{self, Cluster},
-    faults::{PGHA, Software},
-    peer::{Model, PATRONI, Profile, Programs, install_patroni},
+    bench::{self, Application, Entry, Report, Rest, SUBJECTS, Side, Subject},
+    cluster::{Cluster, DATABASES},
+    disturbances::Trial,
+    faults::{CONVERGED, PGHA, Software},
+    peer::{Model, PATRONI, Profile, Programs, admit, install_patroni},
+    quickstart::{Quickstart, VIRTUAL_IP, WRITE_PORT, move_virtual_ip},
     release::{self, Debian},
+    workload::sessions::Port,
 };
 
 use crate::{disturb, packages, report, shell, stage};
@@ -45,8 +48,8 @@ pub(crate) struct Options {
     #[command(flatten)]
     selection: disturb::Selection,
     /// Measure only these comma-separated faults: switchover, postmaster-killed, postgres-frozen, agent-killed,
-    /// agent-frozen, agent-kept-frozen, power-loss, power-loss-series, zookeeper-leader-lost-with-primary, host-frozen,
-    /// network-cut, blackout, power-on
+    /// agent-frozen, agent-kept-frozen, power-loss, sync-power-loss, async-power-loss, power-loss-series,
+    /// zookeeper-leader-lost-with-primary, host-frozen, network-cut, sync-network-cut, async-network-cut, blackout, power-on
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// Number of trials per fault for pgha, of which the median is reported; Patroni gets one
@@ -108,6 +111,7 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     pgha_lab::requirements::check_system()?;
     let directory = options.place.directory("bench")?;
     let programs = options.programs.ready()?;
+    packages::ensure(&["postgresql-client-15"])?;
     // Root reuses the calling user's installation of Patroni, or retries and reports why it fails.
     let other = if with_patroni {
         Other::Patroni((!options.profiles().is_empty()).then(|| peer(&directory)))
@@ -185,14 +189,22 @@ struct Bench<'a> {
     options: &'a Options,
 }
 
+/// The cluster of one column.
+struct Measured<'a> {
+    name: &'static str,
+    cluster: &'a Cluster<'a>,
+    software: &'a Software,
+    application: &'a Application,
+}
+
 impl Bench<'_> {
     fn against_patroni(&self, peer: Option<Result<Programs>>) -> Result<Report> {
         let mut report = Report { peer: Some(Programs::version()), ..Report::default() };
-        let model = self.ours(&mut report, PGHA.name, self.programs, |cluster| Ok(Model::of(cluster)?))?;
+        let (model, application) = self.ours(&mut report, PGHA.name, self.programs)?;
         let Some(peer) = peer else { return Ok(report) };
         let missing = match peer {
             Ok(programs) => self
-                .theirs(&mut report, &programs, &model)
+                .theirs(&mut report, &programs, &model, &application)
                 .err()
                 .map(|error| format!("The measurement of Patroni ended early: {error:#}")),
             Err(error) => Some(format!("Patroni was not measured, because it cannot be installed here: {error:#}")),
@@ -209,25 +221,25 @@ impl Bench<'_> {
     fn against_baseline(&self, baseline: &Path, debian: Debian) -> Result<Report> {
         let (mut report, selected) = (Report::default(), release::current());
         release::select(debian);
-        self.ours(&mut report, "baseline", baseline, |_| Ok(()))?;
+        self.ours(&mut report, "baseline", baseline)?;
         release::select(selected);
-        self.ours(&mut report, PGHA.name, self.programs, |_| Ok(()))?;
+        self.ours(&mut report, PGHA.name, self.programs)?;
         Ok(report)
     }
 
-    /// Measures pgha on new hosts, and returns what `read` takes from the cluster before it is removed.
-    fn ours<T>(
-        &self,
-        report: &mut Report,
-        name: &'static str,
-        programs: &Path,
-        read: fn(&Cluster<'_>) -> Result<T>,
-    ) -> Result<T> {
-        let lab = Lab::up(&cluster::HOSTS)?;
-        let cluster = stage::install(&lab, programs)?;
-        let taken = read(&cluster)?;
+    /// Measures pgha on new hosts, and returns what Patroni's cluster copies from it. Both builds get this one's inventory.
+    fn ours(&self, report: &mut Report, name: &'static str, programs: &Path) -> Result<(Model, Application)> {
+        println!("\ninstalling {name}");
+        let lab = Lab::up(&DATABASES)?;
+        let quickstart = Quickstart::of(&lab)?;
+        quickstart.init(self.programs, &["--virtual-ip", &VIRTUAL_IP.to_string()])?;
+        quickstart.install(programs)?;
+        let cluster = quickstart.cluster((VIRTUAL_IP, WRITE_PORT).into())?;
+        let application = Application { uri: quickstart.printed("Connect")?, login: quickstart.application(&cluster)? };
+        let model = Model::of(&cluster)?;
+        let measured = Measured { name, cluster: &cluster, software: &PGHA, application: &application };
         if self.options.has_column(Column::Pgha)
-            && let Err(error) = self.side(report, name, &cluster, &PGHA, self.options.times)
+            && let Err(error) = self.side(report, &measured, self.options.times)
         {
             if Self::last(report)?.holds() {
                 return Err(error);
@@ -236,49 +248,41 @@ impl Bench<'_> {
             report.missing.push(format!("The measurement of {name} ended early: {error:#}").replace('\n', " "));
         }
         lab.down()?;
-        Ok(taken)
+        Ok((model, application))
     }
 
     /// Measures Patroni with its defaults and then with its shortest timeouts, each on new hosts.
-    fn theirs(&self, report: &mut Report, programs: &Programs, model: &Model) -> Result<()> {
+    fn theirs(&self, report: &mut Report, programs: &Programs, model: &Model, application: &Application) -> Result<()> {
         for profile in self.options.profiles() {
             println!("\ninstalling Patroni {}", Programs::version());
-            let lab = Lab::up(&cluster::HOSTS)?;
+            let lab = Lab::up(&DATABASES)?;
             let cluster = install_patroni(&lab, programs, model, profile).context("Patroni could not be installed")?;
-            self.side(report, profile.name(), &cluster, &PATRONI, 1)?;
+            let application = &admit(&cluster, application)?;
+            self.side(
+                report,
+                &Measured { name: profile.name(), cluster: &cluster, software: &PATRONI, application },
+                1,
+            )?;
             lab.down()?;
         }
         Ok(())
     }
 
     /// Measures one side. Fails only if the cluster cannot be restored after a failed trial.
-    fn side(
-        &self,
-        report: &mut Report,
-        name: &'static str,
-        cluster: &Cluster<'_>,
-        software: &Software,
-        times: u32,
-    ) -> Result<()> {
-        report.sides.push(Side::new(name));
+    fn side(&self, report: &mut Report, measured: &Measured<'_>, times: u32) -> Result<()> {
+        report.sides.push(Side::new(measured.name));
         // The faults come first, because one of them needs a new cluster.
         if self.options.has_table(Table::Faults) {
-            self.faults(report, name, cluster, software, times)?;
+            self.faults(report, measured, times)?;
         }
         if self.options.has_table(Table::Disturbances) {
-            self.disturbances(report, name, cluster, software)?;
+            self.disturbances(report, measured)?;
         }
         Ok(())
     }
 
-    fn faults(
-        &self,
-        report: &mut Report,
-        name: &str,
-        cluster: &Cluster<'_>,
-        software: &Software,
-        times: u32,
-    ) -> Result<()> {
+    fn faults(&self, report: &mut Report, measured: &Measured<'_>, times: u32) -> Result<()> {
+        let Measured { name, cluster, software, application } = *measured;
         if !self.options.skip_idle {
             println!("\n{name}: resource use when idle");
             match Rest::watch(cluster, software) {
@@ -288,7 +292,8 @@ impl Bench<'_> {
         }
         for subject in &self.subjects {
             println!("{name}: {}", subject.name);
-            let trial = || bench::measure(subject, cluster, software).inspect(|figures| println!("  {figures}"));
+            let trial =
+                || bench::measure(subject, cluster, software, application).inspect(|figures| println!("  {figures}"));
             let result = trial().and_then(|first| (1..times).try_fold(first, |all, _| Ok(all.and(trial()?))));
             let failed = result.as_ref().inspect_err(|error| println!("  FAILED: {error}")).is_err();
             Self::last(report)?.entries.push(Entry::new(subject, result));
@@ -301,9 +306,13 @@ impl Bench<'_> {
         Ok(())
     }
 
-    fn disturbances(&self, report: &mut Report, name: &str, cluster: &Cluster<'_>, software: &Software) -> Result<()> {
+    fn disturbances(&self, report: &mut Report, measured: &Measured<'_>) -> Result<()> {
+        let Measured { name, cluster, software, application: Application { uri, login } } = *measured;
+        let trial = Trial { cluster, software, login, ports: &Port::ON_MEMBERS, uri: Some(uri) };
         for chosen in self.options.selection.trials() {
-            let entry = disturb::trial(name, cluster, software, chosen, self.directory)?;
+            // As after an installation.
+            move_virtual_ip(cluster, software, &cluster.host(&cluster.await_complete(CONVERGED)?.primary)?)?;
+            let entry = disturb::trial(name, &trial, chosen, self.directory)?;
             let failed = entry.error.is_some();
             Self::last(report)?.disturbances.push(entry);
             report::write(self.directory, report.markdown(), report)?;

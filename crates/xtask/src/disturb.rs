@@ -10,10 +10,9 @@ use std::{
 use anyhow::{Context, Result};
 use clap::Args;
 use pgha_lab::{
-    HostSpec, bench,
-    cluster::{self, Cluster},
+    HostSpec, bench, cluster,
     disturbances::{ALL, Disturbance, Entry, Trial},
-    faults::{PGHA, Software},
+    faults::PGHA,
     workload::sessions::Port,
 };
 
@@ -72,9 +71,11 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     }
     let lab = options.site.lab(&cluster::HOSTS.map(HostSpec::container))?;
     let cluster = stage::cluster(&lab, programs.as_deref())?;
+    let clients =
+        Trial { cluster: &cluster, software: &PGHA, login: &cluster.balancer, ports: &Port::DIRECT, uri: None };
     let mut entries = Vec::new();
     for chosen in options.selection.trials() {
-        entries.push(trial(PGHA.name, &cluster, &PGHA, chosen, &directory)?);
+        entries.push(trial(PGHA.name, &clients, chosen, &directory)?);
         let table = bench::disturbance_table(&[(PGHA.name, &entries)]);
         report::write(&directory, format!("# Disturbances\n{table}"), &serde_json::json!({ "disturbances": entries }))?;
     }
@@ -85,20 +86,18 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
 /// Runs one trial on a side, prints its result, and saves the service logs if pgha did not ride it out.
 pub(crate) fn trial(
     side: &str,
-    cluster: &Cluster<'_>,
-    software: &Software,
+    trial: &Trial<'_>,
     (disturbance, seconds): (&Disturbance, u64),
     directory: &Path,
 ) -> Result<Entry> {
     let (started, slug) = (Instant::now(), disturbance.slug);
-    let trial = Trial { cluster, software, login: &cluster.balancer, ports: &Port::DIRECT };
     let result = trial.run(disturbance, Duration::from_secs(seconds)).map_err(|error| error.to_string());
     let summary = result.as_ref().map_or_else(|error| format!("FAILED: {error}"), |outcome| format!("{outcome:#}"));
     println!("{side}: {slug} for {seconds} s (took {} s): {summary}", started.elapsed().as_secs());
     let entry = Entry { slug: slug.to_owned(), seconds, error: result.as_ref().err().cloned(), outcome: result.ok() };
     if side == PGHA.name && !entry.holds() {
         let file = directory.join(format!("{slug}-{seconds}.log"));
-        let text = format!("{summary}\n{}", cluster::journals(cluster.lab, LINES));
+        let text = format!("{summary}\n{}", cluster::journals(trial.cluster.lab, LINES));
         fs::write(&file, text).with_context(|| format!("writing {}", file.display()))?;
         println!("    service logs: {}", file.display());
     }

@@ -1,5 +1,6 @@
 //! The benchmark: measures the write outage that a fault causes, on a cluster of pgha or of Patroni.
 
+mod application;
 mod disturbance_table;
 mod figures;
 mod limits;
@@ -9,6 +10,7 @@ mod usage;
 
 pub(crate) use self::limits::COMPLETE;
 pub use self::{
+    application::Application,
     disturbance_table::disturbance_table,
     figures::Figures,
     report::{Entry, Report, Side},

@@ -94,8 +94,8 @@ impl Report {
         if self.sides.iter().all(|side| side.entries.is_empty()) {
             return;
         }
-        *text += "Four clients insert single rows through HAProxy and reconnect after errors. The figures are the write outage in \
-            seconds: the longest interval between two acknowledged commits, from before the fault until the cluster is \
+        *text += "Two libpq clients insert rows through the virtual IP, over an open and over new connections. The figures are the \
+            write outage in seconds: the longest interval between two acknowledged commits of one client, from before the fault until the cluster is \
             healthy again. Ratios are relative to the first column. *Lost*: acknowledged rows that are missing afterwards, \
             for each column.\n\n";
         let mut header = "| fault |".to_owned();
@@ -170,8 +170,14 @@ mod tests {
     use super::*;
 
     fn side(name: &'static str, seconds: f64, lost: usize) -> Side {
-        let figures =
-            Figures { seconds, trials: vec![seconds], acknowledged: 1000, lost, summary: "db2 took over".to_owned() };
+        let figures = Figures {
+            seconds,
+            trials: vec![seconds],
+            surviving: vec![],
+            acknowledged: 1000,
+            lost,
+            summary: "db2 took over".to_owned(),
+        };
         Side { entries: vec![Entry::new(&SUBJECTS[0], Ok(figures))], ..Side::new(name) }
     }
 

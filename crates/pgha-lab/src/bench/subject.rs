@@ -6,23 +6,21 @@ use std::{
 };
 
 use super::{
+    application::{Application, Clients},
     figures::Figures,
-    limits::{COMPLETE, QUIET, WRITES},
+    limits::{COMPLETE, QUIET},
 };
 use crate::{
-    Host, Result, Target,
-    cluster::{Cluster, Complete},
+    Direction, Host, Result, Target,
+    cluster::{Cluster, Complete, DATABASES},
     faults::{
         self,
         EnsembleLeader::{self, Anywhere, BesidePrimary, BesideStandby},
         Scene, Software, await_separation, leave_zookeeper_alone, lose_power, power_cycle_databases,
     },
+    quickstart::move_virtual_ip,
     wait::until,
-    workload::{Settings, Workload},
 };
-
-/// Rows that show that writing goes on.
-const MORE_ROWS: usize = 100;
 
 /// The subject whose trials follow each other without a pause.
 const SERIES: &str = "power-loss-series";
@@ -38,8 +36,31 @@ pub struct Subject {
     pub name: &'static str,
     /// Where ZooKeeper's leader must be: losing it with the host adds an election to the outage.
     ensemble_leader: EnsembleLeader,
+    /// The host that the fault hits. It holds the virtual IP, which is the worst case for clients.
+    victim: fn(&Complete) -> &String,
     /// Injects the fault. Returns the measured seconds if they are not the write outage.
-    inject: fn(&Scene<'_>, &Software) -> Result<Option<f64>>,
+    inject: fn(&Trial<'_>) -> Result<Option<f64>>,
+}
+
+/// A healthy cluster under load.
+struct Trial<'a> {
+    scene: Scene<'a>,
+    software: &'a Software,
+    victim: Host,
+    clients: &'a Clients,
+}
+
+impl Trial<'_> {
+    /// Waits until all clients write without the victim.
+    fn await_recovery(&self) -> Result<()> {
+        if self.victim.name() == self.scene.before.primary {
+            self.scene.successor()?;
+        } else {
+            // A power cut takes a moment, in which clients still write.
+            thread::sleep(Duration::from_secs(2));
+        }
+        self.clients.await_writes()
+    }
 }
 
 impl Subject {
@@ -50,65 +71,65 @@ impl Subject {
     }
 }
 
+const fn of_primary(
+    slug: &'static str,
+    name: &'static str,
+    ensemble_leader: EnsembleLeader,
+    inject: fn(&Trial<'_>) -> Result<Option<f64>>,
+) -> Subject {
+    Subject { slug, name, ensemble_leader, victim: |roles| &roles.primary, inject }
+}
+
 /// All faults of the benchmark.
-pub const SUBJECTS: [Subject; 13] = [
-    Subject { slug: "switchover", name: "planned switchover", ensemble_leader: Anywhere, inject: switchover },
+pub const SUBJECTS: [Subject; 17] = [
+    of_primary("switchover", "planned switchover", Anywhere, switchover),
+    of_primary("postmaster-killed", "postmaster killed", Anywhere, postmaster_killed),
+    of_primary("postgres-frozen", "PostgreSQL frozen", Anywhere, postgres_frozen),
+    of_primary("agent-killed", "agent killed", Anywhere, agent_killed),
+    of_primary("agent-frozen", "agent frozen", Anywhere, agent_frozen),
+    of_primary("agent-kept-frozen", "agent frozen, and every replacement too", Anywhere, agent_kept_frozen),
+    of_primary("power-loss", "power loss of the primary's host", BesideStandby, power_loss),
     Subject {
-        slug: "postmaster-killed",
-        name: "postmaster killed",
-        ensemble_leader: Anywhere,
-        inject: postmaster_killed,
-    },
-    Subject { slug: "postgres-frozen", name: "PostgreSQL frozen", ensemble_leader: Anywhere, inject: postgres_frozen },
-    Subject { slug: "agent-killed", name: "agent killed", ensemble_leader: Anywhere, inject: agent_killed },
-    Subject { slug: "agent-frozen", name: "agent frozen", ensemble_leader: Anywhere, inject: agent_frozen },
-    Subject {
-        slug: "agent-kept-frozen",
-        name: "agent frozen, and every replacement too",
-        ensemble_leader: Anywhere,
-        inject: agent_kept_frozen,
+        victim: |roles| &roles.sync,
+        ..of_primary("sync-power-loss", "power loss of the synchronous standby's host", Anywhere, power_loss)
     },
     Subject {
-        slug: "power-loss",
-        name: "power loss of the primary's host",
-        ensemble_leader: BesideStandby,
-        inject: power_loss,
+        victim: |roles| &roles.other,
+        ..of_primary("async-power-loss", "power loss of the third host", Anywhere, power_loss)
+    },
+    of_primary(
+        SERIES,
+        "power losses in a row, with ZooKeeper's leader left where it is",
+        Anywhere,
+        power_loss_in_series,
+    ),
+    of_primary(
+        "zookeeper-leader-lost-with-primary",
+        "power loss with ZooKeeper's leader on the same host",
+        BesidePrimary,
+        power_loss,
+    ),
+    of_primary("host-frozen", "host frozen", BesideStandby, host_frozen),
+    of_primary("network-cut", "network partition of the primary", BesideStandby, partition),
+    Subject {
+        victim: |roles| &roles.sync,
+        ..of_primary("sync-network-cut", "network partition of the synchronous standby", Anywhere, partition)
     },
     Subject {
-        slug: SERIES,
-        name: "power losses in a row, with ZooKeeper's leader left where it is",
-        ensemble_leader: Anywhere,
-        inject: power_loss_in_series,
+        victim: |roles| &roles.other,
+        ..of_primary("async-network-cut", "network partition of the third host", Anywhere, partition)
     },
-    Subject {
-        slug: "zookeeper-leader-lost-with-primary",
-        name: "power loss with ZooKeeper's leader on the same host",
-        ensemble_leader: BesidePrimary,
-        inject: power_loss,
-    },
-    Subject { slug: "host-frozen", name: "host frozen", ensemble_leader: BesideStandby, inject: host_frozen },
-    Subject {
-        slug: "network-cut",
-        name: "network partition of the primary",
-        ensemble_leader: BesideStandby,
-        inject: network_cut,
-    },
-    Subject {
-        slug: "blackout",
-        name: "all database hosts lose power and reboot",
-        ensemble_leader: Anywhere,
-        inject: blackout,
-    },
-    Subject {
-        slug: REJOIN,
-        name: "time from power-on until a former primary streams",
-        ensemble_leader: Anywhere,
-        inject: power_on,
-    },
+    of_primary("blackout", "all database hosts lose power and reboot", Anywhere, blackout),
+    of_primary(REJOIN, "time from power-on until a former primary streams", Anywhere, power_on),
 ];
 
 /// Runs one trial on a healthy cluster.
-pub fn measure(subject: &Subject, cluster: &Cluster<'_>, software: &Software) -> Result<Figures> {
+pub fn measure(
+    subject: &Subject,
+    cluster: &Cluster<'_>,
+    software: &Software,
+    application: &Application,
+) -> Result<Figures> {
     let is_series = subject.slug == SERIES;
     let has_settled = if subject.ensemble_leader == BesidePrimary {
         leave_zookeeper_alone(cluster)?;
@@ -117,29 +138,30 @@ pub fn measure(subject: &Subject, cluster: &Cluster<'_>, software: &Software) ->
         await_separation(cluster)?
     };
     subject.ensemble_leader.arrange(cluster, software, COMPLETE)?;
+    let (before, settled) = (cluster.await_complete(COMPLETE)?, Instant::now());
+    let victim = cluster.host((subject.victim)(&before))?;
+    move_virtual_ip(cluster, software, &victim)?;
     if !(is_series && has_settled) {
-        thread::sleep(QUIET);
+        thread::sleep(QUIET.saturating_sub(settled.elapsed()));
     }
-    let before = cluster.await_complete(COMPLETE)?;
-    // Clients that never pause would slow down the boot of each lost host.
-    let clients = if is_series { Settings::paced } else { Settings::new };
-    let workload = Workload::start(clients(cluster.balancer.clone()))?;
-    workload.await_more(MORE_ROWS, WRITES)?;
-    let primary = before.primary.clone();
-    let measured = (subject.inject)(&Scene { cluster, workload: &workload, probe: None, before }, software)?;
-    workload.await_more(MORE_ROWS, WRITES)?;
+    let survivor = cluster.host(if victim.name() == before.other { &before.sync } else { &before.other })?;
+    let (clients, primary) = (Clients::start(application, &survivor)?, before.primary.clone());
+    let scene = Scene { cluster, workload: &clients.open, probe: None, before };
+    let measured = (subject.inject)(&Trial { scene, software, victim, clients: &clients })?;
+    clients.await_writes()?;
     let after = cluster.await_complete(COMPLETE)?;
     if is_series {
         // A write gap during the move of ZooKeeper's leader counts, too.
         await_separation(cluster)?;
     }
-    let report = workload.finish()?;
-    let seconds = measured.unwrap_or(report.longest_gap);
+    let outcome = clients.finish()?;
+    let seconds = measured.unwrap_or(outcome.gap);
     Ok(Figures {
         seconds,
         trials: vec![seconds],
-        acknowledged: report.acknowledged,
-        lost: report.lost,
+        surviving: measured.is_none().then_some(outcome.surviving_gap).into_iter().collect(),
+        acknowledged: outcome.reports.iter().map(|report| report.acknowledged).sum(),
+        lost: outcome.reports.iter().map(|report| report.lost).sum(),
         summary: if after.primary == primary {
             format!("{primary} remained primary")
         } else {
@@ -160,7 +182,7 @@ pub fn repair(cluster: &Cluster<'_>, software: &Software) -> Result<()> {
     faults::repair_with(cluster, software, COMPLETE)
 }
 
-fn switchover(scene: &Scene<'_>, software: &Software) -> Result<Option<f64>> {
+fn switchover(Trial { scene, software, .. }: &Trial<'_>) -> Result<Option<f64>> {
     let Complete { primary, sync, other } = &scene.before;
     software.switch_over(&scene.host(other)?, primary, sync)?;
     scene.successor()?;
@@ -168,79 +190,78 @@ fn switchover(scene: &Scene<'_>, software: &Software) -> Result<Option<f64>> {
     Ok(None)
 }
 
-fn postmaster_killed(scene: &Scene<'_>, software: &Software) -> Result<Option<f64>> {
-    software.kill_postmaster(&scene.primary()?)?;
+fn postmaster_killed(Trial { software, victim, .. }: &Trial<'_>) -> Result<Option<f64>> {
+    software.kill_postmaster(victim)?;
     thread::sleep(software.aftermath);
     Ok(None)
 }
 
-fn postgres_frozen(scene: &Scene<'_>, _software: &Software) -> Result<Option<f64>> {
-    let (host, postgres) = (scene.primary()?, Target::process("postgres"));
-    host.freeze(&postgres)?;
-    succeeded(scene)?;
+fn postgres_frozen(trial: &Trial<'_>) -> Result<Option<f64>> {
+    let postgres = Target::process("postgres");
+    trial.victim.freeze(&postgres)?;
+    trial.await_recovery()?;
     // Nothing may be left of it.
-    let _killed = host.thaw(&postgres);
+    let _killed = trial.victim.thaw(&postgres);
     Ok(None)
 }
 
-fn agent_killed(scene: &Scene<'_>, software: &Software) -> Result<Option<f64>> {
-    software.kill_agent(&scene.primary()?)?;
+fn agent_killed(Trial { software, victim, .. }: &Trial<'_>) -> Result<Option<f64>> {
+    software.kill_agent(victim)?;
     thread::sleep(software.aftermath);
     Ok(None)
 }
 
-fn agent_frozen(scene: &Scene<'_>, software: &Software) -> Result<Option<f64>> {
-    let (host, agent) = (scene.primary()?, (software.agent)());
-    host.freeze(&agent)?;
+fn agent_frozen(Trial { software, victim, .. }: &Trial<'_>) -> Result<Option<f64>> {
+    let agent = (software.agent)();
+    victim.freeze(&agent)?;
     thread::sleep(software.aftermath);
-    host.thaw(&agent)?;
+    victim.thaw(&agent)?;
     Ok(None)
 }
 
-fn agent_kept_frozen(scene: &Scene<'_>, software: &Software) -> Result<Option<f64>> {
-    software.keep_agent_frozen(&scene.primary()?, || succeeded(scene))?;
+fn agent_kept_frozen(trial: &Trial<'_>) -> Result<Option<f64>> {
+    trial.software.keep_agent_frozen(&trial.victim, || trial.await_recovery())?;
     Ok(None)
 }
 
-fn host_frozen(scene: &Scene<'_>, _software: &Software) -> Result<Option<f64>> {
-    let host = scene.primary()?;
-    host.freeze(&Target::Everything)?;
-    succeeded(scene)?;
-    host.thaw(&Target::Everything)?;
+fn host_frozen(trial: &Trial<'_>) -> Result<Option<f64>> {
+    trial.victim.freeze(&Target::Everything)?;
+    trial.await_recovery()?;
+    trial.victim.thaw(&Target::Everything)?;
     Ok(None)
 }
 
-fn network_cut(scene: &Scene<'_>, _software: &Software) -> Result<Option<f64>> {
-    let host = scene.primary()?;
-    host.cut()?;
-    succeeded(scene)?;
-    host.heal()?;
+/// Clients still reach the host, so its balancer must get out of their way.
+fn partition(trial: &Trial<'_>) -> Result<Option<f64>> {
+    let others: Vec<_> = DATABASES.into_iter().filter(|name| *name != trial.victim.name()).collect();
+    trial.victim.cut_partly(Direction::Both, &others)?;
+    trial.await_recovery()?;
+    trial.victim.heal()?;
     Ok(None)
 }
 
-fn power_loss(scene: &Scene<'_>, _software: &Software) -> Result<Option<f64>> {
-    let host = scene.primary()?;
-    lose_power(&host, || succeeded(scene))?;
-    host.power_on()?;
+fn power_loss(trial: &Trial<'_>) -> Result<Option<f64>> {
+    lose_power(&trial.victim, || trial.await_recovery())?;
+    trial.victim.power_on()?;
     Ok(None)
 }
 
 /// The outage depends on the time since the last lease renewal, which must not follow from the steps before the trial.
-fn power_loss_in_series(scene: &Scene<'_>, software: &Software) -> Result<Option<f64>> {
+fn power_loss_in_series(trial: &Trial<'_>) -> Result<Option<f64>> {
     let micros = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().subsec_micros();
     thread::sleep(Duration::from_millis((micros % 1000).into()));
-    power_loss(scene, software)
+    power_loss(trial)
 }
 
-fn blackout(scene: &Scene<'_>, _software: &Software) -> Result<Option<f64>> {
-    power_cycle_databases(scene)?;
+fn blackout(trial: &Trial<'_>) -> Result<Option<f64>> {
+    power_cycle_databases(&trial.scene)?;
     Ok(None)
 }
 
 /// From power-on until the former primary streams, including the host's boot.
-fn power_on(scene: &Scene<'_>, _software: &Software) -> Result<Option<f64>> {
-    let host = scene.primary()?;
-    lose_power(&host, || succeeded(scene))?;
+fn power_on(trial: &Trial<'_>) -> Result<Option<f64>> {
+    let Trial { scene, victim: host, .. } = trial;
+    lose_power(host, || trial.await_recovery())?;
     // A base backup streams, too.
     let streams = format!(
         "select count(*) from pg_stat_replication where client_addr = '{}' and state = 'streaming' and application_name \
@@ -258,12 +279,6 @@ fn power_on(scene: &Scene<'_>, _software: &Software) -> Result<Option<f64>> {
     })?;
     host.await_ready()?;
     Ok(Some(seen.saturating_duration_since(begun).as_secs_f64()))
-}
-
-/// Waits until clients write to a new primary.
-fn succeeded(scene: &Scene<'_>) -> Result<()> {
-    scene.successor()?;
-    scene.workload.await_more(MORE_ROWS, WRITES)
 }
 
 #[cfg(test)]

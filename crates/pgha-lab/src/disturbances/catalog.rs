@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::slow_fsync::SlowFsync;
-use crate::{Error, Host, Result, Target, faults::ENSEMBLE, host::at_once, net};
+use crate::{Direction, Error, Host, Result, Target, faults::ENSEMBLE, host::at_once, net};
 
 const ZOOKEEPER: &str = "pgha-zookeeper";
 
@@ -40,7 +40,8 @@ pub enum Expectation {
 pub(super) struct Hosts {
     /// The primary comes first.
     pub(super) databases: [Host; 3],
-    pub(super) balancer: [Host; 1],
+    /// `None` if the balancers are on the members.
+    pub(super) balancer: Option<Host>,
     pub(super) agent: Target,
 }
 
@@ -60,7 +61,7 @@ pub const PRIMARY_PAUSED: Disturbance = Disturbance {
 };
 
 /// In the order in which they run.
-pub static ALL: [Disturbance; 13] = [
+pub static ALL: [Disturbance; 14] = [
     Disturbance {
         slug: "zookeeper-stalled",
         name: "all ZooKeeper servers stalled",
@@ -91,6 +92,15 @@ pub static ALL: [Disturbance; 13] = [
         benchmarked: true,
         expectation: Expectation::SessionsSurvive,
         inject: |_, length| packet_loss(100, length),
+    },
+    Disturbance {
+        slug: "link-out",
+        name: "link out between the primary and the asynchronous standby",
+        benchmarked: false,
+        expectation: Expectation::SessionsSurvive,
+        inject: |Hosts { databases: [primary, _, other], .. }, length| {
+            end(other.cut_partly(Direction::Both, &[primary.name()]), length, || other.heal())
+        },
     },
     Disturbance {
         slug: "network-lossy",
@@ -140,7 +150,10 @@ pub static ALL: [Disturbance; 13] = [
         name: "the balancer's host paused",
         benchmarked: false,
         expectation: Expectation::SessionsSurvive,
-        inject: |hosts, length| paused(&hosts.balancer, length),
+        inject: |hosts, length| match &hosts.balancer {
+            Some(balancer) => paused(std::slice::from_ref(balancer), length),
+            None => Err(Error::State("this cluster has no balancer on a host of its own".to_owned())),
+        },
     },
     Disturbance {
         slug: "agents-stalled",

@@ -13,7 +13,7 @@ use crate::{
     sql::{Rows, Server},
     wait::until,
     workload::{
-        Settings, Workload,
+        Connections, Driver, Settings, Workload,
         sessions::{Port, Sessions},
     },
 };
@@ -36,6 +36,8 @@ pub struct Trial<'a> {
     pub login: &'a Server,
     /// The ports on which sessions are held.
     pub ports: &'a [Port],
+    /// A libpq URI for one more session, which has that string's timeouts. It needs the password and the database of `login`.
+    pub uri: Option<&'a str>,
 }
 
 impl Trial<'_> {
@@ -47,7 +49,7 @@ impl Trial<'_> {
         let Complete { primary, sync, other } = &before.roles;
         let hosts = Hosts {
             databases: [cluster.host(primary)?, cluster.host(sync)?, cluster.host(other)?],
-            balancer: [cluster.host(BALANCER)?],
+            balancer: cluster.host(BALANCER).ok(),
             agent: (self.software.agent)(),
         };
         let sessions = Sessions::open(self.login, self.ports)?;
@@ -58,7 +60,9 @@ impl Trial<'_> {
             statement_timeout: IMPATIENT,
             ..Settings::paced(self.login.clone())
         })?;
-        reconnecting.await_more(MORE_ROWS, CONVERGED)?;
+        let stock =
+            self.uri.map(|uri| Workload::drive(self.login, Driver::libpq(uri, Connections::Open))).transpose()?;
+        stock.iter().chain([&reconnecting]).try_for_each(|client| client.await_more(MORE_ROWS, CONVERGED))?;
 
         let ended = (disturbance.inject)(&hosts, length)?;
 
@@ -66,7 +70,14 @@ impl Trial<'_> {
         await_zookeeper(cluster, Duration::ZERO)?;
         thread::sleep(AFTERMATH);
         State::await_healthy(cluster)?;
-        let sessions = sessions.finish(ended)?;
+        let mut sessions = sessions.finish(ended)?;
+        if let Some(stock) = stock {
+            stock.await_more(MORE_ROWS, CONVERGED)?;
+            let report = stock.finish()?;
+            sessions.opened += 1;
+            sessions.lost += report.lost;
+            sessions.ended.extend(report.first_error.map(|(when, why)| format!("libpq, after {when:.1} s: {why}")));
+        }
         reconnecting.await_more(MORE_ROWS, CONVERGED)?;
         let resumed_after = reconnecting.resumed_after(ended).unwrap_or_else(|| ended.elapsed()).as_secs_f64();
         let rows = reconnecting.finish()?;

@@ -6,7 +6,7 @@ use std::time::Duration;
 pub const CONVERGED: Duration = Duration::from_secs(90);
 
 /// For everything that only has to happen.
-pub(super) const SOON: Duration = Duration::from_secs(60);
+pub(crate) const SOON: Duration = Duration::from_secs(60);
 
 /// Rows that show that writing goes on.
 pub(super) const MORE_ROWS: usize = 100;

@@ -24,10 +24,10 @@ mod watchdog;
 
 use std::time::{Duration, Instant};
 
-use self::limits::{MORE_ROWS, SOON};
+use self::limits::MORE_ROWS;
 pub(crate) use self::{
-    ensemble::EnsembleLeader, network::ENSEMBLE, power::power_cycle_databases, scene::Scene,
-    separation::await_separation, software::lose_power,
+    ensemble::EnsembleLeader, limits::SOON, network::ENSEMBLE, power::power_cycle_databases, scene::Scene,
+    software::lose_power,
 };
 pub use self::{
     ensemble::await_zookeeper,
@@ -35,7 +35,8 @@ pub use self::{
     limits::{CONVERGED, MACHINE_TIMING},
     outcome::{Outcome, reports_new_primary},
     report::{Entry, Report},
-    separation::leave_zookeeper_alone,
+    scene::lead,
+    separation::{await_separation, leave_zookeeper_alone},
     software::{PGHA, Software},
 };
 use crate::{

@@ -117,7 +117,7 @@ impl Scene<'_> {
 }
 
 /// Makes a host the primary of a complete cluster.
-pub(super) fn lead(cluster: &Cluster<'_>, host: &Host, limit: Duration) -> Result<Complete> {
+pub fn lead(cluster: &Cluster<'_>, host: &Host, limit: Duration) -> Result<Complete> {
     let before = cluster.await_complete(limit)?;
     if before.primary == host.name() {
         return Ok(before);

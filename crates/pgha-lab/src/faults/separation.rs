@@ -44,7 +44,7 @@ pub fn leave_zookeeper_alone(cluster: &Cluster<'_>) -> Result<()> {
 }
 
 /// Lets the primary move ZooKeeper's leader, and waits until it has or should have. Returns whether this software does that.
-pub(crate) fn await_separation(cluster: &Cluster<'_>) -> Result<bool> {
+pub fn await_separation(cluster: &Cluster<'_>) -> Result<bool> {
     if !is_installed(cluster)? {
         return Ok(false);
     }

@@ -20,6 +20,8 @@ pub struct Software {
     pub name: &'static str,
     /// The units that run on every member.
     pub units: &'static [&'static str],
+    /// The unit of the virtual IP.
+    pub keepalived: &'static str,
     /// The processes that decide.
     pub agent: fn() -> Target,
     /// All processes that are needed beside Postgres and the ensemble.
@@ -36,6 +38,7 @@ pub struct Software {
 pub const PGHA: Software = Software {
     name: "pgha",
     units: &["pgha-zookeeper", "pgha-agent"],
+    keepalived: "pgha-keepalived",
     agent: || Target::unit("pgha-agent"),
     resident: || vec![Target::unit("pgha-agent"), Target::unit("pgha-guard")],
     data: data_dir,

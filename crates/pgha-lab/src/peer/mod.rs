@@ -1,6 +1,6 @@
 //! The Patroni cluster of the benchmark, with the same hosts, ZooKeeper and PostgreSQL as pgha's.
 
-mod haproxy;
+mod balancer;
 mod model;
 mod patroni;
 mod profile;
@@ -9,7 +9,7 @@ pub mod provision;
 
 pub use self::{
     model::Model,
-    patroni::{PATRONI, install_patroni},
+    patroni::{PATRONI, admit, install_patroni},
     profile::Profile,
     programs::Programs,
 };

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::{
-    haproxy,
+    balancer,
     model::{Model, PORT},
     profile::Profile,
     programs::{PLACE, Programs},
@@ -11,9 +11,12 @@ use super::{
 };
 use crate::{
     Error, Host, Lab, Result, Target,
-    bench::COMPLETE,
+    bench::{Application, COMPLETE},
     cluster::{Cluster, DATABASES},
     faults::Software,
+    quickstart::{VIRTUAL_IP, WRITE_PORT},
+    sql::Server,
+    wait::until,
 };
 
 const CONFIG: &str = "/etc/patroni.yml";
@@ -27,6 +30,7 @@ const PACKAGES: [&str; 2] = ["postgresql-15", "python3"];
 pub const PATRONI: Software = Software {
     name: "Patroni",
     units: &["pgha-zookeeper", "patroni"],
+    keepalived: "keepalived",
     agent: || Target::process("python3"),
     resident: || vec![Target::process("python3")],
     data: || DATA.to_owned(),
@@ -38,26 +42,31 @@ pub const PATRONI: Software = Software {
     },
 };
 
-/// Installs it on bare hosts. Its REST API, its members' names and the balancer's port are those of a pgha cluster.
+/// Installs it on bare hosts. Its REST API, its members' names and the balancers' ports are those of the README's cluster.
 pub fn install_patroni<'a>(lab: &'a Lab, programs: &Programs, model: &Model, profile: Profile) -> Result<Cluster<'a>> {
-    let password = format!("{:032x}", fastrand::u128(..));
-    let cluster = Cluster::with_password(lab, password)?;
+    let cluster = Cluster::at(lab, (VIRTUAL_IP, WRITE_PORT).into(), format!("{:032x}", fastrand::u128(..)));
     lab.in_parallel(|host| {
         let started = Instant::now();
-        if DATABASES.contains(&host.name()) {
-            member(&cluster, host, programs, model, profile)?;
-        } else {
-            haproxy::install(&cluster)?;
-        }
+        member(&cluster, host, programs, model, profile)?;
+        balancer::install(&cluster, host, profile)?;
         tracing::info!("packages installed on {} ({:.0} s)", host.name(), started.elapsed().as_secs_f64());
         Ok(())
     })?;
-    haproxy::set(&cluster, profile)?;
     for name in DATABASES {
         cluster.host(name)?.run("systemctl enable --quiet --now patroni")?;
     }
     cluster.await_complete(COMPLETE)?;
     Ok(cluster)
+}
+
+/// Creates the role and the database of pgha's application. It keeps its connection string, except for TLS.
+pub fn admit(cluster: &Cluster<'_>, application: &Application) -> Result<Application> {
+    let Server { user, password, database, .. } = &application.login;
+    until("a route to the primary", COMPLETE, || Ok(cluster.write("select").map_err(|error| error.to_string())))?;
+    cluster.write(&format!("create role {user} login password '{password}'"))?;
+    cluster.write(&format!("create database {database} owner {user}"))?;
+    let parameters: Vec<_> = application.uri.split('&').filter(|parameter| !parameter.starts_with("ssl")).collect();
+    Ok(Application { uri: parameters.join("&"), login: application.login.clone() })
 }
 
 /// A member with its part of the ensemble; Patroni itself is not started yet.

@@ -1,6 +1,7 @@
 //! The insert workload: clients write during faults, and every acknowledged row is checked afterwards.
 
 mod clients;
+mod driver;
 mod ledger;
 mod report;
 mod settings;
@@ -20,8 +21,15 @@ use std::{
 use tokio::task::JoinSet;
 
 use self::{clients::Clients, ledger::Ledger};
-pub use self::{report::Report, settings::Settings};
-use crate::{Result, netns, sql::runtime};
+pub use self::{
+    driver::{Connections, Driver},
+    report::Report,
+    settings::Settings,
+};
+use crate::{
+    Result, netns,
+    sql::{Server, runtime},
+};
 
 /// Running clients. Dropping it stops them without a count.
 #[derive(Debug)]
@@ -58,6 +66,20 @@ impl Workload {
             }
         })?;
         Ok(Self { settings, run, ledger, clients })
+    }
+
+    /// The same with one client that uses a stock driver. `login` has its password, and reaches its database.
+    pub fn drive(login: &Server, driver: Driver) -> Result<Self> {
+        let (run, ledger) = (table::new_run(login)?, Arc::new(Ledger::new()));
+        let clients = Clients::start("driver", {
+            let (password, run, ledger) = (login.password.clone(), run.clone(), Arc::clone(&ledger));
+            move |stopped| {
+                netns::enter()?;
+                runtime()?.block_on(driver.run(password, run, ledger, stopped));
+                Ok(())
+            }
+        })?;
+        Ok(Self { settings: Settings::new(login.clone()), run, ledger, clients })
     }
 
     /// How many rows are acknowledged by now.

@@ -35,6 +35,9 @@ impl Port {
     /// HAProxy's write and read ports.
     pub const DIRECT: [Self; 2] =
         [Self { number: 5432, writes: true, pooled: false }, Self { number: 5433, writes: false, pooled: false }];
+    /// The same where HAProxy shares its host with PostgreSQL.
+    pub const ON_MEMBERS: [Self; 2] =
+        [Self { number: 5000, writes: true, pooled: false }, Self { number: 5001, writes: false, pooled: false }];
     /// PgBouncer's write and read ports.
     pub const POOLED: [Self; 2] =
         [Self { number: 6432, writes: true, pooled: true }, Self { number: 6433, writes: false, pooled: true }];

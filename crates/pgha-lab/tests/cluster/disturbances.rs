@@ -31,7 +31,8 @@ pub(crate) fn ridden_out(site: &Site<'_>, disturbance: &Disturbance) -> Result<S
 fn check(site: &Site<'_>, disturbance: &Disturbance, seconds: u64, expectation: Expectation) -> Result<String> {
     let cluster = &site.cluster()?;
     let (login, ports) = (&cluster.application(&site.secrets())?, &[Port::DIRECT, Port::POOLED].concat());
-    let outcome = Trial { cluster, software: &PGHA, login, ports }.run(disturbance, Duration::from_secs(seconds))?;
+    let outcome =
+        Trial { cluster, software: &PGHA, login, ports, uri: None }.run(disturbance, Duration::from_secs(seconds))?;
     ensure!(outcome.meets(expectation), "expected {expectation:?}, but {outcome:#}");
     Ok(outcome.to_string())
 }

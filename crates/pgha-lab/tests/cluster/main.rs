@@ -132,6 +132,24 @@ fn group_applications() -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs root: cargo xtask test --long applications"]
+fn group_applications_virtual_ip() -> Result<()> {
+    applications::layouts::virtual_ip().run()
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test --long applications"]
+fn group_applications_app_host() -> Result<()> {
+    applications::layouts::app_host().run()
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test --long applications"]
+fn group_applications_multi_host() -> Result<()> {
+    applications::layouts::multi_host().run()
+}
+
+#[test]
 #[ignore = "needs root: cargo xtask test --long pooler"]
 fn group_pooler() -> Result<()> {
     groups::pooler().run()

@@ -6,7 +6,7 @@
 use std::{env, fs, process::Stdio, thread, time::Duration};
 
 use anyhow::{Context as _, Result, ensure};
-use pgha_lab::{Host, cluster::DATABASES, quote, release, wait::until};
+use pgha_lab::{Host, cluster::DATABASES, quickstart::VIRTUAL_IP, quote, release, wait::until};
 
 use crate::applications::guide::blocks;
 use crate::sections::{Group, Section};
@@ -78,6 +78,7 @@ fn adapt(site: &Site<'_>, line: &str) -> Result<String> {
     let login = format!("--ssh-user ops --ssh-key {} --ssh-known-hosts {}", key.display(), known_hosts.display());
     let version = format!("--postgres {}", release::current().postgres());
     let mut line = line.replace("--ssh-user admin", &login).replace("--postgres 15", &version);
+    line = line.replace(&format!("{EXAMPLE_NETWORK}100"), &VIRTUAL_IP.to_string());
     for (name, number) in DATABASES.iter().zip(11..) {
         line = line.replace(&format!("{EXAMPLE_NETWORK}{number}"), &site.lab.host(name)?.address().to_string());
     }

@@ -12,8 +12,15 @@ use super::markdown::{self, capitalized, row};
 use crate::provenance::Provenance;
 
 /// The faults that the README shows.
-const HEADLINE: [&str; 6] =
-    ["switchover", "postmaster-killed", "power-loss", "zookeeper-leader-lost-with-primary", "network-cut", "blackout"];
+const HEADLINE: [&str; 7] = [
+    "switchover",
+    "postmaster-killed",
+    "power-loss",
+    "sync-power-loss",
+    "zookeeper-leader-lost-with-primary",
+    "network-cut",
+    "blackout",
+];
 
 /// The JSON form of [`pgha_lab::bench::Report`].
 #[derive(Default, Deserialize)]
@@ -113,8 +120,8 @@ impl<'a> Comparison<'a> {
     pub(super) fn page(&self, runs: &str) -> String {
         let mut text = format!(
             "{runs}\n\n### Write outage\n\nTimes are in seconds, from {} per fault for pgha and {} for Patroni {}.\n{}\n\n\
-             | Fault | Name for `--only` | pgha, median | pgha, range | Patroni, defaults | Patroni, tightest |\n\
-             |---|---|---:|---:|---:|---:|\n",
+             | Fault | Name for `--only` | pgha, median | pgha, range | pgha, surviving balancer | Patroni, defaults | Patroni, tightest |\n\
+             |---|---|---:|---:|---:|---:|---:|\n",
             self.pgha.trials(),
             self.patroni_trials(),
             self.version,
@@ -124,7 +131,9 @@ impl<'a> Comparison<'a> {
             let (name, slug) = (capitalized(subject.name), format!("`{}`", subject.slug));
             let (median, range) = (self.pgha.median(subject, 2), self.pgha.range(subject).unwrap_or_default());
             let [defaults, tightest] = self.patroni.map(|column| column.median(subject, 2));
-            text += &row(&[&name, &slug, &median, &range, &defaults, &tightest]);
+            let surviving = self.pgha.figures(subject).and_then(|it| pgha_lab::median(it.surviving.iter().copied()));
+            let surviving = surviving.map(|seconds| format!("{seconds:.2}")).unwrap_or_default();
+            text += &row(&[&name, &slug, &median, &range, &surviving, &defaults, &tightest]);
         }
         text + &self.where_patroni_is_as_fast(SUBJECTS.iter(), "here") + &self.failures() + &self.resources()
     }
@@ -132,8 +141,8 @@ impl<'a> Comparison<'a> {
     /// The generated section of the README.
     pub(super) fn headline(&self, run: &Provenance) -> String {
         let mut text = format!(
-            "Write outage in seconds, with one synchronous standby and all hosts sharing {}: the median of {} for pgha, and\n\
-             {} for Patroni {}. {}\n\n| Fault | pgha | Patroni, defaults | Patroni, tightest timeouts |\n|---|---:|---:|---:|\n",
+            "Write outage in seconds for libpq with the printed connection string, on the cluster above. The failing host holds the\n\
+             virtual IP, and all hosts share {}. The median of {} for pgha, and\n{} for Patroni {}. {}\n\n| Fault | pgha | Patroni, defaults | Patroni, tightest timeouts |\n|---|---:|---:|---:|\n",
             run.cores(),
             self.pgha.trials(),
             self.patroni_trials(),

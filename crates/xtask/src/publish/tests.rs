@@ -39,7 +39,14 @@ fn assert_contains(text: &str, parts: &[&str]) {
 }
 
 fn measured(slug: &str, trials: &[f64], lost: usize) -> bench::Entry {
-    let trial = |seconds| Figures { seconds, trials: vec![seconds], acknowledged: 10, lost, summary: String::new() };
+    let trial = |seconds| Figures {
+        seconds,
+        trials: vec![seconds],
+        surviving: vec![seconds],
+        acknowledged: 10,
+        lost,
+        summary: String::new(),
+    };
     let figures = trials.iter().copied().map(trial).reduce(Figures::and);
     let subject = SUBJECTS.iter().find(|subject| subject.slug == slug).unwrap();
     bench::Entry::new(subject, figures.ok_or_else(|| Error::State("no new primary".to_owned())))
@@ -77,7 +84,7 @@ fn a_benchmark_fills_its_page_and_the_readme() {
             "`abc1234`, measured on 2026-01-31",
             "2 CPU cores (Xeon) and 8.0 GiB",
             "3 trials per fault for pgha and 1 trial for Patroni 4.1.\nNone of these measurements lost",
-            "| Planned switchover | `switchover` | 0.50 | 0.40–0.70 | 5.30 | not run |",
+            "| Planned switchover | `switchover` | 0.50 | 0.40–0.70 | 0.50 | 5.30 | not run |",
             "| pgha | 2 | 17.0 MiB | 0.50% | 17.0 MiB | 0.50% |",
             "8.00 s against 9.00 s",
             "the run ended early",

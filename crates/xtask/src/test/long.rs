@@ -26,6 +26,8 @@ const CARGO_INSTALL: &str = "cargo-install";
 /// The sections of the group `major` that do not share its cluster.
 const PAIRS: &str = "pairs";
 const DEBIAN_13: &str = "debian-13";
+/// The sections of the group `applications` that install a layout of `init`.
+const LAYOUTS: [&str; 3] = ["virtual-ip", "app-host", "multi-host"];
 /// A section of the group `versions`.
 const HAPROXY: &str = "haproxy-3";
 
@@ -60,7 +62,7 @@ pub(super) enum Group {
     Recovery,
     /// Backups, asynchronous archiving, S3, and the loss of every host
     Repositories,
-    /// Dumps, CDC, subscriptions, JDBC and other clients through HAProxy and across a switchover
+    /// Dumps, CDC, subscriptions, JDBC and other clients through HAProxy; the loss of a host in each layout of `init`
     Applications,
     /// PgBouncer and the virtual IP on Debian 13: maintenance without client errors
     Pooler,
@@ -200,6 +202,9 @@ impl Group {
             Self::Major => {
                 Ok([suites.cluster()?.sections("major")?, [PAIRS, DEBIAN_13].map(str::to_owned).into()].concat())
             }
+            Self::Applications => {
+                Ok([suites.cluster()?.sections("applications")?, LAYOUTS.map(str::to_owned).into()].concat())
+            }
             Self::Package => Ok([DEB, CARGO_INSTALL].map(str::to_owned).into()),
             Self::Interrupt | Self::Simulation => Ok(Vec::new()),
             Self::Lab | Self::Slow => {
@@ -221,8 +226,7 @@ impl Group {
             | Self::Pooler
             | Self::Sites
             | Self::Monitoring
-            | Self::Manual
-            | Self::Applications => suites.cluster()?.sections(&self.name()),
+            | Self::Manual => suites.cluster()?.sections(&self.name()),
         }
     }
 
@@ -282,6 +286,7 @@ impl Group {
             }),
             Self::Adoption => cases(run, &name, &[Programs::PACKAGE]),
             Self::Inventory | Self::Scale => cases(run, &name, &[]),
+            Self::Applications => applications(run),
             Self::Major => major(run),
             Self::Versions => versions(run),
             Self::Package => packages(run),
@@ -300,8 +305,7 @@ impl Group {
             | Self::Recover
             | Self::Recovery
             | Self::Sites
-            | Self::Manual
-            | Self::Applications => {
+            | Self::Manual => {
                 stage(&|| shell::test(run.on_hosts(&name, release::current())?));
             }
         }
@@ -321,6 +325,19 @@ fn cases(run: &Run<'_>, group: &str, needed: &[&str]) {
             let mut test = run.suites.cluster()?.group(&name, debian, run.binaries);
             test.envs(step.map(|step| ("PGHA_SECTION", step)));
             shell::test(test)
+        });
+    }
+}
+
+fn applications(run: &Run<'_>) {
+    if run.section.is_none_or(|section| !LAYOUTS.contains(&section)) {
+        run.stage("applications", || shell::test(run.on_hosts("applications", release::current())?));
+    }
+    for layout in LAYOUTS.into_iter().filter(|layout| run.includes(layout)) {
+        let name = format!("applications-{layout}");
+        run.stage(&name, || {
+            packages::ensure(&["libpostgresql-jdbc-java"])?;
+            shell::test(run.suites.cluster()?.group(&name, release::current(), run.binaries))
         });
     }
 }

@@ -13,6 +13,7 @@ pub(crate) mod dumpall;
 pub(crate) mod guide;
 pub(crate) mod jdbc;
 mod job;
+pub(crate) mod layouts;
 pub(crate) mod listen;
 pub(crate) mod prepared;
 pub(crate) mod replay;

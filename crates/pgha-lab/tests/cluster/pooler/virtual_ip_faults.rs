@@ -44,7 +44,7 @@ pub(crate) fn outage(site: &Site<'_>) -> Result<String> {
 
 fn keeps_its_client(site: &Site<'_>) -> Result<()> {
     let (holder, backup) = balancers(site)?;
-    // PgBouncer waits for its login.
+    // PgBouncer waits for its login, and the kernel answers its keepalives.
     let _client = within(|| TcpStream::connect((VIRTUAL_IP, WRITE_PORT)))??;
     let last_result = format!("journalctl -u {KEEPALIVED} | grep -F 'VRRP_Script(clients)' | tail -n 1");
     await_output(&holder, &last_result, |line| line.contains("succeeded"))?;

@@ -66,7 +66,13 @@ fn measure(site: &Site<'_>, connections: usize) -> Result<String> {
     idle(&trial)?;
 
     let network_out = ALL.iter().find(|it| it.slug == "network-out").context("no such disturbance")?;
-    let beside = disturbances::Trial { cluster: &trial.cluster, software: &PGHA, login: &login, ports: &Port::DIRECT };
+    let beside = disturbances::Trial {
+        uri: None,
+        cluster: &trial.cluster,
+        software: &PGHA,
+        login: &login,
+        ports: &Port::DIRECT,
+    };
     trial.record(format!("network out for {NETWORK_OUTAGE:?}: {}", beside.run(network_out, NETWORK_OUTAGE)?));
     let kept: usize = first(trial.query(&format!("{SESSIONS} AND backend_start < '{now}'"))?)?.parse()?;
     ensure!(kept == connections, "{kept} sessions have outlasted the network outage");
