@@ -12,7 +12,7 @@ local TTL = tonumber(os.getenv("PGHA_TTL") or 6) -- s
 local ON_ISOLATION = os.getenv("PGHA_ON_ISOLATION") or "ignore"
 -- The time without a lost probe after which a link counts as sound.
 local STEADY = 2 -- s
--- Two rounds of probes, so that packet loss is rarely taken for isolation.
+-- Several rounds of probes, so that packet loss is rarely taken for isolation.
 local CONFIRMATION = PATIENCE * 0.3
 
 local function words(variable)
@@ -53,17 +53,15 @@ local function survey()
     local time, is_alone, has_broken_link = now(), ON_ISOLATION ~= "ignore", false
     for name, server in pairs(servers_of("reach")) do
         local stats = server:get_stats()
-        is_up[name] = stats.status:match("^UP") ~= nil
-        if is_up[name] then
-            is_alone = false
-            failed_at[name] = failed_at[name] or ((stats.check_status or ""):find("L4OK") and 0)
-        else
-            failed_at[name] = failed_at[name] and time
-        end
         -- A refusal comes from a host that is up.
-        local is_silent = not is_up[name] and not (stats.last_chk or ""):find("refused")
-        silent_since[name] = is_silent and (silent_since[name] or time) or nil
-        verdicts[name] = is_silent and verdicts[name] or nil
+        local is_refused = (stats.last_chk or ""):find("refused") ~= nil
+        is_up[name] = is_refused or stats.status:match("^UP") ~= nil
+        if is_up[name] then
+            is_alone, silent_since[name], verdicts[name] = false, nil, nil
+            failed_at[name] = failed_at[name] or ((is_refused or (stats.check_status or ""):find("L4OK")) and 0)
+        else
+            silent_since[name], failed_at[name] = silent_since[name] or time, failed_at[name] and time
+        end
         has_broken_link = has_broken_link or verdicts[name] == "alive"
     end
     alone_since = is_alone and (alone_since or time) or nil
@@ -93,7 +91,7 @@ every(INTERVAL, function()
     end
 end)
 
-local VERDICTS = { ["200"] = "alive", ["404"] = "lost", ["504"] = "lost" }
+local VERDICTS = { ["200"] = "alive", ["504"] = "lost" }
 
 local function ask_witness(member)
     for name, relay in pairs(witnesses) do
@@ -156,7 +154,7 @@ end
 -- Serves `check-takeover`. keepalived runs it once a second, so a positive answer is delayed for most of that time, in case it
 -- changes. 409: a holder keeps the virtual IP for its sessions, and a backup must not claim it. 503: a holder gives it up too.
 core.register_service("takeover", "http", function(applet)
-    local deadline = now() + 0.85
+    local deadline = now() + 0.88
     while now() < deadline and may_take_over() do
         core.msleep(INTERVAL // 2)
     end

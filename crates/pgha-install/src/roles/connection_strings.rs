@@ -63,7 +63,8 @@ impl<'a> ConnectionStrings<'a> {
             return uri;
         }
         let keepalives = silence_ms.map(|millis| {
-            let count = millis.div_ceil(1000);
+            // Linux rejects a higher count, and goes by the timeout.
+            let count = millis.div_ceil(1000).min(127);
             format!("&keepalives_idle=1&keepalives_interval=1&keepalives_count={count}&tcp_user_timeout={millis}")
         });
         format!("{uri}?connect_timeout={}{}{}", self.login_timeout(), keepalives.unwrap_or_default(), self.tls())
@@ -165,6 +166,8 @@ mod tests {
         let [libpq, jdbc] = strings(2, "[cluster]\nfailover_delay = 20", None);
         assert!(libpq.ends_with(&format!("?connect_timeout=35&{}", keepalives(21))), "{libpq}");
         assert!(jdbc.contains("&connectTimeout=21&"), "{jdbc}");
+        let longest = "[cluster]\ntiming = 'wide'\nfailover_delay = 60\n[haproxy]\nvirtual_ip = '10.0.0.100'";
+        assert!(strings(2, longest, None)[0].ends_with("&keepalives_count=127&tcp_user_timeout=140000"));
     }
 
     #[test]

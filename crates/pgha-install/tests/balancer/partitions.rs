@@ -14,7 +14,7 @@ fn heal() {
 
 /// Whether keepalived would let this balancer have `address`.
 fn may_have(address: &str) -> bool {
-    Command::new(CHECK_TAKEOVER).arg(address).status().unwrap().success()
+    Command::new(CHECK_TAKEOVER).args([address, "7000"]).status().unwrap().success()
 }
 
 #[test]
@@ -42,6 +42,10 @@ fn the_virtual_ip_is_taken_only_from_a_lost_host() {
         site.add_balancer("virtual_ip = '10.77.0.100'");
         site.set_outage_limit(5);
         assert!(as_backup());
+        filter("tcp dport 8008 reject with tcp reset");
+        await_status("reach/db2", "DOWN");
+        assert!((0..2).all(|_| as_backup()), "stopped agents are no isolation");
+        heal();
 
         filter("ip daddr 10.77.0.11 drop");
         until("the broken link is noticed", || !as_backup());

@@ -66,7 +66,8 @@ pub(super) struct Comparison<'a> {
     results: &'a Results,
     version: &'a str,
     pgha: Column<'a>,
-    patroni: [Column<'a>; 2],
+    /// The profiles that were measured.
+    patroni: Vec<Column<'a>>,
 }
 
 /// A side, unless the run ended before it.
@@ -113,27 +114,29 @@ impl<'a> Comparison<'a> {
         }
         let column = |name: &str| Column(results.sides.iter().find(|side| side.name == name));
         let patroni = [Profile::Defaults, Profile::Tightest].map(|profile| column(profile.name()));
+        let patroni = patroni.into_iter().filter(|column| column.0.is_some()).collect();
         Ok(Self { results, version: &results.peer, pgha: column(PGHA.name), patroni })
     }
 
     /// The generated section of `docs/benchmarks.md`.
     pub(super) fn page(&self, runs: &str) -> String {
         let mut text = format!(
-            "{runs}\n\n### Write outage\n\nTimes are in seconds, from {} per fault for pgha and {} for Patroni {}.\n{}\n\n\
-             | Fault | Name for `--only` | pgha, median | pgha, range | pgha, surviving balancer | Patroni, defaults | Patroni, tightest |\n\
-             |---|---|---:|---:|---:|---:|---:|\n",
+            "{runs}\n\n### Write outage\n\nTimes are in seconds, from {} per fault for pgha and {} for Patroni {}.\n{}\n\n{}",
             self.pgha.trials(),
             self.patroni_trials(),
             self.version,
             self.durability(),
+            self.header(
+                "| Fault | Name for `--only` | pgha, median | pgha, range | pgha, surviving balancer |",
+                "|---|---|---:|---:|---:|"
+            ),
         );
-        for subject in &SUBJECTS {
+        for subject in SUBJECTS.iter().filter(|subject| self.pgha.entry(subject).is_some()) {
             let (name, slug) = (capitalized(subject.name), format!("`{}`", subject.slug));
             let (median, range) = (self.pgha.median(subject, 2), self.pgha.range(subject).unwrap_or_default());
-            let [defaults, tightest] = self.patroni.map(|column| column.median(subject, 2));
             let surviving = self.pgha.figures(subject).and_then(|it| pgha_lab::median(it.surviving.iter().copied()));
             let surviving = surviving.map(|seconds| format!("{seconds:.2}")).unwrap_or_default();
-            text += &row(&[&name, &slug, &median, &range, &surviving, &defaults, &tightest]);
+            text += &self.row(&[&name, &slug, &median, &range, &surviving], subject, 2);
         }
         text + &self.where_patroni_is_as_fast(SUBJECTS.iter(), "here") + &self.failures() + &self.resources()
     }
@@ -142,27 +145,38 @@ impl<'a> Comparison<'a> {
     pub(super) fn headline(&self, run: &Provenance) -> String {
         let mut text = format!(
             "Write outage in seconds for libpq with the printed connection string, on the cluster above. The failing host holds the\n\
-             virtual IP, and all hosts share {}. The median of {} for pgha, and\n{} for Patroni {}. {}\n\n| Fault | pgha | Patroni, defaults | Patroni, tightest timeouts |\n|---|---:|---:|---:|\n",
+             virtual IP, and all hosts share {}. The median of {} for pgha, and\n{} for Patroni {}. {}\n\n{}",
             run.cores(),
             self.pgha.trials(),
             self.patroni_trials(),
             self.version,
             self.durability(),
+            self.header("| Fault | pgha |", "|---|---:|"),
         );
         // A fault in which pgha failed or lost rows is always shown.
         let is_bad = |entry: &Entry| entry.figures.as_ref().is_none_or(|figures| figures.lost > 0);
         let is_shown = |it: &&Subject| HEADLINE.contains(&it.slug) || self.pgha.entry(it).is_some_and(is_bad);
         for subject in SUBJECTS.iter().filter(is_shown) {
-            let [defaults, tightest] = self.patroni.map(|column| column.median(subject, 1));
-            text += &row(&[&capitalized(subject.name), &self.pgha.median(subject, 1), &defaults, &tightest]);
+            text += &self.row(&[&capitalized(subject.name), &self.pgha.median(subject, 1)], subject, 1);
         }
         text + &self.where_patroni_is_as_fast(SUBJECTS.iter().filter(|it| !is_shown(it)), "outside this table")
     }
 
-    /// Trials per fault for Patroni, whose defaults a run may skip.
+    /// The first two lines of a table, with Patroni's columns after the given ones.
+    fn header(&self, names: &str, line: &str) -> String {
+        let patroni: String = self.patroni.iter().filter_map(|it| Some(format!(" {} |", it.0?.name))).collect();
+        format!("{names}{patroni}\n{line}{}\n", "---:|".repeat(self.patroni.len()))
+    }
+
+    /// Patroni's medians follow the given cells.
+    fn row(&self, cells: &[&str], subject: &Subject, decimals: usize) -> String {
+        let patroni: Vec<String> = self.patroni.iter().map(|column| column.median(subject, decimals)).collect();
+        row(&cells.iter().copied().chain(patroni.iter().map(String::as_str)).collect::<Vec<_>>())
+    }
+
+    /// Trials per fault for Patroni.
     fn patroni_trials(&self) -> String {
-        let [defaults, tightest] = self.patroni;
-        Column(defaults.0.or(tightest.0)).trials()
+        self.patroni.first().unwrap_or(&Column(None)).trials()
     }
 
     /// Whether rows were lost. A failed trial ends before the rows are counted.

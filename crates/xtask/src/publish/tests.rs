@@ -84,16 +84,13 @@ fn a_benchmark_fills_its_page_and_the_readme() {
             "`abc1234`, measured on 2026-01-31",
             "2 CPU cores (Xeon) and 8.0 GiB",
             "3 trials per fault for pgha and 1 trial for Patroni 4.1.\nNone of these measurements lost",
-            "| Planned switchover | `switchover` | 0.50 | 0.40–0.70 | 0.50 | 5.30 | not run |",
+            "| Planned switchover | `switchover` | 0.50 | 0.40–0.70 | 0.50 | 5.30 |\n",
             "| pgha | 2 | 17.0 MiB | 0.50% | 17.0 MiB | 0.50% |",
             "8.00 s against 9.00 s",
             "the run ended early",
         ],
     );
-    assert_contains(
-        headline,
-        &["| Planned switchover | 0.5 | 5.3 | not run |", "| 9.0 | 8.0 |", "12.00 s against 13.00 s"],
-    );
+    assert_contains(headline, &["| Planned switchover | 0.5 | 5.3 |\n", "| 9.0 | 8.0 |", "12.00 s against 13.00 s"]);
     assert_eq!(headline.matches(" s against ").count(), 1, "{headline}");
 }
 

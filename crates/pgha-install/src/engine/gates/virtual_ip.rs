@@ -29,7 +29,7 @@ pub(crate) async fn holds_address(remote: &Remote<'_>, address: IpAddr) -> Resul
 async fn read_fault(remote: &Remote<'_>) -> Result<Option<String>, Failure> {
     let command = format!(
         "systemctl is-active --quiet {UNIT} || {{ echo '{UNIT} is not running' >&2; exit 1; }}; \
-         . {ENVIRONMENT}; exec {CHECK} $CHECK_ARGUMENTS"
+         . {ENVIRONMENT}; exec {CHECK} $ADDRESS $CHECK_ARGUMENTS"
     );
     let output = remote.run("check the balancer", &command, &[], COMMAND_TIMEOUT).await?;
     Ok((!output.ok()).then(|| format!("{}: {}", remote.name(), output.error_summary())))

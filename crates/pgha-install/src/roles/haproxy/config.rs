@@ -177,7 +177,7 @@ pub(super) fn render(context: &HostContext<'_>, encrypted: bool) -> Result<Strin
         max_read_isolation: ports.max_read_lag.map(|lag| format!("{}s", timeouts.primary_wait.max(lag.into()))),
         read_balance: ports.read_balance,
         reach: Reach::of(context.cluster, context.host),
-        probe_ms: if context.cluster.profile == Profile::Wide { 500 } else { 150 },
+        probe_ms: if context.cluster.profile == Profile::Wide { 500 } else { 100 },
         ttl: context.cluster.timing().ttl.duration().as_secs(),
         timeout_connect_ms,
         retries,

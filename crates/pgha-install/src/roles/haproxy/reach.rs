@@ -39,9 +39,10 @@ impl<'a> Reach<'a> {
         let members = cluster.sites().flat_map(|site| site.with(Role::Postgres)).filter(is_other);
         let agents = members.map(|host| Probe { name: host.name.to_string(), address: host.endpoint(REST_PORT) });
         // A member can serve without the others. The firewall admits only members to ZooKeeper.
-        let servers = cluster.with(Role::Zookeeper).filter(is_other).filter(|_| balancer.has(Role::Postgres));
-        let servers = servers
-            .map(|host| Probe { name: format!("{}:zookeeper", host.name), address: host.endpoint(ZOOKEEPER_TLS_PORT) });
+        let is_needed = |host: &&Host| balancer.has(Role::Postgres) && !host.has(Role::Postgres);
+        let servers = cluster.with(Role::Zookeeper).filter(is_needed);
+        let servers =
+            servers.map(|host| Probe { name: host.name.to_string(), address: host.endpoint(ZOOKEEPER_TLS_PORT) });
         // Its own agent shares the balancer's links, so it is asked only if there is no third member.
         let has_third = cluster.with(Role::Postgres).filter(is_other).count() > 1;
         let witnesses = cluster.with(Role::Postgres).filter(|host| is_other(host) || !has_third);
@@ -82,8 +83,8 @@ mod tests {
     #[test]
     fn the_loss_of_one_host_never_isolates_a_balancer_that_can_serve() {
         for (layout, keys, probes, witnesses, policy) in [
-            ("a:pzh b:pzh c:pzha", "", "b c b:zookeeper c:zookeeper", "b c", OnIsolation::Refuse),
-            ("a:ph b:ph c:za", "virtual_ip = '192.0.2.9'", "b c:zookeeper", "a b", OnIsolation::Hold),
+            ("a:pzh b:pzh c:pzha", "", "b c", "b c", OnIsolation::Refuse),
+            ("a:ph b:ph c:za", "virtual_ip = '192.0.2.9'", "b c", "a b", OnIsolation::Hold),
             ("a:pzha b:ph", "", "b", "a b", OnIsolation::Ignore),
             ("a:h b:h c:pz d:pz e:pza", "local = true", "c d e", "c d e", OnIsolation::Hold),
         ] {

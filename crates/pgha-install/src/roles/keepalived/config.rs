@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use ipnet::IpNet;
 use serde::Serialize;
 
-use super::names::{CHECK, CONFIG, TAKEOVER, WATCH};
+use super::names::{CHECK, CONFIG, WATCH};
 use super::network::{client_device, vrrp_device};
 use crate::host::facts::Device;
 use crate::inventory::model::{Cluster, Host};
@@ -21,7 +21,6 @@ static KEEPALIVED_CONF: Template =
 #[derive(Serialize)]
 struct Values<'a> {
     check: String,
-    takeover: String,
     watch: String,
     advertisements: Advertisements,
     priority: usize,
@@ -49,12 +48,12 @@ pub(super) struct Advertisements {
 }
 
 impl Advertisements {
-    /// Many short intervals tolerate packet loss, and keep a planned move short. keepalived counts up to 100. The last interval
-    /// is left for the stagger between the backups, so that the address has moved when a client repeats its SYN after a second.
+    /// Many short intervals tolerate packet loss, and keep a planned move short. keepalived counts up to 100. The address
+    /// moves 0.3 s early, because a client repeats a lost packet after 0.8 s, and next after 1.6 s.
     pub(super) fn within(patience_ms: u64) -> Self {
         let centiseconds = patience_ms.div_ceil(1000).max(10);
         let interval = format!("{}.{:02}", centiseconds / 100, centiseconds % 100);
-        Self { interval, missed: patience_ms.div_ceil(centiseconds * 10) - 1 }
+        Self { interval, missed: (patience_ms - 300).div_ceil(centiseconds * 10) }
     }
 }
 
@@ -74,9 +73,8 @@ pub(super) fn render(context: &HostContext<'_>, virtual_ip: &VirtualIp) -> Resul
     let interface = name(client_device(virtual_ip, facts));
     let source = vrrp_device(virtual_ip, host, facts);
     KEEPALIVED_CONF.render(&Values {
-        check: format!("{CHECK} {}", check_arguments(cluster)),
+        check: format!("{CHECK} {} {}", virtual_ip.address, check_arguments(cluster)),
         watch: format!("{WATCH} {} {interface} {}", virtual_ip.address, check_arguments(cluster)),
-        takeover: format!("{TAKEOVER} {}", virtual_ip.address),
         advertisements: Advertisements::within(ClientTimeouts::of(cluster).patience_ms),
         priority,
         clients_weight,

@@ -7,10 +7,10 @@ pub(crate) const UNIT: &str = "pgha-keepalived.service";
 pub(crate) const CONFIG: &str = "/etc/pgha/keepalived.conf";
 /// Sets `ADDRESS` and `CHECK_ARGUMENTS`, for the unit, the facts script and the installer's gates.
 pub(crate) const ENVIRONMENT: &str = "/etc/pgha/virtual-ip.env";
-/// The health check of a balancer.
-pub(crate) const CHECK: &str = "/usr/local/lib/pgha/check-balancer";
-/// Asks HAProxy whether this balancer may have the address.
-pub(super) const TAKEOVER: &str = "/usr/local/lib/pgha/check-takeover";
+/// Whether a balancer may have the address.
+pub(crate) const CHECK: &str = "/usr/local/lib/pgha/check-takeover";
+/// The part of that check which tests the local services.
+pub(super) const CHECK_SERVICES: &str = "/usr/local/lib/pgha/check-balancer";
 /// Reports the state to HAProxy, and tells keepalived whether the address has clients.
 pub(super) const WATCH: &str = "/usr/local/lib/pgha/watch-virtual-ip";
 

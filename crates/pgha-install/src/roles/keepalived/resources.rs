@@ -1,7 +1,7 @@
 //! The files and the unit of the virtual IP.
 
 use super::config;
-use super::names::{CHECK, CONFIG, ENVIRONMENT, TAKEOVER, UNIT, WATCH};
+use super::names::{CHECK, CHECK_SERVICES, CONFIG, ENVIRONMENT, UNIT, WATCH};
 use crate::inventory::VirtualIp;
 use crate::resource::{File, MARK, Unit};
 use crate::roles::blueprint::HostContext;
@@ -19,10 +19,11 @@ pub(super) fn add(
 ) -> Result<(), RenderError> {
     steps.directory("/usr/local/lib/pgha", 0o755, "root", "root");
     steps.file(
-        File::public(CHECK, include_str!("../../../../../units/lib/check-balancer")).owned(0o755, "root", "root"),
+        File::public(CHECK_SERVICES, include_str!("../../../../../units/lib/check-balancer"))
+            .owned(0o755, "root", "root"),
     );
     steps.file(
-        File::public(TAKEOVER, include_str!("../../../../../units/lib/check-takeover")).owned(0o755, "root", "root"),
+        File::public(CHECK, include_str!("../../../../../units/lib/check-takeover")).owned(0o755, "root", "root"),
     );
     steps.file(
         File::public(WATCH, for_family(include_str!("../../../../../units/lib/watch-virtual-ip"), virtual_ip))

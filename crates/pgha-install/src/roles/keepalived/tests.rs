@@ -110,7 +110,7 @@ fn vrrp_uses_the_cluster_network_and_the_address_goes_to_its_own_subnet() {
     for expected in [
         "    interface eth0\n    unicast_src_ip 10.0.0.2\n    unicast_peer {\n        10.0.0.3 # lb2\n    }\n",
         "192.0.2.100/32 dev eth1\n",
-        "check-balancer 7000 pgha-pgbouncer@write.service:6432 pgha-pgbouncer@read.service:6433\"\n",
+        "check-takeover 192.0.2.100 7000 pgha-pgbouncer@write.service:6432 pgha-pgbouncer@read.service:6433\"\n",
     ] {
         assert!(config.contains(expected), "{config}");
     }
@@ -128,12 +128,12 @@ fn any_holder_with_clients_outranks_all_without() {
 #[test]
 fn the_address_moves_after_the_failover_delay() {
     for (patience_ms, interval, missed) in
-        [(1000, "0.10", 9), (3000, "0.10", 29), (16_000, "0.16", 99), (63_000, "0.63", 99)]
+        [(1000, "0.10", 7), (3000, "0.10", 27), (16_000, "0.16", 99), (63_000, "0.63", 100)]
     {
         assert_eq!(Advertisements::within(patience_ms), Advertisements { interval: interval.to_owned(), missed });
     }
     let config = Site::new(&format!("{INVENTORY}[cluster]\nfailover_delay = 5\n")).file(CONFIG);
-    assert!(config.contains("advert_int 0.10\n    down_timer_adverts 59\n"), "{config}");
+    assert!(config.contains("advert_int 0.10\n    down_timer_adverts 57\n"), "{config}");
 }
 
 #[test]
