@@ -14,6 +14,7 @@ pub mod parameters;
 pub mod postmaster;
 mod procfs;
 pub mod program;
+pub mod recovery;
 pub mod threads;
 pub mod upgrade_state;
 pub mod version;

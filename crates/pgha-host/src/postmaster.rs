@@ -128,12 +128,17 @@ impl Postmaster {
         stat(self.pid).is_some_and(|stat| matches!(stat.state, 'T' | 't'))
     }
 
+    /// Whether it waits for an event, and not for a CPU or a disk.
+    pub(crate) fn is_asleep(self) -> bool {
+        stat(self.pid).is_some_and(|stat| stat.state == 'S')
+    }
+
     /// Whether it sleeps although a connection to `socket` is waiting to be accepted (state 02 in `/proc/net/unix`).
     pub fn ignores(self, socket: &Path) -> bool {
         let path = format!(" {}", socket.display());
         let waits = |line: &str| line.ends_with(&path) && line.split_ascii_whitespace().nth(5) == Some("02");
         std::fs::read(self.proc("net/unix")).is_ok_and(|sockets| String::from_utf8_lossy(&sockets).lines().any(waits))
-            && stat(self.pid).is_some_and(|stat| stat.state == 'S')
+            && self.is_asleep()
     }
 
     /// Whether a file in `/dev/shm` that it has mapped was deleted.
@@ -214,7 +219,7 @@ impl Postmaster {
         self.children().into_iter().filter_map(Self::title).collect()
     }
 
-    fn title(self) -> Option<String> {
+    pub(crate) fn title(self) -> Option<String> {
         let title = procfs::read(self.proc("cmdline")).ok()?;
         Some(title.trim_end_matches(['\0', ' ']).to_owned())
     }
@@ -260,6 +265,15 @@ impl Postmaster {
     /// Makes it read its configuration again.
     pub fn reload(self) -> io::Result<()> {
         Ok(kill(Pid::from_raw(self.pid), Signal::SIGHUP)?)
+    }
+
+    /// Does what `pg_ctl promote` does, which needs no connection. A start removes the file (`PostmasterMain`).
+    pub fn promote(self, data_dir: &Path) -> io::Result<()> {
+        std::fs::File::create(data_dir.join("promote"))?;
+        if !self.is_alive() {
+            return Err(Errno::ESRCH.into());
+        }
+        Ok(kill(Pid::from_raw(self.pid), Signal::SIGUSR1)?)
     }
 
     /// Refuses new connections, and shuts down once the last client has left ("smart").
@@ -320,7 +334,7 @@ impl Postmaster {
     }
 
     /// Its direct children; PostgreSQL has no others.
-    fn children(self) -> Vec<Self> {
+    pub(crate) fn children(self) -> Vec<Self> {
         Self::children_of(&[self])
     }
 

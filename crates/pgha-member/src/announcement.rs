@@ -40,6 +40,8 @@ pub struct Standing {
     pub makes_cluster: bool,
     /// Its promotion would first have to replay a backlog of WAL.
     pub replay_behind: bool,
+    /// Its standby can be promoted, although it shows as starting.
+    pub is_closed: bool,
     /// It runs `pg_rewind`.
     pub is_rewinding: bool,
     /// Its major version is not the cluster's.
@@ -87,6 +89,7 @@ impl Standing {
         let makes_cluster = makes_cluster(settings, memory, observation);
         let replay_behind = is_replay_behind(settings, observation);
         let logical_slots = usable_logical_slots(observation);
+        let is_closed = state == MemberState::Starting && observation.postgres.closed().is_some();
         Self {
             state,
             role,
@@ -99,6 +102,7 @@ impl Standing {
             epoch,
             makes_cluster,
             replay_behind,
+            is_closed,
             is_rewinding: job == Some(JobKind::Rewind),
             // A member with converted data needs its slot.
             other_version: runs_other_version(memory, observation)
@@ -119,6 +123,7 @@ impl Standing {
         member.pgha_epoch = self.epoch;
         member.pgha_makes_cluster = self.makes_cluster;
         member.pgha_replay_behind = self.replay_behind;
+        member.pgha_closed = self.is_closed;
         member.pgha_rewinding = self.is_rewinding;
         member.pgha_other_version = self.other_version;
         member.pgha_logical_slots.clone_from(&self.logical_slots);
@@ -161,7 +166,8 @@ fn state_and_role(postgres: &Postgres, job: Option<JobKind>) -> (MemberState, Me
                 Role::Standby(_) if job == Some(JobKind::Promote) => MemberRole::Promoted,
                 Role::Standby(_) => MemberRole::Replica,
             };
-            (MemberState::Running, role)
+            // Load balancers, tools and cascading standbys expect to connect to a running member.
+            (if postgres.closed().is_some() { MemberState::Starting } else { MemberState::Running }, role)
         }
         Postgres::NoData => (MemberState::Stopped, MemberRole::Uninitialized),
         Postgres::Starting { .. } => (MemberState::Starting, MemberRole::Replica),

@@ -336,6 +336,7 @@ fn member_view(member: &wire::Member) -> Member {
         makes_cluster: member.pgha_makes_cluster,
         knows_restore: member.pgha_knows_restore,
         replay_behind: member.pgha_replay_behind,
+        is_closed: member.pgha_closed && !member.pgha_other_version,
         is_rewinding: member.pgha_rewinding,
         logical_slots: member.pgha_logical_slots.clone(),
     }

@@ -25,8 +25,8 @@ use pgha_member::transaction::{Step, Transaction};
 use crate::model::pooler::LONGEST_DRAIN;
 use crate::model::zookeeper::Damage;
 use crate::scenario::{
-    DELAY_SEEDS, DISTURBANCE_SEEDS, Edit, FITNESS_SEEDS, Fault, Focus, LEADER, Moment, POOLER_SEEDS, Planned,
-    RESTORE_SEEDS, SEPARATION_SEEDS, Scenario, ZONE_SEEDS,
+    CLOSED_SEEDS, DELAY_SEEDS, DISTURBANCE_SEEDS, Edit, FITNESS_SEEDS, Fault, Focus, LEADER, Moment, POOLER_SEEDS,
+    Planned, RESTORE_SEEDS, SEPARATION_SEEDS, Scenario, ZONE_SEEDS,
 };
 use crate::{
     mistake::Mistake,
@@ -362,6 +362,12 @@ pub enum Mutant {
     FreezeDelayedSlot,
     /// `pg_rewind` begins although a switchover is about to stop its source.
     RewindDuringSwitchover,
+    /// A standby that accepts no connections counts as starting, however long it waits for its snapshot.
+    AwaitSnapshot,
+    /// A closed standby does not become synchronous.
+    IgnoreClosedStandby,
+    /// The rules take a closed standby for an open one.
+    QueryClosedStandby,
     /// A switchover does not wait for a running `pg_rewind`.
     SwitchOverDuringRewind,
     /// A copy of a logical slot counts although it lacks its snapshot.
@@ -389,6 +395,7 @@ impl Mutant {
             | Self::ServeAbandonedData
             | Self::ReplayAbandonedWal => RESTORE_SEEDS,
             Self::IgnoreZones => ZONE_SEEDS,
+            Self::AwaitSnapshot | Self::IgnoreClosedStandby | Self::QueryClosedStandby => CLOSED_SEEDS,
             Self::RewindDelayedStandby | Self::KeepDelayedTimeline | Self::FreezeDelayedSlot => DELAY_SEEDS,
             Self::ForgetMode
             | Self::KeepSyncedSlots
@@ -545,6 +552,14 @@ impl Mutant {
         let cluster = Arc::make_mut(cluster);
         match self {
             Self::IgnoreGarbageInSync => cluster.sync.unreadable = false,
+            Self::IgnoreClosedStandby => cluster.members.values_mut().for_each(|member| member.is_closed = false),
+            Self::QueryClosedStandby => {
+                if let Postgres::Running(running) = &mut observation.postgres
+                    && let Role::Standby(standby) = &mut running.role
+                {
+                    standby.closed = None;
+                }
+            }
             Self::IgnoreIdentity => {
                 if let (Some(system), Initialize::Done(_)) = (observation.postgres.system_id(), &cluster.initialize) {
                     cluster.initialize = Initialize::Done(system);

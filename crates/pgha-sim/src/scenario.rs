@@ -2,6 +2,7 @@
 
 mod adoption;
 mod candidates;
+mod closed;
 mod delay;
 mod disturbances;
 mod fitness;
@@ -23,11 +24,12 @@ use pgha_core::types::time::Millis;
 use pgha_core::wire::{ClusterSettings, SynchronousMode};
 
 pub use adoption::{ADOPTION_SEEDS, AdoptionPath};
+pub use closed::CLOSED_SEEDS;
 pub use delay::{DELAY_SEEDS, Delay};
 pub use disturbances::DISTURBANCE_SEEDS;
 pub use fitness::FITNESS_SEEDS;
 pub use focus::Focus;
-pub use plan::{Defect, Disturbance, SiteFault, UpgradeFault, UpgradeOrder};
+pub use plan::{Defect, Disturbance, SiteFault, Transaction, UpgradeFault, UpgradeOrder};
 pub use plan::{Edit, FAULTS_OVER, Fault, LEADER, Moment, Planned, Replay, Strike};
 pub(crate) use plan::{FIRST_FAULT, HEALING, LAST_FAULT, QUIET};
 pub use pooler::POOLER_SEEDS;
@@ -99,6 +101,8 @@ pub struct Scenario {
     pub rides_out: bool,
     /// Its only faults are those of `fitness`, so that a fit successor is always there.
     pub has_fit_successor: bool,
+    /// Its only faults are those of `closed`.
+    pub has_only_closed_standbys: bool,
     /// This member's agent neither freezes its primary nor waits for a frozen one, like those of earlier releases.
     pub released_agent: Option<usize>,
     /// Everything that will happen.
@@ -150,6 +154,9 @@ impl Scenario {
         if (DELAY_SEEDS..2 * DELAY_SEEDS).contains(&seed) {
             return drawn.with_delayed_standby();
         }
+        if (CLOSED_SEEDS..2 * CLOSED_SEEDS).contains(&seed) {
+            return drawn.with_closed_standbys();
+        }
         if seed < RESTORE_SEEDS {
             return drawn;
         }
@@ -168,6 +175,19 @@ impl Scenario {
         let faults = delay::episodes(&mut rng, members, delay.member);
         let plain = Self::alike(0, self.settings.synchronous_mode, faults);
         Self { seed: self.seed, members, delay: Some(delay), nofailover: Some(delay.member), one_link: false, ..plain }
+    }
+
+    /// Half of these histories keep their faults, during which every restarted standby stays closed.
+    fn with_closed_standbys(mut self) -> Self {
+        let mut rng = fastrand::Rng::with_seed(!self.seed);
+        if rng.bool() && self.allows_more_faults() && !self.is_undisturbed() {
+            let (lasts, fault) = (self.faults_over().since(FIRST_FAULT), Fault::Subtransactions(Transaction::Prepared));
+            self.faults.insert(0, Planned { at: FIRST_FAULT, lasts, fault });
+            return self;
+        }
+        let (seed, members) = (self.seed, self.members);
+        let plain = Self::alike(0, self.settings.synchronous_mode, closed::episodes(&mut rng, members));
+        Self { seed, members, one_link: false, late_effects: false, has_only_closed_standbys: true, ..plain }
     }
 
     /// Adds unfit members. Half of these histories keep their other faults, and then check only the other invariants.
@@ -671,6 +691,7 @@ impl Scenario {
             has_pooler: false,
             rides_out: false,
             has_fit_successor: false,
+            has_only_closed_standbys: false,
             released_agent: (seed % 5 == 3).then(|| fastrand::Rng::with_seed(!seed).usize(..members)),
             faults,
         }

@@ -9,7 +9,7 @@ use pgha_sim::reach::Reached;
 use pgha_sim::scenario::{ADOPTION_SEEDS, DISTURBANCE_SEEDS, FITNESS_SEEDS, POOLER_SEEDS, RESTORE_SEEDS, Scenario};
 use pgha_sim::{
     history::{Sweep, play, sweep},
-    scenario::{DELAY_SEEDS, SITE_SEEDS, UPGRADE_SEEDS},
+    scenario::{CLOSED_SEEDS, DELAY_SEEDS, SITE_SEEDS, UPGRADE_SEEDS},
 };
 
 /// Histories in which every decision is reached: the rarest one comes about once in 400.
@@ -33,6 +33,8 @@ const ADOPTIONS: usize = 100;
 const UPGRADES: usize = 300;
 /// The same for the histories with a delayed standby.
 const DELAYED: usize = 100;
+/// The same for the histories with closed standbys.
+const CLOSED: usize = 200;
 
 /// Within so many histories every mutant is found: the best hidden one shows about once in 900.
 const FOUND_WITHIN: usize = 20_000;
@@ -73,6 +75,7 @@ fn sweep_first(share: usize) -> Sweep {
         (FITNESS_SEEDS, UNFIT),
         (SITE_SEEDS, TWO_SITES),
         (DELAY_SEEDS, DELAYED),
+        (CLOSED_SEEDS, CLOSED),
         (ADOPTION_SEEDS, ADOPTIONS),
         (UPGRADE_SEEDS, UPGRADES),
     ];

@@ -56,10 +56,14 @@ impl Agent {
                 self.begin(JobKind::Stop, false, |_| jobs::stop(context, how))?;
             }
             Action::Promote { epoch, not_after, timeline } => {
-                let own = input.heartbeat.as_ref().context("the timeline of PostgreSQL is not known yet")?.timeline;
+                let postgres = &input.observation.postgres;
+                let Postgres::Running(running) = postgres else {
+                    anyhow::bail!("the timeline of PostgreSQL is not known yet");
+                };
+                let own = input.heartbeat.as_ref().map_or(running.timeline, |heartbeat| heartbeat.timeline);
                 let context = self.context.clone();
                 let connection = self.probe.connection().lend(Duration::from_secs(2));
-                let promotion = Promotion { epoch, not_after, own, timeline };
+                let promotion = Promotion { epoch, not_after, own, timeline, is_closed: postgres.closed().is_some() };
                 let serves = self.wake.clone();
                 self.begin(JobKind::Promote, true, |permit| {
                     jobs::promote(context, permit, connection, promotion, serves)

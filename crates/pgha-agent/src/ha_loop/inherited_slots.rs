@@ -44,7 +44,7 @@ enum State {
 impl InheritedSlots {
     pub(super) fn poll(&mut self, context: &Arc<Context>, input: &LoopInput, upstreams: &Upstreams) {
         // Only while it streams is its WAL known to be the leader's.
-        let standby = input.observation.postgres.standby().filter(|it| it.streaming);
+        let standby = input.observation.postgres.standby().filter(|it| it.streaming && it.closed.is_none());
         self.state = match (&mut self.state, standby) {
             (State::Copying(task), _) if task.is_finished() => {
                 self.backoff = Millis(self.backoff.0 * 2).clamp(MIN_BACKOFF, MAX_BACKOFF);

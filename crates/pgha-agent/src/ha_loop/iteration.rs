@@ -21,7 +21,6 @@ use super::observed::LoopInput;
 use super::{member_settings, settings};
 use crate::archive::site_state::SiteState;
 use crate::dcs::DcsError;
-use crate::postgres::client::heartbeat::ServerRole;
 
 /// How the loop continues after an iteration.
 #[derive(Debug, PartialEq, Eq)]
@@ -167,12 +166,11 @@ impl Agent {
     /// See [`crate::monitors::archive_timeout`]. A standby without an upstream, or with neither a leader nor a source,
     /// depends on the archive, and is left alone unless a promotion waits for it.
     async fn skip_silent_archive(&mut self, input: &LoopInput) {
-        let Some(ServerRole::Standby { standby, conninfo, fetches, .. }) = input.heartbeat.as_ref().map(|it| &it.role)
-        else {
+        let Some((standby, sources)) = input.observation.postgres.standby().zip(self.probe.wal_sources()) else {
             return self.monitors.archive_wait.ends(false);
         };
         let is_awaited = input.observation.is_end_of_wal_awaited(&self.member.settings().me);
-        if !fetches || conninfo.is_empty() && !is_awaited {
+        if !sources.fetches || sources.upstream.conninfo.is_empty() && !is_awaited {
             return self.monitors.archive_wait.ends(standby.streaming);
         }
         let now = input.observation.now;

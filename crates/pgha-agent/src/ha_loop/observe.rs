@@ -31,6 +31,7 @@ use crate::monitors::logins::Hints;
 use crate::postgres::client::heartbeat::{Heartbeat, ServerRole};
 use crate::postgres::config::member_timeouts::without_timeout;
 use crate::postgres::config::restore_gate::Mark;
+use crate::postgres::config::upstream::UpstreamSettings;
 
 impl Agent {
     pub(super) async fn observe(&mut self) -> LoopInput {
@@ -78,8 +79,8 @@ impl Agent {
         if let Some(primary) = self.context.promises.primary(now) {
             self.known.upstreams.add_if_unknown(primary);
         }
-        let promoted = match (&heartbeat, &mut postgres) {
-            (Some(heartbeat), Postgres::Running(running)) => self.learn_running(heartbeat, running, &documents),
+        let promoted = match &mut postgres {
+            Postgres::Running(running) => self.learn_running(running, &documents),
             _ => None,
         };
         self.state_writer.write(&self.context, promoted);
@@ -282,21 +283,15 @@ impl Agent {
     }
 
     /// Completes the observation of a running server. Returns the timeline of a promotion that is not recorded yet.
-    fn learn_running(
-        &mut self,
-        heartbeat: &Heartbeat,
-        running: &mut Running,
-        documents: &Documents,
-    ) -> Option<Timeline> {
-        self.decoder.learn_system_id(heartbeat.system_id);
-        if let (ServerRole::Standby { conninfo, .. }, Role::Standby(standby)) = (&heartbeat.role, &mut running.role) {
+    fn learn_running(&mut self, running: &mut Running, documents: &Documents) -> Option<Timeline> {
+        self.decoder.learn_system_id(running.system_id);
+        if let (Some(UpstreamSettings { conninfo, slot }), Role::Standby(standby)) =
+            (self.probe.wal_sources().map(|sources| &sources.upstream), &mut running.role)
+        {
             let member = self.known.upstreams.members().find_map(|upstream| {
                 (self.context.conf.conninfo(upstream) == without_timeout(conninfo)).then(|| upstream.name.clone())
             });
-            standby.upstream = member.or_else(|| {
-                let slot = heartbeat.settings.iter().find(|setting| setting.name == "primary_slot_name")?;
-                self.context.conf.source_in(conninfo, &slot.value)
-            });
+            standby.upstream = member.or_else(|| self.context.conf.source_in(conninfo, slot));
             if standby.streaming
                 && let Err(error) = Mark::Streaming.set(&self.context.config)
             {

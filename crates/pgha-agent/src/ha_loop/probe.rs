@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::Either;
 use jiff::Timestamp;
 use pgha_core::diagnostics::failure::{Class, Failure};
-use pgha_core::observation::{Freezer, Postgres, Refusal, Role, Running};
+use pgha_core::observation::{Closed, Freezer, Postgres, Refusal, Role, Running, Standby};
 use pgha_core::types::lsn::Timeline;
 use pgha_core::types::time::Instant;
 use pgha_host::cgroup::Cgroup;
@@ -18,6 +18,7 @@ use pgha_host::postmaster::{Postmaster, Work};
 use pgha_member::deadlines::look_within;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
+use tokio_postgres::error::SqlState;
 
 use super::observed::this_second;
 use crate::context::Context;
@@ -25,10 +26,12 @@ use crate::monitors::archive_end::ArchiveEnd;
 use crate::postgres::client::connection::Connection;
 use crate::postgres::client::error::QueryError;
 use crate::postgres::client::heartbeat::{Heartbeat, ServerRole};
+use crate::postgres::closed_standby::{self, ClosedStandby, Sample};
 use crate::postgres::datadir::control;
 use crate::postgres::datadir::state::{self, Content, DataDir, RunningServer};
 use crate::postgres::process::exit;
 use crate::postgres::process::log::Log;
+use crate::postgres::wal_sources::WalSources;
 use crate::system::io_worker::{IoTimeout, IoWorker};
 
 /// The longest response time of a healthy ZooKeeper ensemble.
@@ -44,6 +47,7 @@ pub(super) struct PostgresProbe {
     files: IoWorker<u64, DataDir>,
     floors: IoWorker<u64, Option<BTreeMap<&'static str, u64>>>,
     titles: IoWorker<u64, bool>,
+    recovery: IoWorker<u64, std::io::Result<Option<Sample>>>,
     /// Numbers the probes, so that a late result of an earlier one is ignored.
     looks: u64,
     /// The path of the data directory as the kernel has it, as last seen.
@@ -82,6 +86,13 @@ struct PostmasterMemory {
     used: Option<(Duration, u64, Instant)>,
     /// The last probe found logins that wait for a lock.
     had_blocked_logins: bool,
+    /// Since when a lock blocks the agent.
+    locked_since: Option<Instant>,
+    /// Shared with the thread that observes a closed standby, so that a late sample still saves the next one work.
+    closed: Arc<Mutex<Option<ClosedStandby>>>,
+    /// The last probe found a closed standby.
+    was_closed: bool,
+    wal_sources: Option<WalSources>,
     /// For a cluster that is being restored from its archive.
     archive_end: ArchiveEnd,
     /// Locates its log. systemd is queried early, because it is busy when PostgreSQL exits, which would delay a
@@ -94,6 +105,9 @@ const AT_WORK: u32 = 20;
 
 /// Likewise if it has read or written this many bytes.
 const BUSY_BYTES: u64 = 64 << 10;
+
+/// The message of the refusal for a login that waits.
+const BLOCKED_LOGINS: &str = "logins wait for a lock on pg_authid or pg_database";
 
 impl PostgresProbe {
     pub(super) fn new(context: &Arc<Context>, wake: &Arc<Notify>) -> Self {
@@ -110,6 +124,7 @@ impl PostgresProbe {
             files: IoWorker::new(Arc::default()),
             floors: IoWorker::new(Arc::default()),
             titles: IoWorker::new(Arc::default()),
+            recovery: IoWorker::new(Arc::default()),
             looks: 0,
             real_data_dir: context.config.postgres.data_dir.clone(),
             tablespaces: BTreeSet::new(),
@@ -161,9 +176,63 @@ impl PostgresProbe {
         self.postmaster().into_iter().chain(found).collect()
     }
 
+    /// Those of the standby at the last probe.
+    pub(super) fn wal_sources(&self) -> Option<&WalSources> {
+        self.memory.wal_sources.as_ref()
+    }
+
+    /// Determines the state of PostgreSQL within about `deadline`.
+    pub(super) async fn look(&mut self, deadline: Duration) -> (Postgres, Option<Heartbeat>) {
+        let ends = tokio::time::Instant::now() + deadline;
+        let (postgres, heartbeat) = self.query(deadline).await;
+        self.memory.wal_sources = heartbeat.as_ref().and_then(WalSources::of);
+        let was_closed = std::mem::take(&mut self.memory.was_closed);
+        let Some((closed, postmaster)) = self.why_closed(&postgres).zip(self.postmaster()) else {
+            return (postgres, heartbeat);
+        };
+        let (context, known) = (self.context.clone(), self.memory.closed.clone());
+        let server = (postmaster, clock::now().since(self.memory.since));
+        let read = move || {
+            closed_standby::look(&mut known.lock().unwrap_or_else(PoisonError::into_inner), &context, server, closed)
+        };
+        // A login that waits has used up the deadline.
+        let left = ends.saturating_duration_since(tokio::time::Instant::now()).max(BRIEF);
+        let sample = self.recovery.run(self.looks, left, read).await;
+        match sample.unwrap_or_else(|late| Err(std::io::Error::other(late))) {
+            Ok(Some(Sample { system_id, timeline, mut standby, sources })) => {
+                (self.memory.was_closed, self.memory.wal_sources) = (true, Some(sources));
+                self.await_archive(&mut standby);
+                let running = Running { system_id, timeline: self.newest(timeline), role: Role::Standby(standby) };
+                (Postgres::Running(Box::new(running)), None)
+            }
+            // As after a failed query, it stays a synchronous standby.
+            Err(error) if was_closed => {
+                self.memory.was_closed = true;
+                (self.mute(Failure::new(Class::Other, format!("its recovery cannot be observed: {error}")), true), None)
+            }
+            Ok(None) | Err(_) => (postgres, None),
+        }
+    }
+
+    /// Why a standby that has not answered may never do so without a primary. A brief lock does not count, because a closed standby
+    /// loses its readers. A delayed standby never takes over, and sleeps before the end of its WAL.
+    fn why_closed(&mut self, postgres: &Postgres) -> Option<Closed> {
+        let is_locked = matches!(postgres, Postgres::Refusing { as_primary: false, refusal }
+            if refusal.code == SqlState::LOCK_NOT_AVAILABLE.code() || refusal.message == BLOCKED_LOGINS);
+        let now = clock::now();
+        self.memory.locked_since = is_locked.then(|| self.memory.locked_since.unwrap_or(now));
+        let lasts =
+            self.memory.locked_since.is_some_and(|since| now.since(since) >= self.context.config.timing().base_ttl());
+        match postgres {
+            _ if self.context.conf.is_delayed() => None,
+            Postgres::Starting { as_primary: false, .. } => Some(Closed::SnapshotPending),
+            _ => lasts.then_some(Closed::CatalogLock),
+        }
+    }
+
     /// Reads the files and queries PostgreSQL within `deadline`. For a server that has responded before, both run
     /// concurrently: it may still respond while its disk hangs.
-    pub(super) async fn look(&mut self, deadline: Duration) -> (Postgres, Option<Heartbeat>) {
+    async fn query(&mut self, deadline: Duration) -> (Postgres, Option<Heartbeat>) {
         let ends = tokio::time::Instant::now() + deadline;
         let left = || ends.saturating_duration_since(tokio::time::Instant::now());
         self.looks += 1;
@@ -210,7 +279,9 @@ impl PostgresProbe {
                 self.memory.had_blocked_logins = false;
                 self.connection.keep_spare();
                 self.explain_pause(&mut heartbeat, left()).await;
-                self.await_archive(&mut heartbeat);
+                if let ServerRole::Standby { standby, .. } = &mut heartbeat.role {
+                    self.await_archive(standby);
+                }
                 self.running(heartbeat)
             }
             Err(error) => {
@@ -344,8 +415,7 @@ impl PostgresProbe {
         // One slow read on a busy host must not fail the health check. A second one does, because the disk may hang.
         let waited = std::mem::replace(&mut self.memory.had_blocked_logins, read == Ok(true));
         let waits = read.unwrap_or(waited);
-        let message = "logins wait for a lock on pg_authid or pg_database";
-        waits.then(|| Refusal { code: String::new(), message: message.to_owned() })
+        waits.then(|| Refusal { code: String::new(), message: BLOCKED_LOGINS.to_owned() })
     }
 
     /// The state of a server that does not respond, or rejects the agent.
@@ -403,18 +473,20 @@ impl PostgresProbe {
     }
 
     /// A standby whose data this member created itself was restored from a backup.
-    fn await_archive(&mut self, heartbeat: &mut Heartbeat) {
-        if let ServerRole::Standby { standby, .. } = &mut heartbeat.role
-            && self.context.data_dir_history.read().unrecorded
-        {
+    fn await_archive(&mut self, standby: &mut Standby) {
+        if self.context.data_dir_history.read().unrecorded {
             // Waiting for WAL proves nothing: recovery also waits if the archive is unreachable.
             standby.complete = self.memory.archive_end.is_reached(&self.context);
         }
     }
 
+    /// The highest timeline seen, including this one.
+    fn newest(&mut self, timeline: Timeline) -> Timeline {
+        *self.memory.timeline.insert(self.memory.timeline.map_or(timeline, |known| known.max(timeline)))
+    }
+
     fn running(&mut self, heartbeat: Heartbeat) -> (Postgres, Option<Heartbeat>) {
-        let timeline = self.memory.timeline.max(Some(heartbeat.timeline)).unwrap_or(heartbeat.timeline);
-        self.memory.timeline = Some(timeline);
+        let timeline = self.newest(heartbeat.timeline);
         self.memory.answered = Some(clock::now());
         self.memory.was_primary = matches!(heartbeat.role, ServerRole::Primary(_));
         let role = match &heartbeat.role {

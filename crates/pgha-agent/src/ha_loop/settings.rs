@@ -109,7 +109,7 @@ impl SettingsTracker {
         }
         let reader = match &input.observation.postgres {
             // Nothing is validated for a running server until its catalog is known.
-            Postgres::Running(_) => self.asked.as_ref().map(|_| Reader::Running),
+            Postgres::Running(_) => input.heartbeat.as_ref().and(self.asked.as_ref()).map(|_| Reader::Running),
             Postgres::Stopped(_) => Some(Reader::NextStart),
             _ => None,
         };

@@ -10,6 +10,7 @@ use pgha_core::types::name::Epoch;
 use pgha_core::types::time::Instant;
 use pgha_host::clock;
 use pgha_host::postmaster::Postmaster;
+use pgha_host::recovery::{Activity, Recovery};
 use tokio::sync::Notify;
 
 use super::error::JobError;
@@ -55,6 +56,8 @@ pub(crate) struct Promotion {
     pub(crate) own: Timeline,
     /// The new timeline.
     pub(crate) timeline: Timeline,
+    /// The standby cannot be queried until it is promoted, and gets a signal instead of `pg_promote`.
+    pub(crate) is_closed: bool,
 }
 
 /// Notifies `serves` as soon as clients can write; they need not wait for the remaining steps.
@@ -65,10 +68,10 @@ pub(crate) async fn promote(
     promotion: Promotion,
     serves: Arc<Notify>,
 ) -> Result<(), JobError> {
-    let Promotion { epoch, not_after, own, timeline } = promotion;
+    let Promotion { epoch, not_after, own, timeline, is_closed } = promotion;
     let asking = || JobError::failed("querying PostgreSQL");
     let data_dir = &context.config.postgres.data_dir;
-    while let Err(error) = connection.ready().await {
+    while !is_closed && let Err(error) = connection.ready().await {
         // A connection slot may become free at any time, and nothing has been changed yet.
         if error.refusal().is_none() || clock::now() >= not_after {
             return Err(asking()(error));
@@ -87,7 +90,9 @@ pub(crate) async fn promote(
         recorded.map_err(JobError::failed("recording the promotion"))?;
         let postmaster = step(|| Postmaster::find(data_dir)).await;
         // Nothing that can block may run between the check of the clock and `pg_promote`.
-        connection.ready().await.map_err(asking())?;
+        if !is_closed {
+            connection.ready().await.map_err(asking())?;
+        }
         permit.act()?;
         let is_in_time = clock::now() < not_after;
         is_in_time.then_some(postmaster).ok_or_else(|| JobError::other("too little of the lease is left to promote"))
@@ -111,8 +116,13 @@ pub(crate) async fn promote(
             return Err(failure);
         }
     };
-    connection.execute("SELECT pg_promote(wait => false)", ANSWER).await.map_err(asking())?;
-    let promoted = promoted(&context.config, &mut connection);
+    if is_closed {
+        let postmaster = postmaster.ok_or_else(|| JobError::other("PostgreSQL is not running"))?;
+        step(|| postmaster.promote(data_dir)).await.map_err(JobError::failed("signaling PostgreSQL"))?;
+    } else {
+        connection.execute("SELECT pg_promote(wait => false)", ANSWER).await.map_err(asking())?;
+    }
+    let promoted = promoted(&context.config, &mut connection, postmaster.filter(|_| is_closed));
     let promoted = unless_stalled(postmaster, PROMOTION_TIMEOUT, |_| false, promoted).await;
     promoted
         .ok_or_else(|| JobError::other(format!("the promotion has made no progress for {PROMOTION_TIMEOUT:?}")))??;
@@ -129,8 +139,8 @@ pub(crate) async fn promote(
     step(|| record_promotion(&context, heartbeat.timeline)).await.map_err(JobError::failed("recording the timeline"))
 }
 
-/// Waits for the promotion to complete, and removes what blocks it.
-async fn promoted(config: &Config, connection: &mut Connection) -> Result<(), JobError> {
+/// Waits for the promotion to complete, and removes what blocks it. A `closed` server is queried only after its recovery.
+async fn promoted(config: &Config, connection: &mut Connection, closed: Option<Postmaster>) -> Result<(), JobError> {
     let for_archive = if Mark::Leaving.is_fresh(config) { NEEDLESS_FETCH } else { FETCH };
     let progress = format!(
         "{WITH_ACTIVITY}
@@ -141,7 +151,10 @@ async fn promoted(config: &Config, connection: &mut Connection) -> Result<(), Jo
     );
     let (mut known, mut since) = (None, StdInstant::now());
     loop {
-        let seen = connection.text(&progress).await.ok().flatten();
+        let seen = match closed.and_then(Recovery::of) {
+            Some(it) => (it.activity == Activity::Fetching).then(|| format!("fetching {}", it.segment)),
+            None => connection.text(&progress).await.ok().flatten(),
+        };
         if seen != known {
             (known, since) = (seen, StdInstant::now());
         }

@@ -67,6 +67,8 @@ impl Logins {
     ) -> Option<LoginFailure> {
         // A server that is frozen or stopped as a whole would seem to have failing logins when it continues.
         let is_unresponsive = matches!(postgres, Postgres::Unresponsive { works: false, .. });
+        // No repair of this member helps a closed standby.
+        let postmaster = postmaster.filter(|_| postgres.closed().is_none());
         self.0.take_if(|running| Some(running.postmaster) != postmaster || is_unresponsive);
         let postmaster = postmaster.filter(|_| matches!(postgres, Postgres::Running(_) | Postgres::Refusing { .. }))?;
         let running = self.0.get_or_insert_with(|| {

@@ -48,7 +48,9 @@ pub(super) async fn restart(State(api): State<Api>, Now(published): Now, body: B
         while published.changed().await.is_ok() {
             let now = published.borrow_and_update();
             let started = &now.status.postmaster_start_time;
-            if now.running && started.is_some() && *started != before {
+            // It shows no start time, and may stay closed for hours.
+            let is_closed = matches!(&now.reason, Some((Reason::StandbyClosed { .. }, since)) if *since >= requested);
+            if now.running && started.is_some() && *started != before || is_closed {
                 return Ok(());
             }
             if let Some((refusal @ Reason::RestartRefused { .. }, since)) = &now.reason

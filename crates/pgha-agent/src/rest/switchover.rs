@@ -106,7 +106,7 @@ fn possible(published: &StatusSnapshot, asked: &SwitchoverBody, planned: bool) -
             }
             // A member stays stopped while it has data that a restore has abandoned, until it is named here.
             Some(_) if is_stranded_by_restore(documents) => Ok(()),
-            Some(member) if member.state != MemberState::Running => {
+            Some(member) if member.state != MemberState::Running && !member.pgha_closed => {
                 Err(format!("{what} is not possible: {candidate} is {}", member.state))
             }
             Some(_) => Ok(()),

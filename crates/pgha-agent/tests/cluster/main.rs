@@ -15,6 +15,7 @@ mod balancer;
 mod candidates;
 mod causes;
 mod cleanup;
+mod closed;
 mod consumers;
 mod disk;
 mod disturbances;

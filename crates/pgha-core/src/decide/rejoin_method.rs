@@ -272,6 +272,7 @@ mod tests {
             paused: false,
             delayed: false,
             shortage: None,
+            closed: None,
         };
         let parted = |begun, streaming| {
             let history = History { switches: TimelineHistory(history().switches.0[1..].to_vec()), ..history() };

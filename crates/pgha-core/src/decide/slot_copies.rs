@@ -41,7 +41,7 @@ pub fn usable_logical_slots(obs: &Observation) -> Option<BTreeSet<SlotName>> {
 
 /// The oldest position of the leader's permanent logical slots that this standby has yet to copy.
 pub fn oldest_uncopied(settings: &Settings, cluster: &Cluster, postgres: &Postgres) -> Option<Lsn> {
-    let standby = postgres.standby().filter(|_| keeps_copies(settings))?;
+    let standby = postgres.standby().filter(|standby| keeps_copies(settings) && standby.closed.is_none())?;
     declared(cluster)
         .filter(|slot| !standby.slots.has(slot))
         .filter_map(|slot| cluster.status.slots.get(slot))

@@ -144,7 +144,7 @@ pub(super) fn of_members(view: &View<'_>, cluster: &Cluster, standby: &Standby) 
     let of_members = topology::slots_of(cluster, view.me(), view.me());
     let missing: BTreeSet<SlotName> =
         of_members.filter(|slot| !standby.slots.has(slot)).take(view.free_slots()).collect();
-    (!missing.is_empty()).then_some(Action::CreateSlots(missing))
+    (!missing.is_empty() && standby.closed.is_none()).then_some(Action::CreateSlots(missing))
 }
 
 /// The creation of a logical slot is retried after this many heartbeats.

@@ -49,14 +49,14 @@ impl View<'_> {
         self.obs.lease.as_ref().filter(|lease| lease.holds(self.now(), self.timing()))
     }
 
-    /// Orders a checkpoint for the timeline, unless one is under way.
+    /// Orders a checkpoint for the timeline, unless one is under way. A closed standby shows its timeline without one.
     pub(super) fn checkpoint(&mut self, timeline: Timeline) -> Option<Action> {
         let now = self.now();
         let under_way = self
             .memory
             .checkpoint
             .is_some_and(|order| order.timeline == timeline && now.since(order.at) < CHECKPOINT_TIMEOUT);
-        if under_way {
+        if under_way || self.obs.postgres.closed().is_some() {
             return None;
         }
         self.memory.checkpoint = Some(CheckpointOrder { timeline, at: now });

@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use crate::observation::{Disk, JobKind, Refusal, Shortage};
+use crate::observation::{Closed, Disk, JobKind, Refusal, Shortage};
 use crate::postgres::version::PgVersion;
 use crate::types::lsn::Lsn;
 use crate::types::name::{NodeName, SystemId};
@@ -215,6 +215,8 @@ reasons! {
     RestartingToReplay { shortage: Shortage } = "restarting_to_replay", Notice, "WAL replay is paused because {shortage}: restarting PostgreSQL with the primary's value";
     /// Standby.
     Starting = "starting", Info, "PostgreSQL is starting";
+    /// Standby.
+    StandbyClosed { why: Closed } = "standby_closed", Notice, "the standby can be promoted, but serves no queries while {why}";
     /// Rejoin.
     RejoinStart { leader: Upstream } = "rejoin_start", Notice, "starting as a standby of {leader}; no rewind is needed";
     /// Rejoin.

@@ -264,6 +264,9 @@ pub struct Member {
     pub knows_restore: bool,
     /// It has received so much more WAL than it has replayed that its promotion would be slow.
     pub replay_behind: bool,
+    /// It is a [closed](super::Closed) standby, and so does not count as running.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_closed: bool,
     /// It runs `pg_rewind`, and needs a clone if its source stops.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_rewinding: bool,
@@ -298,6 +301,7 @@ impl Default for Member {
             makes_cluster: false,
             knows_restore: false,
             replay_behind: false,
+            is_closed: false,
             is_rewinding: false,
             logical_slots: None,
         }
@@ -305,6 +309,11 @@ impl Default for Member {
 }
 
 impl Member {
+    /// Whether its PostgreSQL can confirm commits and be promoted, even if it accepts no connections.
+    pub fn is_up(&self) -> bool {
+        self.is_running || self.is_closed
+    }
+
     /// Whether it may be chosen as the next primary. One that merely cannot be restarted still takes over from a lost primary.
     pub fn is_fit(&self) -> bool {
         self.can_lead && !self.cannot_start

@@ -50,7 +50,7 @@ pub use request::Request;
 pub use settings::{Expected, Origin, RunningSetting};
 pub use slots::{Slot, Slots};
 pub use snapshot::Observation;
-pub use standby::{Attachment, STANDBY_MINIMUMS, Shortage, Standby};
+pub use standby::{Attachment, Closed, STANDBY_MINIMUMS, Shortage, Standby};
 pub use upgrade::{LocalUpgrade, UpgradeStage, WarmUp};
 pub use watchdog::Watchdog;
 

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::control_file::Control;
 use super::errors::Refusal;
 use super::primary::Primary;
-use super::standby::{Shortage, Standby};
+use super::standby::{Closed, Shortage, Standby};
 use crate::diagnostics::failure::Failure;
 use crate::types::lsn::{Lsn, Timeline};
 use crate::types::name::SystemId;
@@ -31,7 +31,7 @@ pub enum Postgres {
         #[serde(default)]
         awaits: Option<Lsn>,
     },
-    /// A postmaster that responds to queries.
+    /// A postmaster that responds to queries, or a [closed](Closed) standby.
     Running(Box<Running>),
     /// A postmaster that accepted connections earlier and no longer responds.
     Unresponsive {
@@ -90,6 +90,11 @@ impl Postgres {
     /// Whether the server has accepted connections and is still alive.
     pub fn is_up(&self) -> bool {
         matches!(self, Self::Running(_) | Self::Unresponsive { .. } | Self::Refusing { .. })
+    }
+
+    /// Why a standby that could be promoted cannot be queried.
+    pub fn closed(&self) -> Option<Closed> {
+        self.standby()?.closed
     }
 
     /// The parameter that is too low for a standby to continue replay.

@@ -35,6 +35,29 @@ pub struct Standby {
     /// Replay waits for `recovery_min_apply_delay`. A lost stream is not reconnected until the local WAL is replayed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub delayed: bool,
+    /// Why it cannot be queried. Its slots are unknown then, and `replayed` may be too low.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub closed: Option<Closed>,
+}
+
+/// Why a consistent standby cannot be queried. Only WAL from a primary or a promotion ends that, so such a standby must be able to
+/// take over. It is observed through its processes and files.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Closed {
+    /// It accepts no connections until it knows all running transactions (`STANDBY_SNAPSHOT_PENDING`).
+    SnapshotPending,
+    /// It has replayed an `ACCESS EXCLUSIVE` lock on a system catalog that logins or the agent's queries need.
+    CatalogLock,
+}
+
+impl std::fmt::Display for Closed {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Self::SnapshotPending => "an open or prepared transaction on the primary has more than 64 subtransactions",
+            Self::CatalogLock => "a transaction on the primary has locked a system catalog",
+        })
+    }
 }
 
 /// Parameters that must be at least as high on a standby as on its primary; otherwise its replay pauses

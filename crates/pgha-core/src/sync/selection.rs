@@ -49,9 +49,9 @@ pub(super) fn select<'a>(
     members: &'a BTreeMap<NodeName, Member>,
     health: &StandbyHealth,
 ) -> BTreeMap<&'a NodeName, Standby<'a>> {
-    // A member that is not running has no standby, whatever is connected under its name.
+    // A member that is not up has no standby, whatever is connected under its name.
     let standby_of = |member: &'a Member| {
-        let sender = member.sender_in(primary).filter(|_| member.is_running)?;
+        let sender = member.sender_in(primary).filter(|_| member.is_up())?;
         Some(Standby { stream: member.stream.as_ref()?, sender })
     };
     let can_cascade = |it: &Member| it.is_running && !it.is_primary && !it.nostream;

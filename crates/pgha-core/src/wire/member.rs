@@ -95,6 +95,9 @@ pub struct Member {
     /// pgha's own: it has received so much more WAL than it has replayed that its promotion would be slow.
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "codec::is_false")]
     pub pgha_replay_behind: bool,
+    /// pgha's own: its standby accepts no queries and shows as `starting`, but can be synchronous and be promoted.
+    #[serde(default, deserialize_with = "or_default", skip_serializing_if = "codec::is_false")]
+    pub pgha_closed: bool,
     /// pgha's own: it runs `pg_rewind`.
     #[serde(default, deserialize_with = "or_default", skip_serializing_if = "codec::is_false")]
     pub pgha_rewinding: bool,
@@ -149,6 +152,7 @@ impl Member {
             pgha_epoch: None,
             pgha_makes_cluster: false,
             pgha_replay_behind: false,
+            pgha_closed: false,
             pgha_rewinding: false,
             pgha_logical_slots: None,
             pgha_tls: false,

@@ -226,6 +226,7 @@ fn standby() -> Role {
         paused: false,
         delayed: false,
         shortage: None,
+        closed: None,
     })
 }
 

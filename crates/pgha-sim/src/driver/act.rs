@@ -21,6 +21,7 @@ impl World {
     /// Does an action. `None`: what comes of it is told later, or the process has ended.
     pub(super) fn act(&mut self, who: Who, action: Action) -> Option<EffectResult> {
         let host = who.host;
+        invariant::closed::check_action(self, host, &action);
         if let Some(work) = Work::of(&action, |upstream| self.place(upstream)) {
             return Some(self.begin_job(who, work));
         }

@@ -340,7 +340,10 @@ impl World {
             && self.reaches(host, source)
             && !self.has_defect(source, Defect::PortClosed)
             && at.pg.server.as_ref().is_some_and(|server| {
-                server.life == Life::Running && (server.primary || !primary) && server.stuck_until <= self.now
+                server.life == Life::Running
+                    && !server.is_closed
+                    && (server.primary || !primary)
+                    && server.stuck_until <= self.now
             })
     }
 

@@ -6,8 +6,9 @@ use std::sync::Arc;
 use pgha_core::lease::Lease;
 use pgha_core::lease::renewal::Renewal;
 use pgha_core::observation::{
-    Attachment, Cluster, Control, DataDirHistory, Dcs, EndedJob, Failing, Freezer, JobKind, Observation, Outcome,
-    Postgres, Primary, Refusal, Role, Running, Sender, Shortage, Standby, SynchronousCommit, UpgradeStage, Watchdog,
+    Attachment, Closed, Cluster, Control, DataDirHistory, Dcs, EndedJob, Failing, Freezer, JobKind, Observation,
+    Outcome, Postgres, Primary, Refusal, Role, Running, Sender, Shortage, Slots, Standby, SynchronousCommit,
+    UpgradeStage, Watchdog,
 };
 use pgha_core::types::lsn::Lsn;
 use pgha_core::{
@@ -302,7 +303,9 @@ impl World {
         if agent.probe.number != Some(server.number) {
             agent.probe = PostgresProbe { number: Some(server.number), since: now, ..PostgresProbe::default() };
         }
-        if server.life != Life::Running {
+        // The agent recognizes a closed standby when its recovery first waits for WAL.
+        let is_unknown = server.replays_until > self.now || self.mutant == Some(Mutant::AwaitSnapshot);
+        if server.life != Life::Running || server.is_closed && is_unknown {
             let as_primary = agent.probe.was_primary || !data.standby_signal;
             let awaits = data.broken.filter(|it| *it != Breakage::Refuses).map(|_| Lsn(data.at.lsn));
             return Postgres::Starting { since: agent.probe.since, as_primary, awaits };
@@ -336,8 +339,11 @@ impl World {
         }
         let branch = self.wal.timeline(data.at.branch);
         let streaming = server.receiver.is_some();
-        let timeline =
-            if server.primary || streaming { branch } else { data.checkpoint_timeline.max(data.recovered.0) };
+        let timeline = if server.primary || streaming || server.is_closed {
+            branch
+        } else {
+            data.checkpoint_timeline.max(data.recovered.0)
+        };
         let timeline = agent.probe.timeline.map_or(timeline, |known| known.max(timeline));
         agent.probe.timeline = Some(timeline);
         agent.probe.answered = Some(now);
@@ -385,8 +391,9 @@ impl World {
                     false if complete && server.restores_until <= self.now => Attachment::Detached,
                     false => Attachment::Detaching,
                 },
-                slots: data.slots.shown(server, server.primary),
-                checkpoint_pending: streaming && data.checkpoint_timeline < branch,
+                slots: if server.is_closed { Slots::default() } else { data.slots.shown(server, false) },
+                closed: server.is_closed.then_some(Closed::SnapshotPending),
+                checkpoint_pending: streaming && !server.is_closed && data.checkpoint_timeline < branch,
                 paused: server.short.is_some() || replay_paused,
                 delayed: has_backlog,
                 shortage: server.short.map(|_| Shortage { setting: "max_connections".to_owned(), has: 1, needs: 2 }),

@@ -3,6 +3,7 @@
 pub mod adoption;
 pub mod archiving;
 pub mod caught_up;
+pub mod closed;
 pub mod consumer;
 pub mod delay;
 pub mod drain;

@@ -206,6 +206,8 @@ pub struct Server {
     pub life: Life,
     /// It accepts writes (or will, once it runs).
     pub primary: bool,
+    /// It runs as a standby, but accepts no connections because its snapshot is pending.
+    pub is_closed: bool,
     /// A promotion was asked for, and numbers below this one are made to look used.
     pub promoting: Option<Timeline>,
     /// `SIGSTOP`, or a disk that hangs.
@@ -290,6 +292,7 @@ impl Server {
             ready: since,
             life: Life::Starting,
             primary,
+            is_closed: false,
             promoting: None,
             stuck_until: Time(0),
             frozen: None,
@@ -378,6 +381,8 @@ impl Staging {
 pub struct Postgres {
     /// The data directory.
     pub data: Option<Data>,
+    /// Its last checkpoint is during a transaction with more than 64 subtransactions.
+    pub is_overflowed: bool,
     /// The data directory that a copy replaced.
     pub old: Option<Data>,
     /// A restored copy beside the data directory.

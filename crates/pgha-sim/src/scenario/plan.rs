@@ -145,6 +145,10 @@ pub enum Fault {
     ForcedRestart(usize),
     /// A transaction through the pooler stays open on this member.
     LongTransaction(usize),
+    /// A transaction with more than 64 subtransactions runs on the primary.
+    Subtransactions(Transaction),
+    /// An operator restarts Postgres, unless this member is the leader.
+    RestartStandby(usize),
     /// An operator pauses the cluster for a while.
     Pause,
     /// The same without any fault beside it: what operators ask for in that time is done by its end.
@@ -213,6 +217,15 @@ pub enum Fault {
     Upgrade(UpgradeOrder),
     /// A part of a major upgrade does not work.
     UpgradeFails(UpgradeFault),
+}
+
+/// The state of a transaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Transaction {
+    /// It ends with its server.
+    Open,
+    /// It outlives restarts and promotions.
+    Prepared,
 }
 
 /// An operator's request for a major upgrade.

@@ -71,6 +71,8 @@ impl Fault {
             | Self::SlowPromotion(_)
             | Self::BlockArchiver(_)
             | Self::ChangeSlotPlugin
+            | Self::Subtransactions(_)
+            | Self::RestartStandby(_)
             | Self::StopEnsemble
             | Self::StallCommits
             | Self::Disturbance(_)
@@ -220,6 +222,9 @@ impl World {
                 self.write_failover(&FailoverRequest { leader, force: true, ..FailoverRequest::default() });
             }
             Fault::LongTransaction(host) => self.begin_transaction(host, until),
+            Fault::Subtransactions(transaction) => self.begin_subtransactions(transaction, until),
+            Fault::RestartStandby(host) if host == leader => {}
+            Fault::RestartStandby(host) => self.request(host, Request::Restart),
             Fault::Reinitialize(host) => {
                 // REST refuses it for a leader.
                 if self.zk.committed.leader.is_none_or(|(leader, _)| leader != host) {

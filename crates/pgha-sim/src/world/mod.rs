@@ -34,6 +34,7 @@ mod slot_sync;
 mod slot_work;
 mod source;
 mod state;
+mod subtransactions;
 mod two_sites;
 mod upgrade;
 mod zookeeper_leader;

@@ -92,10 +92,12 @@ impl World {
         let (host, now) = (who.host, self.now);
         // It answers as soon as it is consistent, and may have much to replay before it is at its end.
         let replays = if self.rng.u8(0..4) == 0 { self.between(500, 12_000) } else { self.between(0, 300) };
+        let is_overflowed = self.hosts[host].pg.is_overflowed;
         let Some(server) = self.server(who) else { return };
         if server.life != Life::Starting {
             return;
         }
+        server.is_closed = is_overflowed && !server.primary;
         server.life = Life::Running;
         server.ready = now;
         server.replays_until = now + replays;
@@ -118,6 +120,7 @@ impl World {
 
     /// From here on a server takes writes.
     fn begins_to_write(&mut self, who: Who) {
+        self.abort_subtransactions();
         if let Some(data) = &self.hosts[who.host].pg.data {
             let branch = data.at.branch;
             let now = self.now;
@@ -162,6 +165,10 @@ impl World {
                 }
                 if self.network.talks(host, member) {
                     self.ship(host, member, end);
+                    if let Some(standby) = &mut self.hosts[member].pg.server {
+                        // A shutdown checkpoint lists all running transactions.
+                        standby.is_closed = false;
+                    }
                 } else {
                     waits = SILENCE;
                 }
@@ -258,6 +265,7 @@ impl World {
         let names = SyncNames::parse(&self.hosts[host].pg.configured);
         if let Some(server) = self.server(who) {
             server.primary = true;
+            server.is_closed = false;
             server.receiver = None;
             server.upstream = None;
             server.follows = None;

@@ -30,6 +30,7 @@ impl World {
         self.attach_impostor(member);
         self.end_dead_senders(member);
         self.keep_wal(member);
+        self.replay_running_transactions(member);
         let now = self.now;
         let at = &self.hosts[member];
         let Some(server) = at.pg.server.as_ref().filter(|server| server.life == Life::Running && !server.primary)
@@ -123,7 +124,8 @@ impl World {
             && self.moves(upstream)
             && !self.has_defect(upstream, Defect::PortClosed);
         // A standby hands on what it has.
-        let server = source.server.as_ref().filter(|server| answers && server.life == Life::Running);
+        let server =
+            source.server.as_ref().filter(|server| answers && server.life == Life::Running && !server.is_closed);
         let (Some(server), Some(theirs), Some(mine)) = (server, &source.data, &target.data) else {
             return declines(Class::Unreachable, "could not connect to the primary server");
         };

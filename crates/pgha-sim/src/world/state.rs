@@ -114,6 +114,8 @@ pub struct World {
     pub site: Site,
     /// The adoption, if the scenario has one.
     pub installer: Installer,
+    /// The transaction with more than 64 subtransactions, and when it ends.
+    pub subtransactions: Option<(scenario::Transaction, Time)>,
     /// The delayed standby, if there is one.
     pub delayed: DelayedStandby,
     /// The major upgrades.
@@ -177,6 +179,7 @@ impl World {
             ended: false,
             site: Site::default(),
             installer: Installer::default(),
+            subtransactions: None,
             delayed: DelayedStandby::default(),
             upgrades: Upgrades::default(),
             other: None,

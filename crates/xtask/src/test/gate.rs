@@ -31,6 +31,7 @@ const AGENT_TESTS: &[&str] = &[
     "candidates::a_primary_without_its_shared_memory_is_replaced",
     "causes::a_fence_by_the_guard_is_not_reported_as_a_crash",
     "cleanup::a_killed_test_leaves_nothing_behind",
+    "closed::writes_resume_after_a_blackout_during_an_import",
     "consumers::stalled_replication_clients_do_not_delay_a_switchover",
     "disk::a_primary_is_fenced_in_time_while_its_data_directory_cannot_be_read",
     "disturbances::stalls_and_pauses_are_reported_and_outlive_the_agent",

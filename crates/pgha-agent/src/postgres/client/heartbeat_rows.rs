@@ -68,6 +68,7 @@ pub(super) fn read(state: &Row, senders: &[Row], slots: &[Row], settings: &[Row]
             paused: state.try_get("paused")?,
             shortage: None,
             delayed: state.try_get("delayed")?,
+            closed: None,
         };
         let (replayed_at, fetches) = (state.try_get("replayed_at")?, state.try_get("fetches")?);
         let role = ServerRole::Standby { standby, conninfo, replayed_at, fetches };

@@ -44,6 +44,13 @@ impl UpstreamServer {
     }
 }
 
+/// A standby's `primary_conninfo` and `primary_slot_name`.
+#[derive(Debug)]
+pub(crate) struct UpstreamSettings {
+    pub(crate) conninfo: String,
+    pub(crate) slot: String,
+}
+
 /// The `application_name` and the backup label of a clone. No standby has this name.
 pub(crate) const COPY: &str = "_pgha_copy_";
 
@@ -70,6 +77,14 @@ impl ConfigFiles {
         // `ALTER SYSTEM` would override the file.
         self.purge_auto_conf()?;
         files::replace(&self.data(UPSTREAM), text.as_bytes())
+    }
+
+    /// The settings in the file, for a server that cannot be queried.
+    pub(crate) fn read_upstream(&self) -> io::Result<UpstreamSettings> {
+        let text = std::fs::read_to_string(self.data(UPSTREAM))?;
+        let line = |name: &str| text.lines().rfind(|line| setting_in(line) == name);
+        let [conninfo, slot] = UPSTREAM_SETTINGS.map(|name| line(name).map(auto_conf::value_in).unwrap_or_default());
+        Ok(UpstreamSettings { conninfo, slot })
     }
 
     /// Keeps the upstream, updates the timeouts, and removes what others have added. Returns whether the file has changed.

@@ -3,6 +3,7 @@
 pub(crate) mod abandoned_wal;
 pub(crate) mod archive_status;
 mod backup_manifest;
+mod checksum;
 pub(crate) mod control;
 pub(crate) mod external;
 pub(crate) mod history;
@@ -14,3 +15,4 @@ pub(crate) mod state;
 pub(crate) mod synchronous_push;
 pub(crate) mod timeline_reservation;
 pub(crate) mod wal_end;
+pub(crate) mod wal_reader;

@@ -14,6 +14,8 @@ use pgha_core::types::lsn::Lsn;
 use pgha_core::types::name::SlotName;
 use pgha_host::files;
 
+use super::checksum::crc32c;
+
 const MAGIC: u32 = 0x0105_1CA1;
 /// Magic, checksum, version, length.
 const HEADER: usize = 16;
@@ -92,11 +94,6 @@ impl State {
         std::fs::rename(&temporary, &dir)?;
         files::sync_parent(&dir)
     }
-}
-
-fn crc32c(bytes: &[u8]) -> u32 {
-    let bit = |crc: u32, _| (crc >> 1) ^ if crc & 1 == 1 { 0x82F6_3B78 } else { 0 };
-    !bytes.iter().fold(!0, |crc, byte| (0..8).fold(crc ^ u32::from(*byte), bit))
 }
 
 /// Hands the failover slots of a stopped standby to the slot sync worker if it `can_synchronize`, and otherwise takes them back.

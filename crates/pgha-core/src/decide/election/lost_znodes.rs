@@ -47,7 +47,7 @@ fn ready(view: View<'_>) -> ControlFlow<Verdict, (View<'_>, WalPosition)> {
 
 fn lead_again(view: View<'_>, cluster: &Cluster, known: &KnownCluster, mine: WalPosition) -> Verdict {
     // A timeline is published only if its Postgres answers.
-    let is_able = |member: &Member| member.can_lead && member.is_running && member.timeline.is_some();
+    let is_able = |member: &Member| member.can_lead && member.is_up() && member.timeline.is_some();
     let may_lead = |name: &&NodeName| cluster.members.get(*name).is_some_and(is_able);
     if let Some(promise) = view.obs.promise.as_ref().filter(|promise| promise.holds(view.now())) {
         let left = promise.until.since(view.now());

@@ -8,7 +8,7 @@ use super::votes::{self, VotingRules};
 use crate::decide::action::Action;
 use crate::decide::view::{SETTLING, Verdict, View};
 use crate::diagnostics::reason::Reason;
-use crate::observation::{Attachment, Cluster, Postgres, Running, Standby};
+use crate::observation::{Attachment, Cluster, Member, Postgres, Running, Standby};
 use crate::types::lsn::Timeline;
 use crate::types::name::{Epoch, NodeName};
 use crate::types::time::Millis;
@@ -177,7 +177,7 @@ impl<'a> Race<'a> {
             return Break(view.verdict(Reason::AwaitingSuccessor, vec![]));
         }
         let chosen = self.request.and_then(|request| request.member.as_ref());
-        let runs = |name: &&NodeName| self.cluster.members.get(*name).is_some_and(|member| member.is_running);
+        let runs = |name: &&NodeName| self.cluster.members.get(*name).is_some_and(Member::is_up);
         // A candidate that has released the lock has had its turn.
         let has_failed =
             |name: &NodeName| self.cluster.epoch.released && self.cluster.epoch.leader.as_ref() == Some(name);

@@ -64,7 +64,7 @@ pub(super) fn fit(view: View<'_>, forced: bool) -> CheckResult<'_> {
     );
     // Alone it would serve no client, and the former primary could not rewind from it to replace it.
     let is_futile = reason == Reason::Unreachable { why: Unreachable::FromBalancers }
-        && matches!(&view.obs.dcs, Dcs::Seen(cluster) if cluster.members.iter().all(|(name, it)| name == view.me() || !it.is_running));
+        && matches!(&view.obs.dcs, Dcs::Seen(cluster) if cluster.members.iter().all(|(name, it)| name == view.me() || !it.is_up()));
     if tolerable && (long && !is_futile || forced) {
         return Continue(view);
     }

@@ -55,6 +55,10 @@ fn made(view: View<'_>, cluster: &Cluster) -> Verdict {
         let acquire = acquire_lock(&view, cluster, false);
         return view.verdict(Reason::TakingStandbyLead, vec![acquire]);
     }
+    if let Some(why) = view.obs.postgres.closed().filter(|_| cluster.mode() == Mode::Standby) {
+        // The other members could not stream from it.
+        return view.verdict(Reason::StandbyClosed { why }, vec![]);
+    }
     match standby(view) {
         Continue((view, running, standby)) => race(view, cluster, running, standby),
         Break(verdict) => verdict,
@@ -67,7 +71,7 @@ fn successors_turn(view: &View<'_>, cluster: &Cluster) -> Option<Millis> {
     let gave_back = cluster.epoch.released && cluster.epoch.leader.as_ref() == Some(view.me());
     let at_rest = matches!(view.obs.postgres, Postgres::Stopped(_));
     let left = (view.memory.candidate.vacant_since? + OTHERS_TURN).since(view.now());
-    let others_run = || cluster.members.iter().any(|(name, member)| name != view.me() && member.is_running);
+    let others_run = || cluster.members.iter().any(|(name, member)| name != view.me() && member.is_up());
     (gave_back && at_rest && left > Millis(0) && others_run()).then_some(left)
 }
 
@@ -76,7 +80,7 @@ fn needs_source(view: &View<'_>, cluster: &Cluster) -> bool {
     let ttl = view.timing().ttl;
     cluster.mode() == Mode::Standby
         && !view.settings.nofailover
-        && view.obs.postgres.standby().is_none()
+        && view.obs.postgres.standby().is_none_or(|standby| standby.closed.is_some())
         && view.memory.candidate.vacant_since.is_some_and(|since| view.now().since(since) >= ttl + ttl)
         && view.obs.promise.as_ref().is_none_or(|promise| !promise.holds(view.now()))
         && cluster.members.values().all(|member| !(member.is_running && member.can_lead))

@@ -118,7 +118,7 @@ fn rivals(view: &View<'_>, cluster: &Cluster, synchronous: bool) -> BTreeSet<Nod
         // lock returns as a standby.
         .filter(|(name, member)| {
             let lapsed = cluster.leader.as_ref().is_some_and(|lapsed| lapsed.name == **name);
-            !lapsed || (member.is_running && !member.is_primary)
+            !lapsed || (member.is_up() && !member.is_primary)
         })
         .filter(|(name, _)| !synchronous || cluster.sync.standbys.contains(*name))
         .filter(|(name, _)| {

@@ -78,7 +78,7 @@ pub(super) fn has_failover_candidate(view: &View<'_>, cluster: &Cluster) -> bool
 
 /// A standby that has just started streams before its znode shows it as running.
 fn runs(view: &View<'_>, name: &NodeName, member: &Member) -> bool {
-    member.is_running || view.memory.leading.recent_candidates.contains(name)
+    member.is_up() || view.memory.leading.recent_candidates.contains(name)
 }
 
 /// Whether enough of the standbys in `sync` are running for one of them to get its votes.

@@ -72,7 +72,7 @@ pub(super) fn housekeeping(
     actions.append(&mut slots);
     actions.extend(awaited_slots);
     actions.extend(reserve_stray(&view, cluster, version));
-    let others = |(name, member): (&NodeName, &Member)| name != view.me() && member.is_running;
+    let others = |(name, member): (&NodeName, &Member)| name != view.me() && member.is_up();
     let lonely = settings.is_synchronous() && cluster.sync.standbys.is_empty() && cluster.members.iter().any(others);
     let waited_for = view.memory.leading.unconfirmed.iter().filter(|(name, _)| cluster.sync.standbys.contains(*name));
     let stalls = waited_for.map(|(_, still)| (still.since + view.stall()).since(view.now())).filter(|left| left.0 > 0);

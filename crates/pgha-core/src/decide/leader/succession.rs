@@ -163,7 +163,7 @@ fn successors(view: &View<'_>, cluster: &Cluster) -> BTreeSet<NodeName> {
     let failsafe = &cluster.failsafe.members;
     let able = cluster.members.iter().filter(|(name, it)| {
         let is_listed = failsafe.is_empty() || failsafe.contains_key(*name);
-        elects && *name != view.me() && it.is_running && !it.is_primary && it.can_lead && is_listed
+        elects && *name != view.me() && it.is_up() && !it.is_primary && it.can_lead && is_listed
     });
     able.map(|(name, _)| name.clone()).collect()
 }

@@ -119,7 +119,7 @@ fn would_interrupt_rewind(member: &NodeName) -> Readiness {
 /// Whether this member would be a candidate if it were the synchronous standby, and can become that.
 fn is_substitute(member: &Member, primary: &Primary) -> bool {
     let is_excluded = member.nofailover || member.nosync || member.replicatefrom.is_some();
-    member.is_running && member.is_fit() && !is_excluded && member.sender_in(primary).is_some()
+    member.is_up() && member.is_fit() && !is_excluded && member.sender_in(primary).is_some()
 }
 
 /// The permanent logical slots and failover slots that are usable on the primary, and of which `member` has no copy.
@@ -132,6 +132,13 @@ fn missing_slots<'a>(cluster: &'a Cluster, primary: &Primary, member: &NodeName)
 /// Waiting would not help: copying restarts the standby, so it copies nothing while a switchover is requested.
 fn would_lose_slots(cluster: &Cluster, primary: &Primary, candidate: &NodeName) -> Readiness {
     let slots: Vec<_> = missing_slots(cluster, primary, candidate).into_iter().map(SlotName::as_str).collect();
+    if cluster.members.get(candidate).is_some_and(|member| member.is_closed) {
+        return Readiness::Refused(format!(
+            "{candidate} serves no queries, so its copies of logical slots ({}) cannot be checked; try again when the \
+             transaction that `pghactl why {candidate}` describes has ended",
+            slots.join(", ")
+        ));
+    }
     Readiness::Refused(format!(
         "{candidate} has no copy of logical slots ({}), so they would be lost; try again when it has copied them \
          (`pghactl why {candidate}` shows any obstacle), or give them up with `pghactl failover --candidate {candidate}`",

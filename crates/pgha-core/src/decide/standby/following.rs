@@ -62,6 +62,7 @@ pub(super) fn following(
     });
     let newest = source.and_then(|source| source.timeline);
     if parted == Some(true)
+        && standby.closed.is_none()
         && let Some(newest) = newest.filter(|newest| running.timeline < *newest)
     {
         // After a restart it reports the timeline of its last restartpoint. It would seem to have continued on a
@@ -109,6 +110,10 @@ pub(super) fn following(
     }
     view.memory.serves();
     view.memory.following.stall = None;
+    if let Some(why) = standby.closed {
+        // Its slots wait until it can be queried.
+        return view.verdict(Reason::StandbyClosed { why }, vec![]);
+    }
     let settings = cluster.settings();
     // A pause keeps the old data directory, unless an operator requested the clone.
     let ordered = view.memory.order.take().is_some();

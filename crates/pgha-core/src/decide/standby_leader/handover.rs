@@ -43,7 +43,7 @@ fn why_unfit(view: &View<'_>, cluster: &Cluster) -> Option<String> {
         return Some(reason.to_string());
     }
     match (&view.obs.postgres, &view.memory.backoff) {
-        (Postgres::Running(_), _) => None,
+        (Postgres::Running(_), _) => view.obs.postgres.closed().map(|why| Reason::StandbyClosed { why }.to_string()),
         (_, Some(failed)) => Some(failed.reason().to_string()),
         // With a source it is being rewound or cloned, and the others keep their data until that is done.
         _ => source::accepted(view, cluster).is_none().then(|| "PostgreSQL is not running".to_owned()),

@@ -3,6 +3,7 @@
 mod adoption;
 mod any;
 mod bootstrap;
+mod closed;
 mod delayed;
 mod disturbances;
 mod drain;
@@ -147,6 +148,7 @@ fn standby() -> Postgres {
         paused: false,
         delayed: false,
         shortage: None,
+        closed: None,
     };
     running(Role::Standby(standby))
 }

@@ -21,7 +21,7 @@ pub(super) fn at(cluster: &Cluster, millis: u64, flushed: u64, replayed: &[(&str
     Observation { now, lease, ..observe(cluster.clone(), running(Role::Primary(server))) }
 }
 
-fn asked(leader: Option<&str>, candidate: Option<&str>) -> Cluster {
+pub(super) fn asked(leader: Option<&str>, candidate: Option<&str>) -> Cluster {
     Cluster { failover: asks(leader, candidate, 4), ..cluster(Some("me")) }
 }
 
@@ -116,7 +116,7 @@ fn a_shutdown_waits_for_replay_but_not_for_long() {
 }
 
 /// The slot `cdc` is declared and usable on the primary, and the standbys that have caught up publish whether they have a copy.
-fn with_slot(mut all: Cluster, copies: &[(&str, Option<bool>)]) -> Observation {
+pub(super) fn with_slot(mut all: Cluster, copies: &[(&str, Option<bool>)]) -> Observation {
     let cdc = SlotName::parse("cdc").unwrap();
     let kind = PermanentSlot::Logical { database: "app".to_owned(), plugin: "pgoutput".to_owned() };
     all.config = configured(ClusterSettings { slots: [(cdc.clone(), kind)].into(), ..all.settings().clone() });
