@@ -33,7 +33,7 @@ EXAMPLES
 pub(crate) enum LocalVerb {
     /// Write a commented inventory with a sound layout for the given hosts, or for adopting a running server
     #[command(after_help = INIT_HELP)]
-    Init(Init),
+    Init(Box<Init>),
     /// Print the JSON Schema of the inventory, for editors
     Schema,
     #[command(flatten)]

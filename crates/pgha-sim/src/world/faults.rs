@@ -215,7 +215,6 @@ impl World {
                 self.hosts[host].agent_stopped = true;
                 self.request(host, Request::Shutdown);
             }
-            Fault::RestartPostgres(host) => self.request(host, Request::Restart),
             Fault::ForcedRestart(host) => self.request(host, Request::ForcedRestart),
             Fault::ForcedSwitchover => {
                 let leader = Some(self.names[leader].clone());
@@ -224,7 +223,7 @@ impl World {
             Fault::LongTransaction(host) => self.begin_transaction(host, until),
             Fault::Subtransactions(transaction) => self.begin_subtransactions(transaction, until),
             Fault::RestartStandby(host) if host == leader => {}
-            Fault::RestartStandby(host) => self.request(host, Request::Restart),
+            Fault::RestartPostgres(host) | Fault::RestartStandby(host) => self.request(host, Request::Restart),
             Fault::Reinitialize(host) => {
                 // REST refuses it for a leader.
                 if self.zk.committed.leader.is_none_or(|(leader, _)| leader != host) {

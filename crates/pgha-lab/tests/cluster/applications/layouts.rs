@@ -134,25 +134,24 @@ impl Layout {
         Ok(Scene { layout: self, login: quickstart.application(&cluster)?, quickstart, cluster })
     }
 
-    /// The clients that the layout moves quickly. `docs/guides/connecting.md` has the same table.
-    fn clients(self, fault: Fault) -> Vec<(&'static str, Connections)> {
-        let both = |label| [(label, Open), (label, New)];
+    /// The clients that the layout moves quickly, and those that are quick only if they begin after the fault. The table in
+    /// `docs/guides/connecting.md` says the same.
+    fn clients(self, fault: Fault) -> (Vec<&'static str>, &'static [&'static str]) {
         match (self, fault) {
-            (Self::VirtualIp, _) => LIBPQ.into_iter().chain(JDBC).flat_map(both).collect(),
-            (Self::AppHost, _) => LIBPQ.into_iter().flat_map(both).collect(),
-            (Self::MultiHost, Fault::PowerLoss) => {
-                LIBPQ.into_iter().flat_map(both).chain(JDBC.map(|it| (it, New))).collect()
-            }
-            (Self::MultiHost, Fault::Partition) => Vec::new(),
+            (Self::VirtualIp, _) => ([&LIBPQ[..], &JDBC].concat(), &[]),
+            (Self::AppHost, _) => (LIBPQ.into(), &[]),
+            (Self::MultiHost, Fault::PowerLoss) => (LIBPQ.into(), &JDBC),
+            (Self::MultiHost, Fault::Partition) => (Vec::new(), &["Connect", "Read only", "JDBC"]),
         }
     }
 }
 
 impl Scene<'_> {
     fn client(&self, label: &str, text: &str, connections: Connections) -> Result<Workload> {
-        let mut driver = match label.contains("JDBC") {
-            true => Driver::jdbc(text, connections, &self.cluster.lab.controller_directory()?)?,
-            false => Driver::libpq(text, connections),
+        let mut driver = if label.contains("JDBC") {
+            Driver::jdbc(text, connections, &self.cluster.lab.controller_directory()?)?
+        } else {
+            Driver::libpq(text, connections)
         };
         if is_reader(label) {
             driver = driver.reading();
@@ -182,8 +181,8 @@ impl Scene<'_> {
     fn lose(&self, victim: Victim, fault: Fault) -> Result<String> {
         let victim = self.expose(victim)?;
         let others: Vec<_> = DATABASES.into_iter().filter(|name| *name != victim.name()).collect();
-        let mut clients = Vec::new();
-        for (label, connections) in self.layout.clients(fault) {
+        let (mut clients, (early, late)) = (Vec::new(), self.layout.clients(fault));
+        for (label, connections) in early.into_iter().flat_map(|label| [(label, Open), (label, New)]) {
             clients.push((label, connections, self.client(label, &self.quickstart.printed(label)?, connections)?));
         }
         let printed = self.quickstart.printed("Connect")?;
@@ -191,24 +190,24 @@ impl Scene<'_> {
         let hosts = printed.split(['@', '/']).nth(3).context("no hosts")?;
         let spared = if self.layout == Layout::AppHost { printed.clone() } else { printed.replace(hosts, &survivor) };
         let surviving = self.client("Connect", &spared, Open)?;
-        let all = || clients.iter().map(|(_, _, client)| client).chain([&surviving]);
-        all().for_each(|client| _ = client.lap());
+        for client in clients.iter().map(|(_, _, client)| client).chain([&surviving]) {
+            client.lap();
+        }
 
         match fault {
             Fault::PowerLoss => victim.power_off()?,
             Fault::Partition => victim.cut_partly(Direction::Both, &others)?,
         }
         thread::sleep(MARGIN);
-        if clients.is_empty() {
-            // A connection that the balancer accepted before it knew of its isolation stays, so these begin only now.
-            for label in ["Connect", "Read only", "JDBC"] {
-                let client = self.client(label, &self.quickstart.printed(label)?, New)?;
-                client.lap();
-                clients.push((label, New, client));
-            }
+        for &label in late {
+            let client = self.client(label, &self.quickstart.printed(label)?, New)?;
+            client.lap();
+            clients.push((label, New, client));
         }
-        let all = || clients.iter().map(|(_, _, client)| client).chain([&surviving]);
-        all().try_for_each(|client| client.await_more(10, CONVERGED))?;
+        for (label, connections, client) in &clients {
+            client.await_more(5, CONVERGED).with_context(|| format!("{label}, {connections}"))?;
+        }
+        surviving.await_more(5, CONVERGED)?;
         let reference = surviving.lap();
         let gaps: Vec<_> =
             clients.iter().map(|(label, connections, client)| (label, connections, client.lap())).collect();
