@@ -60,6 +60,7 @@ pub(crate) async fn rewind(
         let recorded = step(|| context.data_dir_history.record(|it| it.ends_before = Some(fork.at))).await;
         return recorded.map_err(JobError::failed("recording the end of the WAL"));
     }
+    source::await_connection(&context, &from).await?;
     let wanted = source::tablespaces(&context, &from).await?;
     let fit = step(|| tablespaces::check_new(&wanted, data_dir, context.config.postgres.version)).await;
     fit.map_err(|error| JobError::environment(error.to_string()))?;
@@ -81,7 +82,7 @@ pub(crate) async fn rewind(
     // pg_rewind recovers an unclean data directory in single-user mode, which refuses to run as a standby; and it
     // reads restore_command from the configuration.
     step(|| context.conf.set_standby(false)).await.map_err(JobError::file(data_dir))?;
-    let bounds = step(|| Bounds::of_primary(BTreeMap::new(), data_dir)).await;
+    let bounds = Bounds::for_recovery(BTreeMap::new(), &context.config.postgres).await;
     let validated = step(|| validate(&context, &parameters, &bounds, Reader::NextStart)).await;
     step(|| context.conf.write_for_start(&validated, &bounds)).await.map_err(JobError::file(data_dir))?;
     let mut args = vec![

@@ -1,7 +1,7 @@
 //! Queries the source server of a rewind or a slot copy, as the rewind role.
 
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use pgha_client::tls::TlsError;
 use pgha_core::diagnostics::failure::{Class, Failure};
@@ -20,6 +20,12 @@ use crate::postgres::config::upstream::UpstreamServer;
 
 /// Timeout of a query, including the connection.
 const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long a rewind waits for a connection to a source that has none free.
+const CROWDED_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Between two attempts, each of which that source logs.
+const CROWDED_PAUSE: Duration = Duration::from_millis(500);
 
 /// A connection that ends with it.
 struct Source {
@@ -88,6 +94,26 @@ pub(super) async fn query(context: &Context, source: &UpstreamServer, sql: &str)
 fn values(message: &SimpleQueryMessage) -> Option<Vec<String>> {
     let SimpleQueryMessage::Row(row) = message else { return None };
     Some((0..row.len()).map(|column| row.try_get(column).ok().flatten().unwrap_or_default().to_owned()).collect())
+}
+
+/// Waits while the source has no free connection; its agent then opens the reserved ones to the rewind role. If none becomes free, a
+/// clone is needed, which uses WAL senders. Any other error is left to the next query.
+pub(super) async fn await_connection(context: &Context, source: &UpstreamServer) -> Result<(), JobError> {
+    let mut since = None;
+    while let Err(Failure { class: Class::Crowded, why }) = query(context, source, "SELECT").await {
+        let since = since.get_or_insert_with(|| {
+            tracing::warn!(source = %source.name, why, "waiting for a connection for pg_rewind");
+            Instant::now()
+        });
+        if since.elapsed() >= CROWDED_TIMEOUT {
+            let name = &source.name;
+            return Err(JobError::data(format!(
+                "{name} has had no connection for pg_rewind for {CROWDED_TIMEOUT:?}: {why}"
+            )));
+        }
+        tokio::time::sleep(CROWDED_PAUSE).await;
+    }
+    Ok(())
 }
 
 /// The directories of its tablespaces. One within its data directory (`allow_in_place_tablespaces`) has none.

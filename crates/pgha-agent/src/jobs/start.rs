@@ -6,7 +6,7 @@ use std::time::{Duration, Instant as StdInstant};
 
 use pgha_core::config::Config;
 use pgha_core::diagnostics::failure::{Class, Failure};
-use pgha_core::observation::Lineage;
+use pgha_core::observation::{ControlState, Lineage};
 use pgha_core::types::lsn::Lsn;
 use pgha_core::types::name::Epoch;
 use pgha_core::types::time::Instant;
@@ -23,6 +23,7 @@ use crate::context::Context;
 use crate::postgres::client::connection::Connection;
 use crate::postgres::config::application_name;
 use crate::postgres::config::bounds::Bounds;
+use crate::postgres::config::restore_gate::Mark;
 use crate::postgres::config::upstream::UpstreamServer;
 use crate::postgres::config::validation::member::validate;
 use crate::postgres::config::validation::validator::Reader;
@@ -81,7 +82,7 @@ pub(crate) async fn start(
     step(|| own_files::put_back(data_dir)).await.map_err(writing())?;
     foreign_config::adopt(&context).await?;
     let bounds = match mode {
-        Mode::Primary { .. } => step(|| Bounds::of_primary(ceilings, data_dir)).await,
+        Mode::Primary { .. } => Bounds::for_recovery(ceilings, &context.config.postgres).await,
         Mode::Standby { .. } => {
             let least = control::floors(&context.config.postgres.bin_dir, data_dir).await.unwrap_or_default();
             step(|| Bounds::of_standby(least, data_dir)).await
@@ -134,6 +135,10 @@ pub(crate) async fn start(
             let stays = has_diverged || step(|| own_timeline::must_stay(state_dir, &control, is_led)).await;
             step(|| conf.write_upstream(upstream.as_ref())).await.map_err(writing())?;
             step(|| own_timeline::stay(state_dir, stays)).await.map_err(JobError::file(state_dir))?;
+            if control.state == ControlState::ShutDown && !is_led {
+                // A former primary has all WAL of its timeline, but would ask the archive even for its checkpoint before it opens.
+                Mark::Redirected.set(&context.config).map_err(JobError::file(&context.config.run_dir))?;
+            }
             step(|| conf.write_sync_names("")).await.map_err(writing())?;
             step(|| conf.set_standby(true)).await.map_err(writing())?;
             let logical_wal = has_logical_wal(&context).await.unwrap_or(true);

@@ -12,6 +12,8 @@ use pgha_host::clock;
 
 /// A load balancer that has not checked for this long is gone, or checks too rarely to wait for.
 const LATELY: Millis = Millis::from_secs(3);
+/// The same for one that has missed three of its usual checks.
+const OVERDUE: Millis = Millis::from_secs(1);
 /// A load balancer that has not checked for this long is forgotten.
 const FORGOTTEN: Millis = Millis::from_secs(600);
 /// The longest wait before a shutdown until all load balancers know of it. Clients are served meanwhile.
@@ -109,7 +111,8 @@ impl Balancers {
     }
 
     fn send_clients(&self, now: Instant) -> bool {
-        self.answers().values().any(|answer| answer.welcome && now.since(answer.at) < LATELY)
+        let patience = |answer: &Answer| Millis(3 * answer.pause.0).clamp(OVERDUE, LATELY);
+        self.answers().values().any(|answer| answer.welcome && now.since(answer.at) < patience(answer))
     }
 }
 
@@ -130,7 +133,7 @@ mod tests {
         balancers.told(one, Clients::Readers, false, true);
         balancers.told(one, Clients::Writers, false, true);
         let now = clock::now();
-        assert!(balancers.send_clients(now) && !balancers.send_clients(now + LATELY), "one that is gone counts");
+        assert!(balancers.send_clients(now) && !balancers.send_clients(now + OVERDUE), "one that is gone counts");
         tokio::join!(balancers.turn_away(Duration::MAX), async {
             balancers.told(other, Clients::Writers, false, false);
         });

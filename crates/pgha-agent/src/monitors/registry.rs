@@ -108,7 +108,8 @@ impl Monitors {
         // Roles are repaired only under a valid lease, and not before the first leader has created them.
         let is_new = matches!(&observation.dcs, Dcs::Seen(it) if !matches!(it.initialize, Initialize::Done(_)));
         let is_full = observation.places.is_some_and(|places| places.is_full());
-        let mut found = self.readiness.exchange(has_lease && !is_new, is_full);
+        let serves_rewind = matches!(&observation.dcs, Dcs::Seen(it) if it.members.values().any(|it| it.is_rewinding));
+        let mut found = self.readiness.exchange(has_lease && !is_new, is_full, serves_rewind);
         found.extend(self.archive_conflicts.poll(context, observation, heartbeat));
         found.extend(self.backups.poll(context, observation));
         found.extend(self.databases.poll(context, observation));

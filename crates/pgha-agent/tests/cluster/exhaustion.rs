@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use super::misconfiguration::await_finding;
 use super::{SOON, count, make_worms, two_members};
+use crate::balancer;
 use crate::world::{self, World};
 
 /// Sessions of the superuser, until there is no place left.
@@ -85,6 +86,72 @@ async fn a_primary_without_a_place_for_its_agent_is_led_on() {
     world.await_standbys(&[&standby], SOON).await;
     assert!(count(&mut world, &primary).await > 100);
     assert_eq!(world.member(&primary).postmaster(), postmaster, "Postgres was restarted\n{}", world.logs());
+}
+
+/// The cluster, its stopped former primary with diverged WAL, and the new primary.
+async fn diverged_members() -> (World, String, String) {
+    let (mut world, first, second) = two_members().await;
+    make_worms(&mut world, &first, 1).await;
+    let client = world.member(&first).connect().await.unwrap();
+    client.batch_execute(&format!("CREATE ROLE app LOGIN PASSWORD '{}'", balancer::PASSWORD)).await.unwrap();
+    world.await_heir(&first, &second, SOON).await;
+    world.member(&first).power_off();
+    world.await_primary(&[&first], SOON).await;
+    make_worms(&mut world, &second, 1).await;
+    (world, first, second)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_former_primary_is_rewound_although_clients_hold_every_connection() {
+    if !world::is_possible() {
+        return;
+    }
+    let (mut world, first, second) = diverged_members().await;
+    let (operator, port) = (world.member(&second).connect().await.unwrap(), world.member(&second).postgres_port);
+    let clients = tokio::spawn(async move {
+        let mut sessions = Vec::new();
+        loop {
+            match balancer::connect(port, "app", "postgres").await {
+                Ok(session) => sessions.push(session),
+                Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
+            }
+        }
+    });
+    await_finding(&mut world, &second, "connections_taken").await;
+    world.member(&first).start();
+    world.await_standbys(&[&first], SOON).await;
+    assert!(world.member(&first).log().contains("rewound source="), "{}", world.logs());
+    assert!(world.member(&second).log().contains("granted SUPERUSER"), "{}", world.logs());
+    let is_elevated = "SELECT FROM pg_roles WHERE rolname = 'pgha_rewind' AND (rolsuper OR shobj_description(oid, 'pg_authid') <> '')";
+    wait_while!(
+        operator.query_opt(is_elevated, &[]).await.unwrap().is_some(),
+        SOON,
+        "still a superuser\n{}",
+        world.logs()
+    );
+    clients.abort();
+    assert_eq!(count(&mut world, &first).await, 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_former_primary_is_cloned_if_superusers_hold_the_reserved_connections_too() {
+    if !world::is_possible() {
+        return;
+    }
+    let (mut world, first, second) = diverged_members().await;
+    let port = world.member(&second).postgres_port;
+    let mut sessions = take_all(&mut world, &second).await;
+    let clients = tokio::spawn(async move {
+        loop {
+            sessions.extend(world::connect(port, "postgres").await);
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    });
+    world.member(&first).start();
+    world.await_standbys(&[&first], 4 * SOON).await;
+    assert!(world.member(&first).log().contains("has had no connection for pg_rewind"), "{}", world.logs());
+    clients.abort();
+    assert_eq!(count(&mut world, &first).await, 2);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -54,12 +54,8 @@ impl Readiness {
     }
 
     /// Passes on what this member is, and returns the latest findings. Does not wait.
-    pub(crate) fn exchange(&self, is_primary: bool, connections_full: bool) -> Vec<Finding> {
-        let scope = match (is_primary, connections_full) {
-            (false, _) => CheckScope::None,
-            (true, false) => CheckScope::Primary,
-            (true, true) => CheckScope::CrowdedPrimary,
-        };
+    pub(crate) fn exchange(&self, is_primary: bool, is_crowded: bool, serves_rewind: bool) -> Vec<Finding> {
+        let scope = if is_primary { CheckScope::Primary { is_crowded, serves_rewind } } else { CheckScope::None };
         self.scope.send_if_modified(|known| std::mem::replace(known, scope) != scope);
         self.findings.iter().flat_map(|findings| findings.borrow().clone()).collect()
     }

@@ -8,7 +8,7 @@ use pgha_core::postgres::parameters::defaults;
 use pgha_core::postgres::parameters::value::{Unit, parse_int};
 
 use super::auto_conf;
-use super::bounds::{Bounds, LOGICAL, listed};
+use super::bounds::{Bounds, LOGICAL, Need, ORIGINS, listed};
 use super::files::{BASE, ConfigFiles, HEADER, RequestedCapacity, SLOTS, SYNC, UPSTREAM};
 use super::line::{number, number_for, quote, setting_in};
 use crate::postgres::datadir::slots;
@@ -29,6 +29,9 @@ const BUILT_IN: [(&str, u64); 5] = [
     ("max_wal_senders", 10),
     ("max_worker_processes", 8),
 ];
+
+/// The default of [`ORIGINS`].
+const BUILT_IN_ORIGINS: u64 = 10;
 
 /// `None` also for -1.
 fn megabytes(value: &str) -> Option<u64> {
@@ -75,6 +78,7 @@ impl ConfigFiles {
             raised.insert(Finding::WalLevelKept { value: level.clone(), slots: listed(&bounds.logical) });
             LOGICAL.clone_into(level);
         }
+        raised.extend(bounds.needs.iter().filter_map(|need| self.meet(&mut values, *need)));
         let asked = self.bound(&mut values, bounds);
         let mut text = String::from(
             "# Cluster-wide settings: `pghactl config set`. Settings of this member: /etc/pgha/agent.toml.\n\
@@ -134,6 +138,19 @@ impl ConfigFiles {
             }
         }
         raised
+    }
+
+    /// Raises a setting with which PostgreSQL would not start.
+    fn meet(&self, values: &mut BTreeMap<String, String>, Need { setting, least, what }: Need) -> Option<Finding> {
+        let value = match values.get(setting) {
+            Some(text) => number(text)?,
+            None if setting == ORIGINS => BUILT_IN_ORIGINS,
+            None => *self.capacity(values).get(setting)?,
+        };
+        (value < least).then(|| {
+            values.insert(setting.to_owned(), least.to_string());
+            Finding::SettingKept { setting, value, least, what }
+        })
     }
 
     /// Applies the bounds, and returns the configured values.

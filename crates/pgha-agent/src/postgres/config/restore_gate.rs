@@ -31,7 +31,7 @@ pub(crate) enum Mark {
     /// The standby is leaving its leader, or is being promoted with all acknowledged commits. The archive is skipped.
     Leaving,
     /// The standby is switching to a new upstream, or from an unresponsive archive to its upstream, which most likely
-    /// has the missing WAL. The archive is skipped.
+    /// has the missing WAL; or a former primary starts. The archive is skipped, except by a promotion.
     Redirected,
     /// The standby streams. The history of the next timeline comes from its next upstream.
     Streaming,

@@ -10,6 +10,7 @@ pub(crate) mod history;
 pub(crate) mod lineage;
 pub(crate) mod own_files;
 pub(crate) mod own_timeline;
+pub(crate) mod shared_state;
 pub(crate) mod slots;
 pub(crate) mod state;
 pub(crate) mod synchronous_push;

@@ -27,9 +27,12 @@ pub(crate) use self::repairs::{grant_event_triggers, set_slot_sync_defaults};
 pub(super) enum CheckScope {
     /// Not a primary that holds its lease.
     None,
-    Primary,
-    /// All connections are taken, so a new session must not hold on to a reserved one.
-    CrowdedPrimary,
+    Primary {
+        /// All connections are taken, so a new session must not hold on to a reserved one.
+        is_crowded: bool,
+        /// Another member is running its rewind.
+        serves_rewind: bool,
+    },
 }
 
 /// Between two checks.
@@ -66,8 +69,8 @@ pub(super) async fn keep(
         let mut checker =
             RoleChecker { context, session: None, is_upgraded, verified: BTreeMap::new(), repaired: BTreeMap::new() };
         loop {
-            let is_crowded = *scope.borrow() == CheckScope::CrowdedPrimary;
-            let mut found = checker.check(is_crowded).await;
+            let CheckScope::Primary { is_crowded, serves_rewind } = *scope.borrow() else { break };
+            let mut found = checker.check(is_crowded, serves_rewind).await;
             checker.repaired.retain(|_, at| at.elapsed() < REPORTED);
             found.extend(checker.repaired.keys().cloned());
             findings.send_replace(found);
@@ -99,16 +102,17 @@ struct RoleChecker<'a> {
 
 impl RoleChecker<'_> {
     /// Repairs what it can, and returns findings for the rest.
-    async fn check(&mut self, is_crowded: bool) -> Vec<Finding> {
+    async fn check(&mut self, is_crowded: bool, serves_rewind: bool) -> Vec<Finding> {
         let config = &self.context.config;
         let may_stay = self.session.is_some() || !is_crowded;
         let mut session = self.session.take().unwrap_or_else(|| Connection::to(config, "postgres", DEADLINE));
-        let mut checked = self.check_in(&mut session).await;
+        let mut checked = self.check_in(&mut session, is_crowded, serves_rewind).await;
         // A login that waits for a lock on `pg_authid` occupies a connection even if abandoned, so it is awaited again.
         let is_waiting = matches!(checked, Err(QueryError::Timeout(_)));
         self.session = (is_waiting || may_stay && checked.is_ok()).then_some(session);
         if checked.as_ref().is_err_and(|error| is_one_of(error, &DATABASE_CLOSED)) {
-            checked = self.check_in(&mut Connection::to(config, "template1", DEADLINE)).await;
+            checked =
+                self.check_in(&mut Connection::to(config, "template1", DEADLINE), is_crowded, serves_rewind).await;
         }
         checked.unwrap_or_else(|error| {
             tracing::debug!(%error, "cannot check pgha's roles");
@@ -117,7 +121,12 @@ impl RoleChecker<'_> {
         })
     }
 
-    async fn check_in(&mut self, session: &mut Connection) -> Result<Vec<Finding>, QueryError> {
+    async fn check_in(
+        &mut self,
+        session: &mut Connection,
+        is_crowded: bool,
+        serves_rewind: bool,
+    ) -> Result<Vec<Finding>, QueryError> {
         let (names, live) = (&self.context.config.postgres, self.context.reloadable.current());
         let answer = session.text(&format!("{QUIET} {}", Catalog::query(names))).await?.unwrap_or_default();
         let catalog: Catalog = serde_json::from_str(&answer).map_err(|_| QueryError::Unexpected("pg_authid"))?;
@@ -154,6 +163,10 @@ impl RoleChecker<'_> {
             }
         }
         self.is_upgraded = has_adapted;
+        if let Some(Repair { what, sql }) = catalog.reserved_connections(names, is_crowded, serves_rewind) {
+            session.execute(&sql, DEADLINE).await?;
+            tracing::info!(role = names.rewind_user, "{what}");
+        }
         Ok(found)
     }
 

@@ -28,6 +28,10 @@ pub(crate) fn set_slot_sync_defaults(names: &Postgres) -> String {
 /// [`Repair::what`] if nothing else was wrong.
 pub(super) const PASSWORD: &str = "password";
 
+/// The comment on the rewind role while it is a superuser. It tells any later primary to revoke that, and to leave an operator's own
+/// grant alone.
+const ELEVATED: &str = "pgha: SUPERUSER only while a member rewinds from a primary without free connections";
+
 /// One of pgha's roles.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Role {
@@ -67,6 +71,8 @@ pub(super) struct Catalog {
     roles: Vec<Row>,
     /// The database `postgres` exists and accepts connections from ordinary roles.
     is_open: bool,
+    /// It has reached its `CONNECTION LIMIT`.
+    is_full: bool,
     /// The query ran in it. Privileges on functions are per database.
     is_inside: bool,
 }
@@ -76,6 +82,8 @@ struct Row {
     name: String,
     verifier: String,
     login: bool,
+    superuser: bool,
+    comment: Option<String>,
     replication: bool,
     expires: bool,
     limited: bool,
@@ -96,7 +104,7 @@ struct RoleSettings {
 
 /// The statements for one role, which run as one transaction.
 pub(super) struct Repair {
-    /// What they restore.
+    /// What they restore, or do.
     pub(super) what: String,
     pub(super) sql: String,
 }
@@ -116,8 +124,11 @@ impl Catalog {
             "SELECT json_build_object(
                'is_inside', current_database() = 'postgres',
                'is_open', EXISTS (SELECT FROM pg_database WHERE datname = 'postgres' AND datallowconn AND datconnlimit NOT IN (0, -2)),
+               'is_full', EXISTS (SELECT FROM pg_database WHERE datname = 'postgres'
+                                     AND datconnlimit BETWEEN 1 AND pg_stat_get_db_numbackends(oid)),
                'roles', ARRAY(SELECT json_build_object(
                  'name', rolname, 'verifier', coalesce(rolpassword, ''), 'login', rolcanlogin, 'replication', rolreplication,
+                 'superuser', rolsuper, 'comment', shobj_description(r.oid, 'pg_authid'),
                  'expires', coalesce(rolvaliduntil <> 'infinity', false), 'limited', rolconnlimit <> -1,
                  'connects', current_database() <> 'postgres' OR has_database_privilege(r.oid, current_database(), 'CONNECT'),
                  'executes', current_database() <> 'postgres' OR {executes}, 'skips_triggers', {skips_triggers},
@@ -141,6 +152,32 @@ impl Catalog {
     pub(super) fn closed_database(&self, names: &Postgres) -> Option<Finding> {
         let why = "the database postgres, which pg_rewind connects to, is missing or accepts no connections";
         (!self.is_open).then(|| Finding::RoleBroken { role: names.rewind_user.clone(), why: why.to_owned() })
+    }
+
+    /// Opens the reserved connections to the rewind role for as long as a rewind needs them, and closes them afterwards.
+    ///
+    /// Only a superuser gets one without a restart (`InitPostgres`), and `pg_rewind` cannot use a WAL sender. Every host with that
+    /// role's password has the superuser's too.
+    pub(super) fn reserved_connections(
+        &self,
+        names: &Postgres,
+        is_crowded: bool,
+        serves_rewind: bool,
+    ) -> Option<Repair> {
+        let (row, role) = (self.row(&names.rewind_user)?, escape_identifier(&names.rewind_user));
+        let (what, attribute, comment) = if serves_rewind && (is_crowded || self.is_full) && !row.superuser {
+            (
+                "granted SUPERUSER until a rewind has ended, because only reserved connections are free",
+                "SUPERUSER",
+                ELEVATED,
+            )
+        } else if !serves_rewind && row.comment.as_deref() == Some(ELEVATED) {
+            ("revoked SUPERUSER after a rewind", "NOSUPERUSER", "")
+        } else {
+            return None;
+        };
+        let sql = format!("ALTER ROLE {role} {attribute}; COMMENT ON ROLE {role} IS '{comment}'");
+        Some(Repair { what: what.to_owned(), sql })
     }
 
     /// `None` if the role is right. `password` is set if given, as a verifier.

@@ -31,6 +31,10 @@ pub(crate) fn newly_refused(context: &Context, before: &ClusterConfig, after: &C
     let changed = after.iter().filter(|(name, value)| before.get(*name) != Some(*value));
     let changed = changed.filter(|(name, value)| catalog.check(name, value).is_ok());
     let changed: Settings = changed.map(|(name, value)| (name.clone(), value.clone())).collect();
+    let bounds = Bounds::of_primary(BTreeMap::new(), &context.config.postgres.data_dir);
+    let too_low =
+        |(name, value): (&String, &String)| Some(Refused::parameter(name, &bounds.refuse_for_needs(name, value)?));
+    new.extend(changed.iter().filter_map(too_low));
     let by_program = validator.refused(&changed, Reader::Running);
     new.extend(by_program.iter().map(|(name, why)| Refused::parameter(name, why)));
     let mut settled = |cluster: &Settings| {
