@@ -195,6 +195,16 @@ impl Postmaster {
         self.children().into_iter().filter_map(walsender).collect()
     }
 
+    /// The children for whose exit a shutdown waits before its checkpoint, or at its very end: sessions, workers, and connections that
+    /// have sent no startup packet.
+    pub fn backends(self) -> Vec<Backend> {
+        let backend = |process: Self| {
+            let title = process.title()?;
+            (!SERVICES.iter().any(|service| is(&title, service))).then_some(Backend { process, title })
+        };
+        self.children().into_iter().filter_map(backend).collect()
+    }
+
     /// Kills the programs of `restore_command` that have one of these arguments, and their descendants. The shell is spared: recovery
     /// ends the server where the command itself dies of a signal (`RestoreArchivedFile`, xlogarchive.c).
     pub fn end_restore_command(self, arguments: &[&str]) {
@@ -204,6 +214,12 @@ impl Postmaster {
             if program.title().is_some_and(|line| line.split('\0').any(|word| arguments.contains(&word))) {
                 program.kill_tree();
             }
+        }
+    }
+
+    fn terminate(self) {
+        if self.is_alive() {
+            let _ = kill(Pid::from_raw(self.pid), Signal::SIGTERM);
         }
     }
 
@@ -418,9 +434,50 @@ impl Walsender {
     /// Does what `pg_terminate_backend` does. If the client does not read, the process then blocks while it sends the error
     /// message, until it is terminated a second time (`ProcessClientWriteInterrupt`).
     pub fn terminate(&self) {
-        if self.process.is_alive() {
-            let _ = kill(Pid::from_raw(self.process.pid), Signal::SIGTERM);
-        }
+        self.process.terminate();
+    }
+}
+
+/// The first words in the titles of the children that are no [`Backend`].
+const SERVICES: [&str; 10] = [
+    "archiver",
+    "background",
+    "checkpointer",
+    "io",
+    "logger",
+    "startup",
+    "walreceiver",
+    "walsender",
+    "walsummarizer",
+    "walwriter",
+];
+
+/// See [`Postmaster::backends`].
+#[derive(Debug, PartialEq, Eq)]
+pub struct Backend {
+    process: Postmaster,
+    title: String,
+}
+
+impl Backend {
+    /// Its process ID.
+    pub fn pid(&self) -> i32 {
+        self.process.pid
+    }
+
+    /// Role, database, client address and command tag. Until its startup packet it has the postmaster's command line instead.
+    pub fn description(&self) -> Option<&str> {
+        self.title.strip_prefix("postgres: ")
+    }
+
+    /// Whether it waits for storage, which no signal interrupts.
+    pub fn waits_for_disk(&self) -> bool {
+        stat(self.process.pid).is_some_and(|stat| stat.state == 'D')
+    }
+
+    /// See [`Walsender::terminate`].
+    pub fn terminate(&self) {
+        self.process.terminate();
     }
 }
 
@@ -436,14 +493,26 @@ impl ExitWatch {
     }
 }
 
-/// Whether a process with this title is the `archiver`, the `startup` process, and so on.
+/// Whether a process with this title is the `archiver`, the `startup` process, and so on. The title of a session begins with its
+/// role, which may have such a name, and has the client's address.
 fn is(title: &str, what: &str) -> bool {
+    let is_address =
+        |word: &str| word == "[local]" || word.ends_with(')') && !word.starts_with('(') && word.contains('(');
     title.split(": ").any(|part| part.split(' ').next() == Some(what))
+        && (what == "walsender" || !title.split(' ').any(is_address))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_role_is_not_taken_for_the_process_of_its_name() {
+        assert!(is("postgres: main: archiver last was 000000010000000000000003", "archiver"));
+        assert!(is("postgres: main: walsender replicator 10.0.0.2(40112) streaming 0/3000148", "walsender"));
+        assert!(!is("postgres: main: archiver shop 10.0.0.9(40112) idle", "archiver"));
+        assert!(!is("postgres: main: logger shop [local] SELECT", "logger"));
+    }
 
     #[test]
     fn orphaned_backends_are_killed_together() {

@@ -93,6 +93,7 @@ pub(crate) fn is_instant(action: &Action) -> bool {
     matches!(
         action,
         Action::CancelJob
+            | Action::CallOffStop(_)
             | Action::Freeze
             | Action::Thaw
             | Action::ArmWatchdog

@@ -25,8 +25,8 @@ use pgha_member::transaction::{Step, Transaction};
 use crate::model::pooler::LONGEST_DRAIN;
 use crate::model::zookeeper::Damage;
 use crate::scenario::{
-    CLOSED_SEEDS, DELAY_SEEDS, DISTURBANCE_SEEDS, Edit, FITNESS_SEEDS, Fault, Focus, LEADER, Moment, POOLER_SEEDS,
-    Planned, RESTORE_SEEDS, SEPARATION_SEEDS, Scenario, ZONE_SEEDS,
+    CLOSED_SEEDS, DELAY_SEEDS, DISTURBANCE_SEEDS, Edit, FITNESS_SEEDS, Fault, Focus, HANDOVER_SEEDS, LEADER, Moment,
+    POOLER_SEEDS, Planned, RESTORE_SEEDS, SEPARATION_SEEDS, Scenario, ZONE_SEEDS,
 };
 use crate::{
     mistake::Mistake,
@@ -244,6 +244,16 @@ pub enum Mutant {
     HoldLoginsAtOnce,
     /// Only the job that has drained the pooler resets it.
     StayDrained,
+    /// A switchover continues although its standby has failed.
+    KeepStopping,
+    /// The synchronous standbys do not change during a restart's stop.
+    FreezeSyncInStop,
+    /// The lock is released although the candidate was lost during the shutdown.
+    ReleaseToLostCandidate,
+    /// The former primary waits for a named candidate as long as that has a znode.
+    AwaitLostCandidate,
+    /// Every promotion skips the archive.
+    AlwaysLeaveArchive,
     /// A frozen primary is thawed before its renewal is acknowledged.
     ThawWithoutLease,
     /// It is thawed before the watchdog is armed.
@@ -396,6 +406,9 @@ impl Mutant {
             | Self::ReplayAbandonedWal => RESTORE_SEEDS,
             Self::IgnoreZones => ZONE_SEEDS,
             Self::AwaitSnapshot | Self::IgnoreClosedStandby | Self::QueryClosedStandby => CLOSED_SEEDS,
+            Self::KeepStopping | Self::FreezeSyncInStop | Self::ReleaseToLostCandidate | Self::AwaitLostCandidate => {
+                HANDOVER_SEEDS
+            }
             Self::RewindDelayedStandby | Self::KeepDelayedTimeline | Self::FreezeDelayedSlot => DELAY_SEEDS,
             Self::ForgetMode
             | Self::KeepSyncedSlots
@@ -578,6 +591,11 @@ impl Mutant {
             }
             Self::IgnoreCanceledStop => {
                 observation.ended.take_if(|ended| matches!(ended.outcome, Outcome::Canceled(_)));
+            }
+            Self::ReleaseToLostCandidate => {
+                if let Some(ended) = observation.ended.as_mut().filter(|ended| ended.kind == JobKind::Stop) {
+                    ended.outcome = Outcome::Done;
+                }
             }
             Self::KillDuringDrain => {
                 if let Some(job) = observation.job.as_mut().filter(|job| job.kind == JobKind::Stop) {
@@ -791,6 +809,21 @@ impl Mutant {
                 turn.reason = Reason::HandingOver { to: "any standby".to_owned() };
                 turn.actions.push_back(Action::Stop { checkpoint: true, drain: Drain::Skip });
             }
+            Self::KeepStopping => turn.actions.retain(|action| !matches!(action, Action::CallOffStop(_))),
+            Self::FreezeSyncInStop if memory.leading.replaces_standby => {
+                turn.reason = Reason::Busy { job: JobKind::Stop };
+                turn.actions.retain(|action| matches!(action, Action::Write(Write::Renew { .. })));
+            }
+            Self::AwaitLostCandidate if turn.reason == Reason::TakingLeadership => {
+                let Dcs::Seen(cluster) = &turn.observation.dcs else { return };
+                let peers = turn.observation.peers.as_ref();
+                let is_silent = |name: &_| peers.is_some_and(|it| it.silent.contains(name));
+                if let Some(candidate) = cluster.failover.member.clone().filter(is_silent) {
+                    turn.reason = Reason::OtherCandidate { candidate };
+                    turn.actions.clear();
+                }
+            }
+            Self::AlwaysLeaveArchive if turn.reason == Reason::Promoting => turn.actions.push_front(Action::LeaveArchive),
             Self::KeepUnfitStandby => memory.leading.unfit = UnfitStandbys::default(),
             Self::KeepSyncAfterFailure if turn.actions.contains(&Action::ForgetLease) && turn.observation.postgres.is_up() => {
                 turn.actions.retain(|action| !matches!(action, Action::Write(Write::WriteSync { .. })));

@@ -127,6 +127,7 @@ fn name(action: &Action) -> &'static str {
         Action::Clone(_) => "Clone",
         Action::RemoveOldData => "RemoveOldData",
         Action::CancelJob => "CancelJob",
+        Action::CallOffStop(_) => "CallOffStop",
         Action::ArmWatchdog => "ArmWatchdog",
         Action::DisarmWatchdog => "DisarmWatchdog",
         Action::Exit => "Exit",

@@ -7,6 +7,7 @@ mod delay;
 mod disturbances;
 mod fitness;
 mod focus;
+mod handovers;
 mod mistakes;
 mod plan;
 mod pooler;
@@ -29,6 +30,7 @@ pub use delay::{DELAY_SEEDS, Delay};
 pub use disturbances::DISTURBANCE_SEEDS;
 pub use fitness::FITNESS_SEEDS;
 pub use focus::Focus;
+pub use handovers::HANDOVER_SEEDS;
 pub use plan::{Defect, Disturbance, SiteFault, Transaction, UpgradeFault, UpgradeOrder};
 pub use plan::{Edit, FAULTS_OVER, Fault, LEADER, Moment, Planned, Replay, Strike};
 pub(crate) use plan::{FIRST_FAULT, HEALING, LAST_FAULT, QUIET};
@@ -156,6 +158,10 @@ impl Scenario {
         }
         if (CLOSED_SEEDS..2 * CLOSED_SEEDS).contains(&seed) {
             return drawn.with_closed_standbys();
+        }
+        if (HANDOVER_SEEDS..2 * HANDOVER_SEEDS).contains(&seed) {
+            let faults = handovers::episodes(&mut fastrand::Rng::with_seed(!seed), drawn.members);
+            return Self { spare: None, one_link: false, calm: false, focus: None, faults, ..drawn };
         }
         if seed < RESTORE_SEEDS {
             return drawn;

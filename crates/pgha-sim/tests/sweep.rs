@@ -9,7 +9,7 @@ use pgha_sim::reach::Reached;
 use pgha_sim::scenario::{ADOPTION_SEEDS, DISTURBANCE_SEEDS, FITNESS_SEEDS, POOLER_SEEDS, RESTORE_SEEDS, Scenario};
 use pgha_sim::{
     history::{Sweep, play, sweep},
-    scenario::{CLOSED_SEEDS, DELAY_SEEDS, SITE_SEEDS, UPGRADE_SEEDS},
+    scenario::{CLOSED_SEEDS, DELAY_SEEDS, HANDOVER_SEEDS, SITE_SEEDS, UPGRADE_SEEDS},
 };
 
 /// Histories in which every decision is reached: the rarest one comes about once in 400.
@@ -35,6 +35,8 @@ const UPGRADES: usize = 300;
 const DELAYED: usize = 100;
 /// The same for the histories with closed standbys.
 const CLOSED: usize = 200;
+/// The same for the histories in which a standby fails during a planned stop.
+const HANDOVERS: usize = 200;
 
 /// Within so many histories every mutant is found: the best hidden one shows about once in 900.
 const FOUND_WITHIN: usize = 20_000;
@@ -76,6 +78,7 @@ fn sweep_first(share: usize) -> Sweep {
         (SITE_SEEDS, TWO_SITES),
         (DELAY_SEEDS, DELAYED),
         (CLOSED_SEEDS, CLOSED),
+        (HANDOVER_SEEDS, HANDOVERS),
         (ADOPTION_SEEDS, ADOPTIONS),
         (UPGRADE_SEEDS, UPGRADES),
     ];

@@ -13,6 +13,7 @@ use pgha_core::types::name::SlotName;
 use pgha_core::wire::{Initialize, Member};
 use pgha_host::{cgroup, clock};
 use pgha_member::member::EffectResult;
+use tokio::sync::oneshot;
 
 use super::agent::Agent;
 use super::config_writer::{ConfigTask, TaskOutput};
@@ -21,7 +22,7 @@ use super::deadlines::fence_within;
 use super::observed::LoopInput;
 use super::settings::cluster_parameters;
 use crate::context::Context;
-use crate::jobs::{self, Job, LastWal, Permit, Promotion, Stop};
+use crate::jobs::{self, Job, LastWal, Permit, Promotion, Standbys, Stop};
 use crate::major::warm_up::WarmUpTask;
 use crate::major::{change, convert, link};
 use crate::postgres::client::connection::Connection;
@@ -35,8 +36,7 @@ use crate::system::io_worker::IoTimeout;
 /// Delay before the removal of an obsolete data directory is retried.
 const REMOVAL_RETRY: Duration = Duration::from_secs(60);
 
-/// Limits the preparation of a clean shutdown. Clients are still served then, but the agent does not manage their
-/// synchronous standbys.
+/// Limits the preparation of a clean shutdown. Clients are still served then.
 const PREPARATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Agent {
@@ -51,10 +51,8 @@ impl Agent {
             Action::Bootstrap => self.begin_with(JobKind::Bootstrap, jobs::bootstrap)?,
             Action::Prepare => self.begin_with(JobKind::Prepare, jobs::prepare)?,
             Action::Start(how) => self.start(how, input)?,
-            Action::Stop { checkpoint, drain } => {
-                let (context, how) = (self.context.clone(), self.how_to_stop(checkpoint, drain, input));
-                self.begin(JobKind::Stop, false, |_| jobs::stop(context, how))?;
-            }
+            Action::Stop { checkpoint, drain } => self.stop(checkpoint, drain, input)?,
+            Action::CallOffStop(why) => drop(self.call_off.take().map(|stop| stop.send(why))),
             Action::Promote { epoch, not_after, timeline } => {
                 let postgres = &input.observation.postgres;
                 let Postgres::Running(running) = postgres else {
@@ -175,6 +173,36 @@ impl Agent {
         Ok(EffectResult::Done)
     }
 
+    fn stop(&mut self, checkpoint: bool, drain: Drain, input: &LoopInput) -> anyhow::Result<()> {
+        let (how, standbys) = (self.how_to_stop(checkpoint, drain, input), self.watch_standbys(input));
+        let (call_off, called_off) = oneshot::channel();
+        let called_off = async {
+            match called_off.await {
+                Ok(why) => why,
+                Err(_) => std::future::pending().await,
+            }
+        };
+        self.begin_with(JobKind::Stop, |context| jobs::stop(context, how, standbys, called_off))?;
+        self.call_off = Some(call_off);
+        Ok(())
+    }
+
+    /// Only for stops after which no standby takes over unchecked. The others wait for each standby for as long as PostgreSQL does.
+    fn watch_standbys(&self, input: &LoopInput) -> Standbys {
+        let (Dcs::Seen(cluster), Some(_)) = (&input.observation.dcs, input.observation.postgres.primary()) else {
+            return Standbys::default();
+        };
+        let needed = match (&self.reason, &self.member.memory().switchover_stop) {
+            (Some((Reason::HandingOver { .. }, _)), Some(stop)) => {
+                cluster.sync.standbys.iter().chain(&stop.candidate).cloned().collect()
+            }
+            (Some((Reason::Restarting | Reason::DemotingSite { .. }, _)), _) => BTreeSet::new(),
+            _ => return Standbys::default(),
+        };
+        let others = input.documents.members.iter().filter(|(name, _)| **name != self.member.settings().me);
+        Standbys::watch(&self.context, others, needed)
+    }
+
     fn stop_for_upgrade(&mut self, drain: Drain, input: &LoopInput) -> anyhow::Result<()> {
         let how = self.how_to_stop(true, drain, input);
         let limit = self.decoder.config().and_then(|config| config.settings().primary_stop_timeout);
@@ -215,9 +243,9 @@ impl Agent {
         Ok(())
     }
 
-    /// Runs a task on the configuration files, unless a job is using the data directory.
+    /// Runs a task on the configuration files, unless a job is using them. A stop does not.
     pub(super) async fn write_config(&mut self, task: ConfigTask) -> anyhow::Result<TaskOutput> {
-        if let Some(job) = &self.job {
+        if let Some(job) = self.job.as_ref().filter(|job| job.view().kind != JobKind::Stop) {
             anyhow::bail!("the job {} is still using the data directory", job.view().kind);
         }
         anyhow::ensure!(!self.context.upgrade.is_between(), "a major upgrade is using the data directory");
@@ -258,6 +286,8 @@ impl Agent {
         let last_wal = match &self.reason {
             Some((Reason::StoppingForRestore { .. }, _)) => LastWal::Abandoned,
             _ if awaits_site => LastWal::ArchivedIfPrompt,
+            // It archives the rest itself afterwards.
+            Some((Reason::Restarting, _)) => LastWal::LeftToOthers,
             _ if !has_candidates => LastWal::Archived,
             Some((Reason::HandingOver { .. }, _)) => LastWal::LeftToSuccessor,
             _ => LastWal::LeftToOthers,

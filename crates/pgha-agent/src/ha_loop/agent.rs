@@ -53,6 +53,8 @@ pub(crate) struct Agent {
     pub(super) lease_file: LeaseFile,
     pub(super) watchdog: Watchdog,
     pub(super) job: Option<Job>,
+    /// Calls off the latest stop, with the cause.
+    pub(super) call_off: Option<tokio::sync::oneshot::Sender<String>>,
     pub(super) copy_promoter: Option<CopyPromoter>,
     pub(super) warm_up: Option<WarmUpTask>,
     pub(super) config_writer: config_writer::ConfigWriter,
@@ -143,6 +145,7 @@ impl Agent {
             lease_file,
             watchdog,
             job: None,
+            call_off: None,
             copy_promoter: None,
             warm_up: None,
             config_writer: config_writer::ConfigWriter::new(&context, &wake),

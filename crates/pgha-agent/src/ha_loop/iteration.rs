@@ -10,7 +10,7 @@ use pgha_core::decide::action::Action;
 use pgha_core::diagnostics::overrides::OverrideHistory;
 use pgha_core::diagnostics::reason::{Reason, Severity};
 use pgha_core::observation::RunningSetting;
-use pgha_core::observation::{Observation, Postgres, Request};
+use pgha_core::observation::{JobKind, Observation, Postgres, Request};
 use pgha_host::clock;
 use pgha_member::member::{Effect, EffectResult, Rest};
 use pgha_member::transaction::Transaction;
@@ -155,7 +155,10 @@ impl Agent {
             self.failed.clear();
         }
         self.send_keepalive();
-        rest.length(self.job.is_some()).duration()
+        let length = rest.length(self.job.is_some()).duration();
+        // While a stop is prepared, a stalled standby must be noticed as soon as at other times.
+        let is_stopping = self.job.as_ref().is_some_and(|job| job.view().kind == JobKind::Stop);
+        if is_stopping { length.min(self.member.settings().timing.heartbeat.duration() / 2) } else { length }
     }
 
     /// Whether no job is using the data directory, and the iteration has time left.

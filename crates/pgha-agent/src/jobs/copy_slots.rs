@@ -20,6 +20,7 @@ use pgha_host::files;
 use super::error::JobError;
 use super::run::run;
 use super::source;
+use super::standbys::Standbys;
 use super::stop::{Stop, stop};
 use crate::context::Context;
 use crate::postgres::client::connection::Connection;
@@ -80,7 +81,7 @@ pub(crate) async fn copy_slots(
             obstacles.concat()
         )));
     }
-    stop(context.clone(), Stop::OF_STANDBY).await?;
+    stop(context.clone(), Stop::OF_STANDBY, Standbys::default(), std::future::pending()).await?;
     let data_dir = &context.config.postgres.data_dir;
     // `wal_keep_size` may have been too small for the restartpoints of the stop, and PostgreSQL would not invalidate the copy.
     let (copies, outdated): (Vec<_>, Vec<_>) =

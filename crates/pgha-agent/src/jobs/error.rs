@@ -8,7 +8,7 @@ use pgha_core::diagnostics::failure::{Class, Failure};
 pub(crate) enum JobError {
     #[error("{}", .0.why)]
     Failed(Failure),
-    /// A drain has called the stop off; PostgreSQL is untouched.
+    /// A drain or the HA loop has called the stop off; PostgreSQL is untouched.
     #[error("{0}")]
     CalledOff(String),
 }

@@ -8,11 +8,14 @@ use std::time::{Duration, Instant};
 
 use pgha_core::decide::action::Drain;
 use pgha_core::observation::ControlState;
+use pgha_core::types::name::NodeName;
 use pgha_host::activity::Activity;
 use pgha_host::postmaster::{Archiver, Postmaster};
 
 use super::error::JobError;
 use super::progress::unless_stalled;
+use super::standbys::Standbys;
+use super::stuck_backends::{self, LastSession};
 use crate::context::Context;
 use crate::pooler::{CalledOff, PoolerDrain};
 use crate::postgres::client::connection::Connection;
@@ -112,17 +115,35 @@ impl Stop {
     };
 }
 
-pub(crate) async fn stop(context: Arc<Context>, how: Stop) -> Result<(), JobError> {
+/// Fails if a needed standby is lost, also if PostgreSQL has stopped by then. `called_off` counts only until it is signaled.
+pub(crate) async fn stop(
+    context: Arc<Context>,
+    how: Stop,
+    standbys: Standbys,
+    called_off: impl Future<Output = String>,
+) -> Result<(), JobError> {
     let data_dir = &context.config.postgres.data_dir;
     let Some(postmaster) = step(|| Postmaster::find(data_dir)).await else {
         return Ok(());
     };
     let mut connection = Connection::new(&context.config, Duration::from_secs(2));
-    if let Err(CalledOff(why)) = prepare(&context, &mut connection, how, postmaster).await {
-        context.stopping.store(false, Ordering::Relaxed);
-        return Err(JobError::CalledOff(why));
+    let preparing = async {
+        prepare(&context, &mut connection, how, postmaster).await?;
+        standbys.await_responses().await;
+        Ok::<_, CalledOff>(())
+    };
+    // An interrupted drain holds no logins once the health checks pass, and the check of the poolers resets them.
+    let prepared = tokio::select! {
+        biased;
+        why = called_off => Err(JobError::CalledOff(why)),
+        failure = standbys.await_failure() => Err(failure.into()),
+        prepared = Box::pin(preparing) => prepared.map_err(|CalledOff(why)| JobError::CalledOff(why)),
+    };
+    prepared.inspect_err(|_| context.stopping.store(false, Ordering::Relaxed))?;
+    Box::pin(shut_down(&context, connection, how, postmaster, &standbys, async {})).await?;
+    if let Some(failure) = standbys.failure() {
+        return Err(failure.into());
     }
-    shut_down(&context, connection, how, postmaster, async {}).await?;
     if how.last_wal == LastWal::ArchivedIfPrompt
         && let files @ 1.. = unarchived(data_dir).await
     {
@@ -140,10 +161,12 @@ pub(super) async fn shut_down(
     mut connection: Connection,
     how: Stop,
     postmaster: Postmaster,
+    standbys: &Standbys,
     consumers: impl Future<Output = ()>,
 ) -> Result<(), JobError> {
     let data_dir = &context.config.postgres.data_dir;
     let members = Members::find(postmaster, &mut connection, &context.config.postgres.replication_user).await;
+    let last_session = LastSession::open(&context.config, &mut connection).await;
     drop(connection);
     context.stopping.store(true, Ordering::Relaxed);
     let archiver = if how.last_wal.delays_shutdown() { None } else { postmaster.archiver() };
@@ -185,14 +208,17 @@ pub(super) async fn shut_down(
             }
         }
     };
+    let own = last_session.as_ref().map(|session| session.pid);
     let terminating = async {
         consumers.await;
-        terminate_senders(context, &members, postmaster, how.awaits_site).await
+        terminate_senders(context, &members, postmaster, how.awaits_site, own, |name| standbys.is_lost(name)).await
     };
+    // The backends that are stuck, if any.
     let stopped = async {
         tokio::select! {
-            () = died => {}
-            () = hurrying => {}
+            () = died => Vec::new(),
+            () = hurrying => Vec::new(),
+            stuck = stuck_backends::find(postmaster) => stuck,
             never = Box::pin(terminating) => match never {},
         }
     };
@@ -202,22 +228,35 @@ pub(super) async fn shut_down(
         let before = std::mem::replace(&mut file, postmaster.file_of_archiver());
         how.last_wal.delays_shutdown() && before.is_some() && before != file
     };
-    if unless_stalled(Some(postmaster), TIMEOUT, archives, stopped).await.is_none() {
-        tracing::error!(seconds = TIMEOUT.as_secs(), "the shutdown of PostgreSQL makes no progress; killing it");
-        let kill = move || postmaster.kill_and_wait(Duration::from_secs(1));
-        tokio::task::spawn_blocking(kill).await.map_err(JobError::failed("killing PostgreSQL"))?;
+    match unless_stalled(Some(postmaster), TIMEOUT, archives, stopped).await {
+        Some(stuck) if stuck.is_empty() => return Ok(()),
+        Some(stuck) => {
+            for (pid, backend) in stuck.iter().filter_map(|it| Some((it.pid(), it.description()?))) {
+                tracing::error!(pid, backend, "a backend ignores the shutdown; stopping PostgreSQL in immediate mode");
+            }
+            if let Some(session) = last_session {
+                session.flush().await;
+            }
+        }
+        None => {
+            tracing::error!(seconds = TIMEOUT.as_secs(), "the shutdown of PostgreSQL makes no progress; killing it")
+        }
     }
-    Ok(())
+    let kill = move || postmaster.kill_and_wait(Duration::from_secs(1));
+    tokio::task::spawn_blocking(kill).await.map(drop).map_err(JobError::failed("killing PostgreSQL"))
 }
 
-/// The other site's time counts from the end of the shutdown checkpoint, which can take long.
+/// The other site's time counts from the end of the shutdown checkpoint, which can take long. `own` serves this job.
 async fn terminate_senders(
     context: &Context,
     members: &Members,
     postmaster: Postmaster,
     awaits_site: bool,
+    own: Option<i32>,
+    is_lost: impl Fn(&NodeName) -> bool,
 ) -> Infallible {
     if awaits_site {
+        let spared = [own, members.site()];
         let grace = async {
             while !is_shut_down(context).await {
                 tokio::time::sleep(CONTROL_PAUSE).await;
@@ -228,10 +267,10 @@ async fn terminate_senders(
         };
         tokio::select! {
             () = grace => {}
-            never = members.terminate_others(postmaster, true) => match never {},
+            never = members.terminate_others(postmaster, &spared, &is_lost) => match never {},
         }
     }
-    members.terminate_others(postmaster, false).await
+    members.terminate_others(postmaster, &[own], &is_lost).await
 }
 
 /// Whether the control file shows the shutdown checkpoint.

@@ -9,6 +9,7 @@ use pgha_core::types::time::Millis;
 use pgha_host::postmaster::Postmaster;
 
 use super::error::JobError;
+use super::standbys::Standbys;
 use super::stop::{FEW, LastWal, Stop, prepare, shut_down, unarchived};
 use crate::context::Context;
 use crate::major::consumers::{self, Consumers};
@@ -36,7 +37,7 @@ pub(crate) async fn stop_for_upgrade(context: Arc<Context>, how: Stop, limit: Op
     let (begun, mut finished) = (Instant::now(), Ok(()));
     let last_write = Box::pin(consumers.end_writes(&context.config, postmaster)).await;
     let finishing = async { finished = consumers.finish(postmaster).await };
-    let stopped = shut_down(&context, connection, how, postmaster, finishing).await;
+    let stopped = shut_down(&context, connection, how, postmaster, &Standbys::default(), finishing).await;
     let last_write = last_write.map_err(refused)?;
     stopped?;
     tracing::info!(millis = begun.elapsed().as_millis(), "PostgreSQL has shut down for the upgrade");

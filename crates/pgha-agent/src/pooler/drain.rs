@@ -1,6 +1,7 @@
 //! The steps of a drain. Clients are served during all but the last, which takes as long as their open transactions.
 
 use std::fmt::Display;
+use std::io;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
@@ -273,11 +274,16 @@ impl Balancer {
     /// All at once, so that a lost host costs one timeout.
     async fn connect(&mut self, logins: Logins) {
         let pools = join_all(self.pools.iter_mut().map(|pool| pool.connect(&self.name)));
-        tokio::join!(pools, request(&mut self.service, &self.name, logins));
+        let (_, _is_busy) = tokio::join!(pools, request(&mut self.service, &self.name, logins));
     }
 
     async fn request(&mut self, logins: Logins) {
-        self.is_busy = request(&mut self.service, &self.name, logins).await;
+        let answer = request(&mut self.service, &self.name, logins).await;
+        self.is_busy = answer == Ok(true);
+        if answer == Err(io::ErrorKind::TimedOut) {
+            // Each pooler of a lost host would cost another timeout, and none has a connection that works without HAProxy.
+            self.pools.iter_mut().for_each(|pool| pool.skip(&self.name, &"its HAProxy does not respond"));
+        }
     }
 
     async fn list_connections(&mut self) {
@@ -329,15 +335,19 @@ impl Pool {
     }
 }
 
-/// Whether HAProxy is busy; false if it does not answer.
-async fn request(service: &mut Option<DrainService>, balancer: &NodeName, logins: Logins) -> bool {
-    let Some(reachable) = service else { return false };
+/// Whether HAProxy is busy; false if it has failed to answer before.
+async fn request(
+    service: &mut Option<DrainService>,
+    balancer: &NodeName,
+    logins: Logins,
+) -> Result<bool, io::ErrorKind> {
+    let Some(reachable) = service else { return Ok(false) };
     match reachable.request(logins).await {
-        Ok(is_busy) => is_busy,
+        Ok(is_busy) => Ok(is_busy),
         Err(error) => {
             warn_skipped(balancer, &reachable.address, &error);
             *service = None;
-            false
+            Err(error.kind())
         }
     }
 }

@@ -17,6 +17,9 @@ use crate::config::reloadable::LoadedConfig;
 /// For one request, including the connection.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The same on an open connection, because logins may be held meanwhile.
+const POLL_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// The most bytes that are read of an answer.
 const LONGEST: u64 = 64;
 
@@ -56,6 +59,7 @@ impl DrainService {
             Logins::Hold => "hold",
         };
         let line = format!("{verb} {}\n", self.server);
+        let timeout = if self.stream.is_some() { POLL_TIMEOUT } else { TIMEOUT };
         let request = async {
             // After a reload of HAProxy, its old process closes the connection.
             if let Some(mut stream) = self.stream.take()
@@ -69,8 +73,8 @@ impl DrainService {
             self.stream = Some(stream);
             Ok(is_busy)
         };
-        let timed_out = |_| Err(io::Error::other(format!("no response within {TIMEOUT:?}")));
-        tokio::time::timeout(TIMEOUT, request).await.unwrap_or_else(timed_out)
+        let timed_out = |_| Err(io::Error::new(io::ErrorKind::TimedOut, format!("no response within {timeout:?}")));
+        tokio::time::timeout(timeout, request).await.unwrap_or_else(timed_out)
     }
 
     async fn connect(&self) -> io::Result<Box<dyn Transport>> {

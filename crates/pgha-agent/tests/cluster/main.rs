@@ -41,6 +41,7 @@ mod server;
 mod settings;
 mod sites;
 mod slot_copies;
+mod stops;
 mod subscriptions;
 mod takeover;
 mod timelines;

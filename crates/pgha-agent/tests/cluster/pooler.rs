@@ -10,7 +10,7 @@ use tokio_postgres::Client;
 
 use super::misconfiguration::await_finding;
 use super::topology::await_answer;
-use super::{SOON, count, make_worms};
+use super::{SOON, count, make_worms, stops};
 use crate::balancer::{self, Balancer, PASSWORD, connect};
 use crate::world::{MemberProcess, World};
 
@@ -21,13 +21,21 @@ const READ: &[&str] = &["BEGIN", "SELECT count(*) FROM worms", "COMMIT"];
 
 /// A cluster with a balancer, its primary and its standby.
 async fn pooled_cluster() -> (World, Balancer, String, String) {
+    pooled_cluster_of(&["one", "two"]).await
+}
+
+/// The same with these members. The standby is the synchronous one.
+async fn pooled_cluster_of(names: &[&str]) -> (World, Balancer, String, String) {
     let mut world = World::new();
-    world.add("one");
-    world.add("two");
+    for name in names {
+        world.add(name);
+    }
     let balancer = Balancer::start(&world, DRAIN_TIMEOUT);
     world.members.iter_mut().for_each(MemberProcess::start);
     let primary = world.await_primary(&[], SOON).await;
-    let standby = if primary == "one" { "two" } else { "one" }.to_owned();
+    let standbys: Vec<&str> = names.iter().copied().filter(|name| *name != primary).collect();
+    world.await_standbys(&standbys, SOON).await;
+    let standby = world.await_sync(SOON).await;
     make_worms(&mut world, &primary, 0).await;
     let roles = format!(
         "CREATE ROLE lookup LOGIN SUPERUSER PASSWORD '{PASSWORD}'; \
@@ -115,6 +123,28 @@ async fn a_switchover_causes_no_error() {
     load.verify(&mut world, &balancer, &standby).await;
     let log = world.member(&primary).log();
     assert!(log.contains("drain: complete") && !log.contains("drain: skipping"), "{log}");
+    balancer.await_draining(false).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_standby_that_is_lost_during_the_drain_is_named_and_replaced() {
+    if !balancer::is_possible() {
+        return;
+    }
+    let (mut world, balancer, primary, standby) = pooled_cluster_of(&["one", "two", "three"]).await;
+    let load = Load::begin(&[(balancer.write_port, WRITE)]);
+    let (open, _) = open_transaction(balancer.write_port).await;
+    open.batch_execute("SELECT pg_logical_emit_message(true, 'test', '')").await.unwrap();
+    let outcome = stops::switchover(&mut world, &primary, &standby);
+    wait_while!(!world.member(&primary).log().contains("drain: checking"), SOON, "no drain\n{}", world.logs());
+    stops::silence(&mut world, &standby);
+    let begun = std::time::Instant::now();
+    open.batch_execute("COMMIT").await.unwrap();
+    eprintln!("commits waited for {:?}", begun.elapsed());
+    assert!(begun.elapsed() < DRAIN_TIMEOUT, "{}", world.logs());
+    let why = outcome.await.unwrap().unwrap_err();
+    assert!(why.contains(&format!("{standby} has ")) && !why.contains("transaction"), "{why}");
+    load.verify(&mut world, &balancer, &primary).await;
     balancer.await_draining(false).await;
 }
 

@@ -18,7 +18,7 @@ async fn shown(world: &mut World, name: &str, setting: &str) -> String {
 }
 
 /// Waits for a value; also for a Postgres that is starting.
-async fn await_shown(world: &mut World, name: &str, setting: &str, value: &str) {
+pub(super) async fn await_shown(world: &mut World, name: &str, setting: &str, value: &str) {
     let show = format!("SHOW {setting}");
     wait_while!(
         world.member(name).row(&show).await.is_none_or(|row| row.get::<_, String>(0) != value),
@@ -29,7 +29,7 @@ async fn await_shown(world: &mut World, name: &str, setting: &str, value: &str) 
 }
 
 /// What the agent says to a change of `postgresql.parameters`.
-async fn refused(world: &mut World, name: &str, parameters: serde_json::Value) -> String {
+pub(super) async fn refused(world: &mut World, name: &str, parameters: serde_json::Value) -> String {
     let patch = json!({"postgresql": {"parameters": parameters}});
     let patch = patch.as_object().unwrap();
     let error = world.member(name).authorized().patch_config(patch).await.expect_err("it was taken");

@@ -278,6 +278,8 @@ pub enum Action {
     RemoveOldData,
     /// Cancel the running job. It starts nothing new; the next observation shows whether it has ended.
     CancelJob,
+    /// End the running stop for this reason, unless it has signaled PostgreSQL.
+    CallOffStop(String),
 
     /// Arm the kernel watchdog.
     ArmWatchdog,

@@ -9,7 +9,7 @@ use super::leader::memory::LeaderMemory;
 use super::login_repair::LoginRepair;
 use super::restore::memory::RestoreMemory;
 use super::standby::memory::StandbyMemory;
-use super::switchover_drain::SwitchoverDrain;
+use super::switchover_stop::SwitchoverStop;
 use super::upgrade::memory::UpgradeMemory;
 use super::{election::last_known_cluster::KnownCluster, site::memory::SiteMemory};
 use crate::decide::rejoin_method::RejoinStep;
@@ -45,9 +45,9 @@ pub struct Memory {
     pub known: Option<KnownCluster>,
     /// The job that failed last, and when it may be retried.
     pub backoff: Option<Backoff>,
-    /// The drain of the pooler for the latest switchover.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub switchover_drain: Option<SwitchoverDrain>,
+    /// The stop for the latest switchover.
+    #[serde(rename = "switchover_drain", skip_serializing_if = "Option::is_none")]
+    pub switchover_stop: Option<SwitchoverStop>,
     /// An operation that was requested or started, and is not complete. A pause does not suspend it.
     pub order: Option<PendingOperation>,
     /// The checkpoint that was ordered so that the control file shows the timeline.

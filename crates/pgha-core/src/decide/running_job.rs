@@ -30,6 +30,7 @@ pub(super) fn busy<'a>(view: View<'a>, cluster: &Cluster) -> ControlFlow<Verdict
         let actions = renewal.into_iter().chain([Action::CancelJob, Action::Fence]).collect();
         return Break(view.verdict(reason, actions));
     }
+    let view = leader::failed_standby(view)?;
     Break(view.verdict(Reason::Busy { job: job.kind }, renewal).within(wake))
 }
 

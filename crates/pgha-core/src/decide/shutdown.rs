@@ -14,6 +14,7 @@ pub(super) fn shutdown(view: View<'_>) -> ControlFlow<Verdict, View<'_>> {
         return Continue(view);
     }
     let view = leader::before_shutdown(view)?;
+    let view = leader::failed_standby(view)?;
     let renewal = leader::renewal(&view);
     // A job that hangs on the disk ends with the process.
     let job = view.obs.job.filter(|job| !job.is_spent());

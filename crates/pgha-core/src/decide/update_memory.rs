@@ -3,7 +3,7 @@
 use super::election::last_known_cluster::KnownCluster;
 use super::memory::{Backoff, DiskFault, Memory, PendingOperation};
 use super::settings::Settings;
-use super::switchover_drain::SwitchoverDrain;
+use super::switchover_stop::SwitchoverStop;
 use crate::decide::rejoin_method::RejoinStep;
 use crate::diagnostics::failure::{Class, Failure};
 use crate::observation::{Cluster, Dcs, Disk, JobKind, Observation, Outcome, Postgres, Request};
@@ -12,7 +12,7 @@ use crate::types::time::{Instant, Millis};
 
 pub(super) fn update(memory: &mut Memory, settings: &Settings, obs: &Observation) {
     ended(memory, settings, obs);
-    SwitchoverDrain::learn(&mut memory.switchover_drain, obs);
+    SwitchoverStop::learn(&mut memory.switchover_stop, obs);
     serves(memory, obs);
     match obs.request {
         Some(Request::Reinitialize) => memory.order = Some(PendingOperation::Copy),

@@ -76,6 +76,7 @@ impl World {
             Action::AdmitClients => self.admit_clients(host),
             Action::RemoveOldData => self.hosts[host].pg.old = None,
             Action::CancelJob => self.give_up_job(who),
+            Action::CallOffStop(why) => self.call_off_stop(who, why),
             Action::ArmWatchdog => self.arm_watchdog(who),
             Action::DisarmWatchdog => self.hosts[host].resets_at = None,
             // No client reads from a standby here, and an archive is asked at once.

@@ -50,6 +50,8 @@ pub(super) struct Job {
     /// It has given its order.
     pub(super) acted: bool,
     pub(super) timer: StallTimer,
+    /// How a stop ends that was called off, or has lost a standby that it needs.
+    pub(super) interruption: Option<Outcome>,
 }
 
 /// What is remembered of the server of Postgres.

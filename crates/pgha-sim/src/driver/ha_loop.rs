@@ -346,6 +346,7 @@ impl World {
         invariant::paused_votes::check(self, host);
         invariant::failsafe_upstream::check(self, host);
         invariant::drain::check_decision(self, who);
+        invariant::handover::check_decision(self, who);
         self.reset_pooler(host);
         invariant::restore::check_readers(self, host);
         invariant::upgrade::check_reserve(self, host);

@@ -58,6 +58,7 @@ impl World {
             view: RunningJob { kind, since, writes, abandoned: false },
             acted: false,
             timer: StallTimer::default(),
+            interruption: None,
         });
         self.later(Span(200), Event::Job { who, id, step: 0 });
         EffectResult::Done
@@ -81,6 +82,9 @@ impl World {
             Work::Prepare => self.prepare(who.host, step),
             Work::StartPrimary { epoch, not_after } => self.start_primary(who.host, step, epoch, not_after),
             Work::StartStandby { upstream } => self.start_standby(who.host, step, upstream, waited.0),
+            Work::Stop { .. } if self.is_stop_interrupted(who) => {
+                self.end_interrupted_stop(who).map_or(Step::Again(LOOK, step), Step::End)
+            }
             Work::Stop { checkpoint, drain } => self.drain_and_stop(who.host, step, checkpoint, drain, waited),
             Work::Promote { .. } if step > 1 && self.has_promotion_stalled(who, waited) => {
                 failed(Class::Other, "the promotion has made no progress")

@@ -6,6 +6,7 @@ mod connection;
 mod drain;
 mod failsafe;
 mod ha_loop;
+mod interrupted_stop;
 mod jobs;
 mod observe;
 mod orders;

@@ -14,6 +14,7 @@ pub mod failsafe_upstream;
 pub mod fenced;
 pub mod fit_successor;
 pub mod former_leader;
+pub mod handover;
 pub mod healed;
 pub mod link;
 pub mod logins;

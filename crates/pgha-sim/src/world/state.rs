@@ -62,6 +62,8 @@ pub struct World {
     pub archive: Archive,
     /// The pooler, which is idle unless the scenario has one.
     pub pooler: Pooler,
+    /// The agent and the version of the request, if the last interrupted stop has lost its candidate during the shutdown.
+    pub lost_candidate: Option<(Who, i32)>,
     /// What clients were told.
     pub oracle: Oracle,
     /// Members whose znodes are gone, and since when they are.
@@ -152,6 +154,7 @@ impl World {
             wal: Wal::default(),
             archive: Archive::default(),
             pooler: Pooler::default(),
+            lost_candidate: None,
             oracle: Oracle::default(),
             away_since: vec![None; scenario.members],
             back_since: vec![None; scenario.members],

@@ -74,6 +74,11 @@ impl Connection {
         Self::through(Connector::to(config, database), deadline)
     }
 
+    /// A connection that a fast shutdown does not terminate together with the clients.
+    pub(crate) fn as_walsender(config: &Config, deadline: Duration) -> Self {
+        Self::through(Connector::as_walsender(config), deadline)
+    }
+
     /// The HA loop's connection. `lost` is notified if the server terminates it, so that the loop reconnects before a
     /// client takes the slot.
     pub(crate) fn for_ha_loop(config: &Config, deadline: Duration, lost: Arc<Notify>) -> Self {

@@ -35,6 +35,8 @@ pub(crate) fn socket(config: &Config) -> PathBuf {
 pub(crate) struct Connector {
     params: tokio_postgres::Config,
     socket: PathBuf,
+    /// What [`Self::open`] tries first.
+    kind: Kind,
     /// Whether to use the fallbacks of [`Self::open`].
     insists: bool,
     /// Notified when the server ends a session.
@@ -70,7 +72,12 @@ impl Connector {
         Self { insists: true, ..Self::to(config, "postgres") }
     }
 
-    /// The same for the HA loop. A statement that waits for a lock fails after `timeout`, which shows that the server
+    /// To any database, and always as a walsender.
+    pub(crate) fn as_walsender(config: &Config) -> Self {
+        Self { kind: Kind::Walsender, ..Self::anywhere(config) }
+    }
+
+    /// [`Self::anywhere`] for the HA loop. A statement that waits for a lock fails after `timeout`, which shows that the server
     /// is alive and leaves the session usable. `lost` is notified if the server terminates the session.
     ///
     /// It keeps the configured `synchronous_commit`, which the heartbeat reads. None of its transactions waits for a
@@ -84,7 +91,7 @@ impl Connector {
         let options = format!("{} -c {setting}", session::superuser_options(config.postgres.version));
         let mut params = tokio_postgres::Config::new();
         params.user(&config.postgres.superuser).dbname(database).application_name("pgha").options(options);
-        Self { params, socket: socket(config), insists: false, lost: None }
+        Self { params, socket: socket(config), kind: Kind::Client, insists: false, lost: None }
     }
 
     /// Opens an ordinary session. The caller needs a deadline: a stopped postmaster never responds, and a lock on
@@ -96,7 +103,7 @@ impl Connector {
     /// Opens a session. With fallbacks, it connects as a walsender at `max_connections`, and to another database if
     /// this one is closed. Returns the first error.
     pub(crate) async fn open(&self) -> Result<Client, QueryError> {
-        let (mut params, mut kind) = (self.params.clone(), Kind::Client);
+        let (mut params, mut kind) = (self.params.clone(), self.kind);
         let mut first = None;
         loop {
             let error = match self.enter(&params, kind).await {
@@ -131,7 +138,7 @@ impl Connector {
                 }
             }
         });
-        if kind == Kind::Walsender {
+        if kind != self.kind {
             tracing::debug!("max_connections is reached; connecting as a walsender");
         }
         Ok(client)

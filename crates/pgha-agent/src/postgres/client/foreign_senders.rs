@@ -4,11 +4,11 @@
 //! before the shutdown checkpoint. No client can write meanwhile. A terminated consumer loses nothing: its slot stays at what it has
 //! confirmed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::time::Duration;
 
-use pgha_core::types::name::StreamName;
+use pgha_core::types::name::{NodeName, StreamName};
 use pgha_core::wire::site;
 use pgha_host::postmaster::{Postmaster, Walsender};
 
@@ -39,7 +39,7 @@ SELECT string_agg(concat(pid, '/', slot_name, '/', application_name), E'\\n')
 #[derive(Debug)]
 pub(crate) enum Members {
     /// By process ID. `site` serves the other site's standby leader.
-    Known { members: BTreeSet<i32>, site: Option<i32> },
+    Known { members: BTreeMap<i32, NodeName>, site: Option<i32> },
     /// PostgreSQL did not answer: any walsender of the members' role may be a member's.
     WithRole(String),
 }
@@ -69,26 +69,32 @@ impl Members {
         }
     }
 
-    fn include(&self, sender: &Walsender) -> bool {
+    fn include(&self, sender: &Walsender, is_lost: impl Fn(&NodeName) -> bool) -> bool {
         match self {
-            Self::Known { members, .. } => members.contains(&sender.pid()),
+            Self::Known { members, .. } => members.get(&sender.pid()).is_some_and(|name| !is_lost(name)),
             Self::WithRole(role) => sender.has_role(role),
         }
     }
 
-    /// Terminates all other walsenders of a server that is shutting down, for as long as it is polled. With `spares_site`, the
-    /// other site's stays.
-    pub(crate) async fn terminate_others(&self, postmaster: Postmaster, spares_site: bool) -> Infallible {
+    /// Terminates all other walsenders of a server that is shutting down, and those of lost members, for as long as it is polled.
+    pub(crate) async fn terminate_others(
+        &self,
+        postmaster: Postmaster,
+        spared: &[Option<i32>],
+        is_lost: impl Fn(&NodeName) -> bool,
+    ) -> Infallible {
         tokio::time::sleep(GRACE).await;
         let mut logged = BTreeSet::new();
         loop {
             let begun = tokio::time::Instant::now();
             let mut others = postmaster.walsenders();
             let next_scan = begun + begun.elapsed() * SCAN_PAUSE;
-            let spared = self.site().filter(|_| spares_site);
-            others.retain(|sender| !self.include(sender) && Some(sender.pid()) != spared);
+            others.retain(|sender| !self.include(sender, &is_lost) && !spared.contains(&Some(sender.pid())));
             for pid in others.iter().map(Walsender::pid).filter(|pid| logged.insert(*pid)) {
-                tracing::info!(pid, "terminating a walsender that serves no member, because the shutdown waits for it");
+                tracing::info!(
+                    pid,
+                    "terminating a walsender that serves no member or a lost one, because the shutdown waits for it"
+                );
             }
             for _ in 0..ROUNDS {
                 others.iter().for_each(Walsender::terminate);
@@ -99,15 +105,16 @@ impl Members {
     }
 }
 
-/// The process ID, if this line of [`SENDERS`] is a member's standby. It holds no slot before it streams, or between two timelines.
-fn of_member(line: &str) -> Option<i32> {
+/// The process ID and the member, if this line of [`SENDERS`] is a member's standby. It holds no slot before it streams, or between two timelines.
+fn of_member(line: &str) -> Option<(i32, NodeName)> {
     let (pid, rest) = line.split_once('/')?;
     let (slot, name) = rest.split_once('/')?;
     let stream = StreamName::parse(name)?;
-    pid.parse().ok().filter(|_| slot.is_empty() || slot == stream.member().slot().as_str())
+    let pid = pid.parse().ok().filter(|_| slot.is_empty() || slot == stream.member().slot().as_str())?;
+    Some((pid, stream.member().clone()))
 }
 
-/// The same for the other site's standby leader.
+/// The process ID, if it is the other site's standby leader.
 fn of_site(line: &str) -> Option<i32> {
     let (pid, rest) = line.split_once('/')?;
     let (slot, name) = rest.split_once('/')?;
@@ -122,12 +129,12 @@ mod tests {
     fn the_other_site_has_its_name_and_its_slot() {
         let lines = ["7/_pgha_site/_pgha_site_dr1", "8//_pgha_site_dr2", "9/_pgha_site/pg_receivewal"];
         assert_eq!(lines.map(of_site), [Some(7), None, None]);
-        assert_eq!(lines.map(of_member), [None; 3]);
+        assert_eq!(lines.map(of_member), [None, None, None]);
     }
 
     #[test]
     fn a_member_has_a_stream_name_and_no_other_slot() {
         let lines = ["7/db_2/db-2~0123456789ab", "8//db-2~0123456789ab", "9/cdc/db-2~0123456789ab", "10/db_2/a/b", ""];
-        assert_eq!(lines.map(of_member), [Some(7), Some(8), None, None, None]);
+        assert_eq!(lines.map(|line| Some(of_member(line)?.0)), [Some(7), Some(8), None, None, None]);
     }
 }

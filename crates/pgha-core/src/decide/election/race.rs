@@ -181,10 +181,17 @@ impl<'a> Race<'a> {
         // A candidate that has released the lock has had its turn.
         let has_failed =
             |name: &NodeName| self.cluster.epoch.released && self.cluster.epoch.leader.as_ref() == Some(name);
-        match chosen.filter(|name| *name != view.me() && self.patience && !has_failed(name)).filter(runs) {
-            Some(candidate) => Break(view.verdict(Reason::OtherCandidate { candidate: candidate.clone() }, vec![])),
-            None => Continue(view),
-        }
+        let awaited = chosen.filter(|name| *name != view.me() && self.patience && !has_failed(name)).filter(runs);
+        let Some(candidate) = awaited else { return Continue(view) };
+        // The znode of a lost candidate outlives it. The former primary has all WAL, so it need not wait for that.
+        let names = [candidate.clone()].into();
+        let ask = match votes::fresh(&view, &names) {
+            _ if !has_left || !self.led_last => None,
+            Some(answers) if answers.silent.contains(candidate) => return Continue(view),
+            Some(_) => None,
+            None => Some(Action::AskPeers(names)),
+        };
+        Break(view.verdict(Reason::OtherCandidate { candidate: candidate.clone() }, vec![]).and(ask))
     }
 
     /// Whether this member lacks no WAL, according to ZooKeeper.

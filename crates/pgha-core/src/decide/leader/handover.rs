@@ -173,7 +173,7 @@ pub(super) fn requested<'a>(
         Readiness::Waiting => Continue(view),
         Readiness::Refused(why) => Break(refused(view, why)),
         Readiness::Ready(to) => {
-            let stop = drain::handover_stop(&mut view, request, failover);
+            let stop = drain::handover_stop(&mut view, request, failover, &to);
             Break(view.verdict(Reason::HandingOver { to: to.to_string() }, vec![stop]))
         }
     }

@@ -58,6 +58,9 @@ pub struct LeaderMemory {
     pub mute: RecentMaximum,
     /// A planned handover waits for a standby to replay its WAL.
     pub catch_up: Option<CatchUp>,
+    /// A synchronous standby has failed during the running stop, so housekeeping continues until that ends.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub replaces_standby: bool,
     /// Standbys whose priority does not count.
     pub lagging: LaggingStandbys,
     /// Standbys that should not be synchronous.
@@ -89,6 +92,7 @@ impl LeaderMemory {
         if obs.freezer != Freezer::Frozen {
             self.learn_silence(settings, obs);
         }
+        self.replaces_standby &= obs.job.is_some();
         self.catch_up.take_if(|wait| !wait.is_current(obs));
         self.succession.learn(&settings.me, obs, self.disturbed == Some(obs.now));
         let primary = obs.postgres.primary();

@@ -9,8 +9,8 @@ use super::{
     handover::{due_request, has_failover_candidate, start_is_overdue},
 };
 use crate::decide::action::{Action, Drain, StartAs, Write};
-use crate::decide::slots;
 use crate::decide::view::{SETTLING, Verdict, View};
+use crate::decide::{drain, slots};
 use crate::diagnostics::reason::Reason;
 use crate::lease::Lease;
 use crate::observation::{Cluster, Control, ControlState, JobKind, Request, Standby};
@@ -33,11 +33,12 @@ pub(super) fn stopped(mut view: View<'_>, cluster: &Cluster, version: i32, contr
         return verdict;
     }
     if let Some(failover) = due_request(&view, cluster).filter(|_| served) {
-        if cluster.settings().is_synchronous() || control.state == ControlState::ShutDown {
+        // If it had to be killed, an asynchronous standby may lack the last commits.
+        let is_complete = cluster.settings().is_synchronous() || control.state == ControlState::ShutDown;
+        let killed = || format!("Postgres did not stop cleanly; the log of the agent on {} shows why", view.me());
+        let Some(why) = drain::canceled_switchover(&view, failover).or_else(|| (!is_complete).then(killed)) else {
             return view.verdict(Reason::HandedOver, release);
-        }
-        // It had to be killed, so an asynchronous standby may lack the last commits.
-        let why = "Postgres did not stop cleanly".to_owned();
+        };
         let clear = Action::Write(Write::ClearFailover { version, failover, refused: Some(why.clone()) });
         let actions = [clear].into_iter().chain(start()).collect();
         return view.verdict(Reason::SwitchoverRefused { why }, actions);
@@ -136,12 +137,25 @@ pub(super) fn promote(
         actions.push(Action::Write(Write::WriteSync { version, sync: cluster.sync.version, record }));
     }
     actions.push(Action::SetSyncNames(StandbyNames::without_standbys(settings).render()));
+    let is_former_primary = has_written_all_wal(&view, cluster, timeline, standby);
     let taken = view.memory.reserved.max(view.obs.archived_timeline);
     let timeline = cluster.next_timeline(timeline.max(taken.unwrap_or(timeline)));
     actions.push(Action::Write(Write::ReserveTimeline { version, timeline }));
+    actions.extend(is_former_primary.then_some(Action::LeaveArchive));
     actions.push(Action::Promote { epoch: lease.epoch, not_after: lease.fence_at(view.timing()), timeline });
     // Last, because the promotion does not depend on it. The standbys connect at once, and one that finds no slot
     // retries only after `wal_retrieve_retry_interval`.
     actions.extend(slots::of_members(&view, cluster, standby));
     view.verdict(Reason::Promoting, actions)
+}
+
+/// Whether this member was the last primary, on the newest timeline, so that the archive has no further WAL. The published position exposes
+/// a disk that was reset to a snapshot.
+fn has_written_all_wal(view: &View<'_>, cluster: &Cluster, timeline: Timeline, standby: &Standby) -> bool {
+    let history = &view.obs.data_dir_history;
+    history.last_leader_epoch.is_some_and(|epoch| epoch.next() >= cluster.epoch.epoch)
+        && history.promoted_to.unwrap_or(Timeline(1)) == timeline
+        && history.promoting_to <= history.promoted_to
+        && timeline == cluster.history.timeline()
+        && standby.position() >= cluster.status.optime
 }

@@ -1,4 +1,4 @@
-//! Tests of draining the pooler before a planned stop, and of the refusal if a transaction outlasts the drain.
+//! Tests of planned stops: the drain of the pooler, and the refusal if a transaction outlasts it or a standby fails.
 
 use super::*;
 
@@ -114,5 +114,66 @@ fn the_drain_extends_primary_stop_timeout_and_the_lease_is_renewed() {
         let decision = with_pooler(&Memory::default(), &obs);
         assert_eq!(decision.reason.code(), code);
         assert!(matches!(decision.actions[..], [Action::Write(Write::Renew { .. }), ..]), "{decision:?}");
+    }
+}
+
+/// The same observation during a stop, after the synchronous standby has disconnected.
+fn without_standby(mut obs: Observation) -> Observation {
+    obs.job = Some(RunningJob { kind: JobKind::Stop, since: NOW, writes: false, abandoned: false });
+    if let Postgres::Running(running) = &mut obs.postgres
+        && let Role::Primary(primary) = &mut running.role
+    {
+        primary.senders.clear();
+    }
+    obs
+}
+
+#[test]
+fn a_failed_standby_calls_a_switchover_off_and_is_named() {
+    let stopping = with_pooler(&Memory::default(), &switchover(4, true));
+    let calling_off = with_pooler(&stopping.memory, &without_standby(switchover(4, true)));
+    assert_eq!(calling_off.actions, [Action::CallOffStop("peer has stopped streaming".to_owned())]);
+    // The stop may have signaled PostgreSQL by then.
+    let ended = Some(EndedJob { kind: JobKind::Stop, outcome: Outcome::Done });
+    let too_late = Observation { postgres: stopped(ControlState::ShutDown), ended, ..switchover(4, true) };
+    for (obs, restarts) in [(canceled(switchover(4, true)), false), (too_late, true)] {
+        let refused = with_pooler(&calling_off.memory, &obs);
+        assert!(refused.reason.to_string().contains("peer has stopped streaming; try again"), "{refused:?}");
+        assert_eq!(refused.actions.iter().any(|action| matches!(action, Action::Start(_))), restarts);
+    }
+}
+
+#[test]
+fn a_failed_standby_is_replaced_during_any_other_stop() {
+    for request in [Request::Restart, Request::Shutdown] {
+        let decision = with_pooler(&Memory::default(), &without_standby(requested(request, "me", primary())));
+        assert_eq!(decision.reason.code(), "removing_sync_standby", "{request:?}");
+    }
+}
+
+#[test]
+fn a_former_primary_does_not_wait_for_a_candidate_that_does_not_respond() {
+    let mut cluster = cluster(Some("me"));
+    (cluster.leader, cluster.failover) = (None, asks(Some("me"), Some("peer"), 4));
+    cluster.epoch.released = true;
+    let mut obs = observe(cluster, standby());
+    let asking = decided(&obs);
+    assert_eq!(words(&asking), ["other_candidate", "AskPeers"]);
+    let (positions, silent) = (BTreeMap::new(), [name("peer")].into());
+    obs.peers = Some(PeerAnswers { asked: NOW, positions, silent, mute: BTreeSet::new(), contact: None });
+    assert_eq!(decide(&settings(), &asking.memory, &obs).reason.code(), "taking_leadership");
+}
+
+#[test]
+fn only_the_last_primary_with_all_its_wal_skips_the_archive() {
+    for (epoch, published, skips) in
+        [(Some(2), 1000, true), (Some(2), 1001, false), (Some(1), 1000, false), (None, 1000, false)]
+    {
+        let mut cluster = cluster(Some("me"));
+        cluster.status.optime = Lsn(published);
+        let mut obs = observe(cluster, standby());
+        obs.data_dir_history.last_leader_epoch = epoch.map(Epoch);
+        let decision = decided(&obs);
+        assert_eq!((decision.reason.code(), decision.actions.contains(&Action::LeaveArchive)), ("promoting", skips));
     }
 }
