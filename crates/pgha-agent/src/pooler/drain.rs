@@ -43,6 +43,8 @@ pub(crate) struct PoolerDrain {
     postgres: Server,
     /// This member's pooled sessions at the last poll that PostgreSQL answered.
     sessions: Vec<Session>,
+    /// PostgreSQL has answered the last poll.
+    is_listed: bool,
     timeout: Duration,
     may_call_off: bool,
 }
@@ -114,6 +116,7 @@ impl PoolerDrain {
             balancers,
             postgres,
             sessions: Vec::new(),
+            is_listed: false,
             timeout: pooler.drain_timeout(),
             may_call_off: drain == Drain::Required,
         })
@@ -219,7 +222,9 @@ impl PoolerDrain {
     async fn poll(&mut self, logins: Logins) {
         join_all(self.balancers.iter_mut().map(|balancer| balancer.request(logins))).await;
         join_all(self.balancers.iter_mut().map(Balancer::list_connections)).await;
-        let mut sessions = match sessions::list(&mut self.postgres).await {
+        let listed = sessions::list(&mut self.postgres).await;
+        self.is_listed = listed.is_ok();
+        let mut sessions = match listed {
             Ok(sessions) => sessions,
             Err(error) => {
                 tracing::debug!(%error, "cannot list the sessions");
@@ -253,9 +258,11 @@ impl PoolerDrain {
         Err(called_off(sessions::still_running(sessions, self.timeout)))
     }
 
-    /// For connections that only HAProxy knows of, as when PostgreSQL is too busy to list its sessions.
+    /// For when PostgreSQL is too busy to list its sessions. Otherwise a connection that only HAProxy knows of has no transaction,
+    /// and must not block every switchover.
     fn call_off_if_busy(&self) -> Result<(), CalledOff> {
-        match self.balancers.iter().find(|balancer| self.may_call_off && balancer.is_busy && balancer.is_complete()) {
+        let is_unknown = self.may_call_off && !self.is_listed;
+        match self.balancers.iter().find(|balancer| is_unknown && balancer.is_busy && balancer.is_complete()) {
             Some(Balancer { name, .. }) => Err(called_off(format!(
                 "connections through the pooler on {name} are still open after {:?}",
                 self.timeout

@@ -36,6 +36,8 @@ pub(crate) struct Balancer {
     dir: PathBuf,
     pub(crate) write_port: u16,
     pub(crate) read_port: u16,
+    /// Where the pooler for writes connects to HAProxy.
+    pub(crate) write_relay: u16,
     /// HAProxy and the two poolers, in this order.
     processes: Vec<Child>,
 }
@@ -61,7 +63,7 @@ impl Balancer {
             let text = fs::read_to_string(&secrets).unwrap();
             fs::write(secrets, format!("{text}pooler_password = '{PASSWORD}'\n")).unwrap();
         }
-        let mut balancer = Self { dir, write_port, read_port, processes: Vec::new() };
+        let mut balancer = Self { dir, write_port, read_port, write_relay, processes: Vec::new() };
         balancer.start_haproxy(world, drain_port, [write_relay, read_relay]);
         balancer.start_pooler("write", write_port, write_relay);
         balancer.start_pooler("read", read_port, read_relay);
@@ -81,7 +83,10 @@ impl Balancer {
             "script": file("pgha.lua"), "clients": file("clients"), "servers": servers, "writers": servers,
             "has_site": false, "site_timeout": null, "sources": [],
             "retries": 12, "timeout_connect_ms": 250, "timeout_check": "1s", "idle_timeout": null,
-            "timeouts": {"primary_wait": 40, "outage_limit": 64, "server_probes": 32, "client_probes": 6},
+            "timeouts": {"primary_wait": 40, "outage_limit": 64, "server_probes": 32, "patience_ms": 1000,
+                "client_keepalives": {"idle": 60, "interval": 10, "count": 6}},
+            "ttl": 4, "probe_ms": 100, "max_read_isolation": null,
+            "reach": {"probes": [], "witnesses": [], "balancers": ["lb"], "on_isolation": "hold"},
             "rest_port": 1, "inter": "250ms", "fastinter": "100ms", "downinter": "50ms", "primary_fall": 8, "fall": 2,
             "read_balance": "leastconn", "max_read_lag": null, "encrypted": false, "port": free_port(),
             "read_port": free_port(), "log_format": "%f %b/%s %ts", "cancel_request": "0000001004d2162e",

@@ -127,6 +127,17 @@ async fn a_switchover_causes_no_error() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_connection_that_only_haproxy_knows_refuses_no_switchover() {
+    if !balancer::is_possible() {
+        return;
+    }
+    let (mut world, balancer, primary, _) = pooled_cluster().await;
+    let _stray = application(balancer.write_relay).await;
+    switchover(&mut world, &primary, false).await.unwrap();
+    assert!(world.member(&primary).log().contains("without a known transaction"), "{}", world.logs());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_standby_that_is_lost_during_the_drain_is_named_and_replaced() {
     if !balancer::is_possible() {
         return;
