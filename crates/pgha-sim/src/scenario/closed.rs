@@ -4,7 +4,7 @@ use super::plan::{FIRST_FAULT, Fault, LEADER, Planned, Transaction};
 use crate::time::Span;
 
 /// The first seed of these histories.
-pub const CLOSED_SEEDS: u64 = 1 << 44;
+pub const CLOSED_SEEDS: u64 = 1 << 42;
 
 /// Two episodes, in each of which servers restart during such a transaction.
 pub(super) fn episodes(rng: &mut fastrand::Rng, members: usize) -> Vec<Planned> {

@@ -411,11 +411,17 @@ fn simulate(suites: &Suites) -> Result<()> {
     const ADOPTION_SEEDS: u64 = 1 << 50;
     /// As in its `scenario/upgrades.rs`.
     const UPGRADE_SEEDS: u64 = 1 << 48;
+    /// As in its `scenario/handovers.rs`.
+    const HANDOVER_SEEDS: u64 = 1 << 44;
+    /// As in its `scenario/closed.rs`.
+    const CLOSED_SEEDS: u64 = 1 << 42;
     let commit = shell::read(shell::git().args(["rev-parse", "HEAD"]))?;
     let from = commit.get(..12).and_then(|hex| u64::from_str_radix(hex, 16).ok()).context("reading the commit hash")?;
     let threads = thread::available_parallelism().map_or(1, usize::from);
     [
-        (HISTORIES * 8 / 20, from),
+        (HISTORIES * 6 / 20, from),
+        (HISTORIES / 20, HANDOVER_SEEDS + from % HANDOVER_SEEDS / 2),
+        (HISTORIES / 20, CLOSED_SEEDS + from % CLOSED_SEEDS / 2),
         (HISTORIES / 20, UPGRADE_SEEDS + from),
         (HISTORIES / 20, ADOPTION_SEEDS + from),
         (HISTORIES / 20, ZONE_SEEDS + from),
