@@ -115,10 +115,12 @@ impl Subject {
         self
     }
 
-    /// Makes it valid for the cluster's virtual IP, if there is one.
+    /// Makes it valid for the address that clients use instead of a balancer's own, if there is one.
     #[must_use]
-    pub fn also_for_virtual_ip(mut self, cluster: &Cluster) -> Self {
+    pub fn also_for_clients(mut self, cluster: &Cluster) -> Self {
         self.names.extend(cluster.virtual_ip.iter().map(|virtual_ip| virtual_ip.address.to_string()));
+        self.names
+            .extend(["localhost", "127.0.0.1"].into_iter().filter(|_| cluster.haproxy.is_local).map(str::to_owned));
         self
     }
 

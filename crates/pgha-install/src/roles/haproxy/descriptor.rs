@@ -89,7 +89,7 @@ impl Security for Haproxy {
     }
 
     fn certificates(&self, cluster: &Cluster) -> Vec<Subject> {
-        let subject = |host| Subject::new(CERTIFICATE, cluster, host).also_for_virtual_ip(cluster);
+        let subject = |host| Subject::new(CERTIFICATE, cluster, host).also_for_clients(cluster);
         cluster.with(Role::Haproxy).map(subject).collect()
     }
 

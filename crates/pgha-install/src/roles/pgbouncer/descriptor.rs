@@ -88,7 +88,7 @@ impl Security for Pgbouncer {
 
     fn certificates(&self, cluster: &Cluster) -> Vec<Subject> {
         let hosts = cluster.hosts.iter().filter(|host| self.runs_on(cluster, host));
-        hosts.map(|host| Subject::new(CERTIFICATE, cluster, host).also_for_virtual_ip(cluster)).collect()
+        hosts.map(|host| Subject::new(CERTIFICATE, cluster, host).also_for_clients(cluster)).collect()
     }
 
     fn credential_files(&self) -> &'static [(Credential, &'static str)] {

@@ -125,7 +125,7 @@ impl Security for Postgres {
         let on_members = |kind| cluster.with(Role::Postgres).map(move |host| Subject::new(kind, cluster, host));
         // Clients also reach PostgreSQL under the name of a balancer of either site.
         let postgres = on_members(POSTGRES_CERTIFICATE).map(|subject| {
-            cluster.sites().fold(subject.also_for(cluster.at_both_sites(Role::Haproxy)), Subject::also_for_virtual_ip)
+            cluster.sites().fold(subject.also_for(cluster.at_both_sites(Role::Haproxy)), Subject::also_for_clients)
         });
         postgres.chain(on_members(AGENT_CERTIFICATE)).chain(on_members(ZOOKEEPER_CLIENT_CERTIFICATE)).collect()
     }
