@@ -53,8 +53,8 @@ local function survey()
     local time, is_alone, has_broken_link = now(), ON_ISOLATION ~= "ignore", false
     for name, server in pairs(servers_of("reach")) do
         local stats = server:get_stats()
-        -- A refusal comes from a host that is up.
-        local is_refused = (stats.last_chk or ""):find("refused") ~= nil
+        -- A refusal comes from a host that is up. The error's text is missing while the next probe runs.
+        local is_refused = (stats.last_chk or ""):find("refused") ~= nil or (stats.check_status == "* L4CON" and is_up[name])
         is_up[name] = is_refused or stats.status:match("^UP") ~= nil
         if is_up[name] then
             is_alone, silent_since[name], verdicts[name] = false, nil, nil

@@ -239,7 +239,7 @@ pub(super) async fn shut_down(
             }
         }
         None => {
-            tracing::error!(seconds = TIMEOUT.as_secs(), "the shutdown of PostgreSQL makes no progress; killing it")
+            tracing::error!(seconds = TIMEOUT.as_secs(), "the shutdown of PostgreSQL makes no progress; killing it");
         }
     }
     let kill = move || postmaster.kill_and_wait(Duration::from_secs(1));

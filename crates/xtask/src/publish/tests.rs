@@ -108,7 +108,7 @@ fn failures_and_lost_rows_of_a_benchmark_are_shown() {
 fn a_later_benchmark_replaces_only_its_own_measurements() {
     let first = comparison(vec![measured("switchover", &[], 0)], vec![measured("switchover", &[5.3], 0)]);
     let pages = publish_all([first, comparison(vec![measured("switchover", &[0.5], 0)], vec![])]).unwrap();
-    assert_contains(&pages[0].1, &["`switchover` | 0.50 | 0.50–0.50 | 5.30 |", "Combined with"]);
+    assert_contains(&pages[0].1, &["`switchover` | 0.50 | 0.50–0.50 | 0.50 | 5.30 |", "Combined with"]);
 }
 
 #[test]
