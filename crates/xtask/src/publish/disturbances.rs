@@ -42,7 +42,8 @@ impl Results {
             let sides = self.sides.iter().filter(|side| side.name == name);
             (name, sides.flat_map(|side| side.disturbances.clone()).collect::<Vec<_>>())
         });
-        let table = disturbance_table(&columns.each_ref().map(|(name, entries)| (*name, &entries[..])));
+        let measured = columns.iter().filter(|(_, entries)| !entries.is_empty());
+        let table = disturbance_table(&measured.map(|(name, entries)| (*name, &entries[..])).collect::<Vec<_>>());
         let missing: String = self.missing.iter().map(|why| markdown::error("Not measured", why)).collect();
         Ok(format!("{runs}\n\nCompared with Patroni {}.{table}{missing}", self.peer))
     }

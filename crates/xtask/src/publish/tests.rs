@@ -134,7 +134,7 @@ fn disturbances_of_separate_reports_fill_only_their_own_table() {
     ])
     .unwrap();
     let [(DISTURBANCES, page)] = &pages[..] else { panic!("{pages:?}") };
-    let row = "| 5 s | 0 / 0 / 5.5 (0.5) | not run | **2 / 0** / 5.5 (0.5) |";
+    let row = "| 5 s | 0 / 0 / 5.5 (0.5) | **2 / 0** / 5.5 (0.5) |";
     assert_contains(page, &[row, "| 10 s | **failed** |", "for 10 s failed (pgha):\n\n    no primary"]);
 }
 
