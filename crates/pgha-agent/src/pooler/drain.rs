@@ -258,10 +258,10 @@ impl PoolerDrain {
         Err(called_off(sessions::still_running(sessions, self.timeout)))
     }
 
-    /// For when PostgreSQL is too busy to list its sessions. Otherwise a connection that only HAProxy knows of has no transaction,
-    /// and must not block every switchover.
+    /// For a pooled session that hides its transaction, or if PostgreSQL is too busy to list its sessions. A connection that only
+    /// HAProxy knows of has no transaction, and must not block every switchover.
     fn call_off_if_busy(&self) -> Result<(), CalledOff> {
-        let is_unknown = self.may_call_off && !self.is_listed;
+        let is_unknown = self.may_call_off && (!self.is_listed || !self.sessions.is_empty());
         match self.balancers.iter().find(|balancer| is_unknown && balancer.is_busy && balancer.is_complete()) {
             Some(Balancer { name, .. }) => Err(called_off(format!(
                 "connections through the pooler on {name} are still open after {:?}",
