@@ -2,7 +2,8 @@
 //!
 //! The guard reads a few fields and ignores the rest. During an upgrade the file may come from an older or a newer
 //! agent, and a guard that could not parse it would kill a healthy server. So `fence_at`, `lease.sent`, `lease.epoch`,
-//! `postmaster`, `kill_at` and `thaw` must keep their meaning permanently; the agent may change all other fields.
+//! `postmaster`, `kill_at` and `thaw` must keep their meaning permanently, and so must `read_until`, which the
+//! server library reads. The agent may change all other fields.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -68,6 +69,11 @@ impl LeaseFile {
     /// The lease file in an agent's run directory.
     pub fn in_dir(run_dir: &Path) -> Self {
         Self { path: run_dir.join("lease.json") }
+    }
+
+    /// Its path.
+    pub fn path(&self) -> &Path {
+        &self.path
     }
 
     /// Replaces the lease. [`GuardedLease::parse`] must be able to read it.

@@ -136,6 +136,14 @@ pub enum Mutant {
     TakeRefusalForSilence,
     /// Balancers are sent to a member whose lease is over.
     OfferWithoutLease,
+    /// A cancel ends a commit's wait for the standby.
+    ObeyCancel,
+    /// The read lease lasts as long as the lease.
+    AnswerUntilFenced,
+    /// After a restart in place, clients see the commits that were still waiting.
+    ShowRecoveredCommits,
+    /// A logical walsender sends what the standby has not confirmed.
+    DecodeUnconfirmed,
     /// A renewal that was not answered counts as done.
     CountUnanswered,
     /// A renewal that was answered does not prolong the lease.
@@ -533,6 +541,10 @@ impl Mutant {
                 (0..scenario.members).any(|member| scenario.has_member_slot(member))
             }
             Self::RecreateInvalidatedSlots => scenario.has_logical_slots() && scenario.slots_overflow,
+            Self::DecodeUnconfirmed => scenario.has_logical_slots() && scenario.settings.is_synchronous(),
+            Self::ObeyCancel | Self::AnswerUntilFenced | Self::ShowRecoveredCommits => {
+                scenario.settings.is_synchronous()
+            }
             Self::RecreateMissingSlots => scenario.has_logical_slots(),
             Self::RenewWithoutPositions => has(|fault| matches!(fault, Fault::Mistake(Mistake::Restored(_)))),
             _ => true,

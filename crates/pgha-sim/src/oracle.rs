@@ -57,9 +57,14 @@ impl Oracle {
 
     /// A row is promised.
     pub fn acknowledged(&mut self, at: Position, now: Time) {
+        self.shown(at);
+        self.answered(now);
+    }
+
+    /// A client or a consumer has seen everything up to here.
+    pub fn shown(&mut self, at: Position) {
         let end = self.promised.entry(at.branch).or_insert(0);
         *end = (*end).max(at.lsn);
-        self.answered(now);
     }
 
     /// A client is told that its row is safe.

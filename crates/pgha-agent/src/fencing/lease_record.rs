@@ -21,6 +21,8 @@ use serde_json::Value;
 pub(crate) struct LeaseRecord {
     pub(crate) lease: Lease,
     pub(crate) fence_at: Instant,
+    /// For the server library.
+    pub(crate) read_until: Instant,
     pub(crate) kill_at: Instant,
     pub(crate) thaw: bool,
     pub(crate) postmaster: Option<Postmaster>,
@@ -76,6 +78,7 @@ fn part<T: DeserializeOwned + Default>(record: &Value, name: &str) -> T {
 mod tests {
     use pgha_core::types::name::Epoch;
     use pgha_host::lease_file::GuardedLease;
+    use pgha_preload::answer::{self, Uptime};
 
     use super::*;
 
@@ -86,6 +89,7 @@ mod tests {
             thaw: false,
             lease: Lease { epoch: Epoch(7), sent: Instant(10), counted_from: Instant(9) },
             fence_at: Instant(20),
+            read_until: Instant(15),
             postmaster: None,
             electorate: FailsafeMembers { on: true, recorded: [name.clone()].into(), ..FailsafeMembers::default() },
             addresses: [(name, "db2:8008".to_owned())].into(),
@@ -93,11 +97,13 @@ mod tests {
     }
 
     #[test]
-    fn the_guard_and_the_next_agent_read_what_the_agent_writes() {
+    fn the_guard_the_library_and_the_next_agent_read_what_the_agent_writes() {
         let written = record();
         let bytes = serde_json::to_vec(&written).unwrap();
         let guarded = GuardedLease::parse(&bytes).unwrap();
         assert_eq!((guarded.fence_at, guarded.sent, guarded.epoch), (Instant(20), Instant(10), Some(Epoch(7))));
+        let preloaded = answer::Lease::parse(std::str::from_utf8(&bytes).unwrap());
+        assert_eq!(preloaded, answer::Lease { read_until: Uptime(15), fence_at: Uptime(20) });
         let inherited = Inherited::parse(&bytes, Instant(11)).unwrap();
         assert_eq!(inherited.lease, Some(written.lease));
         assert_eq!((inherited.electorate, inherited.addresses), (written.electorate, written.addresses));

@@ -12,6 +12,7 @@ use pgha_member::decode::Documents;
 use super::agent::Agent;
 use super::observed::LoopInput;
 use crate::postgres::client::heartbeat::ServerRole;
+use crate::postgres::process::library;
 
 impl Agent {
     /// The findings of the decision rules, the configuration and the background checks.
@@ -33,7 +34,12 @@ impl Agent {
         let current = self.context.reloadable.current();
         let identity =
             current.certificates.identity.as_ref().and_then(|identity| identity.finding(jiff::Timestamp::now()));
-        found.chain(held).chain(of_settings).chain(identity).chain(self.missing_freezer(input)).collect()
+        let library = input
+            .heartbeat
+            .as_ref()
+            .filter(|heartbeat| !heartbeat.has_library)
+            .map(|_| Finding::PreloadMissing { path: library::file(&self.context.config).display().to_string() });
+        found.chain(held).chain(of_settings).chain(library).chain(identity).chain(self.missing_freezer(input)).collect()
     }
 
     /// Without systemd, PostgreSQL has no cgroup of its own by design.

@@ -64,6 +64,7 @@ impl Agent {
         LeaseRecord {
             lease,
             fence_at,
+            read_until: lease.read_until(&self.member.settings().timing),
             kill_at: fence_at + self.member.settings().freeze_limit,
             thaw: false,
             postmaster: self.probe.postmaster(),

@@ -46,8 +46,6 @@ pub(super) struct SettingsTracker {
     /// What `ALTER SYSTEM` has set.
     altered: BTreeSet<AlterSystemSetting>,
     given: Vec<SessionDefault>,
-    /// Subscriptions that do not wait for a standby.
-    subscriptions: Vec<Finding>,
     /// The names of those that may receive WAL, by their numbers.
     roles: BTreeMap<i64, String>,
     /// The server was a standby at the last query.
@@ -155,7 +153,6 @@ impl SettingsTracker {
         let found = self.found.iter().cloned().chain(waits).chain(unmade_slots(input, config));
         let synchronous = config.is_some_and(|config| config.settings().synchronous_mode != SynchronousMode::Off);
         let weak = self.given.iter().filter_map(|given| given.finding(synchronous));
-        let weak = weak.chain(self.subscriptions.iter().filter(|_| synchronous).cloned());
         unusable.chain(weak).chain(left_out).chain(found).chain(context.conf.refused_lines()).collect()
     }
 
@@ -193,7 +190,6 @@ impl SettingsTracker {
                 self.changed |= std::mem::replace(&mut self.was_standby, is_standby) != is_standby;
                 self.found = answers.found;
                 self.given = answers.given;
-                self.subscriptions = answers.subscriptions;
                 self.roles = answers.roles;
                 self.asked = Some(version);
                 self.recheck = input.observation.now + RECHECK;

@@ -68,6 +68,14 @@ impl Lease {
         self.end(timing) - timing.stop_budget
     }
 
+    /// The end of the read lease: until then the primary answers clients without a round trip to its synchronous standby. A failsafe
+    /// promise excludes an early failover, so it extends the read lease as far as the lease.
+    pub fn read_until(&self, timing: &Timing) -> Instant {
+        let is_promised = self.counted_from > self.sent - timing.heartbeat;
+        let fence_at = self.fence_at(timing);
+        if is_promised { fence_at } else { fence_at.min(self.sent + timing.read_lease()) }
+    }
+
     /// The watchdog timeout, in whole seconds from `now`, that resets the host before another member can take over;
     /// `None` if less than a second remains.
     ///

@@ -133,6 +133,11 @@ impl Timing {
         self.ttl.saturating_sub(self.heartbeat + self.guard + self.stop_budget)
     }
 
+    /// How long after a renewal no standby begins an early failover.
+    pub fn read_lease(&self) -> Millis {
+        Millis(self.heartbeat.0 + self.heartbeat.0 / 4)
+    }
+
     /// The response time after which the client looks for another ZooKeeper server: long before the lease is at risk,
     /// but longer than a busy disk usually takes.
     pub fn late(&self) -> Millis {

@@ -1,6 +1,7 @@
 //! The properties that must hold in every simulated history, one in each file.
 
 pub mod adoption;
+pub mod answers;
 pub mod archiving;
 pub mod caught_up;
 pub mod closed;

@@ -258,6 +258,10 @@ pub struct Server {
     pub settling: bool,
     /// Commits that wait.
     pub waiting: VecDeque<Waiting>,
+    /// How far the synchronous standbys have confirmed.
+    pub released: u64,
+    /// The end of the WAL at its start as a primary, until they have confirmed that.
+    pub recovered: Option<u64>,
     /// A checkpoint or restartpoint is due then.
     pub checkpoint_due: Time,
     /// The end of the segments that were full at the last look.
@@ -318,6 +322,8 @@ impl Server {
             setting: 0,
             settling: false,
             waiting: VecDeque::new(),
+            released: 0,
+            recovered: None,
             checkpoint_due: since,
             full: 0,
         }

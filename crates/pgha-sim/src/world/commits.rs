@@ -23,6 +23,8 @@ impl World {
         }
         let (number, waits) = (server.number, server.defined);
         invariant::upgrade::check_write(self, host);
+        self.read(host);
+        self.cancel_commits(host);
         let Some(data) = &mut self.hosts[host].pg.data else { return };
         data.at.lsn += self.rng.u64(1..200);
         let at = data.at;
@@ -53,6 +55,8 @@ impl World {
         let Some(server) = &mut self.hosts[host].pg.server else { return };
         let sender = member.map_or(&server.foreign, |member| &server.senders[member]);
         let Some(until) = sender.as_ref().and_then(|sender| server.released_by(sender, applies)) else { return };
+        server.released = server.released.max(until);
+        server.recovered.take_if(|recovered| *recovered <= until);
         let mut freed = Vec::new();
         while server.waiting.front().is_some_and(|waiting| waiting.lsn <= until) {
             freed.extend(server.waiting.pop_front());

@@ -20,6 +20,7 @@ mod faults;
 mod fitness;
 mod freezer;
 mod host;
+mod library;
 mod logins;
 mod machine;
 mod mistakes;

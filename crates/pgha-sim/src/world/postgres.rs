@@ -37,6 +37,7 @@ impl World {
         let text = pg.configured.clone();
         server.shown = SyncNames::parse(&text);
         server.defined = server.shown.is_defined();
+        server.recovered = pg.data.as_ref().filter(|_| primary).map(|data| data.at.lsn);
         pg.server = Some(server);
         // A server that was not shut down recovers first.
         let unclean = pg.data.as_ref().is_some_and(|data| {

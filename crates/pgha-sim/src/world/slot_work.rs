@@ -135,6 +135,7 @@ impl World {
         }
         let end = if self.rng.u8(0..4) == 0 { from + (at.lsn.saturating_sub(from)) / 2 } else { at.lsn };
         let end = end.min(limit.max(from));
+        let end = if self.consumers[index].logical { self.decode(host, from, end) } else { end };
         if let Some(data) = &mut self.hosts[host].pg.data {
             data.slots.consumed(&name, number, end);
         }

@@ -26,8 +26,6 @@ pub(crate) struct CatalogReport {
     pub(crate) given: Vec<SessionDefault>,
     /// Lines that it refuses, and locales.
     pub(crate) found: Vec<Finding>,
-    /// Subscriptions that do not wait for a standby. They are reported only in the synchronous modes.
-    pub(crate) subscriptions: Vec<Finding>,
 }
 
 /// A setting of `postgresql.auto.conf`, as the file has it.
@@ -97,12 +95,6 @@ SELECT option_name AS name, option_value AS value,
   LEFT JOIN pg_authid ON pg_authid.oid = setrole LEFT JOIN pg_database ON pg_database.oid = setdatabase
  WHERE setrole <> 0 OR setdatabase <> 0";
 
-// Subscriptions run only on the primary. `subsynccommit` has the value as it was spelled.
-const SUBSCRIPTIONS: &str = "
-SELECT subname::text AS subscription, datname::text AS database, subsynccommit AS synchronous_commit
-  FROM pg_subscription JOIN pg_database ON pg_database.oid = subdbid
- WHERE subenabled AND NOT pg_is_in_recovery() ORDER BY datname, subname";
-
 /// Runs the queries; the parameter catalog is read only if `catalog` is set.
 pub(crate) async fn ask(context: &Context, catalog: bool) -> Result<CatalogReport, QueryError> {
     let mut connection = Connection::to(&context.config, "postgres", TIMEOUT);
@@ -137,19 +129,7 @@ pub(crate) async fn ask(context: &Context, catalog: bool) -> Result<CatalogRepor
         })
     });
     let altered = altered.collect::<Result<_, tokio_postgres::Error>>()?;
-    let subscriptions = asynchronous_subscriptions(&mut connection).await?;
-    Ok(CatalogReport { catalog, altered, roles, given, found, subscriptions })
-}
-
-async fn asynchronous_subscriptions(connection: &mut Connection) -> Result<Vec<Finding>, QueryError> {
-    let mut found = Vec::new();
-    for row in connection.rows(SUBSCRIPTIONS).await? {
-        if SynchronousCommit::parse(row.try_get("synchronous_commit")?).is_some_and(|level| !level.waits()) {
-            let (subscription, database) = (row.try_get("subscription")?, row.try_get("database")?);
-            found.push(Finding::SubscriptionAsynchronous { subscription, database });
-        }
-    }
-    Ok(found)
+    Ok(CatalogReport { catalog, altered, roles, given, found })
 }
 
 /// The value as the heartbeat shows values, where the catalog knows the setting.

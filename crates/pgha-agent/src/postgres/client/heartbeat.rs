@@ -17,6 +17,8 @@ pub(crate) struct Heartbeat {
     pub(crate) loaded: String,
     pub(crate) version: u32,
     pub(crate) pending_restart: bool,
+    /// The current revision of the server library is loaded.
+    pub(crate) has_library: bool,
     /// The running values of the settings that a standby must have at least as high as its primary.
     pub(crate) capacity: BTreeMap<String, u64>,
     /// Settings that are watched, or that `ALTER SYSTEM` has set.

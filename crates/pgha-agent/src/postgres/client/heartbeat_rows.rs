@@ -7,13 +7,15 @@ use pgha_core::observation::{Attachment, Capacity, Primary, Sender, Slot, Slots,
 use pgha_core::sync::SyncMethod;
 use pgha_core::types::lsn::{Lsn, Timeline};
 use pgha_core::types::name::{SlotName, StreamName, SystemId};
+use pgha_preload::environment::REVISION;
 
 use super::error::QueryError;
 use super::heartbeat::{Archiver, Heartbeat, ServerRole, Setting, SlotDetails, SlotSyncWorker};
 use super::row::Row;
 
 pub(super) fn read(state: &Row, senders: &[Row], slots: &[Row], settings: &[Row]) -> Result<Heartbeat, QueryError> {
-    let pending_restart = settings.iter().any(|row| row.try_get("pending_restart").unwrap_or(false));
+    let has_library = state.try_get::<String>("library")?.as_bytes() == REVISION.to_bytes();
+    let pending_restart = !has_library || settings.iter().any(|row| row.try_get("pending_restart").unwrap_or(false));
     let settings: Vec<Setting> =
         settings.iter().filter_map(|row| setting(row).transpose()).collect::<Result<_, _>>()?;
     let lsn = |name: &'static str| -> Result<Lsn, QueryError> {
@@ -107,6 +109,7 @@ pub(super) fn read(state: &Row, senders: &[Row], slots: &[Row], settings: &[Row]
             clients: number("clients")?,
         },
         pending_restart,
+        has_library,
         capacity: capacity(&settings),
         settings,
         // On a standby, these statistics date from its time as a primary.

@@ -7,6 +7,7 @@
 use pgha_core::observation::STANDBY_MINIMUMS;
 use pgha_core::postgres::parameters::OWNED_PARAMETERS;
 use pgha_core::postgres::parameters::risks;
+use pgha_preload::environment::PARAMETER;
 
 /// Defines `activity` for a statement. Each call of the function takes time quadratic in the number of sessions (`BackendPidGetProc`).
 /// Role 10 is the bootstrap superuser: any other client could use pgBackRest's `application_name` too.
@@ -64,6 +65,7 @@ SELECT pg_is_in_recovery() AS standby,
        (SELECT min(pid) FROM activity WHERE backend_type = 'slotsync worker') AS slot_sync_worker,
        EXISTS (SELECT FROM pg_get_replication_slots() WHERE temporary AND slot_type = 'logical') AS temporary_slots,
        CASE WHEN pg_is_in_recovery() THEN (SELECT max(backup_polled)::text FROM activity) END AS backup_polled,
+       coalesce(current_setting('$3', true), '') AS library,
        $1 AS conflict,
        $2 AS fetches,
        CASE WHEN NOT pg_is_in_recovery() THEN pg_current_wal_flush_lsn()::text END AS flushed";
@@ -108,7 +110,7 @@ pub(super) fn preparation() -> String {
     let others = risks::WATCHED.iter().chain(&STANDBY_MINIMUMS).chain(&["wal_level"]);
     let watched = OWNED_PARAMETERS.iter().chain(others).copied().collect::<Vec<_>>().join(",");
     let settings = SETTINGS.replace("$1", &format!("'{{{watched}}}'::text[]"));
-    let state = STATE.replace("$1", REPLAY_WAITS).replace("$2", FETCHES);
+    let state = STATE.replace("$1", REPLAY_WAITS).replace("$2", FETCHES).replace("$3", &PARAMETER.to_string_lossy());
     format!(
         "DEALLOCATE ALL; PREPARE settings AS {settings}; PREPARE senders AS {SENDERS}; PREPARE slots AS {SLOTS}; \
          PREPARE state AS {WITH_ACTIVITY} {state}"

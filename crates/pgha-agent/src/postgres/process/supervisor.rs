@@ -1,8 +1,8 @@
 //! Starts the postmaster, through its systemd unit or as a child of the agent.
 
+use std::ffi::OsStr;
 use std::io;
 use std::os::unix::process::CommandExt;
-use std::path::Path;
 use std::process::Stdio;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,7 +12,7 @@ use pgha_host::files;
 use pgha_host::postmaster::Postmaster;
 use pgha_host::threads;
 
-use super::log;
+use super::{library, log};
 use crate::postgres::config::application_name;
 use crate::system::cancellation::step;
 use crate::system::systemd;
@@ -56,11 +56,15 @@ impl PendingStart {
 /// whether it succeeds.
 pub(crate) async fn start(config: &Config, may_start: impl FnOnce() -> bool) -> Result<PendingStart, StartError> {
     let postgres = &config.postgres;
+    step(|| library::install(config)).await;
     match postgres.supervisor {
         Supervisor::Systemd => {
             // The unit reads it, and has defaults for the directories that the installer knows.
             let file = config.run_dir.join("postgres.env");
-            let lines = assignment("PGDATA", &postgres.data_dir) + &assignment("PGHA_BIN_DIR", &postgres.bin_dir);
+            let directories = [("PGDATA", &postgres.data_dir), ("PGHA_BIN_DIR", &postgres.bin_dir)];
+            let variables =
+                directories.into_iter().map(|(name, path)| (name, path.into())).chain(library::environment(config));
+            let lines: String = variables.map(|(name, value)| assignment(name, &value)).collect();
             files::replace(&file, lines.as_bytes())
                 .map_err(|source| StartError::Environment { file: file.display().to_string(), source })?;
             match systemd::start(&postgres.unit, may_start).await {
@@ -85,6 +89,7 @@ pub(crate) async fn start(config: &Config, may_start: impl FnOnce() -> bool) -> 
                 .env_remove("NOTIFY_SOCKET")
                 // For the messages before it has read its configuration.
                 .env("LC_MESSAGES", "C")
+                .envs(library::environment(config))
                 .env(application_name::VARIABLE, application_name::file(&config.run_dir));
             if !may_start() {
                 return Err(StartError::TooLate);
@@ -103,10 +108,10 @@ pub(crate) async fn start(config: &Config, may_start: impl FnOnce() -> bool) -> 
     }
 }
 
-/// Quoted for the unit's shell, and for the `EnvironmentFile` of earlier releases' units.
-fn assignment(name: &str, path: &Path) -> String {
+/// Quoted for the unit's shell.
+fn assignment(name: &str, value: &OsStr) -> String {
     let escape = |text: String, special| text.replace(special, &format!("\\{special}"));
-    format!("{name}=\"{}\"\n", ['\\', '"', '$', '`'].into_iter().fold(path.display().to_string(), escape))
+    format!("{name}=\"{}\"\n", ['\\', '"', '$', '`'].into_iter().fold(value.display().to_string(), escape))
 }
 
 /// Prepares a stopped data directory for changes. It cancels a pending start, which systemd could otherwise run on
@@ -138,7 +143,7 @@ mod tests {
     #[test]
     fn a_path_stays_text_in_the_shell() {
         let path = r#"/srv/it's a "disk"/$HOME/`id`/$(id)/\"#;
-        let script = assignment("PGDATA", Path::new(path)) + r#"printf %s "$PGDATA""#;
+        let script = assignment("PGDATA", OsStr::new(path)) + r#"printf %s "$PGDATA""#;
         let output = std::process::Command::new("sh").args(["-c", &script]).output().unwrap();
         assert_eq!(String::from_utf8_lossy(&output.stdout), path);
     }

@@ -10,7 +10,7 @@ pub(super) fn before_failover(timing: &Timing, longest_interval: Millis, configu
     let heartbeat = timing.heartbeat.0;
     // A pause can begin just before a renewal, and the leader needs a moment after it.
     let delay = if timing.failover_delay.0 == 0 { Millis(0) } else { timing.failover_delay + timing.heartbeat };
-    let minimum = Millis(heartbeat + heartbeat / 4) + delay;
+    let minimum = timing.read_lease() + delay;
     let adaptive = longest_interval + Millis(heartbeat / 5);
     configured.unwrap_or(adaptive).max(minimum).min(timing.eviction())
 }

@@ -173,10 +173,10 @@ findings! {
     PostgresFenced { at: String, why: String } = "postgres_fenced", "PostgreSQL was fenced at {at}: {why}", "this was deliberate, not a crash; see `journalctl -u pgha-agent -u pgha-guard` for the cause, and if the lease expired, look for a slow or unreachable ZooKeeper, a paused host or a stopped agent; this finding clears after an hour";
     /// PostgreSQL.
     FreezerUnavailable { why: String } = "freezer_unavailable", "PostgreSQL cannot be frozen, so an expired lease ends all its sessions: {why}", "run pgha-install again; the host needs cgroup v2 and Linux 5.2, and PostgreSQL must have been started by its agent";
+    /// PostgreSQL.
+    PreloadMissing { path: String } = "preload_missing", "PostgreSQL runs without the current {path}, so clients can see commits that a failover discards", "run `sudo pghactl restart --cluster --pending`; if this finding stays, the file's disk is full or mounted `noexec`";
     /// Settings.
     WeakSetting { setting: String, value: String, whose: String, why: &'static str } = "weak_setting", "{setting} = {value}{whose}: {why}", "unless this is intended, reset it with `pghactl config set`, ALTER SYSTEM, ALTER ROLE or ALTER DATABASE";
-    /// Settings.
-    SubscriptionAsynchronous { subscription: String, database: String } = "subscription_asynchronous", "subscription {subscription} in database {database} confirms changes to its publisher before a standby has them: a failover can lose them without an error", "run `ALTER SUBSCRIPTION name SET (synchronous_commit = on)` in that database";
     /// Settings.
     SettingLeftOut { setting: String, place: Place, why: String } = "setting_left_out", "{setting} in {place} is ignored, because PostgreSQL would not start or reload with it: {why}", "correct or remove it, with `pghactl config set postgresql.parameters.NAME=null` or in the inventory";
     /// Settings.

@@ -58,3 +58,5 @@ pub(super) const ZOOKEEPER_CLIENT_CERTIFICATE: CertificateKind = CertificateKind
     for_localhost: false,
     address_names: AddressNames::Never,
 };
+/// The environment that the agent has last started PostgreSQL with.
+pub(super) const POSTGRES_ENVIRONMENT: &str = "/run/pgha/postgres.env";

@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use pgha_core::config::{Config, Postgres};
 use pgha_core::postgres::parameters::Catalog;
+use pgha_preload::environment::{PARAMETER, REVISION, STARTED_WITH};
 
 use super::agent_config;
 use super::installed::installed_config;
+use super::names::{POSTGRES_ENVIRONMENT, POSTGRES_UNIT};
 use crate::host::content::Content;
 use crate::host::facts::Facts;
 use crate::inventory::Role;
@@ -44,7 +46,15 @@ pub(super) fn awaiting_restart(context: &HostContext<'_>) -> Result<Vec<String>,
     let catalog = Catalog::built_in(context.cluster.version);
     let names: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
     let differs = |name: &&String| before.get(*name) != after.get(*name) && catalog.awaits_restart(name);
-    Ok(names.into_iter().filter(differs).cloned().collect())
+    let library = lacks_library(context.facts).then(|| PARAMETER.to_string_lossy().into_owned());
+    Ok(names.into_iter().filter(differs).cloned().chain(library).collect())
+}
+
+/// Whether PostgreSQL was started without this version's server library.
+pub(super) fn lacks_library(facts: &Facts) -> bool {
+    let current = format!("{STARTED_WITH}=\"{}\"", REVISION.to_string_lossy());
+    let environment = facts.files.get(POSTGRES_ENVIRONMENT).and_then(|file| file.text.as_deref());
+    facts.runs(POSTGRES_UNIT) && !environment.unwrap_or_default().lines().any(|line| line == current)
 }
 
 /// The changed parameters of `host` that need a restart of PostgreSQL.

@@ -9,7 +9,7 @@ use super::names::{
     AGENT_BINARY, AGENT_CERTIFICATE, AGENT_UNIT, CONFIG, GUARD_BINARY, GUARD_UNIT, POSTGRES_HOME, POSTGRES_UNIT,
     REHEARSAL_UNIT, SECRETS, ZOOKEEPER_CLIENT_CERTIFICATE,
 };
-use super::restarts::{FIXED, awaiting_restart, fixed_part};
+use super::restarts::{FIXED, awaiting_restart, fixed_part, lacks_library};
 use super::tls::{TlsFiles, agent_files, postgres_files};
 use super::{agent_config, hba, in_place, upgrade_state};
 use crate::host::scripts::EMPTY_ARCHIVE;
@@ -87,7 +87,7 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     let mut unit = Unit::new(AGENT_UNIT)
         .restart_on(inputs)
         .restart_on_part(FIXED, fixed)
-        .restart_because(edited)
+        .restart_because(edited.or(lacks_library(context.facts).then_some("PostgreSQL must load pgha's library")))
         .reload_on([CONFIG, SECRETS]);
     let own = [AGENT_CERTIFICATE, ZOOKEEPER_CLIENT_CERTIFICATE].map(|kind| agent_files(context, kind));
     for TlsFiles { authority, file, .. } in own.into_iter().chain([postgres_files(context)]).flatten() {

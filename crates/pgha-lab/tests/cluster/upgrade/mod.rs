@@ -88,21 +88,20 @@ pub(crate) fn failover(site: &Site<'_>) -> Result<String> {
 
 pub(crate) fn upgrade(site: &Site<'_>) -> Result<String> {
     let cluster = site.cluster()?;
-    let primary = cluster.await_complete(CONVERGED)?.primary;
+    cluster.await_complete(CONVERGED)?;
     reports_legacy_access(site, &succeeded(site.install(&site.inventory(), &["--plan"])?)?)?;
     let note = install_under_load(site)?;
     ensure!(fs::read(site.inventory())? == fs::read(release()?.join("lab.toml"))?, "the inventory was changed");
     reports_legacy_access(site, &succeeded(site.status()?)?)?;
-    ensure!(cluster.await_complete(CONVERGED)?.primary == primary, "{primary} is no longer the primary");
+    let primary = cluster.await_complete(CONVERGED)?.primary;
     let command = format!("{:?}", cluster.write("SHOW archive_command")?);
     ensure!(command.contains("--no-archive-async"), "the release's archive_command is still in effect: {command}");
     let findings = cluster.host(&primary)?.run("pghactl why --format json")?;
     ensure!(!findings.contains("overridden"), "a setting of the release counts as an override: {findings}");
-    ensure!(
-        !findings.contains("freezer_unavailable"),
-        "a server that the release started cannot be frozen: {findings}"
-    );
     for name in DATABASES {
+        let findings = cluster.host(name)?.run("pghactl why --format json")?;
+        ensure!(!findings.contains("preload_missing"), "{name} runs without the server library: {findings}");
+        ensure!(!findings.contains("freezer_unavailable"), "{name} cannot be frozen: {findings}");
         for binary in ["pgha-agent", "pgha-guard"] {
             let running = format!("sha256sum < /proc/$(systemctl show -P MainPID {binary})/exe");
             let built = fs::File::open(Site::programs().join(binary))?;

@@ -1,0 +1,36 @@
+//! Provides the server library to a PostgreSQL that is about to start.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use pgha_core::config::Config;
+use pgha_host::files;
+use pgha_host::lease_file::LeaseFile;
+use pgha_preload::LIBRARY;
+use pgha_preload::environment::{LEASE_FILE, MEMBER_ROLES, REVISION, STARTED_WITH};
+
+/// Not in the run directory, which is usually mounted `noexec`.
+pub(crate) fn file(config: &Config) -> PathBuf {
+    config.state_dir.join("libpgha.so")
+}
+
+/// A full disk must not prevent the start. The heartbeat shows whether the library is loaded.
+pub(super) fn install(config: &Config) {
+    let file = file(config);
+    if std::fs::read(&file).ok().as_deref() != Some(LIBRARY)
+        && let Err(error) = files::replace(&file, LIBRARY)
+    {
+        tracing::warn!(file = %file.display(), %error, "cannot write the server library");
+    }
+}
+
+pub(super) fn environment(config: &Config) -> [(&'static str, OsString); 5] {
+    let [replication, rewind] = MEMBER_ROLES;
+    [
+        ("LD_PRELOAD", file(config).into()),
+        (STARTED_WITH, REVISION.to_string_lossy().as_ref().into()),
+        (LEASE_FILE, LeaseFile::in_dir(&config.run_dir).path().into()),
+        (replication, (&config.postgres.replication_user).into()),
+        (rewind, (&config.postgres.rewind_user).into()),
+    ]
+}

@@ -1,0 +1,47 @@
+//! Connects PostgreSQL's hooks to the modules that handle them.
+
+use crate::postgres::{self, Hooks, Signal, TransactionEvent};
+use crate::{commit, environment, output, phase, replication};
+
+pub(crate) struct Library;
+
+impl Hooks for Library {
+    fn server_starts() {
+        phase::begin();
+        postgres::define_parameter(environment::PARAMETER, environment::REVISION);
+    }
+
+    fn transaction(event: TransactionEvent) {
+        match event {
+            TransactionEvent::Commits => commit::begin::<Self>(),
+            TransactionEvent::Ended => {
+                commit::end();
+                postgres::intercept_feedback::<Self>();
+            }
+        }
+    }
+
+    fn signal(signal: Signal, is_shutdown: bool) -> bool {
+        commit::admits(signal, is_shutdown)
+    }
+
+    fn decodes() {
+        output::decodes();
+    }
+
+    fn message(kind: u8, body: &[u8]) -> bool {
+        output::admits_message(kind, body)
+    }
+
+    fn flush() -> bool {
+        output::admits_flush()
+    }
+
+    fn change() -> bool {
+        output::admits_change()
+    }
+
+    fn feedback() -> bool {
+        replication::await_flushed().is_ok()
+    }
+}

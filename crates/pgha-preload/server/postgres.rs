@@ -1,0 +1,558 @@
+//! The interface to PostgreSQL and the C library, and the only file with `unsafe`.
+//!
+//! It needs no headers: every declaration is the same in PostgreSQL 15 to 18 on 64-bit Linux, except for what [`Layout`] holds. A
+//! process has one thread, so no access to a global variable races with another; those that signal handlers or other processes write
+//! are declared or read as atomics.
+
+#![expect(unsafe_code, reason = "PostgreSQL has only a C interface")]
+
+use std::ffi::{CStr, OsStr, c_char, c_int, c_void};
+use std::os::unix::ffi::OsStrExt as _;
+use std::ptr::{null, null_mut};
+use std::sync::OnceLock;
+use std::sync::atomic::Ordering::{Relaxed, SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicPtr, AtomicU8, AtomicU32, AtomicU64};
+use std::time::Duration;
+
+use crate::answer::Uptime;
+
+#[cfg(not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))))]
+compile_error!("the C structures are declared for Linux on x86_64 and aarch64");
+
+/// What the library does at each of PostgreSQL's hooks. `false` suppresses the signal or message.
+pub(crate) trait Hooks {
+    /// In the postmaster, before it has children.
+    fn server_starts();
+    fn transaction(event: TransactionEvent);
+    /// In a signal handler, after [`intercept_signals`].
+    fn signal(signal: Signal, is_shutdown: bool) -> bool;
+    /// A statement calls a function for logical decoding.
+    fn decodes();
+    /// A message for the client is about to be buffered.
+    fn message(kind: u8, body: &[u8]) -> bool;
+    /// The buffer is about to be sent.
+    fn flush() -> bool;
+    /// A logical walsender is about to send a message of its stream.
+    fn change() -> bool;
+    /// A subscription is about to report its position to the publisher, after [`intercept_feedback`].
+    fn feedback() -> bool;
+}
+
+#[derive(Clone, Copy)]
+pub(crate) enum TransactionEvent {
+    /// A record that waits for the standby is about to be written: of a commit, or of a step of a two-phase commit.
+    Commits,
+    Ended,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Signal {
+    Cancel,
+    Terminate,
+}
+
+impl Signal {
+    const ALL: [Self; 2] = [Self::Cancel, Self::Terminate];
+
+    /// `SIGINT` and `SIGTERM`.
+    fn number(self) -> c_int {
+        if self == Self::Cancel { 2 } else { 15 }
+    }
+}
+
+/// `XLogRecPtr`.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[repr(transparent)]
+pub(crate) struct Lsn(pub(crate) u64);
+
+type Opaque = *mut c_void;
+type Startup = extern "C" fn();
+type Authentication = extern "C" fn(Opaque, c_int);
+type Utility = extern "C" fn(Opaque, Opaque, bool, c_int, Opaque, Opaque, Opaque, Opaque);
+type SendFeedback = extern "C" fn(Opaque, *const u8, c_int);
+
+/// `PQcommMethods`.
+#[derive(Clone, Copy)]
+#[repr(C)]
+struct Output {
+    reset: extern "C" fn(),
+    flush: extern "C" fn() -> c_int,
+    flush_if_writable: extern "C" fn() -> c_int,
+    is_send_pending: extern "C" fn() -> bool,
+    put_message: extern "C" fn(u8, *const u8, usize) -> c_int,
+    put_message_noblock: extern "C" fn(u8, *const u8, usize),
+}
+
+/// The beginning of `WalSndCtlData`.
+#[repr(C)]
+struct Senders {
+    queues: [[usize; 2]; 3],
+    written: AtomicU64,
+    flushed: AtomicU64,
+    applied: AtomicU64,
+    status: AtomicU8,
+}
+
+/// The beginning of `WalSnd`.
+#[repr(C)]
+struct Sender {
+    pid: c_int,
+    state: c_int,
+    sent: Lsn,
+}
+
+/// `struct sigaction`.
+#[derive(Default)]
+#[repr(C)]
+struct Action {
+    handler: usize,
+    mask: [u64; 16],
+    flags: c_int,
+    restorer: usize,
+}
+
+/// The beginning of `siginfo_t`.
+#[repr(C)]
+struct SignalInfo {
+    header: [c_int; 4],
+    sender: c_int,
+}
+
+// SAFETY: the declarations follow the headers. Functions are `safe` if they take no pointer that could be wrong.
+unsafe extern "C" {
+    static mut shmem_startup_hook: Option<Startup>;
+    static mut ClientAuthentication_hook: Option<Authentication>;
+    static mut ProcessUtility_hook: Option<Utility>;
+    static mut PqCommMethods: *const Output;
+
+    safe static WalSndCtl: AtomicPtr<Senders>;
+    safe static MyWalSnd: AtomicPtr<Sender>;
+    safe static MyReplicationSlot: AtomicPtr<c_void>;
+    safe static MyProcPort: AtomicPtr<c_int>;
+    safe static WalReceiverFunctions: AtomicPtr<SendFeedback>;
+    safe static SyncRepStandbyNames: AtomicPtr<c_char>;
+    safe static my_wait_event_info: AtomicPtr<u32>;
+    safe static synchronous_commit: AtomicI32;
+    safe static PostmasterPid: AtomicI32;
+    safe static InterruptPending: AtomicI32;
+    safe static ProcDiePending: AtomicI32;
+    safe static ConfigReloadPending: AtomicI32;
+    safe static ClientConnectionLost: AtomicI32;
+    safe static postmaster_possibly_dead: AtomicI32;
+    safe static InterruptHoldoffCount: AtomicU32;
+    safe static CritSectionCount: AtomicU32;
+    safe static proc_exit_inprogress: AtomicBool;
+    safe static am_walsender: AtomicBool;
+    safe static am_db_walsender: AtomicBool;
+
+    safe fn RecoveryInProgress() -> bool;
+    safe fn PostmasterIsAliveInternal() -> bool;
+    safe fn IsLogicalWorker() -> bool;
+    safe fn SPI_inside_nonatomic_context() -> bool;
+    safe fn ProcessInterrupts();
+    safe fn GetTopTransactionIdIfAny() -> u32;
+    safe fn GetFlushRecPtr(timeline: Option<&mut u32>) -> Lsn;
+    safe fn GetCommandTagName(tag: c_int) -> *const c_char;
+    safe fn RegisterXactCallback(callback: extern "C" fn(c_int, Opaque), argument: Opaque);
+    safe fn CacheRegisterSyscacheCallback(cache: c_int, callback: extern "C" fn(usize, c_int, u32), argument: usize);
+    fn CreateCommandTag(statement: Opaque) -> c_int;
+    fn GetConfigOption(name: *const c_char, missing_ok: bool, restrict: bool) -> *const c_char;
+    fn XLogBeginInsert();
+    fn XLogRegisterData(data: *const u8, length: u32);
+    fn XLogSetRecordFlags(flags: u8);
+    fn XLogInsert(manager: u8, info: u8) -> Lsn;
+    fn XLogFlush(position: Lsn);
+    fn standard_ProcessUtility(_: Opaque, _: Opaque, _: bool, _: c_int, _: Opaque, _: Opaque, _: Opaque, _: Opaque);
+    fn DefineCustomStringVariable(
+        name: *const c_char,
+        short_description: *const c_char,
+        long_description: *const c_char,
+        variable: *mut *mut c_char,
+        value: *const c_char,
+        context: c_int,
+        flags: c_int,
+        check: Opaque,
+        assign: Opaque,
+        show: Opaque,
+    );
+
+    safe fn geteuid() -> u32;
+    safe fn raise(signal: c_int) -> c_int;
+    safe fn clock_gettime(clock: c_int, time: &mut [i64; 2]) -> c_int;
+    fn sigaction(signal: c_int, new: Option<&Action>, old: Option<&mut Action>) -> c_int;
+    fn getsockopt(socket: c_int, level: c_int, name: c_int, value: &mut [u32; 3], length: &mut u32) -> c_int;
+    fn mmap(address: Opaque, length: usize, protection: c_int, flags: c_int, file: c_int, offset: i64) -> Opaque;
+}
+
+/// What differs between versions.
+struct Layout {
+    /// The bit of `Senders::status` that says that commits wait.
+    commits_wait: u8,
+    /// The place of `walrcv_send` in `WalReceiverFunctionsType`.
+    send_feedback: usize,
+}
+
+impl Layout {
+    fn of(version: u32) -> Option<Self> {
+        let (status_has_flags_since, send_feedback) = match version / 10_000 {
+            15 => (13, 10),
+            16 => (9, 10),
+            17 => (5, 11),
+            18 => (0, 11),
+            _ => return None,
+        };
+        Some(Self { commits_wait: if version % 10_000 >= status_has_flags_since { 2 } else { 1 }, send_feedback })
+    }
+}
+
+/// What the postmaster has set up, and its children inherit.
+struct Server {
+    layout: Layout,
+    shared: &'static AtomicU8,
+    authentication: Option<Authentication>,
+    utility: Option<Utility>,
+}
+
+static SERVER: OnceLock<Server> = OnceLock::new();
+/// The methods of the client's socket, and those that replace them.
+static SOCKET: OnceLock<Output> = OnceLock::new();
+static INTERCEPTED: OnceLock<Output> = OnceLock::new();
+/// PostgreSQL's own functions behind the intercepted ones.
+static HANDLERS: [OnceLock<extern "C" fn(c_int)>; 2] = [OnceLock::new(), OnceLock::new()];
+static SEND_FEEDBACK: OnceLock<SendFeedback> = OnceLock::new();
+static IS_EXITING: AtomicBool = AtomicBool::new(false);
+
+const EOF: c_int = -1;
+
+/// Only [`start`] installs the hooks that lead here.
+fn server() -> &'static Server {
+    SERVER.get().unwrap_or_else(|| std::process::abort())
+}
+
+/// Makes the dynamic linker call [`load`] before the server's `main`.
+macro_rules! on_load {
+    ($hooks:ty) => {
+        // SAFETY: the section holds pointers to functions that need no arguments.
+        #[expect(unsafe_code, reason = "a preloaded library has no other entry point")]
+        #[unsafe(link_section = ".init_array")]
+        #[used]
+        static LOAD: extern "C" fn() = $crate::postgres::load::<$hooks>;
+    };
+}
+pub(crate) use on_load;
+
+pub(crate) extern "C" fn load<H: Hooks>() {
+    // SAFETY: no other code runs yet. The programs that the server starts lack its symbols, and must not load the library.
+    unsafe {
+        std::env::remove_var("LD_PRELOAD");
+        shmem_startup_hook = Some(start::<H>);
+    }
+}
+
+/// With an unknown version nothing is installed, and the agent reports that.
+extern "C" fn start<H: Hooks>() {
+    const READ_WRITE: c_int = 0x3;
+    const SHARED_ANONYMOUS: c_int = 0x21;
+    let version = with_parameter(c"server_version_num", |text| text.to_str().ok()?.parse().ok());
+    let (Some(layout), None) = (version.and_then(Layout::of), SERVER.get()) else { return };
+    // SAFETY: a new mapping is zeroed, and this one is never unmapped. The previous hooks are saved before any process can call ours.
+    unsafe {
+        let shared = mmap(null_mut(), 1, READ_WRITE, SHARED_ANONYMOUS, -1, 0);
+        if shared as isize == -1 {
+            return;
+        }
+        SERVER.get_or_init(|| Server {
+            layout,
+            shared: AtomicU8::from_ptr(shared.cast()),
+            authentication: ClientAuthentication_hook,
+            utility: ProcessUtility_hook,
+        });
+        ClientAuthentication_hook = Some(on_authentication::<H>);
+        ProcessUtility_hook = Some(on_utility::<H>);
+    }
+    RegisterXactCallback(on_transaction::<H>, null_mut());
+    CacheRegisterSyscacheCallback(0, on_cache_reset::<H>, 0);
+    H::server_starts();
+}
+
+extern "C" fn on_transaction<H: Hooks>(event: c_int, _: Opaque) {
+    // `XactEvent`: commit, abort and prepare; pre-commit and pre-prepare. Only a transaction with an ID writes a commit record.
+    match event {
+        0 | 2 | 4 => H::transaction(TransactionEvent::Ended),
+        5 | 7 if GetTopTransactionIdIfAny() != 0 => H::transaction(TransactionEvent::Commits),
+        _ => {}
+    }
+}
+
+/// The second step of a two-phase commit has no callback.
+extern "C" fn on_utility<H: Hooks>(
+    statement: Opaque,
+    text: Opaque,
+    is_read_only: bool,
+    context: c_int,
+    parameters: Opaque,
+    environment: Opaque,
+    receiver: Opaque,
+    completion: Opaque,
+) {
+    // SAFETY: the statement is a node, and the names of tags are constant strings.
+    let tag = unsafe { CStr::from_ptr(GetCommandTagName(CreateCommandTag(statement))) };
+    if tag == c"COMMIT PREPARED" || tag == c"ROLLBACK PREPARED" {
+        H::transaction(TransactionEvent::Commits);
+    }
+    let next: unsafe extern "C" fn(_, _, _, _, _, _, _, _) = server().utility.map_or(standard_ProcessUtility, |it| it);
+    // SAFETY: the arguments are passed on unchanged.
+    unsafe { next(statement, text, is_read_only, context, parameters, environment, receiver, completion) }
+}
+
+/// `pg_logical_slot_get_changes` and its variants reset the catalog caches while they hold their slot. Unlike `object_access_hook`,
+/// this costs other statements nothing.
+extern "C" fn on_cache_reset<H: Hooks>(_: usize, _: c_int, _: u32) {
+    if !MyReplicationSlot.load(Relaxed).is_null() && !is_walsender() {
+        H::decodes();
+    }
+}
+
+extern "C" fn on_authentication<H: Hooks>(port: Opaque, status: c_int) {
+    if let Some(next) = server().authentication {
+        next(port, status);
+    }
+    if status != 0 || is_walsender() && !am_db_walsender.load(Relaxed) {
+        return;
+    }
+    // SAFETY: it always points to a table of methods, and the replacement is static.
+    unsafe {
+        let socket = *SOCKET.get_or_init(|| *PqCommMethods);
+        PqCommMethods = INTERCEPTED.get_or_init(|| Output {
+            flush: on_flush::<H>,
+            put_message: on_message::<H>,
+            put_message_noblock: on_change::<H>,
+            ..socket
+        });
+    }
+}
+
+extern "C" fn on_flush<H: Hooks>() -> c_int {
+    if H::flush() && flush() { 0 } else { EOF }
+}
+
+extern "C" fn on_message<H: Hooks>(kind: u8, body: *const u8, length: usize) -> c_int {
+    // SAFETY: the caller passes `length` bytes; only an empty message can have no pointer.
+    let bytes = if length == 0 { &[] } else { unsafe { std::slice::from_raw_parts(body, length) } };
+    SOCKET.get().filter(|_| H::message(kind, bytes)).map_or(EOF, |socket| (socket.put_message)(kind, body, length))
+}
+
+extern "C" fn on_change<H: Hooks>(kind: u8, body: *const u8, length: usize) {
+    let Some(socket) = SOCKET.get().filter(|_| H::change()) else { return };
+    // SAFETY: both tables are static. The function buffers the message through this table, where it would count as an answer.
+    unsafe {
+        let intercepted = std::ptr::replace(&raw mut PqCommMethods, socket);
+        (socket.put_message_noblock)(kind, body, length);
+        PqCommMethods = intercepted;
+    }
+}
+
+/// Sends the buffer.
+pub(crate) fn flush() -> bool {
+    SOCKET.get().is_some_and(|socket| (socket.flush)() == 0)
+}
+
+/// Ends the session at its next check for interrupts, as a failed write does.
+pub(crate) fn lose_client() {
+    ClientConnectionLost.store(1, SeqCst);
+    InterruptPending.store(1, SeqCst);
+}
+
+/// Puts [`Hooks::signal`] before this process's handlers, once. Processes install theirs before their first transaction.
+pub(crate) fn intercept_signals<H: Hooks>() {
+    const WITH_INFO: c_int = 0x4;
+    for signal in Signal::ALL.into_iter().filter(|signal| HANDLERS[*signal as usize].get().is_none()) {
+        let mut action = Action::default();
+        // SAFETY: the structure is the C library's. A value above `SIG_IGN` without `SA_SIGINFO` is a function of one argument.
+        unsafe {
+            sigaction(signal.number(), None, Some(&mut action));
+            if action.handler > 1 && action.flags & WITH_INFO == 0 {
+                HANDLERS[signal as usize]
+                    .get_or_init(|| std::mem::transmute::<usize, extern "C" fn(c_int)>(action.handler));
+                let handler = on_signal::<H> as *const () as usize;
+                sigaction(signal.number(), Some(&Action { handler, flags: action.flags | WITH_INFO, ..action }), None);
+            }
+        }
+    }
+}
+
+extern "C" fn on_signal<H: Hooks>(number: c_int, info: &SignalInfo, _: Opaque) {
+    let signal = if number == Signal::Cancel.number() { Signal::Cancel } else { Signal::Terminate };
+    let is_shutdown = signal == Signal::Terminate && info.sender == PostmasterPid.load(Relaxed);
+    if let Some(handler) = HANDLERS[signal as usize].get().filter(|_| H::signal(signal, is_shutdown)) {
+        handler(number);
+    }
+}
+
+/// Sends a signal to this process.
+pub(crate) fn deliver(signal: Signal) {
+    raise(signal.number());
+}
+
+/// `CHECK_FOR_INTERRUPTS`: it does not return after a cancel or a termination.
+pub(crate) fn check_for_interrupts() {
+    if InterruptPending.load(SeqCst) != 0 {
+        ProcessInterrupts();
+    }
+}
+
+/// In a subscription's worker, puts [`Hooks::feedback`] before `walrcv_send`, once. A worker has a transaction before it connects.
+pub(crate) fn intercept_feedback<H: Hooks>() {
+    let functions = WalReceiverFunctions.load(Relaxed);
+    if !functions.is_null() && IsLogicalWorker() {
+        // SAFETY: the table is a writable static of libpqwalreceiver, and the layout has the place of this function.
+        SEND_FEEDBACK.get_or_init(|| unsafe { functions.add(server().layout.send_feedback).replace(on_feedback::<H>) });
+    }
+}
+
+extern "C" fn on_feedback<H: Hooks>(connection: Opaque, message: *const u8, length: c_int) {
+    if let Some(send) = SEND_FEEDBACK.get().filter(|_| H::feedback()) {
+        send(connection, message, length);
+    }
+}
+
+/// Defines a parameter that can only be shown by name.
+pub(crate) fn define_parameter(name: &'static CStr, value: &'static CStr) {
+    const INTERNAL: c_int = 0;
+    const NO_SHOW_ALL: c_int = 0x4;
+    static VARIABLE: AtomicPtr<c_char> = AtomicPtr::new(null_mut());
+    let (description, none) = (c"Shows the revision of pgha's library.".as_ptr(), null_mut());
+    let (name, variable, value) = (name.as_ptr(), VARIABLE.as_ptr(), value.as_ptr());
+    // SAFETY: the strings and the variable are static, and the hooks are optional.
+    unsafe {
+        DefineCustomStringVariable(name, description, null(), variable, value, INTERNAL, NO_SHOW_ALL, none, none, none);
+    }
+}
+
+fn with_parameter<T>(name: &CStr, read: impl FnOnce(&CStr) -> Option<T>) -> Option<T> {
+    // SAFETY: the result is null or a string, which is valid until the next call.
+    unsafe {
+        let value = GetConfigOption(name.as_ptr(), true, false);
+        if value.is_null() { None } else { read(CStr::from_ptr(value)) }
+    }
+}
+
+pub(crate) fn is_session_role(role: &OsStr) -> bool {
+    with_parameter(c"session_authorization", |name| Some(name.to_bytes() == role.as_bytes())) == Some(true)
+}
+
+/// Whether the client is a process of the server's own user, on the Unix socket. Other sockets report no user.
+pub(crate) fn is_local_owner() -> bool {
+    const SOL_SOCKET: c_int = 1;
+    const SO_PEERCRED: c_int = 17;
+    let (mut credentials, mut length) = ([u32::MAX; 3], 12);
+    // SAFETY: a session has a `Port`, which begins with its socket. The length is that of `struct ucred`.
+    unsafe { getsockopt(*MyProcPort.load(Relaxed), SOL_SOCKET, SO_PEERCRED, &mut credentials, &mut length) };
+    credentials[1] == geteuid()
+}
+
+/// One byte that all processes of the server share.
+pub(crate) fn shared_byte() -> &'static AtomicU8 {
+    server().shared
+}
+
+fn senders() -> &'static Senders {
+    // SAFETY: shared memory is set up before `start`, and mapped until the process exits.
+    unsafe { &*WalSndCtl.load(Relaxed) }
+}
+
+/// Whether the checkpointer has announced that there are synchronous standbys.
+pub(crate) fn commits_wait() -> bool {
+    senders().status.load(SeqCst) & server().layout.commits_wait != 0
+}
+
+/// The position that the synchronous standbys have flushed.
+pub(crate) fn confirmed() -> Lsn {
+    Lsn(senders().flushed.load(SeqCst))
+}
+
+/// Whether this process has a `synchronous_standby_names` that is neither empty nor outdated.
+pub(crate) fn has_standby_names() -> bool {
+    // SAFETY: a string parameter is null or a string.
+    let first = unsafe { SyncRepStandbyNames.load(Relaxed).as_ref() };
+    first.is_some_and(|first| *first != 0) && ConfigReloadPending.load(SeqCst) == 0
+}
+
+/// Whether `synchronous_commit` is above `local`.
+pub(crate) fn wants_synchronous_commit() -> bool {
+    synchronous_commit.load(Relaxed) > 1
+}
+
+pub(crate) fn is_in_recovery() -> bool {
+    RecoveryInProgress()
+}
+
+/// Whether the statement continues after a commit.
+pub(crate) fn is_in_procedure() -> bool {
+    SPI_inside_nonatomic_context()
+}
+
+pub(crate) fn is_walsender() -> bool {
+    am_walsender.load(Relaxed)
+}
+
+pub(crate) fn flushed() -> Lsn {
+    GetFlushRecPtr(None)
+}
+
+/// Where the record begins that this walsender is decoding.
+pub(crate) fn decoding_position() -> Lsn {
+    // SAFETY: it is null or this process's own entry, whose position no other process writes.
+    unsafe { MyWalSnd.load(Relaxed).as_ref() }.map_or(Lsn(u64::MAX), |sender| sender.sent)
+}
+
+/// Writes and flushes a record that means nothing to recovery or decoding. `None` if this process is in no state to write WAL.
+pub(crate) fn flush_marker() -> Option<Lsn> {
+    const NOOP: u8 = 0x20;
+    /// It does not make `archive_timeout` or a checkpoint due.
+    const UNIMPORTANT: u8 = 0x2;
+    // Every lightweight lock holds interrupts.
+    if InterruptHoldoffCount.load(SeqCst) != 0 || CritSectionCount.load(SeqCst) != 0 || must_exit() {
+        return None;
+    }
+    // SAFETY: recovery has ended, and this process holds no lock that the insertion needs. The data is static.
+    unsafe {
+        XLogBeginInsert();
+        XLogRegisterData(b"pgha".as_ptr(), 4);
+        XLogSetRecordFlags(UNIMPORTANT);
+        let end = XLogInsert(0, NOOP);
+        XLogFlush(end);
+        Some(end)
+    }
+}
+
+/// Records that this process is reporting its exit. PostgreSQL has cleared its own flag by then.
+pub(crate) fn note_exit() {
+    IS_EXITING.store(true, SeqCst);
+}
+
+pub(crate) fn must_exit() -> bool {
+    IS_EXITING.load(SeqCst) || ProcDiePending.load(SeqCst) != 0 || proc_exit_inprogress.load(SeqCst) || is_orphan()
+}
+
+/// The opposite of `PostmasterIsAlive`.
+pub(crate) fn is_orphan() -> bool {
+    postmaster_possibly_dead.load(SeqCst) != 0 && !PostmasterIsAliveInternal()
+}
+
+/// Sleeps with the wait event `Extension`.
+pub(crate) fn sleep(duration: Duration) {
+    const EXTENSION: u32 = 0x0700_0000;
+    // SAFETY: it always points to this process's wait event, which others only read.
+    let event = unsafe { AtomicU32::from_ptr(my_wait_event_info.load(Relaxed)) };
+    let previous = event.swap(EXTENSION, Relaxed);
+    std::thread::sleep(duration);
+    event.store(previous, Relaxed);
+}
+
+pub(crate) fn uptime() -> Uptime {
+    const BOOTTIME: c_int = 7;
+    let mut time = [0; 2];
+    clock_gettime(BOOTTIME, &mut time);
+    Uptime((time[0] * 1000 + time[1] / 1_000_000).cast_unsigned())
+}

@@ -1,0 +1,18 @@
+//! What the agent and the library tell each other.
+
+use std::ffi::CStr;
+
+/// Raise it if running servers must be restarted for a change of the library.
+pub const REVISION: &CStr = c"1";
+
+/// The read-only parameter that shows the [`REVISION`] of a loaded library.
+pub const PARAMETER: &CStr = c"pgha.library";
+
+/// The environment variable with the revision that the agent has started a server with. The installer plans restarts by it.
+pub const STARTED_WITH: &str = "PGHA_LIBRARY";
+
+/// The environment variable with the path of the lease file.
+pub const LEASE_FILE: &str = "PGHA_LEASE_FILE";
+
+/// The environment variables with the roles that other members connect as. A standby needs their answers before it can confirm anything.
+pub const MEMBER_ROLES: [&str; 2] = ["PGHA_REPLICATION_ROLE", "PGHA_REWIND_ROLE"];
