@@ -329,6 +329,11 @@ impl Client {
         self.post_while_alive("/failover", body.render(), self.deadlines.complete).await
     }
 
+    /// `POST /pgha/continue-alone`: the primary stops waiting for a missing standby, despite strict mode.
+    pub async fn continue_alone(&self) -> Result<Answer, ClientError> {
+        self.post("/pgha/continue-alone", Vec::new(), self.deadlines.change).await
+    }
+
     /// `POST /reinitialize`: the member replaces its data with a new clone.
     pub async fn reinitialize(&self) -> Result<Answer, ClientError> {
         self.post("/reinitialize", b"{}".to_vec(), self.deadlines.change).await

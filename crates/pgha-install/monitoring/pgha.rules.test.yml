@@ -102,7 +102,7 @@ tests:
         exp_alerts:
           - exp_labels: {scope: main, severity: critical}
             exp_annotations:
-              summary: Cluster main has no synchronous standby
+              summary: Cluster main has no synchronous standby; if commits wait, restore one or run pghactl continue-alone
               runbook_url: file:///usr/share/doc/pgha/docs/guides/alerts.md#pghanosynchronousstandby
 
   - name: "PghaStandbyNotStreaming: the primary and a nostream member do not stream"

@@ -42,11 +42,12 @@ groups:
         expr: |
           max by (scope) (pgha_synchronous_standbys == 0 and pgha_synchronous_standbys_wanted > 0 and pgha_leader == 1)
           and on (scope) count by (scope) (up{job="pgha"} unless on (scope, name) pgha_tag{tag="delay"} == 1) > 1
+          or max by (scope) (pgha_reason{code="commits_wait"})
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: "Cluster {{ $labels.scope }} has no synchronous standby"
+          summary: "Cluster {{ $labels.scope }} has no synchronous standby; if commits wait, restore one or run pghactl continue-alone"
           runbook_url: "file:///usr/share/doc/pgha/docs/guides/alerts.md#pghanosynchronousstandby"
 
       - alert: PghaStandbyNotStreaming

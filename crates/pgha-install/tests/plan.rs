@@ -456,6 +456,20 @@ fn a_stored_failsafe_mode_is_left_to_the_operator() {
 }
 
 #[test]
+fn new_and_existing_clusters_of_three_get_strict_mode() {
+    let keep = tempfile::tempdir().unwrap();
+    let blueprint = blueprint(example("lab"), keep.path());
+    let mut all = in_use(&blueprint);
+    let agent = all["db1"].files["/etc/pgha/agent.toml"].text.as_ref().unwrap();
+    assert!(agent.contains("synchronous_mode_strict = true\nstrict_by_default = true\n"), "{agent}");
+    let stored = br#"{"synchronous_mode":true,"synchronous_mode_strict":false,"failsafe_mode":true}"#;
+    all.get_mut("db1").unwrap().settings = Some(ClusterConfig::parse(stored).unwrap());
+    let plan = Plan::make(&blueprint, &all).unwrap();
+    assert!(plan.to_string().contains("change synchronous_mode_strict (with three members"), "{plan}");
+    assert_eq!(plan.dangers(true), [""; 0]);
+}
+
+#[test]
 fn the_pause_of_a_run_that_was_broken_off_ends_and_that_of_a_person_does_not() {
     let keep = tempfile::tempdir().unwrap();
     let blueprint = blueprint(example("lab"), keep.path());

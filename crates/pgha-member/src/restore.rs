@@ -1,6 +1,6 @@
 //! The ZooKeeper transactions of a restore: its progress, and the one that makes the restored timeline the cluster's.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use pgha_core::observation::Cluster;
 use pgha_core::types::lsn::{Lsn, Timeline};
@@ -34,7 +34,7 @@ pub(crate) fn completion(
 ) -> Option<Transaction> {
     let record = documents.restore.as_ref()?;
     let record = RestoreRecord { restored: Some(begun.timeline), ..record.in_phase(RestorePhase::Done) };
-    let sync = SyncRecord { leader: begun.by.cloned(), standbys: BTreeSet::new(), quorum: 0 };
+    let sync = SyncRecord { leader: begun.by.cloned(), ..SyncRecord::default() };
     let mut transaction = records::history(version, begun, cluster, documents);
     transaction.steps.push(Step::put(Znode::Restore, record.render(), documents.restore.version));
     if cluster.settings().is_synchronous() {

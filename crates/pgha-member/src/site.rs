@@ -63,7 +63,7 @@ pub(crate) fn promotion(
     let reserved = Timeline(cluster.history.next_timeline(reserved).0.saturating_sub(1));
     transaction.steps.extend([put(record, documents), records::reserve(reserved, cluster, documents)]);
     if cluster.settings().is_synchronous() {
-        let sync = SyncRecord { leader: Some(me.clone()), standbys: BTreeSet::new(), quorum: 0 };
+        let sync = SyncRecord::claimed_by(me);
         transaction.steps.push(Step::put(Znode::Sync, sync.render(), documents.sync.version));
     }
     transaction

@@ -132,7 +132,7 @@ fn change_identity(
     let restore = records.restore.as_ref().map(RestoreRecord::render);
     steps.extend(replace(Znode::Restore, restore, documents.restore.version));
     if cluster.settings().is_synchronous() {
-        let sync = SyncRecord { leader: Some(me.clone()), standbys: BTreeSet::new(), quorum: 0 };
+        let sync = SyncRecord::claimed_by(me);
         steps.push(Step::put(Znode::Sync, sync.render(), documents.sync.version));
     }
     Some(steps)

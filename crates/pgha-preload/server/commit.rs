@@ -5,9 +5,8 @@
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::SeqCst;
 
-use crate::phase::{self, Phase};
+use crate::phase::Phase;
 use crate::postgres::{self, Hooks, Signal};
-use crate::wait;
 
 static IS_COMMITTING: AtomicBool = AtomicBool::new(false);
 static DEFERRED: [AtomicBool; 2] = [AtomicBool::new(false), AtomicBool::new(false)];
@@ -16,12 +15,6 @@ static DEFERRED: [AtomicBool; 2] = [AtomicBool::new(false), AtomicBool::new(fals
 pub(crate) fn begin<H: Hooks>() {
     if !postgres::wants_synchronous_commit() || postgres::is_in_recovery() {
         return;
-    }
-    // A commit waits only once the checkpointer has loaded `synchronous_standby_names`, and a promotion does not wait for that.
-    if Phase::current() == Phase::Promoted
-        && wait::until(|| postgres::commits_wait() || !phase::is_synchronous()).is_ok()
-    {
-        Phase::Promoted.leave();
     }
     postgres::intercept_signals::<H>();
     IS_COMMITTING.store(true, SeqCst);

@@ -9,9 +9,7 @@ use crate::postgres;
 pub(crate) enum Phase {
     /// Started as a primary. Recovery has made commits visible that were still waiting for a standby.
     Recovered,
-    /// Started as a standby, and no commit has been made since. No other member is eligible for a failover at a promotion.
-    Promoted,
-    /// Every visible commit has been confirmed.
+    /// No failover can discard a visible commit. That holds after a promotion, because no other member is eligible then.
     Serving,
     /// A shutdown has ended the wait of a commit.
     Stopping,
@@ -20,7 +18,7 @@ pub(crate) enum Phase {
 impl Phase {
     pub(crate) fn current() -> Self {
         let number = postgres::shared_byte().load(SeqCst);
-        [Self::Recovered, Self::Promoted, Self::Serving]
+        [Self::Recovered, Self::Serving]
             .into_iter()
             .find(|it| *it as u8 == number)
             .unwrap_or(Self::Stopping)
@@ -40,7 +38,7 @@ impl Phase {
 
 /// The postmaster works in the data directory.
 pub(crate) fn begin() {
-    if Path::new("standby.signal").exists() { Phase::Promoted } else { Phase::Recovered }.enter();
+    if Path::new("standby.signal").exists() { Phase::Serving } else { Phase::Recovered }.enter();
 }
 
 /// Whether commits wait for a standby, or will as soon as the checkpointer has announced that to the other processes.

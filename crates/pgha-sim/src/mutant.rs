@@ -120,6 +120,12 @@ pub enum Mutant {
     AdvanceSlotsTooFar,
     /// Commits do not wait where there is no standby.
     ForgetStrict,
+    /// A standby gets `synchronous_standby_names` only at its promotion.
+    NameStandbysLate,
+    /// The permission to continue alone outlasts the next synchronous standby.
+    KeepWaiver,
+    /// An elected standby fetches no WAL from the others.
+    PromoteWithoutFetch,
     /// Standbys are chosen by what they have on disk, though commits wait for their replay.
     ChooseByFlush,
     /// A member forgets what an operator has ordered in a pause.
@@ -501,6 +507,7 @@ impl Mutant {
                 let strict = scenario.settings.synchronous_mode_strict || has(|it| *it == Fault::Edit(Edit::Strict));
                 scenario.settings.synchronous_mode == SynchronousMode::Quorum && scenario.members > 2 && !strict
             }
+            Self::NameStandbysLate | Self::KeepWaiver | Self::PromoteWithoutFetch => scenario.is_always_strict(),
             // Where other faults are, there are other reasons to wait.
             Self::TryServersInTurn | Self::AskNoWitness => scenario.one_link,
             Self::IgnoreBackupEnd => has(|fault| matches!(fault, Fault::Ambush(Moment::NewData, _))),
@@ -946,6 +953,11 @@ impl Mutant {
                 !matches!(action, Action::Write(Write::UpdateRestore { record, .. }) if record.phase.is_over())
             }),
             Self::ForgetOrders => memory.order = None,
+            Self::NameStandbysLate if turn.reason != Reason::Promoting && turn.observation.postgres.standby().is_some() => {
+                turn.actions.retain(|action| !matches!(action, Action::SetSyncNames(_)));
+            }
+            Self::KeepWaiver => keep_waiver(turn),
+            Self::PromoteWithoutFetch => memory.candidate.wal_fetch = None,
             Self::ForgetMembers => {
                 if let Some(known) = &mut memory.known {
                     known.members.clear();
@@ -1027,5 +1039,15 @@ fn recreate_invalidated(turn: &mut Turn) {
     slots.retain(|name, _| primary.slots.logical.get(name).is_some_and(|slot| slot.invalidated));
     if !slots.is_empty() {
         turn.actions.extend([Action::DropSlots(slots.keys().cloned().collect()), Action::CreateLogicalSlots(slots)]);
+    }
+}
+
+/// [`Mutant::KeepWaiver`].
+fn keep_waiver(turn: &mut Turn) {
+    let Dcs::Seen(cluster) = &turn.observation.dcs else { return };
+    for action in &mut turn.actions {
+        if let Action::Write(Write::WriteSync { record, .. }) = action {
+            record.alone |= cluster.sync.alone;
+        }
     }
 }

@@ -8,6 +8,15 @@ use crate::event::Who;
 use crate::model::wal::{BranchId, Position};
 use crate::time::{Span, Time};
 
+/// An operator has let a primary in strict mode commit alone.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Waiver {
+    /// It has not done so yet.
+    Given,
+    /// It has, so the next synchronous standby ends the waiver.
+    Used,
+}
+
 /// The record.
 #[derive(Debug, Default)]
 pub struct Oracle {
@@ -31,6 +40,10 @@ pub struct Oracle {
     pub late: Vec<BranchId>,
     /// Servers that were primary, or about to be, when an operator made somebody else primary.
     pub passed_over: Vec<Who>,
+    /// The waivers in force, by host.
+    pub waivers: BTreeMap<usize, Waiver>,
+    /// When a member last tried to take the leader lock, by host.
+    pub bids: BTreeMap<usize, Time>,
     /// When the last write was made.
     pub last_written: Time,
     /// When the last write was acknowledged.

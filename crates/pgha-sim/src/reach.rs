@@ -112,6 +112,7 @@ fn name(action: &Action) -> &'static str {
         Action::Stop { .. } => "Stop",
         Action::Promote { .. } => "Promote",
         Action::Follow(_) => "Follow",
+        Action::FetchWal(_) => "FetchWal",
         Action::LeaveArchive => "LeaveArchive",
         Action::EndConflict => "EndConflict",
         Action::SetSyncNames(_) => "SetSyncNames",

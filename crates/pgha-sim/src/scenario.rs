@@ -112,6 +112,11 @@ pub struct Scenario {
 }
 
 impl Scenario {
+    /// Whether strict mode is on throughout.
+    pub fn is_always_strict(&self) -> bool {
+        self.settings.is_strict() && self.faults.iter().all(|planned| planned.fault != Fault::Edit(Edit::Strict))
+    }
+
     /// Three members that nothing sets apart, and these faults alone. The seed decides the rest.
     pub fn alike(seed: u64, synchrony: SynchronousMode, faults: Vec<Planned>) -> Self {
         Self {

@@ -100,6 +100,15 @@ pub(crate) enum Command {
     Pause,
     /// Resume automatic failover
     Resume,
+    /// Let a primary whose commits wait for a missing standby continue without one
+    #[command(long_about = "Let a primary whose commits wait for a missing standby continue without one.\n\n\
+        Waiting commits complete, and commits are stored on the primary's host only. No automatic failover is possible \
+        meanwhile. Strict mode applies again as soon as a standby is synchronous, or another member is the primary.")]
+    ContinueAlone {
+        /// Do not ask for confirmation
+        #[arg(short, long)]
+        yes: bool,
+    },
     /// Reinitialize a standby from a new base backup
     #[command(long_about = "Reinitialize a standby from a new base backup.\n\n\
         The base backup is created beside the old data directory, so the disk needs space for both. The old directory \

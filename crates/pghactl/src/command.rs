@@ -3,6 +3,7 @@
 mod backup;
 mod backups;
 mod config;
+mod continue_alone;
 mod discarded;
 mod failover;
 mod history;
@@ -47,6 +48,7 @@ pub(crate) async fn run(cli: &Cli) -> Result<(), Failure> {
         Command::Failover(arguments) => failover::failover(&settings, arguments).await,
         Command::Pause => pause::pause(&settings, true).await,
         Command::Resume => pause::pause(&settings, false).await,
+        Command::ContinueAlone { yes } => continue_alone::continue_alone(&settings, *yes).await,
         Command::Config(arguments) => config::config(&settings, arguments).await,
         Command::Pooler(arguments) => pooler::pooler(&settings, arguments).await,
         Command::Reinit(arguments) => reinit::reinit(&settings, arguments).await,

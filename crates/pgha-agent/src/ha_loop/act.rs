@@ -9,6 +9,7 @@ use anyhow::Context as _;
 use pgha_core::decide::action::{Action, Drain, StartAs};
 use pgha_core::diagnostics::reason::Reason;
 use pgha_core::observation::{Dcs, JobKind, Lineage, Postgres, Role};
+use pgha_core::sync::StandbyNames;
 use pgha_core::types::name::SlotName;
 use pgha_core::wire::{Initialize, Member};
 use pgha_host::{cgroup, clock};
@@ -19,6 +20,7 @@ use super::agent::Agent;
 use super::config_writer::{ConfigTask, TaskOutput};
 use super::copy_promotion::CopyPromoter;
 use super::deadlines::fence_within;
+use super::member_settings::first_settings;
 use super::observed::LoopInput;
 use super::settings::cluster_parameters;
 use crate::context::Context;
@@ -70,6 +72,10 @@ impl Agent {
             Action::Follow(leader) => {
                 let upstream = leader.map(|name| self.known.upstreams.server(&self.context, &name)).transpose()?;
                 self.write_config(ConfigTask::Follow(upstream)).await?;
+            }
+            Action::FetchWal(standby) => {
+                let source = self.known.upstreams.server(&self.context, &standby.into())?;
+                self.write_config(ConfigTask::FetchWal(source)).await?;
             }
             Action::LeaveArchive => {
                 if let Err(error) = Mark::Leaving.set(&self.context.config) {
@@ -299,12 +305,18 @@ impl Agent {
         let has_leader = matches!(&input.observation.dcs, Dcs::Seen(cluster) if cluster.leader.is_some());
         let has_primary = !self.site_mode().is_standby();
         let has_diverged = matches!(self.reason, Some((Reason::DelayedStandbyKept { .. }, _)));
+        // In strict mode no commit may precede the first reload.
+        let config = self.decoder.config().cloned().unwrap_or_else(|| first_settings(&self.context));
+        let sync_names = StandbyNames::without_standbys(config.settings());
         let mode = match how {
-            StartAs::Primary { epoch, not_after } => jobs::Mode::Primary { epoch, not_after },
+            StartAs::Primary { epoch, not_after } => {
+                let is_first = matches!(self.reason, Some((Reason::FirstStart, _)));
+                jobs::Mode::Primary { epoch, not_after, sync_names: is_first.then_some(sync_names) }
+            }
             StartAs::Standby(leader) => {
                 let upstream = leader.map(|name| self.known.upstreams.server(&self.context, &name)).transpose()?;
                 let is_led = upstream.is_some() && has_leader;
-                jobs::Mode::Standby { upstream, is_led, has_primary, has_diverged }
+                jobs::Mode::Standby { upstream, is_led, has_primary, has_diverged, sync_names }
             }
         };
         let name = if input.observation.keeps_application_name() {
@@ -362,7 +374,7 @@ impl Agent {
         }
     }
 
-    /// A standby that is about to be promoted has no waiting commits, and its list is usually empty already. It is not
+    /// A standby that is about to be promoted has no waiting commits, and without strict mode its list is empty already. It is not
     /// reloaded then, because every process would reread the files, and recovery would retry the lost primary.
     async fn set_sync_names(&mut self, names: String, input: &LoopInput) -> anyhow::Result<()> {
         let is_standby = input.observation.postgres.standby().is_some();

@@ -30,6 +30,8 @@ use crate::system::io_worker::IoWorker;
 pub(super) enum ConfigTask {
     /// Sets or clears the upstream.
     Follow(Option<UpstreamServer>),
+    /// Streams from another standby before a promotion. The archive stays skipped.
+    FetchWal(UpstreamServer),
     /// Cancels `restore_command`, so that recovery switches to streaming.
     SkipArchive,
     /// Set `synchronous_standby_names`.
@@ -103,7 +105,7 @@ impl ConfigWriter {
 
     /// Whether a task that timed out may yet attach the standby to an upstream.
     pub(super) fn may_attach(&self) -> bool {
-        matches!(self.worker.overdue(), Some(ConfigTask::Follow(Some(_))))
+        matches!(self.worker.overdue(), Some(ConfigTask::Follow(Some(_)) | ConfigTask::FetchWal(_)))
     }
 
     /// Discards the result of a late task, because a job writes the files from now on.
@@ -127,6 +129,7 @@ fn carry_out(context: &Context, task: ConfigTask) -> anyhow::Result<TaskOutput> 
                 restore_gate::close(&context.config, Mark::Leaving)?;
             }
         }
+        ConfigTask::FetchWal(source) => context.conf.write_upstream_without_slot(&source)?,
         ConfigTask::SkipArchive => {
             restore_gate::close(&context.config, Mark::Redirected)?;
             return Ok(TaskOutput::Done);

@@ -4,7 +4,7 @@ use pgha_core::config::{Config, DataOrigin, Reloadable, WatchdogMode};
 use pgha_core::decide::{Adoption, Settings};
 use pgha_core::lease::timing::FREEZE_LIMIT;
 use pgha_core::types::time::Millis;
-use pgha_core::wire::{ClusterConfig, MemberTags};
+use pgha_core::wire::{ClusterConfig, MemberTags, STRICT_BY_DEFAULT};
 
 use crate::context::Context;
 use crate::pooler::PoolerDrain;
@@ -62,6 +62,9 @@ pub(super) fn first_settings(context: &Context) -> ClusterConfig {
         "failsafe_mode": bootstrap.failsafe_mode,
         "postgresql": { "parameters": bootstrap.parameters },
     });
+    if bootstrap.strict_by_default {
+        value[STRICT_BY_DEFAULT] = true.into();
+    }
     if !bootstrap.slots.is_empty() {
         value["slots"] = bootstrap.slots.iter().map(|(name, kind)| (name.to_string(), kind.entry())).collect();
     }

@@ -291,7 +291,9 @@ impl Agent {
             let member = self.known.upstreams.members().find_map(|upstream| {
                 (self.context.conf.conninfo(upstream) == without_timeout(conninfo)).then(|| upstream.name.clone())
             });
-            standby.upstream = member.or_else(|| self.context.conf.source_in(conninfo, slot));
+            // Without a slot it has only fetched WAL for a promotion, and must be redirected if that has not happened.
+            standby.upstream =
+                member.filter(|_| !slot.is_empty()).or_else(|| self.context.conf.source_in(conninfo, slot));
             if standby.streaming
                 && let Err(error) = Mark::Streaming.set(&self.context.config)
             {

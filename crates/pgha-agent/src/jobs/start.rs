@@ -7,6 +7,7 @@ use std::time::{Duration, Instant as StdInstant};
 use pgha_core::config::Config;
 use pgha_core::diagnostics::failure::{Class, Failure};
 use pgha_core::observation::{ControlState, Lineage};
+use pgha_core::sync::StandbyNames;
 use pgha_core::types::lsn::Lsn;
 use pgha_core::types::name::Epoch;
 use pgha_core::types::time::Instant;
@@ -39,10 +40,17 @@ use crate::system::cancellation::step;
 #[derive(Debug, Clone)]
 pub(crate) enum Mode {
     /// On the same timeline, accepting writes under `epoch`; not begun after `not_after`, unless the lease is renewed.
-    Primary { epoch: Epoch, not_after: Instant },
+    /// Without `sync_names`, it keeps its `synchronous_standby_names`.
+    Primary { epoch: Epoch, not_after: Instant, sync_names: Option<StandbyNames> },
     /// Read-only. `has_primary` is false in a standby cluster. A delayed standby that `has_diverged` stays on its own timeline.
     /// `is_led`: it has an upstream, and ZooKeeper shows a leader.
-    Standby { upstream: Option<UpstreamServer>, is_led: bool, has_primary: bool, has_diverged: bool },
+    Standby {
+        upstream: Option<UpstreamServer>,
+        is_led: bool,
+        has_primary: bool,
+        has_diverged: bool,
+        sync_names: StandbyNames,
+    },
 }
 
 /// A postmaster that has not appeared by then does not come.
@@ -91,13 +99,16 @@ pub(crate) async fn start(
     let validated = step(|| validate(&context, &parameters, &bounds, Reader::NextStart)).await;
     step(|| conf.write_for_start(&validated, &bounds)).await.map_err(writing())?;
     match &mode {
-        Mode::Primary { epoch, .. } => {
+        Mode::Primary { epoch, sync_names, .. } => {
+            if let Some(names) = sync_names {
+                step(|| conf.write_sync_names(&names.render())).await.map_err(writing())?;
+            }
             step(|| conf.write_upstream(None)).await.map_err(writing())?;
             step(|| conf.set_standby(false)).await.map_err(writing())?;
             let recorded = step(|| context.data_dir_history.record(|it| it.leads(*epoch))).await;
             recorded.map_err(JobError::failed("recording the epoch"))?;
         }
-        &Mode::Standby { ref upstream, is_led, has_primary, has_diverged } => {
+        &Mode::Standby { ref upstream, is_led, has_primary, has_diverged, ref sync_names } => {
             let control = control::read(&context.config.postgres.bin_dir, data_dir, APPEARANCE).await;
             let (control, size) = control.map_err(JobError::failed("reading the control file"))?;
             let state_dir = &context.config.state_dir;
@@ -139,7 +150,7 @@ pub(crate) async fn start(
                 // A former primary has all WAL of its timeline, but would ask the archive even for its checkpoint before it opens.
                 Mark::Redirected.set(&context.config).map_err(JobError::file(&context.config.run_dir))?;
             }
-            step(|| conf.write_sync_names("")).await.map_err(writing())?;
+            step(|| conf.write_sync_names(&sync_names.render())).await.map_err(writing())?;
             step(|| conf.set_standby(true)).await.map_err(writing())?;
             let logical_wal = has_logical_wal(&context).await.unwrap_or(true);
             let removed = step(|| slots::remove_unusable(data_dir, logical_wal)).await.map_err(writing())?;
@@ -152,7 +163,7 @@ pub(crate) async fn start(
     application_name::prepare(&context.config.run_dir, &context.config.name, name)
         .map_err(JobError::file(&context.config.run_dir))?;
     let is_in_time = || match mode {
-        Mode::Primary { epoch, not_after } => {
+        Mode::Primary { epoch, not_after, .. } => {
             // The clock is read last, because reading the lease file can block.
             let deadline = deadline(&LeaseFile::in_dir(&context.config.run_dir), epoch, not_after);
             clock::now() < deadline

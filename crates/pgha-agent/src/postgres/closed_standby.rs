@@ -126,6 +126,7 @@ impl ClosedStandby {
             paused: false,
             shortage: None,
             delayed: false,
+            has_sync_names: false,
             closed: Some(closed),
         };
         let sources = WalSources { upstream, fetches: recovery.activity == Activity::Fetching };

@@ -11,6 +11,7 @@ mod backup_request;
 mod backups;
 mod configuration;
 mod connection_limiter;
+mod continue_alone;
 mod cut_off;
 mod documents;
 mod failsafe;

@@ -5,8 +5,9 @@ use axum::{Router, middleware};
 
 use super::api::Api;
 use super::{
-    access, adoption, backup_request, backups, configuration, documents, failsafe, health, lost_hosts, page, pooler,
-    restart, restore, restore_point, site, source, switchover, unlogged, upgrade, upgrade_files, wal, witness,
+    access, adoption, backup_request, backups, configuration, continue_alone, documents, failsafe, health, lost_hosts,
+    page, pooler, restart, restore, restore_point, site, source, switchover, unlogged, upgrade, upgrade_files, wal,
+    witness,
 };
 
 /// All routes except the health checks.
@@ -43,6 +44,7 @@ pub(super) fn router(api: Api) -> Router {
         ("/failsafe", post(failsafe::promise)),
         ("/witness", post(witness::witness)),
         ("/pgha/backup", post(backup_request::request)),
+        ("/pgha/continue-alone", post(continue_alone::continue_alone)),
         ("/pgha/pooler/reconnect", post(pooler::reconnect)),
         ("/pgha/restore-point", post(restore_point::create)),
         ("/pgha/site", post(site::change)),

@@ -43,6 +43,7 @@ mod settings;
 mod sites;
 mod slot_copies;
 mod stops;
+mod strict;
 mod takeover;
 mod timelines;
 mod timeouts;

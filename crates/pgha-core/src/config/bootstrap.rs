@@ -23,6 +23,9 @@ pub struct Bootstrap {
     /// Commits wait even if no standby is available.
     #[serde(default)]
     pub synchronous_mode_strict: bool,
+    /// Strict mode is the installer's default for this cluster, and not an operator's choice.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub strict_by_default: bool,
     /// Standbys that a commit waits for.
     #[serde(default = "default_node_count")]
     pub synchronous_node_count: u32,
@@ -67,6 +70,7 @@ impl Default for Bootstrap {
             system_identifier: None,
             synchronous_mode: default_synchronous_mode(),
             synchronous_mode_strict: false,
+            strict_by_default: false,
             synchronous_node_count: 1,
             maximum_lag_on_failover: default_maximum_lag(),
             failsafe_mode: default_failsafe_mode(),

@@ -220,6 +220,8 @@ pub enum Action {
     },
     /// Change or clear the upstream; a reload.
     Follow(Option<Upstream>),
+    /// Stream from another standby, which has no slot for this member; a reload.
+    FetchWal(NodeName),
     /// Do not fetch from the archive for a few seconds, because a promotion waits for each fetch.
     LeaveArchive,
     /// Terminate the client sessions on a standby that may block its replay.

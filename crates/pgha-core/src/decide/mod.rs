@@ -56,7 +56,7 @@ pub use early_failover::failure_detector::FailureDetector;
 pub use election::bootstrap::makes_cluster;
 pub use election::evidence::Evidence;
 pub use election::last_known_cluster::KnownCluster;
-pub use election::memory::{Detachment, ElectionMemory};
+pub use election::memory::{Detachment, ElectionMemory, WalFetch};
 pub use leader::failsafe_members::FailsafeMembers;
 pub use leader::memory::LeaderMemory;
 pub use memory::{Backoff, CheckpointOrder, DiskFault, Memory, PendingOperation, SlotCopying};

@@ -272,6 +272,7 @@ mod tests {
             paused: false,
             delayed: false,
             shortage: None,
+            has_sync_names: false,
             closed: None,
         };
         let parted = |begun, streaming| {

@@ -68,7 +68,7 @@ reasons! {
     /// Leader.
     LeadingAlone = "leading_alone", Warning, "running as the primary without a synchronous standby: commits are stored on this host only";
     /// Leader.
-    CommitsWait = "commits_wait", Warning, "running as the primary without a synchronous standby: commits are blocked until there is one (synchronous_mode_strict)";
+    CommitsWait = "commits_wait", Warning, "running as the primary without a synchronous standby: commits are blocked until there is one, or until an operator runs `pghactl continue-alone`";
     /// Leader.
     AwaitingRenewal = "awaiting_renewal", Warning, "holding the leader lock, but the lease is not valid or ZooKeeper has only just reconnected: waiting for a renewal";
     /// Leader.
@@ -136,6 +136,7 @@ reasons! {
     /// Leader.
     StartingToLead = "starting_to_lead", Notice, "holding the leader lock: starting PostgreSQL as a standby before the promotion";
     /// Leader.
+    FetchingWal = "fetching_wal", Notice, "holding the leader lock: fetching any further WAL that another standby has, so that it need not be rewound";
     Promoting = "promoting", Notice, "holding the leader lock: promoting";
     /// Leader.
     GuardMissing = "guard_missing", Warning, "not promoting: pgha-guard is not responding";

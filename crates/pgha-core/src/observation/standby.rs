@@ -35,6 +35,9 @@ pub struct Standby {
     /// Replay waits for `recovery_min_apply_delay`. A lost stream is not reconnected until the local WAL is replayed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub delayed: bool,
+    /// Its `synchronous_standby_names` is not empty, so that commits would wait after a promotion.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_sync_names: bool,
     /// Why it cannot be queried. Its slots are unknown then, and `replayed` may be too low.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub closed: Option<Closed>,

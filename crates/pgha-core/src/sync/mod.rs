@@ -11,7 +11,7 @@
 //! member restarts PostgreSQL. So `|V ∪ S|` counts members.
 //!
 //! In strict mode there is always a failover candidate: the last listed standby stays listed until another one has every commit,
-//! and commits wait for both until then.
+//! and commits wait for both until then. An operator can suspend strict mode until the next standby is listed (`SyncRecord::alone`).
 //!
 //! The znode and the setting therefore change alternately, and the bound holds before and after each change. A znode that promises
 //! more than the previous one is written only when every PostgreSQL process has the new setting and the earlier commits have

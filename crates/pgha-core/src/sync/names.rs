@@ -1,9 +1,9 @@
 //! Builds and parses the setting `synchronous_standby_names`, and checks whether PostgreSQL has applied it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::method::SyncMethod;
-use crate::observation::{Primary, Sender};
+use crate::observation::{Member, Primary, Sender};
 use crate::types::name::{NodeName, StreamName};
 use crate::wire::{ClusterSettings, SynchronousMode};
 
@@ -56,7 +56,24 @@ impl StandbyNames {
 
     /// For a primary that has no standby yet.
     pub fn without_standbys(settings: &ClusterSettings) -> Self {
-        if settings.is_synchronous() && settings.synchronous_mode_strict { Self::Nobody } else { Self::Nothing }
+        if settings.is_strict() { Self::Nobody } else { Self::Nothing }
+    }
+
+    /// For the promotion of `me`. In strict mode the first standby that connects confirms commits, without a further reload. Any
+    /// value is safe, because `sync` lists no standby yet.
+    pub(crate) fn at_promotion(
+        settings: &ClusterSettings,
+        me: &NodeName,
+        members: &BTreeMap<NodeName, Member>,
+    ) -> Self {
+        let confirming = members.iter().filter(|(name, it)| *name != me && it.is_up() && !it.is_primary && !it.nosync);
+        let streams: BTreeSet<StreamName> =
+            confirming.filter_map(|(name, it)| it.stream.clone().filter(|stream| stream.member() == name)).collect();
+        if settings.is_strict() && !streams.is_empty() {
+            Self::Of(SyncMethod::Any, 1, streams)
+        } else {
+            Self::without_standbys(settings)
+        }
     }
 
     /// The standbys that commits wait for, for a reason's text.

@@ -272,7 +272,7 @@ proptest! {
             "x".to_owned(),
         ][begin].clone();
         let standbys = voters.iter().map(|i| all[*i].clone()).collect();
-        let mut record = SyncRecord { leader: Some(me.clone()), standbys, quorum: old_quorum };
+        let mut record = SyncRecord { leader: Some(me.clone()), standbys, quorum: old_quorum, alone: false };
         let (mut shown, mut barrier) = (begin, SyncBarrier::default());
         let mut settled = false;
         for _ in 0..40 {

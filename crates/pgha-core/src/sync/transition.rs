@@ -57,6 +57,7 @@ pub fn step(
 ) -> (Step, SyncBarrier) {
     let with = |leader: Option<&NodeName>, voters: Voters| SyncRecord {
         leader: leader.cloned(),
+        alone: record.alone && record.leader.as_ref() == leader && voters.standbys.is_empty(),
         standbys: voters.standbys,
         quorum: voters.quorum,
     };
@@ -75,9 +76,16 @@ pub fn step(
     }
 
     let wanted = select(settings, record, primary, members, health);
-    if is_settled(settings, record, primary, &wanted) {
+    let is_settled = is_settled(settings, record, primary, &wanted);
+    if record.alone && (is_settled || !settings.synchronous_mode_strict) {
+        // The operator's permission was not needed, and must not apply to a later outage.
+        return (Step::Record(SyncRecord { alone: false, ..record.clone() }), barrier);
+    }
+    if is_settled {
         return (Step::Settled, barrier);
     }
+    let relaxed = record.alone.then(|| ClusterSettings { synchronous_mode_strict: false, ..settings.clone() });
+    let settings = relaxed.as_ref().unwrap_or(settings);
     let streams: BTreeSet<StreamName> = wanted.values().map(|sender| sender.stream.clone()).collect();
     let connections: BTreeMap<NodeName, &Sender> =
         wanted.iter().map(|(name, standby)| ((*name).clone(), standby.sender)).collect();
@@ -88,8 +96,9 @@ pub fn step(
         // The setting was overridden: Postgres does not wait for the listed standbys, or not for enough of them.
         return (recorded(known.between(&shown, &shown, &known.standbys)), SyncBarrier::default());
     }
-    if streams.is_empty() && settings.synchronous_mode_strict && !known.standbys.is_empty() {
-        // No commit is acknowledged without them, so they still have every commit and stay eligible.
+    if streams.is_empty() && settings.synchronous_mode_strict && shown != StandbyNames::Nothing {
+        // No commit is acknowledged without the listed standbys, so they stay eligible. After a promotion, the named ones are
+        // about to connect.
         return (Step::Settled, barrier);
     }
     let change = |names: StandbyNames| {

@@ -37,7 +37,7 @@ pub mod timelines;
 mod unreachable;
 pub mod upgrade;
 
-pub use cluster_config::{ClusterConfig, ClusterSettings, PermanentSlot, Refused, SynchronousMode};
+pub use cluster_config::{ClusterConfig, ClusterSettings, PermanentSlot, Refused, STRICT_BY_DEFAULT, SynchronousMode};
 pub use document::Document;
 pub use epoch::EpochRecord;
 pub use error::WireError;

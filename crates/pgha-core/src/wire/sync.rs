@@ -18,6 +18,9 @@ pub struct SyncRecord {
     pub standbys: BTreeSet<NodeName>,
     /// A standby may take over once so many of the others are not ahead of it.
     pub quorum: usize,
+    /// An operator has let this primary continue without a standby despite strict mode, until it lists one again.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub alone: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -28,9 +31,16 @@ struct Raw {
     quorum: Option<usize>,
     #[serde(default)]
     sync_standby: Option<String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pgha_alone: bool,
 }
 
 impl SyncRecord {
+    /// The record under which only `leader` may take over.
+    pub fn claimed_by(leader: &NodeName) -> Self {
+        Self { leader: Some(leader.clone()), ..Self::default() }
+    }
+
     /// Reads the znode; nothing, `null` and `{}` are the empty state.
     ///
     /// Garbage is an error and not the empty state: the empty state lets every member take over.
@@ -54,6 +64,7 @@ impl SyncRecord {
             leader: Some(name(leader)?),
             quorum: raw.quorum.unwrap_or(0),
             standbys: standbys.map(name).collect::<Result<_, _>>()?,
+            alone: raw.pgha_alone,
         })
     }
 
@@ -67,6 +78,7 @@ impl SyncRecord {
             leader: Some(leader.to_string()),
             quorum: Some(self.quorum),
             sync_standby: (!standbys.is_empty()).then(|| standbys.join(",")),
+            pgha_alone: self.alone,
         })
     }
 

@@ -123,7 +123,7 @@ fn three_members() -> (ClusterName, BTreeMap<NodeName, Arc<Member>>, Status, Syn
     let members = [(node("db3"), silent), (node("db1"), parse(PRIMARY)), (node("db2"), parse(FULL))];
     let members = members.map(|(name, member)| (name, Arc::new(member))).into();
     let status = Status { optime: Lsn(67_419_744), ..Status::default() };
-    let sync = SyncRecord { leader: Some(node("db1")), quorum: 0, standbys: [node("db2")].into() };
+    let sync = SyncRecord { leader: Some(node("db1")), standbys: [node("db2")].into(), ..SyncRecord::default() };
     (ClusterName::try_from("demo").unwrap(), members, status, sync)
 }
 

@@ -73,7 +73,7 @@ pub struct ClusterSection {
     pub timing: Profile,
     /// For how many seconds an unresponsive primary is waited for before a failover: 0 to 60.
     pub failover_delay: Option<Spanned<u16>>,
-    /// Whether commits wait for a standby.
+    /// Whether commits wait for a standby. The default is strict with three or more members.
     pub synchronous: Option<Synchronous>,
     /// Failsafe mode: whether a primary keeps running without ZooKeeper while all members promise not to take over.
     pub failsafe: Option<bool>,

@@ -177,6 +177,8 @@ fn survive(site: &Site<'_>, pick: fn(Complete) -> String, verdict: &str, case: C
         }
         Case::Strict => {
             await_code(&kept, "commits_wait")?;
+            kept.run("pghactl continue-alone --yes")?;
+            workload.await_more(100, CONVERGED)?;
             kept.run("pghactl config set synchronous_mode_strict=false")?;
         }
         Case::Interrupted => {}

@@ -109,6 +109,11 @@ pub(crate) fn power_loss(site: &Site<'_>) -> Result<String> {
 
     site.lab.in_parallel(|host| if ZONE_A.contains(&host.name()) { host.power_off() } else { Ok(()) })?;
     cluster.await_successor(&primary, CONVERGED)?;
+    // No standby is left.
+    until("the permission to continue alone", CONVERGED, || {
+        let output = cluster.host(REMOTE)?.exec("pghactl continue-alone --yes")?;
+        Ok(if output.success() { Ok(()) } else { Err(output.stderr) })
+    })?;
     workload.await_more(ROWS, CONVERGED)?;
 
     site.lab.in_parallel(|host| if ZONE_A.contains(&host.name()) { host.power_on() } else { Ok(()) })?;

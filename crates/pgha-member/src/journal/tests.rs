@@ -84,7 +84,12 @@ fn cluster() -> Cluster {
         sync: Document {
             unreadable: true,
             ..Document::new(
-                SyncRecord { leader: Some(name("db-1")), standbys: BTreeSet::from([name("db-2")]), quorum: 1 },
+                SyncRecord {
+                    leader: Some(name("db-1")),
+                    standbys: BTreeSet::from([name("db-2")]),
+                    quorum: 1,
+                    alone: false,
+                },
                 5,
             )
         },
@@ -226,6 +231,7 @@ fn standby() -> Role {
         paused: false,
         delayed: false,
         shortage: None,
+        has_sync_names: false,
         closed: None,
     })
 }

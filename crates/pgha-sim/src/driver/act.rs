@@ -44,6 +44,10 @@ impl World {
                 let upstream = upstream.and_then(|upstream| self.place(&upstream));
                 return Some(self.order(who, Order::Follow(upstream)));
             }
+            Action::FetchWal(standby) => {
+                let Some(source) = self.number(&standby) else { return Some(EffectResult::Failed) };
+                return Some(self.order(who, Order::FetchWal(source)));
+            }
             Action::SetSyncNames(names) => return Some(self.order(who, Order::SyncNames(names))),
             Action::ForgetLease => {
                 self.hosts[host].lease_file = None;

@@ -381,6 +381,8 @@ impl Work {
 pub(super) enum Order {
     /// Stream from there.
     Follow(Option<usize>),
+    /// The same without a slot.
+    FetchWal(usize),
     /// Set `synchronous_standby_names`.
     SyncNames(String),
 }

@@ -337,6 +337,7 @@ impl World {
         invariant::caught_up::check(self, host, &reason);
         invariant::slot_handover::check_candidate(self, host, &reason);
         invariant::sync_lag::check(self, host);
+        invariant::no_needless_rewind::check(self, host);
         invariant::sites::check_decision(self, host);
         invariant::adoption::check_decision(self, host);
         invariant::delay::check_decision(self, host);
@@ -354,6 +355,9 @@ impl World {
             self.reached.acted(action);
             invariant::strict::check(self, who, action);
         }
+        if reason == Reason::CommitsWait {
+            self.continue_alone(host);
+        }
         if news && self.story.is_some() {
             let mark = if reason.severity() == Severity::Warning { "!" } else { "" };
             self.say(|world| format!("{}: {mark}{reason}", world.names[host]));
@@ -370,6 +374,7 @@ impl World {
             if self.is_named(who) {
                 self.oracle.forced.push((who.host, epoch));
             }
+            self.oracle.bids.insert(who.host, self.now);
             self.spring(Moment::Bid, who.host);
         }
         if self.begin_write(who, write) { None } else { Some(EffectResult::Refused) }

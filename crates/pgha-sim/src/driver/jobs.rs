@@ -8,9 +8,11 @@ use pgha_core::decide::job_timeout::{PROMOTION_TIMEOUT, StallTimer};
 use pgha_core::diagnostics::failure::{Class, Failure};
 use pgha_core::diagnostics::reason::Reason;
 use pgha_core::observation::{ControlState, JobKind, Outcome, RunningJob};
+use pgha_core::sync::StandbyNames;
 use pgha_core::types::lsn::{Lsn, Timeline};
 use pgha_core::types::name::{Epoch, SlotName};
 use pgha_core::types::time::{Instant, Millis};
+use pgha_core::wire::ClusterConfig;
 use pgha_member::member::EffectResult;
 
 use super::agent::{Agent, Job, Late, Step, Work, failed};
@@ -170,6 +172,9 @@ impl World {
             if let Some(data) = &mut self.hosts[host].pg.data {
                 data.standby_signal = false;
             }
+            if self.hosts[host].agent.as_deref().is_some_and(|agent| agent.last == Some(Reason::FirstStart)) {
+                self.hosts[host].pg.configured = self.first_sync_names(host);
+            }
             invariant::valid_lease::check(self, host, "starts as a primary");
             return self.launch(host, true, None);
         }
@@ -181,7 +186,7 @@ impl World {
             if let Some(data) = &mut self.hosts[host].pg.data {
                 data.standby_signal = true;
             }
-            self.hosts[host].pg.configured = String::new();
+            self.hosts[host].pg.configured = self.first_sync_names(host);
             let reason = self.hosts[host].agent.as_deref().and_then(|agent| agent.last.as_ref());
             self.hide_abandoned_wal(host, matches!(reason, Some(Reason::RejoinStart { .. })));
             return self.launch(host, false, upstream);
@@ -190,6 +195,15 @@ impl World {
             return Step::End(Outcome::Done);
         }
         self.await_start(host, step)
+    }
+
+    /// The `synchronous_standby_names` of a new primary or a standby at its start.
+    fn first_sync_names(&self, host: usize) -> String {
+        if self.is(Mutant::NameStandbysLate) {
+            return String::new();
+        }
+        let config = self.hosts[host].agent.as_deref().and_then(|agent| agent.seen()?.cluster.config.as_ref());
+        StandbyNames::without_standbys(config.map_or(&self.scenario.settings, ClusterConfig::settings)).render()
     }
 
     fn launch(&mut self, host: usize, primary: bool, upstream: Option<usize>) -> Step {

@@ -264,7 +264,8 @@ impl World {
                 Some(&self.names[host]).filter(|name| self.number(name) == Some(host)).cloned().map(Upstream::Member)
             }
         };
-        let upstream = self.hosts[who.host].pg.server.as_ref().and_then(|server| server.upstream).and_then(named);
+        let upstream = self.hosts[who.host].pg.server.as_ref().filter(|server| !server.is_slotless);
+        let upstream = upstream.and_then(|server| server.upstream).and_then(named);
         let may_attach = self.may_attach(who);
         let host = &mut self.hosts[who.host];
         let Some(agent) = host.agent.as_deref_mut() else { return Postgres::NoData };
@@ -396,6 +397,7 @@ impl World {
                 checkpoint_pending: streaming && !server.is_closed && data.checkpoint_timeline < branch,
                 paused: server.short.is_some() || replay_paused,
                 delayed: has_backlog,
+                has_sync_names: server.shown.is_defined(),
                 shortage: server.short.map(|_| Shortage { setting: "max_connections".to_owned(), has: 1, needs: 2 }),
             })
         };

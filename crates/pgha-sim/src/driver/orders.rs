@@ -50,6 +50,12 @@ impl World {
     fn carry_out(&mut self, host: usize, order: Order) {
         match order {
             Order::Follow(upstream) => self.follow(host, upstream),
+            Order::FetchWal(source) => {
+                self.follow(host, Some(source));
+                if let Some(server) = &mut self.hosts[host].pg.server {
+                    server.is_slotless = true;
+                }
+            }
             Order::SyncNames(names) => {
                 if let Some(server) = &mut self.hosts[host].pg.server {
                     server.altered = false;
@@ -62,6 +68,6 @@ impl World {
     /// Whether an order that was not seen carried out may bind a standby to somebody.
     pub(super) fn may_attach(&self, who: Who) -> bool {
         let late = self.hosts[who.host].agent.as_deref().and_then(|agent| agent.late.as_ref());
-        late.is_some_and(|late| matches!(late.order, Order::Follow(Some(_))))
+        late.is_some_and(|late| matches!(late.order, Order::Follow(Some(_)) | Order::FetchWal(_)))
     }
 }

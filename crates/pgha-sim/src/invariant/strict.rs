@@ -19,7 +19,7 @@ pub fn check(world: &mut World, who: Who, action: &Action) {
     let waits = matches!(agent.postgres(), Some(Postgres::Running(running))
         if matches!(&running.role, Role::Primary(primary) if StandbyNames::parse(&primary.sync_names) != StandbyNames::Nothing));
     let Some(cluster) = agent.seen().map(|tree| &tree.cluster) else { return };
-    let strict = cluster.settings().synchronous_mode_strict && cluster.settings().is_synchronous();
+    let strict = cluster.settings().is_strict() && !cluster.sync.alone;
     let own = cluster.sync.leader == record.leader;
     if strict && waits && own && !cluster.sync.standbys.is_empty() && record.standbys.is_empty() {
         let name = &world.names[who.host];

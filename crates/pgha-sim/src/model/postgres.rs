@@ -226,6 +226,8 @@ pub struct Server {
     pub upstream: Option<usize>,
     /// `primary_conninfo`, as the startup process knows it.
     pub follows: Option<usize>,
+    /// `primary_slot_name` is empty.
+    pub is_slotless: bool,
     /// The startup process runs `restore_command`, and hears nothing, until then.
     pub restores_until: Time,
     /// When it last found more in the archive.
@@ -306,6 +308,7 @@ impl Server {
             replays_until: since,
             upstream,
             follows: upstream,
+            is_slotless: false,
             restores_until: since,
             restored: Time(0),
             receiver: None,

@@ -81,6 +81,7 @@ impl World {
         }
         self.oracle.acknowledged(at, self.now);
         invariant::durability::check_acknowledged(self, host, at);
+        invariant::two_hosts::check(self, host, at);
         invariant::sites::check_acknowledged(self, host);
         invariant::link::check_commit(self, waiting.since);
     }

@@ -12,6 +12,7 @@ mod adoption;
 mod archiving;
 mod clients;
 mod commits;
+mod continue_alone;
 mod delay;
 mod disturbances;
 mod ensemble;

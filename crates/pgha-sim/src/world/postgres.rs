@@ -270,8 +270,10 @@ impl World {
             server.receiver = None;
             server.upstream = None;
             server.follows = None;
-            server.defined = names.is_defined();
             server.shown = names;
+        }
+        if !self.zk.committed.cluster.sync.alone {
+            self.oracle.waivers.remove(&host);
         }
         let timeline = self.wal.timeline(at.branch);
         self.archive.forget_stray(timeline);

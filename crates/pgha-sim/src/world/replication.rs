@@ -90,6 +90,7 @@ impl World {
         let now = self.now;
         let number = self.hosts[member].pg.server.as_ref().map(|server| server.number);
         let receiver = self.hosts[member].pg.server.as_ref().and_then(|server| server.receiver);
+        let is_slotless = self.hosts[member].pg.server.as_ref().is_some_and(|server| server.is_slotless);
         for host in 0..self.hosts.len() {
             let reachable = self.network.talks(host, member) && self.hosts[member].on;
             if !self.moves(host) {
@@ -101,7 +102,7 @@ impl World {
                 continue;
             }
             // A checkpoint terminates the walsender of a slot that it invalidates.
-            let has_slot = pg.data.as_ref().is_some_and(|data| data.slots.has(Kind::Member(member)));
+            let has_slot = is_slotless || pg.data.as_ref().is_some_and(|data| data.slots.has(Kind::Member(member)));
             let connected = number.is_some() && receiver == Some((host, server.number));
             if !has_slot || (!connected && reachable) || now.since(server.confirmed[member]) > SILENCE {
                 let sender = server.senders[member].take();
@@ -129,7 +130,7 @@ impl World {
         let (Some(server), Some(theirs), Some(mine)) = (server, &source.data, &target.data) else {
             return declines(Class::Unreachable, "could not connect to the primary server");
         };
-        if !theirs.slots.has(Kind::Member(member)) {
+        if !theirs.slots.has(Kind::Member(member)) && !target.server.as_ref().is_some_and(|it| it.is_slotless) {
             return declines(Class::Refused, "replication slot does not exist");
         }
         if !self.wal.accepts(theirs.at, mine.at) {

@@ -2,6 +2,7 @@
 
 use crate::event::{Event, Taker, Who};
 use crate::model::postgres::{Life, SyncNames};
+use crate::oracle::Waiver;
 use crate::time::Span;
 use crate::world::World;
 
@@ -14,6 +15,7 @@ impl World {
         };
         if server.primary {
             server.altered |= waits;
+            self.oracle.waivers.insert(host, Waiver::Given);
             self.set_sync_names(host, String::new());
         } else {
             self.follow(host, None);
@@ -105,7 +107,7 @@ impl World {
         let soon = self.between(1, 100);
         let restores = if self.rng.u8(0..8) == 0 { self.between(100, 4000) } else { Span(0) };
         let Some(server) = &mut self.hosts[host].pg.server else { return };
-        server.upstream = upstream;
+        (server.upstream, server.is_slotless) = (upstream, false);
         if server.receiver.is_none() {
             server.restores_until = server.restores_until.max(now + restores);
         }

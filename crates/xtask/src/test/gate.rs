@@ -56,6 +56,7 @@ const AGENT_TESTS: &[&str] = &[
     "sites::a_site_switchover_loses_nothing_and_needs_no_rewind",
     "slot_copies::a_slot_copied_amid_transactions_skips_no_commit",
     "stops::a_query_that_ignores_interrupts_delays_a_switchover_only_briefly",
+    "strict::commits_wait_without_standbys_until_an_operator_decides",
     "takeover::the_only_member_is_restored_in_place",
     "timelines::members_rejoin_a_primary_that_is_idle_at_the_start_of_a_segment",
     "timeouts::only_members_get_the_short_replication_timeouts",

@@ -70,6 +70,7 @@ pub(super) fn read(state: &Row, senders: &[Row], slots: &[Row], settings: &[Row]
             paused: state.try_get("paused")?,
             shortage: None,
             delayed: state.try_get("delayed")?,
+            has_sync_names: !state.try_get::<String>("sync_names")?.is_empty(),
             closed: None,
         };
         let (replayed_at, fetches) = (state.try_get("replayed_at")?, state.try_get("fetches")?);

@@ -65,12 +65,21 @@ const TRANSFER_TCP: &str = "keepalives_idle=10 keepalives_interval=5 keepalives_
 impl ConfigFiles {
     /// Sets from whom to stream.
     pub(crate) fn write_upstream(&self, upstream: Option<&UpstreamServer>) -> io::Result<()> {
+        self.replace_upstream(upstream, upstream.map(|it| self.slot_on(it)).as_ref())
+    }
+
+    /// Streams from a standby, which has no slot for this member.
+    pub(crate) fn write_upstream_without_slot(&self, upstream: &UpstreamServer) -> io::Result<()> {
+        self.replace_upstream(Some(upstream), None)
+    }
+
+    fn replace_upstream(&self, upstream: Option<&UpstreamServer>, slot: Option<&SlotName>) -> io::Result<()> {
         let text = match upstream {
             None => String::from("primary_conninfo = ''\nprimary_slot_name = ''\n"),
             Some(upstream) => format!(
                 "primary_conninfo = {}\nprimary_slot_name = {}\n{}",
                 quote(&self.with_sender_timeout(&self.conninfo(upstream))),
-                quote(self.slot_on(upstream).as_str()),
+                quote(slot.map_or("", SlotName::as_str)),
                 self.receiver_timeout(&self.conninfo(upstream)),
             ),
         };

@@ -6,6 +6,7 @@ use super::evidence::Evidence;
 use crate::decide::early_failover::failure_detector::FailureDetector;
 use crate::decide::settings::Settings;
 use crate::observation::{Attachment, Cluster, Dcs, Leader, Observation};
+use crate::types::lsn::Lsn;
 use crate::types::name::{Epoch, NodeName};
 use crate::types::time::{Instant, Millis};
 use crate::wire::Initialize;
@@ -43,6 +44,20 @@ pub struct ElectionMemory {
     pub failure_detector: FailureDetector,
     /// Whether the leader's silence counts against it.
     pub evidence: Evidence,
+    /// This member has won an election, and has yet to get the WAL that other standbys have beyond its own.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wal_fetch: Option<WalFetch>,
+}
+
+/// The progress of an elected standby that fetches WAL from another one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WalFetch {
+    /// When the leader lock became vacant. A position from before may be too low.
+    pub vacant_since: Instant,
+    /// When this member first queried the others.
+    pub begun: Option<Instant>,
+    /// The position that it streams to.
+    pub target: Option<Lsn>,
 }
 
 /// The progress of disconnecting a standby from its upstream.
@@ -78,6 +93,7 @@ impl ElectionMemory {
         if cluster.leader.is_some() {
             self.leader_seen = Some(obs.now);
         }
+        self.wal_fetch = self.wal_fetch.filter(|_| cluster.leader.as_ref().is_some_and(|leader| leader.is_my_session));
         // The next request is a different one, even if the znode's version has restarted by then.
         self.taken_with = self.taken_with.filter(|_| !cluster.failover.is_empty());
         // A vacancy that ended and began again between two observations is a new one.

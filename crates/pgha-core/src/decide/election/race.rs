@@ -3,9 +3,11 @@
 use std::ops::ControlFlow::{Break, Continue};
 
 use super::acquire_lock::acquire_lock;
+use super::memory::WalFetch;
 use super::readiness::{self, CheckResult};
 use super::votes::{self, VotingRules};
 use crate::decide::action::Action;
+use crate::decide::slots;
 use crate::decide::view::{SETTLING, Verdict, View};
 use crate::diagnostics::reason::Reason;
 use crate::observation::{Attachment, Cluster, Member, Postgres, Running, Standby};
@@ -42,7 +44,12 @@ struct Race<'a> {
 
 pub(super) fn race(view: View<'_>, cluster: &Cluster, running: &Running, standby: &Standby) -> Verdict {
     let race = Race::new(&view, cluster, running, standby);
+    // In strict mode the first commit waits for another standby, which connects as soon as it sees the new leader.
+    let is_strict = race.synchronous && cluster.settings().is_strict();
+    let slots = is_strict.then(|| slots::of_members(&view, cluster, standby)).flatten();
     match race.run(view) {
+        // This wait is idle otherwise.
+        Break(verdict) if verdict.reason == Reason::Detaching && verdict.actions.is_empty() => verdict.and(slots),
         Break(verdict) => verdict,
         Continue(view) => {
             view.memory.candidate.taken_with = cluster.request(view.obs.wall_clock).map(|(_, version)| version);
@@ -54,7 +61,12 @@ pub(super) fn race(view: View<'_>, cluster: &Cluster, running: &Running, standby
             };
             // This standby has every acknowledged commit.
             let leaving = (race.synchronous && !race.forced).then_some(Action::LeaveArchive);
-            view.verdict(reason, leaving.into_iter().chain([acquire]).collect())
+            // A switchover leaves no standby ahead, and a former primary has all WAL.
+            let may_trail = is_strict && race.request.is_none() && !cluster.sync.is_led_by(view.me());
+            let vacant_since = view.memory.candidate.vacant_since.filter(|_| may_trail);
+            view.memory.candidate.wal_fetch =
+                vacant_since.map(|vacant_since| WalFetch { vacant_since, begun: None, target: None });
+            view.verdict(reason, leaving.into_iter().chain([acquire]).chain(slots).collect())
         }
     }
 }

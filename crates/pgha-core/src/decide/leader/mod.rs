@@ -14,6 +14,7 @@ mod stopping;
 mod succession;
 mod succession_memory;
 mod switchover_readiness;
+mod wal_fetch;
 
 pub(super) use handover::{due_request, overdue};
 pub(super) use lease::{arming, leaving, next_wakeup, renewal};

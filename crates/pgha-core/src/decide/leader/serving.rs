@@ -46,7 +46,7 @@ pub(super) fn serving(
         if cluster.settings().is_synchronous() && cluster.sync.version.is_none() {
             // `sync` was lost, and standbys may lack commits. None may be eligible once the cluster counts as
             // initialized again.
-            let record = SyncRecord { leader: Some(view.me().clone()), standbys: BTreeSet::new(), quorum: 0 };
+            let record = SyncRecord::claimed_by(view.me());
             return view
                 .verdict(Reason::ClaimingSync, vec![Action::Write(Write::WriteSync { version, sync: None, record })]);
         }

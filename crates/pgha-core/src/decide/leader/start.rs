@@ -1,13 +1,11 @@
 //! Rules for a leader whose PostgreSQL is not the primary yet: start it, promote it, or release the leader lock.
 
-use std::collections::BTreeSet;
-
 use super::lease::{arming, killing_and_leaving, leaving};
-use super::succession;
 use super::{
     demotion,
     handover::{due_request, has_failover_candidate, start_is_overdue},
 };
+use super::{succession, wal_fetch};
 use crate::decide::action::{Action, Drain, StartAs, Write};
 use crate::decide::view::{SETTLING, Verdict, View};
 use crate::decide::{drain, slots};
@@ -124,6 +122,9 @@ pub(super) fn promote(
     if view.obs.data_dir_history.last_leader_epoch == Some(lease.epoch) && answers < steady {
         return view.verdict(Reason::AwaitingRenewal, vec![]).within(SETTLING);
     }
+    if let Some(verdict) = wal_fetch::step(&mut view, cluster, timeline, standby) {
+        return verdict;
+    }
     let settings = cluster.settings();
     succession::note_promotion(&mut view, cluster, true);
     // This comes first: if a required watchdog cannot be armed, nothing has changed yet.
@@ -133,10 +134,10 @@ pub(super) fn promote(
     if settings.is_synchronous() && (!recorded || gives_up) {
         // From now on only this member is eligible, until a standby has caught up. If it has less WAL than it had
         // confirmed, its published position is lowered too.
-        let record = SyncRecord { leader: Some(view.me().clone()), standbys: BTreeSet::new(), quorum: 0 };
+        let record = SyncRecord::claimed_by(view.me());
         actions.push(Action::Write(Write::WriteSync { version, sync: cluster.sync.version, record }));
     }
-    actions.push(Action::SetSyncNames(StandbyNames::without_standbys(settings).render()));
+    actions.push(Action::SetSyncNames(StandbyNames::at_promotion(settings, view.me(), &cluster.members).render()));
     let is_former_primary = has_written_all_wal(&view, cluster, timeline, standby);
     let taken = view.memory.reserved.max(view.obs.archived_timeline);
     let timeline = cluster.next_timeline(timeline.max(taken.unwrap_or(timeline)));

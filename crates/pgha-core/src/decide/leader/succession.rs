@@ -151,7 +151,7 @@ fn search(
     };
     let mut actions = leaving(view, version);
     if cluster.settings().is_synchronous() {
-        let record = SyncRecord { leader: Some(view.me().clone()), standbys: [successor.clone()].into(), quorum: 0 };
+        let record = SyncRecord { standbys: [successor.clone()].into(), ..SyncRecord::claimed_by(view.me()) };
         write_before_release(&mut actions, cluster, record);
     }
     Some(Verdict { reason: Reason::NamingSuccessor { successor: successor.clone() }, actions, wake: SOON })

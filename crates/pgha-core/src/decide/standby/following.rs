@@ -10,6 +10,7 @@ use crate::decide::view::{SOON, Verdict, View};
 use crate::decide::{slot_copies, slots};
 use crate::diagnostics::reason::Reason;
 use crate::observation::{Cluster, Running, Standby};
+use crate::sync::StandbyNames;
 use crate::types::time::Millis;
 
 /// A requested restartpoint takes effect within this time.
@@ -137,6 +138,10 @@ pub(super) fn following(
     let mut actions = slots::of_standby(&mut view, cluster, leader, standby);
     if standby.checkpoint_pending {
         actions.extend(view.checkpoint(running.timeline));
+    }
+    if standby.has_sync_names != settings.is_strict() {
+        // Commits wait only once the checkpointer has loaded a value, and at the promotion it may be busy for seconds.
+        actions.push(Action::SetSyncNames(StandbyNames::without_standbys(settings).render()));
     }
     if drops_old_data {
         actions.push(Action::RemoveOldData);

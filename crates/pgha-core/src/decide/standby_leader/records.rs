@@ -15,7 +15,7 @@ use crate::{
 
 /// The next write, if one is due. The mode comes first: a cluster that is initialized without it has a primary.
 pub(super) fn update(view: &View<'_>, cluster: &Cluster, version: i32) -> Option<Verdict> {
-    let alone = SyncRecord { leader: Some(view.me().clone()), standbys: BTreeSet::new(), quorum: 0 };
+    let alone = SyncRecord::claimed_by(view.me());
     let (reason, write) = if let Some(record) = record::outdated(view, cluster) {
         (Reason::RecordingSite, Write::WriteSite { record })
     } else if adopts_history(view, cluster) {

@@ -82,7 +82,7 @@ upgrade: Document::default(),
             leader: leader.map(|(name, mine)| Leader { is_my_session: mine && name.as_str() == "me", name }),
             initialize,
             config: if has_settings { configured(ClusterSettings { synchronous_mode: synchrony, synchronous_mode_strict: strict, pause: paused, failsafe_mode: failsafe, ..ClusterSettings::default() }) } else { Document::default() },
-            sync: Document::new(SyncRecord { leader: sync_leader, standbys, quorum }, 1),
+            sync: Document::new(SyncRecord { leader: sync_leader, standbys, quorum, alone: strict && failsafe }, 1),
             failover: failover.map(|(leader, member, later)| Document::new(FailoverRequest { leader, member, scheduled_at: later.then(tomorrow), force: false }, 1)).unwrap_or_default(),
             failsafe: may_lead_in_failsafe(may_lead),
             members: members.into_iter().map(|(name, (is_primary, is_running, timeline, pending, nofailover))| {

@@ -20,6 +20,7 @@ mod restore;
 mod sites;
 mod slots;
 mod standby;
+mod strict;
 mod switchover_readiness;
 mod sync;
 mod upgrade;
@@ -148,6 +149,7 @@ fn standby() -> Postgres {
         paused: false,
         delayed: false,
         shortage: None,
+        has_sync_names: false,
         closed: None,
     };
     running(Role::Standby(standby))
@@ -209,7 +211,7 @@ fn cluster(leader: Option<&str>) -> Cluster {
             SyncRecord {
                 leader: Some(name(leader.unwrap_or("peer"))),
                 standbys: BTreeSet::from([name(other)]),
-                quorum: 0,
+                ..SyncRecord::default()
             },
             5,
         ),

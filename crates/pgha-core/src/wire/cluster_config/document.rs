@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 
 use super::reader;
 use super::refused::Refused;
-use super::settings::ClusterSettings;
+use super::settings::{ClusterSettings, STRICT_BY_DEFAULT};
 use crate::types::time::Millis;
 use crate::wire::codec;
 use crate::wire::error::WireError;
@@ -62,6 +62,12 @@ impl ClusterConfig {
     #[must_use]
     pub fn patched(&self, patch: &Map<String, Value>) -> Self {
         let mut raw = self.raw.clone();
+        if patch.contains_key("synchronous_mode_strict")
+            && let Some(is_default) = raw.get_mut(STRICT_BY_DEFAULT)
+        {
+            // An operator's value, unless the patch says otherwise.
+            *is_default = false.into();
+        }
         merge_patch(&mut raw, patch);
         Self::new(raw)
     }

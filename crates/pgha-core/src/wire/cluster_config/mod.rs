@@ -12,4 +12,4 @@ mod tests;
 pub use document::ClusterConfig;
 pub use permanent_slot::PermanentSlot;
 pub use refused::Refused;
-pub use settings::{ClusterSettings, SynchronousMode};
+pub use settings::{ClusterSettings, STRICT_BY_DEFAULT, SynchronousMode};

@@ -6,7 +6,9 @@ use serde_json::{Map, Value};
 
 use super::permanent_slot::PermanentSlot;
 use super::refused::Refused;
-use super::settings::{ClusterSettings, PARAMETERS, SYNCHRONOUS_MODE, SynchronousMode, synchronous_mode};
+use super::settings::{
+    ClusterSettings, PARAMETERS, STRICT_BY_DEFAULT, SYNCHRONOUS_MODE, SynchronousMode, synchronous_mode,
+};
 use crate::diagnostics::suggestion::nearest;
 use crate::postgres::parameters::did_you_mean;
 use crate::postgres::parameters::value::Unit;
@@ -118,6 +120,7 @@ impl<'a> Reader<'a> {
         for name in FOR_PATRONICTL {
             self.get(name, SECONDS, seconds);
         }
+        self.flag(STRICT_BY_DEFAULT, false);
         // Its leader takes no writes, which nobody should believe of one that does.
         self.get("standby_cluster", "null, because pgha does not support standby clusters", |_| None::<()>);
         self.permanent_slots(&mut settings);

@@ -15,6 +15,9 @@ pub(super) const PARAMETERS: &str = "postgresql.parameters.";
 
 pub(super) const SYNCHRONOUS_MODE: &str = "synchronous_mode";
 
+/// Who turned strict mode on: the installer by default (`true`), or an operator (`false`). Only the installer reads it.
+pub const STRICT_BY_DEFAULT: &str = "strict_by_default";
+
 /// Whether commits wait for standbys, and which.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum SynchronousMode {
@@ -113,6 +116,11 @@ impl ClusterSettings {
     /// Commits wait for standbys.
     pub fn is_synchronous(&self) -> bool {
         self.synchronous_mode != SynchronousMode::Off
+    }
+
+    /// Commits wait even if there is no standby.
+    pub fn is_strict(&self) -> bool {
+        self.is_synchronous() && self.synchronous_mode_strict
     }
 
     /// Slots for consumers of changes: they need `wal_level = logical`.

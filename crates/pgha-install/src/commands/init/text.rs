@@ -79,8 +79,8 @@ postgres = {postgres}
 # Seconds to wait for an unresponsive primary, up to 60. Raise it if your virtual machines are paused at times.
 # failover_delay = 0
 # Commits wait for: a standby if one is available ("on"), a standby in any case ("strict"), the fastest standby
-# ("quorum"), or none ("off").
-# synchronous = "on"
+# ("quorum"), or none ("off"). The default is "strict" with three or more members, and "on" with fewer.
+# synchronous = "strict"
 {ipv6}
 {ssh}
 [haproxy]

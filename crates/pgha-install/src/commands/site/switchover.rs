@@ -65,7 +65,7 @@ async fn switch_over(mut run: SiteRun<'_>) -> Result<Outcome, Outcome> {
 async fn circumstances(run: &mut SiteRun<'_>) -> Circumstances {
     run.observe().await;
     let config = run.own.ask(Client::config).await;
-    let is_strict = config.is_some_and(|it| it.settings().is_synchronous() && it.settings().synchronous_mode_strict);
+    let is_strict = config.is_some_and(|it| it.settings().is_strict());
     let (unlogged, restore) = match &mut run.other {
         Some(other) => (other.ask(Client::unlogged).await, other.ask(Client::restore_status).await.flatten()),
         None => (None, None),

@@ -17,16 +17,19 @@ use crate::engine::reconfigure::reconfigure;
 use crate::engine::rollout::{Rollout, awaits_admission};
 use crate::engine::verify::verify;
 use crate::host::ensemble::Progress;
+use crate::host::facts::Facts;
 use crate::host::manifest::PAUSED;
 use crate::host::remote::Remote;
 use crate::inventory::model::Host;
 use crate::output::event::{Event, Failure};
 use crate::resource::ChangeKind;
 use crate::roles::base::firewall;
+use crate::roles::cluster_settings::strict;
 use crate::roles::{Phase, registry};
 
 /// Applies the plan, and verifies the result.
 pub(crate) async fn apply_and_verify(run: &Run<'_>) -> Result<(), Outcome> {
+    relax_strict_mode(run).await.map_err(|failure| run.fail(failure))?;
     change_passwords(run).await?;
     stop_leaving(run).await?;
     if run.blueprint.cluster.hosts.is_empty() {
@@ -58,6 +61,16 @@ pub(crate) async fn apply_and_verify(run: &Run<'_>) -> Result<(), Outcome> {
         primary = run.await_members().await?;
     }
     Box::pin(complete(run, primary)).await
+}
+
+/// Turns strict mode off ahead of the other settings, so that commits do not wait for a standby that this run stops.
+async fn relax_strict_mode(run: &Run<'_>) -> Result<(), Failure> {
+    let changes = strict::relaxing(&run.plan.settings);
+    let is_primary = |remote: &&Remote<'_>| run.facts.get(remote.host.name.as_str()).is_some_and(Facts::is_primary);
+    match run.remotes.iter().find(is_primary) {
+        Some(primary) if !changes.is_empty() => change_settings(primary, &changes).await,
+        _ => Ok(()),
+    }
 }
 
 /// Makes the changes that need a primary, and verifies the result.

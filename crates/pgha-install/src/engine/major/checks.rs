@@ -147,6 +147,6 @@ pub(crate) async fn select(agents: &mut Agents<'_>, choice: &Reserve) -> Result<
             view.member(host.name.as_str()).is_some_and(|it| matches!(it.role, SyncStandby | QuorumStandby));
         Standby { host, is_synchronous, is_delayed }
     });
-    let is_strict = config.settings().is_synchronous() && config.settings().synchronous_mode_strict;
+    let is_strict = config.settings().is_strict();
     Selection::choose(primary.host, &standbys.collect::<Vec<_>>(), choice, is_strict)
 }

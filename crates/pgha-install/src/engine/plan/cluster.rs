@@ -14,7 +14,7 @@ use crate::engine::removal;
 use crate::host::facts::Facts;
 use crate::host::manifest;
 use crate::roles::cluster_settings::{self, SettingChange};
-use crate::roles::cluster_settings::{defaults, failsafe};
+use crate::roles::cluster_settings::{defaults, failsafe, strict};
 use crate::roles::legacy::Order;
 use crate::roles::{Blueprint, changes_timing, compare_lease};
 
@@ -62,6 +62,8 @@ impl Plan {
         let current = all.values().find_map(|facts| facts.settings.as_ref());
         let named = current.into_iter().flat_map(|config| cluster_settings::changes(cluster, config));
         let unset = current.and_then(|config| failsafe::change(cluster, config));
+        let strict =
+            current.map(|config| strict::changes(cluster, config, |host| all.contains_key(host.name.as_str())));
         let advice = current.and_then(|config| failsafe::recommendation(cluster, config));
         let primary = all.iter().find(|(_, facts)| facts.is_primary());
         let (alive, paused) = (all.values().any(Facts::is_in_use), all.values().any(|facts| facts.paused));
@@ -83,7 +85,11 @@ impl Plan {
             pause: (left && paused) || (alive && differs && !paused),
             lease_change: primary.map(|(name, facts)| (name.clone(), compare_lease(blueprint, facts))),
             ensemble: EnsembleChange::make(blueprint, all).filter(|_| !cluster.hosts.is_empty()),
-            settings: named.chain(defaults::changes(cluster, all)).chain(unset).collect(),
+            settings: named
+                .chain(defaults::changes(cluster, all))
+                .chain(unset)
+                .chain(strict.unwrap_or_default())
+                .collect(),
             recommendations: advice.filter(|_| !cluster.hosts.is_empty()).into_iter().collect(),
             synchronous_gap: Order::of(cluster, all).has_gap,
             database,

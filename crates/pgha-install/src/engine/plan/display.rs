@@ -7,7 +7,7 @@ use super::ensemble::EnsembleChange;
 use crate::inventory::model::ZOOKEEPER_PORT;
 use crate::resource::ChangeKind;
 use crate::resource::sql::Name;
-use crate::roles::cluster_settings::SettingChange;
+use crate::roles::cluster_settings::{SettingChange, strict};
 
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -38,12 +38,9 @@ impl fmt::Display for Plan {
         }
         if !self.settings.is_empty() {
             writeln!(f, "cluster:")?;
-            for SettingChange { name, before, after, former_default } in &self.settings {
-                let why = if *former_default {
-                    " (a former default of pgha; set it in the inventory to keep it)"
-                } else {
-                    ""
-                };
+            for change @ SettingChange { name, before, after, former_default } in &self.settings {
+                let former = former_default.then_some("a former default of pgha; set it in the inventory to keep it");
+                let why = strict::explanation(change).or(former).map(|why| format!(" ({why})")).unwrap_or_default();
                 writeln!(f, "  ~ change {name}{why}\n      -{before}\n      +{after}")?;
             }
         }

@@ -5,6 +5,7 @@ use std::fmt;
 
 use pgha_core::decide::KnownCluster;
 use pgha_core::types::lsn::{Lsn, Timeline};
+use pgha_core::wire::ClusterConfig;
 
 use crate::host::facts::Facts;
 
@@ -18,13 +19,18 @@ pub(super) struct Survivor {
     /// It is the primary and has a lease, as in failsafe mode.
     pub(super) serves: bool,
     pub(super) position: Option<(Timeline, Lsn)>,
-    pub(super) is_strict: bool,
+    pub(super) config: Option<ClusterConfig>,
 }
 
 impl Survivor {
     fn may_be_ahead_of(&self, other: &Self) -> bool {
         self.name != other.name && (self.position.is_none() || self.position > other.position)
     }
+}
+
+/// The cluster settings, from the survivor that has seen the latest leader. Agents cannot report them without ZooKeeper.
+pub(super) fn latest_config(survivors: &[Survivor]) -> Option<&ClusterConfig> {
+    survivors.iter().filter(|it| it.config.is_some()).max_by_key(|it| it.known.epoch)?.config.as_ref()
 }
 
 impl fmt::Display for Survivor {

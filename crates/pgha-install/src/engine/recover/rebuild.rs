@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
 
-use super::assessment::are_standby_site;
+use super::assessment::{are_standby_site, latest_config};
 use super::promotion;
 use super::survey::{self, STEP, UNDERWAY};
 use crate::engine::apply::sequence::{complete, in_parallel};
@@ -16,6 +16,7 @@ use crate::engine::stages::{self, Hosts};
 use crate::host::facts::Facts;
 use crate::inventory::model::Archive;
 use crate::output::event::Failure;
+use crate::roles::cluster_settings::strict;
 use crate::roles::postgres::names::AGENT_BINARY;
 use crate::roles::{Phase, changes_timing};
 
@@ -44,6 +45,12 @@ pub(crate) async fn rebuild(hosts: &Hosts<'_>, candidate: Option<&str>) -> Resul
     let members: Vec<_> = hosts.remotes.iter().filter(|remote| remote.host.is_member()).collect();
     let survivors = hosts.require_all(join_all(members.iter().map(|member| survey::survivor(member, &all))).await)?;
     let mut plan = checked_plan(hosts, &all)?;
+    let cluster = &hosts.blueprint.cluster;
+    if let Some(config) = latest_config(&survivors).filter(|config| strict::ends(cluster, config))
+        && strict::relaxing(&plan.settings).is_empty()
+    {
+        plan.settings.extend(strict::changes(cluster, config, |_| true));
+    }
     let takes_backup = !are_standby_site(&survivors);
     if takes_backup {
         // The full backup below covers a new repository too. The first backup could not replace it: in an existing S3

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use futures_util::future::join_all;
 use jiff::Timestamp;
 
-use super::assessment::{are_standby_site, loss, needless};
+use super::assessment::{are_standby_site, latest_config, loss, needless};
 use super::rebuild::checked_plan;
 use super::survey::{self, STEP, UNDERWAY};
 use crate::engine::apply::apply_change;
@@ -22,6 +22,7 @@ use crate::host::remote::Remote;
 use crate::inventory::model::{Archive, Host};
 use crate::output::event::Failure;
 use crate::resource::{Change, ChangeKind};
+use crate::roles::cluster_settings::strict;
 use crate::roles::zookeeper::retirement;
 
 const RETIRE: &str = "set the old ZooKeeper data aside";
@@ -126,8 +127,14 @@ async fn consequences(
             "the source must have no primary: survivors that missed `adopt --back` start a second one".to_owned(),
         );
     }
-    if matches!(survivors.as_slice(), [only] if only.is_strict) {
-        dangers.push("strict mode stays on: commits wait until you add a standby or turn it off".to_owned());
+    let config = latest_config(&survivors).filter(|config| config.settings().is_strict());
+    if config.is_some_and(|config| strict::ends(&hosts.blueprint.cluster, config)) {
+        dangers
+            .push("strict mode ends until there are three members: commits may be stored on one host only".to_owned());
+    } else if config.is_some() && survivors.len() == 1 {
+        dangers.push(
+            "strict mode stays on: commits wait until you add a standby or run `pghactl continue-alone`".to_owned(),
+        );
     }
     match &hosts.blueprint.cluster.archive {
         Archive::Pgbackrest { backups, .. } if backups.s3.is_none() => {}

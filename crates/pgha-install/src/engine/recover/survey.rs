@@ -86,7 +86,7 @@ pub(super) async fn survivor(member: &Remote<'_>, all: &BTreeMap<String, Facts>)
         synchronous: facts.synchronous.clone(),
         serves: facts.is_primary(),
         position: status(member).await?.and_then(|it| it.timeline.zip(it.position)),
-        is_strict: config.is_some_and(|it| it.settings().is_synchronous() && it.settings().synchronous_mode_strict),
+        config,
     })
 }
 

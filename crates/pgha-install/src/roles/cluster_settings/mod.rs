@@ -3,5 +3,6 @@
 mod changes;
 pub(crate) mod defaults;
 pub(crate) mod failsafe;
+pub(crate) mod strict;
 
 pub use changes::{SettingChange, changes};

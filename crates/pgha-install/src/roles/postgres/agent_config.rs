@@ -22,7 +22,7 @@ use crate::inventory::model::{Archive, Cluster, REST_PORT, ZOOKEEPER_PORT, ZOOKE
 use crate::inventory::schedule::longest_interval;
 use crate::inventory::{LegacyAccess, Role, Synchronous};
 use crate::roles::blueprint::HostContext;
-use crate::roles::cluster_settings::defaults;
+use crate::roles::cluster_settings::{defaults, strict};
 use crate::roles::template::{RenderError, Template};
 
 static AGENT_TOML: Template = Template::new("agent.toml", include_str!("../../../templates/agent.toml.tera"));
@@ -89,6 +89,7 @@ struct Values<'a> {
 struct Bootstrap {
     synchronous: String,
     synchronous_strict: bool,
+    strict_by_default: bool,
     failsafe: bool,
     parameters: Vec<Setting>,
 }
@@ -283,6 +284,7 @@ fn bootstrap(context: &HostContext<'_>) -> Bootstrap {
             // Booleans and strings are written alike in JSON and TOML.
             synchronous: serde_json::to_string(&installed.synchronous_mode).unwrap_or_else(|_| "true".to_owned()),
             synchronous_strict: installed.synchronous_mode_strict,
+            strict_by_default: installed.strict_by_default,
             failsafe: installed.failsafe_mode,
             parameters: settings(defaults::migrated(&cluster.parameters, installed.parameters)),
         };
@@ -295,7 +297,8 @@ fn bootstrap(context: &HostContext<'_>) -> Bootstrap {
             Synchronous::Quorum => "\"quorum\"",
         }
         .to_owned(),
-        synchronous_strict: synchronous == Synchronous::Strict,
+        synchronous_strict: synchronous == Synchronous::Strict || strict::is_default(cluster),
+        strict_by_default: strict::is_default(cluster),
         failsafe: cluster.failsafe.unwrap_or(true),
         parameters: settings(defaults::initial(&cluster.parameters)),
     }

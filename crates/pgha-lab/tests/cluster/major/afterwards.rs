@@ -37,7 +37,7 @@ pub(crate) fn failover(site: &Site<'_>) -> Result<String> {
     let (clients, lost) = (Clients::start(site)?, site.lab.host(primary(site)?)?);
     await_standbys(site, 1)?;
     lost.power_off()?;
-    let gap = clients.lap()?;
+    let gap = clients.lap_without(site, lost.name())?;
     ensure!(version(site)? == NEW, "the reserve standby has taken over");
     on_primary(site, "/usr/lib/postgresql/17/bin/pg_amcheck --all --heapallindexed --install-missing", "")?;
     check_contents(site)?;

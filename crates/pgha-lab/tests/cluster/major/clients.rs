@@ -40,6 +40,18 @@ impl Clients {
         Ok(self.writers.lap())
     }
 
+    /// The same while `lost` is off. Beside the reserve standby only one member may be left, which an operator lets continue alone.
+    pub(super) fn lap_without(&self, site: &Site<'_>, lost: &str) -> Result<Duration> {
+        pgha_lab::wait::until("writes", Duration::from_mins(2), || {
+            let Err(error) = self.writers.await_more(1, Duration::from_secs(3)) else { return Ok(Ok(())) };
+            for name in DATABASES.into_iter().filter(|name| *name != lost) {
+                site.lab.host(name)?.exec("pghactl continue-alone --yes")?;
+            }
+            Ok(Err(error.to_string()))
+        })?;
+        self.lap()
+    }
+
     pub(super) fn finish(self, allows_errors: bool) -> Result<String> {
         self.lap()?;
         let probed = self.probe.finish()?;

@@ -40,7 +40,7 @@ pub(crate) fn power_cuts(site: &Site<'_>) -> Result<String> {
         |installer| {
             let host = site.lab.host(leader.get())?;
             host.power_off()?;
-            let (gap, serves) = (clients.lap()?, version(site)?);
+            let (gap, serves) = (clients.lap_without(site, host.name())?, version(site)?);
             host.power_on()?;
             let code = installer.await_exit()?.code;
             await_standbys(site, if version(site)? == NEW { 1 } else { 2 })?;

@@ -28,12 +28,12 @@ pub(super) fn note(survey: &Survey, primary: &ServerFacts, in_place: bool, notes
         ),
         (
             primary.patroni.is_none() && !is_synchronous,
-            "commits wait for a standby while one is available",
+            "commits wait for a standby; with three or more members even if none is available",
             "for asynchronous replication, set cluster.synchronous = \"off\"",
         ),
         (
             primary.patroni.is_none() && is_synchronous,
-            "pgha chooses the synchronous standby, and commits continue if there is none",
+            "pgha chooses the synchronous standby, and with fewer than three members commits continue if there is none",
             "to block them, set cluster.synchronous = \"strict\"",
         ),
         (

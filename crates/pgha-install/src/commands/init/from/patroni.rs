@@ -47,7 +47,7 @@ pub(super) fn settings(patroni: &Patroni, cluster: &mut Section, notes: &mut Not
         notes.add(Kind::Untranslated, "the inventory cannot combine quorum and strict mode; it has strict", remedy);
     } else if mode == "off" {
         let what = "replication stays asynchronous, unlike pgha's default: a failover can lose commits";
-        notes.add(Kind::Difference, what, "set cluster.synchronous = \"on\"");
+        notes.add(Kind::Difference, what, "remove cluster.synchronous");
     }
     cluster.set_some("failsafe", parse_bool(&value("failsafe_mode")));
     match patroni.watchdog.to_ascii_lowercase().as_str() {

@@ -2,14 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use pgha_core::wire::ClusterConfig;
-
 use crate::host::facts::Facts;
 use crate::host::manifest::Manifest;
 use crate::inventory::Role;
 use crate::inventory::Synchronous;
 use crate::inventory::model::Host;
 use crate::roles::blueprint::Blueprint;
+use crate::roles::cluster_settings::strict;
 use crate::roles::descriptor::Findings;
 use crate::roles::postgres::names::AGENT_UNIT;
 
@@ -51,16 +50,11 @@ pub(super) fn check_strict(blueprint: &Blueprint, all: &BTreeMap<String, Facts>,
     let Some(primary) = all.values().find(|facts| facts.is_primary()).filter(|_| !cluster.hosts.is_empty()) else {
         return;
     };
-    let stored = primary.settings.as_ref().map(ClusterConfig::settings);
     let is_strict = match cluster.synchronous {
         Some(synchronous) => synchronous == Synchronous::Strict,
-        None => stored.is_some_and(|it| it.is_synchronous() && it.synchronous_mode_strict),
+        None => primary.settings.as_ref().is_some_and(|it| it.settings().is_strict() && !strict::ends(cluster, it)),
     };
-    let may_confirm = |host: &&Host| {
-        let tags = &host.tags;
-        is(host, Facts::is_primary)
-            || !(tags.nosync || tags.sync_priority == Some(0) || tags.nostream || tags.is_delayed())
-    };
+    let may_confirm = |host: &&Host| is(host, Facts::is_primary) || strict::may_confirm(host);
     let leaving = blueprint.leaving.hosts.iter().filter(may_confirm).find(|host| is(host, Facts::is_in_use));
     if let Some(host) = leaving.filter(|_| is_strict && cluster.with(Role::Postgres).filter(may_confirm).count() < 2) {
         findings.refuse(
