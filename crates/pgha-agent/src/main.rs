@@ -32,10 +32,12 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use clap::{Parser, Subcommand};
 use pgha_core::config::{Config, Supervisor};
+use pgha_core::observation::Request;
 use pgha_host::{heartbeat, program};
 
-use crate::archive::{directory, other_site};
+use crate::archive::{directory, fence, other_site};
 use crate::context::Context;
+use crate::fencing::superseded::Supersession;
 use crate::ha_loop::Ending;
 use crate::system::fd_store;
 use crate::system::runtime;
@@ -129,7 +131,7 @@ enum Command {
         #[command(subcommand)]
         command: backup::cli::Command,
     },
-    /// Access a WAL archive in a directory or at the other site (used as `archive_command` and `restore_command`).
+    /// Access the WAL archive of this site or the other one (used as `archive_command` and `restore_command`).
     Archive {
         #[command(subcommand)]
         command: ArchiveCommand,
@@ -144,7 +146,12 @@ enum ArchiveCommand {
         archive: PathBuf,
         /// Path of the WAL file.
         segment: PathBuf,
+        /// File that lists the hosts without which the cluster was recovered; fails if the archive knows of further ones.
+        #[arg(long)]
+        lost_hosts: Option<PathBuf>,
     },
+    /// Run pgBackRest, unless another cluster or a recovery has superseded this host.
+    Push(fence::Push),
     /// Restore a WAL file from the archive.
     Get {
         /// Path of the file in the archive.
@@ -188,7 +195,10 @@ fn main() -> ExitCode {
         }
         Command::Backup { command } => program::outcome(backup::cli::execute(&command)),
         Command::Archive { command } => program::outcome(match command {
-            ArchiveCommand::Put { archive, segment } => directory::put(&archive, &segment),
+            ArchiveCommand::Put { archive, segment, lost_hosts } => {
+                fence::put(&archive, &segment, lost_hosts.as_deref())
+            }
+            ArchiveCommand::Push(push) => fence::push(&push),
             ArchiveCommand::Get { archived, target } => directory::get(&archived, &target),
             ArchiveCommand::GetFromSite { name, target, config } => {
                 program::read(&config).and_then(|config| other_site::get(&config, &name, &target))
@@ -223,12 +233,21 @@ fn run(config: Config, path: &std::path::Path) -> anyhow::Result<()> {
     // The loop and its I/O share one thread, because handing results between threads would cost more than the work
     // itself.
     let runtime = runtime::new()?;
+    let mut supersession = Supersession::watch(&context).context("cannot start a thread")?;
+    runtime.block_on(supersession.await_clearance(&context, kept.watchdog.is_some()));
     let (agent, published) = {
         let _within = runtime.enter();
         ha_loop::Agent::new(context.clone(), kept.watchdog).context("cannot start a thread")?
     };
     let (commands, inbox) = tokio::sync::mpsc::channel(16);
-    rest::serve(&context, kept.rest, published, commands)?;
+    rest::serve(&context, kept.rest, published, commands.clone())?;
+    runtime.spawn(async move {
+        if supersession.is_detected().await {
+            // A shutdown request is always accepted.
+            let _ =
+                commands.send(ha_loop::Command::Request(Request::Shutdown, tokio::sync::oneshot::channel().0)).await;
+        }
+    });
     tracing::info!(
         version = env!("PGHA_VERSION"),
         cluster = %context.config.cluster,

@@ -220,6 +220,11 @@ impl Client {
         self.download(Method::GET, &format!("/pgha/wal?name={name}"), FILE_LIMIT, sink).await
     }
 
+    /// `POST /pgha/wal`: writes a complete segment that the member itself has to `sink`, in the same way.
+    pub async fn own_segment(&self, name: &str, sink: &mut impl std::io::Write) -> Result<(), ClientError> {
+        self.download(Method::POST, &format!("/pgha/wal?name={name}"), FILE_LIMIT, sink).await
+    }
+
     /// `POST /pgha/upgrade/files`: writes the result of `pg_upgrade` to `sink`, in the same way.
     pub async fn upgrade_files(&self, sink: &mut impl std::io::Write) -> Result<(), ClientError> {
         self.download(Method::POST, "/pgha/upgrade/files", usize::MAX, sink).await

@@ -314,6 +314,10 @@ pub enum Mutant {
     AssumeBehindFork,
     /// A standby recycles WAL that the primary has not archived.
     RecycleUnarchivedWal,
+    /// A standby retains only a backlog that it has seen in ZooKeeper.
+    RetainOnlyPublishedWal,
+    /// The old data directory is removed as soon as a clone reports that it streams.
+    RemoveOldDataEarly,
     /// A standby lets its stop recycle the WAL of a slot, and writes the copy nevertheless.
     CopySlotsWithoutWal,
     /// The end of a clone's base backup is not known.
@@ -525,6 +529,8 @@ impl Mutant {
                 scenario.is_maintenance() && scenario.settings.synchronous_mode == SynchronousMode::Quorum
             }
             Self::KeepZookeeperLeader => scenario.is_undisturbed(),
+            Self::RetainOnlyPublishedWal => failsafe && scenario.focus == Some(Focus::ArchiveConflict),
+            Self::RemoveOldDataEarly => has(|fault| matches!(fault, Fault::Reinitialize(_))),
             Self::KeepStaleSlotCopy => scenario.focus == Some(Focus::ChangedSlot),
             Self::HandOverWithoutSlots | Self::ElectWithoutSlots | Self::TrustIncompleteCopies => {
                 scenario.focus == Some(Focus::SlotHandover)
@@ -817,6 +823,11 @@ impl Mutant {
             }
             Self::KeepSyncedSlots if turn.reason == Reason::RestartingForSlots => {
                 turn.actions.retain(|action| !matches!(action, Action::Stop { .. }));
+            }
+            Self::RemoveOldDataEarly
+                if turn.observation.data_dir_history.old_data_kept && matches!(turn.reason, Reason::Following { .. }) =>
+            {
+                turn.actions.push_back(Action::RemoveOldData);
             }
             Self::FreezeDelayedSlot => turn.actions.retain(|action| !matches!(action, Action::AdvanceSlots(_))),
             Self::RewindDuringSwitchover => {

@@ -1,24 +1,31 @@
-//! Archives the current timeline's history file again if a repository lacks it.
+//! Archives the current timeline's history file and its marker again if a repository lacks them.
 //!
-//! PostgreSQL archives that file once, at the promotion. A repository that is created later needs it to restore its backups.
+//! They are archived once, at the promotion. A repository that is created later needs them to restore its backups.
 
 use pgha_core::types::lsn::Timeline;
 
 use super::fetch::{Fetched, fetch_from};
+use super::timeline_marker;
 use crate::context::Context;
 use crate::postgres::datadir::archive_status;
 
-/// For the primary. Its archiver notices the file within a minute.
+/// For the primary. Its archiver notices the files within a minute.
 pub(crate) async fn requeue_if_missing(context: &Context, repository: u32) -> anyhow::Result<()> {
-    let Some(Timeline(id)) = context.lineage.known().and_then(|lineage| lineage.into_keys().max()) else {
-        return Ok(());
-    };
-    let (config, name) = (&context.config, format!("{id:08X}.history"));
-    if fetch_from(config, Some(repository), &name, &config.run_dir.join("current.history")).await? == Fetched::Missing {
+    let Some(lineage) = context.lineage.known() else { return Ok(()) };
+    let (config, timeline) = (&context.config, lineage.into_keys().max().unwrap_or(Timeline(1)));
+    let scratch = config.run_dir.join("current.history");
+    let lacks =
+        async |name: &str| anyhow::Ok(fetch_from(config, Some(repository), name, &scratch).await? == Fetched::Missing);
+    let name = format!("{:08X}.history", timeline.0);
+    if timeline > Timeline(1) && lacks(&name).await? {
         let data_dir = config.postgres.data_dir.clone();
         if tokio::task::spawn_blocking(move || archive_status::mark_ready(&data_dir, &name)).await?? {
-            tracing::info!(repository, timeline = id, "the repository lacks the history file; archiving it again");
+            tracing::info!(repository, %timeline, "the repository lacks the history file; archiving it again");
         }
+    }
+    if lacks(&timeline_marker::name(timeline)).await? {
+        let data_dir = config.postgres.data_dir.clone();
+        tokio::task::spawn_blocking(move || timeline_marker::queue(&data_dir, timeline)).await??;
     }
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! Gaps in the WAL archive. WAL that was not archived is requeued if it still exists; otherwise the gap is reported
-//! until a later backup makes it irrelevant.
+//! Gaps in the WAL archive. WAL that was not archived is requeued if any member still has it; otherwise the gap is
+//! reported until a later backup makes it irrelevant.
 //!
 //! The host of a pgBackRest repository also looks for missing segments, and starts such a backup itself
 //! (`pgha-archive-check`). With a directory archive, operators take the backups.
@@ -21,10 +21,11 @@ use pgha_host::{clock, files};
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
 
-use super::{listing, pgbackrest};
+use super::{listing, other_members, pgbackrest};
 use crate::context::Context;
 use crate::postgres::config::upstream::COPY;
 use crate::postgres::datadir::archive_status::{self, SuspectRange};
+use crate::system::runtime;
 
 /// Segments of one timeline that are neither in the archive nor in `pg_wal`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -42,6 +43,8 @@ pub(crate) struct ArchiveGaps {
     known: Arc<Mutex<BTreeSet<Gap>>>,
     /// Locked while `known` and its file are changed. True if the file is up to date.
     kept: Arc<Mutex<bool>>,
+    /// The agents of the other members.
+    members: Arc<Mutex<Vec<String>>>,
 }
 
 /// The file; agents of older versions keep a single gap.
@@ -77,10 +80,18 @@ impl ArchiveGaps {
                 BTreeSet::new()
             }
         };
-        let gaps =
-            Self { context: context.clone(), known: Arc::new(Mutex::new(known)), kept: Arc::new(Mutex::new(true)) };
+        let (known, kept) = (Arc::new(Mutex::new(known)), Arc::new(Mutex::new(true)));
+        let gaps = Self { context: context.clone(), known, kept, members: Arc::default() };
         tokio::spawn(gaps.clone().watch());
         gaps
+    }
+
+    /// Stores the addresses of the agents that may have the missing WAL.
+    pub(crate) fn learn_members<'a>(&self, addresses: impl Iterator<Item = &'a String> + Clone) {
+        let mut members = self.members.lock().unwrap_or_else(PoisonError::into_inner);
+        if !members.iter().eq(addresses.clone()) {
+            *members = addresses.cloned().collect();
+        }
     }
 
     /// One finding per gap.
@@ -212,6 +223,9 @@ impl ArchiveGaps {
             return;
         }
         let known = self.known().clone();
+        if let Err(error) = self.fill(&known) {
+            tracing::warn!(%error, "cannot fill a gap in the archive with the WAL of other members");
+        }
         let closed = match self.context.conf.archive() {
             None => return,
             Some(Archive::Pgbackrest { stanza, config }) => {
@@ -231,6 +245,23 @@ impl ArchiveGaps {
             }
             Err(error) => tracing::debug!(%error, "cannot check whether a gap in the archive is closed"),
         }
+    }
+
+    /// Queues the segments that other members have, even while the archive is down: they retain them only for a minute.
+    fn fill(&self, gaps: &BTreeSet<Gap>) -> io::Result<()> {
+        let (context, data_dir) = (&self.context, &self.context.config.postgres.data_dir);
+        let is_primary = !data_dir.join("standby.signal").exists();
+        let Some(size) = context.segment_size().filter(|_| is_primary && context.conf.archive().is_some()) else {
+            return Ok(());
+        };
+        let members = self.members.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let names = gaps.iter().flat_map(|gap| gap.segments(size));
+        let segments = runtime::new()?.block_on(other_members::queue(context, &members, names, size))?;
+        if segments > 0 {
+            tracing::info!(segments, "fetched unarchived WAL from other members");
+            wake_archiver(data_dir)?;
+        }
+        Ok(())
     }
 
     /// The gaps before a backup, and those whose WAL every repository has: a backlog can consist of requeued segments.

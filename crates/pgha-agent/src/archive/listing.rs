@@ -12,6 +12,7 @@ use pgha_core::types::lsn::{Segment, SegmentSize, Timeline};
 use pgha_core::types::name::SystemId;
 
 use super::info::Pgbackrest;
+use super::timeline_marker;
 use crate::postgres::datadir::lineage;
 
 /// How many history files are fetched at once.
@@ -49,35 +50,41 @@ pub(crate) async fn read(config: &Config) -> Result<Listing, Refusal> {
             earlier.push(Listing { version, ..read_database(pgbackrest, &stanza, Some(system)).await });
         }
     }
-    Ok(Listing { own_timelines: own_timelines(config).await, version: version.flatten(), earlier, ..current })
+    let own_timelines = own_timelines(config).await.unwrap_or(current.own_timelines);
+    Ok(Listing { own_timelines, version: version.flatten(), earlier, ..current })
 }
 
 /// One of the databases that the stanza has had. It has none before it is created.
 async fn read_database(pgbackrest: Pgbackrest<'_>, stanza: &Stanza, system: Option<SystemId>) -> Listing {
-    let (mut repositories, mut histories) = (Vec::new(), Histories::new());
+    let (mut repositories, mut histories, mut own_timelines) = (Vec::new(), Histories::new(), Vec::new());
     for repo in &stanza.repo {
         let number = repo.key;
         let listed = match (repo.error(), system) {
             (Some(why), _) => Err(why.to_owned()),
             (None, None) => Ok(RepositoryListing { number, ..Default::default() }),
-            (None, Some(system)) => {
-                list(pgbackrest, stanza, number, system, &mut histories).await.map_err(|error| format!("{error:#}"))
-            }
+            (None, Some(system)) => list(pgbackrest, stanza, number, system, &mut histories, &mut own_timelines)
+                .await
+                .map_err(|error| format!("{error:#}")),
         };
         let failed =
             |why: String| RepositoryListing { number, error: Some(unreadable(number, &why)), ..Default::default() };
         repositories.push(listed.unwrap_or_else(failed));
     }
-    Listing { histories, ..Listing::new(repositories, segment_size(stanza)) }
+    if !own_timelines.is_empty() {
+        // A restore begins its timeline without a promotion of the member.
+        own_timelines.extend(histories.values().filter_map(|(file, _)| Some(file.mark?.timeline)));
+    }
+    Listing { histories, own_timelines, ..Listing::new(repositories, segment_size(stanza)) }
 }
 
-/// Also adds the history files that `histories` lacks.
+/// Also adds the history files that `histories` lacks, and the timelines that are `marked` as the cluster's.
 async fn list(
     pgbackrest: Pgbackrest<'_>,
     stanza: &Stanza,
     number: u32,
     system: SystemId,
     histories: &mut Histories,
+    marked: &mut Vec<Timeline>,
 ) -> anyhow::Result<RepositoryListing> {
     let backups =
         stanza.backups_of(number, system).map(|entry| backup(entry, number)).collect::<anyhow::Result<_>>()?;
@@ -85,6 +92,7 @@ async fn list(
     for wal in stanza.wal_of(number, system) {
         let directory = format!("archive/{}/{}", pgbackrest.stanza, wal.id);
         let files = pgbackrest.list_tree(number, &directory).await?;
+        marked.extend(files.keys().filter_map(|name| timeline_marker::parse(name)));
         add_wal(pgbackrest, &directory, files, &mut listing, histories).await?;
     }
     Ok(listing)
@@ -194,10 +202,10 @@ fn segment_size(stanza: &Stanza) -> SegmentSize {
 }
 
 /// The timelines that the agent has learned from ZooKeeper.
-async fn own_timelines(config: &Config) -> Vec<Timeline> {
-    let Ok(text) = tokio::fs::read_to_string(lineage::file(&config.state_dir)).await else { return Vec::new() };
+pub(crate) async fn own_timelines(config: &Config) -> Option<Vec<Timeline>> {
+    let text = tokio::fs::read_to_string(lineage::file(&config.state_dir)).await.ok()?;
     let later = text.lines().filter_map(|line| history_of(line.split(' ').next()?));
-    [Timeline(1)].into_iter().chain(later).collect()
+    Some([Timeline(1)].into_iter().chain(later).collect())
 }
 
 fn unreadable(number: u32, why: &str) -> Refusal {

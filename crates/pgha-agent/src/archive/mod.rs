@@ -3,13 +3,17 @@
 pub(crate) mod after_promotion;
 pub(crate) mod current_history;
 pub(crate) mod directory;
+pub(crate) mod fence;
 pub(crate) mod fetch;
 pub(crate) mod gap;
 pub(crate) mod info;
 pub(crate) mod listing;
+pub(crate) mod lost_hosts;
 pub(crate) mod marker;
+pub(crate) mod other_members;
 pub(crate) mod other_site;
 pub(crate) mod padding;
 pub(crate) mod pgbackrest;
 pub(crate) mod s3;
 pub(crate) mod site_state;
+pub(crate) mod timeline_marker;

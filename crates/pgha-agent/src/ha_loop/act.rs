@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use pgha_core::decide::action::{Action, Drain, StartAs};
+use pgha_core::decide::rejoin_method::shares_timeline_id;
 use pgha_core::diagnostics::reason::Reason;
-use pgha_core::observation::{Dcs, JobKind, Lineage, Postgres, Role};
 use pgha_core::sync::StandbyNames;
+use pgha_core::observation::{Cluster, Dcs, JobKind, Lineage, Postgres, Role};
 use pgha_core::types::name::SlotName;
-use pgha_core::wire::{Initialize, Member};
+use pgha_core::wire::Member;
 use pgha_host::{cgroup, clock};
 use pgha_member::member::EffectResult;
 use tokio::sync::oneshot;
@@ -24,7 +25,7 @@ use super::member_settings::first_settings;
 use super::observed::LoopInput;
 use super::settings::cluster_parameters;
 use crate::context::Context;
-use crate::jobs::{self, Job, LastWal, Permit, Promotion, Standbys, Stop};
+use crate::jobs::{self, Job, LastWal, Permit, Promotion, Replaced, Standbys, Stop};
 use crate::major::warm_up::WarmUpTask;
 use crate::major::{change, convert, link};
 use crate::postgres::client::connection::Connection;
@@ -33,7 +34,9 @@ use crate::postgres::config::application_name;
 use crate::postgres::config::restore_gate::Mark;
 use crate::postgres::datadir::external;
 use crate::quarantine::divergence::Divergence;
+use crate::quarantine::old_data;
 use crate::system::io_worker::IoTimeout;
+use crate::system::runtime;
 
 /// Delay before the removal of an obsolete data directory is retried.
 const REMOVAL_RETRY: Duration = Duration::from_secs(60);
@@ -124,23 +127,28 @@ impl Agent {
             }
             Action::Clone(leader) => {
                 let (context, source) = (self.context.clone(), self.known.upstreams.server(&self.context, &leader)?);
-                let parted = divergence(&context, input);
+                let (cluster, observation) = (seen(input)?, &input.observation);
+                let shares_timeline_id = matches!(&observation.postgres, Postgres::Stopped(control)
+                    if shares_timeline_id(control, &observation.data_dir_history, &context.config.name, &cluster.history));
+                let replaced = Replaced { divergence: divergence(&context, input), shares_timeline_id, cluster };
                 let member = input.documents.members.iter().filter(|(name, _)| leader.is(name));
                 let tablespaces = member.flat_map(|(_, it)| &it.pgha_tablespaces).map(PathBuf::from).collect();
                 let rate = self.decoder.config().and_then(|config| config.settings().copy_rate);
                 let agent = self.agent_of(input, &leader);
-                self.begin(JobKind::Clone, false, |_| jobs::clone(context, source, agent, tablespaces, parted, rate))?;
+                self.begin(JobKind::Clone, false, |_| {
+                    jobs::clone(context, source, agent, tablespaces, replaced, rate)
+                })?;
             }
             Action::PromoteCopy(copy, timeline) => {
                 self.copy_promoter = Some(CopyPromoter::start(self.context.clone(), self.wake.clone(), copy, timeline));
             }
             Action::InstallCopy { timeline, replaced } => {
-                let context = self.context.clone();
-                self.begin(JobKind::InstallCopy, false, |_| jobs::install_copy(context, timeline, replaced))?;
+                let (context, cluster) = (self.context.clone(), seen(input)?);
+                self.begin(JobKind::InstallCopy, false, |_| jobs::install_copy(context, cluster, timeline, replaced))?;
             }
             Action::RemoveOldData => {
-                if self.removal.as_ref().is_none_or(tokio::task::JoinHandle::is_finished) {
-                    self.removal = Some(tokio::spawn(remove_leftovers(self.context.clone())));
+                if self.removal.is_none() {
+                    self.removal = Some(tokio::spawn(remove_leftovers(self.context.clone(), seen(input)?)));
                 }
             }
             Action::CancelJob => {
@@ -442,20 +450,17 @@ impl Agent {
 }
 
 /// Removes the data directories that a clone has left behind.
-async fn remove_leftovers(context: Arc<Context>) {
-    let alone = context.copying.lock().await;
-    let (directories, data_dir) = (context.leftovers(), context.config.postgres.data_dir.clone());
-    let version = context.config.postgres.version;
+async fn remove_leftovers(context: Arc<Context>, cluster: Arc<Cluster>) {
+    let (alone, within) = (context.copying.lock().await, context.clone());
     let removed = tokio::task::spawn_blocking(move || {
-        let remove = |dir: &PathBuf| {
-            external::remove(dir, &[&data_dir], version).map_err(|error| format!("{}: {error}", dir.display()))
-        };
-        directories.iter().try_for_each(remove)
+        let (postgres, new) = (&within.config.postgres, within.new_data_dir());
+        runtime::new()?.block_on(old_data::remove(&within, &cluster))?;
+        external::remove(&new, &[&postgres.data_dir], postgres.version).with_context(|| new.display().to_string())
     });
     let removed = removed.await;
     drop(alone);
     if let Ok(Err(error)) = removed {
-        tracing::warn!(%error, "cannot remove an obsolete data directory");
+        tracing::warn!("cannot remove an obsolete data directory: {error:#}");
         tokio::time::sleep(REMOVAL_RETRY).await;
     }
 }
@@ -469,24 +474,16 @@ fn until_restore(input: &LoopInput) -> Lineage {
 
 /// The local timeline and the cluster's; `None` if diverged WAL needs no quarantine.
 fn divergence(context: &Context, input: &LoopInput) -> Option<Divergence> {
-    let pgha_core::observation::Postgres::Stopped(control) = &input.observation.postgres else {
+    let (Postgres::Stopped(control), Dcs::Seen(cluster)) = (&input.observation.postgres, &input.observation.dcs) else {
         return None;
     };
-    let Dcs::Seen(cluster) = &input.observation.dcs else {
-        return None;
-    };
-    if cluster.initialize != Initialize::Done(control.system_id) {
-        return None;
-    }
-    // WAL that a restore has abandoned is in the archive, and can be of any size.
-    if until_restore(input).values().last().is_some_and(|fork| fork.parent == control.timeline) {
-        return None;
-    }
-    let (own, history) = (control.timeline, cluster.history.switches.clone());
-    if history.end_of(own).is_none() && cluster.restored_timeline() > Some(own) {
-        return None;
-    }
-    Some(Divergence { own, current: cluster.history.timeline(), history, size: context.segment_size()? })
+    Divergence::of(control, cluster, context.segment_size()?)
+}
+
+/// The cluster whose history tells which WAL of a replaced data directory is obsolete.
+fn seen(input: &LoopInput) -> anyhow::Result<Arc<Cluster>> {
+    let Dcs::Seen(cluster) = &input.observation.dcs else { anyhow::bail!("ZooKeeper is unreachable") };
+    Ok(cluster.clone())
 }
 
 /// An SQL array. Slot names are letters, digits and underscores, by construction.

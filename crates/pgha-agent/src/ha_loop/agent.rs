@@ -37,6 +37,9 @@ use crate::site::lag::LagTracker;
 use crate::site::monitor::SiteMonitor;
 use crate::system::keepalive::Keepalive;
 
+/// Three quarters of the default `wal_keep_size`, which does not count the current segment.
+const COVERED_BACKLOG: u64 = 48 << 20;
+
 /// The state of the HA loop between two iterations.
 pub(crate) struct Agent {
     pub(super) context: Arc<Context>,
@@ -168,7 +171,7 @@ impl Agent {
             complained: Vec::new(),
             removal: None,
             gaps: ArchiveGaps::open(&context),
-            wal_retention: WalRetention::default(),
+            wal_retention: WalRetention::new(COVERED_BACKLOG),
             settings_tracker: settings::SettingsTracker::new(),
             monitors: Monitors::start(&context)?,
             configuration: reload::Configuration::default(),

@@ -84,6 +84,10 @@ impl Agent {
             _ => None,
         };
         self.state_writer.write(&self.context, promoted);
+        if self.removal.take_if(|removal| removal.is_finished()).is_some() {
+            // It may have saved WAL.
+            self.read_quarantine();
+        }
         self.observe_backlog(&dcs, &mut postgres, now);
         self.learn_ceilings(heartbeat.as_ref(), &last_documents);
         self.learn_floors(heartbeat.as_ref(), &documents);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use pgha_client::Client;
 use pgha_core::diagnostics::failure::{Class, Failure};
-use pgha_core::observation::DataDirHistory;
+use pgha_core::observation::{Cluster, DataDirHistory};
 use pgha_core::types::address::join_host_port;
 use pgha_host::{files, version};
 
@@ -21,10 +21,20 @@ use crate::postgres::datadir::external::{self, tablespaces};
 use crate::postgres::datadir::{own_files, slots};
 use crate::postgres::process::supervisor;
 use crate::quarantine::divergence::Divergence;
+use crate::quarantine::old_data;
 use crate::quarantine::save::save_wal;
 use crate::restore::removal;
 use crate::system::cancellation::step;
 use crate::system::syncfs::FileSystems;
+
+/// How the data that a clone replaces relates to the cluster's history.
+#[derive(Debug)]
+pub(crate) struct Replaced {
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) divergence: Option<Divergence>,
+    /// Two members have used its timeline ID, so nothing tells which of its WAL the cluster has.
+    pub(crate) shares_timeline_id: bool,
+}
 
 /// `wanted` are the tablespaces that the source has published in its znode. So a clone needs only a replication
 /// connection, which clients cannot use up. `rate` limits the transfer, in kB/s.
@@ -33,9 +43,10 @@ pub(crate) async fn clone(
     from: UpstreamServer,
     its_agent: Option<Client>,
     wanted: Vec<PathBuf>,
-    divergence: Option<Divergence>,
+    replaced: Replaced,
     rate: Option<u32>,
 ) -> Result<(), JobError> {
+    let Replaced { cluster, divergence, shares_timeline_id } = replaced;
     let data_dir = &context.config.postgres.data_dir;
     let version = context.config.postgres.version;
     // Wait until the leftovers of the previous clone are removed.
@@ -86,21 +97,27 @@ pub(crate) async fn clone(
     synced.map_err(JobError::file(&new))?;
     let bytes = step(|| size(&new)).await;
     if data_dir.join("pg_wal").exists()
-        && let Err(error) = save_wal(&context, divergence.as_ref()).await
+        && let Err(error) = save_wal(&context, data_dir, divergence.as_ref()).await
     {
-        // Unreadable WAL may be the reason for the clone, and the old data is kept until the clone streams.
+        // Unreadable WAL may be the reason for the clone, and the removal of the old data keeps it.
         tracing::warn!(%error, "cannot save the diverged WAL in quarantine");
     }
     // Each step leaves something that the next start understands: no data, then a whole standby.
     if data_dir.exists() {
         super::consumers::record(&context, divergence.as_ref()).await;
         context.lose_slots(step(|| slots::logical(data_dir)).await);
-        step(|| external::remove(&old, &[data_dir, &new], version)).await.map_err(JobError::file(&old))?;
+        Box::pin(old_data::remove(&context, &cluster))
+            .await
+            .map_err(|error| JobError::environment(format!("{error:#}")))?;
         foreign_config::adopt(&context).await?;
         step(|| own_files::set_aside(data_dir)).await.map_err(JobError::file(data_dir))?;
         step(|| std::fs::rename(data_dir, &old)).await.map_err(JobError::file(data_dir))?;
         // Before what is recorded of it is forgotten.
         step(|| files::sync_parent(data_dir)).await.map_err(JobError::file(data_dir))?;
+        if shares_timeline_id && old.join("pg_wal").exists() {
+            let why = "two members have used the same timeline ID";
+            step(|| old_data::keep_wal(&context, &old, &why)).await.map_err(JobError::file(&old))?;
+        }
     }
     step(|| context.data_dir_history.record(DataDirHistory::rebased))
         .await

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use pgha_core::observation::Cluster;
 use pgha_core::restore::Phase;
 use pgha_core::types::lsn::Timeline;
 
@@ -10,13 +11,14 @@ use crate::context::Context;
 use crate::pooler;
 use crate::postgres::datadir::slots;
 use crate::postgres::process::supervisor;
-use crate::quarantine::save::save_wal;
+use crate::quarantine::old_data;
 use crate::restore::{install, store};
 use crate::system::cancellation::step;
 
 /// Repeating it after a crash completes it. The reserved `timeline` identifies the copy.
 pub(crate) async fn install_copy(
     context: Arc<Context>,
+    cluster: Arc<Cluster>,
     timeline: Timeline,
     replaced: Timeline,
 ) -> Result<(), JobError> {
@@ -31,8 +33,10 @@ pub(crate) async fn install_copy(
     let copy = step(|| copy.filter(|copy| store::is_promoted(config, &copy.id, timeline))).await;
     let copy = copy.ok_or_else(|| JobError::other("the restored copy has been removed"))?;
     if copy.phase == Phase::Promoted {
-        if let Err(error) = save_wal(&context, None).await {
-            tracing::warn!(%error, "cannot save the unarchived WAL in quarantine");
+        if data_dir.exists() {
+            // That of an earlier clone. The current data takes its place, and its unarchived WAL is saved when it goes in turn.
+            let removed = Box::pin(old_data::remove(&context, &cluster)).await;
+            removed.map_err(|error| JobError::environment(format!("{error:#}")))?;
         }
         context.lose_slots(step(|| slots::logical(data_dir)).await);
     }

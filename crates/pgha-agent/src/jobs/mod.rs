@@ -33,7 +33,7 @@ mod unreplayed_wal;
 mod writable;
 
 pub(crate) use bootstrap::bootstrap;
-pub(crate) use clone::clone;
+pub(crate) use clone::{Replaced, clone};
 pub(crate) use copy_slots::copy_slots;
 pub(crate) use copy_snapshots::{Repair, copy_snapshots};
 pub(crate) use error::JobError;

@@ -2,15 +2,22 @@
 
 use std::io;
 
+use pgha_core::config::Archive;
 use pgha_core::types::lsn::Timeline;
 
 use crate::archive::after_promotion::{queue_ancestors, requeue};
+use crate::archive::timeline_marker;
 use crate::context::Context;
 
 /// Records a promotion once. The WAL is requeued before the record is written, so a crash in between repeats that.
 pub(crate) fn record_promotion(context: &Context, timeline: Timeline) -> io::Result<()> {
     if context.data_dir_history.read().promoted_to == Some(timeline) {
         return Ok(());
+    }
+    if matches!(context.config.archive, Some(Archive::Pgbackrest { .. }))
+        && let Err(error) = timeline_marker::queue(&context.config.postgres.data_dir, timeline)
+    {
+        tracing::warn!(%error, "cannot mark the timeline as the cluster's in the archive; the repository check will retry");
     }
     if context.config.archive.is_some() {
         let size = context.segment_size().ok_or_else(|| io::Error::other("the WAL segment size is not known yet"))?;

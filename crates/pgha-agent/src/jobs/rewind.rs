@@ -22,7 +22,7 @@ use crate::postgres::datadir::external::{self, tablespaces};
 use crate::postgres::datadir::{abandoned_wal, control, own_files, slots, wal_end};
 use crate::postgres::process::supervisor;
 use crate::quarantine::divergence::Divergence;
-use crate::quarantine::save::save_wal;
+use crate::quarantine::save::{TOO_LARGE, save_wal};
 use crate::system::cancellation::step;
 use crate::system::syncfs::FileSystems;
 
@@ -75,7 +75,10 @@ pub(crate) async fn rewind(
     let slots = step(|| slots::logical(data_dir)).await;
     super::consumers::record(&context, divergence.as_ref()).await;
     let disks = step(|| FileSystems::of(data_dir)).await.map_err(JobError::file(data_dir))?;
-    save_wal(&context, divergence.as_ref()).await.map_err(JobError::failed("saving the diverged WAL in quarantine"))?;
+    save_wal(&context, data_dir, divergence.as_ref()).await.map_err(|error| {
+        let why = format!("saving the diverged WAL in quarantine: {error}");
+        if error.kind() == TOO_LARGE { JobError::data(why) } else { JobError::other(why) }
+    })?;
     step(|| context.data_dir_history.record(|it| it.rewinds(true)))
         .await
         .map_err(JobError::failed("recording the rewind"))?;

@@ -1,4 +1,5 @@
-//! Finds where a primary's archive backlog begins, so that its standbys retain that WAL ([`pgha_core::decide::wal_retention`]).
+//! Finds where the WAL begins that a primary has yet to archive, so that its standbys retain it
+//! ([`pgha_core::decide::wal_retention`]).
 
 use futures_util::FutureExt;
 use pgha_core::types::lsn::{Lsn, Segment};
@@ -8,12 +9,6 @@ use tokio::task::JoinHandle;
 use crate::context::Context;
 use crate::postgres::datadir::archive_status;
 
-/// Half of the default `wal_keep_size`.
-const LEAST: u64 = 32 << 20;
-
-/// A healthy archive catches up with a burst, or with the WAL that a promotion has requeued, within this time.
-const BURST: Millis = Millis::from_secs(5);
-
 /// Between two listings of `archive_status`.
 const INTERVAL: Millis = Millis::from_secs(1);
 
@@ -21,38 +16,47 @@ const INTERVAL: Millis = Millis::from_secs(1);
 const IDLE_INTERVAL: Millis = Millis::from_secs(15);
 
 /// The state of one term as the primary.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct ArchiveBacklog {
+    /// Earlier timelines are archived up to here. The promotion has requeued that WAL nevertheless.
+    inherited: Option<Lsn>,
     listing: Option<JoinHandle<Option<Lsn>>>,
-    /// When the last listing began, and the end of the segment that was being written.
+    /// When the last listing began, and the start of the segment that was being written.
     listed: Option<(Instant, Lsn)>,
-    /// The start of the oldest segment that waits.
+    /// The start of the oldest segment that waits or is being written.
     oldest: Option<Lsn>,
-    behind_since: Option<Instant>,
 }
 
 impl ArchiveBacklog {
+    /// `inherited` is what the previous primary has published.
+    pub(crate) fn new(inherited: Option<Lsn>) -> Self {
+        Self { inherited, listing: None, listed: None, oldest: inherited }
+    }
+
     /// `current` is the segment that the primary writes.
     pub(crate) fn poll(&mut self, context: &Context, current: Segment, now: Instant) -> Option<Lsn> {
         let size = context.segment_size().filter(|_| context.conf.archive().is_some())?;
         // A panic has been logged.
-        if let Some(Ok(oldest)) = self.listing.take_if(|it| it.is_finished()).and_then(FutureExt::now_or_never) {
-            self.oldest = oldest;
+        if let Some(Ok(Some(oldest))) = self.listing.take_if(|it| it.is_finished()).and_then(FutureExt::now_or_never) {
+            self.oldest = Some(oldest);
         }
-        let end = current.end(size);
-        let backlog = self.oldest.filter(|oldest| current.start(size).ahead_of(*oldest) >= LEAST);
-        self.behind_since = backlog.and(self.behind_since.or(Some(now)));
+        let start = current.start(size);
         let is_due = |(at, written): (Instant, Lsn)| {
-            now.since(at) >= if written != end || self.oldest.is_some() { INTERVAL } else { IDLE_INTERVAL }
+            now.since(at) >= if written != start || self.oldest != Some(start) { INTERVAL } else { IDLE_INTERVAL }
         };
-        if self.listing.is_none() && self.listed.is_none_or(is_due) {
-            self.listed = Some((now, end));
-            let data_dir = context.config.postgres.data_dir.clone();
+        // A promotion is recorded after it has requeued the backlog.
+        let history = context.data_dir_history.read();
+        let is_requeued = history.promoting_to != Some(current.timeline) || history.promoted_to == history.promoting_to;
+        if is_requeued && self.listing.is_none() && self.listed.is_none_or(is_due) {
+            self.listed = Some((now, start));
+            let (data_dir, inherited) = (context.config.postgres.data_dir.clone(), self.inherited);
             self.listing = Some(tokio::task::spawn_blocking(move || {
                 let waiting = archive_status::waiting(&data_dir).ok()?;
-                waiting.iter().filter_map(|name| Segment::parse(name)).map(|it| it.start(size)).min()
+                let is_new = |it: &Segment| it.timeline == current.timeline || Some(it.end(size)) > inherited;
+                let segments = waiting.iter().filter_map(|name| Segment::parse(name)).filter(is_new);
+                segments.chain([current]).map(|it| it.start(size)).min()
             }));
         }
-        backlog.filter(|_| self.behind_since.is_some_and(|since| now.since(since) >= BURST))
+        self.oldest
     }
 }

@@ -9,11 +9,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use pgha_core::config::Archive;
+use pgha_core::types::lsn::Segment;
 use pgha_host::postmaster::Postmaster;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
-use crate::archive::pgbackrest;
+use crate::archive::{listing, pgbackrest};
 use crate::context::Context;
 
 /// Between two checks.
@@ -64,11 +65,27 @@ async fn look(context: &Context) -> Result<(), String> {
         .map_err(|error| format!("{error:#}; waiting, because the archive may have more WAL"))?;
     // One whose disk is not mounted has nothing.
     let newest = contents.newest.ok_or("the archive has no WAL: is its disk mounted?")?;
+    let newest = own_newest(context, newest).await?;
     if is_behind(&awaited, &newest) {
         Ok(())
     } else {
         Err(format!("PostgreSQL cannot restore {awaited}, although the archive has WAL up to {newest}"))
     }
+}
+
+/// The newest segment of the cluster's own history. pgBackRest reports that of the highest timeline, even of a stray one.
+async fn own_newest(context: &Context, newest: String) -> Result<String, String> {
+    let Some(own) = listing::own_timelines(&context.config).await else { return Ok(newest) };
+    if Segment::parse(&newest).is_some_and(|segment| own.contains(&segment.timeline)) {
+        return Ok(newest);
+    }
+    let listing = Box::pin(listing::read(&context.config)).await;
+    let listing = listing.map_err(|refusal| format!("{refusal}; waiting, because the archive may have more WAL"))?;
+    if let Some(refusal) = listing.repositories.iter().find_map(|it| it.error.as_ref()) {
+        return Err(format!("{refusal}; waiting, because the archive may have more WAL"));
+    }
+    let segments = listing.repositories.iter().flat_map(|it| it.segments.keys());
+    Ok(segments.filter(|segment| own.contains(&segment.timeline)).max().map_or(newest, Segment::to_string))
 }
 
 /// By position, and where that is the same by timeline.

@@ -34,7 +34,7 @@ use crate::postgres::client::heartbeat::Heartbeat;
 
 /// The background checks of one agent. The HA loop polls the public ones itself.
 pub(crate) struct Monitors {
-    pub(crate) archive_backlog: ArchiveBacklog,
+    pub(crate) archive_backlog: Option<ArchiveBacklog>,
     pub(crate) archive_wait: ArchiveWait,
     pub(crate) disk: DiskProbe,
     pub(crate) disturbances: DisturbanceWatch,
@@ -63,7 +63,7 @@ impl Monitors {
         context.fitness.clone().start(context.config.clone())?;
         context.hooks.clone().start(&context.file, &context.config.run_dir)?;
         Ok(Self {
-            archive_backlog: ArchiveBacklog::default(),
+            archive_backlog: None,
             archive_wait: ArchiveWait::new(),
             disk: DiskProbe::begin(
                 &context.config.postgres.data_dir,

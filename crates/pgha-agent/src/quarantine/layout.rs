@@ -47,6 +47,16 @@ pub(super) fn directories(state_dir: &Path) -> Vec<PathBuf> {
     dirs
 }
 
+/// A segment of the current major version that was saved only because it was not archived, and so is complete.
+pub(crate) fn find(state_dir: &Path, name: &str) -> Option<PathBuf> {
+    let is_before_fork = |dir: &PathBuf| {
+        let dir = dir.file_name().unwrap_or_default().to_string_lossy();
+        dir.strip_prefix(UNARCHIVED).and_then(Segment::parse).is_some()
+            || Segment::parse(&dir).is_some_and(|fork| Segment::parse(name) < Some(fork))
+    };
+    directories(state_dir).into_iter().filter(is_before_fork).map(|dir| dir.join(name)).find(|file| file.exists())
+}
+
 /// The segments in a directory, also those that were not copied to their end, and their sizes; none where it cannot be read.
 pub(super) fn wal_of(dir: &Path) -> Vec<(PathBuf, u64)> {
     let is_wal = |name: &str| Segment::parse(name.strip_prefix('.').unwrap_or(name)).is_some();

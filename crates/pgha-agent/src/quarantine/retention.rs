@@ -1,17 +1,14 @@
-//! Keeps the quarantine within its size limit by deleting the oldest WAL.
+//! Keeps the quarantine within its size limit by deleting the oldest WAL that has no commit. Only an operator deletes any other.
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
+use pgha_core::wire::rest::Discarded;
 use pgha_host::files;
 
 use super::layout::{directories, wal_of};
 use crate::context::Context;
 use crate::system::cancellation::step;
-
-/// WAL that is not analyzed yet is protected from deletion for this long.
-const TO_BE_READ: Duration = Duration::from_secs(24 * 3600);
 
 /// Frees space before `bytes` are added to `newest`. A failure does not keep the member from rejoining.
 pub(super) async fn make_room(context: &Context, newest: &Path, bytes: u64) {
@@ -22,7 +19,7 @@ pub(super) async fn make_room(context: &Context, newest: &Path, bytes: u64) {
     }
 }
 
-/// Keeps at most `limit` bytes of WAL besides that in `newest`, because a full disk would stop the database.
+/// Tries to keep at most `limit` bytes of WAL besides that in `newest`, because a full disk would stop the database.
 pub(super) async fn delete_oldest(state_dir: &Path, newest: &Path, limit: u64) -> io::Result<()> {
     // A deletion changes the directory's modification time, so the file's is preferred.
     let made = |dir: &PathBuf| {
@@ -30,25 +27,30 @@ pub(super) async fn delete_oldest(state_dir: &Path, newest: &Path, limit: u64) -
         divergence.and_then(|it| it.modified()).ok()
     };
     let mut dirs: Vec<_> = directories(state_dir).into_iter().filter(|dir| dir != newest).collect();
-    dirs.sort_by_cached_key(|dir| std::cmp::Reverse(made(dir)));
-    let mut total = 0_u64;
-    for dir in dirs {
-        let wal = wal_of(&dir);
-        let bytes = wal.iter().map(|(_, bytes)| bytes).sum::<u64>();
-        total = total.saturating_add(bytes);
-        let recent = made(&dir).is_some_and(|made| made.elapsed().is_ok_and(|age| age < TO_BE_READ));
-        let unread = dir.join("parting.json").exists() && !dir.join("discarded.json").exists();
-        if total <= limit || bytes == 0 || unread && recent {
+    dirs.sort_by_cached_key(made);
+    let size = |dir: &PathBuf| wal_of(dir).iter().map(|(_, bytes)| bytes).sum::<u64>();
+    let mut total: u64 = dirs.iter().map(size).sum();
+    for dir in dirs.iter().filter(|dir| has_no_commit(dir)) {
+        let bytes = size(dir);
+        if total <= limit || bytes == 0 {
             continue;
         }
-        tracing::warn!(dir = %dir.display(), bytes, "the quarantine exceeds its size limit; deleting its oldest WAL");
-        for (segment, _) in wal {
+        tracing::info!(dir = %dir.display(), bytes, "the quarantine exceeds its size limit; deleting WAL without a commit");
+        for (segment, _) in wal_of(dir) {
             step(|| files::remove(&segment)).await?;
         }
-        if !dir.join("discarded.json").exists() {
-            // Without its WAL, the directory can no longer be analyzed.
-            files::remove(&dir)?;
-        }
+        total = total.saturating_sub(bytes);
+    }
+    if total > limit {
+        tracing::warn!(
+            "the quarantine exceeds its size limit; delete the directories of `pghactl discarded` that you no longer need"
+        );
     }
     Ok(())
+}
+
+/// An unfinished transaction may be a prepared one.
+fn has_no_commit(dir: &Path) -> bool {
+    let list = std::fs::read(dir.join("discarded.json")).ok().and_then(|bytes| Discarded::parse(&bytes).ok());
+    list.is_some_and(|list| list.committed + list.unfinished == 0)
 }

@@ -18,29 +18,24 @@ use crate::system::cancellation::step;
 /// The disk space that the quarantine leaves free.
 const LEFT_FREE: u64 = 64 << 20;
 
-/// Durably copies the segments from the fork point on, and all unarchived ones. If space is short, the unarchived ones
-/// are skipped; it fails if the diverged ones do not fit, except those of a stray timeline without a second site.
-pub(crate) async fn save_wal(context: &Context, divergence: Option<&Divergence>) -> io::Result<()> {
-    let Some(divergence) = divergence else { return save_local(context, None, &[]).await };
-    let (wal, point) = (context.config.postgres.data_dir.join("pg_wal"), divergence.point());
-    let ranges = timelines::discarded(&wal, divergence);
+/// The error for WAL that can be of any size and does not fit. Unlike a rewind, a clone can keep it without a copy.
+pub(crate) const TOO_LARGE: io::ErrorKind = io::ErrorKind::FileTooLarge;
+
+/// Durably copies the segments of `data_dir` from the fork point on, and all unarchived ones. If space is short, those before the
+/// fork point are skipped, and it fails for any other.
+pub(crate) async fn save_wal(context: &Context, data_dir: &Path, divergence: Option<&Divergence>) -> io::Result<()> {
+    let wal = &data_dir.join("pg_wal");
+    let Some(divergence) = divergence else { return save_local(context, wal, None, &[]).await };
+    let point = divergence.point();
+    let ranges = timelines::discarded(wal, divergence);
     // After the usual failover there is one timeline, an ancestor of the cluster's, and one directory is enough.
     let has_others = ranges.iter().flatten().any(|range| Some(range.from) != point);
     if !context.conf.has_site() && !has_others {
-        return save_local(context, point, &[]).await;
+        return save_local(context, wal, point, &[]).await;
     }
     let ranges = ranges?;
     if !context.conf.has_site() && !fits(context, &ranges)? {
-        tracing::error!(
-            "not enough disk space to keep a stray timeline in quarantine, so `pghactl discarded` will be incomplete"
-        );
-        // An empty directory is listed as unsaved. A disk too full for it must not block the rejoin either.
-        for dir in ranges.iter().filter(|range| Some(range.from) != point).map(|range| range_dir(context, range)) {
-            if let Err(error) = std::fs::create_dir_all(&dir).and_then(|()| files::sync_parent(&dir)) {
-                tracing::error!(%error, dir = %dir.display(), "cannot record a stray timeline in quarantine");
-            }
-        }
-        return save_local(context, point, &[]).await;
+        return Err(io::Error::new(TOO_LARGE, "a stray timeline would take over half of the quarantine's free space"));
     }
     // Local files come first, because they may be the only copy. A clone continues after an error, so all of them are tried.
     let (mut copied, mut outcome) = (Vec::new(), Ok(()));
@@ -50,7 +45,7 @@ pub(crate) async fn save_wal(context: &Context, divergence: Option<&Divergence>)
             Err(error) => outcome = Err(error),
         }
     }
-    let unarchived = save_local(context, None, &copied).await;
+    let unarchived = save_local(context, wal, None, &copied).await;
     outcome.and(unarchived)?;
     for range in &copied {
         Box::pin(complete_range(context, range)).await?;
@@ -154,19 +149,18 @@ async fn from_archive(context: &Context, dir: &Path, name: &str, reserve: u64) -
 /// Saves from `pg_wal` into one directory, except for what is `saved` already.
 async fn save_local(
     context: &Context,
+    wal: &Path,
     divergence: Option<DivergencePoint>,
     saved: &[DiscardedRange],
 ) -> io::Result<()> {
-    let wal = context.config.postgres.data_dir.join("pg_wal");
     let first = divergence.map(DivergencePoint::segment);
     let mut segments: Vec<String> = Vec::new();
-    let entries = match std::fs::read_dir(&wal) {
+    let entries = match std::fs::read_dir(wal) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         entries => entries?,
     };
     // Up to `max_wal_size` of recycled segments already have names after the fork point.
-    let written =
-        divergence.map(|point| timelines::written_segments(&wal, point.size)).transpose()?.unwrap_or_default();
+    let written = divergence.map(|point| timelines::written_segments(wal, point.size)).transpose()?.unwrap_or_default();
     for entry in entries {
         let name = entry?.file_name().to_string_lossy().into_owned();
         let Some(segment) = Segment::parse(&name) else { continue };
@@ -189,6 +183,12 @@ async fn save_local(
     let bytes = |segments: &[String]| segments.iter().filter_map(|segment| length(wal.join(segment))).sum::<u64>();
     make_room(context, &dir, bytes(&segments)).await;
     if bytes(&segments) > room(&dir)? {
+        if divergence.is_none() && saved.is_empty() {
+            return Err(io::Error::new(
+                TOO_LARGE,
+                format!("there is no room in {} for the unarchived WAL", dir.display()),
+            ));
+        }
         tracing::warn!(dir = %dir.display(), bytes = bytes(&segments), "not enough disk space to keep the unarchived WAL in quarantine");
         segments.retain(|segment| first.is_some_and(|first| Segment::parse(segment).is_some_and(|it| it >= first)));
     }

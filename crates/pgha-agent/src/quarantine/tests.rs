@@ -46,11 +46,11 @@ fn what_has_been_read_is_not_read_again() {
 }
 
 #[tokio::test]
-async fn the_oldest_wal_makes_room_for_the_newest_and_stays_listed() {
+async fn only_wal_without_a_commit_makes_room_for_the_newest() {
     let dir = tempfile::tempdir().unwrap();
     let mut made = Vec::new();
-    // Timelines do not tell the order: the oldest is in the middle. The last two were not read.
-    for (hours, timeline) in [(1, 2), (3, 3), (0, 4), (2, 5), (50, 6)] {
+    // Timelines do not tell the order: the oldest is in the middle. Timeline 5 has a commit, and 6 was not read.
+    for (hours, timeline) in [(1, 2), (3, 3), (0, 4), (20, 5), (50, 6)] {
         let divergence =
             DivergencePoint { timeline: Timeline(timeline), at: Lsn(0x0100_0000), size: SegmentSize::USUAL };
         let place = place(dir.path()).join(divergence.segment().to_string());
@@ -58,9 +58,10 @@ async fn the_oldest_wal_makes_room_for_the_newest_and_stays_listed() {
         std::fs::write(place.join(format!(".{}", divergence.segment())), [0; 40]).unwrap();
         std::fs::write(place.join(divergence.segment().to_string()), [0; 60]).unwrap();
         std::fs::write(place.join("parting.json"), serde_json::to_vec(&divergence).unwrap()).unwrap();
-        if timeline < 5 {
+        if timeline < 6 {
+            let committed = u8::from(timeline == 5);
             let list = format!(
-                r#"{{"quarantine":"x","timeline":{timeline},"from":0,"last":null,"committed":1,"unfinished":0,
+                r#"{{"quarantine":"x","timeline":{timeline},"from":0,"last":null,"committed":{committed},"unfinished":0,
                     "tables":{{}},"transactions":[]}}"#
             );
             std::fs::write(place.join("discarded.json"), list).unwrap();
@@ -74,13 +75,12 @@ async fn the_oldest_wal_makes_room_for_the_newest_and_stays_listed() {
     let sizes = || made.iter().map(|dir| wal_of(dir).iter().map(|(_, bytes)| bytes).sum()).collect::<Vec<u64>>();
     delete_oldest(dir.path(), &newest, 400).await.unwrap();
     assert_eq!(sizes(), [100, 100, 100, 100, 100]);
-    delete_oldest(dir.path(), &newest, 250).await.unwrap();
-    assert_eq!(sizes(), [100, 0, 100, 100, 0]);
-    assert!(!made[4].exists(), "what was not read is of no use without its WAL");
+    delete_oldest(dir.path(), &newest, 350).await.unwrap();
+    assert_eq!(sizes(), [100, 0, 100, 100, 100]);
     let listed = listed(dir.path()).0.iter().map(|it| (it.timeline.0, it.kept)).collect::<Vec<_>>();
-    assert_eq!(listed, [(2, true), (3, false), (4, true)]);
+    assert_eq!(listed, [(2, true), (3, false), (4, true), (5, true)]);
     delete_oldest(dir.path(), &newest, 0).await.unwrap();
-    assert_eq!(sizes(), [0, 0, 100, 100, 0], "what is being read stays");
+    assert_eq!(sizes(), [0, 0, 100, 100, 100]);
 }
 
 #[test]

@@ -60,15 +60,20 @@ pub(super) fn written_segments(wal: &Path, size: SegmentSize) -> io::Result<BTre
         let Some(segment) = name.to_str().and_then(|it| Segment::parse(it.trim_end_matches(".partial"))) else {
             continue;
         };
-        // `xlp_pageaddr` in the header of its first page.
-        let mut address = [0; 8];
-        if File::open(entry.path())?.read_exact_at(&mut address, 8).is_ok()
-            && segment.covers(Lsn(u64::from_ne_bytes(address)), size)
-        {
+        if is_written(&entry.path(), segment, size)? {
             written.insert(segment, entry.path());
         }
     }
     Ok(written)
+}
+
+/// Whether a file begins as this segment does: by `xlp_pageaddr` in the header of its first page.
+pub(crate) fn is_written(file: &Path, segment: Segment, size: SegmentSize) -> io::Result<bool> {
+    let mut address = [0; 8];
+    match File::open(file)?.read_exact_at(&mut address, 8) {
+        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(false),
+        read => read.map(|()| segment.covers(Lsn(u64::from_ne_bytes(address)), size)),
+    }
 }
 
 #[cfg(test)]

@@ -8,13 +8,14 @@ use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 
 use super::api::{Answer, Api, Refusal};
+use crate::archive::lost_hosts::beside;
 
 /// A disk that hangs occupies one thread at most.
 static READING: Mutex<()> = Mutex::const_new(());
 
 /// Reads the file for each request, because it counts from the start of a recovery, before the agent is restarted.
 pub(super) async fn lost_hosts(State(api): State<Api>) -> Answer {
-    let (path, reading) = (api.context.file.with_file_name("lost-hosts"), READING.lock().await);
+    let (path, reading) = (beside(&api.context.file), READING.lock().await);
     let read = spawn_blocking(move || {
         let text = std::fs::read_to_string(path);
         drop(reading);

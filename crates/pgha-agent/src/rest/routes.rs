@@ -51,6 +51,7 @@ pub(super) fn router(api: Api) -> Router {
         ("/pgha/site/hold", post(adoption::hold).delete(adoption::release)),
         ("/pgha/upgrade", post(upgrade::request)),
         ("/pgha/upgrade/files", post(upgrade_files::files)),
+        ("/pgha/wal", post(wal::own_segment)),
         ("/pgha/source", post(source::report)),
         ("/pgha/restore", post(restore::request).delete(restore::cancel)),
     ];

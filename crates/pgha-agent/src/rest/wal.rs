@@ -1,6 +1,6 @@
-//! `GET /pgha/wal?name=FILE`: one file from this site's archive, for the other site's `restore_command`.
+//! `GET /pgha/wal?name=FILE`: one file from this site's archive, for the other site's `restore_command`. `POST` sends
+//! one of this member's own segments instead, for a primary whose archive lacks it.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use axum::extract::{Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse as _;
 use futures_util::stream;
+use pgha_core::types::lsn::Segment;
 use serde::Deserialize;
 use tokio::fs::{self, File};
 use tokio::io::AsyncReadExt as _;
@@ -19,6 +20,7 @@ use tokio::time::timeout;
 use super::api::{Answer, Api, Refusal};
 use super::peer_identity::PeerIdentity;
 use crate::archive::fetch::{Fetched, fetch, is_wal_file};
+use crate::archive::other_members;
 use crate::archive::other_site::BATCH;
 use crate::context::Context;
 
@@ -56,9 +58,28 @@ pub(super) async fn file(
     if !is_wal_file(&name) {
         return Err(Refusal::bad("`name` is not the name of a WAL segment or a history file"));
     }
+    send(async move { open(&api.context, &name).await }).await
+}
+
+pub(super) async fn own_segment(State(api): State<Api>, Query(Parameters { name }): Query<Parameters>) -> Answer {
+    let segment = Segment::parse(&name).ok_or_else(|| Refusal::bad("`name` is not the name of a WAL segment"))?;
+    send(async move {
+        let path = tokio::task::spawn_blocking(move || other_members::own_copy(&api.context, segment)).await;
+        let path = path.map_err(Refusal::unavailable)?;
+        let path = path.ok_or_else(|| Refusal(StatusCode::NOT_FOUND, format!("this member has no {name}")))?;
+        let unreadable = |error| Refusal::unavailable(format!("cannot read {}: {error}", path.display()));
+        let file = File::open(&path).await.map_err(unreadable)?;
+        let length = file.metadata().await.map_err(unreadable)?.len();
+        Ok((file, length))
+    })
+    .await
+}
+
+/// `opening` yields a file and its length.
+async fn send(opening: impl Future<Output = Result<(File, u64), Refusal>> + Send + 'static) -> Answer {
     let ((opened, length), (chunks, mut body)) = (oneshot::channel(), mpsc::channel(1));
     // In a task, which keeps its turn and cleans up even if the client disconnects.
-    tokio::spawn(transfer(api.context, name, opened, chunks));
+    tokio::spawn(transfer(opening, opened, chunks));
     let length = length.await.map_err(|_| Refusal::unavailable("too many WAL files are being sent"))??;
     let body = stream::poll_fn(move |task| body.poll_recv(task).map(|chunk| chunk.map(std::io::Result::Ok)));
     // By the length, the client detects a transfer that has ended early.
@@ -66,13 +87,12 @@ pub(super) async fn file(
 }
 
 async fn transfer(
-    context: Arc<Context>,
-    name: String,
+    opening: impl Future<Output = Result<(File, u64), Refusal>>,
     opened: oneshot::Sender<Result<u64, Refusal>>,
     chunks: mpsc::Sender<Vec<u8>>,
 ) {
     let Ok(Ok(_turn)) = timeout(QUEUE_TIMEOUT, TRANSFERS.acquire()).await else { return };
-    let (mut file, length) = match open(&context, &name).await {
+    let (mut file, length) = match opening.await {
         Ok(found) => found,
         Err(refusal) => {
             let _ = opened.send(Err(refusal));

@@ -7,15 +7,18 @@ use serde_json::json;
 
 use super::archive::CURRENT_SEGMENT;
 use super::candidates::switchover;
+use super::failsafe::{await_promise, failsafe_cluster};
 use super::misconfiguration::await_finding;
 use super::{SOON, make_worms, settle, two_members};
 use crate::place::write_for_postgres;
+use crate::readiness::await_log;
 use crate::repository;
 use crate::timelines::archive_all;
-use crate::topology::{ask, await_answer};
+use crate::topology::{ask, await_answer, three_members};
 use crate::world::{self, World};
 
 const KEEP_SIZE: &str = "SHOW wal_keep_size";
+const KEEP_BYTES: &str = "SELECT pg_size_bytes(current_setting('wal_keep_size'))::text";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_backlog_is_archived_after_a_switchover_and_a_failover() {
@@ -34,13 +37,61 @@ async fn the_backlog_is_archived_after_a_switchover_and_a_failover() {
     world.member(&second).power_off();
     world.await_primary(&[&second], SOON).await;
 
-    set_archive_mode(&world, 0o755);
-    make_worms(&mut world, &first, 1).await;
-    archive_all(&mut world, &first).await;
-    segments.retain(|segment| !world.archive().join(segment).exists());
-    assert_eq!(segments, [""; 0], "{}", world.logs());
+    assert_archived(&mut world, &first, segments).await;
     assert!(!world.member(&first).log().contains("WAL is missing from the archive"), "{}", world.logs());
     await_answer(&mut world, &first, KEEP_SIZE, "64MB").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backlog_that_was_never_published_is_archived_after_a_failover() {
+    if !world::is_possible() {
+        return;
+    }
+    let (mut world, first, second) = failsafe_cluster().await;
+    make_worms(&mut world, &first, 1).await;
+    archive_all(&mut world, &first).await;
+    world.stop_zookeeper();
+    await_promise(&mut world, &second).await;
+    set_archive_mode(&world, 0o555);
+    let mut segments = fill_segments(&mut world, &first, 4).await;
+    settle().await;
+    segments.extend(fill_segments(&mut world, &first, 5).await);
+    replay_checkpoint(&mut world, &first, &second).await;
+    world.member(&second).connect().await.unwrap().batch_execute("CHECKPOINT").await.unwrap();
+    world.member(&first).power_off();
+    world.continue_zookeeper();
+    world.await_primary(&[&first], 2 * SOON).await;
+    assert_archived(&mut world, &second, segments).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_primary_fetches_the_backlog_that_only_another_standby_has() {
+    if !world::is_possible() {
+        return;
+    }
+    let mut world = three_members(["", "", "[tags]\nnofailover = true\nnosync = true"]).await;
+    let segments = begin_outage(&mut world, "one", "three").await;
+    world.member("two").authorized().reinitialize().await.unwrap();
+    let first = world.member("two").dir.join("data/pg_wal").join(&segments[0]);
+    wait_while!(first.exists(), SOON, "two is not cloned\n{}", world.logs());
+    world.await_standbys(&["two"], SOON).await;
+    world.await_heir("one", "two", SOON).await;
+    recycle(&mut world, "one", "two").await;
+    world.member("one").power_off();
+    world.await_primary(&["one"], SOON).await;
+    await_log(&mut world, "two", "fetched unarchived WAL from other members").await;
+    assert_archived(&mut world, "two", segments.clone()).await;
+    let own = world.member("one").dir.join("data/pg_wal").join(&segments[0]);
+    assert!(fs::read(world.archive().join(&segments[0])).unwrap() == fs::read(own).unwrap());
+}
+
+/// Ends the outage.
+async fn assert_archived(world: &mut World, primary: &str, mut segments: Vec<String>) {
+    set_archive_mode(world, 0o755);
+    ask(world, primary, "SELECT pg_logical_emit_message(false, 'filler', '')::text").await;
+    archive_all(world, primary).await;
+    segments.retain(|segment| !world.archive().join(segment).exists());
+    assert_eq!(segments, [""; 0], "{}", world.logs());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -67,14 +118,14 @@ async fn a_standby_that_restarts_without_zookeeper_retains_the_backlog() {
     }
     let (mut world, first, second) = two_members().await;
     begin_outage(&mut world, &first, &second).await;
-    let raised = ask(&mut world, &second, KEEP_SIZE).await;
-    assert_ne!(raised, "64MB");
+    let raised = ask(&mut world, &second, KEEP_BYTES).await;
+    assert_ne!(ask(&mut world, &second, KEEP_SIZE).await, "64MB");
     world.stop_zookeeper();
     world.member(&second).power_off();
     world.member(&second).start();
     await_answer(&mut world, &second, "SELECT pg_is_in_recovery()::text", "true").await;
     settle().await;
-    assert_eq!(ask(&mut world, &second, KEEP_SIZE).await, raised);
+    assert_eq!(ask(&mut world, &second, &format!("SELECT (({KEEP_BYTES})::bigint >= {raised})::text")).await, "true");
     world.continue_zookeeper();
 }
 

@@ -12,7 +12,7 @@ use crate::topology::{ask, await_answer};
 use crate::world::{self, World, free_port};
 
 /// With a lease that outlasts a restart of the standby.
-async fn failsafe_cluster() -> (World, String, String) {
+pub(super) async fn failsafe_cluster() -> (World, String, String) {
     let lengthen = |config: &str| config.replace("[timing]", "[timing]\nfailover_delay = '10s'");
     let (mut world, primary, standby) = two_members_with(lengthen).await;
     allow_failsafe(&mut world, &primary, &standby).await;
@@ -20,7 +20,7 @@ async fn failsafe_cluster() -> (World, String, String) {
     (world, primary, standby)
 }
 
-async fn await_promise(world: &mut World, standby: &str) {
+pub(super) async fn await_promise(world: &mut World, standby: &str) {
     wait_while!(
         world.member(standby).why().await.is_none_or(|why| why.promised.is_none()),
         SOON,

@@ -30,7 +30,7 @@ async fn await_report(world: &mut World, name: &str, texts: &[&str]) {
     );
 }
 
-async fn await_log(world: &mut World, name: &str, text: &str) {
+pub(super) async fn await_log(world: &mut World, name: &str, text: &str) {
     wait_while!(!world.member(name).log().contains(text), SOON, "{name} does not log {text:?}\n{}", world.logs());
 }
 

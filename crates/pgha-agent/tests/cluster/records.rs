@@ -9,7 +9,7 @@ use crate::world::{self, World};
 
 /// Deletes all that is known of the cluster in one transaction. A running agent would otherwise report the loss, and announce
 /// itself again, while parts of the tree are still to be deleted.
-async fn forget(world: &World) {
+pub(super) async fn forget(world: &World) {
     let zookeeper = Client::connect(&world.zookeeper_address()).await.unwrap();
     loop {
         let (mut unlisted, mut parents_first) = (vec!["/service/test".to_owned()], Vec::new());

@@ -115,7 +115,7 @@ async fn asynchronous_members() -> World {
 }
 
 /// Starts the only remaining member, and adds a row once it is the primary.
-async fn promote(world: &mut World, name: &str) {
+pub(super) async fn promote(world: &mut World, name: &str) {
     world.member(name).start();
     wait_while!(world.primary().await.as_deref() != Some(name), 2 * SOON, "{name} is not promoted\n{}", world.logs());
     make_worms(world, name, 1).await;

@@ -92,7 +92,7 @@ impl Repository {
     }
 }
 
-fn pgbackrest(member: &MemberProcess, arguments: &[&str]) {
+pub(crate) fn pgbackrest(member: &MemberProcess, arguments: &[&str]) {
     let mut command = as_postgres(Path::new("pgbackrest"));
     command.arg(format!("--config={}/pgbackrest.conf", member.dir.display())).arg("--stanza=test").args(arguments);
     let output = command.output().unwrap();

@@ -7,12 +7,16 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use pgha_core::wire::rest::{AnalysisState, SwitchoverBody};
+use pgha_core::wire::rest::SwitchoverBody;
 
 use super::{SOON, count, make_worms, two_members};
+use crate::candidates::switchover;
 use crate::hosts::Disk;
+use crate::only_copy::await_kept;
 use crate::place::{as_postgres, give_to_postgres, write_for_postgres};
 use crate::quarantine::await_discarded;
+use crate::records::forget;
+use crate::repository;
 use crate::server::{postgres_bin, require_pgbackrest};
 use crate::topology::await_answer;
 use crate::world::{self, World};
@@ -97,8 +101,9 @@ async fn await_finding(world: &mut World, name: &str, code: &str) {
     );
 }
 
-/// An operator recovers the data of `spare` without its agent, lets it promote and archive, and abandons it.
-async fn rehearse_restore(world: &mut World) {
+/// An operator recovers the data of `spare` without its agent, lets it promote and archive, and abandons it. Returns the
+/// segment with its rows.
+async fn rehearse_restore(world: &mut World) -> String {
     world.member("spare").stop();
     let dir = world.member("spare").dir.clone();
     fs::rename(dir.join("data/standby.signal"), dir.join("data/recovery.signal")).unwrap();
@@ -109,28 +114,81 @@ async fn rehearse_restore(world: &mut World) {
     pg_ctl("start");
     await_answer(world, "spare", "SELECT pg_is_in_recovery()::text", "false").await;
     make_worms(world, "spare", 100).await;
+    let segment = text(world, "spare", SEGMENT).await;
     archive_all(world, "spare").await;
     pg_ctl("stop");
+    segment
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stray_timeline_that_does_not_fit_into_the_quarantine_is_rewound() {
+async fn a_stray_timeline_that_does_not_fit_into_the_quarantine_is_kept_by_a_clone() {
     if !world::is_possible() {
         return;
     }
     let mut world = three_members(Archive::Directory).await;
     make_worms(&mut world, "one", 1).await;
     await_answer(&mut world, "spare", WORMS, "1").await;
-    rehearse_restore(&mut world).await;
+    let segment = rehearse_restore(&mut world).await;
     let disk = Disk::mount(&world.member("spare").dir.join("state/quarantine"));
     disk.remount("size=70m");
     make_worms(&mut world, "one", 1).await;
     world.member("spare").start();
     await_answer(&mut world, "spare", WORMS, "2").await;
-    let log = world.member("spare").log();
-    assert!(log.contains("to keep a stray timeline") && !log.contains("there is no room"), "{log}");
-    let unanalyzed = world.member("spare").authorized().unanalyzed().await.unwrap().0;
-    assert!(unanalyzed.iter().any(|it| matches!(it.state, AnalysisState::Unsaved)), "{unanalyzed:?}");
+    assert!(!await_kept(&mut world, "spare", &segment).await.is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_loss_of_all_members_is_recovered_along_the_clusters_own_history() {
+    if !world::is_possible() {
+        return;
+    }
+    require_pgbackrest();
+    let mut world = three_members(Archive::Pgbackrest).await;
+    make_worms(&mut world, "one", 1).await;
+    let (dir, port) = (world.member("one").dir.display().to_string(), world.member("one").postgres_port);
+    let server = [format!("--pg1-port={port}"), format!("--pg1-socket-path={dir}/run")];
+    run(pgbackrest(&mut world).args(server).args(["--start-fast", "--type=full", "backup"]));
+    world.member("one").authorized().switchover(&switchover("one", Some("two"))).await.unwrap();
+    world.await_heir("two", "one", SOON).await;
+    make_worms(&mut world, "two", 1).await;
+    archive_all(&mut world, "two").await;
+    await_answer(&mut world, "spare", WORMS, "2").await;
+    rehearse_restore(&mut world).await;
+    make_worms(&mut world, "two", 1).await;
+    archive_all(&mut world, "two").await;
+
+    for name in ["one", "two"] {
+        world.member(name).power_off();
+    }
+    forget(&world).await;
+    let dir = world.member("one").dir.clone();
+    for lost in ["data", "state", "run"].map(|name| dir.join(name)) {
+        fs::remove_dir_all(&lost).unwrap();
+        fs::create_dir(&lost).unwrap();
+        give_to_postgres(&lost);
+    }
+    world.member("one").start();
+    world.await_primary(&[], 4 * SOON).await;
+    assert_eq!(count(&mut world, "one").await, 3, "{}", world.logs());
+    let segment = text(&mut world, "one", SEGMENT).await;
+    assert!(segment.as_str() > "00000004", "{segment} has the ID of the stray timeline");
+}
+
+/// As in a cluster of an earlier release, and in one that has never had a promotion.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_primary_marks_its_timeline_in_a_repository_that_lacks_the_mark() {
+    if !world::is_possible() {
+        return;
+    }
+    let (mut world, repository, name, _) = repository::cluster(&["one"]).await;
+    make_worms(&mut world, &name, 1).await;
+    archive_all(&mut world, &name).await;
+    let queued = world.member(&name).dir.join("data/pg_wal/00000001.history.ours");
+    wait_while!(!queued.exists(), 2 * SOON, "{}", world.logs());
+    make_worms(&mut world, &name, 1).await;
+    archive_all(&mut world, &name).await;
+    let mut versions = fs::read_dir(repository.path.join("archive/test")).unwrap();
+    assert!(versions.any(|it| it.unwrap().path().join("00000001.history.ours").exists()), "{}", world.logs());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Quarantine {
-    /// Above this size the oldest saved WAL is deleted, but never the newest. Its transactions stay listed.
+    /// Above this size the oldest saved WAL that has no commit is deleted.
     #[serde(default = "default_quarantine")]
     pub max_bytes: u64,
 }

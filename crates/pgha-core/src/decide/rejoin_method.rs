@@ -69,8 +69,7 @@ pub fn plan(
         || has_diverged(control, data_dir_history, leader_timeline, history)
         || has_abandoned_timeline(data_dir_history, leader_timeline, history);
     // If two members began the same timeline, pg_rewind would see no divergence, or too little of it.
-    let hidden = has_duplicate_timeline(data_dir_history, me, history)
-        || is_foreign(control, me, history)
+    let hidden = shares_timeline_id(control, data_dir_history, me, history)
         || parted && (control.timeline == leader_timeline || !history.switches.shows_end_of(control.timeline));
     if hidden || (parted && lowest == RejoinStep::Clone) {
         Plan::Clone
@@ -81,6 +80,16 @@ pub fn plan(
     } else {
         Plan::Rewind
     }
+}
+
+/// Whether the data may have been written on a timeline whose ID the cluster uses for another one.
+pub fn shares_timeline_id(
+    control: &Control,
+    data_dir_history: &DataDirHistory,
+    me: &NodeName,
+    history: &History,
+) -> bool {
+    has_duplicate_timeline(data_dir_history, me, history) || is_foreign(control, me, history)
 }
 
 /// Whether this member began a timeline, or may have, that the cluster attributes to another member.

@@ -56,6 +56,11 @@ pub enum Postgres {
 }
 
 impl Postgres {
+    /// The end of a running server's WAL.
+    pub fn position(&self) -> Option<Lsn> {
+        self.primary().map(|primary| primary.flushed).or_else(|| self.standby().map(Standby::position))
+    }
+
     /// The state of a running primary.
     pub fn primary(&self) -> Option<&Primary> {
         match self {

@@ -28,7 +28,7 @@ pub struct Primary {
     pub slots: Slots,
     /// No checkpoint has been completed on this timeline yet.
     pub checkpoint_pending: bool,
-    /// Where its archive backlog begins, if that may exceed the standbys' `wal_keep_size`.
+    /// Where the WAL begins that it has yet to archive; `None` without an archive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unarchived: Option<Lsn>,
 }

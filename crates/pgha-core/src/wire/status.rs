@@ -42,7 +42,7 @@ pub struct Status {
         skip_serializing_if = "BTreeSet::is_empty"
     )]
     pub failover_slots: BTreeSet<SlotName>,
-    /// Where the primary's archive backlog begins. Patroni does not have this key.
+    /// Where the WAL begins that the primary has yet to archive. Patroni does not have this key.
     #[serde(default, rename = "pgha_unarchived", skip_serializing_if = "Option::is_none")]
     pub unarchived: Option<Lsn>,
 }

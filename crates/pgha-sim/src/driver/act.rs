@@ -78,7 +78,10 @@ impl World {
             Action::PromoteCopy(_, timeline) => self.begin_copy_promotion(who, timeline),
             Action::WarmUp => self.begin_warm_up(who),
             Action::AdmitClients => self.admit_clients(host),
-            Action::RemoveOldData => self.hosts[host].pg.old = None,
+            Action::RemoveOldData => {
+                invariant::rejoin::check_old_data_removed(self, host);
+                self.hosts[host].pg.old = None;
+            }
             Action::CancelJob => self.give_up_job(who),
             Action::CallOffStop(why) => self.call_off_stop(who, why),
             Action::ArmWatchdog => self.arm_watchdog(who),

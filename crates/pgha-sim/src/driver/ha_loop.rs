@@ -24,6 +24,7 @@ use pgha_member::transaction::Transaction;
 use super::agent::{Agent, Connection, Phase, PostgresProbe, Read};
 use crate::invariant;
 use crate::model::pooler::LONGEST_DRAIN;
+use crate::model::postgres::COVERED_BACKLOG;
 use crate::mutant::Mutant;
 use crate::scenario::{Defect, Moment};
 use crate::time::{Span, Time};
@@ -87,7 +88,7 @@ impl World {
         }
         host_state.agent = Some(Box::new(Agent {
             member,
-            wal_retention: WalRetention::default(),
+            wal_retention: WalRetention::new(COVERED_BACKLOG),
             connection: Connection::default(),
             phase: Phase::Resting,
             turn: 0,
@@ -316,11 +317,13 @@ impl World {
             at.known.clone_from(known);
         }
         let turn = agent.member.turn()?;
-        if let Dcs::Seen(cluster) = &turn.observation.dcs {
-            let uncopied = oldest_uncopied(agent.member.settings(), cluster, &turn.observation.postgres)
-                .filter(|_| self.mutant != Some(Mutant::CopySlotsWithoutWal));
-            agent.wal_retention.observe(turn.observation.now, &cluster.status, uncopied);
-        }
+        let postgres = &turn.observation.postgres;
+        let cluster = if let Dcs::Seen(cluster) = &turn.observation.dcs { Some(cluster) } else { None };
+        let uncopied = cluster
+            .and_then(|cluster| oldest_uncopied(agent.member.settings(), cluster, postgres))
+            .filter(|_| self.mutant != Some(Mutant::CopySlotsWithoutWal));
+        let own = postgres.position().filter(|_| self.mutant != Some(Mutant::RetainOnlyPublishedWal));
+        agent.wal_retention.observe(turn.observation.now, cluster.map(|it| &*it.status), own, uncopied);
         let reason = turn.reason.clone();
         let news = agent.last.as_ref() != Some(&reason);
         if news {

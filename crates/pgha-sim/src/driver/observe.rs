@@ -374,7 +374,8 @@ impl World {
                 senders: senders.collect(),
                 slots: data.slots.shown(server, server.primary),
                 checkpoint_pending: data.checkpoint_timeline < branch,
-                unarchived: self.archive.obstacle.map(|_| Lsn(self.archive.end(&self.wal, data.at.branch))),
+                unarchived: (!self.upgrades.suspends_archive(data))
+                    .then(|| Lsn(self.archive.end(&self.wal, data.at.branch))),
             })
         } else {
             // A walreceiver is started at the end of what is there.

@@ -13,6 +13,19 @@ use crate::model::wal::Position;
 use crate::violation::Violation;
 use crate::world::World;
 
+/// `host` removes the data directory that a clone has replaced. If the clone streams, it has all that the leader has published,
+/// and so all of the cluster's history that the old data had.
+pub fn check_old_data_removed(world: &mut World, host: usize) {
+    let Some(turn) = world.hosts[host].agent.as_deref().and_then(|agent| agent.member.turn()) else { return };
+    let (Dcs::Seen(cluster), Some(standby)) = (&turn.observation.dcs, turn.observation.postgres.standby()) else {
+        return;
+    };
+    if standby.streaming && standby.position() < cluster.status.optime {
+        let text = format!("{} removes its old data before its clone has caught up", world.names[host]);
+        world.violate(Violation::new("safe rejoin", text));
+    }
+}
+
 /// `host` rewinds to, or copies from, `source`.
 pub fn check(world: &mut World, host: usize, source: usize) {
     if world.is_standby_site() {

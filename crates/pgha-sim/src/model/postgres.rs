@@ -15,7 +15,10 @@ use super::wal::{Position, Wal};
 use crate::time::Time;
 
 /// `wal_keep_size`.
-const KEEP: u64 = 3000;
+pub const KEEP: u64 = 3000;
+
+/// The archive backlog from which a standby retains more.
+pub const COVERED_BACKLOG: u64 = 2250;
 
 /// What is on disk.
 #[derive(Debug, Clone)]

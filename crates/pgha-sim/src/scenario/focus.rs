@@ -83,6 +83,9 @@ impl Focus {
                     let obstacle = [Obstacle::Outage, Obstacle::OtherPartial, Obstacle::OtherSegment][rng.usize(0..3)];
                     plan(0, 20, Fault::Power(LEADER));
                     plan(rng.u64(0..15), 30, Fault::BlockArchiver(obstacle));
+                    // A backlog that the primary cannot publish.
+                    (0..members).for_each(|member| plan(70, 50, Fault::LoseZooKeeper(member)));
+                    plan(72, 45, Fault::BlockArchiver(Obstacle::Outage));
                 }
                 Self::NewData => {
                     (0..members).for_each(|member| plan(0, 60, Fault::ThrottleWal(member)));

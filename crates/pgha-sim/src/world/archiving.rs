@@ -48,7 +48,7 @@ impl World {
     pub(super) fn retained_from(&self, host: usize) -> u64 {
         let agent = self.hosts[host].agent.as_deref().filter(|_| !self.is(Mutant::RecycleUnarchivedWal));
         let end = self.hosts[host].pg.data.as_ref().map_or(0, |data| data.at.lsn);
-        end.saturating_sub(agent.map_or(0, |agent| agent.wal_retention.bytes()))
+        end.saturating_sub(agent.and_then(|agent| agent.wal_retention.bytes()).unwrap_or(0))
     }
 
     /// The agent of a primary compares the file that the archiver fails on with the archive's version.

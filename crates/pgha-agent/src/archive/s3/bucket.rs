@@ -23,7 +23,19 @@ pub(super) struct Bucket<'a> {
     pub(super) ca_file: Option<&'a Path>,
 }
 
+/// The options with which pgBackRest fails for this repository without contacting it, and still serves the other one.
+pub(crate) fn disabling_options() -> [String; 2] {
+    [format!("--repo{NUMBER}-type=posix"), format!("--repo{NUMBER}-path=/nonexistent")]
+}
+
 impl Bucket<'_> {
+    /// A host keeps its owner ID when the repository is taken out of the inventory.
+    pub(super) fn is_configured(self) -> anyhow::Result<bool> {
+        let path = self.pgbackrest.config;
+        let text = std::fs::read_to_string(path).with_context(|| path.display().to_string())?;
+        Ok(text.lines().any(|line| line.starts_with(&format!("repo{NUMBER}-path="))))
+    }
+
     /// The system identifiers of the databases that the stanza has had; none if it does not exist.
     pub(super) async fn system_ids(self) -> anyhow::Result<Vec<u64>> {
         let stanza = Stanza::parse(&self.run(&["--output=json", "info"], b"").await?)?;

@@ -60,14 +60,13 @@ async fn run(command: &Command) -> anyhow::Result<()> {
         arguments.stanza
     );
     let found = owner::read(bucket).await?;
-    let needs_claim = owner::needs_claim(found.as_ref(), known.is_empty(), &arguments.owner, arguments.scope)?;
+    owner::ensure_claimable(found.as_ref(), known.is_empty(), &arguments.owner, arguments.scope)?;
     match command {
         Command::Check(_) => {
             let probe = format!("pgha-check.{:016x}", rand::random::<u64>());
             bucket.put(&probe, b"").await?;
             bucket.remove(&probe).await
         }
-        Command::Claim(_) if needs_claim => owner::write(bucket, &arguments.owner, &arguments.host).await,
-        Command::Claim(_) => Ok(()),
+        Command::Claim(_) => owner::claim(bucket, found, &arguments.owner, &arguments.host).await,
     }
 }

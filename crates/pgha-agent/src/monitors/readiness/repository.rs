@@ -17,7 +17,6 @@ use crate::archive::current_history;
 use crate::archive::info::Pgbackrest;
 use crate::archive::marker::Marker;
 use crate::archive::pgbackrest::{self, Contents};
-use crate::archive::s3::owner;
 use crate::archive::site_state::SiteState;
 use crate::context::Context;
 
@@ -98,9 +97,6 @@ async fn check_repositories(context: &Context, stanza: &str, config: &Path, is_p
                 unusable(format!("{name}{empty}"), INSTALLATION)
             }
             Ok(contents) if is_primary => {
-                if let Ok(Some(why)) = owner::takeover(Pgbackrest { stanza, config }, number).await {
-                    return unusable(format!("{name}{why}"), BRIEF);
-                }
                 if let Err(error) = current_history::requeue_if_missing(context, number).await {
                     tracing::debug!(%error, repository = number, "cannot check for the history file");
                 }

@@ -8,6 +8,7 @@ use pgha_core::types::lsn::SegmentSize;
 use super::files::ConfigFiles;
 use super::restore_gate;
 use crate::archive::other_site::SUBCOMMAND;
+use crate::archive::s3::owner::OwnFiles;
 use crate::postgres::datadir::synchronous_push;
 
 impl ConfigFiles {
@@ -23,22 +24,40 @@ impl ConfigFiles {
 
     /// With an empty command PostgreSQL keeps its WAL. Unlike a failing one, that does not delay a shutdown.
     pub(super) fn archive_command(&self) -> String {
+        let OwnFiles { owner_file, lost_hosts } = OwnFiles::of_member(&self.config.state_dir, &self.own_config);
+        let (binary, lost_hosts) = (word(&self.own_binary), word(&lost_hosts));
         match self.archive() {
             None => String::new(),
-            Some(Archive::Pgbackrest { stanza, config }) => {
-                format!("{} {} archive-push %p", self.pgbackrest(config, stanza), synchronous_push::option())
-            }
+            // It does not read `agent.toml`, which may be invalid while the agent keeps running.
+            Some(Archive::Pgbackrest { stanza, config }) => format!(
+                "{binary} archive push --pgbackrest-config={} --stanza={stanza} --run-dir={} --owner-file={} \
+                 --lost-hosts={lost_hosts} -- --pg1-path={} {} archive-push %p",
+                word(config),
+                word(&self.config.run_dir),
+                word(&owner_file),
+                word(&self.config.postgres.data_dir),
+                synchronous_push::option()
+            ),
             Some(Archive::Directory { path }) => {
-                format!("{} archive put {} %p", word(&self.own_binary), word(path))
+                format!("{binary} archive put --lost-hosts={lost_hosts} {} %p", word(path))
             }
         }
     }
 
-    /// Whether release ee7ee44 wrote this `archive_command`. A server has it until the upgraded agent reloads it.
+    /// Whether an earlier release wrote this `archive_command`. A server has it until the upgraded agent reloads it.
     pub(super) fn is_former_archive_command(&self, command: &str) -> bool {
         self.is_suspension_changing(command)
-            || matches!(&self.config.archive, Some(Archive::Pgbackrest { stanza, config })
-            if command == format!("{} archive-push %p", self.pgbackrest(config, stanza)))
+            || match &self.config.archive {
+                None => false,
+                Some(Archive::Pgbackrest { stanza, config }) => {
+                    let program = self.pgbackrest(config, stanza);
+                    command == format!("{program} archive-push %p")
+                        || command == format!("{program} {} archive-push %p", synchronous_push::option())
+                }
+                Some(Archive::Directory { path }) => {
+                    command == format!("{} archive put {} %p", word(&self.own_binary), word(path))
+                }
+            }
     }
 
     /// Whether the server has this command from before the archive was suspended or resumed.

@@ -112,7 +112,7 @@ fn owned_settings_have_the_last_word() {
     assert!(text.contains("port = '5432'\n") && !text.contains("port = '1'"), "{text}");
     assert!(text.contains("wal_level = 'logical'\n") && text.contains("max_wal_senders = '10'\n"), "{text}");
     assert!(text.contains("max_connections = '150'\n"), "{text}");
-    assert!(text.contains("archive put /wal %p'\n"), "{text}");
+    assert!(text.contains("/lost-hosts /wal %p'\n"), "{text}");
 }
 
 #[test]

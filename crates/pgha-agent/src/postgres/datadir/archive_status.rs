@@ -106,6 +106,11 @@ fn done_at(data_dir: &Path, name: &str) -> Option<SystemTime> {
     Some(SystemTime::UNIX_EPOCH + since_1970)
 }
 
+/// Whether the file is ready or archived, and so complete.
+pub(crate) fn is_marked(data_dir: &Path, name: &str) -> bool {
+    ["ready", "done"].iter().any(|status| mark(data_dir, name, status).exists())
+}
+
 /// Returns whether the file was marked as archived.
 pub(crate) fn mark_ready(data_dir: &Path, name: &str) -> io::Result<bool> {
     match std::fs::rename(mark(data_dir, name, "done"), mark(data_dir, name, "ready")) {

@@ -118,7 +118,10 @@ pub(super) fn following(
     let settings = cluster.settings();
     // A pause keeps the old data directory, unless an operator requested the clone.
     let ordered = view.memory.order.take().is_some();
+    // PostgreSQL also reports `streaming` for an attempt that then fails, and a clone of a standby can be behind the old data.
+    let is_behind = standby.streaming && standby.position() < cluster.status.optime;
     let drops_old_data = view.obs.data_dir_history.old_data_kept
+        && !is_behind
         && !view.settings.adoption.keeps_data
         && (standby.streaming || leader != view.me())
         && (ordered || !settings.pause);

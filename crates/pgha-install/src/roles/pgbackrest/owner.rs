@@ -30,7 +30,7 @@ pub(super) fn add(context: &HostContext<'_>, s3: &S3, steps: &mut StepBuilder) {
     let takes_over = context.blueprint.claim.takes_over;
     let is_needed = takes_over || is_new || !context.facts.files.contains_key(&record);
     let loss = takes_over.then(|| {
-        format!("this cluster takes over {location}: if its owner still runs, the two will damage each other's backups")
+        format!("this cluster takes over {location}: if its owner still runs, that cluster will stop PostgreSQL")
     });
     let condition = if takes_over { "" } else { " (the run stops if it belongs to another cluster)" };
     let summary = format!("claim the repository {location}{condition}");

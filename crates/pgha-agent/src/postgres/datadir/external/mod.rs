@@ -24,6 +24,8 @@ pub(crate) fn remove(dir: &Path, kept: &[&Path], version: PgVersion) -> io::Resu
     }
     tablespaces::remove(dir, kept, version)?;
     wal::remove(dir, kept)?;
+    // Before the control file, without which the rest of the WAL would have to be kept.
+    files::remove(&dir.join("pg_wal"))?;
     files::remove(dir)
 }
 
