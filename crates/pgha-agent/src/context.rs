@@ -1,6 +1,5 @@
 //! The state that the HA loop, jobs, monitors and the REST API share: the configuration, paths and state files.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,7 +9,6 @@ use pgha_core::config::Config;
 use pgha_core::diagnostics::consumers::Consumers;
 use pgha_core::postgres::parameters::Catalog;
 use pgha_core::types::lsn::SegmentSize;
-use pgha_core::types::name::SlotName;
 use pgha_host::data_dir;
 
 use crate::config::reloadable::{LoadedConfig, ReloadableConfig};
@@ -68,8 +66,6 @@ pub(crate) struct Context {
     /// The cached contents of the quarantine.
     pub(crate) quarantined: Arc<QuarantineIndex>,
     catalog: Mutex<Arc<Catalog>>,
-    /// Logical slots that a rewind or a clone has removed.
-    lost_slots: Mutex<BTreeSet<SlotName>>,
     consumers: Mutex<Consumers>,
 }
 
@@ -120,7 +116,6 @@ impl Context {
             staleness: Mutex::default(),
             copying: tokio::sync::Mutex::default(),
             quarantined,
-            lost_slots: Mutex::default(),
             consumers: Mutex::default(),
             catalog,
         })
@@ -131,21 +126,9 @@ impl Context {
         self.catalog.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Logical slots that this member has lost since the agent started. Those that have `survived` elsewhere are forgotten.
-    pub(crate) fn lost_slots(&self, survived: &BTreeSet<SlotName>) -> BTreeSet<SlotName> {
-        let mut lost = self.lost_slots.lock().unwrap_or_else(PoisonError::into_inner);
-        lost.retain(|slot| !survived.contains(slot));
-        lost.clone()
-    }
-
     /// How far logical consumers got.
     pub(crate) fn consumers(&self) -> MutexGuard<'_, Consumers> {
         self.consumers.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Records that these slots were removed.
-    pub(crate) fn lose_slots(&self, slots: BTreeSet<SlotName>) {
-        self.lost_slots.lock().unwrap_or_else(PoisonError::into_inner).extend(slots);
     }
 
     /// Stores the parameter catalog of the local server.

@@ -72,14 +72,15 @@ pub fn renew(
         let senders =
             primary.senders.iter().filter_map(|sender| Some((cluster.standby_at(sender)?.slot(), sender.flushed)));
         let slots = &primary.slots;
-        let declared = cluster.permanent_slots().into_keys();
-        let permanent = declared.filter_map(|name| {
+        status.undeclared_slots = cluster.undeclared_slots(*timeline, slots);
+        let kept = cluster.permanent_slots().into_keys().chain(status.undeclared_slots.keys());
+        let kept = kept.filter_map(|name| {
             let slot = slots.physical.get(name).or_else(|| slots.logical.get(name))?;
             // A logical slot that is being created has no position yet.
             (slot.position != Lsn::INVALID && !slot.invalidated).then(|| (name.clone(), slot.position))
         });
         status.optime = primary.flushed;
-        status.slots = cluster.positions_from(*timeline, senders.chain([own]).chain(permanent));
+        status.slots = cluster.positions_from(*timeline, senders.chain([own]).chain(kept));
         status.logical_slots = cluster.established_slots(*timeline, slots);
         status.failover_slots = slots.failover().cloned().collect();
         status.unarchived = primary.unarchived;

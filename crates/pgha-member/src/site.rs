@@ -105,7 +105,7 @@ pub(crate) fn status(retain: &BTreeSet<SlotName>, observation: &Observation, clu
         observation.other_site.as_ref().map(|it| &it.report).filter(|it| it.system_id == Some(running.system_id));
     let source = report.and_then(|it| it.primary.as_ref()).filter(|it| it.timeline == running.timeline);
     let is_declared = |slot: &SlotName| cluster.settings().logical_slots().any(|it| it == slot);
-    let logical = source.into_iter().flat_map(|it| &it.logical_slots).filter(|(name, _)| is_declared(name));
+    let logical = source.into_iter().flat_map(|it| &it.logical_slots).filter(|(name, _)| cluster.may_keep(name));
     let physical = standby.slots.physical.iter().map(|(name, slot)| (name, &slot.position));
     status.slots = physical
         .chain(logical.clone())
@@ -114,8 +114,12 @@ pub(crate) fn status(retain: &BTreeSet<SlotName>, observation: &Observation, clu
         .collect();
     // A promotion must not create a slot again that has existed at the source.
     status.logical_slots.retain(|name, _| cluster.config.is_none() || is_declared(name));
+    if source.is_some() {
+        status.undeclared_slots.clear();
+    }
     for (name, _) in logical {
-        status.logical_slots.entry(name.clone()).or_default();
+        let recorded = if is_declared(name) { &mut status.logical_slots } else { &mut status.undeclared_slots };
+        recorded.insert(name.clone(), None);
     }
     // A former standby leader may have more WAL, which a rewind would discard too.
     let known = if status.timeline == Some(running.timeline) { status.optime } else { Lsn::INVALID };

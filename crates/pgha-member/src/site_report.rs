@@ -33,7 +33,7 @@ pub(crate) fn primary(
         position,
         checkpoint_pending,
         restored: cluster.restored_timeline(),
-        logical_slots: (cluster.status.logical_slots.keys().chain(&cluster.status.failover_slots))
+        logical_slots: (cluster.status.recorded_slots().into_keys().chain(&cluster.status.failover_slots))
             .map(|name| (name.clone(), confirmed(name)))
             .collect(),
     })

@@ -108,6 +108,7 @@ fn change_identity(
         retain_slots: documents.status.retain_slots.clone(),
         // Logical slots stay listed, so that a missing one is reported instead of being recreated at a later position.
         logical_slots: documents.status.logical_slots.clone(),
+        undeclared_slots: documents.status.undeclared_slots.clone(),
         ..Status::default()
     };
     let overwrite = |znode, data: Vec<u8>, exists: bool| {

@@ -218,6 +218,12 @@ pub enum Mutant {
     HandOverWithoutSlots,
     /// After a handover, standbys ignore which of them have copied the logical slots.
     ElectWithoutSlots,
+    /// The primary chooses its synchronous standby without checking which standbys have copied the logical slots.
+    SyncWithoutSlots,
+    /// Standbys do not learn of the slots that consumers have created.
+    IgnoreUndeclaredSlots,
+    /// A new primary has no placeholders for the logical slots that it lacks.
+    NoPlaceholders,
     /// The primary does not set `synchronized_standby_slots`.
     ConsumersRunAhead,
     /// Standbys do not start the slot sync worker, and stop it if it runs.
@@ -532,9 +538,11 @@ impl Mutant {
             Self::RetainOnlyPublishedWal => failsafe && scenario.focus == Some(Focus::ArchiveConflict),
             Self::RemoveOldDataEarly => has(|fault| matches!(fault, Fault::Reinitialize(_))),
             Self::KeepStaleSlotCopy => scenario.focus == Some(Focus::ChangedSlot),
-            Self::HandOverWithoutSlots | Self::ElectWithoutSlots | Self::TrustIncompleteCopies => {
-                scenario.focus == Some(Focus::SlotHandover)
-            }
+            Self::IgnoreUndeclaredSlots | Self::NoPlaceholders => !scenario.undeclared.is_empty(),
+            Self::HandOverWithoutSlots
+            | Self::ElectWithoutSlots
+            | Self::SyncWithoutSlots
+            | Self::TrustIncompleteCopies => scenario.focus == Some(Focus::SlotHandover),
             Self::ConsumersRunAhead | Self::NoSlotSync | Self::TouchSyncedSlots => scenario.has_failover_slots(),
             Self::KeepSyncedSlots | Self::DropSlotCopies => scenario.sites.is_some() && scenario.has_failover_slots(),
             Self::CountUnanswered => !scenario.rides_out,
@@ -696,6 +704,10 @@ impl Mutant {
             {
                 cluster.members.values_mut().for_each(|member| member.logical_slots = None);
             }
+            Self::SyncWithoutSlots if observation.postgres.primary().is_some() && cluster.failover.is_empty() => {
+                cluster.members.values_mut().for_each(|member| member.logical_slots = None);
+            }
+            Self::IgnoreUndeclaredSlots => cluster.status.undeclared_slots.clear(),
             Self::TouchSyncedSlots | Self::DropSlotCopies | Self::TrustIncompleteCopies => {
                 if let Postgres::Running(running) = &mut observation.postgres
                     && let Role::Standby(standby) = &mut running.role
@@ -946,6 +958,7 @@ impl Mutant {
                     turn.actions.clear();
                 }
             }
+            Self::NoPlaceholders => turn.actions.retain(|action| !matches!(action, Action::CreatePlaceholders(_))),
             Self::ConsumersRunAhead => turn.actions.retain(|action| !matches!(action, Action::SetAwaitedSlots(_))),
             Self::NoSlotSync => {
                 turn.actions.retain(|action| !matches!(action, Action::SetSlotSync(_)));

@@ -118,6 +118,7 @@ fn name(action: &Action) -> &'static str {
         Action::SetSyncNames(_) => "SetSyncNames",
         Action::CreateSlots(_) => "CreateSlots",
         Action::CreateLogicalSlots(_) => "CreateLogicalSlots",
+        Action::CreatePlaceholders(_) => "CreatePlaceholders",
         Action::AdvanceSlots(_) => "AdvanceSlots",
         Action::CopySlots(..) => "CopySlots",
         Action::SetSlotSync(_) => "SetSlotSync",

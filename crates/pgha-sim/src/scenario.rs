@@ -93,6 +93,8 @@ pub struct Scenario {
     pub calm: bool,
     /// The rule that it exercises in particular.
     pub focus: Option<Focus>,
+    /// Logical slots that their consumers create.
+    pub undeclared: BTreeMap<SlotName, PermanentSlot>,
     /// What agents do comes late now and then.
     pub late_effects: bool,
     /// A logical slot exceeds `max_slot_wal_keep_size` whenever its consumer goes away.
@@ -133,12 +135,22 @@ impl Scenario {
             calm: false,
             focus: None,
             faults,
-            ..Self::of(seed)
+            ..Self::with_declared_slots(seed)
         }
     }
 
     /// The scenario of a seed.
     pub fn of(seed: u64) -> Self {
+        let mut scenario = Self::with_declared_slots(seed);
+        if seed % 7 == 3 && scenario.sites.is_none() && !(UPGRADE_SEEDS..2 * UPGRADE_SEEDS).contains(&seed) {
+            let slots = std::mem::take(&mut scenario.settings.slots).into_iter();
+            (scenario.settings.slots, scenario.undeclared) =
+                slots.partition(|(_, kind)| *kind == PermanentSlot::Physical);
+        }
+        scenario
+    }
+
+    fn with_declared_slots(seed: u64) -> Self {
         let drawn = Self::drawn(seed);
         if (FITNESS_SEEDS..DISTURBANCE_SEEDS).contains(&seed) {
             return drawn.with_unfit_members();
@@ -698,6 +710,7 @@ impl Scenario {
             slots_overflow: !is_isolated && fastrand::Rng::with_seed(seed ^ 0x5EED_CDC0_51A7_0F10).u8(0..6) == 0,
             calm,
             focus,
+            undeclared: BTreeMap::new(),
             late_effects: !calm && !is_isolated && fastrand::Rng::with_seed(seed ^ 0x5EED_0015).u8(0..3) == 0,
             has_pooler: false,
             rides_out: false,
@@ -719,9 +732,9 @@ impl Scenario {
         if delays || self.sites.as_ref().is_some_and(|(kind, _)| *kind != Sites::Restores) { 1000 } else { u64::MAX }
     }
 
-    /// Whether some permanent slot is a logical one.
+    /// Whether some slot is a logical one.
     pub fn has_logical_slots(&self) -> bool {
-        self.settings.slots.values().any(|slot| *slot != PermanentSlot::Physical)
+        self.settings.slots.values().chain(self.undeclared.values()).any(|slot| *slot != PermanentSlot::Physical)
     }
 
     /// Whether the servers are new enough for failover slots.

@@ -10,7 +10,7 @@ use pgha_core::decide::action::{Action, Drain, StartAs};
 use pgha_core::decide::rejoin_method::shares_timeline_id;
 use pgha_core::diagnostics::reason::Reason;
 use pgha_core::sync::StandbyNames;
-use pgha_core::observation::{Cluster, Dcs, JobKind, Lineage, Postgres, Role};
+use pgha_core::observation::{Cluster, Dcs, JobKind, Lineage, Postgres};
 use pgha_core::types::name::SlotName;
 use pgha_core::wire::Member;
 use pgha_host::{cgroup, clock};
@@ -89,7 +89,8 @@ impl Agent {
             Action::SetSyncNames(names) => self.set_sync_names(names, input).await?,
             Action::CreateSlots(slots) => self.create_slots(&slots).await?,
             Action::CreateLogicalSlots(slots) => self.slots.create_logical(&self.context, slots),
-            Action::AdvanceSlots(slots) => self.slots.advance(&self.context, slots, input),
+            Action::CreatePlaceholders(slots) => self.create_placeholders(&slots).await,
+            Action::AdvanceSlots(slots) => self.slots.advance(&self.context, slots),
             Action::CopySlots(leader, slots) => {
                 // The stop needs the raised `wal_keep_size`, and nothing is reloaded during a job.
                 if self.reload {
@@ -108,20 +109,12 @@ impl Agent {
             Action::SetAwaitedSlots(slots) => {
                 self.write_config(ConfigTask::AwaitedSlots(slots)).await?;
             }
-            Action::DropSlots(slots) => {
-                self.drop_slots(&slots).await?;
-                if let Postgres::Running(running) = &input.observation.postgres
-                    && let Role::Standby(standby) = &running.role
-                {
-                    let logical = slots.into_iter().filter(|slot| standby.slots.logical.contains_key(slot));
-                    self.context.lose_slots(logical.collect());
-                }
-            }
+            Action::DropSlots(slots) => self.drop_slots(&slots).await?,
             Action::Checkpoint => self.checkpoint_in_background(),
             Action::Rewind(leader) => {
                 let (context, source) = (self.context.clone(), self.known.upstreams.server(&self.context, &leader)?);
-                let (parted, parameters) =
-                    (divergence(&self.context, input), cluster_parameters(&self.context, self.decoder.config()));
+                let parameters = cluster_parameters(&self.context, &self.known, self.decoder.config());
+                let parted = divergence(&self.context, input);
                 let agent = self.agent_of(input, &leader);
                 self.begin(JobKind::Rewind, false, |_| jobs::rewind(context, parameters, source, agent, parted))?;
             }
@@ -335,7 +328,7 @@ impl Agent {
         let writes = matches!(mode, jobs::Mode::Primary { .. });
         let (context, parameters, ceilings) = (
             self.context.clone(),
-            cluster_parameters(&self.context, self.decoder.config()),
+            cluster_parameters(&self.context, &self.known, self.decoder.config()),
             self.known.ceilings.clone(),
         );
         // Only a rejoin has checked that the data has not diverged.
@@ -405,6 +398,25 @@ impl Agent {
             array(slots)
         );
         Ok(self.probe.connection().execute(&sql, self.member.acting().patience(clock::now()).duration()).await?)
+    }
+
+    /// On a standby, the name may be held by a copy that is being advanced, or by a temporary slot of the slot sync worker, which the
+    /// promotion would drop.
+    async fn create_placeholders(&mut self, slots: &BTreeSet<SlotName>) {
+        let names = array(slots);
+        let copies = format!(
+            "pg_get_replication_slots() WHERE slot_name = ANY ({names}) AND slot_type = 'logical' AND pg_is_in_recovery()"
+        );
+        let sql = format!(
+            "SELECT pg_terminate_backend(active_pid, 500) FROM {copies} AND active; \
+             SELECT pg_drop_replication_slot(slot_name) FROM {copies}; \
+             SELECT pg_create_physical_replication_slot(name, false) FROM unnest({names}) AS name \
+              WHERE NOT EXISTS (SELECT FROM pg_get_replication_slots() WHERE slot_name = name)"
+        );
+        let patience = self.member.acting().patience(clock::now()).duration();
+        if let Err(error) = self.probe.connection().execute(&sql, patience).await {
+            self.warn_once("cannot create the placeholders of lost logical slots", &error.into());
+        }
     }
 
     async fn drop_slots(&mut self, slots: &BTreeSet<SlotName>) -> anyhow::Result<()> {

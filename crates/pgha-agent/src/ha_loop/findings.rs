@@ -20,7 +20,7 @@ impl Agent {
         let found = findings(self.member.settings(), self.member.memory(), &input.observation).into_iter();
         let found =
             found.chain(self.gaps.findings()).chain(self.context.conf.corrected()).chain(self.configuration.finding());
-        let found = found.chain(self.lost_slots()).chain(self.slots.poll(input, self.decoder.config()));
+        let found = found.chain(self.slots.poll(input, self.decoder.config()));
         let found = found.chain(self.inherited_slots.finding(&input.observation));
         let has_lease = self.member.service().is_primary(clock::now(), &self.member.settings().timing);
         let local = (&*input.observation, input.heartbeat.as_ref(), &*input.last_documents);
@@ -65,14 +65,6 @@ impl Agent {
             (!members.is_empty()).then(|| Finding::HeldBack { setting, value: wanted.to_string(), members })
         });
         held.collect()
-    }
-
-    /// Lost logical slots that are neither permanent nor failover slots. Those come back, or are no longer wanted.
-    fn lost_slots(&self) -> Option<Finding> {
-        let lost = self.context.lost_slots(&self.known.documents.status.failover_slots);
-        let permanent = &self.member.memory().permanent;
-        let lost: Vec<_> = lost.difference(permanent).map(pgha_core::types::name::SlotName::as_str).collect();
-        (!lost.is_empty()).then(|| Finding::LogicalSlotsDropped { slots: lost.join(", ") })
     }
 
     /// Logs each finding when it appears and when it clears.

@@ -109,7 +109,7 @@ impl Agent {
         if let Some(known) = self.member.memory().known.as_ref().filter(|known| before.known.as_ref() != Some(known)) {
             self.state_writer.know(known.clone());
         }
-        let cluster = || settings::cluster_parameters(&self.context, self.decoder.config());
+        let cluster = || settings::cluster_parameters(&self.context, &self.known, self.decoder.config());
         if self.configuration.poll(&self.context, &self.wake, cluster) {
             self.reconfigure();
         }

@@ -267,6 +267,10 @@ impl Agent {
             }
             self.settings_tracker.changed();
         }
+        // `hot_standby_feedback` depends on them.
+        if documents.status.undeclared_slots.is_empty() != self.known.documents.status.undeclared_slots.is_empty() {
+            self.settings_tracker.changed();
+        }
         for (name, address) in documents.addresses() {
             if self.known.addresses.get(name) != Some(&address) {
                 self.known.addresses.insert(name.clone(), address);

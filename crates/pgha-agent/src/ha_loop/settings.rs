@@ -114,7 +114,8 @@ impl SettingsTracker {
         let due = self.changed && self.validation.is_none() && config.is_some();
         if let Some(reader) = reader.filter(|_| due) {
             self.changed = false;
-            let (context, parameters, wake) = (context.clone(), cluster_parameters(context, config), wake.clone());
+            let (context, parameters, wake) =
+                (context.clone(), cluster_parameters(context, known, config), wake.clone());
             let floors = matches!(input.heartbeat.as_ref().map(|it| &it.role), Some(ServerRole::Standby { .. }))
                 .then(|| known.floors.clone());
             self.validation = Some(tokio::task::spawn_blocking(move || {
@@ -221,12 +222,16 @@ fn unmade_slots(input: &LoopInput, config: Option<&ClusterConfig>) -> Option<Fin
 }
 
 /// `postgresql.conf` settings of the whole cluster.
-pub(super) fn cluster_parameters(context: &Context, config: Option<&ClusterConfig>) -> BTreeMap<String, String> {
+pub(super) fn cluster_parameters(
+    context: &Context,
+    known: &ClusterCache,
+    config: Option<&ClusterConfig>,
+) -> BTreeMap<String, String> {
     let Some(config) = config else {
         return context.reloadable.current().settings.bootstrap.parameters.clone();
     };
     let mut parameters = config.settings().parameters.clone();
-    if config.settings().logical_slots().next().is_some() {
+    if config.settings().logical_slots().next().is_some() || !known.documents.status.undeclared_slots.is_empty() {
         // Otherwise the primary would remove rows of catalogs that the copies of its logical slots still need.
         parameters.insert("hot_standby_feedback".to_owned(), "on".to_owned());
     }

@@ -1,4 +1,4 @@
-//! Creates and advances permanent replication slots in the background, and reports failures.
+//! Creates and advances replication slots in the background, and reports failures.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use pgha_core::diagnostics::finding::Finding;
-use pgha_core::observation::{Dcs, PermanentSlot, Postgres, Role};
+use pgha_core::observation::{PermanentSlot, Postgres, Role};
 use pgha_core::types::lsn::Lsn;
 use pgha_core::types::name::SlotName;
 use pgha_core::wire::ClusterConfig;
@@ -63,13 +63,13 @@ impl SlotWork {
     }
 
     /// The failures that still apply, given the server's role and its slots.
-    fn findings(&mut self, role: &Role, is_permanent: impl Fn(&SlotName) -> bool) -> Vec<Finding> {
+    fn findings(&mut self, role: &Role, is_kept: impl Fn(&SlotName) -> bool) -> Vec<Finding> {
         self.take_outcomes();
         let lasts = |slot: &SlotName, operation: SlotOperation| match role {
             Role::Primary(primary) => operation == SlotOperation::Create && !primary.slots.has(slot),
             Role::Standby(standby) => operation == SlotOperation::Advance && standby.slots.has(slot),
         };
-        self.failed.retain(|slot, (operation, _)| is_permanent(slot) && lasts(slot, *operation));
+        self.failed.retain(|slot, (operation, _)| is_kept(slot) && lasts(slot, *operation));
         let failed = self.failed.iter();
         failed.map(|(slot, (_, why))| Finding::PermanentSlotFails { slot: slot.clone(), why: why.clone() }).collect()
     }
@@ -100,35 +100,42 @@ impl SlotWork {
     }
 
     /// A logical slot reads all the WAL in between. Only in its own database can one be moved.
-    pub(super) fn advance(&mut self, context: &Arc<Context>, slots: BTreeMap<SlotName, Lsn>, input: &LoopInput) {
-        let Dcs::Seen(cluster) = &input.observation.dcs else { return };
-        let cluster = cluster.clone();
+    pub(super) fn advance(&mut self, context: &Arc<Context>, slots: BTreeMap<SlotName, Lsn>) {
         let context = context.clone();
         self.begin(SlotOperation::Advance, async move {
             let mut outcomes = Outcomes::new();
+            let mut default = Connection::new(&context.config, Duration::from_secs(5));
             for (name, position) in slots {
-                let database = match cluster.settings().slots.get(&name) {
-                    Some(PermanentSlot::Logical { database, .. }) => database,
-                    _ => "postgres",
-                };
-                let mut connection = Connection::to(&context.config, database, Duration::from_secs(5));
-                let sql =
-                    format!("SET statement_timeout = 0; SELECT pg_replication_slot_advance('{name}', '{position}')");
-                let done = connection.execute(&sql, TIMEOUT).await;
+                let done = advance(&context, &mut default, &name, position).await;
                 outcomes.insert(name, told("cannot be advanced on this member", done));
             }
             outcomes
         });
     }
 
-    /// Permanent slots with which something is wrong.
+    /// Slots with which something is wrong.
     pub(super) fn poll(&mut self, input: &LoopInput, config: Option<&ClusterConfig>) -> Vec<Finding> {
         let Postgres::Running(running) = &input.observation.postgres else { return Vec::new() };
         let settings = config.map(ClusterConfig::settings);
-        let is_permanent = |slot: &SlotName| {
-            *slot == site::slot() || settings.is_some_and(|settings| settings.slots.contains_key(slot))
+        let is_kept = |slot: &SlotName| {
+            *slot == site::slot()
+                || input.last_documents.status.undeclared_slots.contains_key(slot)
+                || settings.is_some_and(|settings| settings.slots.contains_key(slot))
         };
-        self.findings(&running.role, is_permanent)
+        self.findings(&running.role, is_kept)
+    }
+}
+
+async fn advance(context: &Context, default: &mut Connection, slot: &SlotName, to: Lsn) -> Result<(), QueryError> {
+    let database = format!(
+        "SELECT database::text FROM pg_replication_slots WHERE slot_name = '{slot}' AND database <> current_database()"
+    );
+    let sql = format!("SET statement_timeout = 0; SELECT pg_replication_slot_advance('{slot}', '{to}')");
+    match default.text(&database).await? {
+        Some(database) => {
+            Connection::to(&context.config, &database, Duration::from_secs(5)).execute(&sql, TIMEOUT).await
+        }
+        None => default.execute(&sql, TIMEOUT).await,
     }
 }
 

@@ -18,7 +18,7 @@ use crate::context::Context;
 use crate::monitors::readiness::preflight;
 use crate::postgres::config::upstream::{COPY, UpstreamServer};
 use crate::postgres::datadir::external::{self, tablespaces};
-use crate::postgres::datadir::{own_files, slots};
+use crate::postgres::datadir::own_files;
 use crate::postgres::process::supervisor;
 use crate::quarantine::divergence::Divergence;
 use crate::quarantine::old_data;
@@ -105,7 +105,6 @@ pub(crate) async fn clone(
     // Each step leaves something that the next start understands: no data, then a whole standby.
     if data_dir.exists() {
         super::consumers::record(&context, divergence.as_ref()).await;
-        context.lose_slots(step(|| slots::logical(data_dir)).await);
         Box::pin(old_data::remove(&context, &cluster))
             .await
             .map_err(|error| JobError::environment(format!("{error:#}")))?;

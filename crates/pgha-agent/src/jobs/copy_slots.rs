@@ -1,4 +1,4 @@
-//! Copies permanent logical slots from the leader to a standby, as files, while PostgreSQL is stopped.
+//! Copies logical slots from the leader to a standby, as files, while PostgreSQL is stopped.
 //!
 //! A running standby cannot create a logical slot at an earlier position. It does load one from `pg_replslot` at startup, and
 //! can advance it with `pg_replication_slot_advance`; Patroni does the same. After a failover, consumers may receive again

@@ -9,7 +9,6 @@ use pgha_core::types::lsn::Timeline;
 use super::error::JobError;
 use crate::context::Context;
 use crate::pooler;
-use crate::postgres::datadir::slots;
 use crate::postgres::process::supervisor;
 use crate::quarantine::old_data;
 use crate::restore::{install, store};
@@ -23,7 +22,6 @@ pub(crate) async fn install_copy(
     replaced: Timeline,
 ) -> Result<(), JobError> {
     let config = &context.config;
-    let data_dir = &config.postgres.data_dir;
     let _alone = context.copying.lock().await;
     supervisor::settle(config).await.map_err(|error| JobError::other(error.to_string()))?;
     if let Some(why) = step(|| context.moved()).await {
@@ -38,7 +36,6 @@ pub(crate) async fn install_copy(
             let removed = Box::pin(old_data::remove(&context, &cluster)).await;
             removed.map_err(|error| JobError::environment(format!("{error:#}")))?;
         }
-        context.lose_slots(step(|| slots::logical(data_dir)).await);
     }
     let history = &context.data_dir_history;
     step(|| history.record(|it| it.restores(timeline))).await.map_err(JobError::failed("recording the restore"))?;

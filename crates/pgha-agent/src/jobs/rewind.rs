@@ -19,7 +19,7 @@ use crate::postgres::config::upstream::UpstreamServer;
 use crate::postgres::config::validation::member::validate;
 use crate::postgres::config::validation::validator::Reader;
 use crate::postgres::datadir::external::{self, tablespaces};
-use crate::postgres::datadir::{abandoned_wal, control, own_files, slots, wal_end};
+use crate::postgres::datadir::{abandoned_wal, control, own_files, wal_end};
 use crate::postgres::process::supervisor;
 use crate::quarantine::divergence::Divergence;
 use crate::quarantine::save::{TOO_LARGE, save_wal};
@@ -71,8 +71,6 @@ pub(crate) async fn rewind(
         preflight::Blocked::UntilFixed(why) => JobError::environment(why),
         preflight::Blocked::NeedsClone(why) => JobError::data(why),
     })?;
-    // They are left out of what it brings in line (`excludeDirContents`, filemap.c).
-    let slots = step(|| slots::logical(data_dir)).await;
     super::consumers::record(&context, divergence.as_ref()).await;
     let disks = step(|| FileSystems::of(data_dir)).await.map_err(JobError::file(data_dir))?;
     save_wal(&context, data_dir, divergence.as_ref()).await.map_err(|error| {
@@ -141,7 +139,6 @@ pub(crate) async fn rewind(
     step(|| context.data_dir_history.record(DataDirHistory::rebased))
         .await
         .map_err(JobError::failed("recording the rewind"))?;
-    context.lose_slots(slots);
     source::write_wal(&context, &from).await;
     let moved = said.lines().find(|line| line.contains("need to copy") || line.contains("no rewind required"));
     tracing::info!(source = %from.name, moved = moved.unwrap_or("nothing"), "rewound");

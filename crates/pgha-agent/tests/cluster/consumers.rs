@@ -140,6 +140,9 @@ async fn stalled_replication_clients_do_not_delay_a_switchover() {
     let undeclared =
         "SELECT pg_create_logical_replication_slot(name, 'test_decoding') FROM unnest('{a,b}'::text[]) name";
     run(&mut world, "one", undeclared).await;
+    let copies = "SELECT count(*)::text FROM pg_replication_slots WHERE slot_name IN ('a', 'b')";
+    await_answer(&mut world, "two", copies, "2").await;
+    world.await_standbys(&["two"], SOON).await;
     let _healthy = Receiver::logical(&mut world, "one", true, "b");
     let frozen = [
         Receiver::logical(&mut world, "one", false, "a"),
@@ -207,8 +210,9 @@ async fn a_lost_slot_gives_errors_until_an_operator_recreates_it() {
     await_answer(&mut world, "two", "SELECT count(*)::text FROM pg_replication_slots", "0").await;
     switch_over(&mut world, "one", "two").await;
     assert!(await_finding(&mut world, "two", "logical_slot_lost").await.contains("missing"));
-    assert!(changes(&mut world, "two").await.unwrap_err().contains("does not exist"));
+    assert!(changes(&mut world, "two").await.unwrap_err().contains("cannot use physical replication slot"));
 
+    run(&mut world, "two", "SELECT pg_drop_replication_slot('cdc')").await;
     run(&mut world, "two", "SELECT pg_create_logical_replication_slot('cdc', 'test_decoding')").await;
     make_worms(&mut world, "two", 2).await;
     assert_eq!(changes(&mut world, "two").await.as_deref(), Ok("2"));

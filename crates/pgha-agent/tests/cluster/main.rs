@@ -50,6 +50,7 @@ mod takeover;
 mod timelines;
 mod timeouts;
 mod topology;
+mod undeclared_slots;
 mod unlogged;
 mod versions;
 mod world;

@@ -240,10 +240,6 @@ async fn permanent_slots_survive_a_failover() {
     let consumed = ask(&mut world, "one", confirmed).await;
     await_answer(&mut world, "two", confirmed, &consumed).await;
     make_worms(&mut world, "one", 4).await;
-    // One that nobody has declared is named, and lost.
-    ask(&mut world, "one", "SELECT pg_create_logical_replication_slot('loose', 'test_decoding')::text").await;
-    let told = await_finding(&mut world, "one", "logical_slots_undeclared").await;
-    assert!(told.contains("(loose)"), "{told}");
     world.await_sync(SOON).await;
     world.member("one").power_off();
     assert_eq!(world.await_primary(&["one"], SOON).await, "two");
@@ -253,8 +249,6 @@ async fn permanent_slots_survive_a_failover() {
     world.member("one").start();
     world.await_standbys(&["one"], SOON).await;
     await_answer(&mut world, "one", names, "backup,cdc").await;
-    let told = await_finding(&mut world, "one", "logical_slots_dropped").await;
-    assert!(told.contains("(loose)"), "{told}");
     world.configure("two", serde_json::json!({"slots": null})).await;
     await_answer(&mut world, "two", names, "one").await;
     await_answer(&mut world, "one", names, "").await;

@@ -232,7 +232,9 @@ pub enum Action {
     CreateSlots(BTreeSet<SlotName>),
     /// Create permanent logical slots, each in its database with its plugin; in the background.
     CreateLogicalSlots(BTreeMap<SlotName, PermanentSlot>),
-    /// Advance a standby's permanent slots to the leader's positions; in the background.
+    /// Create placeholders for these logical slots. On a standby they replace its copies. A failure does not stop a promotion.
+    CreatePlaceholders(BTreeSet<SlotName>),
+    /// Advance a standby's slots to the leader's positions; in the background.
     AdvanceSlots(BTreeMap<SlotName, Lsn>),
     /// Copy these logical slots from this primary, while Postgres is stopped; as a job, which leaves it stopped.
     CopySlots(Upstream, BTreeSet<SlotName>),

@@ -16,10 +16,10 @@ pub(super) fn can_synchronize(settings: &Settings, cluster: &Cluster) -> bool {
     !cluster.mode().is_standby() && settings.replicatefrom.is_none() && !settings.nostream && !settings.delayed
 }
 
-/// Whether a standby with these slots has its own copy of a permanent failover slot, as after the promotion of its site. It keeps
+/// Whether a standby with these slots has its own copy of a failover slot, as after the promotion of its site. It keeps
 /// that until its next start hands it to the slot sync worker, which could not recreate it while its consumer is idle.
 fn has_copy(cluster: &Cluster, slots: &Slots, name: &SlotName) -> bool {
-    cluster.settings().logical_slots().any(|it| it == name)
+    cluster.kept_slots().contains(name)
         && slots.logical.get(name).is_some_and(|slot| slot.failover && !slot.synced && !slot.invalidated)
 }
 

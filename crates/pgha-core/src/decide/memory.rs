@@ -57,7 +57,7 @@ pub struct Memory {
     pub epoch_version: Option<i32>,
     /// The highest timeline ID ever reserved, in case the reservations are lost.
     pub reserved: Option<Timeline>,
-    /// Permanent slots that have been declared at some time. Those no longer declared are dropped.
+    /// Permanent slots that have been declared at some time. Those no longer declared are dropped, and then forgotten.
     pub permanent: BTreeSet<SlotName>,
     /// Logical slots that must be copied, or recently were.
     pub slot_copies: BTreeMap<SlotName, SlotCopying>,

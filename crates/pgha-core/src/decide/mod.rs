@@ -35,6 +35,7 @@ mod settings;
 mod shutdown;
 mod site;
 mod slot_copies;
+mod slot_placeholders;
 mod slots;
 mod stall;
 mod standby;

@@ -6,7 +6,7 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use super::memory::Memory;
 use super::settings::Settings;
 use super::view::{SETTLING, SOON, Verdict, View};
-use super::{early_failover::leader_probe, site, standby_leader, upgrade};
+use super::{early_failover::leader_probe, site, slot_placeholders, standby_leader, upgrade};
 use super::{
     election, failsafe, fencing, identity, leader, restore, running_job, shutdown, standby, update_memory,
     zookeeper_outage,
@@ -87,7 +87,8 @@ fn rules(view: View<'_>) -> ControlFlow<Verdict, Infallible> {
     let view = fencing::deposed(view, cluster)?;
     let view = site::superseded::record(view, cluster)?;
     let view = upgrade::cancel(view, cluster)?;
-    let view = running_job::busy(view, cluster)?;
+    let placeholders = slot_placeholders::of_primary(&view, cluster);
+    let view = running_job::busy(view, cluster).map_break(|verdict| verdict.and(placeholders.clone()))?;
     let view = upgrade::decide(view, cluster)?;
     let release = upgrade::Release::of(&view, cluster);
     let view = restore::decide(view, cluster)?;
@@ -106,7 +107,7 @@ fn rules(view: View<'_>) -> ControlFlow<Verdict, Infallible> {
             election::decide(view, cluster).and(probe)
         }
     };
-    let verdict = verdict.and(restore_step);
+    let verdict = verdict.and(restore_step).and(placeholders);
     Break(match release {
         Some(release) => release.add_to(verdict),
         None => verdict,

@@ -1,4 +1,4 @@
-//! Copies of permanent logical slots on standbys: when one is created or replaced, and which members have them.
+//! Copies of logical slots on standbys: when one is created or replaced, and which members have them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,42 +7,38 @@ use super::memory::SlotCopying;
 use super::settings::Settings;
 use super::site::record;
 use super::view::View;
-use crate::observation::{Cluster, Dcs, JobKind, Observation, PermanentSlot, Postgres, Slot, Standby};
+use crate::observation::{Cluster, Dcs, JobKind, Observation, Postgres, Primary, Slot, Standby};
 use crate::types::lsn::Lsn;
 use crate::types::name::{NodeName, SlotName};
 use crate::types::time::Millis;
 use crate::wire::Mode;
 
-/// How long the slot sync worker gets for a permanent slot before the standby copies it. The worker can create a slot only once the
+/// How long the slot sync worker gets for a slot before the standby copies it. The worker can create a slot only once the
 /// consumer has advanced it beyond the standby's oldest transaction, which takes up to two `xl_running_xacts` records, 15 s apart.
 const SYNC_TIMEOUT: Millis = Millis::from_secs(45);
 
-/// The permanent logical slots in the cluster settings.
-fn declared(cluster: &Cluster) -> impl Iterator<Item = &SlotName> {
-    cluster.permanent_slots().into_iter().filter(|(_, kind)| **kind != PermanentSlot::Physical).map(|(name, _)| name)
-}
-
-/// The logical slots that a change of the primary must keep: the permanent ones and the failover slots.
+/// The logical slots that a change of the primary must keep.
 fn protected(cluster: &Cluster) -> BTreeSet<&SlotName> {
-    declared(cluster).chain(&cluster.status.failover_slots).collect()
+    cluster.kept_slots().into_iter().chain(&cluster.status.failover_slots).collect()
 }
 
 /// The protected slots that this member would have as the primary, for its znode. `None` if the cluster has none.
 pub fn usable_logical_slots(obs: &Observation) -> Option<BTreeSet<SlotName>> {
     let Dcs::Seen(cluster) = &obs.dcs else { return None };
-    cluster.settings().logical_slots().next().or(cluster.status.failover_slots.first())?;
+    let protected = protected(cluster);
+    protected.first()?;
     let slots = obs.postgres.standby().map(|it| &it.slots).or(obs.postgres.primary().map(|it| &it.slots));
     let is_usable = |name: &&SlotName| {
         let copy = slots.and_then(|slots| slots.logical.get(*name));
         copy.is_some_and(|copy| !copy.incomplete && !is_stale(cluster, name, copy))
     };
-    Some(protected(cluster).into_iter().filter(is_usable).cloned().collect())
+    Some(protected.into_iter().filter(is_usable).cloned().collect())
 }
 
-/// The oldest position of the leader's permanent logical slots that this standby has yet to copy.
+/// The oldest position of the leader's logical slots that this standby has yet to copy.
 pub fn oldest_uncopied(settings: &Settings, cluster: &Cluster, postgres: &Postgres) -> Option<Lsn> {
     let standby = postgres.standby().filter(|standby| keeps_copies(settings) && standby.closed.is_none())?;
-    declared(cluster)
+    (cluster.kept_slots().into_iter())
         .filter(|slot| !standby.slots.has(slot))
         .filter_map(|slot| cluster.status.slots.get(slot))
         .min()
@@ -53,17 +49,11 @@ fn keeps_copies(settings: &Settings) -> bool {
     !settings.nofailover && !settings.nostream
 }
 
-/// The slots that a promotion of `member` would lose, of those that are usable `on_primary`. An agent of an older version does not
-/// publish its copies, and is assumed to have them all.
-pub(super) fn missing<'a>(
-    cluster: &'a Cluster,
-    member: &NodeName,
-    on_primary: impl Fn(&SlotName) -> bool,
-) -> Vec<&'a SlotName> {
-    let Some(copies) = cluster.members.get(member).and_then(|member| member.logical_slots.as_ref()) else {
-        return Vec::new();
-    };
-    protected(cluster).into_iter().filter(|slot| on_primary(slot) && !copies.contains(*slot)).collect()
+/// The usable slots of the primary that its successor needs, including those that it has yet to publish.
+pub(super) fn needed<'a>(cluster: &'a Cluster, primary: &'a Primary) -> impl Iterator<Item = &'a SlotName> {
+    // A slot that is being created has no position yet.
+    let usable = primary.slots.logical.iter().filter(|(_, slot)| !slot.invalidated && slot.position != Lsn::INVALID);
+    usable.filter(move |(name, slot)| slot.failover || cluster.may_keep(name)).map(|(name, _)| name)
 }
 
 /// The positions of the leader's slots. `None` while `status` is still the previous leader's, which may have had WAL
@@ -80,7 +70,7 @@ pub(super) fn positions<'a>(cluster: &'a Cluster, leader: &NodeName) -> Option<&
 /// Whether a standby's copy of a logical slot must make room for a new copy: it is invalidated, or an operator has recreated the
 /// primary's slot with another database or plugin.
 pub(super) fn is_stale(cluster: &Cluster, name: &SlotName, copy: &Slot) -> bool {
-    let original = cluster.status.logical_slots.get(name).copied().flatten();
+    let original = cluster.status.recorded_slots().get(name).copied().flatten();
     copy.invalidated || original.zip(copy.source).is_some_and(|(original, copy)| original != copy)
 }
 
@@ -99,9 +89,12 @@ fn is_relieved(view: &mut View<'_>, cluster: &Cluster, leader: &NodeName) -> boo
     view.memory.following.relieved_since.is_some_and(|since| now.since(since) >= settled)
 }
 
-/// How long this member waits before a restart, so that the members restart one after the other.
-fn turn(view: &View<'_>, cluster: &Cluster) -> Millis {
-    let place = cluster.members.keys().filter(|name| *name < view.me()).count() as u64;
+/// How long this member waits before a restart, so that the standbys restart one after the other. A synchronous one comes last: by
+/// then one that has the copies has usually replaced it, and no commit waits for its restart.
+fn turn(view: &View<'_>, cluster: &Cluster, leader: &NodeName) -> Millis {
+    let is_sync = |name: &NodeName| cluster.sync.standbys.contains(name);
+    let is_earlier = |name: &&NodeName| *name != leader && (is_sync(name), *name) < (is_sync(view.me()), view.me());
+    let place = cluster.members.keys().filter(is_earlier).count() as u64;
     Millis(view.timing().base_ttl().0 * place)
 }
 
@@ -125,7 +118,7 @@ pub(super) fn must_convert(
     let since = since.unwrap_or(view.now());
     let waits = view.now().since(since);
     // The demoted primary restarts first.
-    let is_due = waits >= Millis(view.timing().base_ttl().0 + turn(view, cluster).0);
+    let is_due = waits >= Millis(view.timing().base_ttl().0 + turn(view, cluster, leader).0);
     let is_due = (is_relieved(view, cluster, leader) || waits >= view.settings.stall_timeout) && is_due;
     view.memory.following.stuck_slots_since = (!is_due).then_some(since);
     is_due
@@ -147,11 +140,11 @@ pub(super) fn to_copy(
     let leaders = positions(cluster, leader);
     let position = |slot: &SlotName| leaders.and_then(|it| it.get(slot));
     let (now, settings) = (view.now(), view.settings);
-    let turn = turn(view, cluster);
+    let turn = turn(view, cluster, leader);
     let (pause, free) = (view.settings.stall_timeout, view.free_slots());
     let relieved = is_relieved(view, cluster, leader);
     let known = std::mem::take(&mut view.memory.slot_copies);
-    view.memory.slot_copies = declared(cluster)
+    view.memory.slot_copies = (cluster.kept_slots().into_iter())
         .filter_map(|slot| {
             let known = known.get(slot).copied().unwrap_or_default();
             let lacks = !standby.slots.has(slot) && position(slot).is_some();

@@ -1,4 +1,4 @@
-//! Creates, advances and drops replication slots: those of members, and permanent ones.
+//! Creates, advances and drops replication slots: those of members, permanent ones, and copies of logical ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,7 +45,7 @@ fn is_logical(permanent: &Permanent<'_>, slot: &SlotName) -> bool {
     matches!(permanent.get(slot), Some(PermanentSlot::Logical { .. }))
 }
 
-/// Slots that are no longer needed. Slots that pgha does not manage are left alone.
+/// Physical slots that are no longer needed. Slots that pgha does not manage are left alone.
 fn unused(
     view: &View<'_>,
     cluster: &Cluster,
@@ -63,17 +63,14 @@ fn unused(
     let is_obsolete = |slot: &&SlotName| was_permanent(slot) && !view.memory.away.contains_key(*slot);
     let is_own = |slot: &&SlotName| view.me().owns(slot) && cluster.permanent_member_slots().any(|it| it == *slot);
     let given_up = |slot: &&SlotName| view.is_given_up(slot, cluster.settings());
-    let logical = || slots.logical.iter().filter(|(_, slot)| !slot.active);
-    // Declared as logical but existing as physical, or the other way round.
-    let wrong = |slot: &&SlotName, logical: bool| {
-        view.memory.permanent.contains(*slot) && permanent.contains_key(*slot) && is_logical(permanent, slot) != logical
-    };
+    let is_declared_logical = |slot: &&SlotName| is_logical(permanent, slot) && !cluster.is_placeholder(slots, slot);
     let invalidated =
         slots.physical.iter().filter(|(name, slot)| slot.invalidated && !slot.active && wanted.contains(name));
     (slots.idle().filter(|slot| !wanted.contains(slot)))
-        .filter(|slot| of_a_member(slot) || is_own(slot) || is_obsolete(slot) || given_up(slot) || wrong(slot, false))
+        .filter(|slot| {
+            of_a_member(slot) || is_own(slot) || is_obsolete(slot) || given_up(slot) || is_declared_logical(slot)
+        })
         .chain(invalidated.map(|(name, _)| name))
-        .chain(logical().map(|(name, _)| name).filter(|slot| was_permanent(slot) || wrong(slot, true)))
         .cloned()
         .collect()
 }
@@ -96,7 +93,7 @@ fn exchange(unused: BTreeSet<SlotName>, wanted: Vec<SlotName>, slots: &Slots, fr
 /// place of one that is lost, a new slot would start later, and its consumer would miss the changes in between without an error.
 fn is_new(cluster: &Cluster, timeline: Timeline, slot: &SlotName) -> bool {
     // The first renewal on this timeline completes the list.
-    cluster.status.timeline == Some(timeline) && !cluster.status.logical_slots.contains_key(slot)
+    cluster.status.timeline == Some(timeline) && !cluster.status.recorded_slots().contains_key(slot)
 }
 
 /// The leader's actions on its slots.
@@ -107,8 +104,12 @@ pub(super) fn of_leader(view: &mut View<'_>, cluster: &Cluster, timeline: Timeli
     let away = |slot: &&SlotName| view.memory.away.contains_key(*slot) && !view.is_given_up(slot, cluster.settings());
     wanted.extend(cluster.status.retain_slots.iter().filter(away).cloned());
     let mut unused = unused(view, cluster, &permanent, &wanted, slots);
+    let is_withdrawn = |name: &SlotName| view.memory.permanent.contains(name) && !is_logical(&permanent, name);
+    let withdrawn = slots.logical.iter().filter(|(name, slot)| !slot.active && is_withdrawn(name));
+    unused.extend(withdrawn.map(|(name, _)| name.clone()));
     // Otherwise a slot that is removed from the settings and added again between two renewals would be gone, and count as lost.
-    unused.retain(|slot| !(slots.logical.contains_key(slot) && cluster.status.logical_slots.contains_key(slot)));
+    let has_consumer = |slot: &SlotName| slots.logical.contains_key(slot) || cluster.is_placeholder(slots, slot);
+    unused.retain(|slot| !(has_consumer(slot) && cluster.status.logical_slots.contains_key(slot)));
     let free = view.free_slots();
     let without = wanted.iter().filter(|slot| !slots.has(slot)).count();
     let mut actions = exchange(unused, wanted, slots, free);
@@ -164,9 +165,11 @@ pub(super) fn of_standby(view: &mut View<'_>, cluster: &Cluster, leader: &NodeNa
     let (slots, permanent) = (&standby.slots, cluster.permanent_slots());
     let wanted = physical(cluster, &permanent, leader, view.me());
     let mut unused = unused(view, cluster, &permanent, &wanted, slots);
-    // A standby may have only pgha's copies and synchronized slots. A slot left over from a time as primary retains WAL forever, and catalog
-    // rows that its consumer needs may be gone, which Postgres 15 does not notice on a standby.
-    unused.extend(slots.logical.keys().filter(|slot| !is_logical(&permanent, slot)).cloned());
+    // A slot that the primary does not have would retain WAL forever. A `status` that is not the leader's own proves nothing.
+    let kept = cluster.kept_slots();
+    let is_gone = |slot: &&SlotName| !kept.contains(*slot) && positions(cluster, leader).is_some();
+    unused.extend(slots.logical.keys().filter(is_gone).cloned());
+    unused.extend(slots.idle().filter(|slot| cluster.is_placeholder(slots, slot)).cloned());
     // The slot sync worker exits if an unsynchronized slot has the name of a failover slot.
     let must_go = |name: &SlotName, copy: &Slot| {
         // A delayed standby sends no feedback, so the catalog rows of its copies are not protected.
@@ -179,16 +182,18 @@ pub(super) fn of_standby(view: &mut View<'_>, cluster: &Cluster, leader: &NodeNa
     unused.retain(|name| !is_synced(name));
     let mut actions = exchange(unused, wanted, slots, view.free_slots());
     // Unused slots would retain WAL forever unless they are advanced. The slot of an absent member stays where it is.
-    let behind: BTreeMap<SlotName, Lsn> = (permanent.into_keys().chain(kept_for_members(cluster, leader, view.me())))
-        .filter(|name| !is_synced(name) && !failover_slots::is_synchronized(view.settings, cluster, slots, name))
-        .filter_map(|name| {
-            let slot = slots.physical.get(name).or_else(|| slots.logical.get(name)).filter(|slot| !slot.active)?;
-            let leaders = positions(cluster, leader)?.get(name).filter(|_| !slot.invalidated)?;
-            // A slot cannot be moved beyond what has been replayed.
-            let to = (*leaders).min(standby.replayed);
-            (to > slot.position).then(|| (name.clone(), to))
-        })
-        .collect();
+    let behind: BTreeMap<SlotName, Lsn> =
+        (permanent.into_keys().chain(kept).chain(kept_for_members(cluster, leader, view.me())))
+            .filter(|name| !is_synced(name) && !failover_slots::is_synchronized(view.settings, cluster, slots, name))
+            .filter_map(|name| {
+                let slot = slots.physical.get(name).or_else(|| slots.logical.get(name));
+                let slot = slot.filter(|slot| !slot.active && !cluster.is_placeholder(slots, name))?;
+                let leaders = positions(cluster, leader)?.get(name).filter(|_| !slot.invalidated)?;
+                // A slot cannot be moved beyond what has been replayed.
+                let to = (*leaders).min(standby.replayed);
+                (to > slot.position).then(|| (name.clone(), to))
+            })
+            .collect();
     if !behind.is_empty() && is_due(view, 1) {
         actions.push(Action::AdvanceSlots(behind));
     }

@@ -106,6 +106,12 @@ fn shown(memory: &mut Memory, obs: &Observation, cluster: &Cluster) {
     KnownCluster::learn(&mut memory.known, cluster);
     memory.reserved = memory.reserved.max(cluster.history.reserved);
     memory.epoch_version = memory.epoch_version.max(cluster.epoch.version);
+    // Once a withdrawn slot is gone, a consumer may create its own with that name. A standby drops logical slots by `status`.
+    if let Some(primary) = obs.postgres.primary() {
+        memory.permanent.retain(|slot| primary.slots.has(slot));
+    } else if let Some(standby) = obs.postgres.standby().filter(|standby| standby.closed.is_none()) {
+        memory.permanent.retain(|slot| standby.slots.physical.contains_key(slot));
+    }
     memory.permanent.extend(cluster.permanent_slots().into_keys().cloned());
     // A permanent slot does not expire. Its TTL starts when its entry is removed, which gives every standby time to drop it while
     // `retain_slots` still lists it.

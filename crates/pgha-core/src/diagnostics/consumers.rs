@@ -1,8 +1,6 @@
-//! Detects logical consumers that a failover left ahead of the cluster.
-//!
-//! A primary sends a commit to consumers as soon as it has flushed it, without waiting for a standby. Only failover slots prevent that.
+//! Detects logical consumers that a failover left ahead of the cluster, or whose slot it lost before the cluster knew of it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::diagnostics::finding::Finding;
 use crate::observation::{Cluster, Dcs, Observation, Postgres, Role};
@@ -14,9 +12,15 @@ use crate::wire::rest::Discarded;
 /// How long after the end of a timeline its consumers are reported. No member can observe that one was resynchronized.
 const REPORTED: Millis = Millis::from_secs(24 * 3600);
 
-/// How far the consumers of permanent logical slots got on each recent timeline.
+/// How far the consumers of logical slots got on each recent timeline.
 #[derive(Debug, Default)]
-pub struct Consumers(BTreeMap<(SlotName, Timeline), Progress>);
+pub struct Consumers {
+    progress: BTreeMap<(SlotName, Timeline), Progress>,
+    /// The slots that `status` listed when it was last read.
+    recorded: BTreeSet<SlotName>,
+    /// The other slots that this member had when it was last the primary, and its timeline then.
+    unrecorded: (BTreeSet<SlotName>, Option<Timeline>),
+}
 
 #[derive(Debug, Default)]
 struct Progress {
@@ -34,7 +38,7 @@ impl Consumers {
     }
 
     fn raise(&mut self, slot: SlotName, timeline: Timeline, confirmed: Lsn) -> &mut Progress {
-        let progress = self.0.entry((slot, timeline)).or_default();
+        let progress = self.progress.entry((slot, timeline)).or_default();
         progress.confirmed = progress.confirmed.max(confirmed);
         progress
     }
@@ -47,6 +51,8 @@ impl Consumers {
             for (name, slot) in &primary.slots.logical {
                 self.had(name.clone(), running.timeline, slot.position);
             }
+            let unrecorded = primary.slots.logical.keys().filter(|name| !self.recorded.contains(*name));
+            self.unrecorded = (unrecorded.cloned().collect(), Some(running.timeline));
         }
         if let Dcs::Seen(cluster) = &observation.dcs {
             self.learn_from(cluster, observation.now);
@@ -54,15 +60,19 @@ impl Consumers {
     }
 
     fn learn_from(&mut self, cluster: &Cluster, now: Instant) {
-        let declared = || cluster.settings().logical_slots();
-        for slot in declared() {
+        self.recorded = cluster.status.recorded_slots().into_keys().cloned().collect();
+        let (slots, timeline) = &mut self.unrecorded;
+        let is_own = cluster.status.timeline == *timeline;
+        slots.retain(|slot| cluster.may_keep(slot) && !(is_own && self.recorded.contains(slot)));
+        let kept = cluster.kept_slots();
+        for &slot in &kept {
             if let Some((timeline, confirmed)) = cluster.status.timeline.zip(cluster.status.slots.get(slot)) {
                 self.raise(slot.clone(), timeline, *confirmed);
             }
         }
-        self.0.retain(|(slot, timeline), progress| {
+        self.progress.retain(|(slot, timeline), progress| {
             progress.fork = progress.fork.or_else(|| Some((cluster.history.switches.end_of(*timeline)?, now)));
-            declared().any(|it| it == slot) && progress.fork.is_none_or(|(_, since)| now.since(since) < REPORTED)
+            kept.contains(slot) && progress.fork.is_none_or(|(_, since)| now.since(since) < REPORTED)
         });
     }
 
@@ -78,7 +88,9 @@ impl Consumers {
             let lost = discarded.iter().find(|it| it.timeline == timeline && it.committed > 0)?;
             Some(Finding::LogicalSlotMaybeAhead { slot, transactions: lost.committed, timeline })
         };
-        self.0.iter().filter_map(finding).collect()
+        let dropped: Vec<&str> = self.unrecorded.0.iter().filter(|_| !is_primary).map(SlotName::as_str).collect();
+        let dropped = (!dropped.is_empty()).then(|| Finding::LogicalSlotsDropped { slots: dropped.join(", ") });
+        self.progress.iter().filter_map(finding).chain(dropped).collect()
     }
 }
 

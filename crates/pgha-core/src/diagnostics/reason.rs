@@ -197,7 +197,7 @@ reasons! {
     /// Standby.
     DelayedStandbyKept { why: String } = "delayed_standby_kept", Warning, "this delayed standby cannot follow the cluster, and keeps its data until `pghactl reinit`: {why}";
     /// Standby.
-    CopyingSlots { leader: Upstream } = "copying_slots", Notice, "copying permanent logical slots from {leader}; this restarts PostgreSQL";
+    CopyingSlots { leader: Upstream } = "copying_slots", Notice, "copying logical slots from {leader}; this restarts PostgreSQL";
     /// Standby.
     RestartingForSlots = "restarting_for_slots", Notice, "restarting PostgreSQL to turn the synchronization of its failover slots on or off";
     /// Standby.

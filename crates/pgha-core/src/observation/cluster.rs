@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 
 use super::history::History;
 use super::primary::{Primary, Sender};
-use super::slots::Slots;
 use crate::types::lsn::{Lsn, Timeline};
 use crate::types::name::{Epoch, NodeName, SlotName, StreamName, ZoneName};
 use crate::types::time::Instant;
@@ -160,22 +159,6 @@ impl Cluster {
         furthest
     }
 
-    /// [`Status::logical_slots`] as a primary on `timeline` with these slots renews it. A slot stays listed for as long as it is declared.
-    pub fn established_slots(&self, timeline: Timeline, slots: &Slots) -> BTreeMap<SlotName, Option<i32>> {
-        if self.config.is_none() {
-            return self.status.logical_slots.clone();
-        }
-        let entry = |name: &SlotName| {
-            // A slot that is being created has no position yet.
-            let own = slots.logical.get(name).filter(|slot| slot.position != Lsn::INVALID).map(|slot| slot.source);
-            // A previous primary of an older version has published only the position.
-            let published = self.status.timeline != Some(timeline) && self.status.slots.contains_key(name);
-            own.or_else(|| self.status.logical_slots.get(name).copied()).or(published.then_some(None))
-        };
-        let logical = self.permanent_slots().into_iter().filter(|(_, kind)| **kind != PermanentSlot::Physical);
-        logical.filter_map(|(name, _)| Some((name.clone(), entry(name)?))).collect()
-    }
-
     /// What a member had confirmed to the leader, or as the leader had flushed, by the last renewal.
     pub fn confirmed_by(&self, member: &NodeName) -> Option<Lsn> {
         self.status.slots.iter().find(|(slot, _)| member.owns(slot)).map(|(_, position)| *position)
@@ -270,7 +253,7 @@ pub struct Member {
     /// It runs `pg_rewind`, and needs a clone if its source stops.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_rewinding: bool,
-    /// The permanent logical slots that it has. `None` if none are declared, or if its agent is too old to publish them.
+    /// The logical slots that it has. `None` if the cluster has none, or if its agent is too old to publish them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub logical_slots: Option<BTreeSet<SlotName>>,
 }

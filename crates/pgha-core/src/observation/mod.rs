@@ -13,6 +13,7 @@ mod freezer;
 mod history;
 mod job;
 mod lineage;
+mod logical_slots;
 mod logins;
 mod obstacles;
 mod other_site;

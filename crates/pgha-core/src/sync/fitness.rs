@@ -20,6 +20,8 @@ pub enum Fitness {
     /// Nothing is known against it.
     #[default]
     Fit,
+    /// Its promotion would lose a logical slot.
+    LacksSlots,
     /// It was unfit a moment ago.
     Recovering,
     /// It could take over, but not restart.
@@ -29,11 +31,12 @@ pub enum Fitness {
 }
 
 impl Fitness {
-    fn of(member: &Member) -> Self {
+    fn of(member: &Member, has_slots: bool) -> Self {
         match (member.can_lead, member.cannot_start) {
             (false, _) => Self::CannotLead,
             (true, true) => Self::CannotStart,
-            (true, false) => Self::Fit,
+            (true, false) if has_slots => Self::Fit,
+            (true, false) => Self::LacksSlots,
         }
     }
 }
@@ -54,10 +57,12 @@ impl UnfitStandbys {
     pub(crate) fn update(&mut self, cluster: &Cluster, now: Instant) {
         let standbys = cluster.members.iter().filter(|(_, member)| !member.is_primary && !member.nofailover);
         let tracks = standbys.filter_map(|(name, member)| {
-            let (announced, known) = (Fitness::of(member), self.0.get(name));
+            let (announced, known) = (Fitness::of(member, cluster.has_all_copies(name)), self.0.get(name));
             let since = known.filter(|it| it.announced == announced).map_or(now, |it| it.since);
             let counted = match (announced, known.map_or(Fitness::Fit, |it| it.counted)) {
-                (Fitness::Fit, before) if before == Fitness::Fit || now.since(since) >= RECOVERY_TIME => return None,
+                (Fitness::Fit, before) if before <= Fitness::LacksSlots || now.since(since) >= RECOVERY_TIME => {
+                    return None;
+                }
                 (Fitness::Fit, _) => Fitness::Recovering,
                 (_, before) if now.since(since) < CONFIRMATION_TIME => before,
                 _ => announced,

@@ -101,8 +101,10 @@ pub(super) fn select<'a>(
         let is_relied_on = record.standbys.contains(name) && !is_confined(zone, record, members);
         is_relied_on || !(health.lagging.contains(name) || fitness(name) == Fitness::Recovering)
     };
+    // Commits count for more than a logical slot, whose loss its consumer notices.
+    let grade = |fitness: Fitness| fitness.max(Fitness::LacksSlots);
     let mut grades =
-        ranked.iter().map(|&(((stalls, barred, fitness, ..), _, name), _)| ((stalls, barred, fitness), name));
+        ranked.iter().map(|&(((stalls, barred, fitness, ..), _, name), _)| ((stalls, barred, grade(fitness)), name));
     let best_grade = grades.clone().next().map(|(grade, _)| grade);
     let outside = grades.position(|(grade, name)| Some(grade) == best_grade && is_outside(name) && is_steady(name));
     if let Some(place) = outside {

@@ -25,8 +25,8 @@ pub struct Status {
     /// Slots of members, of those that are away too, that the leader keeps WAL for.
     #[serde(default, deserialize_with = "names", skip_serializing_if = "BTreeSet::is_empty")]
     pub retain_slots: BTreeSet<SlotName>,
-    /// Permanent logical slots that have existed on a primary, each with its [`Slot::source`](crate::observation::Slot::source).
-    /// No agent creates them again. Ours alone.
+    /// Permanent logical slots that have existed on a primary, each with its [`Slot::source`](crate::observation::Slot::source), or
+    /// with `None` if the primary has had neither the slot nor its placeholder. No agent creates them again. Ours alone.
     #[serde(
         default,
         rename = "pgha_logical_slots",
@@ -34,6 +34,14 @@ pub struct Status {
         skip_serializing_if = "BTreeMap::is_empty"
     )]
     pub logical_slots: BTreeMap<SlotName, Option<i32>>,
+    /// The same for the logical slots that consumers have created. Patroni does not have this key.
+    #[serde(
+        default,
+        rename = "pgha_undeclared_slots",
+        deserialize_with = "sources",
+        skip_serializing_if = "BTreeMap::is_empty"
+    )]
+    pub undeclared_slots: BTreeMap<SlotName, Option<i32>>,
     /// The primary's failover slots, permanent or not. Patroni does not have this key.
     #[serde(
         default,
@@ -66,6 +74,11 @@ impl Status {
     /// Writes the znode.
     pub fn render(&self) -> Vec<u8> {
         codec::write(self)
+    }
+
+    /// The logical slots that have existed, declared or not, with their sources.
+    pub fn recorded_slots(&self) -> BTreeMap<&SlotName, Option<i32>> {
+        self.undeclared_slots.iter().chain(&self.logical_slots).map(|(name, source)| (name, *source)).collect()
     }
 
     /// Whether a slot is that of a member: of one of these, or of one that is away.

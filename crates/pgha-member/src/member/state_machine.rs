@@ -189,12 +189,15 @@ impl Member {
             matches!(
                 action,
                 Action::CreateLogicalSlots(_)
+                    | Action::CreatePlaceholders(_)
                     | Action::AdvanceSlots(_)
                     | Action::SetSlotSync(_)
                     | Action::SetAwaitedSlots(_)
                     | Action::RemoveOldData
             )
         };
+        // Consumers are routed to a new primary only after its placeholders, at the end of this iteration.
+        let awaits_placeholders = actions.iter().any(|action| matches!(action, Action::CreatePlaceholders(_)));
         self.turn = Some(Turn {
             observation,
             documents,
@@ -208,7 +211,9 @@ impl Member {
             won: false,
             writes: VecDeque::new(),
         });
-        self.serve();
+        if !awaits_placeholders {
+            self.serve();
+        }
         self.awaited = Awaited::Publishing;
         Effect::Decided
     }

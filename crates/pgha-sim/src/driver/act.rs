@@ -57,6 +57,7 @@ impl World {
             Action::CreateLogicalSlots(slots) => {
                 self.begin_slot_work(who, SlotWork::Create(slots.into_keys().collect()));
             }
+            Action::CreatePlaceholders(slots) => self.create_placeholders(host, slots),
             Action::AdvanceSlots(slots) => {
                 invariant::failover_slots::check_untouched(self, host, slots.keys());
                 self.begin_slot_work(who, SlotWork::Advance(slots));

@@ -31,6 +31,7 @@ pub fn check_action(world: &mut World, host: usize, action: &Action) {
         action,
         Action::Checkpoint
             | Action::CreateSlots(_)
+            | Action::CreatePlaceholders(_)
             | Action::AdvanceSlots(_)
             | Action::DropSlots(_)
             | Action::CopySlots(..)

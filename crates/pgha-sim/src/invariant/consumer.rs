@@ -1,4 +1,4 @@
-//! A consumer of a permanent logical slot misses no change, whichever member is the primary.
+//! A consumer of a logical slot misses no change, whichever member is the primary, even if it creates a missing slot again.
 //!
 //! Source: docs/reference/cluster-settings.md, "Permanent slots": it may be given again what it confirmed, and misses nothing. If
 //! its slot is invalidated or missing, it gets an error until an operator recreates the slot.

@@ -10,7 +10,7 @@ use crate::world::World;
 pub fn check(world: &mut World, winner: usize) {
     let Some(preferred) = world.scenario.preferred.filter(|_| world.scenario.calm) else { return };
     let name = &world.names[preferred];
-    // In a handover, copies of the logical slots count before the priority.
+    // Copies of the logical slots count before the priority.
     let published = |host: usize| world.zk.committed.cluster.members.get(&world.names[host])?.logical_slots.as_ref();
     if was_equal_candidate(world, preferred, winner) && published(preferred) >= published(winner) {
         let text =

@@ -1,13 +1,18 @@
-//! A switchover promotes a standby that has copies of the permanent logical slots.
+//! A switchover promotes a standby that has copies of the logical slots, and a failover prefers one.
 //!
 //! Source: docs/internals/safety.md, K3.
 
 use pgha_core::diagnostics::reason::Reason;
+use pgha_core::observation::Member;
+use pgha_core::wire::SynchronousMode;
 
 use super::preferred::was_equal_candidate;
 use crate::scenario::Focus;
+use crate::time::Span;
 use crate::violation::Violation;
 use crate::world::World;
+
+const SETTLED: Span = Span::secs(20);
 
 /// The agent on `host` has decided for this reason.
 pub fn check_candidate(world: &mut World, host: usize, reason: &Reason) {
@@ -24,11 +29,23 @@ pub fn check_winner(world: &mut World, winner: usize) {
     let cluster = &world.zk.committed.cluster;
     let mut logical = world.consumers.iter().filter(|consumer| consumer.logical);
     let were_usable = logical.all(|consumer| cluster.status.slots.contains_key(&consumer.slot));
-    let is_handover = world.scenario.focus == Some(Focus::SlotHandover) && cluster.epoch.released;
-    if !is_handover || !were_usable || has_slots(world, winner) {
+    if world.scenario.focus != Some(Focus::SlotHandover) || !were_usable || has_slots(world, winner) {
         return;
     }
-    let is_better = |rival: &usize| has_slots(world, *rival) && was_equal_candidate(world, *rival, winner);
+    let settings = cluster.settings();
+    let is_single = settings.synchronous_mode == SynchronousMode::On && settings.synchronous_node_count == 1;
+    // It has had time to replace the only synchronous standby.
+    let was_passed_over = |rival: usize| {
+        let (name, server) = (&world.names[rival], world.hosts[rival].pg.server.as_ref());
+        let is_eligible = |it: &Member| it.is_fit() && !it.nosync && !it.nostream && it.replicatefrom.is_none();
+        is_single
+            && !cluster.epoch.released
+            && cluster.members.get(name).is_some_and(is_eligible)
+            && server.is_some_and(|it| !it.primary && world.now.since(it.since) >= SETTLED)
+    };
+    let is_better = |rival: &usize| {
+        has_slots(world, *rival) && (was_equal_candidate(world, *rival, winner) || was_passed_over(*rival))
+    };
     if let Some(rival) = (0..world.scenario.members).find(is_better) {
         let text = format!("{} takes over without a logical slot that {} has", world.names[winner], world.names[rival]);
         world.violate(Violation::new("slot handover", text));

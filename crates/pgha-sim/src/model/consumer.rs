@@ -1,4 +1,4 @@
-//! A consumer that reads through a permanent slot.
+//! A consumer that reads through a slot.
 
 use pgha_core::observation::PermanentSlot;
 use pgha_core::types::name::SlotName;
@@ -6,13 +6,15 @@ use pgha_core::types::name::SlotName;
 use crate::event::Who;
 use crate::model::wal::{Position, Wal};
 
-/// A consumer that reads through a permanent slot, always from the primary.
+/// A consumer that reads through a slot, always from the primary.
 #[derive(Debug)]
 pub struct Consumer {
     /// Its slot.
     pub slot: SlotName,
     /// It reads changes, not WAL.
     pub logical: bool,
+    /// It creates its slot whenever that is missing, and takes a snapshot only the first time.
+    pub creates_slot: bool,
     /// Everything up to these it has read and confirmed; some of it the cluster may have lost.
     pub has: Vec<Position>,
     /// Where its slot was first created, and where an operator recreated it: it expects no changes from before.
@@ -35,6 +37,7 @@ impl Consumer {
         Self {
             slot: slot.clone(),
             logical: *kind != PermanentSlot::Physical,
+            creates_slot: false,
             has: Vec::new(),
             made: Vec::new(),
             published: false,

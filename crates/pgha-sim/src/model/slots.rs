@@ -19,6 +19,8 @@ pub enum Kind {
     Physical,
     /// A consumer of changes.
     Logical,
+    /// Nothing: it holds the name of a lost logical slot, and retains no WAL.
+    Placeholder,
 }
 
 /// A slot.
@@ -81,6 +83,7 @@ impl Slot {
         match self.kind {
             Kind::Member(member) => server.serves(member),
             Kind::Physical | Kind::Logical => self.reader == Some(server.number()),
+            Kind::Placeholder => false,
         }
     }
 }
@@ -106,7 +109,12 @@ pub struct Slots {
 impl Slots {
     /// One of them, if it can be used.
     pub fn usable(&self, name: &SlotName) -> Option<&Slot> {
-        self.all.get(name).filter(|slot| !slot.lost)
+        self.all.get(name).filter(|slot| !slot.lost && slot.kind != Kind::Placeholder)
+    }
+
+    /// Whether this name is taken.
+    pub fn exists(&self, name: &SlotName) -> bool {
+        self.all.contains_key(name)
     }
 
     /// Whether there is a usable one of that kind.
@@ -177,7 +185,7 @@ impl Slots {
     /// A checkpoint at `end` saves them, and gives up those that hold back too much. Says from where on WAL is needed.
     pub fn checkpoint(&mut self, end: u64) -> u64 {
         let mut needed = end;
-        for slot in self.all.values_mut() {
+        for slot in self.all.values_mut().filter(|slot| slot.kind != Kind::Placeholder) {
             slot.saved = slot.position;
             slot.lost |= slot.position + MOST < end;
             if slot.lost {

@@ -19,7 +19,7 @@ pub enum Focus {
     ArchiveConflict,
     /// A standby replaces a copy of a logical slot that differs from the primary's slot.
     ChangedSlot,
-    /// A switchover keeps the logical slots.
+    /// A switchover keeps the logical slots, and a failover prefers a standby with copies.
     SlotHandover,
     /// PostgreSQL synchronizes the logical slots, and holds their consumers back.
     FailoverSlots,
@@ -110,6 +110,9 @@ impl Focus {
                         plan(0, 45, Fault::IncompleteSlotCopies(member));
                     }
                     plan(2, 1, Fault::Switchover((rng.u8(0..3) == 0).then_some(member)));
+                    if episode == 1 {
+                        plan(30, 20, Fault::Power(LEADER));
+                    }
                 }
             }
         }

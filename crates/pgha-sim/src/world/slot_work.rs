@@ -1,4 +1,4 @@
-//! Simulates the agents' work on replication slots, and the consumers of permanent slots.
+//! Simulates the agents' work on replication slots, and the consumers of slots.
 
 use std::collections::BTreeSet;
 
@@ -23,6 +23,17 @@ impl World {
             let member = self.names.iter().position(|member| member.owns(&name));
             let kind = member.map_or(Kind::Physical, Kind::Member);
             data.slots.create(name, Slot::new(kind, data.redo));
+        }
+    }
+
+    pub(crate) fn create_placeholders(&mut self, host: usize, slots: BTreeSet<SlotName>) {
+        let pg = &mut self.hosts[host].pg;
+        let (Some(data), Some(server)) = (&mut pg.data, &pg.server) else { return };
+        for name in slots {
+            if !server.primary {
+                data.slots.remove(&name, server);
+            }
+            data.slots.create(name, Slot::new(Kind::Placeholder, 0));
         }
     }
 
@@ -114,6 +125,11 @@ impl World {
         let pg = &mut self.hosts[host].pg;
         let Some(server) = pg.server.as_ref().filter(|it| it.writable() && it.stuck_until <= now) else { return };
         let Some(data) = &mut pg.data else { return };
+        let consumer = &mut self.consumers[index];
+        if consumer.creates_slot && !data.slots.exists(&name) {
+            data.slots.create(name.clone(), Slot::logical(data.at.lsn, 0, self.scenario.has_failover_slots()));
+            consumer.made.extend(Some(data.at).filter(|_| !consumer.published));
+        }
         let Some(slot) = data.slots.usable(&name) else {
             self.consumers[index].errors += 1;
             if self.consumers[index].errors >= NOTICED {
@@ -155,7 +171,8 @@ impl World {
         let (consumer, pg) = (&mut self.consumers[index], &mut self.hosts[host].pg);
         let Some(data) = pg.data.as_mut().filter(|_| pg.server.as_ref().is_some_and(Server::writable)) else { return };
         let is_listed = self.zk.committed.cluster.status.logical_slots.contains_key(&consumer.slot);
-        if !is_listed || data.slots.usable(&consumer.slot).is_some() {
+        let is_blocked = consumer.creates_slot && data.slots.exists(&consumer.slot);
+        if !(is_listed || is_blocked) || data.slots.usable(&consumer.slot).is_some() {
             return;
         }
         let (name, at) = (consumer.slot.clone(), data.at);

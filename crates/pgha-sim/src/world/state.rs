@@ -140,7 +140,9 @@ impl World {
         let timing = scenario.timing;
         let zk = Ensemble::new(scenario.servers, Span::millis(timing.session().0), Span::millis(timing.tick.0));
         let of_clients = scenario.settings.slots.iter().filter(|(slot, _)| !names.iter().any(|name| name.owns(slot)));
-        let consumers = of_clients.map(|(name, kind)| Consumer::new(name, kind)).collect();
+        let own =
+            scenario.undeclared.iter().map(|(name, kind)| Consumer { creates_slot: true, ..Consumer::new(name, kind) });
+        let consumers = of_clients.map(|(name, kind)| Consumer::new(name, kind)).chain(own).collect();
         let mut world = Self {
             now: Time(0),
             queue: Queue::default(),

@@ -55,6 +55,7 @@ const AGENT_TESTS: &[&str] = &[
     "settings::postgres_and_the_catalog_agree",
     "sites::a_site_switchover_loses_nothing_and_needs_no_rewind",
     "slot_copies::a_slot_copied_amid_transactions_skips_no_commit",
+    "undeclared_slots::a_consumer_that_creates_a_missing_slot_fails_until_an_operator_drops_the_placeholder",
     "stops::a_query_that_ignores_interrupts_delays_a_switchover_only_briefly",
     "strict::commits_wait_without_standbys_until_an_operator_decides",
     "takeover::the_only_member_is_restored_in_place",

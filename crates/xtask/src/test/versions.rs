@@ -16,8 +16,12 @@ use crate::shell;
 pub(super) const POSTGRES: [Postgres; 3] = [Postgres(16), Postgres(17), Postgres(18)];
 
 /// Filters for the tests that are ignored by default, each with the first version that they apply to.
-const SINCE: [(u8, &str); 3] =
-    [(17, "failover_slots::"), (17, "versions::a_login_trigger"), (18, "versions::idle_slots")];
+const SINCE: [(u8, &str); 4] = [
+    (17, "failover_slots::"),
+    (17, "undeclared_slots::a_placeholder_replaces"),
+    (17, "versions::a_login_trigger"),
+    (18, "versions::idle_slots"),
+];
 /// A test of upgrades from before 17. From then on, `pg_upgrade` checks the logical slots itself.
 const SLOT_CHECK: (u8, &str) = (17, "major::a_logical_consumer_that_disconnects");
 

@@ -1,9 +1,8 @@
 //! Which of several standbys with the same WAL should be promoted.
 
-use crate::decide::slot_copies;
 use crate::decide::view::View;
 use crate::observation::{Cluster, PeerAnswers, PeerPosition};
-use crate::types::name::{NodeName, SlotName};
+use crate::types::name::NodeName;
 use crate::types::time::Millis;
 
 /// An agent that has not observed its Postgres for so many heartbeats is not waited for.
@@ -22,14 +21,13 @@ pub(super) fn is_preferred(view: &View<'_>, cluster: &Cluster, peer: &NodeName) 
     // In a handover a replay backlog counts before the priority, unless a vote needs that replay anyway.
     let voters = cluster.sync.standbys.iter().filter(|name| has_replayed(name)).count();
     let backlog_counts = cluster.epoch.released && (cluster.sync.quorum == 0 || voters > cluster.sync.quorum);
-    // Copies of the logical slots that the former primary published count before both.
-    let published =
-        |slot: &SlotName| cluster.status.slots.contains_key(slot) || cluster.status.failover_slots.contains(slot);
-    let has_slots = |name| slot_copies::missing(cluster, name, published).is_empty();
-    // An older agent neither publishes its copies nor ranks by them, so the two would yield to each other.
+    // Copies of the logical slots that the former primary published count before both. An older
+    // agent neither publishes its copies nor ranks by them, so the two would yield to each other.
     let publishes_slots = |name| cluster.members.get(name).is_some_and(|member| member.logical_slots.is_some());
-    let slots_count = cluster.epoch.released && publishes_slots(peer) && publishes_slots(view.me());
-    let rank = |name, priority: u32| (slots_count && has_slots(name), backlog_counts && has_replayed(name), priority);
+    let slots_count = publishes_slots(peer) && publishes_slots(view.me());
+    let rank = |name, priority: u32| {
+        (slots_count && cluster.has_all_copies(name), backlog_counts && has_replayed(name), priority)
+    };
     rank(peer, theirs.failover_priority) > rank(view.me(), view.settings.failover_priority)
 }
 

@@ -6,14 +6,12 @@ use crate::{
         action::{Action, Write},
         drain,
         site::record::other_site,
+        slot_copies,
         view::{SETTLING, Verdict, View},
     },
     diagnostics::reason::Reason,
     observation::{Cluster, Control, ControlState, Outcome, Primary},
-    types::{
-        lsn::{Lsn, Timeline},
-        time::Millis,
-    },
+    types::{lsn::Timeline, time::Millis},
     wire::{
         Mode, SiteRecord, Token,
         rest::{StandbyLeader, drain_refusal},
@@ -153,13 +151,10 @@ fn ready_successor<'a>(
     if lag > view.settings.handover_lag_bytes {
         return Err(format!("{name} has a replay lag of {} MB", megabytes(lag)));
     }
-    let is_usable =
-        |slot| primary.slots.logical.get(slot).is_some_and(|it| !it.invalidated && it.position != Lsn::INVALID);
-    let mut protected = cluster.settings().logical_slots().chain(&cluster.status.failover_slots);
-    match protected.find(|slot| is_usable(*slot) && !leader.logical_slots.contains(*slot)) {
+    match slot_copies::needed(cluster, primary).find(|slot| !leader.logical_slots.contains(*slot)) {
         // The installer copies the slots to a source without agents.
         Some(slot) if !record.force && !view.settings.adoption.source_follows => Err(format!(
-            "{name} has no copy of the logical slot {slot}; declare it at both sites, or give it up with `--force`"
+            "{name} has no copy of the logical slot {slot}; try again when it has copied it, or give it up with `--force`"
         )),
         _ => Ok(leader),
     }

@@ -8,7 +8,7 @@ use super::{
 use super::{succession, wal_fetch};
 use crate::decide::action::{Action, Drain, StartAs, Write};
 use crate::decide::view::{SETTLING, Verdict, View};
-use crate::decide::{drain, slots};
+use crate::decide::{drain, slot_placeholders, slots};
 use crate::diagnostics::reason::Reason;
 use crate::lease::Lease;
 use crate::observation::{Cluster, Control, ControlState, JobKind, Request, Standby};
@@ -142,6 +142,7 @@ pub(super) fn promote(
     let taken = view.memory.reserved.max(view.obs.archived_timeline);
     let timeline = cluster.next_timeline(timeline.max(taken.unwrap_or(timeline)));
     actions.push(Action::Write(Write::ReserveTimeline { version, timeline }));
+    actions.extend(slot_placeholders::before_promotion(&view, cluster, standby));
     actions.extend(is_former_primary.then_some(Action::LeaveArchive));
     actions.push(Action::Promote { epoch: lease.epoch, not_after: lease.fence_at(view.timing()), timeline });
     // Last, because the promotion does not depend on it. The standbys connect at once, and one that finds no slot

@@ -1,4 +1,4 @@
-//! Whether a switchover can begin: its candidate must have replayed its WAL and copied the permanent logical slots, and no
+//! Whether a switchover can begin: its candidate must have replayed its WAL and copied the logical slots, and no
 //! member may be in the middle of a rewind.
 
 use std::cmp::Reverse;
@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use super::catch_up::{CatchUp, megabytes};
 use crate::decide::slot_copies;
 use crate::decide::view::View;
-use crate::observation::{Cluster, Member, Primary, Slot};
+use crate::observation::{Cluster, Member, Primary};
 use crate::types::lsn::Lsn;
 use crate::types::name::{NodeName, SlotName};
 use crate::types::time::Millis;
@@ -122,11 +122,9 @@ fn is_substitute(member: &Member, primary: &Primary) -> bool {
     member.is_up() && member.is_fit() && !is_excluded && member.sender_in(primary).is_some()
 }
 
-/// The permanent logical slots and failover slots that are usable on the primary, and of which `member` has no copy.
-fn missing_slots<'a>(cluster: &'a Cluster, primary: &Primary, member: &NodeName) -> Vec<&'a SlotName> {
-    // A slot that is being created has no position yet.
-    let is_usable = |slot: &Slot| !slot.invalidated && slot.position != Lsn::INVALID;
-    slot_copies::missing(cluster, member, |name| primary.slots.logical.get(name).is_some_and(is_usable))
+/// The logical slots that a promotion of `member` would lose.
+fn missing_slots<'a>(cluster: &'a Cluster, primary: &'a Primary, member: &NodeName) -> Vec<&'a SlotName> {
+    slot_copies::needed(cluster, primary).filter(|slot| !cluster.has_copy(member, slot)).collect()
 }
 
 /// Waiting would not help: copying restarts the standby, so it copies nothing while a switchover is requested.

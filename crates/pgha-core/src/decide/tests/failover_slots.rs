@@ -16,6 +16,7 @@ fn with_failover_slot(leader: &str, declared: bool) -> Cluster {
     all.status.timeline = Some(Timeline(1));
     all.status.slots = [(cdc(), Lsn(950))].into();
     all.status.failover_slots = [cdc()].into();
+    all.status.undeclared_slots.extend((!declared).then(|| (cdc(), None)));
     all
 }
 
@@ -80,7 +81,7 @@ fn a_copy_of_a_failover_slot_is_kept_until_a_restart_hands_it_to_the_worker() {
 }
 
 #[test]
-fn a_standby_restarts_only_for_a_permanent_slot_that_the_worker_does_not_synchronize_in_time() {
+fn a_standby_restarts_only_for_a_slot_that_the_worker_does_not_synchronize_in_time() {
     let copies_after = |seconds, declared| {
         let mut obs = observe(with_failover_slot("peer", declared), synchronizing(None));
         let mut memory = decided(&obs).memory;
@@ -89,7 +90,7 @@ fn a_standby_restarts_only_for_a_permanent_slot_that_the_worker_does_not_synchro
         obs.last_renewal = None;
         decide(&settings(), &memory, &obs).actions.contains(&Action::CopySlots(name("peer").into(), [cdc()].into()))
     };
-    assert_eq!([copies_after(44, true), copies_after(45, true), copies_after(45, false)], [false, true, false]);
+    assert_eq!([copies_after(44, true), copies_after(45, true), copies_after(45, false)], [false, true, true]);
 }
 
 #[test]

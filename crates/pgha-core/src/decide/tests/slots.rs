@@ -112,7 +112,7 @@ fn logical_slots_are_copied_once_and_not_again_at_once() {
     assert!(found(&copied.memory, &observe(with_permanent_slots(), standby())).is_empty());
     obs.ended = Some(EndedJob { kind: JobKind::CopySlots, outcome: failure(Class::Other) });
     let failed = decide(&settings(), &copied.memory, &obs).memory;
-    assert_eq!(found(&failed, &obs), ["this standby has no copy of permanent logical slots (cdc): x"]);
+    assert_eq!(found(&failed, &obs), ["this standby has no copy of logical slots (cdc): x"]);
 }
 
 /// The copy of the second would have waited for as long as that of the first is not to be made again.
@@ -180,7 +180,8 @@ fn a_member_keeps_its_turn_to_copy_slots() {
     // After `me`, whose turn would be at once.
     let settings = Settings { me: name("they"), ..settings() };
     all.members.insert(name("they"), all.members[&name("me")].clone());
-    let turn = settings.timing.ttl.0 * all.members.keys().filter(|name| **name < settings.me).count() as u64;
+    all.sync.standbys.clear();
+    let turn = settings.timing.ttl.0;
     let mut memory = Memory::default();
     let mut look = |after, position| {
         let mut all = all.clone();
@@ -235,11 +236,84 @@ fn a_logical_slot_is_created_only_once() {
     (all.status.timeline, all.status.slots) = (Some(Timeline(1)), [].into());
     assert!(matches!(actions(&all, None)[..], [Action::CreateLogicalSlots(_)]));
     all.status.logical_slots = established;
-    assert_eq!(actions(&all, None), []);
+    assert_eq!(actions(&all, None), [Action::CreatePlaceholders([cdc.clone()].into())]);
     assert_eq!(actions(&all, Some(Slot { invalidated: true, ..Slot::default() })), []);
     assert_eq!(all.established_slots(Timeline(1), &Slots::default()), all.status.logical_slots);
     all.config = cluster(Some("me")).config;
     assert_eq!(all.established_slots(Timeline(1), &Slots::default()), [].into(), "it is no longer declared");
+}
+
+#[test]
+fn a_synchronous_standby_copies_last() {
+    let mut all = with_permanent_slots();
+    all.members.insert(name("third"), all.members[&name("me")].clone());
+    for (synchronous, reason) in [("me", "following"), ("third", "copying_slots")] {
+        all.sync.standbys = [name(synchronous)].into();
+        assert_eq!(said(&observe(all.clone(), standby()))[0], reason);
+    }
+}
+
+#[test]
+fn an_undeclared_slot_is_recorded_until_it_or_its_placeholder_is_dropped() {
+    let slot = |it: &str| SlotName::parse(it).unwrap();
+    let (own, mut all) = (slot("own"), cluster(Some("me")));
+    let mut renew = |timeline, slots: &Slots| {
+        all.status.undeclared_slots = all.undeclared_slots(Timeline(timeline), slots);
+        all.status.timeline = Some(Timeline(timeline));
+        (all.kept_slots().into_iter().cloned().collect::<Vec<_>>(), all.is_inherited(Timeline(timeline), &own))
+    };
+    let created = Slot { position: Lsn(900), source: Some(7), ..Slot::default() };
+    let logical = ["own", "peer", "pg_16390_sync_16385_7312"].map(|it| (slot(it), created)).into();
+    let (with, without) = (Slots { logical, ..Slots::default() }, Slots::default());
+    assert_eq!(renew(1, &with), (vec![own.clone()], false));
+    assert_eq!(renew(1, &without), (vec![], false), "its consumer has dropped it");
+    renew(1, &with);
+    for _ in 0..2 {
+        assert_eq!(renew(2, &without), (vec![own.clone()], true), "a failover has lost it");
+    }
+    let placeholder = Slots { physical: [(own.clone(), Slot::default())].into(), ..Slots::default() };
+    assert_eq!(renew(2, &placeholder), (vec![own.clone()], false));
+    assert_eq!(renew(2, &without), (vec![], false), "an operator has dropped its placeholder");
+}
+
+#[test]
+fn a_placeholder_precedes_the_promotion_of_a_standby_without_a_usable_copy() {
+    let own = SlotName::parse("own").unwrap();
+    let mut all = cluster(Some("me"));
+    all.status.undeclared_slots.insert(own.clone(), Some(1));
+    let copy = Slot { position: Lsn(900), source: Some(1), ..Slot::default() };
+    for (copy, is_needed) in [
+        (None, true),
+        (Some(Slot { incomplete: true, ..copy }), true),
+        (Some(Slot { source: Some(2), ..copy }), true),
+        (Some(Slot { invalidated: true, ..copy }), false),
+        (Some(copy), false),
+    ] {
+        let mut obs = observe(all.clone(), standby());
+        obs.data_dir_history.last_leader_epoch = None;
+        let Postgres::Running(running) = &mut obs.postgres else { unreachable!() };
+        let Role::Standby(standby) = &mut running.role else { unreachable!() };
+        standby.slots.logical.extend(copy.map(|copy| (own.clone(), copy)));
+        let actions = decided(&obs).actions;
+        let promotion = actions.iter().position(|action| matches!(action, Action::Promote { .. })).unwrap();
+        assert_eq!(actions[..promotion].contains(&Action::CreatePlaceholders([own.clone()].into())), is_needed);
+    }
+}
+
+#[test]
+fn a_consumer_may_use_the_name_of_a_withdrawn_slot() {
+    let cdc = SlotName::parse("cdc").unwrap();
+    let all = cluster(Some("me"));
+    let look = |memory: &Memory, exists: bool| {
+        let mut obs = holding(&all, &[("peer", true)]);
+        let Postgres::Running(running) = &mut obs.postgres else { unreachable!() };
+        let Role::Primary(primary) = &mut running.role else { unreachable!() };
+        primary.slots.logical.extend(exists.then(|| (cdc.clone(), Slot::default())));
+        decide(&settings(), memory, &obs)
+    };
+    let withdrawn = look(&Memory { permanent: [cdc.clone()].into(), ..Memory::default() }, true);
+    assert!(drops(&withdrawn));
+    assert!(!drops(&look(&look(&withdrawn.memory, false).memory, true)));
 }
 
 #[test]

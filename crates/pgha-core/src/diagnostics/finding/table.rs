@@ -74,15 +74,15 @@ findings! {
     /// Extensions.
     LibraryMissing { database: String, library: String, needs: String } = "library_missing", "{needs} in database {database} needs the library {library}, which this host lacks", "install the same version of its package as on the other members (`packages` in [postgres] of the inventory)";
     /// Slots.
-    LogicalSlotsUndeclared { slots: String } = "logical_slots_undeclared", "undeclared logical slots ({slots}) will not survive a failover: their consumers would miss changes", "declare them in the cluster setting `slots` with `pghactl config set`, or drop unneeded ones with `SELECT pg_drop_replication_slot(name)`";
+    LogicalSlotsUndeclared { slots: String } = "logical_slots_undeclared", "no standby has a copy of undeclared logical slots ({slots}): a failover would lose them", "standbys copy new slots by themselves; if this lasts, run `pghactl why` on them, or drop unneeded slots with `SELECT pg_drop_replication_slot(name)`";
     /// Slots.
-    LogicalSlotsDropped { slots: String } = "logical_slots_dropped", "undeclared logical slots ({slots}) were dropped when this member became a standby: their consumers have lost any unread changes", "recreate them on the primary, declare them in the cluster setting `slots`, and resynchronize their consumers; restart the agent to clear this finding";
+    LogicalSlotsDropped { slots: String } = "logical_slots_dropped", "logical slots ({slots}) were created on this member too shortly before it ceased to be the primary: their consumers may have skipped changes", "resynchronize their consumers from a new snapshot; restart the agent to clear this finding";
     /// Slots.
-    PermanentSlotFails { slot: SlotName, why: String } = "permanent_slot_fails", "the permanent slot {slot} {why}", "fix the reported cause: `wal_level = logical` on all members, the output plugin's package, its name in `output_plugin_libraries` (PostgreSQL 15.19 and later), or the database in the cluster setting `slots`; until then a failover may lose the slot and its unread changes";
+    PermanentSlotFails { slot: SlotName, why: String } = "permanent_slot_fails", "the slot {slot} {why}", "fix the reported cause: `wal_level = logical` on all members, the output plugin's package, its name in `output_plugin_libraries` (PostgreSQL 15.19 and later), or the database in the cluster setting `slots`; until then a failover may lose the slot and its unread changes";
     /// Slots.
     SlotAtRisk { slot: SlotName } = "slot_at_risk", "the slot {slot} retains more than half of max_slot_wal_keep_size; at the limit PostgreSQL invalidates it", "start its consumer and check that it confirms its position, or raise max_slot_wal_keep_size with `pghactl config set` if there is enough disk space";
     /// Slots.
-    LogicalSlotLost { slot: SlotName, how: &'static str } = "logical_slot_lost", "the permanent logical slot {slot} {how}: its consumer gets an error, and pgha does not recreate the slot, because that would skip changes", "stop the consumer; on the primary drop the slot if it exists (`pg_drop_replication_slot`) and create it again (`pg_create_logical_replication_slot`); then resynchronize the consumer from a new snapshot";
+    LogicalSlotLost { slot: SlotName, how: &'static str } = "logical_slot_lost", "the logical slot {slot} {how}: its consumer gets an error, and pgha does not recreate the slot, because that would skip changes", "stop the consumer; on the primary drop the slot if it exists (`pg_drop_replication_slot`) and create it again (`pg_create_logical_replication_slot`); then resynchronize the consumer from a new snapshot";
     /// Slots.
     LogicalSlotDiffers { slot: SlotName, plugin: String, declared: String } = "logical_slot_differs", "the permanent logical slot {slot} uses the plugin {plugin}, but the cluster setting `slots` declares {declared}", "correct `slots`; or let the consumer read all changes, then drop the slot on the primary and create it with the new plugin";
     /// Slots.
@@ -90,7 +90,7 @@ findings! {
     /// Slots.
     LogicalSlotMaybeAhead { slot: SlotName, transactions: u64, timeline: Timeline } = "logical_slot_maybe_ahead", "a failover discarded {transactions} committed transactions of timeline {timeline}, and the consumer of the slot {slot} may have received them", "compare the consumer's data with `pghactl discarded`, and resynchronize it if it has any of them; this is reported for 24 hours, or until the agent restarts";
     /// Slots.
-    LogicalSlotsMissing { slots: String, why: String } = "logical_slots_missing", "this standby has no copy of permanent logical slots ({slots}): {why}", "fix the reported cause, or a failover to this member loses them; the agent retries automatically";
+    LogicalSlotsMissing { slots: String, why: String } = "logical_slots_missing", "this standby has no copy of logical slots ({slots}): {why}", "fix the reported cause, or a failover to this member loses them; the agent retries automatically";
     /// Capacity.
     ConnectionsTaken { connections: u32, reserved: u32 } = "connections_taken", "all {connections} connections are in use: new clients are refused; {reserved} are reserved for superusers and pgha", "terminate unneeded sessions (see pg_stat_activity), use a connection pooler, or raise max_connections with `pghactl config set` and restart";
     /// Logins.

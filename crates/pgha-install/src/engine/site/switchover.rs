@@ -123,7 +123,7 @@ fn plan(own: &Site, other: &Site, circumstances: &Circumstances) -> Result<SiteP
         .extend(circumstances.unlogged.as_ref().map_or_else(|| Some(Unlogged::UNKNOWN.to_owned()), Unlogged::warning));
     let left_behind = primary.logical_slots.keys().filter(|slot| !leader.logical_slots.contains(*slot));
     warnings.extend(left_behind.map(|slot| {
-        format!("the logical slot {slot} is lost, because {} has no copy: make it permanent at both sites", new.name())
+        format!("the logical slot {slot} is lost, because {} has no copy yet: its consumer gets errors", new.name())
     }));
     Ok(SitePlan {
         summary: format!("{} becomes the primary site, and {} follows it.", own.name, other.name),
