@@ -16,6 +16,7 @@ pub(crate) mod fitness;
 pub(crate) mod logins;
 pub(crate) mod measurements;
 pub(crate) mod newest_restore_test;
+mod pooler_defaults;
 mod poolers;
 pub(crate) mod readiness;
 pub(crate) mod registry;

@@ -19,6 +19,7 @@ use super::disturbances::watch::DisturbanceWatch;
 use super::failovers::FailoverWatch;
 use super::fitness::ports::PortWatch;
 use super::logins::Logins;
+use super::pooler_defaults::DefaultsWatch;
 use super::poolers::PoolerWatch;
 use super::readiness::Readiness;
 use super::replication::LogWatcher;
@@ -48,6 +49,7 @@ pub(crate) struct Monitors {
     backups: BackupWatch,
     databases: Databases,
     failovers: FailoverWatch,
+    pooler_defaults: DefaultsWatch,
     poolers: PoolerWatch,
     readiness: Readiness,
     restore_tests: RestoreTests,
@@ -81,6 +83,7 @@ impl Monitors {
             backups: BackupWatch::default(),
             databases: Databases::default(),
             failovers: FailoverWatch::default(),
+            pooler_defaults: DefaultsWatch::default(),
             poolers: PoolerWatch::default(),
             readiness: Readiness::start(context)?,
             restore_tests: RestoreTests::default(),
@@ -114,6 +117,7 @@ impl Monitors {
         found.extend(self.backups.poll(context, observation));
         found.extend(self.databases.poll(context, observation));
         found.extend(context.hooks.findings());
+        self.pooler_defaults.poll(context, observation, has_lease);
         found.extend(self.poolers.poll(context, observation, has_lease));
         found.extend(self.restore_tests.poll(context, observation, documents));
         found.extend(self.slot_consumers.poll(context, observation, heartbeat, config));

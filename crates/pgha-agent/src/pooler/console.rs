@@ -18,6 +18,10 @@ const LOGIN_TIMEOUT: Duration = Duration::from_secs(2);
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long [`Console::reconnect`] waits for a moment without server logins.
 const QUIET_TIMEOUT: Duration = Duration::from_secs(5);
+/// The checks in a row that must find none, because a growing pool logs in again and again.
+const QUIET_CHECKS: u32 = 3;
+/// A text setting that has no effect, because the poolers do not log to syslog.
+const NOTE: &str = "syslog_ident";
 /// A role that does not exist: the installer reserves the prefix.
 const PROBE_USER: &str = "pgha_pooler_probe";
 /// The errors for an unknown role after a successful lookup. They share their `SQLSTATE` with those of a failed one.
@@ -139,7 +143,7 @@ impl Console {
     pub(crate) async fn reconnect(&mut self, database: Option<&str>) -> Result<usize, ReconnectError> {
         let command = database
             .map_or_else(|| "RECONNECT".to_owned(), |name| format!("RECONNECT \"{}\"", name.replace('"', "\"\"")));
-        let begun = Instant::now();
+        let (begun, mut quiet) = (Instant::now(), 0);
         while begun.elapsed() < QUIET_TIMEOUT {
             let mut pools = self.pools().await?;
             pools.retain(|pool| database.is_none_or(|name| name == pool.database));
@@ -147,7 +151,8 @@ impl Console {
                 return Ok(0);
             }
             // The command aborts logins, after which PgBouncer refuses clients until the next one succeeds.
-            if !pools.iter().any(|pool| pool.is_logging_in) {
+            quiet = if pools.iter().any(|pool| pool.is_logging_in) { 0 } else { quiet + 1 };
+            if quiet == QUIET_CHECKS {
                 self.run(&command).await?;
                 return Ok(pools.len());
             }
@@ -221,13 +226,32 @@ impl Console {
         Ok(self.setting("server_lifetime").await?.try_get::<String>("value")? == "0")
     }
 
+    /// The text of [`Self::set_note`], which lasts until a reload or restart.
+    pub(super) async fn note(&mut self) -> Result<String, QueryError> {
+        self.setting(NOTE).await?.try_get("value")
+    }
+
+    pub(super) async fn set_note(&mut self, text: &str) -> Result<(), QueryError> {
+        self.run(&format!("SET {NOTE} = '{}'", text.replace('\'', "''"))).await.map(drop)
+    }
+
+    /// Whether it was configured to keep this parameter for each client, which old versions cannot.
+    pub(super) async fn tracks(&mut self, parameter: &str) -> Result<bool, QueryError> {
+        let Some(row) = self.find_setting("track_extra_parameters").await? else { return Ok(false) };
+        Ok(row.try_get::<String>("value")?.split(',').any(|name| name.trim() == parameter))
+    }
+
     async fn setting(&mut self, key: &'static str) -> Result<Row, QueryError> {
+        self.find_setting(key).await?.ok_or(QueryError::Unexpected(key))
+    }
+
+    async fn find_setting(&mut self, key: &str) -> Result<Option<Row>, QueryError> {
         for row in self.run("SHOW CONFIG").await? {
             if row.try_get::<String>("key")? == key {
-                return Ok(row);
+                return Ok(Some(row));
             }
         }
-        Err(QueryError::Unexpected(key))
+        Ok(None)
     }
 
     async fn run(&mut self, command: &str) -> Result<Vec<Row>, QueryError> {

@@ -4,14 +4,18 @@
 //! the pooler close each server connection after its transaction. See docs/internals/design-decisions.md.
 
 mod console;
+mod defaults;
 mod drain;
 mod drain_service;
 mod fair_share;
+mod refresh;
 mod restart;
 mod sessions;
 
-pub(crate) use console::Console;
+pub(crate) use console::{Console, ReconnectError};
+pub(crate) use defaults::{DefaultsReader, SessionDefaults};
 pub(crate) use drain::{CalledOff, PoolerDrain};
 pub(crate) use drain_service::{DrainService, Logins};
 pub(crate) use fair_share::share_connections;
+pub(crate) use refresh::Refresher;
 pub(crate) use restart::restart_all;

@@ -1,8 +1,8 @@
-//! A balancer on loopback: HAProxy with the installer's template and `pgha.lua`, and the poolers for writes and reads.
+//! A balancer on loopback: HAProxy and the poolers for writes and reads, from the installer's templates.
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
@@ -16,15 +16,25 @@ use crate::place::{as_postgres, give_to_postgres, write_for_postgres};
 use crate::world::{self, World, free_port};
 
 const HAPROXY: &str = "/usr/sbin/haproxy";
-const PGBOUNCER: &str = "/usr/sbin/pgbouncer";
 const TEMPLATE: &str = include_str!("../../../pgha-install/templates/haproxy.cfg.tera");
+const POOLER_TEMPLATE: &str = include_str!("../../../pgha-install/templates/pgbouncer.ini.tera");
 const SCRIPT: &str = include_str!("../../../../units/haproxy/pgha.lua");
 /// Of the console, and of the roles `app` and `lookup`.
 pub(crate) const PASSWORD: &str = "pooled";
 
+fn pgbouncer() -> String {
+    std::env::var("PGHA_PGBOUNCER").unwrap_or_else(|_| "/usr/sbin/pgbouncer".to_owned())
+}
+
+/// Whether PgBouncer is 1.21 or later, for which the installer's template has more settings.
+pub(crate) fn is_modern() -> bool {
+    let output = String::from_utf8(Command::new(pgbouncer()).arg("--version").output().unwrap().stdout).unwrap();
+    output.split('.').nth(1).unwrap().parse::<u32>().unwrap() >= 21
+}
+
 /// Whether the real parts are here, like [`world::is_possible`].
 pub(crate) fn is_possible() -> bool {
-    if ![HAPROXY, PGBOUNCER].iter().all(|program| Path::new(program).exists()) {
+    if ![HAPROXY, &pgbouncer()].iter().all(|program| Path::new(program).exists()) {
         assert!(std::env::var_os("PGHA_TEST_ALL").is_none(), "this test needs the packages haproxy and pgbouncer");
         eprintln!("SKIPPED: this test needs the packages haproxy and pgbouncer");
         return false;
@@ -95,9 +105,7 @@ impl Balancer {
                 {"name": "read", "port": read, "client_port": self.read_port},
             ]},
         });
-        let mut tera = tera::Tera::new();
-        tera.add_raw_templates([("haproxy", TEMPLATE.split_once("userlist statistics").unwrap().0)]).unwrap();
-        let text = tera.render("haproxy", &tera::Context::from_serialize(&values).unwrap()).unwrap();
+        let text = render(TEMPLATE.split_once("userlist statistics").unwrap().0, &values);
         let needs_root =
             |line: &&str| ["user ", "group ", "chroot ", "stats socket "].iter().any(|it| line.trim().starts_with(it));
         let text = text.lines().filter(|line| !needs_root(line)).collect::<Vec<_>>().join("\n") + "\n";
@@ -110,20 +118,32 @@ impl Balancer {
     fn start_pooler(&mut self, name: &str, port: u16, relay: u16) {
         let users = [Pooler::CONSOLE_USER, "lookup"].map(|user| format!("\"{user}\" \"{PASSWORD}\"\n"));
         write_for_postgres(&self.dir.join(format!("{name}.users")), &users.concat());
-        let settings = format!(
-            "[databases]\n* = host=127.0.0.1 port={relay} auth_user=lookup\n\
-             {} = host=127.0.0.1 port={relay} pool_size=20\n\
-             [pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\npool_mode = transaction\n\
-             auth_type = scram-sha-256\nauth_file = {name}.users\nadmin_users = {}\n\
-             client_tls_sslmode = allow\nclient_tls_cert_file = host.pem\nclient_tls_key_file = host.pem\n\
-             client_tls_ca_file = ca.pem\n\
-             server_reset_query_always = 1\nserver_login_retry = 0.3\n\
-             server_connect_timeout = 70\nlog_connections = 0\nlog_disconnections = 0\n",
-            Pooler::SIZE_ENTRY,
-            Pooler::CONSOLE_USER
-        );
-        write_for_postgres(&self.dir.join(format!("{name}.ini")), &settings);
-        self.spawn(PGBOUNCER, &[&format!("{name}.ini")]);
+        write_for_postgres(&self.dir.join("hba.conf"), "host all all 127.0.0.1/32 scram-sha-256\n");
+        let values = json!({
+            "instance": name, "port": port, "ipv6": false, "relay_port": relay, "modern": is_modern(),
+            "auth_user": "lookup", "auth_database": "pgha_pooler_auth", "auth_connections": 20,
+            // The template appends `($1)`. A subquery needs no function in each database.
+            "auth_function": "(SELECT usename, passwd FROM pg_shadow) AS roles (username, verifier) WHERE username = ",
+            "console_user": Pooler::CONSOLE_USER, "hba_file": "hba.conf", "users_file": format!("{name}.users"),
+            "certificate": "host.pem", "authority": "ca.pem", "client_tls": "allow", "verifies_server": false,
+            "max_client_conn": 100, "pool_size": 20, "size_entry": Pooler::SIZE_ENTRY, "session_databases": [],
+            "server_lifetime": Pooler::WRITE_LIFETIME.as_secs(), "server_connect_timeout": 70,
+            "timeouts": {"queue_wait": 120, "client_keepalives": {"idle": 60, "interval": 10, "count": 6}},
+            "settings": ["server_reset_query_always = 1", "log_connections = 0", "log_disconnections = 0"],
+        });
+        let text = render(POOLER_TEMPLATE, &values).replace("0.0.0.0", "127.0.0.1");
+        let text = text.replace(&format!("/run/pgha-pgbouncer-{name}"), "");
+        write_for_postgres(&self.dir.join(format!("{name}.ini")), &text);
+        self.spawn(&pgbouncer(), &[&format!("{name}.ini")]);
+    }
+
+    /// Starts the pooler for writes again once it has exited, as systemd does.
+    pub(crate) async fn restart_write_pooler(&mut self) {
+        wait_for!(self.processes[1].try_wait().unwrap(), SOON, "the pooler still runs\n{}", self.log());
+        self.spawn(&pgbouncer(), &["write.ini"]);
+        self.processes.swap_remove(1).wait().unwrap();
+        let login = || connect(self.write_port, Pooler::CONSOLE_USER, "pgbouncer");
+        wait_while!(login().await.is_err(), SOON, "the pooler does not start\n{}", self.log());
     }
 
     fn spawn(&mut self, program: &str, args: &[&str]) {
@@ -173,6 +193,12 @@ impl Drop for Balancer {
             let _ = process.wait();
         }
     }
+}
+
+fn render(template: &str, values: &serde_json::Value) -> String {
+    let mut tera = tera::Tera::new();
+    tera.add_raw_templates([("template", template)]).unwrap();
+    tera.render("template", &tera::Context::from_serialize(values).unwrap()).unwrap()
 }
 
 /// A client of a pooler.

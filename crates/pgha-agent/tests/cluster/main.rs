@@ -30,6 +30,7 @@ mod misconfiguration;
 mod only_copy;
 mod operations;
 mod place;
+mod pooled_sessions;
 mod pooler;
 mod quarantine;
 mod readers;

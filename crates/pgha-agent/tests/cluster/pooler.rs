@@ -16,11 +16,11 @@ use crate::world::{MemberProcess, World};
 
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 const HOLDING: &str = "drain: holding pooled logins";
-const WRITE: &[&str] = &["BEGIN", "INSERT INTO worms DEFAULT VALUES", "COMMIT"];
-const READ: &[&str] = &["BEGIN", "SELECT count(*) FROM worms", "COMMIT"];
+pub(super) const WRITE: &[&str] = &["BEGIN", "INSERT INTO worms DEFAULT VALUES", "COMMIT"];
+pub(super) const READ: &[&str] = &["BEGIN", "SELECT count(*) FROM worms", "COMMIT"];
 
 /// A cluster with a balancer, its primary and its standby.
-async fn pooled_cluster() -> (World, Balancer, String, String) {
+pub(super) async fn pooled_cluster() -> (World, Balancer, String, String) {
     pooled_cluster_of(&["one", "two"]).await
 }
 
@@ -47,18 +47,18 @@ async fn pooled_cluster_of(names: &[&str]) -> (World, Balancer, String, String) 
     (world, balancer, primary, standby)
 }
 
-async fn application(port: u16) -> Client {
+pub(super) async fn application(port: u16) -> Client {
     connect(port, "app", "postgres").await.unwrap()
 }
 
 /// Clients that never retry. Half of them log in for each transaction.
-struct Load {
+pub(super) struct Load {
     stop: Arc<AtomicBool>,
     clients: JoinSet<Result<i64, tokio_postgres::Error>>,
 }
 
 impl Load {
-    fn begin(pools: &[(u16, &'static [&'static str])]) -> Self {
+    pub(super) fn begin(pools: &[(u16, &'static [&'static str])]) -> Self {
         let (stop, mut clients) = (Arc::new(AtomicBool::new(false)), JoinSet::new());
         for ((port, statements), reconnects) in pools.iter().flat_map(|pool| [(*pool, false), (*pool, true)]) {
             let stop = stop.clone();
@@ -81,7 +81,7 @@ impl Load {
     }
 
     /// Asserts that no client got an error, and that the primary has exactly the acknowledged rows.
-    async fn verify(self, world: &mut World, balancer: &Balancer, primary: &str) {
+    pub(super) async fn verify(self, world: &mut World, balancer: &Balancer, primary: &str) {
         self.stop.store(true, Ordering::Relaxed);
         let results = tokio::time::timeout(SOON, self.clients.join_all()).await.expect("a client is still held");
         let written = results.into_iter().sum::<Result<i64, _>>();
@@ -91,7 +91,7 @@ impl Load {
     }
 }
 
-async fn switchover(world: &mut World, primary: &str, force: bool) -> Result<(), String> {
+pub(super) async fn switchover(world: &mut World, primary: &str, force: bool) -> Result<(), String> {
     let body = SwitchoverBody { leader: Some(primary.try_into().unwrap()), candidate: None, scheduled_at: None, force };
     world.member(primary).client().switchover(&body).await.map(drop).map_err(|error| error.to_string())
 }

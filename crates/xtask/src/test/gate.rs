@@ -44,6 +44,7 @@ const AGENT_TESTS: &[&str] = &[
     "major::an_upgrade_that_is_not_staged_stops_nothing",
     "misconfiguration::a_namesake_of_a_named_standby_does_not_count",
     "operations::a_reload_takes_up_agent_toml",
+    "pooled_sessions::an_open_client_cannot_write_to_a_cluster_that_was_made_read_only",
     "pooler::a_switchover_causes_no_error",
     "quarantine::each_directory_is_analyzed_or_reported",
     "readers::a_standby_gets_readers_only_within_the_lag_bound",

@@ -38,10 +38,11 @@ impl Postgres {
         conda::ensure(&format!("postgresql={}", self.0), "postgres")
     }
 
-    /// The agent's process tests on this version, with a pgBackRest that supports it.
+    /// The agent's process tests on this version, with a pgBackRest that supports it and the PgBouncer of Debian 13.
     fn command(&self, agent: &Suite, binaries: &Path) -> Result<Command> {
         let mut test = agent.as_root(binaries);
         test.env("PGHA_POSTGRES_BIN", self.programs()?).env("PGHA_PGBACKREST_BIN", trixie::pgbackrest()?);
+        test.env("PGHA_PGBOUNCER", trixie::pgbouncer()?);
         Ok(test)
     }
 

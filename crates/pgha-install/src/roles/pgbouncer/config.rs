@@ -7,9 +7,8 @@ use serde::Serialize;
 
 use super::lookup::{FUNCTION, login_role};
 use super::names::{AUTH_DATABASE, CA_FILE, CERTIFICATE_FILE, HBA_FILE, Instance, USERS_FILE};
-use super::reset;
 use super::sizes::{AUTH_CONNECTIONS, Sizes, max_connections};
-use super::version::is_modern;
+use super::version::{Version, is_modern};
 use crate::credentials::secrets::{POOLER_AUTH, POOLER_CONSOLE, Secrets};
 use crate::inventory::model::{POOLER_RELAY_PORTS, POOLER_ROLE};
 use crate::inventory::{Pooler, Tls};
@@ -114,10 +113,11 @@ fn settings(
         // Returns the connections of a database that is no longer busy. An idle connection to a lost standby would hold
         // the next reader, so those go sooner.
         ("server_idle_timeout", if instance == Instance::Read { 3 } else { 60 }),
+        // `DISCARD ALL` after each transaction, so that no client inherits the session state of another.
+        ("server_reset_query_always", u32::from(!Version::of(context.facts).is_some_and(Version::mishandles_discard))),
     ];
     let mut settings: BTreeMap<&str, String> = defaults.map(|(name, value)| (name, value.to_string())).into();
     settings.insert("query_wait_timeout", timeouts.queue_wait.to_string());
-    settings.extend(reset::default(context.facts, context.all).map(|on| (reset::SETTING, u8::from(on).to_string())));
     settings.extend(pooler.parameters.iter().map(|(name, value)| (name.as_str(), value.clone())));
     settings
         .entry("ignore_startup_parameters")

@@ -100,7 +100,6 @@ impl Preflight for Pgbouncer {
     fn probe(&self, blueprint: &Blueprint, _host: &Host, probes: &mut Probes) {
         if blueprint.cluster.pooler.is_some() {
             probes.certificates.insert(CERTIFICATE_FILE.to_owned());
-            probes.read(&Instance::Write.config_file());
             probes.pooler_lookup = Some(lookup::probe_query());
         }
     }

@@ -6,7 +6,6 @@ pub(crate) mod hba;
 pub(crate) mod lookup;
 pub(crate) mod names;
 mod preflight;
-mod reset;
 mod resources;
 mod sizes;
 #[cfg(test)]

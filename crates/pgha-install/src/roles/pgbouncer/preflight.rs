@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::version::Version;
-use super::{hba, reset, sizes};
+use super::{hba, sizes};
 use crate::host::facts::Facts;
 use crate::inventory::model::Cluster;
 use crate::inventory::{Pooler, Role};
@@ -13,7 +13,6 @@ use crate::roles::descriptor::{Findings, Refusal};
 pub(super) fn check(cluster: &Cluster, pooler: &Pooler, all: &BTreeMap<String, Facts>, findings: &mut Findings) {
     findings.remarks.extend(old_version(cluster, all));
     findings.remarks.extend(defects(cluster, all));
-    findings.remarks.extend(reset::recommendation(pooler, all));
     findings.remarks.extend(oversized_pools(cluster, pooler, all));
     let limits = hba::limits(Addresses { cluster, all });
     findings.remarks.extend(limits.stricter.iter().map(|limit| format!("postgres.hba: {limit}")));
@@ -32,8 +31,9 @@ fn old_version(cluster: &Cluster, all: &BTreeMap<String, Facts>) -> Option<Strin
     let hosts: Vec<&str> = old.iter().map(|(host, _)| host.name.as_str()).collect();
     Some(format!(
         "{}: PgBouncer {version} does not support prepared statements on the pooled ports (they need {}, as in Debian 13): \
-         turn them off in the driver, as with prepareThreshold=0 for JDBC. A database that is created from template0 or \
-         revokes CONNECT from PUBLIC can be used there after the next `pgha-install INVENTORY`",
+         turn them off in the driver, as with prepareThreshold=0 for JDBC. It also lets a read-only session write in \
+         autocommit mode. A database that is created from template0 or revokes CONNECT from PUBLIC can be used there \
+         after the next `pgha-install INVENTORY`",
         hosts.join(", "),
         Version::MODERN
     ))

@@ -2,7 +2,6 @@
 
 use super::lookup::login_role;
 use super::names::{CA_FILE, CERTIFICATE, CERTIFICATE_FILE, DIRECTORY, HBA_FILE, Instance, USER, USERS_FILE};
-use super::version::is_modern;
 use super::{config, hba};
 use crate::credentials::pki::Pair;
 use crate::inventory::Pooler;
@@ -35,11 +34,15 @@ pub(super) fn add(context: &HostContext<'_>, pooler: &Pooler, steps: &mut StepBu
     steps.file(File::public(UNIT_FILE, include_str!("../../../../../units/systemd/system/pgha-pgbouncer@.service")));
     for instance in Instance::ALL {
         let path = instance.config_file();
-        steps.file(own(&path, config::render(context, pooler, instance)?));
-        // A reload cannot change the sockets, and a process that predates its package's upgrade refuses newer settings.
+        let text = config::render(context, pooler, instance)?;
+        // Only a modern version has this line.
+        let tracked = text.lines().find_map(|line| line.strip_prefix("track_extra_parameters = "));
+        let tracked = tracked.map(|names| names.replace(' ', ""));
+        steps.file(own(&path, text));
+        // A reload cannot change the sockets or the tracked parameters, and a process that predates its package's upgrade refuses
+        // newer settings.
         let families = if context.listens_on_ipv6() { "-ipv6" } else { "" };
-        let fixed =
-            format!("{}-{}{families}", instance.port(pooler), if is_modern(context.facts) { "1.21" } else { "1.18" });
+        let fixed = format!("{}-{}{families}", instance.port(pooler), tracked.as_deref().unwrap_or("1.18"));
         let unit = Unit::new(instance.unit())
             .restart_on([UNIT_FILE])
             .restart_on_part(format!("{path} (port and version)"), fixed)

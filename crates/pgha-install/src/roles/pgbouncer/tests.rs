@@ -141,6 +141,7 @@ fn an_old_version_gets_no_newer_settings_and_the_plan_names_its_limit() {
     let ini = |version| files(&blueprint(keys), 1, version).remove(&Instance::Write.config_file()).unwrap();
     let (old, new) = (ini(DEBIAN_12), ini(DEBIAN_13));
     assert!(!old.contains("max_prepared_statements") && !old.contains("auth_dbname"), "{old}");
+    assert!(!old.contains("track_extra_parameters") && new.contains("default_transaction_read_only"));
     assert!(new.contains("\nmax_prepared_statements = 50\n") && new.contains("\nauth_dbname = "), "{new}");
     assert!(old.contains("\nignore_startup_parameters = extra_float_digits, options\n"));
     let remarks = findings(keys, &facts(DEBIAN_12)).remarks;
@@ -326,16 +327,27 @@ fn session_state_is_reset_unless_that_breaks_prepared_statements() {
 }
 
 #[test]
-fn an_upgraded_pooler_resets_only_once_the_inventory_says_so() {
+fn an_existing_pooler_resets_unless_the_inventory_says_otherwise() {
     let (mut all, path) = (facts(DEBIAN_13), Instance::Write.config_file());
-    let mut ini = "[pgbouncer]\npool_mode = transaction\n".to_owned();
-    let chosen = "[pooler.parameters]\nserver_reset_query_always = true";
-    for (keys, resets) in [("[pooler]", false), ("[pooler]", false), (chosen, true), ("[pooler]", true)] {
-        all.get_mut("lb1").unwrap().files.insert(path.clone(), FileFact { text: Some(ini), ..FileFact::default() });
-        assert_eq!(findings(keys, &all).remarks.concat().contains("server_reset_query_always"), !resets);
-        // A new balancer follows the existing one.
-        ini = files_with(&blueprint(keys), 2, &all).remove(&path).unwrap();
-        assert_eq!(ini.contains("\nserver_reset_query_always = 1"), resets, "{ini}");
+    let text = Some("[pgbouncer]\npool_mode = transaction\n".to_owned());
+    all.get_mut("lb1").unwrap().files.insert(path.clone(), FileFact { text, ..FileFact::default() });
+    for (keys, resets) in [("[pooler]", 1), ("[pooler.parameters]\nserver_reset_query_always = false", 0)] {
+        let ini = &files_with(&blueprint(keys), 1, &all)[&path];
+        assert!(ini.contains(&format!("\nserver_reset_query_always = {resets}")), "{ini}");
+    }
+}
+
+#[test]
+fn a_pooler_restarts_for_the_tracked_parameters_only_if_it_can_track_them() {
+    let blueprint = blueprint("[pooler]");
+    for (version, started_with, restarts) in [(DEBIAN_12, "6432-1.18", false), (DEBIAN_13, "6432-1.21", true)] {
+        let steps = blueprint.steps(&blueprint.cluster.hosts[1], &facts(version)).unwrap();
+        let mut changes = steps.iter().filter_map(|step| step.resource.diff(&Facts::default(), &Preceding::default()));
+        let inputs = changes.find_map(|change| match change.operation {
+            Operation::RunUnit { unit, inputs, .. } if unit == WRITE_UNIT => Some(inputs),
+            _ => None,
+        });
+        assert_eq!(inputs.unwrap().values().all(|input| input != started_with), restarts, "{version}");
     }
 }
 

@@ -68,11 +68,13 @@ pub(crate) fn reconnect(site: &Site<'_>) -> Result<String> {
     let server = login(site, MAIL)?;
     server.query("SELECT", STATEMENT)?;
     site.cluster()?.write("ALTER ROLE mail SET work_mem = '7MB'")?;
-    ensure!(value(&server.query("SHOW work_mem", STATEMENT)?)? != "7MB", "the connection was not pooled");
+    until("the role's new setting", STATEMENT, || {
+        let shown = server.query("SHOW work_mem", STATEMENT).ok().and_then(|rows| value(&rows).ok());
+        Ok(if shown.as_deref() == Some("7MB") { Ok(()) } else { Err(format!("{shown:?}")) })
+    })?;
     pghactl(site, "pooler reconnect mail")?;
     await_backends(site, "datname = 'mail' AND client_addr IS NOT NULL", 0)?;
-    ensure!(value(&server.query("SHOW work_mem", STATEMENT)?)? == "7MB", "the previous setting still applies");
-    Ok("a role's new setting applies".to_owned())
+    Ok("a role's new setting applies by itself; the command closes the server connections".to_owned())
 }
 
 /// A session keeps its state, and does not hold up a switchover.

@@ -30,15 +30,18 @@ const UNPACK: &str = r#"
     rm -rf "$work"
 "#;
 
-/// Takes the directory of the unpacked packages. A wrapper would not do, because HAProxy executes itself at a reload.
+/// Takes the directory of the unpacked packages, and the program. A wrapper would not do, because HAProxy executes itself at a reload.
 const RELINK: &str = r#"
     libraries=$(echo "$1"/usr/lib/*-linux-gnu)
     patchelf --set-interpreter "$libraries"/ld-linux-* --force-rpath --set-rpath "$libraries" \
-        --output "$1/haproxy" "$1/usr/sbin/haproxy"
+        --output "$1/$2" "$1/usr/sbin/$2"
 "#;
 /// HAProxy and its libraries.
 const HAPROXY: &str = "haproxy libc6 libcrypt1 libgcc-s1 libjemalloc2 liblua5.4-0 libopentracing-c-wrapper0t64 \
                        libopentracing1 libpcre2-8-0 libssl3t64 libstdc++6 libzstd1 zlib1g";
+/// PgBouncer and its libraries.
+const PGBOUNCER: &str = "pgbouncer libaudit1 libc6 libcap-ng0 libcap2 libcares2 libevent-2.1-7t64 libpam0g libssl3t64 \
+                         libsystemd0 libzstd1 zlib1g";
 
 /// Returns the directory of the binary. Debian 12's pgBackRest supports no PostgreSQL after 15.
 pub(super) fn pgbackrest() -> Result<PathBuf> {
@@ -47,12 +50,20 @@ pub(super) fn pgbackrest() -> Result<PathBuf> {
     Ok(unpack("pgbackrest", "pgbackrest")?.join("usr/bin"))
 }
 
-/// Returns the binary, which runs with the libraries of Debian 13.
 pub(super) fn haproxy() -> Result<PathBuf> {
+    relinked("haproxy", HAPROXY)
+}
+
+pub(super) fn pgbouncer() -> Result<PathBuf> {
+    relinked("pgbouncer", PGBOUNCER)
+}
+
+/// Returns the binary, which runs with the libraries of Debian 13.
+fn relinked(program: &str, packages: &str) -> Result<PathBuf> {
     packages::ensure(&["patchelf"])?;
-    let root = unpack("haproxy", HAPROXY)?;
-    shell::run(shell::as_root("sh").args(["-euc", RELINK, "sh"]).arg(&root))?;
-    Ok(root.join("haproxy"))
+    let root = unpack(program, packages)?;
+    shell::run(shell::as_root("sh").args(["-euc", RELINK, "sh"]).arg(&root).arg(program))?;
+    Ok(root.join(program))
 }
 
 /// Downloads the packages unless the cache has them.
