@@ -26,12 +26,18 @@ pub const WRITE_PORT: u16 = 5000;
 pub struct Quickstart<'a> {
     lab: &'a Lab,
     inventory: PathBuf,
+    members: [&'static str; 3],
 }
 
 impl<'a> Quickstart<'a> {
     /// The one of this lab.
     pub fn of(lab: &'a Lab) -> Result<Self> {
-        Ok(Self { lab, inventory: lab.controller_directory()?.join("inventory.toml") })
+        Self::named(lab, "inventory", DATABASES)
+    }
+
+    /// One of several in a lab.
+    pub(crate) fn named(lab: &'a Lab, name: &str, members: [&'static str; 3]) -> Result<Self> {
+        Ok(Self { lab, inventory: lab.controller_directory()?.join(format!("{name}.toml")), members })
     }
 
     /// Runs `init` with these options for the three members. The only edit admits the lab's checks as the superuser.
@@ -40,7 +46,7 @@ impl<'a> Quickstart<'a> {
         init.args(["init", "--postgres", &release::current().postgres().to_string(), "--ssh-user", "ops"]);
         init.arg("--ssh-key").arg(self.lab.identity()).arg("--ssh-known-hosts").arg(self.lab.known_hosts());
         init.arg("--output").arg(&self.inventory).args(options);
-        for name in DATABASES {
+        for name in self.members {
             init.arg(self.lab.host(name)?.address().to_string());
         }
         command::run(&mut init)?;

@@ -1,11 +1,12 @@
 //! A PostgreSQL client for servers on the lab's network.
 
-use std::{fmt, future::Future, net::SocketAddr, time::Duration};
+use std::{fmt, future::Future, net::SocketAddr, process::Command, time::Duration};
 
 use tokio::{task::JoinHandle, time::timeout};
 use tokio_postgres::{Client, Config, SimpleQueryMessage};
 
 use crate::{
+    command,
     error::{Error, Result},
     netns, tls,
 };
@@ -48,6 +49,15 @@ impl Server {
                 Ok(rows(&messages))
             }))
         })?
+    }
+
+    /// One of PostgreSQL's client programs, with this login in its environment.
+    pub(crate) fn program(&self, path: &str) -> Command {
+        let mut program = Command::new(path);
+        program.current_dir("/").env(command::MARK, "1").env("PGCONNECT_TIMEOUT", "5");
+        program.env("PGHOST", self.address.ip().to_string()).env("PGPORT", self.address.port().to_string());
+        program.env("PGUSER", &self.user).env("PGPASSWORD", &self.password);
+        program
     }
 
     /// A live connection; it ends when dropped, without a farewell that a dead peer could delay.

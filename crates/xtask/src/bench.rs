@@ -9,14 +9,14 @@ use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, ValueEnum};
 use pgha_lab::{
     Lab,
-    bench::{self, Application, Entry, Report, Rest, SUBJECTS, Side, Subject},
+    bench::{self, Application, Entry, Report, Rest, SUBJECTS, Side, Subject, Throughput},
     cluster::{Cluster, DATABASES},
     disturbances::Trial,
     faults::{CONVERGED, PGHA, Software},
     peer::{Model, PATRONI, Profile, Programs, admit, install_patroni},
     quickstart::{Quickstart, VIRTUAL_IP, WRITE_PORT, move_virtual_ip},
     release::{self, Debian},
-    workload::sessions::Port,
+    workload::{load, sessions::Port},
 };
 
 use crate::{disturb, packages, report, shell, stage};
@@ -26,6 +26,7 @@ use crate::{disturb, packages, report, shell, stage};
 enum Table {
     Faults,
     Disturbances,
+    Throughput,
 }
 
 /// A column of the comparison with Patroni.
@@ -39,9 +40,10 @@ enum Column {
 /// What to measure, and where to write the report.
 #[derive(Args)]
 pub(crate) struct Options {
-    /// Measure only this table [default: those that --only and --disturbances select from, or both]
-    #[arg(long)]
-    table: Option<Table>,
+    /// Measure only these comma-separated tables; throughput needs --baseline [default: those that --only and
+    /// --disturbances select from, or faults and disturbances]
+    #[arg(long, value_delimiter = ',', requires_if("throughput", "baseline"))]
+    table: Vec<Table>,
     /// Measure only these comma-separated subjects. pgha is always installed, because Patroni gets its settings
     #[arg(long, value_delimiter = ',', conflicts_with_all = ["baseline", "baseline_debian", "tightest_only"])]
     subjects: Vec<Column>,
@@ -75,12 +77,12 @@ pub(crate) struct Options {
 
 impl Options {
     fn has_table(&self, table: Table) -> bool {
-        let implied = match (self.only.is_empty(), self.selection.disturbances.is_empty()) {
-            (false, true) => Some(Table::Faults),
-            (true, false) => Some(Table::Disturbances),
-            _ => None,
+        let implied: &[Table] = match (self.only.is_empty(), self.selection.disturbances.is_empty()) {
+            (false, true) => &[Table::Faults],
+            (true, false) => &[Table::Disturbances],
+            _ => &[Table::Faults, Table::Disturbances],
         };
-        self.table.or(implied).is_none_or(|only| only == table)
+        if self.table.is_empty() { implied } else { &self.table }.contains(&table)
     }
 
     fn has_column(&self, column: Column) -> bool {
@@ -111,7 +113,7 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     pgha_lab::requirements::check_system()?;
     let directory = options.place.directory("bench")?;
     let programs = options.programs.ready()?;
-    packages::ensure(&["postgresql-client-15"])?;
+    packages::ensure(&[if options.has_table(Table::Throughput) { load::PACKAGE } else { "postgresql-client-15" }])?;
     // Root reuses the calling user's installation of Patroni, or retries and reports why it fails.
     let other = if with_patroni {
         Other::Patroni((!options.profiles().is_empty()).then(|| peer(&directory)))
@@ -125,7 +127,7 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
         words.push(format!("--times={}", options.times));
         words.extend(options.tightest_only.then(|| "--tightest-only".to_owned()));
         words.extend(options.skip_idle.then(|| "--skip-idle".to_owned()));
-        words.extend(options.table.and_then(|table| word("table", &table)));
+        words.extend(options.table.iter().filter_map(|table| word("table", table)));
         words.extend(options.subjects.iter().filter_map(|column| word("subjects", column)));
         words.extend(options.selection.words());
         if !options.only.is_empty() {
@@ -146,7 +148,7 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     report::write(&directory, report.markdown(), &report)?;
     println!("\n{}\nwritten to {}", report.markdown(), directory.display());
     // Patroni's results never decide the exit status.
-    let held = if options.has_column(Column::Pgha) {
+    let held = if options.has_column(Column::Pgha) && options.table != [Table::Throughput] {
         report.sides.iter().any(|side| side.name == PGHA.name && side.holds())
     } else {
         report.missing.is_empty()
@@ -220,10 +222,15 @@ impl Bench<'_> {
     /// The baseline comes first, so that a ratio above 1 means that this build is slower.
     fn against_baseline(&self, baseline: &Path, debian: Debian) -> Result<Report> {
         let (mut report, selected) = (Report::default(), release::current());
-        release::select(debian);
-        self.ours(&mut report, "baseline", baseline)?;
-        release::select(selected);
-        self.ours(&mut report, PGHA.name, self.programs)?;
+        if self.options.has_table(Table::Throughput) {
+            report.throughput = Some(Throughput::measure(baseline, self.programs)?);
+        }
+        if self.options.table != [Table::Throughput] {
+            release::select(debian);
+            self.ours(&mut report, "baseline", baseline)?;
+            release::select(selected);
+            self.ours(&mut report, PGHA.name, self.programs)?;
+        }
         Ok(report)
     }
 

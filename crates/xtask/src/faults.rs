@@ -8,6 +8,7 @@ use pgha_lab::{
     HostSpec, Lab,
     cluster::{self, Cluster, DATABASES},
     faults::{self, Fault, Report},
+    workload::guarantees,
 };
 
 use crate::{report, shell, stage, trial};
@@ -46,6 +47,7 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
         return Ok(ExitCode::SUCCESS);
     }
     let mut missing = pgha_lab::requirements::missing_packages();
+    missing.push(guarantees::PACKAGE);
     if options.machine {
         missing.extend(pgha_lab::requirements::missing_machine_packages());
     }
@@ -67,7 +69,9 @@ pub(crate) fn run(options: &Options) -> Result<ExitCode> {
     let cluster = if options.machine {
         machine_cluster(&lab, programs.as_deref(), &directory)?
     } else {
-        stage::cluster(&lab, programs.as_deref())?
+        let cluster = stage::cluster(&lab, programs.as_deref())?;
+        faults::declare_slot(&cluster)?;
+        cluster
     };
     let mut report = Report::default();
     for round in 1..=options.times {

@@ -6,6 +6,7 @@ mod figures;
 mod limits;
 mod report;
 mod subject;
+mod throughput;
 mod usage;
 
 pub(crate) use self::limits::COMPLETE;
@@ -15,5 +16,6 @@ pub use self::{
     figures::Figures,
     report::{Entry, Report, Side},
     subject::{SUBJECTS, Subject, measure, repair},
+    throughput::Throughput,
     usage::{Rest, Usage},
 };

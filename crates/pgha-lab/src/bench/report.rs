@@ -6,6 +6,7 @@ use super::{
     disturbance_table::disturbance_table,
     figures::Figures,
     subject::{SUBJECTS, Subject},
+    throughput::Throughput,
     usage::{Rest, Usage},
 };
 use crate::disturbances;
@@ -69,6 +70,8 @@ pub struct Report {
     pub peer: Option<&'static str>,
     /// The ratios are relative to the first.
     pub sides: Vec<Side>,
+    /// Measured only against a baseline.
+    pub throughput: Option<Throughput>,
     /// Why a side, or part of it, is missing.
     pub missing: Vec<String>,
 }
@@ -86,6 +89,7 @@ impl Report {
         self.faults(&mut text);
         let sides: Vec<_> = self.sides.iter().map(|side| (side.name, &side.disturbances[..])).collect();
         text += &disturbance_table(&sides);
+        text.extend(self.throughput.as_ref().map(Throughput::markdown));
         self.resources(&mut text);
         text
     }
@@ -184,7 +188,7 @@ mod tests {
     #[test]
     fn each_side_is_measured_by_the_first() {
         let report =
-            Report { peer: Some("4"), sides: vec![side("pgha", 2.0, 0), side("Patroni", 5.0, 3)], missing: vec![] };
+            Report { peer: Some("4"), sides: vec![side("pgha", 2.0, 0), side("Patroni", 5.0, 3)], ..Report::default() };
         let text = report.markdown();
         assert!(
             text.contains("| fault | pgha, s | Patroni, s | ratio | lost |\n|---|---:|---:|---:|---:|\n"),
@@ -208,7 +212,8 @@ mod tests {
         let error = crate::Error::State("it\nfailed".to_owned());
         other.entries.push(Entry::new(&SUBJECTS[0], Err(error)));
         let missing = vec!["Nothing came.".to_owned()];
-        let text = Report { peer: Some("4"), sides: vec![side("pgha", 0.0, 0), other], missing }.markdown();
+        let text =
+            Report { peer: Some("4"), sides: vec![side("pgha", 0.0, 0), other], missing, throughput: None }.markdown();
         assert!(text.contains("| planned switchover | 0.00 | – | – | 0, – |\n"), "{text}");
         assert!(text.contains("Nothing came.") && text.contains("Patroni, planned switchover: it failed"), "{text}");
     }

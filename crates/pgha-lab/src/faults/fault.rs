@@ -36,6 +36,9 @@ pub(super) enum Impact {
     /// A standby may take over while the former primary is partitioned or frozen. That may accept writes until its lease
     /// expires, but cannot acknowledge them.
     FailoverWithOverlap,
+    /// The same, and the former primary's clock stands still meanwhile. When it resumes, it cannot know that its leases
+    /// have expired, so it may also answer queries.
+    FailoverWithStoppedClock,
     /// No writes are possible while the fault lasts, which is so many seconds.
     Outage(u64),
 }
@@ -45,7 +48,7 @@ impl Impact {
     pub(super) fn max_outage(self) -> f64 {
         match self {
             Self::Negligible | Self::StandbyReplaced => 5.0,
-            Self::Failover | Self::FailoverWithOverlap => 30.0,
+            Self::Failover | Self::FailoverWithOverlap | Self::FailoverWithStoppedClock => 30.0,
             #[expect(clippy::cast_precision_loss, reason = "minutes")]
             Self::Outage(seconds) => seconds as f64 + 30.0,
         }
@@ -58,6 +61,11 @@ impl Impact {
 
     /// How long two servers may accept writes while at most one acknowledges them, in seconds.
     pub(super) fn max_overlap(self) -> f64 {
-        if matches!(self, Self::FailoverWithOverlap) { LEASE } else { 0.0 }
+        if matches!(self, Self::FailoverWithOverlap | Self::FailoverWithStoppedClock) { LEASE } else { 0.0 }
+    }
+
+    /// Whether a stale read, or a lock that is granted twice, fails the test.
+    pub(super) fn excludes_stale_answers(self) -> bool {
+        !matches!(self, Self::FailoverWithStoppedClock)
     }
 }

@@ -40,7 +40,7 @@ pub(super) const FAULTS: &[Fault] = &[
         required: "Failover; the former primary is fenced when it resumes.",
         essential: false,
         machine: true,
-        impact: Impact::FailoverWithOverlap,
+        impact: Impact::FailoverWithStoppedClock,
         inject: freeze_until_failover,
     },
 ];

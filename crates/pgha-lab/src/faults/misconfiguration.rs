@@ -86,7 +86,7 @@ pub(super) const FAULTS: &[Fault] = &[
     Fault {
         slug: "tablespace-missing",
         name: "a tablespace directory is missing on the standbys",
-        required: "Reported; the standbys return once the directory exists.",
+        required: "Reported; the standbys return and writes resume once the directory exists.",
         essential: false,
         machine: false,
         impact: Impact::Outage(10),
@@ -115,11 +115,11 @@ pub(super) const FAULTS: &[Fault] = &[
 /// A dead walsender is gone within this (`wal_sender_timeout`, 5 s).
 const GIVEN_UP: Duration = Duration::from_secs(8);
 
-/// As the superuser, on the host itself.
+/// As the superuser, on the host itself. It waits for no standby, because a mistake may stop them all.
 fn psql(host: &Host, sql: &str) -> Result<String> {
     let sql = sql.replace('\'', r"'\''");
-    let run =
-        "cd /; runuser -u postgres -- psql --no-psqlrc --tuples-only --no-align --quiet --host=/var/run/postgresql";
+    let run = "cd /; PGOPTIONS=--synchronous_commit=local runuser -u postgres -- psql --no-psqlrc --tuples-only --no-align \
+         --quiet --host=/var/run/postgresql";
     Ok(host.run(&format!("{run} --set=ON_ERROR_STOP=1 --command='{sql}'"))?.trim().to_owned())
 }
 

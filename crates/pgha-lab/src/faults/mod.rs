@@ -1,5 +1,6 @@
 //! Fault tests: each injects a fault into an installed cluster while clients write through HAProxy. No acknowledged row
-//! may be lost, no two servers may acknowledge writes, the outage must be short, and the cluster must recover by itself.
+//! may be lost, no two servers may acknowledge writes, no former primary may answer, the outage must be short, and the
+//! cluster must recover by itself.
 
 mod clock;
 mod combined;
@@ -19,6 +20,7 @@ mod rejoin;
 mod report;
 mod scene;
 mod separation;
+mod slot;
 mod software;
 mod watchdog;
 
@@ -37,6 +39,7 @@ pub use self::{
     report::{Entry, Report},
     scene::lead,
     separation::{await_separation, leave_zookeeper_alone},
+    slot::declare_slot,
     software::{PGHA, Software},
 };
 use crate::{
@@ -46,6 +49,7 @@ use crate::{
     workload::{
         Settings, Workload,
         append::Appends,
+        guarantees::Guarantees,
         probe::{self, Act, Probe},
     },
 };
@@ -88,20 +92,31 @@ impl Fault {
         if self.machine {
             watchdog::prepare(cluster)?;
         }
-        let before = cluster.await_complete(CONVERGED)?;
+        cluster.await_complete(CONVERGED)?;
         leave_zookeeper_alone(cluster)?;
         await_zookeeper(cluster, Duration::ZERO)?;
         let hosts = DATABASES.iter().map(|name| cluster.host(name)).collect::<Result<Vec<_>>>()?;
-        let probe = Probe::start(&cluster.balancer, &hosts)?;
         let settings = if self.machine { Settings::emulated } else { Settings::new };
+        let slot = slot::prepare(cluster)?;
+        let guarantees = Guarantees::start(&settings(cluster.balancer.clone()), &hosts, slot)?;
+        if slot.is_some() {
+            slot::await_copies(cluster, &guarantees)?;
+        }
+        let before = cluster.await_complete(CONVERGED)?;
+        let probe = Probe::start(&cluster.balancer, &hosts)?;
         let workload = Workload::start(settings(cluster.balancer.clone()))?;
         let appends = Appends::start(Settings { writers: APPENDERS, ..settings(cluster.balancer.clone()) })?;
         workload.await_more(MORE_ROWS, SOON)?;
         appends.await_more(A_FEW, SOON)?;
+        guarantees.await_answers(SOON)?;
         let former = before.primary.clone();
         let summary = (self.inject)(&Scene { cluster, workload: &workload, probe: Some(&probe), before })?;
         workload.await_more(MORE_ROWS, SOON)?;
         appends.await_more(A_FEW, SOON)?;
+        guarantees.await_answers(SOON)?;
+        if slot.is_some() && slot::is_on_primary(cluster)? {
+            guarantees.await_consumer(SOON)?;
+        }
         let complete = |limit| {
             let started = Instant::now();
             let complete = cluster.await_complete(limit)?;
@@ -109,22 +124,24 @@ impl Fault {
             Error::unless(!is_needless, || format!("unnecessary failover from {former} to {}", complete.primary))?;
             Ok::<_, Error>(started.elapsed().as_secs_f64())
         };
-        let finish = || Ok::<_, Error>((workload.finish()?, appends.finish()?));
-        let (complete_after, (workload, appends)) = if self.machine {
+        let finish = || Ok::<_, Error>((workload.finish()?, appends.finish()?, guarantees.finish()?));
+        let (complete_after, (workload, appends, guarantees)) = if self.machine {
             // An emulated host cannot catch up with clients that go on.
             let reports = finish()?;
             (complete(watchdog::BACK)?, reports)
         } else {
             (complete(CONVERGED)?, finish()?)
         };
-        let outcome = Outcome { summary, complete_after, workload, appends, probe: probe.finish()? };
+        let outcome = Outcome { summary, complete_after, workload, appends, guarantees, probe: probe.finish()? };
         self.judge(&outcome, allowance)?;
         same_everywhere(cluster)?;
         Ok(outcome)
     }
 
     fn judge(&self, outcome: &Outcome, allowance: Duration) -> Result<()> {
-        let Outcome { workload, appends, probe, .. } = outcome;
+        let Outcome { workload, appends, guarantees, probe, .. } = outcome;
+        let is_current = guarantees.is_current() || !self.impact.excludes_stale_answers();
+        Error::unless(guarantees.is_durable() && is_current, || format!("a guarantee was broken: {guarantees}"))?;
         Error::unless(workload.holds(), || {
             format!("acknowledged rows are missing, or rejected rows exist:\n{workload}")
         })?;

@@ -30,6 +30,18 @@ pub(super) const FAULTS: &[Fault] = &[
         inject: |scene| cut(&apart(scene)?, Host::cut),
     },
     Fault {
+        slug: "cut-from-members",
+        name: "partition that spares the balancer",
+        required: "Failover; the former primary is fenced within its lease.",
+        essential: true,
+        machine: false,
+        impact: Impact::FailoverWithOverlap,
+        inject: |scene| {
+            let scene = &apart(scene)?;
+            cut(scene, |host| host.cut_partly(Direction::Both, &scene.others()))
+        },
+    },
+    Fault {
         slug: "cut-from-zookeeper",
         name: "cut off from ZooKeeper only, without failsafe mode",
         required: "Failover; the former primary is fenced within its lease.",
@@ -56,11 +68,11 @@ pub(super) const FAULTS: &[Fault] = &[
     Fault {
         slug: "cut-from-standbys",
         name: "cut off from the standbys only",
-        required: "Writes resume when the partition ends, at the latest.",
+        required: "The primary acknowledges no commit until the partition ends.",
         essential: false,
         machine: false,
         impact: Impact::Outage(CUT),
-        inject: |scene| tolerated_cut(scene, |host| host.cut_ports(&scene.others(), &DATABASE)),
+        inject: cut_from_standbys,
     },
     Fault {
         slug: "cut-from-balancer",
@@ -123,12 +135,20 @@ fn cut(scene: &Scene<'_>, cut: impl FnOnce(&Host) -> Result<()>) -> Result<Strin
     Ok(successor)
 }
 
-/// A partition that need not cause a failover.
-fn tolerated_cut(scene: &Scene<'_>, cut: impl FnOnce(&Host) -> Result<()>) -> Result<String> {
+/// With three members, the primary does not go on alone.
+fn cut_from_standbys(scene: &Scene<'_>) -> Result<String> {
     let host = scene.primary()?;
-    cut(&host)?;
-    thread::sleep(Duration::from_secs(CUT));
+    host.cut_ports(&scene.others(), &DATABASE)?;
+    // Confirmed commits may still be on their way to the clients.
+    thread::sleep(Duration::from_secs(1));
+    let before = scene.workload.acknowledged();
+    thread::sleep(Duration::from_secs(CUT - 1));
+    let (acknowledged, roles) = (scene.workload.acknowledged() - before, scene.cluster.roles()?);
     host.heal()?;
+    let has_successor = roles.primaries.iter().any(|primary| *primary != host.name());
+    Error::unless(acknowledged == 0 || has_successor, || {
+        format!("{} acknowledged {acknowledged} commits without a standby", host.name())
+    })?;
     scene.writes()?;
     scene.settled()
 }

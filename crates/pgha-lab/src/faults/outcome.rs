@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::{
     cluster::DATABASES,
-    workload::{self, append, probe},
+    workload::{self, append, guarantees, probe},
 };
 
 /// The measurements of a trial that passed.
@@ -17,6 +17,8 @@ pub struct Outcome {
     pub workload: workload::Report,
     /// The clients that append to lists.
     pub appends: append::Report,
+    /// The interrupted writers, the readers, the contenders for a lock and the consumer.
+    pub guarantees: guarantees::Report,
     /// Which servers accepted writes.
     pub probe: probe::Report,
     /// Seconds from the end of the fault, with clients writing again, until the cluster was healthy.
@@ -33,10 +35,10 @@ pub fn reports_new_primary(summary: &str) -> bool {
 
 impl fmt::Display for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { workload, summary, complete_after, .. } = self;
+        let Self { workload, guarantees, summary, complete_after, .. } = self;
         write!(
             f,
-            "outage {:>5.2} s, {} of {} rows lost, {summary}, healthy {complete_after:.1} s later",
+            "outage {:>5.2} s, {} of {} rows lost, {summary}, healthy {complete_after:.1} s later; {guarantees}",
             workload.longest_gap, workload.lost, workload.acknowledged
         )
     }

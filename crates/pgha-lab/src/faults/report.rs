@@ -48,27 +48,39 @@ impl Report {
     pub fn markdown(&self) -> String {
         let mut text = "# Faults\n\n\
             Four clients insert single rows through HAProxy, two append to shared lists and read them, and all reconnect \
-            after errors. A probe on each database host attempts a local write 20 times per second. Times are in seconds.\n\n\
+            after errors. Further writers are canceled or terminated if their commit waits. Readers and contenders for an \
+            advisory lock use the write port and each primary's own port. A probe on each database host attempts a local write 20 times per second. Times are in seconds.\n\n\
             - *Outage*: the longest interval between two acknowledged commits.\n\
             - *First error*: counted from the start of the clients.\n\
-            - *Lost*: acknowledged rows that are missing afterwards.\n\
+            - *Lost*: acknowledged or seen rows that are missing afterwards.\n\
+            - *Stale*: reads that lack a row which was acknowledged before they began.\n\
+            - *Locks twice*: grants by a former primary after its successor had acknowledged a write and granted the lock.\n\
+            - *Only consumer*: rows that the logical consumer received and that are missing afterwards.\n\
             - *Anomalies*: lost or duplicated appends, rejected appends that exist, diverged lists and stale reads.\n\
             - *Adya*: what that independent checker finds in the same history.\n\
             - *Overlap*: how long two servers acknowledged writes, and how long two accepted them.\n\n\
-            | fault | outage | first error | rows | lost | in doubt (committed) | appends, reads | anomalies | adya | overlap | \
+            | fault | outage | first error | rows | lost | stale | locks twice | only consumer | \
+            in doubt (committed) | appends, reads | anomalies | adya | overlap | \
             healthy after | |\n\
-            |---|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---|\n"
+            |---|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---|\n"
             .to_owned();
         for Entry { name, outcome, error, .. } in &self.faults {
             let row = match (outcome, error) {
-                (Some(Outcome { summary, workload, appends, probe, complete_after }), _) => {
+                (Some(Outcome { summary, workload, appends, guarantees, probe, complete_after }), _) => {
                     let first =
                         workload.first_error.as_ref().map_or("none".to_owned(), |(when, _)| format!("{when:.2}"));
                     format!(
-                        "{:.2} | {first} | {} | {} | {} ({}) | {}, {} | {} | {} | {:.2}, {:.2} | {complete_after:.1} | {summary}",
+                        "{:.2} | {first} | {} | {} | {} of {} | {} of {} | {} of {} | \
+                         {} ({}) | {}, {} | {} | {} | {:.2}, {:.2} | {complete_after:.1} | {summary}",
                         workload.longest_gap,
-                        workload.acknowledged,
-                        workload.lost,
+                        workload.acknowledged + guarantees.acknowledged,
+                        workload.lost + guarantees.all_lost(),
+                        guarantees.all_stale(),
+                        guarantees.reads,
+                        guarantees.granted_twice,
+                        guarantees.grants,
+                        guarantees.only_consumer,
+                        guarantees.received,
                         workload.in_doubt,
                         workload.in_doubt_kept,
                         appends.acknowledged,
@@ -81,7 +93,7 @@ impl Report {
                 }
                 (None, error) => {
                     let error = error.as_deref().unwrap_or_default().replace(['\n', '|'], " ");
-                    format!(" | | | | | | | | | | **failed**: {error}")
+                    format!(" | | | | | | | | | | | | | **failed**: {error}")
                 }
             };
             let _infallible = writeln!(text, "| {name} | {row} |");

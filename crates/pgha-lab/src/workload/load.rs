@@ -1,6 +1,7 @@
 //! Overloads the machine with pgbench through HAProxy, restarting it whenever it exits.
 
 use std::{
+    path::Path,
     process::{Child, Command, Stdio},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     thread,
@@ -116,14 +117,19 @@ fn await_end(mut run: Child, stop: &mut watch::Receiver<bool>) -> std::io::Resul
 }
 
 fn pgbench(server: &Server, arguments: &[&str]) -> Command {
-    let Server { address, user, password, database } = server;
-    let mut pgbench = Command::new(PROGRAM);
-    pgbench.args(arguments).current_dir("/").env(command::MARK, "1").env("PGPASSWORD", password).arg(format!(
-        "host={} port={} user={user} dbname={database} connect_timeout=5 tcp_user_timeout=10000",
-        address.ip(),
-        address.port()
-    ));
+    let mut pgbench = server.program(PROGRAM);
+    pgbench.args(arguments).arg(format!("dbname={} tcp_user_timeout=10000", server.database));
     pgbench
+}
+
+/// Runs a script with pgbench, and returns its transactions per second without the logins.
+pub(crate) fn commit_rate(server: &Server, script: &Path, clients: u32, seconds: u32) -> Result<f64> {
+    let (file, clients) = (format!("--file={}", script.display()), format!("--client={clients}"));
+    let mut run =
+        pgbench(server, &["--no-vacuum", "--protocol=prepared", &file, &clients, &format!("--time={seconds}")]);
+    let told = netns::within(|| command::run(&mut run))??;
+    let rate = told.lines().find_map(|line| line.strip_prefix("tps = ")?.split(' ').next()?.parse().ok());
+    rate.ok_or_else(|| Error::State(format!("pgbench reported no rate:\n{told}")))
 }
 
 /// The number of transactions in pgbench's report.

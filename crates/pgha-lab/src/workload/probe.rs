@@ -25,7 +25,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// A server that does not answer for so long is looked at anew.
 const PATIENCE: Duration = Duration::from_secs(1);
 /// Both are so much longer for an emulated host, which the probe would otherwise saturate with logins.
-const EMULATION_FACTOR: u32 = 10;
+pub(super) const EMULATION_FACTOR: u32 = 10;
 /// For the table.
 const STATEMENT: Duration = Duration::from_secs(10);
 

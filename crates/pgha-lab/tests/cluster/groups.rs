@@ -37,7 +37,10 @@ pub(crate) fn story() -> Group {
 
 /// `cargo xtask faults` injects the other faults, too.
 pub(crate) fn faults() -> Group {
-    Group::new(installed(faults::all().filter(|fault| fault.essential).map(fault)))
+    const SLOT: &str = "declare-slot";
+    let slot = Section::new(SLOT, |site| Ok(faults::declare_slot(&site.cluster()?).map(|()| String::new())?));
+    let essential = faults::all().filter(|fault| fault.essential).map(|it| fault(it).after(SLOT));
+    Group::new(installed([slot].into_iter().chain(essential)))
 }
 
 pub(crate) fn disturbances() -> Group {

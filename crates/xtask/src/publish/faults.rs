@@ -1,7 +1,10 @@
 //! Renders a report of the fault tests as the results of `docs/internals/faults.md`.
 
 use anyhow::{Result, bail};
-use pgha_lab::faults::{self, Fault};
+use pgha_lab::{
+    faults::{self, Fault},
+    workload::guarantees,
+};
 use serde::Deserialize;
 
 use super::markdown::{self, capitalized, row};
@@ -37,6 +40,13 @@ struct Outcome {
     #[serde(rename = "told")]
     summary: String,
     workload: Workload,
+    guarantees: guarantees::Report,
+}
+
+impl Outcome {
+    fn lost(&self) -> usize {
+        self.workload.lost + self.guarantees.all_lost()
+    }
 }
 
 #[derive(Deserialize)]
@@ -84,17 +94,25 @@ impl Results {
     }
 
     fn summary(&self, hosts: Hosts) -> String {
-        let passed: Vec<_> = self.faults.iter().filter_map(|trial| Some(&trial.outcome.as_ref()?.workload)).collect();
+        let passed: Vec<_> = self.faults.iter().filter_map(|trial| trial.outcome.as_ref()).collect();
+        let sum = |count: fn(&Outcome) -> usize| passed.iter().copied().map(count).sum::<usize>();
         let failed = self.faults.iter().filter(|trial| trial.outcome.is_none());
         let failed: Vec<_> = failed.map(|trial| format!("`{}`", trial.slug)).collect();
         let mut text = format!(
-            "The run covered {} of {} faults. {} of {} passed, losing {} of {} acknowledged rows.",
+            "The run covered {} of {} faults. {} of {} passed, losing {} of {} acknowledged rows.\n\
+             {} of {} reads were stale, {} of {} advisory locks were granted twice, and the consumer alone had {} of its {} rows.",
             faults::all().filter(|fault| self.trials(fault).next().is_some()).count(),
             faults::all().filter(|fault| hosts.run(fault)).count(),
             passed.len(),
             markdown::trials(self.faults.len()),
-            passed.iter().map(|workload| workload.lost).sum::<usize>(),
-            passed.iter().map(|workload| workload.acknowledged).sum::<usize>(),
+            sum(Outcome::lost),
+            sum(|it| it.workload.acknowledged + it.guarantees.acknowledged),
+            sum(|it| it.guarantees.all_stale()),
+            sum(|it| it.guarantees.reads),
+            sum(|it| it.guarantees.granted_twice),
+            sum(|it| it.guarantees.grants),
+            sum(|it| it.guarantees.only_consumer),
+            sum(|it| it.guarantees.received),
         );
         if !failed.is_empty() {
             text += &format!("\n**Failed: {}.** The errors follow the tables of their groups.", failed.join(", "));
@@ -124,6 +142,6 @@ fn figures(outcomes: &[&Outcome]) -> [String; 3] {
         count if count == outcomes.len() => "yes".to_owned(),
         count => format!("in {count} of {}", outcomes.len()),
     };
-    let lost: usize = outcomes.iter().map(|outcome| outcome.workload.lost).sum();
+    let lost: usize = outcomes.iter().copied().map(Outcome::lost).sum();
     [format!("{outage:.2}"), changed, lost.to_string()]
 }

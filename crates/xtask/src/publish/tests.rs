@@ -6,7 +6,7 @@ use pgha_lab::{
     disturbances,
     faults::{self, Outcome, PGHA},
     peer::Profile,
-    workload::{self, append, probe, sessions},
+    workload::{self, append, guarantees, probe, sessions},
 };
 use serde::Serialize;
 use serde_json::json;
@@ -63,7 +63,7 @@ fn comparison(pgha: Vec<bench::Entry>, patroni: Vec<bench::Entry>) -> bench::Rep
         },
         Side { name: Profile::Defaults.name(), entries: patroni, disturbances: vec![], rest: None },
     ];
-    bench::Report { peer: Some("4.1"), sides, missing: vec!["the run ended early".to_owned()] }
+    bench::Report { peer: Some("4.1"), sides, missing: vec!["the run ended early".to_owned()], throughput: None }
 }
 
 #[test]
@@ -124,7 +124,11 @@ fn disturbances_of_separate_reports_fill_only_their_own_table() {
         });
         let error = outcome.is_none().then(|| "no primary".to_owned());
         let disturbances = vec![disturbances::Entry { slug: "network-out".to_owned(), seconds, outcome, error }];
-        bench::Report { peer: Some("4.1"), sides: vec![Side { disturbances, ..Side::new(side) }], missing: vec![] }
+        bench::Report {
+            peer: Some("4.1"),
+            sides: vec![Side { disturbances, ..Side::new(side) }],
+            ..bench::Report::default()
+        }
     };
     let pages = publish_all([
         report(Profile::Tightest.name(), 5, Some(2)),
@@ -165,7 +169,8 @@ fn outcome(summary: &str, longest_gap: f64) -> Outcome {
         seconds: 9.0,
     };
     let probe = probe::Report { sightings: 1, overlaps: vec![] };
-    Outcome { summary: summary.to_owned(), workload, appends, probe, complete_after: 1.0 }
+    let guarantees = guarantees::Report { reads: 20, grants: 10, received: 4, ..guarantees::Report::default() };
+    Outcome { summary: summary.to_owned(), workload, appends, guarantees, probe, complete_after: 1.0 }
 }
 
 #[test]
@@ -186,7 +191,9 @@ fn every_fault_is_listed_as_passed_failed_or_not_run() {
         page,
         &[
             "covered 4 of",
-            "5 of 6 trials passed, losing 0 of 500 acknowledged rows.\n**Failed: `reboot`.**",
+            "5 of 6 trials passed, losing 0 of 500 acknowledged rows.\n",
+            "0 of 100 reads were stale, 0 of 50 advisory locks were granted twice, and the consumer alone had 0 of its 20 rows.\n\
+             **Failed: `reboot`.**",
             "(`power-loss`) | 1.50 | yes | 0 |",
             "(`agent-killed`) | 0.05 | no | 0 |",
             "(`flapping`) | 5.00 | in 1 of 2 | 0 |",
