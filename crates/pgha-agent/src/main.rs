@@ -242,7 +242,7 @@ fn run(config: Config, path: &std::path::Path) -> anyhow::Result<()> {
     let (commands, inbox) = tokio::sync::mpsc::channel(16);
     rest::serve(&context, kept.rest, published, commands.clone())?;
     runtime.spawn(async move {
-        if supersession.is_detected().await {
+        if supersession.detected().await {
             // A shutdown request is always accepted.
             let _ =
                 commands.send(ha_loop::Command::Request(Request::Shutdown, tokio::sync::oneshot::channel().0)).await;

@@ -19,6 +19,11 @@ pub(crate) fn is_exempt() -> bool {
     postgres::is_local_owner() || MEMBER_ROLES.into_iter().any(is_role)
 }
 
+/// Whether this session does the agent's own work on slots, which waits for no standby.
+pub(crate) fn is_agent() -> bool {
+    !postgres::wants_synchronous_commit() && postgres::is_local_owner()
+}
+
 pub(crate) fn await_answer() -> Result<(), Terminated> {
     if rule() == Answer::Now || is_exempt() {
         return Ok(());
@@ -46,9 +51,13 @@ fn rule() -> Answer {
     Primary { lease, is_synchronous: phase::is_synchronous(), shows_unconfirmed }.answer(postgres::uptime())
 }
 
+/// The content of the lease file; empty if there is none.
+pub(crate) fn lease_file() -> String {
+    std::env::var_os(LEASE_FILE).and_then(|path| std::fs::read_to_string(path).ok()).unwrap_or_default()
+}
+
 fn read_lease() {
-    let json = std::env::var_os(LEASE_FILE).and_then(|path| std::fs::read_to_string(path).ok());
-    let lease = Lease::parse(&json.unwrap_or_default());
+    let lease = Lease::parse(&lease_file());
     READ_UNTIL.store(lease.read_until.0, Relaxed);
     FENCE_AT.store(lease.fence_at.0, Relaxed);
 }

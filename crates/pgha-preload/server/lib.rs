@@ -18,6 +18,7 @@ mod output;
 mod phase;
 mod postgres;
 mod replication;
+mod slot;
 mod wait;
 
 postgres::on_load!(hooks::Library);

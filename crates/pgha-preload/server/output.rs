@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 
 use crate::wait::Terminated;
-use crate::{client, postgres, replication};
+use crate::{client, postgres, replication, slot};
 
 /// PostgreSQL sends a buffer that is full without asking (`PQ_SEND_BUFFER_SIZE`).
 const BUFFER: usize = 8192;
@@ -21,9 +21,8 @@ static IS_IDLE: AtomicBool = AtomicBool::new(false);
 /// The buffer has an answer that must never be sent.
 static IS_CLOSED: AtomicBool = AtomicBool::new(false);
 
-/// The agent's own work on slots waits for no standby.
 pub(crate) fn decodes() {
-    if postgres::wants_synchronous_commit() || !client::is_exempt() {
+    if !client::is_agent() && admits(slot::await_listed) {
         DECODES.store(true, Relaxed);
     }
 }
@@ -35,6 +34,9 @@ pub(crate) fn admits_message(kind: u8, body: &[u8]) -> bool {
         postgres::note_exit();
     }
     let is_answer = !is_farewell && kind != b'R';
+    if is_answer && postgres::is_walsender() && !admits(slot::await_listed) {
+        return false;
+    }
     let length = HEADER + body.len();
     IS_IDLE.store(false, Relaxed);
     if BUFFERED.load(Relaxed) + length > BUFFER {
@@ -63,7 +65,7 @@ pub(crate) fn admits_flush() -> bool {
 
 /// Whether a logical walsender may send a change, or a keepalive, whose position the consumer would confirm.
 pub(crate) fn admits_change() -> bool {
-    admits(replication::await_decoded)
+    admits(|| slot::await_listed().and_then(|()| replication::await_decoded()))
 }
 
 fn admits(wait: impl FnOnce() -> Result<(), Terminated>) -> bool {

@@ -18,10 +18,7 @@ pub(crate) enum Phase {
 impl Phase {
     pub(crate) fn current() -> Self {
         let number = postgres::shared_byte().load(SeqCst);
-        [Self::Recovered, Self::Serving]
-            .into_iter()
-            .find(|it| *it as u8 == number)
-            .unwrap_or(Self::Stopping)
+        [Self::Recovered, Self::Serving].into_iter().find(|it| *it as u8 == number).unwrap_or(Self::Stopping)
     }
 
     pub(crate) fn enter(self) {

@@ -101,6 +101,15 @@ struct Sender {
     sent: Lsn,
 }
 
+/// The beginning of `ReplicationSlot`.
+#[repr(C)]
+struct Slot {
+    state: [u64; 3],
+    name: [c_char; 64],
+    database: u32,
+    persistency: c_int,
+}
+
 /// `struct sigaction`.
 #[derive(Default)]
 #[repr(C)]
@@ -127,7 +136,7 @@ unsafe extern "C" {
 
     safe static WalSndCtl: AtomicPtr<Senders>;
     safe static MyWalSnd: AtomicPtr<Sender>;
-    safe static MyReplicationSlot: AtomicPtr<c_void>;
+    safe static MyReplicationSlot: AtomicPtr<Slot>;
     safe static MyProcPort: AtomicPtr<c_int>;
     safe static WalReceiverFunctions: AtomicPtr<SendFeedback>;
     safe static SyncRepStandbyNames: AtomicPtr<c_char>;
@@ -308,7 +317,7 @@ extern "C" fn on_utility<H: Hooks>(
 /// `pg_logical_slot_get_changes` and its variants reset the catalog caches while they hold their slot. Unlike `object_access_hook`,
 /// this costs other statements nothing.
 extern "C" fn on_cache_reset<H: Hooks>(_: usize, _: c_int, _: u32) {
-    if !MyReplicationSlot.load(Relaxed).is_null() && !is_walsender() {
+    if !MyReplicationSlot.load(Relaxed).is_null() && SOCKET.get().is_some() && !is_walsender() {
         H::decodes();
     }
 }
@@ -446,8 +455,12 @@ pub(crate) fn is_local_owner() -> bool {
     const SOL_SOCKET: c_int = 1;
     const SO_PEERCRED: c_int = 17;
     let (mut credentials, mut length) = ([u32::MAX; 3], 12);
-    // SAFETY: a session has a `Port`, which begins with its socket. The length is that of `struct ucred`.
-    unsafe { getsockopt(*MyProcPort.load(Relaxed), SOL_SOCKET, SO_PEERCRED, &mut credentials, &mut length) };
+    // SAFETY: it is null or a `Port`, which begins with its socket. The length is that of `struct ucred`.
+    unsafe {
+        if let Some(socket) = MyProcPort.load(Relaxed).as_ref() {
+            getsockopt(*socket, SOL_SOCKET, SO_PEERCRED, &mut credentials, &mut length);
+        }
+    }
     credentials[1] == geteuid()
 }
 
@@ -504,6 +517,16 @@ pub(crate) fn flushed() -> Lsn {
 pub(crate) fn decoding_position() -> Lsn {
     // SAFETY: it is null or this process's own entry, whose position no other process writes.
     unsafe { MyWalSnd.load(Relaxed).as_ref() }.map_or(Lsn(u64::MAX), |sender| sender.sent)
+}
+
+/// The name of the slot that this process holds, if that is logical and neither temporary nor still being created.
+pub(crate) fn persistent_logical_slot() -> Option<&'static CStr> {
+    let slot = MyReplicationSlot.load(Relaxed);
+    // SAFETY: it is null or points into shared memory, and only the holder of a slot changes these fields. The name is terminated.
+    unsafe {
+        let is_wanted = !slot.is_null() && (*slot).database != 0 && (*slot).persistency == 0;
+        is_wanted.then(|| CStr::from_ptr((&raw const (*slot).name).cast()))
+    }
 }
 
 /// Writes and flushes a record that means nothing to recovery or decoding. `None` if this process is in no state to write WAL.

@@ -27,6 +27,14 @@ impl Lease {
     }
 }
 
+/// Whether the lease file lets a consumer use this slot. An agent that has yet to read ZooKeeper writes no list, and the short-lived
+/// slots of table synchronization are never listed.
+pub fn lists_slot(json: &str, slot: &str) -> bool {
+    let list = json.split_once("\"logical_slots\":[").map(|(_, rest)| rest.split(']').next().unwrap_or_default());
+    let is_listed = list.map_or(json.ends_with('}'), |list| list.split('"').any(|name| name == slot));
+    is_listed || slot.starts_with("pg_") && slot.contains("_sync_")
+}
+
 /// What a primary knows about itself.
 #[derive(Debug, Clone, Copy)]
 pub struct Primary {
@@ -65,6 +73,14 @@ impl Primary {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_slot_is_listed_only_by_its_whole_name() {
+        let json = r#"{"logical_slots":["cdc_1","orders"],"addresses":{"cdc":"a:1"}}"#;
+        let listed = ["cdc_1", "orders", "cdc", "order", "pg_16394_sync_16385_7"].map(|slot| lists_slot(json, slot));
+        assert_eq!(listed, [true, true, false, false, true]);
+        assert!(lists_slot(r#"{"fence_at":1}"#, "cdc") && !lists_slot("", "cdc"));
+    }
 
     #[test]
     fn a_damaged_lease_file_never_extends_the_lease() {

@@ -2,13 +2,13 @@
 //!
 //! Both are in one file so that they are written atomically.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
 
 use pgha_core::decide::FailsafeMembers;
 use pgha_core::lease::Lease;
-use pgha_core::types::name::NodeName;
+use pgha_core::types::name::{NodeName, SlotName};
 use pgha_core::types::time::Instant;
 use pgha_host::lease_file::is_of_another_boot;
 use pgha_host::postmaster::Postmaster;
@@ -23,6 +23,9 @@ pub(crate) struct LeaseRecord {
     pub(crate) fence_at: Instant,
     /// For the server library.
     pub(crate) read_until: Instant,
+    /// The logical slots that the server library lets consumers use.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) logical_slots: Option<BTreeSet<SlotName>>,
     pub(crate) kill_at: Instant,
     pub(crate) thaw: bool,
     pub(crate) postmaster: Option<Postmaster>,
@@ -90,6 +93,7 @@ mod tests {
             lease: Lease { epoch: Epoch(7), sent: Instant(10), counted_from: Instant(9) },
             fence_at: Instant(20),
             read_until: Instant(15),
+            logical_slots: None,
             postmaster: None,
             electorate: FailsafeMembers { on: true, recorded: [name.clone()].into(), ..FailsafeMembers::default() },
             addresses: [(name, "db2:8008".to_owned())].into(),

@@ -85,7 +85,7 @@ impl Supersession {
     }
 
     /// Waits until this host is superseded; false if the checks have ended.
-    pub(crate) async fn is_detected(mut self) -> bool {
+    pub(crate) async fn detected(mut self) -> bool {
         self.0.wait_for(|it| *it == Standing::Superseded).await.is_ok()
     }
 }

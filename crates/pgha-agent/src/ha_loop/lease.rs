@@ -65,6 +65,7 @@ impl Agent {
             lease,
             fence_at,
             read_until: lease.read_until(&self.member.settings().timing),
+            logical_slots: self.slots.usable.clone(),
             kill_at: fence_at + self.member.settings().freeze_limit,
             thaw: false,
             postmaster: self.probe.postmaster(),

@@ -1,12 +1,12 @@
 //! Creates and advances replication slots in the background, and reports failures.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use pgha_core::diagnostics::finding::Finding;
-use pgha_core::observation::{PermanentSlot, Postgres, Role};
+use pgha_core::observation::{Dcs, PermanentSlot, Postgres, Role};
 use pgha_core::types::lsn::Lsn;
 use pgha_core::types::name::SlotName;
 use pgha_core::wire::ClusterConfig;
@@ -37,6 +37,8 @@ type Outcomes = BTreeMap<SlotName, Result<(), String>>;
 /// The running operation, and the failures.
 #[derive(Debug, Default)]
 pub(super) struct SlotWork {
+    /// The logical slots whose loss a new primary would notice, and those that pgha does not keep.
+    pub(super) usable: Option<BTreeSet<SlotName>>,
     at_work: Option<(SlotOperation, JoinHandle<Outcomes>)>,
     failed: BTreeMap<SlotName, (SlotOperation, String)>,
 }
@@ -116,6 +118,11 @@ impl SlotWork {
     /// Slots with which something is wrong.
     pub(super) fn poll(&mut self, input: &LoopInput, config: Option<&ClusterConfig>) -> Vec<Finding> {
         let Postgres::Running(running) = &input.observation.postgres else { return Vec::new() };
+        if let Dcs::Seen(cluster) = &input.observation.dcs {
+            let own = input.observation.postgres.primary().into_iter().flat_map(|it| it.slots.logical.keys());
+            let listed = cluster.status.recorded_slots().into_keys();
+            self.usable = Some(listed.chain(own.filter(|slot| !cluster.may_keep(slot))).cloned().collect());
+        }
         let settings = config.map(ClusterConfig::settings);
         let is_kept = |slot: &SlotName| {
             *slot == site::slot()

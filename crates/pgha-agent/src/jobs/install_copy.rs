@@ -30,12 +30,10 @@ pub(crate) async fn install_copy(
     let copy = step(|| store::read(config)).await.map_err(JobError::file(&config.state_dir))?;
     let copy = step(|| copy.filter(|copy| store::is_promoted(config, &copy.id, timeline))).await;
     let copy = copy.ok_or_else(|| JobError::other("the restored copy has been removed"))?;
-    if copy.phase == Phase::Promoted {
-        if data_dir.exists() {
-            // That of an earlier clone. The current data takes its place, and its unarchived WAL is saved when it goes in turn.
-            let removed = Box::pin(old_data::remove(&context, &cluster)).await;
-            removed.map_err(|error| JobError::environment(format!("{error:#}")))?;
-        }
+    if copy.phase == Phase::Promoted && config.postgres.data_dir.exists() {
+        // That of an earlier clone. The current data takes its place, and its unarchived WAL is saved when it goes in turn.
+        let removed = Box::pin(old_data::remove(&context, &cluster)).await;
+        removed.map_err(|error| JobError::environment(format!("{error:#}")))?;
     }
     let history = &context.data_dir_history;
     step(|| history.record(|it| it.restores(timeline))).await.map_err(JobError::failed("recording the restore"))?;

@@ -15,7 +15,7 @@ pub(super) async fn quarantine(context: &Context, divergence: &Divergence) -> io
     let data_dir = &context.config.postgres.data_dir;
     for range in step(|| timelines::discarded(&data_dir.join("pg_wal"), divergence)).await? {
         if wal_end::has_record(&context.config, range.from.timeline, range.from.at).await? {
-            save_wal(context, Some(divergence)).await?;
+            save_wal(context, data_dir, Some(divergence)).await?;
             return step(|| abandoned_wal::discard(data_dir, &divergence.history.0, divergence.size)).await;
         }
     }

@@ -121,7 +121,7 @@ async fn refresh(pooler: &mut Refresher, defaults: &Arc<SessionDefaults>, is_rep
         Ok(()) => {}
         // That is the finding `pooler_unreachable`.
         Err(ReconnectError::Console(error)) => {
-            tracing::debug!(address, %error, "cannot check a pooler's session defaults")
+            tracing::debug!(address, %error, "cannot check a pooler's session defaults");
         }
         Err(error) => tracing::warn!(address, %error, "a pooler still serves previous session defaults; trying again"),
     }

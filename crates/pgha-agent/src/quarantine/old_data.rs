@@ -59,7 +59,7 @@ pub(crate) fn keep_wal(context: &Context, old: &Path, why: &dyn std::fmt::Displa
     let target = if wal.is_symlink() { Some(wal.canonicalize()?) } else { None };
     match &target {
         Some(target) => {
-            symlink(target, &kept).and_then(|()| files::sync_parent(&kept)).and_then(|()| files::remove(&wal))?
+            symlink(target, &kept).and_then(|()| files::sync_parent(&kept)).and_then(|()| files::remove(&wal))?;
         }
         None => std::fs::rename(&wal, &kept).and_then(|()| files::sync_parent(&kept))?,
     }

@@ -78,7 +78,8 @@ async fn a_canceled_or_terminated_commit_keeps_waiting_and_stays_invisible() {
         for sql in [INSERT, &prepare, "COMMIT PREPARED 'committed'", "ROLLBACK PREPARED 'rolled back'"] {
             commits.push(begin(&mut world, &primary, sql).await);
         }
-        let procedure = begin(&mut world, &primary, &format!("DO $$ BEGIN LOOP {INSERT}; COMMIT; END LOOP; END $$")).await;
+        let procedure =
+            begin(&mut world, &primary, &format!("DO $$ BEGIN LOOP {INSERT}; COMMIT; END LOOP; END $$")).await;
         let query = begin(&mut world, &primary, &format!("{INSERT}; SELECT pg_sleep(600)")).await;
         let blocked = "FROM pg_stat_activity WHERE wait_event IN ('SyncRep', 'PgSleep')";
         await_answer(&mut world, &primary, &format!("SELECT count(*)::text {blocked}"), "6").await;

@@ -163,3 +163,18 @@ async fn a_placeholder_replaces_failover_slots_that_are_not_ready() {
     )
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_slot_that_its_consumer_has_just_created_is_not_created_again() {
+    if !world::is_possible() {
+        return;
+    }
+    let mut world = logical_members(&["one", "two"]).await;
+    // It cannot copy the slot meanwhile.
+    world.member("two").freeze_agent();
+    assert_eq!(consume(&mut world, "one").await, Ok(0));
+    world.member("one").power_off();
+    world.member("two").thaw_agent();
+    assert_eq!(world.await_primary(&["one"], SOON).await, "two");
+    assert!(consume(&mut world, "two").await.unwrap_err().contains("cannot use physical replication slot"));
+}

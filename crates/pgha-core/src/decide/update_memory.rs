@@ -72,6 +72,8 @@ fn ended(memory: &mut Memory, settings: &Settings, obs: &Observation) {
                 if matches!(ended.kind, JobKind::Rewind | JobKind::Clone) {
                     memory.following.next_step = RejoinStep::Start;
                     memory.following.recovery_failures = 0;
+                    // Both remove the slots, which does not show that copying them is futile.
+                    memory.slot_copies.clear();
                 }
             }
             Outcome::Failed(failure) => failed(memory, settings, obs.now, ended.kind, failure),

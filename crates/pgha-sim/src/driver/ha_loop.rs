@@ -137,7 +137,7 @@ impl World {
     }
 
     /// The timings that decisions are made with. A mutant has others than the world.
-    fn timing_of_agents(&self) -> pgha_core::lease::timing::Timing {
+    pub(crate) fn timing_of_agents(&self) -> pgha_core::lease::timing::Timing {
         let mut timing = self.timing;
         if self.mutant.is_some_and(Mutant::is_without_margins) {
             timing.guard = Millis(1);

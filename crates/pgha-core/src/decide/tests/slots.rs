@@ -115,6 +115,16 @@ fn logical_slots_are_copied_once_and_not_again_at_once() {
     assert_eq!(found(&failed, &obs), ["this standby has no copy of logical slots (cdc): x"]);
 }
 
+#[test]
+fn logical_slots_are_copied_again_at_once_after_a_rewind_or_clone() {
+    let mut obs = observe(with_permanent_slots(), standby());
+    let copied = decide(&settings(), &Memory::default(), &obs).memory;
+    for kind in [JobKind::Rewind, JobKind::Clone] {
+        obs.ended = Some(EndedJob { kind, outcome: crate::observation::Outcome::Done });
+        assert_eq!(decide(&settings(), &copied, &obs).reason.code(), "copying_slots");
+    }
+}
+
 /// The copy of the second would have waited for as long as that of the first is not to be made again.
 #[test]
 fn a_slot_that_comes_later_is_copied_at_once() {

@@ -81,7 +81,9 @@ pub(crate) fn point_in_time(scene: &Scene<'_>) -> Result<String> {
         await_result(&scene.direct(member)?, MARKS, &marks)?;
     }
     // A restore loses logical slots.
-    let slot = "\\connect shop\nSELECT pg_create_logical_replication_slot('cdc', 'test_decoding')
+    let slot = "\\connect shop\nSELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots
+        WHERE slot_name = 'cdc' AND slot_type = 'physical';
+        SELECT pg_create_logical_replication_slot('cdc', 'test_decoding')
         WHERE 'cdc' NOT IN (SELECT slot_name FROM pg_replication_slots)";
     scene.sql(primary(scene)?.0, slot)?;
     await_side(scene, Side::Pgha)?;
