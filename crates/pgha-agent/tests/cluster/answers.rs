@@ -185,6 +185,15 @@ async fn a_consumer_gets_only_what_the_standby_has() {
     let received = || std::fs::read_to_string(&file).unwrap_or_default().matches("table public.worms").count();
     make_worms(&mut world, &primary, 1).await;
     wait_while!(received() == 0, SOON, "the consumer gets nothing\n{}", world.logs());
+    // The standby restarts to copy the slot.
+    await_answer(
+        &mut world,
+        &standby,
+        "SELECT count(*)::text FROM pg_replication_slots WHERE slot_name = 'streamed'",
+        "1",
+    )
+    .await;
+    world.await_standbys(&[&standby], SOON).await;
     world.await_heir(&primary, &standby, SOON).await;
 
     let stall = Stall::of(&mut world, &standby).await;

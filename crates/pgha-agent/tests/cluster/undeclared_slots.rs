@@ -41,6 +41,13 @@ async fn consume(world: &mut World, name: &str) -> Result<usize, String> {
     if output.status.success() { Ok(rows) } else { Err(String::from_utf8_lossy(&output.stderr).into_owned()) }
 }
 
+/// PostgreSQL 15 takes a slot without WAL for an invalidated one.
+async fn meets_placeholder(world: &mut World, name: &str) {
+    let error = consume(world, name).await.unwrap_err();
+    let errors = ["cannot use physical replication slot", "cannot read from logical replication slot"];
+    assert!(errors.iter().any(|it| error.contains(it)), "{error}");
+}
+
 /// Waits until the standby has a copy at the consumer's position, so that no change is repeated.
 async fn await_copy(world: &mut World, primary: &str, standby: &str) {
     let confirmed = ask(world, primary, CONFIRMED).await;
@@ -121,7 +128,7 @@ async fn fail_over_without_a_copy(create: &str) -> World {
     };
     assert_eq!(kind, "physical", "{}", world.logs());
     assert_eq!(world.await_primary(&["one"], SOON).await, "two");
-    assert!(consume(&mut world, "two").await.unwrap_err().contains("cannot use physical replication slot"));
+    meets_placeholder(&mut world, "two").await;
     world
 }
 
@@ -141,7 +148,7 @@ async fn a_consumer_that_creates_a_missing_slot_fails_until_an_operator_drops_th
     world.await_heir("two", "one", SOON).await;
     world.member("two").authorized().switchover(&switchover("two", Some("one"))).await.unwrap();
     assert_eq!(world.await_primary(&["two"], SOON).await, "one");
-    assert!(consume(&mut world, "one").await.unwrap_err().contains("cannot use physical replication slot"));
+    meets_placeholder(&mut world, "one").await;
     world.await_standbys(&["two"], SOON).await;
     await_answer(&mut world, "two", KIND, "none").await;
 
@@ -176,5 +183,5 @@ async fn a_slot_that_its_consumer_has_just_created_is_not_created_again() {
     world.member("one").power_off();
     world.member("two").thaw_agent();
     assert_eq!(world.await_primary(&["one"], SOON).await, "two");
-    assert!(consume(&mut world, "two").await.unwrap_err().contains("cannot use physical replication slot"));
+    meets_placeholder(&mut world, "two").await;
 }
