@@ -11,7 +11,7 @@ use crate::postgres::{self, Hooks, Signal};
 static IS_COMMITTING: AtomicBool = AtomicBool::new(false);
 static DEFERRED: [AtomicBool; 2] = [AtomicBool::new(false), AtomicBool::new(false)];
 
-/// The last moment at which the transaction can still abort.
+/// The transaction can still abort here.
 pub(crate) fn begin<H: Hooks>() {
     if !postgres::wants_synchronous_commit() || postgres::is_in_recovery() {
         return;

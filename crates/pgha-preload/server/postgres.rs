@@ -7,6 +7,8 @@
 #![expect(unsafe_code, reason = "PostgreSQL has only a C interface")]
 
 use std::ffi::{CStr, OsStr, c_char, c_int, c_void};
+use std::fs::File;
+use std::io::Read as _;
 use std::os::unix::ffi::OsStrExt as _;
 use std::ptr::{null, null_mut};
 use std::sync::OnceLock;
@@ -137,6 +139,7 @@ unsafe extern "C" {
     safe static WalSndCtl: AtomicPtr<Senders>;
     safe static MyWalSnd: AtomicPtr<Sender>;
     safe static MyReplicationSlot: AtomicPtr<Slot>;
+    safe static MyBgworkerEntry: AtomicPtr<c_void>;
     safe static MyProcPort: AtomicPtr<c_int>;
     safe static WalReceiverFunctions: AtomicPtr<SendFeedback>;
     safe static SyncRepStandbyNames: AtomicPtr<c_char>;
@@ -185,6 +188,7 @@ unsafe extern "C" {
         show: Opaque,
     );
 
+    safe fn __errno_location() -> &'static AtomicI32;
     safe fn geteuid() -> u32;
     safe fn raise(signal: c_int) -> c_int;
     safe fn clock_gettime(clock: c_int, time: &mut [i64; 2]) -> c_int;
@@ -392,10 +396,22 @@ pub(crate) fn intercept_signals<H: Hooks>() {
 
 extern "C" fn on_signal<H: Hooks>(number: c_int, info: &SignalInfo, _: Opaque) {
     let signal = if number == Signal::Cancel.number() { Signal::Cancel } else { Signal::Terminate };
-    let is_shutdown = signal == Signal::Terminate && info.sender == PostmasterPid.load(Relaxed);
+    let is_shutdown = signal == Signal::Terminate && info.sender == PostmasterPid.load(Relaxed) && is_stopping();
     if let Some(handler) = HANDLERS[signal as usize].get().filter(|_| H::signal(signal, is_shutdown)) {
         handler(number);
     }
+}
+
+/// The postmaster also terminates single background workers on request. Before a shutdown it updates its PID file.
+fn is_stopping() -> bool {
+    if MyBgworkerEntry.load(Relaxed).is_null() {
+        return true;
+    }
+    // This runs in a signal handler, so it allocates nothing and preserves `errno`.
+    let (errno, mut text) = (__errno_location().load(Relaxed), [0; 4096]);
+    let length = File::open("postmaster.pid").and_then(|mut file| file.read(&mut text));
+    __errno_location().store(errno, Relaxed);
+    !length.is_ok_and(|length| text[..length].trim_ascii_end().ends_with(b"ready"))
 }
 
 /// Sends a signal to this process.

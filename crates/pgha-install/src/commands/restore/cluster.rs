@@ -332,7 +332,8 @@ fn consequences(hosts: &Hosts<'_>, member: &Member<'_>) -> Vec<String> {
             "{}: the copy becomes the primary; all sessions end, and all commits after the target are discarded",
             member.remote.name()
         ),
-        "the other members are rewound or cloned; in strict synchronous mode, commits wait for the first of them"
+        "the other members are rewound or cloned; in strict synchronous mode, clients wait for the first of them, \
+         unless you run `pghactl continue-alone`"
             .to_owned(),
         "logical replication slots are lost, and their consumers must resynchronize".to_owned(),
     ];

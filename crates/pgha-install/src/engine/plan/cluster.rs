@@ -3,6 +3,8 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
+use pgha_core::types::name::NodeName;
+
 use serde::Serialize;
 
 use super::database::DatabasePlan;
@@ -16,7 +18,7 @@ use crate::host::manifest;
 use crate::roles::cluster_settings::{self, SettingChange};
 use crate::roles::cluster_settings::{defaults, failsafe, strict};
 use crate::roles::legacy::Order;
-use crate::roles::{Blueprint, changes_timing, compare_lease};
+use crate::roles::{Blueprint, changes_timing, compare_lease, upgrade_state};
 
 /// All changes of one pass.
 #[derive(Debug, Clone, Serialize)]
@@ -62,8 +64,8 @@ impl Plan {
         let current = all.values().find_map(|facts| facts.settings.as_ref());
         let named = current.into_iter().flat_map(|config| cluster_settings::changes(cluster, config));
         let unset = current.and_then(|config| failsafe::change(cluster, config));
-        let strict =
-            current.map(|config| strict::changes(cluster, config, |host| all.contains_key(host.name.as_str())));
+        let runs = |name: &NodeName| all.contains_key(name.as_str()) && !upgrade_state::is_reserve(name, all.values());
+        let strict = current.map(|config| strict::changes(cluster, config, |host| runs(&host.name)));
         let advice = current.and_then(|config| failsafe::recommendation(cluster, config));
         let primary = all.iter().find(|(_, facts)| facts.is_primary());
         let (alive, paused) = (all.values().any(Facts::is_in_use), all.values().any(|facts| facts.paused));

@@ -24,8 +24,15 @@ fn confirming(cluster: &Cluster) -> impl Iterator<Item = &Host> {
 }
 
 /// Whether the inventory gets strict mode by default.
-pub(crate) fn is_default(cluster: &Cluster) -> bool {
+fn is_default(cluster: &Cluster) -> bool {
     cluster.synchronous.is_none() && confirming(cluster).count() >= 3
+}
+
+/// Whether a new cluster has it from its first start. The clients of a single adopted server must not wait for the first clone.
+pub(crate) fn is_initial(cluster: &Cluster) -> bool {
+    let adopted = cluster.adopt.as_ref().filter(|adoption| adoption.in_place);
+    let has_standby = adopted.is_none_or(|it| it.hosts.iter().filter(|source| may_confirm(&source.host)).count() >= 2);
+    is_default(cluster) && has_standby
 }
 
 fn marker(config: &ClusterConfig) -> Option<bool> {

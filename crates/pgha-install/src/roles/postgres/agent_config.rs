@@ -297,8 +297,8 @@ fn bootstrap(context: &HostContext<'_>) -> Bootstrap {
             Synchronous::Quorum => "\"quorum\"",
         }
         .to_owned(),
-        synchronous_strict: synchronous == Synchronous::Strict || strict::is_default(cluster),
-        strict_by_default: strict::is_default(cluster),
+        synchronous_strict: synchronous == Synchronous::Strict || strict::is_initial(cluster),
+        strict_by_default: strict::is_initial(cluster),
         failsafe: cluster.failsafe.unwrap_or(true),
         parameters: settings(defaults::initial(&cluster.parameters)),
     }

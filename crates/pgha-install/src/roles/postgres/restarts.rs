@@ -7,9 +7,9 @@ use pgha_core::config::{Config, Postgres};
 use pgha_core::postgres::parameters::Catalog;
 use pgha_preload::environment::{PARAMETER, REVISION, STARTED_WITH};
 
-use super::agent_config;
 use super::installed::installed_config;
 use super::names::{POSTGRES_ENVIRONMENT, POSTGRES_UNIT};
+use super::{agent_config, upgrade_state};
 use crate::host::content::Content;
 use crate::host::facts::Facts;
 use crate::inventory::Role;
@@ -46,12 +46,17 @@ pub(super) fn awaiting_restart(context: &HostContext<'_>) -> Result<Vec<String>,
     let catalog = Catalog::built_in(context.cluster.version);
     let names: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
     let differs = |name: &&String| before.get(*name) != after.get(*name) && catalog.awaits_restart(name);
-    let library = lacks_library(context.facts).then(|| PARAMETER.to_string_lossy().into_owned());
+    let library = lacks_library(context).then(|| PARAMETER.to_string_lossy().into_owned());
     Ok(names.into_iter().filter(differs).cloned().chain(library).collect())
 }
 
-/// Whether PostgreSQL was started without this version's server library.
-pub(super) fn lacks_library(facts: &Facts) -> bool {
+/// Whether PostgreSQL was started without this version's server library. During a pause or a major upgrade, restarts stay pending.
+pub(super) fn lacks_library(context: &HostContext<'_>) -> bool {
+    let (facts, all) = (context.facts, context.all);
+    let has_reserve = context.cluster.members().any(|member| upgrade_state::is_reserve(&member.name, all.values()));
+    if has_reserve || all.values().any(|facts| facts.paused) {
+        return false;
+    }
     let current = format!("{STARTED_WITH}=\"{}\"", REVISION.to_string_lossy());
     let environment = facts.files.get(POSTGRES_ENVIRONMENT).and_then(|file| file.text.as_deref());
     facts.runs(POSTGRES_UNIT) && !environment.unwrap_or_default().lines().any(|line| line == current)

@@ -87,7 +87,7 @@ pub(super) fn add(context: &HostContext<'_>, steps: &mut StepBuilder) -> Result<
     let mut unit = Unit::new(AGENT_UNIT)
         .restart_on(inputs)
         .restart_on_part(FIXED, fixed)
-        .restart_because(edited.or(lacks_library(context.facts).then_some("PostgreSQL must load pgha's library")))
+        .restart_because(edited.or(lacks_library(context).then_some("PostgreSQL must load pgha's library")))
         .reload_on([CONFIG, SECRETS]);
     let own = [AGENT_CERTIFICATE, ZOOKEEPER_CLIENT_CERTIFICATE].map(|kind| agent_files(context, kind));
     for TlsFiles { authority, file, .. } in own.into_iter().chain([postgres_files(context)]).flatten() {

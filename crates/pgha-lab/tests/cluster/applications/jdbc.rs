@@ -1,6 +1,6 @@
 //! The JDBC driver's query timeout, which sends a cancel request over a second connection.
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, anyhow, ensure};
 use pgha_lab::faults::CONVERGED;
 
 use super::{
@@ -27,10 +27,21 @@ pub(crate) fn canceled_commit(site: &Site<'_>) -> Result<String> {
     for standby in [&members.sync, &members.other] {
         replay::pause(&client, standby)?;
     }
-    let result = client.host.run(&format!("timeout 60 {}", java("canceled-commit", 5432, "app")?))?;
-    replay::resume(site)?;
-    let warning = guide::explained(&result)?;
-    ensure!(result.starts_with("1 row") && warning.contains("synchronous replication"), "{result}");
+    let command = format!("timeout 60 {}", java("canceled-commit", 5432, "app")?);
+    let result = std::thread::scope(|scope| {
+        let driver = scope.spawn(|| client.host.run(&command));
+        // The driver's timeout of 2 s has long passed.
+        let waiting = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query_start < now() - interval '4 s'";
+        while !driver.is_finished() && client.sql(WRITE, waiting)? == "0" {
+            std::thread::sleep(std::time::Duration::from_millis(200));
+        }
+        let (is_waiting, visible) = (!driver.is_finished(), client.sql(WRITE, "TABLE canceled")?);
+        replay::resume(site)?;
+        let result = driver.join().map_err(|_| anyhow!("the driver's thread has panicked"))??;
+        ensure!(is_waiting && visible.is_empty(), "the cancel has ended the wait: {result}");
+        Ok(result)
+    })?;
+    ensure!(result.trim() == "1 row, null", "{result}");
     ensure!(client.sql(WRITE, "TABLE canceled")? == "1", "the row is not committed on the primary");
-    Ok(warning.to_owned())
+    Ok("the commit waited, and succeeded without a warning".to_owned())
 }
