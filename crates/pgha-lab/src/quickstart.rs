@@ -35,6 +35,11 @@ impl<'a> Quickstart<'a> {
         Self::named(lab, "inventory", DATABASES)
     }
 
+    /// One whose inventory is at this path.
+    pub fn at(lab: &'a Lab, inventory: PathBuf) -> Self {
+        Self { lab, inventory, members: DATABASES }
+    }
+
     /// One of several in a lab.
     pub(crate) fn named(lab: &'a Lab, name: &str, members: [&'static str; 3]) -> Result<Self> {
         Ok(Self { lab, inventory: lab.controller_directory()?.join(format!("{name}.toml")), members })

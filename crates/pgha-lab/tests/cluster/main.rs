@@ -11,6 +11,7 @@ mod archive;
 mod bad_input;
 mod control_node;
 mod debian_upgrade;
+mod defaults;
 mod disturbances;
 mod ensemble;
 mod fitness;
@@ -93,6 +94,12 @@ fn group_install() -> Result<()> {
 #[ignore = "needs root: cargo xtask test --long lifecycle"]
 fn group_lifecycle() -> Result<()> {
     groups::lifecycle().run()
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test --long defaults"]
+fn group_defaults() -> Result<()> {
+    defaults::group().run()
 }
 
 #[test]

@@ -52,6 +52,8 @@ pub(super) enum Group {
     Install,
     /// restart, reboot, upgrade, replace and destroy, under load
     Lifecycle,
+    /// The cluster of `init` leaks nothing, loses nothing, and does what its inventory says
+    Defaults,
     /// TLS, unauthorized clients, secrets, rotation of the CA and of passwords
     Security,
     /// The loss of the secrets file and the PKI directory, and hosts whose addresses change
@@ -218,6 +220,7 @@ impl Group {
             | Self::Install
             | Self::Lifecycle
             | Self::Workflows
+            | Self::Defaults
             | Self::Security
             | Self::Recover
             | Self::Recovery
@@ -300,6 +303,7 @@ impl Group {
             | Self::Install
             | Self::Lifecycle
             | Self::Workflows
+            | Self::Defaults
             | Self::Security
             | Self::ControlNode
             | Self::Recover
