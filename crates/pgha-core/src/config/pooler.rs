@@ -43,7 +43,7 @@ impl Pooler {
     pub const LOOKUP_SCHEMA: &'static str = "pg_pgha";
     /// Its function, which takes a role's name as `text`.
     pub const LOOKUP_FUNCTION: &'static str = "pg_pgha.pooler_lookup";
-    /// The entry of `[databases]` that records the configured `default_pool_size`, which agents may lower for a while.
+    /// The entry of `[databases]` that records the configured `default_pool_size`, which agents adjust to the demand.
     pub const SIZE_ENTRY: &'static str = "pgha_pooler_size";
     /// The allowed `drain_timeout_ms`. New clients of the direct port wait during a drain, and fail after 10 s.
     pub const DRAIN_TIMEOUT_MS: RangeInclusive<u64> = 100..=8000;

@@ -75,7 +75,7 @@ impl Site {
             Some(path) if !path.is_absolute() => {
                 wrong("site.sslrootcert", &path.display().to_string(), "must be an absolute path")
             }
-            None if self.sslmode == SslMode::VerifyFull => {
+            None if matches!(self.sslmode, SslMode::VerifyCa | SslMode::VerifyFull) => {
                 wrong("site.sslmode", self.sslmode.as_str(), "needs site.sslrootcert")
             }
             _ => Ok(()),
@@ -92,6 +92,8 @@ pub enum SslMode {
     /// TLS without verification.
     #[default]
     Require,
+    /// TLS with any certificate of `sslrootcert`.
+    VerifyCa,
     /// TLS with a certificate of `sslrootcert` for the host.
     VerifyFull,
 }
@@ -102,6 +104,7 @@ impl SslMode {
         match self {
             Self::Disable => "disable",
             Self::Require => "require",
+            Self::VerifyCa => "verify-ca",
             Self::VerifyFull => "verify-full",
         }
     }

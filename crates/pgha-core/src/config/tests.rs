@@ -48,6 +48,7 @@ fn a_site_has_one_kind_of_address_and_usable_options() {
         ("agents = ['10.0.0.1:8008']", "own address"),
         ("agents = ['a:1']\nslot = 'dr'", "only to `hosts`"),
         ("hosts = ['a:1']\nsslmode = 'verify-full'", "needs site.sslrootcert"),
+        ("hosts = ['a:1']\nsslmode = 'verify-ca'", "needs site.sslrootcert"),
         ("hosts = ['a:1']\nsslrootcert = 'ca.crt'", "absolute"),
         ("hosts = ['a:1']\nrestore_command = 'fetch %f'", "%f and %p"),
     ] {
