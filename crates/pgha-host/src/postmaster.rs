@@ -9,9 +9,11 @@ use std::time::{Duration, Instant};
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use procfs_core::FromRead as _;
+use procfs_core::process::{Io, Stat, StatFlags};
 use serde::{Deserialize, Serialize};
 
-use crate::procfs::{self, Stat, TICKS, is_gone, processes, read_stat, stat};
+use crate::procfs::{self, TICKS, is_gone, processes, read_stat, stat};
 
 /// The startup phase of a postmaster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,7 +43,7 @@ impl Postmaster {
         let text = std::fs::read_to_string(data_dir.join("postmaster.pid")).ok()?;
         let pid: i32 = text.lines().next()?.trim().parse().ok()?;
         // A stand-alone backend (`postgres --single`, as pg_rewind runs it) writes its number negated.
-        let postmaster = Self { pid, started: stat(pid).filter(|_| pid > 0)?.started };
+        let postmaster = Self { pid, started: stat(pid).filter(|_| pid > 0)?.starttime };
         (postmaster.works_in(data_dir) && !postmaster.is_zombie()).then_some(postmaster)
     }
 
@@ -49,14 +51,14 @@ impl Postmaster {
     /// disk, which may hang. Of a postmaster that is dead its children are left.
     pub fn working_in(real_data_dir: &Path) -> Vec<Self> {
         let works = |pid: i32| {
-            let stat = stat(pid).filter(|stat| stat.is_postgres && !matches!(stat.state, 'Z' | 'X'))?;
+            let stat = stat(pid).filter(|stat| stat.comm == "postgres" && !matches!(stat.state, 'Z' | 'X'))?;
             let cwd = std::fs::read_link(format!("/proc/{pid}/cwd")).ok()?;
             (cwd == real_data_dir).then_some((pid, stat))
         };
         let found: Vec<(i32, Stat)> = processes().filter_map(works).collect();
-        let is_child = |stat: &Stat| found.iter().any(|(pid, _)| *pid == stat.parent);
+        let is_child = |stat: &Stat| found.iter().any(|(pid, _)| *pid == stat.ppid);
         let parents = found.iter().filter(|(_, stat)| !is_child(stat));
-        parents.map(|(pid, stat)| Self { pid: *pid, started: stat.started }).collect()
+        parents.map(|(pid, stat)| Self { pid: *pid, started: stat.starttime }).collect()
     }
 
     /// The startup phase of the postmaster of `data_dir`. Until startup is over, each connection attempt costs a
@@ -151,15 +153,13 @@ impl Postmaster {
     pub fn work(self) -> Work {
         let mut work = Work::default();
         for (pid, stat) in processes().filter_map(|pid| Some((pid, stat(pid)?))) {
-            if pid != self.pid && stat.parent != self.pid {
+            if pid != self.pid && stat.ppid != self.pid {
                 continue;
             }
-            let ticks = stat.used + if pid == self.pid { stat.used_by_dead_children } else { 0 };
-            let io = procfs::read(format!("/proc/{pid}/io")).unwrap_or_default();
-            let bytes =
-                io.lines().filter_map(|it| it.strip_prefix("read_bytes: ").or(it.strip_prefix("write_bytes: ")));
-            work.cpu_time += Duration::from_millis(ticks * 1000 / TICKS);
-            work.storage_bytes += bytes.filter_map(|value| value.parse::<u64>().ok()).sum::<u64>();
+            let of_dead_children = if pid == self.pid { (stat.cutime + stat.cstime).unsigned_abs() } else { 0 };
+            work.cpu_time += Duration::from_millis((stat.utime + stat.stime + of_dead_children) * 1000 / TICKS);
+            let io = Io::from_file(format!("/proc/{pid}/io"));
+            work.storage_bytes += io.map_or(0, |io| io.read_bytes + io.write_bytes);
             work.is_runnable |= stat.state == 'R';
         }
         work
@@ -256,7 +256,7 @@ impl Postmaster {
     /// descriptors, counts as alive.
     fn is_zombie(self) -> bool {
         match read_stat(self.pid) {
-            Ok(stat) => stat.is_none_or(|stat| stat.started != self.started || matches!(stat.state, 'Z' | 'X')),
+            Ok(stat) => stat.starttime != self.started || matches!(stat.state, 'Z' | 'X'),
             Err(error) => is_gone(&error),
         }
     }
@@ -268,7 +268,7 @@ impl Postmaster {
 
     /// Whether it is dead, or the kernel is taking it apart. It loses its working directory before it is dead (`do_exit`).
     pub fn is_exiting(self) -> bool {
-        stat(self.pid).is_some_and(|stat| stat.is_exiting) || !self.is_alive()
+        stat(self.pid).is_some_and(|stat| stat.flags & StatFlags::PF_EXITING.bits() != 0) || !self.is_alive()
     }
 
     /// Its death, to be waited for.
@@ -358,8 +358,8 @@ impl Postmaster {
     fn children_of(parents: &[Self]) -> Vec<Self> {
         let parents: BTreeSet<i32> = parents.iter().map(|parent| parent.pid).collect();
         let child = |pid| {
-            let stat = stat(pid).filter(|stat| parents.contains(&stat.parent))?;
-            Some(Self { pid, started: stat.started })
+            let stat = stat(pid).filter(|stat| parents.contains(&stat.ppid))?;
+            Some(Self { pid, started: stat.starttime })
         };
         if parents.is_empty() { Vec::new() } else { processes().filter_map(child).collect() }
     }
@@ -552,13 +552,13 @@ mod tests {
     fn the_kernel_tells_that_a_process_exits() {
         let mut process = std::process::Command::new("sleep").arg("60").spawn().unwrap();
         let pid = process.id().cast_signed();
-        let postmaster = Postmaster { pid, started: stat(pid).unwrap().started };
+        let postmaster = Postmaster { pid, started: stat(pid).unwrap().starttime };
         assert!(!postmaster.is_exiting());
         process.kill().unwrap();
         while std::fs::read_link(postmaster.proc("cwd")).is_ok() {
             std::thread::yield_now();
         }
-        assert!(stat(pid).unwrap().is_exiting);
+        assert_ne!(stat(pid).unwrap().flags & StatFlags::PF_EXITING.bits(), 0);
         process.wait().unwrap();
         assert!(postmaster.is_exiting());
     }

@@ -1,7 +1,11 @@
 //! Rows for people and for programs: a bordered table, tab-separated values, JSON or YAML.
 
 use clap::ValueEnum;
-use serde_json::{Map, Value};
+use comfy_table::presets::ASCII_FULL_CONDENSED;
+use comfy_table::{CellAlignment, LineStyle};
+use serde::Serialize;
+use serde_json::Value;
+use serde_saphyr::{FlowMap, ser_options};
 
 /// How rows are printed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -57,54 +61,32 @@ impl Table {
         match format {
             Format::Pretty => self.pretty(true),
             Format::Tsv => self.tsv(),
-            Format::Json => Value::Array(self.objects()).to_string(),
-            Format::Yaml => yaml_sequence(&self.objects()),
+            Format::Json => self.objects().to_string(),
+            Format::Yaml => yaml(&sorted(self.objects())),
         }
     }
 
     /// The bordered table; a place with several parts takes several lines if `tall`.
     pub(crate) fn pretty(&self, tall: bool) -> String {
+        const RULE: LineStyle = LineStyle::new('+', '-', '+', '+');
         let columns = self.columns.get(self.hidden..).unwrap_or_default();
-        let rows: Vec<Vec<String>> = self
-            .rows
-            .iter()
-            .map(|row| row.iter().skip(self.hidden).map(|value| shown(value, tall)).collect())
-            .collect();
-        let widths: Vec<usize> = columns
-            .iter()
-            .enumerate()
-            .map(|(index, column)| {
-                let places = rows.iter().filter_map(|row| row.get(index));
-                let longest = places.flat_map(|text| text.lines()).map(width).max();
-                longest.unwrap_or(0).max(width(column.heading))
-            })
-            .collect();
-        let dashes: Vec<String> = widths.iter().map(|width| "-".repeat(width + 2)).collect();
-        let rule = format!("+{}+", dashes.join("+"));
-        let between = rows.iter().flatten().any(|text| text.contains('\n'));
-
-        let headings: Vec<String> = columns.iter().map(|column| column.heading.to_owned()).collect();
-        let mut lines = vec![self.upper_border(&rule)];
-        lines.extend(row_lines(columns, &widths, &headings));
-        lines.push(rule.clone());
-        for (index, row) in rows.iter().enumerate() {
-            if between && index > 0 {
-                lines.push(rule.clone());
-            }
-            lines.extend(row_lines(columns, &widths, row));
+        let cells = |row: &Vec<Value>| row.iter().skip(self.hidden).map(|value| shown(value, tall)).collect();
+        let rows: Vec<Vec<String>> = self.rows.iter().map(cells).collect();
+        let style = ASCII_FULL_CONDENSED.header_separator(RULE);
+        let has_tall_row = rows.iter().flatten().any(|text| text.contains('\n'));
+        let mut table = comfy_table::Table::new();
+        table.load_style(if has_tall_row { style.row_separator(RULE) } else { style });
+        table.set_header(columns.iter().map(|column| column.heading)).add_rows(rows);
+        for (drawn, _) in table.column_iter_mut().zip(columns).filter(|(_, column)| column.right) {
+            drawn.set_cell_alignment(CellAlignment::Right);
         }
-        lines.push(rule);
-        lines.join("\n")
-    }
-
-    fn upper_border(&self, rule: &str) -> String {
-        let Some(title) = &self.title else {
-            return rule.to_owned();
-        };
-        // Borders are ASCII; a title longer than its place is cut.
-        let title: String = title.chars().take(rule.len().saturating_sub(2)).collect();
-        let rest = rule.get(1 + width(&title)..).unwrap_or_default();
-        format!("+{title}{rest}")
+        // The title replaces the start of the upper border, which is ASCII.
+        let mut text = table.to_string();
+        let room = text.lines().next().unwrap_or_default().len().saturating_sub(2);
+        let title: String = self.title.as_deref().unwrap_or_default().chars().take(room).collect();
+        let end = 1 + title.chars().count();
+        text.replace_range(1..end, &title);
+        text
     }
 
     fn tsv(&self) -> String {
@@ -120,7 +102,7 @@ impl Table {
         lines.collect::<Vec<_>>().join("\n")
     }
 
-    fn objects(&self) -> Vec<Value> {
+    fn objects(&self) -> Value {
         let object = |row: &Vec<Value>| {
             let places = self.columns.iter().zip(row);
             let kept = places.filter(|(_, value)| !(self.skip_empty && value.is_null()));
@@ -134,91 +116,27 @@ impl Table {
     }
 }
 
-fn row_lines(columns: &[Column], widths: &[usize], row: &[String]) -> Vec<String> {
-    let height = row.iter().map(|text| text.lines().count()).max().unwrap_or(1).max(1);
-    let line = |at: usize| {
-        let places = columns.iter().zip(widths).zip(row).map(|((column, width), text)| {
-            let part = text.lines().nth(at).unwrap_or_default();
-            if column.right { format!("| {part:>width$} ") } else { format!("| {part:<width$} ") }
-        });
-        places.collect::<String>() + "|"
-    };
-    (0..height).map(line).collect()
-}
-
-fn width(text: &str) -> usize {
-    text.chars().count()
-}
-
 /// A value in a table: an object as YAML, over several lines if `tall`.
 fn shown(value: &Value, tall: bool) -> String {
     match value {
         Value::Null => String::new(),
         Value::String(text) => text.clone(),
-        Value::Object(object) if tall => yaml_block(object).join("\n"),
-        other => yaml_flow(other),
+        Value::Object(_) if tall => yaml(&sorted(value.clone())),
+        Value::Object(_) => yaml(&FlowMap(sorted(value.clone()))),
+        other => other.to_string(),
     }
 }
 
-fn yaml_sequence(objects: &[Value]) -> String {
-    let mut lines = Vec::new();
-    for object in objects.iter().filter_map(Value::as_object) {
-        for (index, line) in yaml_block(object).into_iter().enumerate() {
-            lines.push(format!("{} {line}", if index == 0 { "-" } else { " " }));
-        }
-    }
-    if lines.is_empty() { "[]".to_owned() } else { lines.join("\n") }
+/// With the keys in alphabetical order, as `patronictl` prints them.
+fn sorted(mut value: Value) -> Value {
+    value.sort_all_objects();
+    value
 }
 
-/// One line per entry, in the order of their names; objects that are not empty are indented.
-fn yaml_block(object: &Map<String, Value>) -> Vec<String> {
-    let mut lines = Vec::new();
-    for (key, value) in sorted(object) {
-        match value {
-            Value::Object(inner) if !inner.is_empty() => {
-                lines.push(format!("{}:", yaml_text(key)));
-                lines.extend(yaml_block(inner).into_iter().map(|line| format!("  {line}")));
-            }
-            _ => lines.push(format!("{}: {}", yaml_text(key), yaml_flow(value))),
-        }
-    }
-    lines
-}
-
-fn yaml_flow(value: &Value) -> String {
-    match value {
-        Value::String(text) => yaml_text(text),
-        Value::Array(items) => {
-            let items: Vec<String> = items.iter().map(yaml_flow).collect();
-            format!("[{}]", items.join(", "))
-        }
-        Value::Object(object) => {
-            let entries = sorted(object).into_iter();
-            let entries: Vec<String> =
-                entries.map(|(key, value)| format!("{}: {}", yaml_text(key), yaml_flow(value))).collect();
-            format!("{{{}}}", entries.join(", "))
-        }
-        plain => plain.to_string(),
-    }
-}
-
-fn sorted(object: &Map<String, Value>) -> Vec<(&String, &Value)> {
-    let mut entries: Vec<_> = object.iter().collect();
-    entries.sort_by_key(|(key, _)| *key);
-    entries
-}
-
-/// Text as a YAML scalar: plain where no reader can take it for something else, else in double quotes (which are
-/// JSON's).
-fn yaml_text(text: &str) -> String {
-    const WORDS: [&str; 9] = ["true", "false", "yes", "no", "on", "off", "null", "y", "n"];
-    let begins = text.starts_with(|c: char| c.is_ascii_alphabetic() || c == '/');
-    let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, ' ' | '_' | '-' | '.' | '/');
-    let safe = begins
-        && text.chars().all(plain)
-        && !text.ends_with(' ')
-        && !WORDS.contains(&text.to_ascii_lowercase().as_str());
-    if safe { text.to_owned() } else { Value::from(text).to_string() }
+/// Every JSON value can be written as YAML.
+fn yaml(value: &impl Serialize) -> String {
+    let text = serde_saphyr::to_string_with_options(value, ser_options! { prefer_block_scalars: false });
+    text.unwrap_or_default().trim_end().to_owned()
 }
 
 #[cfg(test)]
@@ -305,9 +223,9 @@ mod tests {
             ("a: b", "\"a: b\""),
             ("", "\"\""),
             ("a\nb", "\"a\\nb\""),
-            ("0/5", "\"0/5\""),
+            ("1:30", "\"1:30\""),
         ] {
-            assert_eq!(yaml_text(text), expected);
+            assert_eq!(yaml(&text), expected);
         }
     }
 }

@@ -25,6 +25,7 @@ use crate::quarantine::old_data;
 use crate::quarantine::save::save_wal;
 use crate::restore::removal;
 use crate::system::cancellation::step;
+use crate::system::directory::size;
 use crate::system::syncfs::FileSystems;
 
 /// How the data that a clone replaces relates to the cluster's history.
@@ -164,17 +165,4 @@ fn failed(context: &Context, from: &UpstreamServer, error: &RunError) -> JobErro
     let old = if useless { "the old data, which an interrupted rewind has left unusable" } else { "the old data" };
     let advice = format!("if this disk has no space for a clone next to {old}, free some space or move that data away");
     Failure { class, why: format!("{why}; {advice} ({})", data_dir.display()) }.into()
-}
-
-/// Bytes in a directory tree.
-fn size(path: &std::path::Path) -> u64 {
-    let Ok(entries) = std::fs::read_dir(path) else { return 0 };
-    entries
-        .filter_map(Result::ok)
-        .map(|entry| match entry.metadata() {
-            Ok(metadata) if metadata.is_dir() => size(&entry.path()),
-            Ok(metadata) => metadata.len(),
-            Err(_) => 0,
-        })
-        .sum()
 }

@@ -8,6 +8,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use subtle::ConstantTimeEq as _;
 
 use super::api::Api;
 use super::peer_identity::{Origin, PeerIdentity};
@@ -54,10 +55,7 @@ fn is_authorized(api: &Api, headers: &HeaderMap) -> bool {
     let secrets = &api.context.reloadable.current().secrets;
     let expected = format!("{}:{}", secrets.rest_username, secrets.rest_password);
     let given = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok()?.strip_prefix("Basic "));
-    given.and_then(|given| STANDARD.decode(given.trim()).ok()).is_some_and(|given| same(&given, expected.as_bytes()))
-}
-
-/// Compares in constant time.
-fn same(one: &[u8], other: &[u8]) -> bool {
-    one.len() == other.len() && one.iter().zip(other).fold(0, |difference, (a, b)| difference | (a ^ b)) == 0
+    given
+        .and_then(|given| STANDARD.decode(given.trim()).ok())
+        .is_some_and(|given| given.ct_eq(expected.as_bytes()).into())
 }

@@ -1,7 +1,6 @@
 //! Keeps a copy from filling the member's disks: an estimate before the restore, and a floor during it.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
@@ -12,6 +11,7 @@ use pgha_core::restore::{Cause, Refusal, Route};
 
 use super::layout;
 use crate::postgres::datadir::external;
+use crate::system::directory::size;
 
 const MIB: u64 = 1 << 20;
 
@@ -31,14 +31,6 @@ pub(crate) fn free_and_floor(config: &Config, directory: &Path) -> anyhow::Resul
     let stat = statvfs(directory).with_context(|| format!("cannot get the free space in {}", directory.display()))?;
     let default = (stat.blocks() * stat.fragment_size() / 20).clamp(256 * MIB, 10 * 1024 * MIB);
     Ok((stat.blocks_available() * stat.fragment_size(), config.restore.min_free_bytes.unwrap_or(default)))
-}
-
-/// Bytes in a directory tree, without what its links lead to.
-pub(crate) fn size(path: &Path) -> u64 {
-    let entries = fs::read_dir(path).into_iter().flatten().flatten();
-    let of =
-        |entry: fs::DirEntry| entry.metadata().map_or(0, |it| if it.is_dir() { size(&entry.path()) } else { it.len() });
-    entries.map(of).sum()
 }
 
 /// The file system with the least room to spare. The member's own tablespaces tell how the backup is distributed.

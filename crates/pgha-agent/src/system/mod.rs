@@ -3,6 +3,7 @@
 pub(crate) mod boot;
 pub(crate) mod cancellation;
 pub(crate) mod command;
+pub(crate) mod directory;
 pub(crate) mod fd_store;
 pub(crate) mod io_worker;
 pub(crate) mod keepalive;

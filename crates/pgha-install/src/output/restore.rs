@@ -8,7 +8,7 @@ use serde::Serialize;
 const BAR: u64 = 24;
 
 /// How a member restores a copy.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, schemars::JsonSchema)]
 pub struct RestorePlan {
     /// The member.
     pub host: String,
@@ -35,7 +35,7 @@ pub struct RestorePlan {
 }
 
 /// How far a copy has come.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, schemars::JsonSchema)]
 pub struct RestoreProgress {
     /// The member.
     pub host: String,
@@ -50,7 +50,7 @@ pub struct RestoreProgress {
 }
 
 /// A copy that has reached its target.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, schemars::JsonSchema)]
 pub struct RestoredCopy {
     /// The member.
     pub host: String,
@@ -69,7 +69,7 @@ pub struct RestoredCopy {
 }
 
 /// What the cluster loses if a copy becomes its primary. What is unknown is `None`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 pub struct RestoreLoss {
     /// The time from the target until now.
     pub seconds: Option<u64>,
@@ -84,7 +84,7 @@ pub struct RestoreLoss {
 }
 
 /// A copy in the report of `status`.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, schemars::JsonSchema)]
 pub struct SideCopy {
     /// The member.
     pub host: String,
@@ -189,11 +189,9 @@ pub(super) fn render_test(test: &TestResult) -> String {
     }
 }
 
-/// As `pg_size_pretty` prints it: with at least two digits.
+/// `1.5 GiB`.
 pub(crate) fn size(bytes: u64) -> String {
-    let units = [(40, "TB"), (30, "GB"), (20, "MB"), (10, "kB")];
-    let (shift, unit) = units.into_iter().find(|(shift, _)| bytes >> shift >= 10).unwrap_or((0, "bytes"));
-    format!("{} {unit}", bytes >> shift)
+    bytesize::ByteSize(bytes).to_string()
 }
 
 pub(super) fn duration(seconds: u64) -> String {
@@ -215,9 +213,9 @@ mod tests {
         let half =
             RestoreProgress { host, step, done_bytes: 1 << 30, total_bytes: 2 << 30, remaining_seconds: Some(75) };
         assert_eq!(half.bar(), "[============            ]");
-        assert_eq!(half.render(), "50% (1024 MB of 2048 MB), replaying WAL, about 1 min 15 s left");
+        assert_eq!(half.render(), "50% (1.0 GiB of 2.0 GiB), replaying WAL, about 1 min 15 s left");
         let unknown = RestoreProgress { done_bytes: 0, total_bytes: 0, remaining_seconds: None, ..half };
-        assert_eq!(unknown.render(), "0% (0 bytes of 0 bytes), replaying WAL");
+        assert_eq!(unknown.render(), "0% (0 B of 0 B), replaying WAL");
     }
 
     #[test]

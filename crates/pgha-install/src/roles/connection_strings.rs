@@ -1,7 +1,8 @@
 //! The libpq and JDBC connection strings that the installer prints for the balancers' ports.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::blueprint::Blueprint;
 use super::client_timeouts::ClientTimeouts;
@@ -117,14 +118,8 @@ pub(crate) fn uri_component(name: &str) -> String {
 }
 
 fn percent_encoded(path: &str) -> String {
-    path.bytes().fold(String::new(), |mut text, byte| {
-        if byte.is_ascii_alphanumeric() || b"/._-".contains(&byte) {
-            text.push(char::from(byte));
-        } else {
-            let _infallible = write!(text, "%{byte:02X}");
-        }
-        text
-    })
+    const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'_').remove(b'-');
+    utf8_percent_encode(path, ENCODED).to_string()
 }
 
 #[cfg(test)]

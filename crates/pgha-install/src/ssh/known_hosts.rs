@@ -11,6 +11,7 @@ use russh::keys::ssh_key::certificate::CertType;
 use russh::keys::ssh_key::known_hosts::{self as format, HostPatterns, Marker};
 use russh::keys::{Algorithm, Certificate, HashAlg, PublicKey};
 use sha1::Sha1;
+use wildmatch::WildMatch;
 
 /// The keys of one file.
 #[derive(Debug, Clone, Default)]
@@ -101,7 +102,7 @@ impl KnownHosts {
         let principals = certificate.valid_principals();
         let is_for = |name: &&str| {
             let name = name.to_ascii_lowercase();
-            principals.iter().any(|pattern| glob(pattern.to_ascii_lowercase().as_bytes(), name.as_bytes()))
+            principals.iter().any(|pattern| WildMatch::new(&pattern.to_ascii_lowercase()).matches(name))
         };
         if !names.iter().any(is_for) {
             return Verdict::Invalid { why: format!("it was issued for {}", listed(principals)) };
@@ -226,17 +227,6 @@ impl Entry {
                 !negated && patterns.iter().any(|pattern| matching(pattern))
             }
         }
-    }
-}
-
-/// `*` stands for any run of characters, `?` for one.
-fn glob(pattern: &[u8], text: &[u8]) -> bool {
-    match (pattern.split_first(), text.split_first()) {
-        (None, None) => true,
-        (Some((b'*', rest)), _) => (0..=text.len()).any(|skip| glob(rest, &text[skip..])),
-        (Some((b'?', rest)), Some((_, tail))) => glob(rest, tail),
-        (Some((want, rest)), Some((have, tail))) => want == have && glob(rest, tail),
-        _ => false,
     }
 }
 

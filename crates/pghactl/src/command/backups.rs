@@ -1,5 +1,6 @@
 //! `backups`: the backups, the recovery window of each timeline, and the last restore test.
 
+use bytesize::ByteSize;
 use jiff::Timestamp;
 use pgha_client::Client;
 use pgha_core::restore::{Backup, EarlierVersion, TestResult, Window, format_time};
@@ -109,8 +110,8 @@ fn backup_row(backup: &Backup) -> Vec<Value> {
         json!(backup.timeline),
         json!(format_time(backup.ended)),
         json!(backup.ended.duration_since(backup.started).as_secs()),
-        json!(size(backup.database_bytes)),
-        json!(size(backup.stored_bytes)),
+        json!(ByteSize(backup.database_bytes).to_string()),
+        json!(ByteSize(backup.stored_bytes).to_string()),
     ]
 }
 
@@ -140,13 +141,6 @@ fn to_the_second(at: Timestamp) -> String {
     format_time(Timestamp::from_second(at.as_second()).unwrap_or(at))
 }
 
-/// As `pg_size_pretty` prints it: with at least two digits.
-fn size(bytes: u64) -> String {
-    let units = [(40, "TB"), (30, "GB"), (20, "MB"), (10, "kB")];
-    let (shift, unit) = units.into_iter().find(|(shift, _)| bytes >> shift >= 10).unwrap_or((0, "bytes"));
-    format!("{} {unit}", bytes >> shift)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -172,7 +166,7 @@ mod tests {
         });
         let text = describe(&Backups::parse(body.to_string().as_bytes()).unwrap());
         for expected in [
-            "| 20270131-005900F |    1 | full |  1 | 2027-01-31 01:00:00+00 |      60 |  2048 MB |  20 kB |",
+            "| 20270131-005900F |    1 | full |  1 | 2027-01-31 01:00:00+00 |      60 |  2.0 GiB | 20.0 KiB |",
             "|  2 | 2027-01-31 05:00:00+00 | 2027-01-31 09:00:00+00 | abandoned 2027-01-31 09:00:00+00 |",
             "|  3 | 2027-01-31 09:00:00+00 | 2027-01-31 11:00:00+00 | current ",
             "Gap on timeline 2: WAL from 000000020000000000000007 to 000000020000000000000008 is missing.",

@@ -26,6 +26,7 @@ use crate::postgres::config::upstream::{COPY, UpstreamServer};
 use crate::restore::cluster::credentials;
 use crate::restore::layout::tablespace_links;
 use crate::restore::space::{self, Room};
+use crate::system::directory::size;
 
 /// The subdirectory of a tablespace's directory that holds the copy's part of it.
 const IN_TABLESPACE: &str = "pgha.rehearsal";
@@ -58,8 +59,8 @@ fn tablespaces(data_dir: &Path) -> impl Iterator<Item = PathBuf> + use<> {
 pub(super) fn check_room(config: &Config) -> anyhow::Result<()> {
     let own = &config.postgres.data_dir;
     let wal = own.join("pg_wal");
-    let data = space::size(own).saturating_sub(if wal.is_symlink() { 0 } else { space::size(&wal) });
-    let parts = tablespaces(own).map(|it| (space::size(&it.join(config.postgres.version.tablespace_directory())), it));
+    let data = size(own).saturating_sub(if wal.is_symlink() { 0 } else { size(&wal) });
+    let parts = tablespaces(own).map(|it| (size(&it.join(config.postgres.version.tablespace_directory())), it));
     let mut rooms = BTreeMap::new();
     for (needed, directory) in parts.chain([(data + OVERHEAD, own.parent().unwrap_or(own).to_owned())]) {
         let (free, floor) = space::free_and_floor(config, &directory)?;

@@ -3,7 +3,6 @@
 pub(crate) mod abandoned_wal;
 pub(crate) mod archive_status;
 mod backup_manifest;
-mod checksum;
 pub(crate) mod control;
 pub(crate) mod external;
 pub(crate) mod history;

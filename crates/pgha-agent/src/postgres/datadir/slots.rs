@@ -10,11 +10,10 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
+use crc32c::crc32c;
 use pgha_core::types::lsn::Lsn;
 use pgha_core::types::name::SlotName;
 use pgha_host::files;
-
-use super::checksum::crc32c;
 
 const MAGIC: u32 = 0x0105_1CA1;
 /// Magic, checksum, version, length.
@@ -180,7 +179,6 @@ mod tests {
 
     #[test]
     fn only_intact_failover_slots_are_marked_as_synced() {
-        assert_eq!(crc32c(b"123456789"), 0xE306_9283);
         let dir = tempfile::tempdir().unwrap();
         std::fs::create_dir(dir.path().join("pg_replslot")).unwrap();
         let slots = [("failover", 5_u32, 1, 0), ("plain", 5, 0, 0), ("older", 3, 1, 0), ("damaged", 5, 1, 1)];

@@ -9,9 +9,8 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
 
+use crc32c::crc32c_append;
 use pgha_core::types::lsn::{Lsn, Segment, SegmentSize, Timeline};
-
-use super::checksum;
 
 /// `XLOG_BLCKSZ`.
 const PAGE: usize = 8192;
@@ -126,7 +125,7 @@ impl WalReader {
             let part: Range<usize> = offset..PAGE.min(offset + length - read);
             let (head, body) = self.page[part.clone()].split_at(RECORD_HEADER.saturating_sub(read).min(part.len()));
             header[read.min(RECORD_HEADER)..][..head.len()].copy_from_slice(head);
-            crc = checksum::extend(crc, body);
+            crc = crc32c_append(crc, body);
             read += part.len();
             if read == length {
                 break (page + part.end as u64).next_multiple_of(ALIGNMENT);
@@ -145,7 +144,7 @@ impl WalReader {
         };
         let link = u64::from_ne_bytes(field(&header, 8));
         let is_linked = previous.map_or(link < start, |previous| link == previous.start.0);
-        if !is_linked || checksum::extend(crc, &header[..CHECKSUM]) != u32::from_ne_bytes(field(&header, CHECKSUM)) {
+        if !is_linked || crc32c_append(crc, &header[..CHECKSUM]) != u32::from_ne_bytes(field(&header, CHECKSUM)) {
             return Ok(Next::End);
         }
         let [info, manager] = field(&header, 16);
@@ -240,7 +239,7 @@ mod tests {
             record[..4].copy_from_slice(&u32::try_from(length).unwrap().to_ne_bytes());
             record[8..16].copy_from_slice(&self.previous.to_ne_bytes());
             record[16..18].copy_from_slice(&[info, 0]);
-            let crc = checksum::crc32c(&[&record[RECORD_HEADER..], &record[..CHECKSUM]].concat());
+            let crc = crc32c::crc32c(&[&record[RECORD_HEADER..], &record[..CHECKSUM]].concat());
             record[CHECKSUM..RECORD_HEADER].copy_from_slice(&crc.to_ne_bytes());
             self.previous = self.end().0;
             for (written, byte) in record.into_iter().enumerate() {

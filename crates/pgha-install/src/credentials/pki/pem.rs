@@ -2,8 +2,8 @@
 //!
 //! PostgreSQL turns TLS off if one block of its files is damaged, so hosts get only what has been parsed here.
 
-use base64::Engine as _;
 use jiff::Timestamp;
+use pem::{EncodeConfig, LineEnding, Pem};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
 use x509_cert::Certificate;
@@ -63,7 +63,5 @@ fn parse_all<Der: PemObject, T>(text: &str, parse: impl Fn(&Der) -> Option<T>) -
 }
 
 fn encode(label: &str, der: &[u8]) -> String {
-    let lines: Vec<String> =
-        der.chunks(48).map(|line| base64::engine::general_purpose::STANDARD.encode(line)).collect();
-    format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", lines.join("\n"))
+    pem::encode_config(&Pem::new(label, der), EncodeConfig::new().set_line_ending(LineEnding::LF))
 }

@@ -168,7 +168,7 @@ fn a_switchover_is_refused_unless_the_site_can_serve() {
         source(it).position = Lsn(END.0 * 2);
         it.own.members[0].decision.site.as_mut().unwrap().lag_ms = Some(60_000);
     });
-    assert!(lagging.contains("80 MB"));
+    assert!(lagging.contains("80.0 MiB"));
     let restore = from_value(json!({ "member": "main2", "copy": "c1", "phase": "ready" })).unwrap();
     assert!(
         refused(switchover::judge(&healthy(), &Circumstances { restore, ..Circumstances::default() }))
@@ -231,7 +231,7 @@ fn a_promotion_outranks_both_sites_and_shows_what_may_be_lost() {
     assert_eq!(request.generation, Generation(6));
     let yielded = state.other_record().unwrap().apply(promotion::yield_request(&state, request), Epoch(1));
     assert_eq!(yielded.unwrap().mode, Mode::Fenced);
-    for expected in ["LSN 0/5000000", "09:59:58", "20 kB", "only you can fence"] {
+    for expected in ["LSN 0/5000000", "09:59:58", "20.0 KiB", "only you can fence"] {
         assert!(text.contains(expected), "{text}");
     }
     state.own.members[0].report.standby_leader = None;
@@ -270,7 +270,7 @@ fn a_rejoin_counts_from_the_earlier_of_both_sites_timeline_switches() {
     state.own.members[1].decision.position = Some(Lsn(0x200_0000));
     let history: History = from_value(json!([[1, 0x300_0000, "failover"]])).unwrap();
     let (_, text) = plan(rejoin::judge(&state, Some(&history)));
-    assert!(text.contains("dr1: discards 32 MB of WAL after the fork point, LSN 0/3000000 on timeline 1"), "{text}");
+    assert!(text.contains("dr1: discards 32.0 MiB of WAL after the fork point, LSN 0/3000000 on timeline 1"), "{text}");
     assert!(text.contains("dr2: discards nothing"), "{text}");
     edit(&mut state.own, |record| (record.mode, record.rejoin) = (Mode::Standby, true));
     assert_eq!(rejoin::judge(&state, Some(&history)), Ok(Course::Underway));

@@ -51,10 +51,10 @@ fn name(stanza: &str) -> Option<&str> {
     field(stanza, "Package")
 }
 
-/// `3 packages, 12.5 MB`.
+/// `3 packages, 12.5 MiB`.
 pub(crate) fn describe<'a>(packages: impl IntoIterator<Item = &'a Package>) -> String {
     let (count, bytes) = packages.into_iter().fold((0, 0_u64), |(n, sum), it| (n + 1, sum.saturating_add(it.size)));
-    format!("{count} package{}, {}.{} MB", if count == 1 { "" } else { "s" }, bytes / 1_000_000, bytes / 100_000 % 10)
+    format!("{count} package{}, {}", if count == 1 { "" } else { "s" }, bytesize::ByteSize(bytes))
 }
 
 /// Packages by name.

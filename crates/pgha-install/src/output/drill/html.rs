@@ -1,5 +1,7 @@
 //! A drill's report as one HTML file, without scripts or outside assets.
 
+use html_escape::encode_text;
+
 use super::plot;
 use super::report::{DrillReport, Verdict};
 use super::text::{COLUMNS, cells, headline, notes};
@@ -8,7 +10,7 @@ const STYLE: &str = include_str!("report.css");
 
 /// The whole page.
 pub fn html(report: &DrillReport) -> String {
-    let element = |tag: &str, text: &str| format!("<{tag}>{}</{tag}>", escape(text));
+    let element = |tag: &str, text: &str| format!("<{tag}>{}</{tag}>", encode_text(text));
     let header = COLUMNS.map(|column| element("th", column)).concat();
     let rows = report.faults.iter().map(|result| {
         let class = if result.passed() { "" } else { " class='failed'" };
@@ -16,7 +18,8 @@ pub fn html(report: &DrillReport) -> String {
     });
     let rows: String = rows.collect();
     let notes: String = notes(report).iter().map(|note| element("li", note)).collect();
-    let (cluster, headline, plot) = (escape(&report.cluster), escape(&headline(report)), plot::svg(report));
+    let headline = headline(report);
+    let (cluster, headline, plot) = (encode_text(&report.cluster), encode_text(&headline), plot::svg(report));
     let (started, seconds) = (report.started.strftime("%Y-%m-%d %H:%M:%S UTC"), report.duration.as_secs());
     let mode = if report.synchronous { "synchronous" } else { "asynchronous" };
     let verdict = if report.verdict == Verdict::Passed { "passed" } else { "failed" };
@@ -51,10 +54,6 @@ At full health, every standby streams from the primary and has caught up.</p>
     )
 }
 
-fn escape(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;").replace('\'', "&#39;")
-}
-
 #[cfg(test)]
 mod tests {
     use super::super::report::tests::sample;
@@ -69,7 +68,7 @@ mod tests {
         (report.final_primary, report.cluster) = (Some(markup.clone()), markup);
         let page = html(&report);
         assert!(!page.contains("<b>"), "{page}");
-        assert_eq!(page.matches("&lt;b&gt;&amp;&#39;").count(), 7);
+        assert_eq!(page.matches("&lt;b&gt;&amp;'").count(), 7);
     }
 
     #[test]

@@ -48,7 +48,7 @@ mod tests {
     #[test]
     fn the_estimate_grows_with_the_load() {
         assert!(WalRate(Some(0)).outage(5).starts_with("about 5 s at"));
-        assert!(WalRate(Some(200 << 20)).outage(5).starts_with("about 25 s at the current WAL rate of 200 MB/s"));
+        assert!(WalRate(Some(200 << 20)).outage(5).starts_with("about 25 s at the current WAL rate of 200.0 MiB/s"));
         assert_eq!(WalRate(None).outage(5), "at least 5 s");
     }
 }
